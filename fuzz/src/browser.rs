@@ -43,6 +43,7 @@ impl Site for Probe {
             Field::checks("checks", "Checks", choices),
             Field::password("password", "Password").optional(),
         ];
+
         let form = Form::new(visit, "Send", fields);
         let names = FIELDS.into_iter().chain(["q", "sort", "dir", "marker"]);
         let values = names.flat_map(|name| visit.values(name).into_iter().map(move |v| (name, v.to_owned())));
@@ -50,6 +51,7 @@ impl Site for Probe {
         let next = visit.next();
         let values = values.collect();
         self.received.replace(Some(Received { session, form: form.clone(), next, values }));
+
         Ok(match &self.login {
             Some(session) => Response::Login(session.clone(), visit.next()),
             None => Page::new("Probe").with(form).with(Table::new("rows", &[], []).paged(visit)).into(),

@@ -34,15 +34,18 @@ pub fn run(data: &[u8]) {
     if let Ok(spec) = Spec::read(data) {
         check(&spec);
     }
+
     let words = [
         "\"", "\"\" #", "\"-", "\\n", "\\u0000", "\n", "#", "-", "/", ":", "..", " ", "é", "\u{a0}",
         "\u{201c}",
     ];
+
     // Without a byte order mark, a NUL would suggest UTF-16.
     let text = with_words(data, &words).replace(['\0', '\r'], "");
     let read = |bytes: &[u8]| Spec::read(bytes).inspect(check).map(|spec| format!("{spec:?}"));
     let plain = read(text.as_bytes());
     assert!(!plain.as_ref().is_err_and(String::is_empty), "a refusal names no cause");
+
     // As editors on Windows save it.
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     assert_eq!(read(windows.as_bytes()), plain);
@@ -67,6 +70,7 @@ fn check(spec: &Spec) {
     }
     assert!(spec.iscsi_pools.iter().all(|pool| is_plain(pool)), "{:?}", spec.iscsi_pools);
     assert!(spec.initial.images.keys().all(|name| is_word(name)), "{:?}", spec.initial.images);
+
     for host in spec.hosts.values() {
         assert!(
             host.bridges.iter().all(|(net, bridge)| is_word(net) && is_word(bridge)),
@@ -78,6 +82,7 @@ fn check(spec: &Spec) {
             assert_eq!(disks.to_string().parse().as_ref(), Ok(disks), "{disks} names other disks");
         }
     }
+
     if let Some(backends) = &spec.backends {
         assert!(backends.files().iter().all(|file| is_word(file)), "{:?}", backends.files());
         assert!(backends.own_pools().values().flatten().all(|pool| is_word(pool)));

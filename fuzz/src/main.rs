@@ -84,12 +84,15 @@ fn try_input(target: &Target, input: &[u8]) -> Result<Observation, String> {
     let Ok(mut fingerprints) = ended else {
         return Err(PANIC_MESSAGE.lock().map(|s| s.clone()).unwrap_or_default());
     };
+
     if matches!(target.run, Run::Quiet(_)) {
         fingerprints.push(roughly(usage.count) << 32 | u64::from(usage.total_bytes.max(1).ilog2()));
     }
+
     if usage.peak_bytes > bound_bytes(target, input.len()) {
         return Err(format!("{} bytes held for an input of {} bytes", usage.peak_bytes, input.len()));
     }
+
     Ok(Observation { usage, fingerprints })
 }
 
@@ -108,8 +111,10 @@ fn minimised(target: &Target, mut input: Vec<u8>) -> Vec<u8> {
                 at += piece;
             }
         }
+
         piece /= 2;
     }
+
     input
 }
 
@@ -136,6 +141,7 @@ fn report(target: &Target, input: &[u8], what: &str, dir: &Path) {
 
 /// The input in hand, for whoever looks after a crash: four bytes of length, then the bytes.
 struct InHand(fs::File);
+
 impl InHand {
     fn set(&self, input: &[u8]) {
         let bytes = [&(input.len() as u32).to_le_bytes()[..], input].concat();
@@ -177,6 +183,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
     let epoch = Instant::now();
     let running = Arc::new(AtomicU64::new(0));
     watch(running.clone(), target.name);
+
     let in_hand = match fs::File::create(in_hand_path(dir, target)) {
         Ok(f) => InHand(f),
         Err(e) => {
@@ -184,14 +191,17 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
             return false;
         }
     };
+
     let mut kept = (target.samples)();
     kept.retain(|s| s.len() <= mutate::INPUT_MAX);
     assert!(!kept.is_empty(), "{} starts from nothing", target.name);
     kept.push(Vec::new());
+
     let given = kept.len();
     let mut seen = BTreeSet::new();
     let mut rng = Rng::new(seed);
     let mut runs = 0u64;
+
     let mut next = 0;
     let mut slowest = Duration::ZERO;
     let mut most_bytes = 0;
@@ -209,12 +219,14 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
             input
         };
         in_hand.set(&input);
+
         let before = Instant::now();
         running.store(runs + 1, Ordering::Relaxed);
         let result = try_input(target, &input);
         running.store(0, Ordering::Relaxed);
         slowest = slowest.max(before.elapsed());
         runs += 1;
+
         match result {
             Ok(found) => {
                 most_bytes = most_bytes.max(found.usage.peak_bytes);
@@ -232,6 +244,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
             }
         }
     }
+
     let _ = fs::remove_file(in_hand_path(dir, target));
     println!(
         "ok     {:<16} {runs:>10} inputs, {:>4} kept, slowest {:>4} ms, most held {:>6} KiB",
@@ -256,10 +269,12 @@ fn replay(target: &Target, path: &str) -> bool {
             return false;
         }
     };
+
     let Some(input) = input else {
         println!("{path} is not hex");
         return false;
     };
+
     let start = Instant::now();
     match try_input(target, &input) {
         Ok(Observation { usage, .. }) => {
@@ -279,6 +294,7 @@ fn main() -> ExitCode {
             *message = info.to_string();
         }
     }));
+
     let args: Vec<String> = std::env::args().skip(1).collect();
     let target = |name: &String| targets::ALL.iter().find(|t| t.name == name);
     let good = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -314,6 +330,7 @@ mod tests {
         }
         assert!(!data.contains(&9), "nine");
     }
+
     const GREEDY: Target = Target { name: "greedy", run: Run::Quiet(greedy), samples: || vec![vec![7]] };
 
     #[test]
@@ -331,6 +348,7 @@ mod tests {
         assert_eq!(roughly(10_000), roughly(10_100));
         assert_ne!(roughly(10_000), roughly(12_000));
         assert_ne!(roughly(10_000), roughly(20_000));
+
         let all: BTreeSet<u64> = (0..1 << 20).map(roughly).collect();
         assert!(all.len() < 256 + 12 * 16 + 1, "{}", all.len());
     }

@@ -47,8 +47,10 @@ static LISTED: LazyLock<BTreeMap<String, Document>> = LazyLock::new(|| {
             // That line is a file in the key's directory, too.
             directories.extend(line.contains('=').then(|| (format!("{path}/{name}/_name"), false)));
         }
+
         found.insert(path, document);
     }
+
     found
 });
 
@@ -74,11 +76,13 @@ pub fn run(data: &[u8]) {
         "%2F",
         "é",
     ];
+
     let path = with_words(data, &words);
     let normal = Vec::from_iter(path.split('/').filter(|segment| !segment.is_empty())).join("/");
     let document = get(&path);
     assert_eq!(document.as_ref(), LISTED.get(&normal), "{path}");
     assert_eq!(metadata::is_password_path(&path), document.is_some() && normal.ends_with("/password"));
+
     if let Some(Document { content_type, body }) = document {
         assert!(!String::from_utf8_lossy(&body).contains(SECRET), "{path} shows too much");
         assert_eq!(content_type == "application/json", normal.ends_with(".json"));

@@ -57,6 +57,7 @@ fn step(data: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
     if data.is_empty() && kind < 9 {
         data.extend((0..1 + rng.index(64)).map(|_| 0u8));
     }
+
     let at = rng.index(data.len());
     match kind {
         0 | 1 => data[at] ^= 1 << rng.index(8),
@@ -108,6 +109,7 @@ pub fn with_words(data: &[u8], words: &[&str]) -> String {
             false => text.push_str(words[usize::from(byte) % words.len()]),
         }
     }
+
     text
 }
 

@@ -14,6 +14,7 @@ pub fn run(data: &[u8]) {
     let name = String::from_utf8_lossy(&data[..space]);
     let bytes = &data[space + 1..];
     let ssh = |bytes: &[u8]| check_ssh(&format!("{name} {}", STANDARD.encode(bytes)));
+
     let x509 = |bytes: &[u8]| {
         check_x509(&format!(
             "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----",
@@ -21,6 +22,7 @@ pub fn run(data: &[u8]) {
         ))
     };
     let Some((_, cut)) = bytes.split_last() else { return };
+
     // (Whitespace in the name would put another word where the key is.)
     let is_key = !name.contains(char::is_whitespace) && ssh(bytes).is_ok();
     assert!(!(is_key && ssh(cut).is_ok()), "a key passes without its last byte");
@@ -32,6 +34,7 @@ pub fn samples() -> Vec<Vec<u8>> {
     let text = |file| String::from_utf8(golden("cloud/cloud-compute", file).concat()).expect("golden text");
     let keys = text("authorized_keys");
     let certificate = text("certificate.pem");
+
     let of_key = |key: &str| {
         let name = key.split(' ').next().unwrap_or_default();
         [name.as_bytes(), b" ", &ssh_bytes(key).expect("a golden key")].concat()

@@ -16,6 +16,7 @@ pub fn run(data: &[u8]) {
     let Some((numbers, text)) = data.split_first_chunk::<24>() else { return };
     let [size, first, last] = [0, 1, 2].map(|n| u64::from_le_bytes(numbers.as_chunks::<8>().0[n]));
     check_well_formed(size, first, last);
+
     let text = with_words(text, &["bytes", "=", "-", ",", " ", "/", "0", "9", "18446744073709551615", "é"]);
     for name in ["range", "content-range"] {
         match resolve(&[(name, &text)], size) {
@@ -27,6 +28,7 @@ pub fn run(data: &[u8]) {
         }
         assert_eq!(resolve(&[(name, &text), ("if-range", ETAG)], size), resolve(&[(name, &text)], size));
     }
+
     if text != ETAG {
         assert_eq!(resolve(&[("range", "bytes=0-0"), ("if-range", &text)], size), Ok(None));
     }
@@ -39,6 +41,7 @@ fn check_well_formed(size: u64, first: u64, last: u64) {
         (format!("bytes={first}-"), &|at| first <= at),
         (format!("bytes=-{last}"), &|at| size - at <= last),
     ];
+
     for (header, is_expected) in forms {
         let sent = resolve(&[("range", &header)], size).map_or(0..0, |range| range.unwrap_or(0..size));
         for edge in [0, first, last, size, size.wrapping_sub(last)] {

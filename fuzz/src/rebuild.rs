@@ -35,6 +35,7 @@ fn stores(data: &[u8]) -> Option<Vec<(Superblock, MemStore)>> {
         s.queue(Superblock::mkfs(FSID, Fsid([n as u8 + 1; 16]), OsdId(n as i32)), CommitToken(1)).ok()?;
         stores.push(s);
     }
+
     while let [flags, epoch, a, b, more @ ..] = rest {
         let (bytes, more) = more.split_at(usize::from(u16::from_le_bytes([*a, *b])).min(more.len()));
         rest = more;
@@ -45,11 +46,13 @@ fn stores(data: &[u8]) -> Option<Vec<(Superblock, MemStore)>> {
             (false, true) => without_full_crc(bytes),
             (false, false) => with_right_crc(bytes),
         };
+
         let oid = if inc { inc_map_oid(epoch) } else { full_map_oid(epoch) };
         let mut txn = objstore::Transaction::new();
         txn.push(TxnOp::Write { coll: CollId::Meta, oid, off: 0, data });
         stores[usize::from(flags & SECOND)].queue(txn, CommitToken(2)).ok()?;
     }
+
     let with_range = |(n, store): (usize, MemStore)| {
         let mut sb = Superblock::load(&store).ok()?;
         (sb.oldest_map, sb.newest_map) = (Epoch(ranges[2 * n].into()), Epoch(ranges[2 * n + 1].into()));
@@ -66,6 +69,7 @@ fn config(maps: Vec<MapSegment>, env: &TestEnv) -> RebuildConfig {
         let key = CryptoKey::generate(KeyType::Aes, env);
         (MonMap::build(FSID, env.now(), list), EntityAuth::new(key, &[("mon", "allow *")]))
     });
+
     let name = |n| AuthName::parse(n).map(|n| (n, entity.clone()));
     RebuildConfig {
         level: levels::StorageLevel::V1,
@@ -102,6 +106,7 @@ pub fn run(data: &[u8]) -> Vec<u64> {
     };
     let mut fingerprints: Vec<u64> = history.damaged.iter().map(|d| fingerprint(d)).collect();
     fingerprints.push(1 << 32 | history.segments.len() as u64);
+
     let env = TestEnv::new(1);
     let maps = history.segments.into_iter().map(|s| MapSegment { first: s.first, incs: s.incs }).collect();
     let made = match mon_core::rebuild(config(maps, &env), &env) {
@@ -115,10 +120,12 @@ pub fn run(data: &[u8]) -> Vec<u64> {
             return fingerprints;
         }
     };
+
     fingerprints.push(2 << 32 | made.to_create.len() as u64);
     for (k, bytes) in made.keys.iter().filter(|(k, _)| k.starts_with("osdmap/full/")) {
         denc::from_bytes::<OsdMap>(bytes).unwrap_or_else(|e| panic!("{k} does not decode: {e}"));
     }
+
     let w = World::open_disk(made.keys);
     assert!(w.core.osdmap().epoch >= made.epoch, "the monitor starts with an older map");
     assert_eq!(w.core.osdmap().num_up(), 0, "an OSD is up that nobody saw");
@@ -142,6 +149,7 @@ fn lived() -> BTreeMap<u32, (OsdMap, Bytes)> {
     ] {
         w.command(Role::Mon, json);
     }
+
     let mut map = OsdMap { fsid: FSID, ..OsdMap::default() };
     let mut all = BTreeMap::new();
     for (_, bytes) in
@@ -153,6 +161,7 @@ fn lived() -> BTreeMap<u32, (OsdMap, Bytes)> {
         }
         all.insert(map.epoch.0, (map.clone(), bytes.clone()));
     }
+
     all
 }
 
@@ -167,6 +176,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         let bytes = if flags & INC != 0 { inc.clone() } else { map.to_bytes(features) };
         [&[flags, epoch as u8][..], &(bytes.len() as u16).to_le_bytes(), &bytes].concat()
     };
+
     // What one OSD has: a full map, incrementals behind it, and the newest full map.
     let osd = |flags: u8, first: u32, last: u32| {
         let incs = (first + 1..=last).map(|e| record(flags | INC, e));
@@ -176,6 +186,7 @@ pub fn samples() -> Vec<Vec<u8>> {
             .flatten()
             .collect::<Vec<u8>>()
     };
+
     let range = |a: [u32; 4]| a.map(|n| n as u8).to_vec();
     let two = |a: (u32, u32), b: (u32, u32), flags: u8| {
         [range([a.0, a.1, b.0, b.1]), osd(flags, a.0, a.1), osd(flags | SECOND, b.0, b.1)].concat()
@@ -205,6 +216,7 @@ mod tests {
                 .collect();
             let h = History::gather(&sources).expect("a history");
             assert!(h.damaged.is_empty(), "{:?}", h.damaged);
+
             let env = TestEnv::new(1);
             let maps = h.segments.into_iter().map(|s| MapSegment { first: s.first, incs: s.incs }).collect();
             mon_core::rebuild(config(maps, &env), &env).expect("a store");

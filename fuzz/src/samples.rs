@@ -16,6 +16,7 @@ fn walk(dir: &Path, out: &mut Vec<PathBuf>) {
     let mut paths: Vec<PathBuf> =
         fs::read_dir(dir).into_iter().flatten().flatten().map(|e| e.path()).collect();
     paths.sort();
+
     for p in paths {
         if p.is_dir() {
             walk(&p, out);
@@ -50,6 +51,7 @@ pub fn mon_records() -> Vec<Vec<u8>> {
     let next = Some(StateCursor { key: "osdmap/2".into(), at: 0 });
     let records = vec![("osdmap/1".into(), Bytes::from_static(b"rest"))];
     let part = Part { of: want.clone(), records, next };
+
     let offer = Offer { transfer: 7, sum: Sum { keys: 1, bytes: 7, crc: 9 } };
     let own = [
         denc::to_bytes(&offer, Features::ALL),
@@ -67,6 +69,7 @@ pub fn fs_records() -> Vec<Vec<u8>> {
             .decode::<fs_types::client::MClientReply>()
             .ok()
     };
+
     let replies = golden("fs/fs-types", "messages/");
     let parts = replies.iter().filter_map(reply).flat_map(|m| [m.trace, m.extra, m.snap_trace]);
     let all: Vec<Bytes> =
@@ -79,6 +82,7 @@ pub fn fs_records() -> Vec<Vec<u8>> {
         samples.extend(taken.iter().take(30).map(|(_, bytes)| [&[choice], &bytes[..]].concat()));
         samples.push(vec![choice]);
     }
+
     samples
 }
 
@@ -117,6 +121,7 @@ pub fn messages() -> Vec<Vec<u8>> {
         let front = &file[26..front];
         let data = &file[middle..];
         let whole = front.len() + data.len();
+
         // The cut is a share of 255: exact when there is no data, close otherwise.
         let cut = if data.is_empty() { 255 } else { (front.len() * 255).div_ceil(whole.max(1)).min(255) };
         let mut s = (index as u16).to_le_bytes().to_vec();
@@ -125,6 +130,7 @@ pub fn messages() -> Vec<Vec<u8>> {
         s.extend_from_slice(data);
         out.push(s);
     }
+
     out
 }
 
@@ -165,10 +171,12 @@ pub fn osd_ops() -> Vec<Vec<u8>> {
             op.data = Bytes::from_static(b"name\x05\0\0\0value\x01\0\0\0\0\0\0\0");
             op.encode_head(&mut heads);
         }
+
         let mut s = heads.finish().to_vec();
         pair.iter().for_each(|_| s.extend_from_slice(b"name\x05\0\0\0value\x01\0\0\0\0\0\0\0"));
         out.push(s);
     }
+
     out
 }
 
@@ -177,6 +185,7 @@ pub fn class_calls() -> Vec<Vec<u8>> {
     let count = cls::classes().iter().map(|c| c.methods.len()).sum::<usize>() as u8;
     let mut string = Encoder::with_capacity(Features::ALL, 64);
     string.put("name");
+
     let string = string.finish().to_vec();
     let number = 1u64.to_le_bytes().to_vec();
     let shapes: Vec<Vec<u8>> = vec![
@@ -191,12 +200,14 @@ pub fn class_calls() -> Vec<Vec<u8>> {
         [&(64u64 << 20).to_le_bytes()[..], &[22], &61u64.to_le_bytes(), &string, &(-1i64).to_le_bytes()]
             .concat(),
     ];
+
     let call = |m: u8, input: &[u8]| [&[m, input.len() as u8], input].concat();
     let mut out: Vec<Vec<u8>> =
         golden("osd/cls", "").into_iter().filter(|f| f.len() < 250).map(|f| call(0, &f)).collect();
     for m in 0..count {
         out.push(shapes.iter().flat_map(|s| call(m, s)).collect());
     }
+
     // One object through everything.
     out.push((0..count).flat_map(|m| call(m, &shapes[7])).collect());
     out
@@ -263,15 +274,18 @@ pub fn store_writes() -> Vec<Vec<u8>> {
             }
         }
     };
+
     let first = store_core::mkfs(Fsid([5; 16]), data, journal);
     note(&first.steps);
     device.run(&first);
+
     let config = StoreConfig { dirty_bytes_max: 1, ..StoreConfig::with_memory(64 << 20) };
     let mut store = Store::open(Box::new(device.clone()), config).expect("a fresh store opens");
     for (n, txn) in some_transactions().into_iter().enumerate() {
         if n == 1 {
             store.raise_level(levels::StorageLevel::V2);
         }
+
         store.queue(txn, CommitToken(n as u64)).expect("a fresh store takes transactions");
         store.request_checkpoint();
         while let Some(batch) = store.poll_io() {
@@ -280,6 +294,7 @@ pub fn store_writes() -> Vec<Vec<u8>> {
             store.handle_io_done(done);
         }
     }
+
     out
 }
 
@@ -300,6 +315,7 @@ pub fn record_header(body: usize, txns: u8, meta: usize) -> Vec<u8> {
     h.extend([1, 0, 0, 0]);
     h.extend([0; 4]);
     h.extend([5; 16]);
+
     h.extend(1u64.to_le_bytes());
     h.extend(((64 + body).next_multiple_of(4096) as u64).to_le_bytes());
     h.extend(u32::from(txns).to_le_bytes());
@@ -335,6 +351,7 @@ pub fn pg_exports() -> Vec<Vec<u8>> {
         bodies.extend([len, &frames[8..end]].concat());
         frames = &frames[end + 4..];
     }
+
     vec![file.to_vec(), bodies]
 }
 
@@ -349,12 +366,14 @@ pub fn pg_messages() -> Vec<Vec<u8>> {
         }),
         pg::PgMsg::RepOp(pg::msg::RepOp { txn: some_transactions().remove(0), ..Default::default() }),
     ];
+
     let typical = typical.into_iter().map(|body| {
         let pgid = SpgId::replicated(PgId { pool: PoolId(1), seed: 2 });
         let (front, _, data) = pg::PgMessage { pgid, from: pgid.shard, epoch: types::Epoch(9), body }
             .encode_parts(Features::ALL);
         [&(front.len() as u16).to_le_bytes()[..], &front, &data].concat()
     });
+
     let guessed = (1..=20u8).flat_map(|tag| [vec![0u8; 400], txn.clone()].map(|body| (tag, body))).map(
         |(tag, body)| {
             let mut front = Encoder::with_capacity(Features::ALL, 64);

@@ -26,6 +26,7 @@ pub enum Run {
     /// By what the target says happened: numbers of its own, few for each input.
     Telling(fn(&[u8]) -> Vec<u64>),
 }
+
 impl Run {
     /// Runs one input.
     pub fn call(self, data: &[u8]) -> Vec<u64> {
@@ -38,6 +39,7 @@ impl Run {
         }
     }
 }
+
 use Run::{Quiet, Telling};
 
 /// All targets, in the order of the layers.
@@ -260,6 +262,7 @@ fn mon_records(data: &[u8]) {
     let _ = denc::from_bytes_exact::<replica::Offer>(&b);
     let _ = denc::from_bytes_exact::<replica::PartRequest>(&b);
     let _ = denc::from_bytes_exact::<replica::Part>(&b);
+
     if let Ok(p) = replica::Proposal::from_bytes(&b) {
         assert_eq!(replica::Proposal::from_bytes(&p.to_bytes()).as_ref(), Ok(&p));
     }
@@ -276,6 +279,7 @@ fn pg_message(data: &[u8]) {
         data: Bytes::copy_from_slice(&rest[cut..]),
         ..Message::default()
     };
+
     let Ok(once) = pg::PgMessage::decode_parts(&msg) else { return };
     let (front, middle, data) = once.encode_parts(Features::ALL);
     let again = Message { front, middle, data, ..msg };
@@ -291,12 +295,14 @@ fn classes(data: &[u8]) {
         let [m, len, tail @ ..] = rest else { return };
         let (input, tail) = tail.split_at(usize::from(*len).min(tail.len()));
         let method = methods[usize::from(*m) % methods.len()];
+
         // Stock allows an object map of 256 million objects (64 MB), which one small call asks for: not a
         // finding, and slow.
         if method.name == "object_map_resize" && input.get(2..8).is_some_and(|high| high != [0; 6]) {
             rest = tail;
             continue;
         }
+
         // An error is an answer; the object may be half changed, as the op around it would roll it back.
         let _ = (method.func)(&mut object, &Bytes::copy_from_slice(input));
         rest = tail;
@@ -322,6 +328,7 @@ fn journal_record(body: &[u8]) {
     let meta = usize::from(u16::from_le_bytes([*a, *b])).min(rest.len());
     let mut record = samples::record_header(rest.len(), *txns, meta);
     record.extend_from_slice(rest);
+
     let crc =
         crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(&record[..12]), &[0; 4]), &record[16..]);
     record[12..16].copy_from_slice(&crc.to_le_bytes());

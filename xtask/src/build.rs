@@ -69,6 +69,7 @@ impl Profile {
         if is_built() {
             return Ok(());
         }
+
         let mut args = vec!["build", "--locked", "--profile", self.name()];
         if self == Profile::Dev {
             // Only with examples or tests does cargo count the features that `workspace-hack` asks for.
@@ -77,6 +78,7 @@ impl Profile {
             // So that libraries get the features that they have for the program, and are built once.
             args.extend(["--package", "loligo"]);
         }
+
         args.extend(packages.iter().flat_map(|name| ["--package", name]));
         eprintln!("$ cargo {}", args.join(" "));
         let status =
@@ -117,17 +119,21 @@ pub fn released(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     if program.exists() {
         return Ok(program);
     }
+
     let source = home.join("source");
     let _ = fs::remove_dir_all(&source);
     fs::create_dir_all(&source)?;
+
     let archive = home.join("source.tar").to_string_lossy().into_owned();
     util::run("git", &["archive", "--output", &archive, commit])
         .context("a shallow clone lacks the release")?;
+
     // With the time of now, so that cargo does not take another release's build for this one's.
     util::run(
         "tar",
         &["--extract", "--touch", "--file", &archive, "--directory", &source.to_string_lossy()],
     )?;
+
     let mut cargo = Command::new("cargo");
     cargo.args([
         "build",
@@ -139,14 +145,17 @@ pub fn released(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
         "--profile",
         profile.name(),
     ]);
+
     // Up to release 0.2 the program is no default member. Later, the workspace has the features of the tests.
     cargo.args((profile == Profile::Dev).then_some("--workspace"));
     for setting in ["debug=false", "incremental=false", "opt-level=0", "package.'*'.opt-level=0"] {
         cargo.args(["--config", &format!("profile.dev.{setting}")]);
     }
+
     for hot in ["blowfish", "crc32c"] {
         cargo.args(["--config", &format!("profile.dev.package.{hot}.opt-level=2")]);
     }
+
     let status = util::with_heartbeat("building", || cargo.current_dir(&source).status())?;
     ensure!(status.success(), "release {commit} does not build: {status}");
     fs::rename(home.join("build").join(profile.folder_name()).join("loligo"), &program)?;

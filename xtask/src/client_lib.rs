@@ -23,15 +23,18 @@ pub fn build(profile: Profile) -> anyhow::Result<PathBuf> {
     if build::is_built() {
         return Ok(folder);
     }
+
     profile.build(&["capi"])?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     link(&built.join("libcapi.a"), &folder.join(FILE))?;
+
     for name in NAMES {
         let path = folder.join(name);
         if !path.exists() {
             symlink(FILE, &path).with_context(|| format!("cannot make {}", path.display()))?;
         }
     }
+
     Ok(folder)
 }
 

@@ -83,6 +83,7 @@ impl Script {
                 }
             }
         }
+
         names.sort();
         names.iter().map(|name| Script::named(name)).collect()
     }
@@ -136,6 +137,7 @@ impl Script {
             (self.has_directive("needs-slow-disk"), packages::SLOW_DISK),
             (self.has_directive("needs-power-cuts"), packages::POWER_CUTS),
         ];
+
         let named = self.values("needs-debian").into_iter().flat_map(str::split_whitespace);
         needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().chain(named).collect()
     }
@@ -148,38 +150,48 @@ impl Script {
     ) -> anyhow::Result<Vec<(&'static str, OsString)>> {
         packages::ensure(&self.packages(kind))?;
         let profile = Profile::Dev.unless_chosen()?;
+
         // (The cloud is ours, also on a stock cluster.)
         let loligo = profile.loligo()?;
         let mut variables = vec![("LOLIGO", loligo.clone())];
         if self.has_directive("needs-client-lib") {
             variables.push(("CLIENT_LIB", client_lib::build(profile)?));
         }
+
         if self.has_directive("needs-kernel") {
             variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
         }
+
         if self.has_directive("needs-debian-13") {
             variables.extend([("DEBIAN_13", packages::debian_13()?), ("XTASK", std::env::current_exe()?)]);
         }
+
         if self.has_directive("needs-guest-disk") {
             variables.push(("GUEST_DISK", crate::guest::build("guest")?));
         }
+
         if self.has_directive("needs-browser") {
             variables.push(("BROWSER_PYTHON", packages::browser_python()?));
         }
+
         if self.has_directive("needs-python-tools") {
             variables.push(("PYTHON_TOOLS", packages::python_tools()?));
         }
+
         let examples = self.values("needs-example");
         if !examples.is_empty() {
             Profile::Dev.build(&examples.iter().filter_map(|e| e.split(' ').next()).collect::<Vec<_>>())?;
             variables.push(("EXAMPLES", Profile::Dev.dir().join("examples")));
         }
+
         if let Some(release) = release {
             variables.push(("RELEASED", build::released(&release.commit, Profile::Dev)?));
         }
+
         if self.has_directive("needs-package") && std::env::var_os("PROGRAM").is_none() {
             variables.push(("PACKAGE", deploy::build_package(&loligo, &client_lib::build(profile)?)?));
         }
+
         let code = ("UNOPTIMIZED_CODE_MIB", profile.unoptimized_code_mib().to_string().into());
         Ok(variables.into_iter().map(|(name, path)| (name, path.into())).chain([code]).collect())
     }
@@ -188,12 +200,15 @@ impl Script {
     fn run(&self, kind: Kind, short: bool, release: Option<&Release>) -> anyhow::Result<Option<String>> {
         let name = release.map_or(self.name.clone(), |release| format!("{}@{}", self.name, release.number));
         let variables = self.prepare(kind, release)?;
+
         // Sockets lie below this folder, so its path is short.
         let mut cluster = Cluster::fresh(kind, &format!("c/{}", name.replace('/', "-")), 3)?;
         let start = Instant::now();
+
         // In a folder of its own: fio and others drop files where they run.
         let dir = cluster.dir.join("w");
         fs::create_dir_all(&dir)?;
+
         let mut command = cluster.command("bash");
         command
             .arg(Script::path(&self.name))
@@ -202,6 +217,7 @@ impl Script {
             .envs(variables)
             .env("TMPDIR", &dir)
             .env("RUN_DIR", cluster.dir.join("run"));
+
         // (Other jobs share the processors.)
         let limit = self.limit()? * if short || build::is_built() { 4 } else { 1 };
         let mut result = util::with_heartbeat("running", || cluster.logged(command, LOG, limit));
@@ -210,6 +226,7 @@ impl Script {
         if result.is_ok() && !dead.is_empty() {
             result = Err(anyhow::anyhow!("{} died meanwhile", dead.join(" ")));
         }
+
         let seconds = start.elapsed().as_secs_f64();
         let output = read_lossy(&cluster.dir.join(LOG));
         let Err(e) = result else {
@@ -221,6 +238,7 @@ impl Script {
             println!("ok     {name:<16} {seconds:6.1} s");
             return Ok(None);
         };
+
         println!("FAILED {name:<16} {seconds:6.1} s\n{e:#}\n{}", cluster.log_tails(15));
         cluster.keep();
         Ok(Some(format!("{name}: {}", reason(&output))))
@@ -242,6 +260,7 @@ fn select(all: Vec<Script>, words: &[String]) -> anyhow::Result<Vec<Script>> {
     for word in words {
         ensure!(all.iter().any(|s| names(word, s)), "no script named {word:?} in tests/clients");
     }
+
     Ok(all.into_iter().filter(|s| words.is_empty() || words.iter().any(|w| names(w, s))).collect())
 }
 
@@ -250,12 +269,14 @@ fn select(all: Vec<Script>, words: &[String]) -> anyhow::Result<Vec<Script>> {
 fn reason(output: &str) -> String {
     const CHARS_MAX: usize = 800;
     let lines = || output.lines();
+
     // An exception of Python ends with a line such as `AssertionError: ...`.
     let is_failure =
         |l: &str| l.starts_with("FAILED: ") || l.split(':').next().is_some_and(|w| w.ends_with("Error"));
     let Some(at) = lines().position(is_failure) else {
         return lines().last().unwrap_or_default().chars().take(CHARS_MAX).collect();
     };
+
     let step = lines().take(at).filter(|l| l.starts_with("-- ")).last().unwrap_or("-- (the beginning)");
     let before = lines().take(at).last().filter(|l| *l != step).unwrap_or_default();
     let rest = lines().skip(at).take(6).collect::<Vec<_>>().join(" | ");
@@ -273,6 +294,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     let short = util::take_flag(&mut args, "--ci");
+
     let only = util::take_value(&mut args, "--release")?.map(|word| releases::select(&word)).transpose()?;
     let scripts = select(Script::all()?, &args)?;
     let mut failed = Vec::new();
@@ -281,10 +303,12 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             println!("-      {:<16} uses loligo itself", script.name);
             continue;
         }
+
         let mut runs: Vec<Option<Release>> = script.releases()?.into_iter().map(Some).collect();
         if runs.is_empty() {
             runs.push(None);
         }
+
         runs.retain(|run| {
             run.as_ref().zip(only.as_ref()).is_none_or(|(release, only)| only.contains(release))
         });
@@ -293,6 +317,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             failed.extend(script.run(kind, short, release.as_ref())?);
         }
     }
+
     // The reasons come last, since a log is often cut to its end.
     ensure!(failed.is_empty(), "client scripts failed:\n{}", failed.join("\n"));
     Ok(())

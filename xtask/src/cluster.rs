@@ -24,6 +24,7 @@ pub enum Kind {
     /// Debian's packages.
     Stock,
 }
+
 impl Kind {
     /// `loligo` or `stock`.
     pub fn name(self) -> &'static str {
@@ -66,9 +67,11 @@ impl Cluster {
         if c.dir.exists() {
             fs::remove_dir_all(&c.dir)?;
         }
+
         let _ = fs::remove_file(c.harness_log());
         fs::create_dir_all(&c.dir)?;
         util::progress(&format!("a fresh {} cluster in {}", kind.name(), c.dir.display()));
+
         let port = util::free_ports(2)?.to_string();
         let count = osds.to_string();
         let start = Instant::now();
@@ -77,12 +80,14 @@ impl Cluster {
             Kind::Loligo => c.loligo(&["up", "--osds", &count, "--port", &port]),
             Kind::Stock => c.stock(&["up"], &[&port, &count]),
         };
+
         c.up_time = start.elapsed();
         let result = result.and_then(|()| c.keep_pg_counts());
         if let Err(e) = result {
             c.keep_files = true;
             bail!("the {} cluster did not come up: {e:#}\n{}", kind.name(), c.log_tails(20));
         }
+
         Ok(c)
     }
 
@@ -185,6 +190,7 @@ impl Cluster {
             ensure!(Instant::now() < deadline, "{} survived kill -9", daemons.join(" "));
             std::thread::sleep(Duration::from_millis(5));
         }
+
         Ok(())
     }
 
@@ -204,6 +210,7 @@ impl Cluster {
     /// Waits until all `osds` are up and in and every PG is active+clean; answers how long it took.
     pub fn wait_clean(&self, osds: usize, limit: Duration) -> anyhow::Result<Duration> {
         let start = Instant::now();
+
         // The epoch of the last look, when it was clean: a map that lags behind a kill looks clean once, not
         // twice.
         let mut clean_at = None;
@@ -220,6 +227,7 @@ impl Cluster {
                         .flatten()
                         .map(|s| (s["state_name"].as_str().unwrap_or("?").to_owned(), number(&s["count"])))
                         .collect();
+
                     let clean: u64 = states.iter().filter(|(s, _)| is_clean(s)).map(|(_, n)| n).sum();
                     let up = number(&map["num_up_osds"]);
                     if clean == pgs && up == osds as u64 && number(&map["num_in_osds"]) == osds as u64 {
@@ -231,10 +239,12 @@ impl Cluster {
                     } else {
                         clean_at = None;
                     }
+
                     last = format!("{up} of {osds} OSDs up, {pgs} PGs: {states:?}");
                 }
                 Err(e) => last = format!("{e:#}"),
             }
+
             if let Some(dead) = self.dead().first() {
                 bail!("{dead} died by itself");
             }
@@ -248,6 +258,7 @@ impl Cluster {
         let mut logs: Vec<PathBuf> =
             fs::read_dir(self.dir.join("log")).into_iter().flatten().flatten().map(|e| e.path()).collect();
         logs.sort();
+
         let daemon_log = |p: &Path| {
             let name = p.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
             ["mon.", "osd.", "mgr."].iter().any(|k| name.starts_with(k))
@@ -267,6 +278,7 @@ impl Cluster {
         if !self.conf().exists() {
             return;
         }
+
         let result = match self.kind {
             Kind::Loligo => self.loligo(&["down"]),
             Kind::Stock => self.stock(&["down"], &[]),
@@ -308,6 +320,7 @@ mod tests {
         for state in ["active+clean", "active+clean+scrubbing+deep", "active+clean+snaptrim_wait"] {
             assert!(is_clean(state), "{state}");
         }
+
         for state in [
             "active",
             "active+undersized+degraded",

@@ -28,10 +28,12 @@ impl Shell {
     fn command(&self, line: &str) -> Command {
         let mut c = Command::new("bash");
         c.args(["-ec", &format!("{}{line}", self.settings)]).env("D", &self.dir).stdin(Stdio::null());
+
         // The user's own login must not lead these commands to another cloud.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"OS_")) {
             c.env_remove(name);
         }
+
         c
     }
 
@@ -149,11 +151,13 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         util::take_value(&mut args, flag)?.map(|p| Path::new(&p).canonicalize().context(flag)).transpose()
     };
     let binary = path("--binary")?;
+
     let client_lib = path("--client-lib")?;
     ensure!(
         args.is_empty(),
         "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {args:?})"
     );
+
     let is_quick_build = binary.is_none() && Profile::Dev.unless_chosen()? == Profile::Dev;
     let loligo = prepare(binary)?;
     let start = Instant::now();
@@ -161,22 +165,27 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut sh = Shell { dir: util::root().join("target/demo"), settings };
     ensure!(!sh.dir.to_string_lossy().contains(char::is_whitespace), "the demo needs a path without spaces");
     println!("$ D={}", sh.dir.display());
+
     if sh.dir.exists() {
         sh.run("loligo down --dir $D")?;
         fs::remove_dir_all(&sh.dir)?;
     }
+
     let result = scenario(&mut sh, client_lib.as_deref());
     if keep {
         println!("\nthe cloud stays up: . {}/openrc", sh.dir.display());
         return result;
     }
+
     result.and(sh.run("loligo down --dir $D"))?;
     fs::remove_dir_all(&sh.dir)?;
     println!("\ndemo done in {:.0} s", start.elapsed().as_secs_f64());
+
     if is_quick_build {
         println!(
             "This was the quick build, without optimization. For the fast program: cargo build --release"
         );
     }
+
     Ok(())
 }

@@ -35,6 +35,7 @@ pub fn package(args: &[String]) -> anyhow::Result<()> {
         args.is_empty(),
         "usage: cargo xtask package [--loligo BINARY] [--client-lib FOLDER] [--sign-key ID]"
     );
+
     // (The library first: its build links the program side by side with it.)
     let library = library.map_or_else(|| client_lib::build(client_lib::Profile::Dist), |at| Ok(at.into()))?;
     let program = program.map_or_else(|| build::Profile::Dist.loligo(), |path| Ok(path.into()))?;
@@ -58,6 +59,7 @@ pub fn soak(args: &[String]) -> anyhow::Result<()> {
     let seed = number("--seed", 1)?;
     let minutes = number("--minutes", 60)?;
     anyhow::ensure!(args.is_empty(), "usage: cargo xtask soak [--seed N] [--minutes N]");
+
     let mut script = lab(&["soak".to_owned()])?;
     script.env("SOAK_SEED", seed.to_string()).env("SOAK_MINUTES", minutes.to_string());
     util::run_limited(&mut script, LIMIT + Duration::from_secs(minutes * 60))
@@ -70,6 +72,7 @@ fn lab(args: &[String]) -> anyhow::Result<Command> {
     packages::ensure(packages::CLIENTS)?;
     packages::ensure(packages::OPENSTACK)?;
     packages::ensure(packages::LAB)?;
+
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
     let mut script = Command::new("/usr/bin/python3");
     if !args.iter().any(|arg| arg == "--short") {
@@ -77,23 +80,28 @@ fn lab(args: &[String]) -> anyhow::Result<Command> {
         script.env("CLIENT_LIB", &library);
         script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);
+
         let is_selected = |name: &str| args.is_empty() || args.iter().any(|scenario| scenario == name);
         if is_selected("debian13") {
             packages::ensure(&["tpm2-tools"])?;
             script.env("REPOSITORY", repository::build(&build_package(&program, &library)?, None)?);
         }
+
         if is_selected("soak") {
             packages::ensure(&["python3-cephfs"])?;
         }
+
         if is_selected("page_disks") {
             packages::ensure(packages::BROWSER)?;
             script.env("BROWSER_PYTHON", packages::browser_python()?);
         }
+
         if is_selected("released_cloud") {
             let release = releases::find("0.2")?.context("0.2 is no release")?;
             script.env("RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }
     }
+
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
     Ok(script)
 }

@@ -28,6 +28,7 @@ fn run_one(
     let mut command = Command::new(binary);
     command.args(["run", target, &seconds.to_string(), &seed.to_string()]).arg(dir);
     command.stdout(file.try_clone()?).stderr(file);
+
     let result = util::run_limited(&mut command, Duration::from_secs(seconds * 2 + 120));
     let mut output = fs::read_to_string(&log).unwrap_or_default();
     let current_input = dir.join(format!("{target}.current"));
@@ -40,6 +41,7 @@ fn run_one(
             current_input.display()
         );
     }
+
     Ok((output, result.is_ok()))
 }
 
@@ -53,6 +55,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let replay = util::take_value(&mut args, "--replay")?;
     ensure!(args.len() <= 2, USAGE);
     Profile::Dev.build(&["fuzz"])?;
+
     let binary = Profile::Dev.dir().join("fuzz");
     let out = Command::new(&binary).arg("list").stderr(Stdio::inherit()).output()?;
     let all: Vec<String> = String::from_utf8_lossy(&out.stdout).lines().map(str::to_owned).collect();
@@ -61,22 +64,26 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         all.iter().for_each(|t| println!("{t}"));
         return Ok(());
     }
+
     let wanted = args.first().map_or("all", String::as_str);
     let targets: Vec<String> = all.iter().filter(|t| wanted == "all" || *t == wanted).cloned().collect();
     ensure!(!targets.is_empty(), "no target named {wanted:?}; there are: {}", all.join(" "));
     if let Some(file) = replay {
         return util::run(&binary.to_string_lossy(), &["replay", wanted, &file]);
     }
+
     let seconds = match args.get(1) {
         Some(s) => s.parse().context(USAGE)?,
         None if short => 0,
         None => 10,
     };
+
     let clock = || SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(1, |d| d.as_secs());
     let seed = seed.unwrap_or_else(|| if short { 1 } else { clock() });
     println!("{} targets, {seconds} s each, --seed {seed}", targets.len());
     let dir = util::root().join("target/fuzz");
     fs::create_dir_all(&dir)?;
+
     let queue = Mutex::new(targets.iter());
     let failed = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
@@ -94,6 +101,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             });
         }
     });
+
     let failed = failed.into_inner().unwrap_or_default();
     ensure!(failed.is_empty(), "{} of {} targets failed: {}", failed.len(), targets.len(), failed.join(" "));
     Ok(())

@@ -31,6 +31,7 @@ pub fn build(folder: &str) -> anyhow::Result<PathBuf> {
     let work = util::root().join("target").join(folder).join("work-guest");
     let _ = fs::remove_dir_all(&work);
     fs::create_dir_all(&work)?;
+
     let mut build = Command::new("sh");
     build.args(["-ec", BUILD]).arg(util::root().join(SCRIPTS)).current_dir(&work);
     util::with_heartbeat("building", || util::run_limited(&mut build, Duration::from_secs(600)))?;
@@ -42,6 +43,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask guest");
     packages::ensure(packages::CLIENTS)?;
     build("guest")?;
+
     let mut qemu =
         Command::new("timeout").args(QEMU.split(' ')).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let console =
@@ -51,6 +53,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         println!("{line}");
         line.contains(BOOTED)
     });
+
     util::terminate(qemu.id());
     qemu.wait()?;
     ensure!(has_booted, "the guest did not boot");

@@ -118,6 +118,7 @@ fn run() -> anyhow::Result<()> {
     if name == supervise::TASK {
         return supervise::task(&rest);
     }
+
     match TASKS.iter().find(|t| t.name == name) {
         Some(task) => (task.run)(&rest),
         None => {

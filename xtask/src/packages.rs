@@ -145,6 +145,7 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     let query =
         Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"]).output();
     let known = query.map(|out| String::from_utf8_lossy(&out.stdout).into_owned()).unwrap_or_default();
+
     // The versions are Debian 12's, which must win over its backports.
     let is_debian_12 =
         fs::read_to_string("/etc/debian_version").is_ok_and(|version| version.starts_with("12"));
@@ -154,6 +155,7 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     if missing.is_empty() {
         return Ok(());
     }
+
     eprintln!("installing {}", missing.join(" "));
     let quiet = |args: &[&str]| -> anyhow::Result<bool> {
         let status = Command::new("apt-get")
@@ -167,6 +169,7 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
         Ok(status.success())
     };
     anyhow::ensure!(quiet(&["update", "-qq"])?, "apt-get update failed");
+
     let mut args = vec!["install", "-y", "-qq", "--no-install-recommends", "--allow-downgrades"];
     args.extend(&missing);
     anyhow::ensure!(quiet(&args)?, "apt-get could not install {} (root is needed)", missing.join(" "));
@@ -212,6 +215,7 @@ fn python_environment(home: &std::path::Path, requirements: &str) -> anyhow::Res
     if fs::read_to_string(&stamp).is_ok_and(|installed| installed == requirements) {
         return Ok(());
     }
+
     ensure(&["python3-venv"])?;
     util::run("/usr/bin/python3", &["-m", "venv", "--clear", &home.to_string_lossy()])?;
     let install = ["install", "--quiet", "--no-compile"].into_iter().chain(requirements.split(' '));
@@ -229,6 +233,7 @@ pub fn guest_kernel() -> anyhow::Result<PathBuf> {
         let partial = folder.with_extension("partial");
         let _ = fs::remove_dir_all(&partial);
         fs::create_dir_all(&partial)?;
+
         let mut unpack = Command::new("sh");
         util::run_limited(
             unpack.args(["-ec", UNPACK_KERNEL]).current_dir(&partial),
@@ -236,6 +241,7 @@ pub fn guest_kernel() -> anyhow::Result<PathBuf> {
         )?;
         fs::rename(&partial, &folder)?;
     }
+
     Ok(folder)
 }
 
@@ -255,5 +261,6 @@ pub fn debian_13() -> anyhow::Result<PathBuf> {
         // Another job may have been faster.
         fs::rename(&partial, &folder).or_else(|_| fs::remove_dir_all(&partial))?;
     }
+
     Ok(folder)
 }

@@ -24,6 +24,7 @@ pub fn machine() -> String {
         .find_map(|l| l.strip_prefix("model name"))
         .unwrap_or("")
         .trim_start_matches(['\t', ':', ' ']);
+
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let kib: u64 = memory

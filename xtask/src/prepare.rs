@@ -16,6 +16,7 @@ fn install_for(tier: Tier) -> anyhow::Result<()> {
     let mut wanted = packages::ALL.concat();
     wanted.extend(scripts().flat_map(|script| script.packages(Kind::Loligo)));
     wanted.sort_unstable();
+
     wanted.dedup();
     packages::ensure(&wanted)?;
     packages::guest_kernel()?;
@@ -23,6 +24,7 @@ fn install_for(tier: Tier) -> anyhow::Result<()> {
     if scripts().any(|script| script.has_directive("needs-debian-13")) {
         packages::debian_13()?;
     }
+
     Ok(())
 }
 
@@ -53,5 +55,6 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages [--long] | --horizon | --python-tools]"
         ),
     }
+
     Ok(())
 }

@@ -69,6 +69,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         );
         return Ok(());
     }
+
     if !open.is_empty() {
         open.iter().for_each(|line| println!("{line}"));
         bail!(
@@ -78,12 +79,14 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             open.len() + holding.len()
         );
     }
+
     let uncommitted = git::changed_since("HEAD")?;
     ensure!(uncommitted.is_empty(), "commit these first: {}", uncommitted.join(" "));
     let release = Release { number: number(env!("CARGO_PKG_VERSION")).to_owned(), commit: git::head()? };
     let is_new = releases::find(&release.number)?.is_none();
     ensure!(is_new, "{} is released: raise the version in Cargo.toml", release.number);
     check::check(&[])?;
+
     if flag == "--dry-run" {
         println!(
             "all {} jobs have passed: {} can be release {}",
@@ -93,6 +96,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         );
         return Ok(());
     }
+
     record(&release, &holding)?;
     println!("{} is release {}. Commit what is recorded.", release.commit, release.number);
     Ok(())

@@ -70,6 +70,7 @@ mod tests {
         folders.sort();
         listed.sort();
         assert_eq!(folders, listed);
+
         for file in
             listed.iter().flat_map(|f| ["commands.txt", "xtask.txt", "stores.tar.xz"].map(|n| f.join(n)))
         {

@@ -22,6 +22,7 @@ pub fn build(package: &Path, key: Option<&str>) -> anyhow::Result<PathBuf> {
     let folder = package.with_file_name("apt");
     std::fs::create_dir_all(&folder)?;
     std::fs::copy(package, folder.join(package.file_name().unwrap_or_default()))?;
+
     let mut script = Command::new("sh");
     script.args(["-ec", BUILD]).current_dir(&folder);
     script.env("KEY", key.unwrap_or_default()).env("OWN", package.with_file_name("signing-key"));

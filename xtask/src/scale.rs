@@ -49,6 +49,7 @@ impl Crowd {
             .stderr(fs::File::create(log)?)
             .spawn()
             .with_context(|| program.display().to_string())?;
+
         let commands = child.stdin.take().context("stdin")?;
         let answers = BufReader::new(child.stdout.take().context("stdout")?);
         Ok(Crowd { child, commands, answers })
@@ -86,6 +87,7 @@ impl Usage {
             line.trim().trim_end_matches(" kB").parse::<u64>().unwrap_or(0) * 1024
         };
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+
         // Behind the program's name, which may hold anything: fields 14 and 15, in hundredths of a second.
         let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, r)| r).split_whitespace().collect();
         let ticks = |n: usize| fields.get(n).and_then(|f| f.parse::<u64>().ok()).unwrap_or(0);
@@ -154,6 +156,7 @@ fn pools(pgs: usize) -> Vec<usize> {
         sizes.push(size);
         left -= size;
     }
+
     sizes
 }
 
@@ -174,6 +177,7 @@ fn millis(d: Duration) -> f64 {
 fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
     let start = Instant::now();
     let mut calm = 0;
+
     // (A change that moves PGs shows a moment later.)
     while calm < 5 {
         let s = crowd.send(&json!({ "do": "state" }))?;
@@ -182,6 +186,7 @@ fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
         ensure!(start.elapsed() < CLEAN_LIMIT, "not all serve: {s}");
         std::thread::sleep(Duration::from_millis(300));
     }
+
     Ok(())
 }
 
@@ -191,12 +196,15 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
     let create_ms = number(&crowd.send(&json!({ "do": "create", "osds": osds }))?["ms"]);
     c.quiet("ceph", &["osd", "crush", "rule", "create-replicated", "hosts", "default", "host"])?;
     util::progress("all boot");
+
     let before = usage(c)?;
     let boot_ms = number(&crowd.send(&json!({ "do": "boot" }))?["ms"]);
     c.wait_clean(osds, CLEAN_LIMIT)?;
+
     let booted = usage(c)?;
     let boot_map_bytes = number(&crowd.send(&json!({ "do": "state" }))?["map_bytes"]) as u64;
     util::progress(&format!("up after {boot_ms:.0} ms; pools with {pgs} PGs"));
+
     let start = Instant::now();
     for (n, size) in pools(pgs).into_iter().enumerate() {
         let name = format!("p{n}");
@@ -204,15 +212,18 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
         c.quiet("ceph", &["osd", "pool", "create", &name, &size, &size, "replicated", "hosts"])?;
         c.quiet("ceph", &["osd", "pool", "application", "enable", &name, "rbd"])?;
     }
+
     c.wait_clean(osds, CLEAN_LIMIT)?;
     let clean_ms = millis(start.elapsed());
     let clean = usage(c)?;
     util::progress(&format!("active+clean after {clean_ms:.0} ms; {seconds} s of nothing but reports"));
     std::thread::sleep(Duration::from_secs(10.min(seconds)));
+
     let idle =
         |crowd: &mut Crowd| anyhow::Ok((usage(c)?, crowd.send(&json!({ "do": "state" }))?, Instant::now()));
     let (u0, s0, t0) = idle(&mut crowd)?;
     std::thread::sleep(Duration::from_secs(seconds));
+
     let (u1, s1, t1) = idle(&mut crowd)?;
     let secs = (t1 - t0).as_secs_f64();
     let rate = |name: &str| (number(&s1[name]) - number(&s0[name])) / secs;
@@ -225,6 +236,7 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
         let status = json!({ "do": "ask", "command": { "prefix": "status", "format": "json" } });
         request_ms.push(number(&crowd.send(&status)?["ms"]));
     }
+
     let mut changes = Vec::new();
     let last = osds as i64 - 1;
     for (what, command) in [
@@ -243,6 +255,7 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
         let a = crowd.send(&json!({ "do": "change", "command": command }))?;
         let cpu_ms = usage(c)?.cpu_ms - before.cpu_ms;
         settle(&mut crowd, osds, pgs)?;
+
         let log_now = logged(c)?;
         changes.push(Change {
             what: what.to_owned(),
@@ -254,16 +267,19 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
             cpu_ms,
         });
     }
+
     let state = crowd.send(&json!({ "do": "state" }))?;
     for broken in ["mon_breaks", "mgr_breaks", "bad_maps"] {
         ensure!(number(&state[broken]) == 0.0, "{broken}: {state}");
     }
+
     let held = usage(c)?;
     util::progress("the monitor is killed and started again");
     let start = Instant::now();
     c.kill(&c.daemons())?;
     c.start_dead()?;
     c.wait_clean(osds, CLEAN_LIMIT)?;
+
     let restart_ms = millis(start.elapsed());
     Ok(Found {
         osds,
@@ -298,6 +314,7 @@ fn tables(f: &Found) -> (String, Vec<String>) {
         &format!("{} OSDs created (`osd new`, each with a key)", f.osds),
         format!("{:.1} s", f.create_ms / 1000.0),
     );
+
     row(
         "all log in, claim their place, boot and are up",
         format!(
@@ -307,10 +324,12 @@ fn tables(f: &Found) -> (String, Vec<String>) {
             mib(f.boot_map_bytes)
         ),
     );
+
     row(
         &format!("pools with {} PGs created by `ceph`, until all are active+clean in `ceph -s`", f.pgs),
         format!("{:.1} s; monitor's CPU {:.1} s", f.clean_ms / 1000.0, f.clean_cpu_ms as f64 / 1000.0),
     );
+
     row(
         "reports flowing, nothing else",
         format!(
@@ -322,17 +341,20 @@ fn tables(f: &Found) -> (String, Vec<String>) {
             f.idle_out / 1_048_576.0
         ),
     );
+
     row("`ceph -s`, p50", format!("{:.0} ms; the command alone {:.1} ms", f.status_ms, f.request_ms));
     row(
         "the monitor is killed and started, until all is active+clean",
         format!("{:.1} s", f.restart_ms / 1000.0),
     );
+
     let peak = f.peak.max(f.peak_again);
     row(
         "the monitor's memory",
         format!("{}; at its highest {}, after the restart {}", mib(f.rss), mib(f.peak), mib(f.peak_again)),
     );
     t += "\n| change of the map | answered | reached the last OSD | maps sent | log | monitor's CPU |\n|---|---|---|---|---|---|\n";
+
     let mut missed = Vec::new();
     for c in &f.changes {
         t += &format!(
@@ -346,6 +368,7 @@ fn tables(f: &Found) -> (String, Vec<String>) {
             c.logged.1 as f64 / 1024.0,
             c.cpu_ms
         );
+
         if c.reached_ms > REACHED_MS_MAX {
             missed.push(format!(
                 "{} took {:.0} ms to reach the last OSD (at most {REACHED_MS_MAX})",
@@ -353,9 +376,11 @@ fn tables(f: &Found) -> (String, Vec<String>) {
             ));
         }
     }
+
     if peak > RSS_MAX {
         missed.push(format!("the monitor held {} (at most {})", mib(peak), mib(RSS_MAX)));
     }
+
     (t, missed)
 }
 
@@ -364,21 +389,25 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--cloud") {
         return cloud::task(args);
     }
+
     let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
     };
     let osds = value("--osds", FULL.0)?;
     let pgs = value("--pgs", FULL.1)?;
     let seconds = value("--seconds", 30)? as u64;
+
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     ensure!(args.is_empty() && osds >= 10 && pgs > 0 && seconds > 0, USAGE);
     packages::ensure(packages::CLIENTS)?;
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
+
     // The figures of the full size are published, so they are those of an optimized build.
     let profile = if (osds, pgs) == FULL { Profile::Release } else { Profile::Dev }.unless_chosen()?;
     profile.build(&["loligo", "crowd"])?;
+
     let mut c = Cluster::fresh_of(kind, profile.dir().join("loligo"), "scale", 0)?;
     let found = match measure(&c, &profile.dir().join("loligo-crowd"), osds, pgs, seconds) {
         Ok(f) => f,
@@ -388,9 +417,11 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             bail!("{e:#}\n{output}{}", c.log_tails(15));
         }
     };
+
     let (table, missed) = tables(&found);
     let text = format!("Measured on {}.\n\n{table}", machine(),);
     println!("{text}");
+
     if kind == Kind::Loligo {
         if (osds, pgs) == FULL {
             let page = fs::read_to_string(DOC).unwrap_or_else(|_| "# Performance\n".to_owned());
@@ -398,6 +429,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         }
         ensure!(missed.is_empty(), "{}", missed.join("; "));
     }
+
     Ok(())
 }
 

@@ -23,12 +23,14 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
         return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
     }
+
     if util::take_flag(&mut args, "--cloud") {
         let with_planted_bugs = ["--", "--include-ignored", "--nocapture"];
         let test = ["--package", "agent-core", "--test", "it", "sim::"];
         let test = [&SAME_FEATURES[..], &test, &with_planted_bugs].concat();
         return as_test("cloud", &test, &args);
     }
+
     let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim")]
         .into_iter()
         .find(|(flag, _)| util::take_flag(&mut args, flag));
@@ -40,6 +42,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         profile.build(&[package])?;
         profile.dir()
     };
+
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     run(&folder.join(format!("loligo-{package}")).to_string_lossy(), &args)
 }
@@ -66,6 +69,7 @@ fn as_test(name: &str, test: &[&str], args: &[String]) -> anyhow::Result<()> {
         _ => anyhow::bail!("usage: cargo xtask sim --{name} [--seeds N]"),
     };
     seeds.parse::<u64>().with_context(|| format!("--seeds {seeds:?} is no number"))?;
+
     let mut c = Command::new("cargo");
     c.args(["test", "--locked", "--quiet"]).args(test);
     util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds), LIMIT)?;

@@ -54,6 +54,7 @@ fn idle(c: &Cluster) -> anyhow::Result<()> {
         c.up_time.as_secs_f64(),
         UP_TARGET.as_secs()
     );
+
     let bound = RSS_MAX_BYTES + (Profile::Dev.unless_chosen()?.unoptimized_code_mib() << 20);
     let mut over = Vec::new();
     for daemon in c.daemons() {
@@ -63,6 +64,7 @@ fn idle(c: &Cluster) -> anyhow::Result<()> {
             over.push(daemon);
         }
     }
+
     ensure!(
         over.is_empty() || c.kind == Kind::Stock,
         "over {} MiB when idle: {}",
@@ -102,6 +104,7 @@ fn resting(c: &Cluster, verb: &str) -> anyhow::Result<()> {
 fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
     c.quiet("rbd", &["create", &format!("{POOL}/rolling"), "--size", "64M"])?;
     resting(c, "write")?;
+
     let end = Instant::now() + form.rolling;
     let (kills, passes) = std::thread::scope(|scope| {
         let load = scope.spawn(|| -> anyhow::Result<u64> {
@@ -112,6 +115,7 @@ fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
             }
             Ok(passes)
         });
+
         let mut kills = 0;
         let mut killing = || -> anyhow::Result<()> {
             std::thread::sleep(Duration::from_secs(2));
@@ -123,12 +127,14 @@ fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
                 c.kill(std::slice::from_ref(&victim))?;
                 kills += 1;
                 let back = Instant::now() + Duration::from_millis(500 + rng.below(4_000));
+
                 // Other copies answer in the place of the victim's. A PG that was not clean may wait for it.
                 if is_clean {
                     resting(c, "check").with_context(|| format!("after kill {kills}, of {victim}"))?;
                 }
                 std::thread::sleep(back.saturating_duration_since(Instant::now()));
                 c.start_dead()?;
+
                 // Mostly the next one dies when all is well again; now and then while recovery still runs.
                 is_clean = rng.below(4) != 0;
                 if !is_clean {
@@ -138,16 +144,19 @@ fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
                     util::progress(&format!("{victim} is back, clean after {:.1} s", took.as_secs_f64()));
                 }
             }
+
             Ok(())
         };
         let killed = killing();
         let load = load.join().map_err(|_| anyhow::anyhow!("the load's thread panicked"));
+
         // Both sides may have failed; the load's error is the more telling one.
         let passes = load.and_then(|r| r).context("fio under rolling kills")?;
         killed?;
         anyhow::Ok((kills, passes))
     })?;
     ensure!(kills > 0, "no OSD was killed");
+
     let took = c.wait_clean(OSDS, CLEAN_LIMIT).context("after the last kill")?;
     println!(
         "rolling: {kills} kills, {passes} passes of fio without an error; clean after {:.1} s",
@@ -159,6 +168,7 @@ fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
 
 /// The writer's child process; killed when it is dropped.
 struct Writer(Child);
+
 impl Writer {
     fn start(c: &Cluster) -> anyhow::Result<Writer> {
         let mut command = c.command("/usr/bin/python3");
@@ -169,9 +179,11 @@ impl Writer {
             .env("POOL", POOL)
             .stdout(Stdio::piped())
             .stderr(fs::File::create(c.dir.join("writer.err"))?);
+
         let mut child = command.spawn()?;
         let mut line = String::new();
         BufReader::new(child.stdout.take().context("no stdout")?).read_line(&mut line)?;
+
         let writer = Writer(child);
         ensure!(
             line.trim() == "writing",
@@ -196,9 +208,11 @@ impl Writer {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
+
         bail!("a write in flight got no answer within {} s after the restart", limit.as_secs())
     }
 }
+
 impl Drop for Writer {
     fn drop(&mut self) {
         let _ = self.0.kill();
@@ -214,6 +228,7 @@ fn blackout(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
         let all = c.daemons();
         util::progress(&format!("kill -9 {}", all.join(" ")));
         c.kill(&all)?;
+
         // In every second round the client lives on: what it sent must be answered after the restart, once.
         let survivor = if round % 2 == 0 {
             Some(writer)
@@ -221,22 +236,26 @@ fn blackout(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
             drop(writer);
             None
         };
+
         c.start_dead()?;
         let took = c.wait_clean(OSDS, CLEAN_LIMIT).with_context(|| format!("after blackout {round}"))?;
         if let Some(w) = survivor {
             w.finish(c, Duration::from_secs(60))?;
         }
+
         let mut check = c.command("/usr/bin/python3");
         check
             .arg(util::root().join("tests/torture/writer.py"))
             .arg("check")
             .arg(c.dir.join("writes.log"))
             .env("POOL", POOL);
+
         c.logged(check, "check.log", Duration::from_secs(120))
             .with_context(|| format!("blackout {round}"))?;
         let output = util::tail(&c.dir.join("check.log"), 1);
         println!("blackout {round}: clean after {:.1} s; {}", took.as_secs_f64(), output.trim());
     }
+
     Ok(())
 }
 
@@ -254,25 +273,30 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let is_short = util::take_flag(&mut args, "--short");
     let is_cloud = kind == Kind::Loligo && util::take_flag(&mut args, "--cloud");
     let is_real = is_cloud && util::take_flag(&mut args, "--real-hypervisor");
+
     let form = if is_short {
         Form { rolling: Duration::from_secs(20), blackouts: 1, load: Duration::from_secs(3) }
     } else {
         Form { rolling: Duration::from_secs(120), blackouts: 3, load: Duration::from_secs(8) }
     };
+
     let seed = util::take_value(&mut args, "--seed")?;
     let loligo = util::take_value(&mut args, "--loligo")?;
     const USAGE: &str = "[--short] [--seed N] [--loligo BINARY] [--stock | --cloud [--real-hypervisor]]";
+
     ensure!(args.is_empty(), "usage: cargo xtask torture {USAGE}   (got {args:?})");
     let seed: u64 = seed.map_or(Ok(1), |s| s.parse()).context("--seed wants a number")?;
     packages::ensure(packages::CLIENTS)?;
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
+
     let dir_name = if is_cloud { "torture-cloud" } else { "torture" };
     let mut c = match loligo {
         Some(binary) => Cluster::fresh_of(kind, binary.into(), dir_name, OSDS)?,
         None => Cluster::fresh(kind, dir_name, OSDS)?,
     };
+
     let mut rng = Rng::new(seed);
     let result = if is_cloud {
         cloud(&c, if is_short { 10 } else { 200 }, seed, is_real)
@@ -282,11 +306,13 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             .and_then(|()| rolling(&c, &form, &mut rng))
             .and_then(|()| blackout(&c, &form, &mut rng))
     };
+
     if let Err(e) = result {
         c.keep();
         // The reason comes last: a short report keeps the end.
         eprintln!("{}", c.log_tails(25));
         return Err(e.context(format!("seed {seed}")));
     }
+
     Ok(())
 }

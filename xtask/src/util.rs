@@ -33,6 +33,7 @@ pub fn run(program: &str, args: &[&str]) -> anyhow::Result<()> {
     if !status.success() {
         bail!("{program} {} failed: {status}", args.join(" "));
     }
+
     Ok(())
 }
 
@@ -42,6 +43,7 @@ pub fn with_heartbeat<T>(activity: &str, work: impl FnOnce() -> T) -> T {
     if !std::io::stderr().is_terminal() {
         return work();
     }
+
     let (running, ended) = mpsc::channel::<()>();
     let start = Instant::now();
     std::thread::scope(|scope| {
@@ -72,6 +74,7 @@ pub fn run_limited(command: &mut Command, limit: Duration) -> anyhow::Result<()>
         .process_group(0)
         .spawn()
         .with_context(|| format!("cannot run {name}"))?;
+
     let deadline = Instant::now() + limit;
     loop {
         if let Some(status) = child.try_wait()? {
@@ -122,6 +125,7 @@ pub fn terminate(pid: u32) {
 /// No port is given twice: its daemon may be dead just now, and need it again.
 pub fn free_ports(count: u16) -> anyhow::Result<u16> {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
+
     // Below the range that the kernel hands out itself, so that a passing connection does not take one
     // meanwhile. Jobs that start together have neighbouring process ids, which the factor spreads.
     let start = 20_000 + (std::process::id() * 61 % 9_000) as u16;
@@ -193,6 +197,7 @@ mod tests {
         std::fs::write(&path, "an earlier command\n").unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", r"printf '1 of 2\r2 of 2\nno image\n' >&2; exit 2"]);
+
         let error = run_logged(command, &path, Duration::from_secs(60)).unwrap_err();
         std::fs::remove_file(&path).unwrap();
         assert_eq!(error.to_string(), "sh failed: exit status: 2\n    2 of 2\n    no image\n");

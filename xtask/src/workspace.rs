@@ -43,6 +43,7 @@ impl Package {
             let of_kind = all.iter().filter(|d| d["kind"].as_str() == kind);
             of_kind.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect()
         };
+
         Some(Package {
             name: package["name"].as_str()?.to_owned(),
             id: package["id"].as_str()?.to_owned(),
@@ -64,6 +65,7 @@ pub fn packages() -> anyhow::Result<Vec<Package>> {
         .output()
         .context("cannot run cargo")?;
     ensure!(out.status.success(), "cargo metadata failed: {}", out.status);
+
     let metadata: Value = serde_json::from_slice(&out.stdout)?;
     let root = Path::new(metadata["workspace_root"].as_str().unwrap_or_default());
     let packages = metadata["packages"].as_array().into_iter().flatten();
@@ -98,6 +100,7 @@ pub fn sources(dir: &Path, out: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(dir) else { return };
     let mut paths: Vec<_> = entries.flatten().map(|e| e.path()).collect();
     paths.sort();
+
     for p in paths {
         if p.is_dir() {
             if p.file_name().is_some_and(|n| n != "target" && n != "golden") {

@@ -45,6 +45,7 @@ impl Cloud {
             let _ = cloud.run(&cloud.down);
             fs::remove_dir_all(&cloud.dir)?;
         }
+
         Ok(cloud)
     }
 
@@ -63,9 +64,11 @@ impl Cloud {
         let token = std::thread::spawn(move || client.wait().map(|status| (status, start.elapsed())));
         let up = self.run(&self.up);
         let all = start.elapsed();
+
         if up.is_err() && !token.is_finished() {
             util::terminate(pid);
         }
+
         up?;
         let (status, token) = token.join().ok().context("the client's thread panicked")??;
         ensure!(status.success(), "the cloud gave no token");
@@ -91,6 +94,7 @@ impl Cloud {
         command.arg(kind).arg(self.dir.join("openrc")).arg(argument);
         let out = command.stderr(Stdio::inherit()).output()?;
         ensure!(out.status.success(), "{SCRIPT} failed; logs are in {}", self.dir.display());
+
         let figure = |line: &str| {
             let (name, value) = line.split_once('\t')?;
             Some((name.to_owned(), value.parse().ok()?))
@@ -113,6 +117,7 @@ fn ours(loligo: &Path) -> anyhow::Result<Figures> {
     let up = ["up", "--dir", "DIR", "--cloud", "--port", &port];
     let cloud = Cloud::new("bench-cloud", loligo, &up, &["down", "--dir", "DIR"])?;
     let start = cloud.start()?;
+
     // The first start had the options that users get.
     cloud.run(&cloud.down)?;
     fs::write(cloud.dir.join("cloud/cloud.conf"), OPTIONS)?;
@@ -134,10 +139,12 @@ fn table(stock: &Figures, ours: &Figures) -> String {
     for ((name, stock), (_, ours)) in stock.iter().zip(ours) {
         text += &format!("| {name} | {stock:.1} | {ours:.1} | {:.1} |\n", stock / ours);
     }
+
     text += "\n| work that no cloud can avoid | |\n|---|---|\n";
     for (name, value) in ours.iter().skip(stock.len()) {
         text += &format!("| {name} | {value:.1} |\n");
     }
+
     text
 }
 
@@ -180,11 +187,13 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let script = path("--stock-script")?;
     let loligo = path("--loligo")?;
     ensure!(args.is_empty(), USAGE);
+
     let loligo = loligo.map_or_else(|| Profile::Dist.loligo(), Ok)?;
     let ours = ours(&loligo)?;
     for (name, value) in &ours {
         println!("loligo {value:9.2}  {name}");
     }
+
     let Some(script) = script else { return Ok(()) };
     // (This installs Nova, so it comes before the question for its version.)
     let stock = stock(&loligo, &script)?;
@@ -195,6 +204,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         output_of("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
         table(&stock, &ours) + &verdict::table(&checks)
     );
+
     println!("\n{text}");
     fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?;
     Ok(())

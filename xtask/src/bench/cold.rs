@@ -27,6 +27,7 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
     let mut text = format!(
         "| cold job | IOPS {name} | IOPS loligo | times | p99 us {name} | p99 us loligo | loligo's device reads per operation | its bytes, times those asked for |\n|---|---|---|---|---|---|---|---|\n"
     );
+
     for (job, _) in JOBS {
         let [other_iops, other_p99] = other.of(job);
         let [iops, p99, reads, bytes] = ours.of(job);
@@ -35,11 +36,13 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
             "| {job} | {other_iops:.0} | {iops:.0} | {times:.2} | {other_p99:.0} | {p99:.0} | {reads:.1} | {bytes:.2} |\n"
         );
     }
+
     text += "\n| mount | seconds | reads | MiB |\n|---|---|---|---|\n";
     for (name, lines) in [(name, other), ("loligo", ours)] {
         let [seconds, reads, mib] = lines.of("mount");
         text += &format!("| {name} | {seconds:.2} | {reads:.0} | {mib:.1} |\n");
     }
+
     text + &format!("\nThe bare device does {:.0} random reads a second at depth 32.\n", ours.iops(DEVICE))
 }
 
@@ -61,12 +64,14 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         output.lines().for_each(|line| println!("{:<8} cold {line}", subject.role.name()));
         all[subject.role as usize].add(&output)?;
     }
+
     let [stock, ours, baseline] = &all;
     let mut report = Report::default();
     if !ours.is_empty() && !baseline.is_empty() {
         report.baseline = table("baseline", baseline, ours);
         report.baseline_checks = checks("baseline", baseline, ours, |_| SAME_SPEED);
     }
+
     if !ours.is_empty() && !stock.is_empty() {
         report.tables = table("stock", stock, ours);
         report.checks = checks("stock", stock, ours, Bound::AtLeast);
@@ -76,6 +81,7 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
             aim: Bound::AtLeast(0.8),
         });
     }
+
     Ok(report)
 }
 
@@ -98,6 +104,7 @@ mod tests {
         let missed =
             ["seqread-4m-q4", "aged-seqread-4m-q4"].map(|j| format!("cold, {j}: IOPS, times stock's"));
         assert_eq!(verdict::missed(&checks), missed);
+
         let table = table("stock", &stock, &ours);
         assert!(table.contains("| randread-4k-q32 | 4000 | 6000 | 1.50 | 9 | 9 | 1.0 | 1.00 |\n"), "{table}");
         assert!(table.contains("| loligo | 0.25 | 40 | 1.5 |\n"), "{table}");

@@ -29,6 +29,7 @@ fn one_round(subject: &Subject, (k, m): (usize, usize), seconds: u64) -> anyhow:
         Kind::Loligo => &[&program, "up", "--no-wait", "--dir"],
         Kind::Stock => &[&stock.to_string_lossy(), "start"],
     };
+
     let numbers = [k as u64, m as u64, seconds].map(|n| n.to_string());
     let dir = cluster.dir.display().to_string();
     let args = [&numbers.each_ref().map(String::as_str), start, &[&dir]].concat();
@@ -55,6 +56,7 @@ fn compare(code: &str, stock: &Lines, ours: &Lines, report: &mut Report) {
             "| {code} | {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_cpu:.0} | {cpu:.0} |\n"
         );
     }
+
     report.checks.extend(JUDGED.map(|(job, aim, _)| Check {
         name: format!("{code}, {job}: IOPS, times stock's"),
         measured: Some(ours.iops(job) / stock.iops(job)),
@@ -72,6 +74,7 @@ fn speeds(text: &str) -> String {
 fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
     const ISAL: &str = "target/isal_speed";
     util::run("cc", &["-O2", "-Wall", "-Wextra", "-o", ISAL, "tests/bench/isal_speed.c", "-lisal"])?;
+
     let example = ["run", "--locked", "--release", "--package", "ec", "--example", "ec_speed"];
     let mut isal = Lines::default();
     let mut ours = Lines::default();
@@ -79,6 +82,7 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
         isal.add(&speeds(&output_of(ISAL, &[])))?;
         ours.add(&speeds(&output_of("cargo", &example)))?;
     }
+
     ensure!(!isal.is_empty() && !ours.is_empty(), "{ISAL} or the example ec_speed printed no speeds");
     report.tables += "\n| GB/s on one core, shards of 64 KiB | ISA-L encodes | loligo | ISA-L decodes | loligo |\n|---|---|---|---|---|\n";
     for code in ["2+1", "4+2", "8+3"] {
@@ -87,6 +91,7 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
         report.tables +=
             &format!("| {code} | {isal_encodes:.1} | {encodes:.1} | {isal_decodes:.1} | {decodes:.1} |\n");
     }
+
     report.checks.push(Check {
         name: "4+2: encoding, times ISA-L's".to_owned(),
         measured: Some(ours.of::<1>("4+2/65536")[0] / isal.of::<1>("4+2/65536")[0]),
@@ -105,16 +110,19 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
             output.lines().for_each(|line| println!("{:<8} {k}+{m} {line}", subject.role.name()));
             by_role[subject.role as usize].add(&output)?;
         }
+
         if subject.role == Role::Loligo {
             let output = replicated_round(subject, run.seconds)?;
             output.lines().for_each(|line| println!("{:<8} 3x  {line}", subject.role.name()));
             replicated.add(&output)?;
         }
     }
+
     let mut report = Report::default();
     if all[0].iter().any(Lines::is_empty) {
         return Ok(report);
     }
+
     report.tables = "| code | job | IOPS stock | IOPS loligo | times | OSD CPU us/op stock | loligo |\n|---|---|---|---|---|---|---|\n".to_owned();
     let mut recovery =
         "\n| seconds to recover one OSD's shards of 1 GiB | stock | loligo |\n|---|---|---|\n".to_owned();
@@ -124,6 +132,7 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         let [ours] = ours.of("recovery");
         recovery += &format!("| {k}+{m} | {stock:.1} | {ours:.1} |\n");
     }
+
     report.tables += &recovery;
     let [_, ours] = &all[0];
     let beside_copies = JUDGED.into_iter().filter_map(|(job, _, aim)| Some((job, aim?)));
@@ -132,6 +141,7 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         measured: Some(ours.iops(job) / replicated.iops(job)),
         aim: Bound::AtLeast(aim),
     }));
+
     measure_coding(run.rounds, &mut report)?;
     Ok(report)
 }
@@ -148,6 +158,7 @@ mod tests {
             JUDGED.iter().for_each(|(job, ..)| lines.add(&format!("{job} {iops} 1 1 1 1 1")).unwrap());
             lines
         });
+
         let mut report = Report::default();
         compare("4+2", &stock, &ours, &mut report);
         let missed = ["write", "read"].map(|job| format!("4+2, rand{job}-4k-q32: IOPS, times stock's"));

@@ -94,16 +94,19 @@ fn make_file_system(cluster: &Cluster, name: &'static str, inodes: u64) -> anyho
     for pool in ["meta", "data"] {
         ceph(cluster, &format!("osd pool create {name}-{pool} 16"))?;
     }
+
     ceph(cluster, &format!("fs new {name} {name}-meta {name}-data"))?;
     let mut key = cluster.command(&cluster.loligo.to_string_lossy());
     key.args(["ceph", "auth", "get-or-create", &format!("mds.{name}")]);
     key.args(["mon", "profile mds", "mgr", "profile mds", "osd", "allow rwx", "mds", "allow *"]);
     key.arg("-o").arg(mds_file(cluster, name, "keyring"));
     cluster.logged(key, "setup.log", LIMIT)?;
+
     let mds = Mds::start(cluster, Kind::Loligo, name)?;
     for (dir, files) in tree_parts(inodes) {
         mds.load("mknod", dir, "private", files)?;
     }
+
     mds.settle()?;
     drop(mds);
     ceph(cluster, &format!("mds fail {name}"))
@@ -125,15 +128,18 @@ impl<'a> Mds<'a> {
         for (flag, file) in [("--keyring", "keyring"), ("--log-file", "log"), ("--admin-socket", "asok")] {
             command.arg(flag).arg(mds_file(cluster, name, file));
         }
+
         command.args(["--mds-cache-memory-limit", &CACHE_BYTES.to_string()]);
         let errors = mds_file(cluster, name, "err");
         command.stdout(Stdio::null()).stderr(fs::File::create(&errors)?);
+
         let mut mds = Mds { cluster, name, process: command.spawn()? };
         let deadline = Instant::now() + LIMIT;
         while !cluster.query(&["fs", "get", name])?.to_string().contains("\"up:active\"") {
             let is_starting = mds.process.try_wait()?.is_none() && Instant::now() < deadline;
             ensure!(is_starting, "the MDS is not active:\n{}", util::tail(&errors, 10));
         }
+
         mds.settle()?;
         Ok(mds)
     }
@@ -158,6 +164,7 @@ impl<'a> Mds<'a> {
         let mut flush = self.cluster.command("ceph");
         flush.arg("--admin-daemon").arg(mds_file(self.cluster, self.name, "asok")).args(["flush", "journal"]);
         self.cluster.logged(flush, "flush.log", LIMIT)?;
+
         let deadline = Instant::now() + LIMIT;
         loop {
             let before = self.cpu()?;
@@ -177,6 +184,7 @@ impl<'a> Mds<'a> {
         load.args([self.name, operation, dir, sharing, &files.to_string(), &MOUNTS.to_string()]);
         load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
         util::run_limited(&mut load, LIMIT).with_context(|| util::tail(&err, 10))?;
+
         let text = fs::read_to_string(&out)?;
         let (operations, seconds) = text.trim().split_once(' ').context("the load printed no figures")?;
         Ok((operations.parse()?, seconds.parse()?))
@@ -191,6 +199,7 @@ impl<'a> Mds<'a> {
             ("readdir", _) => (tenth.to_owned(), listed / MOUNTS),
             _ => (format!("/{sharing}"), sizes.files),
         };
+
         let before = self.cpu()?;
         let (operations, seconds) = self.load(operation, &dir, sharing, files)?;
         self.settle()?;
@@ -226,6 +235,7 @@ fn measure_jobs(sides: &mut [Side<'_>], sizes: Sizes, cached: u64) -> anyhow::Re
             }
         }
     }
+
     Ok(())
 }
 
@@ -236,9 +246,11 @@ fn tree_parts(inodes: u64) -> [(&'static str, u64); 2] {
 
 fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Vec<Figures>> {
     build_load(cluster)?;
+
     // The OSD notices that its file has grown.
     let block = fs::File::options().write(true).open(cluster.dir.join("osd/ceph-0/block"))?;
     block.set_len(block.metadata()?.len() + kinds.len() as u64 * sizes.inodes * OSD_BYTES_PER_INODE)?;
+
     let mut sides = Vec::new();
     let mut empty_bytes = Vec::new();
     for kind in kinds {
@@ -247,6 +259,7 @@ fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Ve
         empty_bytes.push(mds.resident_bytes()?);
         sides.push((mds, Figures::default()));
     }
+
     let mut cached = 0;
     for (dir, files) in tree_parts(sizes.inodes) {
         cached += files;
@@ -259,6 +272,7 @@ fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Ve
         }
         measure_jobs(&mut sides, sizes, cached)?;
     }
+
     Ok(sides.into_iter().map(|(_, figures)| figures).collect())
 }
 
@@ -268,6 +282,7 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
         "| cached inodes: job | stock, a second | loligo, a second | times | stock's MDS, CPU us/op | ours | times less |\n\
          |---|---|---|---|---|---|---|\n",
     );
+
     let rate = |sample: &Sample| sample.per_second;
     let cpu = |sample: &Sample| sample.cpu_us_per_op;
     let jobs = || stock.jobs.iter().zip(&ours.jobs);
@@ -283,6 +298,7 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
             s.ratio(o, cpu)
         );
     }
+
     let rate = jobs().map(|(s, o)| o.ratio(s, rate)).min_by(f64::total_cmp);
     let cpu = jobs().map(|(s, o)| s.ratio(o, cpu)).min_by(f64::total_cmp);
     let check = |name: &str, measured, aim| Check { name: name.to_owned(), measured, aim };
@@ -291,6 +307,7 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
         check("the worst job's CPU, times less", cpu, Bound::AtLeast(10.0)),
     ];
     text += "\n| cached inodes | stock, bytes for each | loligo |\n|---|---|---|\n";
+
     for ((inodes, s), (_, o)) in stock.memory.iter().zip(&ours.memory) {
         text += &format!("| {inodes} | {s:.0} | {o:.0} |\n");
         checks.push(check(
@@ -299,6 +316,7 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
             Bound::AtLeast(2.0),
         ));
     }
+
     let bytes = ours.memory.last().map(|(_, bytes)| *bytes);
     checks.push(check("bytes for a cached inode", bytes, Bound::AtMost(500.0)));
     text + &verdict::table(&checks)
@@ -310,6 +328,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         ensure!(count > 0 && count % step == 0, "{flag} must be a multiple of {step}");
         Ok(count)
     };
+
     let files = count("--files", 6000, MOUNTS)?;
     let rounds = count("--rounds", ROUNDS as u64, 1)?;
     let sizes = Sizes { files, rounds, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
@@ -319,11 +338,13 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     ensure!(args.is_empty() && !kinds.is_empty(), USAGE);
     packages::ensure(&[packages::CLIENTS, packages::FILE_SYSTEM, packages::FILE_SYSTEM_LOAD].concat())?;
     let profile = Profile::Dist.unless_chosen()?;
+
     // One OSD, so that replication takes no processor from the MDS.
     let mut cluster = Cluster::fresh_of(Kind::Loligo, profile.loligo()?, "bench", 1)?;
     let all = measure(&cluster, &kinds, sizes).inspect_err(|_| cluster.keep())?;
     let [stock, ours] = &all[..] else { return Ok(()) };
     let tables = compare(stock, ours);
+
     let machine = machine();
     let build = profile.name();
     let flags = format!("--files {files} --rounds {rounds}");

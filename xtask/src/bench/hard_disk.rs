@@ -41,6 +41,7 @@ fn table(stock: &Lines, ours: &Lines) -> String {
             "| {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_p99:.0} | {p99:.0} | {stock_jumps:.2} | {jumps:.2} |\n"
         );
     }
+
     text += "\n| seconds | stock | loligo |\n|---|---|---|\n";
     for (line, name) in
         [("rest", "the rest after the aging"), ("crash", "from a crash under load until it is up")]
@@ -49,6 +50,7 @@ fn table(stock: &Lines, ours: &Lines) -> String {
         let [ours] = ours.of(line);
         text += &format!("| {name} | {stock:.1} | {ours:.1} |\n");
     }
+
     text
 }
 
@@ -73,10 +75,12 @@ pub(super) fn measure(run: &Run, layout: &str) -> anyhow::Result<Report> {
         output.lines().for_each(|line| println!("{:<8} {layout} {line}", subject.role.name()));
         all[subject.role as usize].add(&output)?;
     }
+
     let [stock, ours] = &all;
     if stock.is_empty() || ours.is_empty() {
         return Ok(Report::default());
     }
+
     Ok(Report { tables: table(stock, ours), checks: checks(stock, ours), ..Report::default() })
 }
 

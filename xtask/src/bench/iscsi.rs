@@ -28,6 +28,7 @@ fn parse(text: &str) -> anyhow::Result<Vec<Job>> {
         let numbers: Vec<f64> = rest.split(' ').map(|n| n.parse().ok()).collect::<Option<_>>()?;
         Some((job.to_owned(), target.to_owned(), numbers.try_into().ok()?))
     };
+
     let runs = text.lines().map(|line| run(line).with_context(|| format!("the load printed {line:?}")));
     let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
     let jobs = runs.chunk_by(|a, b| a.0 == b.0).map(|runs| {
@@ -47,6 +48,7 @@ fn report(jobs: &[Job]) -> String {
         "| job | IOPS tgt | IOPS loligo | p50 us tgt | p50 us loligo | p99 us tgt | p99 us loligo | CPU us/op tgt \
          | CPU us/op loligo |\n|---|---|---|---|---|---|---|---|---|\n",
     );
+
     let mut checks = Vec::new();
     for Job { name, tgt, ours } in jobs {
         let cells: String = (0..4).map(|i| format!(" {:.0} | {:.0} |", tgt[i], ours[i])).collect();
@@ -57,11 +59,13 @@ fn report(jobs: &[Job]) -> String {
             aim: Bound::AtLeast(if name.contains("-4k-") { 2.0 } else { 1.0 }),
         });
     }
+
     if let Some(Job { tgt, ours, .. }) = jobs.last() {
         text += &format!("\nPeak memory: tgt {:.0} MiB, loligo {:.0} MiB.\n", tgt[4], ours[4]);
         let name = "the gateway's peak memory, MiB".to_owned();
         checks.push(Check { name, measured: Some(ours[4]), aim: Bound::AtMost(50.0) });
     }
+
     text + &verdict::table(&checks)
 }
 
@@ -73,6 +77,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let rounds = number("--rounds", ROUNDS as u64)?;
     ensure!(args.is_empty() && seconds > 0 && rounds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::ISCSI_LOAD].concat())?;
+
     let profile = Profile::Dist.unless_chosen()?;
     let loligo = profile.loligo()?;
     let mut cluster = Cluster::fresh_of(Kind::Loligo, loligo.clone(), "bench", 3)?;
@@ -82,9 +87,11 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         rounds.to_string(),
         util::free_ports(2)?.to_string(),
     ];
+
     let limit = Duration::from_secs(180 + 24 * rounds * (seconds + 5));
     let printed = run_script(&mut cluster, "iscsi.sh", &words.each_ref().map(String::as_str), None, limit)?;
     print!("{printed}");
+
     let tables = report(&parse(&printed)?);
     let text = format!(
         "Measured on {}. tgt {}. loligo's `{}` build, `--seconds {seconds} --rounds {rounds}`.\n\n{tables}",

@@ -91,6 +91,7 @@ enum Of {
     ClientCpu,
     Latency,
 }
+
 impl Of {
     fn name(self) -> &'static str {
         ["IOPS", "OSD CPU per operation", "client CPU per operation", "p50 latency"][self as usize]
@@ -168,6 +169,7 @@ fn warm_jobs(
             f.client_us_per_op
         );
     }
+
     Ok(jobs)
 }
 
@@ -205,6 +207,7 @@ fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
          --fdatasync=4 --group_reporting --time_based --ramp_time=1 --runtime={seconds} --minimal"
     );
     let output = output_of("fio", &job.split(' ').collect::<Vec<_>>());
+
     // (Field 48 of fio's terse form is the written KiB/s.)
     let kib = output.split(';').nth(47).and_then(|field| field.parse::<f64>().ok());
     Ok(kib.with_context(|| format!("fio said {output:?}"))? / 1024.0)
@@ -215,6 +218,7 @@ fn clusters(other: &str, theirs: &[(String, Figures)], ours: &[(String, Figures)
     let mut t = format!(
         "| job | IOPS {other} | IOPS loligo | times | p50 us {other} | p50 us loligo | p99 us {other} | p99 us loligo | OSD CPU us/op {other} | OSD CPU us/op loligo |\n|---|---|---|---|---|---|---|---|---|---|\n",
     );
+
     for ((name, s), (_, o)) in theirs.iter().zip(ours) {
         t += &format!(
             "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
@@ -229,6 +233,7 @@ fn clusters(other: &str, theirs: &[(String, Figures)], ours: &[(String, Figures)
             o.cpu_us_per_op
         );
     }
+
     t
 }
 
@@ -237,6 +242,7 @@ fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
     let mut t = format!(
         "| job on {cluster} | IOPS librbd | IOPS ours | times | p50 us librbd | p50 us ours | client CPU us/op librbd | client CPU us/op ours | OSD CPU us/op with ours |\n|---|---|---|---|---|---|---|---|---|\n"
     );
+
     for name in jobs.iter().filter_map(|(name, _)| name.strip_suffix(OURS)) {
         let Some((s, o)) = of_libraries(jobs, name) else { continue };
         t += &format!(
@@ -251,6 +257,7 @@ fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
             o.cpu_us_per_op
         );
     }
+
     t
 }
 
@@ -273,6 +280,7 @@ fn cluster_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Ve
         measured: find(ours, "randread-4k-q32").map(|f| f.cpu_us_per_op),
         aim: Bound::AtMost(20.0),
     });
+
     all
 }
 
@@ -286,6 +294,7 @@ fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Ve
         measured: on_stock.map(|(stock, ours)| ratio(Of::Iops, ours, stock)).min_by(f64::total_cmp),
         aim: Bound::AtLeast(1.0),
     });
+
     all
 }
 
@@ -294,6 +303,7 @@ fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
     for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
         all[subject.role as usize].push(one_round(subject, run.seconds, None)?);
     }
+
     let [stock, ours] = all.each_ref().map(|rounds| medians(rounds));
     let mut report = Report::default();
     if !ours.is_empty() && !stock.is_empty() {
@@ -309,6 +319,7 @@ fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
         );
         report.checks = cluster_checks(&stock, &ours);
     }
+
     Ok(report)
 }
 
@@ -318,12 +329,14 @@ fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
     for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
         all[subject.role as usize].push(one_round(subject, run.seconds, Some(&library))?);
     }
+
     let [stock, ours] = all.map(|rounds| medians(&rounds));
     let mut report = Report::default();
     if !ours.is_empty() && !stock.is_empty() {
         report.tables = format!("{}\n{}", libraries("loligo", &ours), libraries("stock Ceph", &stock));
         report.checks = library_checks(&stock, &ours);
     }
+
     Ok(report)
 }
 
@@ -343,9 +356,11 @@ fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
         println!("\n{text}");
         write_page(&format!("bench --parts {part}"), &text, run.rounds)?;
     }
+
     if !report.baseline.is_empty() {
         println!("\n{}{}", report.baseline, verdict::table(&report.baseline_checks));
     }
+
     Ok(())
 }
 
@@ -357,6 +372,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--filters") {
         return filters::task(args);
     }
+
     if let Some(one) =
         scripted::ALL.into_iter().find(|(name, _)| util::take_flag(&mut args, &format!("--{name}")))
     {
@@ -365,24 +381,28 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);
     }
+
     if util::take_flag(&mut args, "--s3") {
         return s3::task(args);
     }
     if util::take_flag(&mut args, "--iscsi") {
         return iscsi::task(args);
     }
+
     if util::take_flag(&mut args, "--recovery") {
         return recovery::task(args);
     }
     if util::take_flag(&mut args, "--short-tier") {
         return short_tier::task(&args);
     }
+
     let seconds: u64 =
         util::take_value(&mut args, "--seconds")?.map_or(Ok(4), |s| s.parse()).context(USAGE)?;
     let rounds: usize =
         util::take_value(&mut args, "--rounds")?.map_or(Ok(ROUNDS), |s| s.parse()).context(USAGE)?;
     let only = util::take_value(&mut args, "--only")?;
     let baseline = util::take_value(&mut args, "--baseline")?;
+
     let mut parts: Vec<_> = match util::take_value(&mut args, "--parts")? {
         Some(names) => {
             let find = |name| PARTS.iter().find(|part| part.0 == name).copied().context(USAGE);
@@ -390,27 +410,33 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         }
         None => PARTS.iter().filter(|part| part.0 != "paired").copied().collect(),
     };
+
     // The warm jobs beside a baseline are those of `paired`.
     let has = |parts: &[(&str, Measure)], name| parts.iter().any(|part| part.0 == name);
     if baseline.is_some() && has(&parts, "clusters") && !has(&parts, "paired") {
         parts.push(("paired", paired::measure));
     }
+
     let runs = |role: Role| only.as_deref().is_none_or(|only| only == role.name());
     ensure!(args.is_empty() && rounds > 0 && seconds > 0 && (runs(Role::Stock) || runs(Role::Loligo)), USAGE);
     packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
+
     let profile = Profile::Dist.unless_chosen()?;
     let program_of = |word: String| match releases::find(&word)? {
         Some(release) => build::released(&release.commit, profile),
         None => fs::canonicalize(&word).context(word),
     };
     let baseline = baseline.map(program_of).transpose()?;
+
     let mut subjects = Vec::new();
     if runs(Role::Stock) {
         subjects.push(Subject { role: Role::Stock, kind: Kind::Stock, program: PathBuf::new() });
     }
+
     if runs(Role::Loligo) {
         subjects.push(Subject { role: Role::Loligo, kind: Kind::Loligo, program: profile.loligo()? });
     }
+
     subjects.extend(baseline.map(|program| Subject { role: Role::Baseline, kind: Kind::Loligo, program }));
     let run = Run { subjects, profile, seconds, rounds };
     let mut checks = Vec::new();
@@ -420,6 +446,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         publish(part, &run, &report)?;
         checks.extend(report.baseline_checks);
     }
+
     verdict::ensure_no_loss(&checks)
 }
 

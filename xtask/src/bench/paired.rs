@@ -76,6 +76,7 @@ fn one_round(run: &Run, round: usize) -> anyhow::Result<[Runs; 2]> {
         let name = format!("bench-{}", role.name());
         Ok((role, Cluster::fresh_of(subject.kind, subject.program.clone(), &name, 3)?, Runs::new()))
     };
+
     let mut sides = [start(Role::Baseline)?, start(Role::Loligo)?];
     for job in JOBS {
         // While one job ran for minutes, the kernel may have reclaimed what the next one reads.
@@ -84,6 +85,7 @@ fn one_round(run: &Run, round: usize) -> anyhow::Result<[Runs; 2]> {
                 warm_jobs(cluster, *role, WARM_UP_SECONDS, Some("seqread-4m-q4"), None)?;
             }
         }
+
         for pair in 0..PAIRS_PER_ROUND {
             for turn in 0..2 {
                 let (role, cluster, runs) = &mut sides[(round + pair + turn) % 2];
@@ -91,6 +93,7 @@ fn one_round(run: &Run, round: usize) -> anyhow::Result<[Runs; 2]> {
             }
         }
     }
+
     Ok(sides.map(|(_, _, runs)| runs))
 }
 
@@ -103,6 +106,7 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         baseline.0.extend(old);
         ours.0.extend(new);
     }
+
     let baseline_checks = checks(&baseline.0, &ours.0);
     let tails = verdict::table(&tails(&baseline.0, &ours.0));
     let after = processor_ticks()?;
@@ -135,6 +139,7 @@ mod tests {
     fn a_drifting_machine_hides_no_loss_and_feigns_none() {
         let baseline = runs(&[100, 200, 400]);
         verdict::ensure_no_loss(&checks(&baseline, &runs(&[95, 100, 380]))).unwrap();
+
         let error = verdict::ensure_no_loss(&checks(&baseline, &runs(&[85, 200, 340]))).unwrap_err();
         assert!(
             error.to_string().contains("seqread-4m-q4: IOPS, times baseline's (0.85 to 1.00)"),

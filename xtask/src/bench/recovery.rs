@@ -41,9 +41,11 @@ fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
         Kind::Loligo => load.arg(&c.loligo).args(["up", "--no-wait", "--dir"]).arg(&c.dir),
         Kind::Stock => load.args(["tests/bench/stock.sh", "start"]).arg(&c.dir),
     };
+
     let out = c.dir.join("load.out");
     let err = c.dir.join("load.err");
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
+
     let figures = util::run_limited(&mut load, LIMIT).and_then(|()| parse(&fs::read_to_string(&out)?));
     figures.with_context(|| {
         c.keep();
@@ -75,6 +77,7 @@ fn tables(stock: &[Figures], ours: &[Figures]) -> String {
         checks.push(aim("clients' p99, times that before", ours.p99_during_ms / ours.p99_before_ms, 2.0));
         checks.push(aim("time to clean, times stock's", ours.seconds / stock.seconds, 1.0));
     }
+
     text + &verdict::table(&checks)
 }
 
@@ -83,16 +86,19 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let only = util::take_value(&mut args, "--only")?;
     let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
     let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
+
     // Every PG must miss an object.
     ensure!(args.is_empty() && mib >= 256 && !kinds.is_empty(), "{USAGE}; N is at least 256");
     packages::ensure(packages::CLIENTS)?;
     packages::ensure(packages::STOCK)?;
+
     let mut all = Vec::new();
     for kind in kinds {
         let figures = measure(kind, mib)?;
         figures.iter().for_each(|f| print!("{}", row(kind, f)));
         all.push(figures);
     }
+
     let [stock, ours] = &all[..] else { return Ok(()) };
     let text = format!("Measured on {}, with {mib} MiB.\n\n{}", machine(), tables(stock, ours));
     println!("\n{text}");

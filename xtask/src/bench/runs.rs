@@ -21,12 +21,14 @@ pub fn run_script(
     load.arg(util::root().join("tests/bench").join(script)).args(args).current_dir(&cluster.dir);
     load.env("CLIENT_LIB", client_lib.unwrap_or(Path::new("")));
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
+
     if let Err(e) = util::run_limited(&mut load, limit) {
         cluster.keep();
         let name = cluster.kind.name();
         let output = util::tail(&err, 10);
         anyhow::bail!("{script} on {name}: {e:#}\n{output}{}", cluster.log_tails(15));
     }
+
     Ok(fs::read_to_string(&out)?)
 }
 
@@ -42,6 +44,7 @@ impl Lines {
             let numbers: Result<_, _> = words.map(str::parse).collect();
             self.0.push((name, numbers.with_context(|| format!("the load printed {line:?}"))?));
         }
+
         Ok(())
     }
 

@@ -42,6 +42,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         util::take_value(&mut args, "--rounds")?.map_or(Ok(ROUNDS), |n| n.parse()).context(USAGE)?;
     ensure!(args.is_empty() && rounds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::STOCK, packages::RADOSGW].concat())?;
+
     let profile = Profile::Dist.unless_chosen()?;
     let loligo = profile.loligo()?;
     if !crate::build::is_built() || !profile.dir().join("examples/s3_load").exists() {
@@ -61,16 +62,19 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
             ],
         )?;
     }
+
     let stock = Cluster::fresh(Kind::Stock, "bench-stock", 3)?;
     let mut ours = Cluster::fresh_of(Kind::Loligo, loligo.clone(), "bench", 0)?;
     let paths =
         [loligo, profile.dir().join("examples/s3_load"), stock.conf()].map(|path| path.display().to_string());
+
     let numbers = [rounds.to_string(), util::free_ports(2)?.to_string()];
     let words: Vec<&str> = paths.iter().chain(&numbers).map(String::as_str).collect();
     let printed = run_script(&mut ours, "s3.sh", &words, None, LIMIT)?;
     let mut lines = Lines::default();
     print!("{printed}");
     lines.add(&printed)?;
+
     let tables = report(&lines);
     let text = format!(
         "Measured on {}. loligo's `{}` build, `--rounds {rounds}`.\n\n{tables}",

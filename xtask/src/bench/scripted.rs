@@ -39,18 +39,21 @@ pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Re
     ensure!(args.is_empty(), "usage: cargo xtask bench --{name} [--loligo BINARY]");
     let script = format!("tests/bench/{name}.py");
     packages::ensure(&[packages::TOOLS, tools].concat())?;
+
     let profile = Profile::Dist.unless_chosen()?;
     let loligo = named.clone().map_or_else(|| profile.loligo(), Ok)?;
     let dir = util::root().join(format!("target/bench-{name}"));
     if dir.exists() {
         fs::remove_dir_all(&dir)?;
     }
+
     fs::create_dir_all(&dir)?;
     let mut command = Command::new("unshare");
     command
         .args(["--net", "--pid", "--kill-child", "--mount-proc", "/usr/bin/python3", "-B", &script])
         .arg(&dir);
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
+
     let output = command.stderr(Stdio::inherit()).output()?;
     ensure!(output.status.success(), "{script} failed; logs are in {}", dir.display());
     let text = String::from_utf8_lossy(&output.stdout);
@@ -59,23 +62,28 @@ pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Re
         .filter_map(|line| line.split_once('\t'))
         .filter_map(|(n, v)| Some((n, v.parse().ok()?)))
         .collect();
+
     let check = |&(_, name, aim): &(&str, &str, Bound)| {
         let measured = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
         Check { name: name.to_owned(), measured, aim }
     };
     let checks: Vec<Check> = AIMS.iter().filter(|row| row.0 == name).map(check).collect();
+
     let mut text = format!(
         "Measured on {}. loligo's `{}` build.\n\n| figure | |\n|---|---|\n",
         machine(),
         profile.name()
     );
+
     for (name, value) in figures.iter().filter(|figure| checks.iter().all(|check| check.name != figure.0)) {
         text += &format!("| {name} | {value:.*} |\n", if *value < 10.0 { 2 } else { 0 });
     }
+
     text += &verdict::table(&checks);
     println!("{text}");
     if named.is_none() {
         fs::write(DOC, into_page(&fs::read_to_string(DOC)?, &format!("bench --{name}"), &text))?;
     }
+
     Ok(())
 }

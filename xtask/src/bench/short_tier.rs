@@ -36,15 +36,18 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
     if Path::new(CLONE).exists() {
         fs::remove_dir_all(CLONE)?;
     }
+
     git::output(&["clone", "--quiet", "--no-checkout", ".", CLONE])?;
     git::output(&["-C", CLONE, "checkout", "--quiet", commit])?;
     let mut run = Command::new(format!("{CLONE}/.ci/run"));
     for (name, _) in env::vars().filter(|(name, _)| NOT_INHERITED.iter().any(|n| name.starts_with(n))) {
         run.env_remove(name);
     }
+
     let start = Instant::now();
     let before = busy()?;
     util::with_heartbeat(&format!("testing {commit}"), || util::run_logged(run, &log, LIMIT))?;
+
     let figures = [start.elapsed().as_secs_f64() / 60.0, busy()? - before];
     fs::remove_dir_all(CLONE)?;
     Ok(figures)
@@ -59,11 +62,13 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     for (name, [wall, cpu]) in [(last.number.as_str(), theirs), ("today", ours)] {
         text += &format!("| {name} | {wall:.1} | {cpu:.1} |\n");
     }
+
     let checks = [Check {
         name: format!("CPU time, times {}'s", last.number),
         measured: Some(ours[1] / theirs[1]),
         aim: Bound::AtMost(1.0),
     }];
+
     text += &verdict::table(&checks);
     println!("{text}");
     fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --short-tier", &text))?;

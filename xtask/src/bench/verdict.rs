@@ -52,6 +52,7 @@ pub fn table(checks: &[Check]) -> String {
         let verdict = if check.holds() { "holds" } else { "aim not reached" };
         text += &format!("| {} | {} | {measured} | {verdict} |\n", check.name, check.aim);
     }
+
     text
 }
 

@@ -19,6 +19,7 @@ fn program() -> anyhow::Result<String> {
     if Command::new("cargo-audit").arg("--version").output().is_ok() {
         return Ok("cargo-audit".to_owned());
     }
+
     util::run(
         "cargo",
         &["install", "--locked", "--root", "target/tools", "--version", VERSION, "cargo-audit"],

@@ -69,6 +69,7 @@ fn tokens(text: &str) -> Vec<(usize, &str)> {
             rest = after.trim_start();
         }
     }
+
     out
 }
 
@@ -92,13 +93,16 @@ fn read_path(
                 }
             }
         }
+
         path.push(token(at).to_owned());
         at += 1;
         if token(at) != "::" {
             break;
         }
+
         at += 1;
     }
+
     if path.len() > before.len() {
         if path.len() > 1 && path.last().is_some_and(|l| l == "self") {
             path.pop();
@@ -110,6 +114,7 @@ fn read_path(
         }
         out.push(Mention { line, path, name: name.filter(|_| used) });
     }
+
     at
 }
 
@@ -124,6 +129,7 @@ impl File {
             if ITEMS.contains(&token(at)) {
                 file.defined.insert(token(at + 1).to_owned());
             }
+
             at = if token(at) == "use" {
                 read_path(&tokens, at + 1, &[], true, &mut file.mentions).max(at + 1)
             } else if is_word(token(at)) && token(at + 1) == "::" {
@@ -132,6 +138,7 @@ impl File {
                 at + 1
             };
         }
+
         file
     }
 }
@@ -162,6 +169,7 @@ impl Crate {
             _ if steps == STEPS_MAX => return None,
             _ => {}
         }
+
         if let Some(import) = file.mentions.iter().find(|m| m.name.as_ref() == Some(first)) {
             return self.home(module, &[&import.path, rest].concat(), steps + 1);
         }
@@ -171,6 +179,7 @@ impl Crate {
         if !rest.is_empty() && first.starts_with(char::is_lowercase) {
             return None;
         }
+
         // A glob gives the name only if its file has it. Else a macro has made it here.
         let through = |glob: &Mention| {
             let (_, path) = glob.path.split_last()?;
@@ -190,6 +199,7 @@ impl Crate {
                 }
             }
         }
+
         graph
     }
 
@@ -215,6 +225,7 @@ impl Crate {
                 ));
             }
         }
+
         problems
     }
 }
@@ -252,6 +263,7 @@ pub fn check(root: &Path, problems: &mut Vec<String>) {
     let mut crates: BTreeMap<String, Crate> = BTreeMap::new();
     let mut files = Vec::new();
     sources(root, &mut files);
+
     for path in files {
         let rel = path.strip_prefix(root).unwrap_or(&path).display().to_string();
         let Some((krate, inside)) = rel.split_once("/src/") else { continue };
@@ -261,6 +273,7 @@ pub fn check(root: &Path, problems: &mut Vec<String>) {
             crates.entry(krate.to_owned()).or_default().add(inside, &text);
         }
     }
+
     for (name, krate) in crates {
         problems.extend(krate.problems().iter().map(|p| format!("{name}: {p}")));
     }

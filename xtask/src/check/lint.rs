@@ -39,6 +39,7 @@ fn ruff() -> anyhow::Result<String> {
             ["-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--upgrade", "--target"];
         run_on("/usr/bin/python3", &install, &[home, format!("ruff=={RUFF_VERSION}")])?;
     }
+
     Ok(program)
 }
 
@@ -47,16 +48,19 @@ pub fn scripts() -> anyhow::Result<()> {
     let gone: Vec<&str> = old_scripts().filter(|old| !Path::new(old).exists()).collect();
     ensure!(gone.is_empty(), "xtask/old-scripts.txt names scripts that are gone: {}", gone.join(" "));
     packages::ensure(packages::LINTS)?;
+
     let shell = [vec![".ci/run".to_owned()], new_scripts("*.sh")?].concat();
     run_on("shellcheck", &["--external-sources", "--source-path=SCRIPTDIR"], &shell)?;
     let python = new_scripts("*.py")?;
     if !python.is_empty() {
         run_on(&ruff()?, &["check", "--no-cache"], &python)?;
     }
+
     let source: Vec<String> = python.into_iter().filter(|path| !is_test(path)).collect();
     if !source.is_empty() {
         packages::ensure(&["mypy"])?;
         run_on("mypy", &["--strict", "--cache-dir", "target/tools/mypy"], &source)?;
     }
+
     Ok(())
 }

@@ -30,11 +30,13 @@ fn read_tree(root: &Path) -> anyhow::Result<Tree> {
         .output()
         .context("cannot run git")?;
     anyhow::ensure!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
+
     let mut tree = Tree::new();
     for path in String::from_utf8(listed.stdout)?.split('\0').filter(|path| root.join(path).is_file()) {
         let bytes = std::fs::read(root.join(path)).with_context(|| format!("cannot read {path}"))?;
         tree.insert(path.to_owned(), String::from_utf8(bytes).unwrap_or_default());
     }
+
     Ok(tree)
 }
 
@@ -84,6 +86,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
             anchor = format!("{base}-{repeats}");
         }
     }
+
     anchors
 }
 
@@ -93,6 +96,7 @@ fn resolve<'a>(page: &str, link: &'a str) -> (String, Option<&'a str>) {
     if relative.is_empty() {
         return (page.to_owned(), anchor);
     }
+
     let mut parts: Vec<&str> = page.split('/').collect();
     parts.pop();
     for part in relative.split('/') {
@@ -102,6 +106,7 @@ fn resolve<'a>(page: &str, link: &'a str) -> (String, Option<&'a str>) {
             _ => parts.push(part),
         }
     }
+
     (parts.join("/"), anchor)
 }
 
@@ -198,6 +203,7 @@ mod tests {
             ("src/lib.rs", "include_str!(\"../docs/guide.md\")", "names docs/guide.md"),
             ("run.sh", "# (docs/use/guide.md#gone)", "names docs/use/guide.md#gone"),
         ];
+
         for (file, text, expected) in faults {
             let found = after_adding(file, text);
             assert!(found.len() == 1 && found[0].contains(expected), "{text}: {found:?}");

@@ -20,6 +20,7 @@ fn tidy_rules() -> anyhow::Result<()> {
     for p in &problems {
         eprintln!("tidy: {p}");
     }
+
     anyhow::ensure!(problems.is_empty(), "{} tidy problems", problems.len());
     manual::check()?;
     lint::scripts()
@@ -29,11 +30,13 @@ fn tidy_rules() -> anyhow::Result<()> {
 fn clippy(words: &[String]) -> anyhow::Result<()> {
     let all = workspace::packages()?;
     let named = workspace::select_all(&all, words)?;
+
     // Not `--all-targets`: for benches, which we have none of, it would check crates without tests twice.
     let mut args = vec!["clippy", "--lib", "--bins", "--tests", "--examples", "--locked"];
     args.extend(if named.is_empty() { &["--workspace"][..] } else { &SAME_FEATURES });
     args.extend(named.iter().flat_map(|package| ["--package", &package.id]));
     run("cargo", &[&args[..], &["--", "-D", "warnings"]].concat())?;
+
     let is_wanted = |name: &&&str| named.is_empty() || named.iter().any(|package| package.name == **name);
     let packages: Vec<&str> =
         WITH_TEST_FEATURES.iter().filter(is_wanted).flat_map(|n| ["--package", n]).collect();

@@ -178,15 +178,18 @@ fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
             problems.push(format!("crate {name} is in no ring (xtask/src/check/tidy.rs)"));
             continue;
         };
+
         for dep in dependencies {
             if let Some(dep_ring) = ring_of(dep)
                 && dep_ring > ring
             {
                 problems.push(format!("{name} (ring {ring}) depends outward on {dep} (ring {dep_ring})"));
             }
+
             if CLOUD.iter().skip_while(|c| *c != name).any(|later| later == dep) {
                 problems.push(format!("{name} depends on {dep}, which comes later among the cloud's crates"));
             }
+
             if ring <= 2
                 && matches!(dep.as_str(), "tokio" | "rustix" | "socket2" | "redb" | "anyhow" | "getrandom")
             {
@@ -194,6 +197,7 @@ fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
             }
         }
     }
+
     for name in RINGS.iter().flat_map(|(_, names)| *names) {
         if !packages.iter().any(|p| p.name == *name) {
             problems.push(format!("{name} has a ring (xtask/src/check/tidy.rs), but is no crate"));
@@ -220,16 +224,19 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
     sources(&root.join("crates"), &mut files);
     sources(&root.join("fuzz"), &mut files);
     sources(&root.join("xtask"), &mut files);
+
     for path in files {
         let Ok(text) = fs::read_to_string(&path) else { continue };
         let rel = path.strip_prefix(root).unwrap_or(&path).display().to_string();
         if !text.starts_with("//!") {
             problems.push(format!("{rel}: does not start with a `//!` header"));
         }
+
         let lines = text.lines().count();
         if lines > LINES_MAX && !LONG_FILES.iter().any(|(f, _)| *f == rel) {
             problems.push(format!("{rel}: {lines} lines; split it (limit {LINES_MAX})"));
         }
+
         for (n, line) in text.lines().enumerate() {
             if line.ends_with(' ') || line.contains('\t') && !line.contains('"') && !line.contains('\\') {
                 problems.push(format!("{rel}:{}: stray whitespace", n + 1));
@@ -240,12 +247,15 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
                 problems.push(format!("{rel}:{}: a comment wider than {COLUMNS_MAX} columns", n + 1));
             }
         }
+
         if let Some((n, name)) = names_the_whole(&rel, &text) {
             problems.push(format!("{rel}:{n}: names the whole core ({name}); take what it needs of it"));
         }
+
         if !is_pure(packages, &rel) {
             continue;
         }
+
         for (n, line) in code_lines(&text) {
             // That one has a fixed hash function.
             let line = line.replace("FxHashMap", "");
@@ -294,6 +304,7 @@ fn check_unit_tests(root: &Path, packages: &[Package], problems: &mut Vec<String
     for package in packages.iter().filter(|p| !p.runs_unit_tests) {
         sources(&root.join(&package.dir).join("src"), &mut files);
     }
+
     let has_test =
         |text: String| ["#[test]", "::test]", "::test(", "cfg(test)"].iter().any(|w| text.contains(w));
     for file in files.iter().filter(|file| fs::read_to_string(file).is_ok_and(has_test)) {
@@ -344,12 +355,14 @@ fn check_licences(problems: &mut Vec<String>) {
         problems.push("cargo tree does not run".to_owned());
         return;
     };
+
     let text = String::from_utf8_lossy(&out.stdout);
     let seen: BTreeMap<&str, &str> =
         text.lines().filter_map(|l| l.trim_end_matches(" (*)").split_once('|')).collect();
     if seen.is_empty() {
         problems.push("cargo tree printed nothing".to_owned());
     }
+
     for (krate, licence) in seen {
         if !licence_allowed(licence) {
             problems.push(format!("{krate}: licence {licence:?} is not on the list"));
@@ -372,6 +385,7 @@ fn check_features(problems: &mut Vec<String>) {
     if all.is_empty() {
         problems.push("cargo tree printed no features".to_owned());
     }
+
     for (package, wanted) in all.difference(&ours).filter_map(|line| line.split_once('|')) {
         if !wanted.is_empty() {
             problems.push(format!("workspace-hack does not lead to {package} with the features {wanted}"));
@@ -389,9 +403,11 @@ pub fn problems() -> Vec<String> {
     };
     check_manifests(&packages, &mut problems);
     check_sources(&root, &packages, &mut problems);
+
     for (folder, ..) in WHOLE.iter().filter(|(folder, ..)| !root.join(folder).is_dir()) {
         problems.push(format!("{folder} is not there (xtask/src/check/tidy.rs)"));
     }
+
     check_options(&root, &mut problems);
     cycles::check(&root, &mut problems);
     check_tests(&root, &mut problems);
@@ -418,6 +434,7 @@ mod tests {
     fn tests_that_cargo_would_not_build_are_seen() {
         let mut packages = workspace::packages().unwrap();
         packages.iter_mut().find(|p| p.name == "testkit").unwrap().runs_unit_tests = false;
+
         let mut problems = Vec::new();
         check_unit_tests(&root(), &packages, &mut problems);
         assert!(
@@ -435,6 +452,7 @@ mod tests {
             .unwrap()
             .dependencies
             .push("cloud-network".into());
+
         let mut problems = Vec::new();
         check_manifests(&packages, &mut problems);
         assert_eq!(

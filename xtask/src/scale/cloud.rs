@@ -64,18 +64,22 @@ impl Run {
             self.projects += projects;
             util::progress(&format!("{} servers run", self.projects * SERVERS_PER_PROJECT));
         }
+
         let (batch, _) = self.send(json!({"do": "batch"}))?;
         let start = Instant::now();
         let (singles, cpu_ms) = self.send(json!({"do": "singles"}))?;
         let singles_s = start.elapsed().as_secs_f64();
         self.projects += 1;
+
         let (pages, _) = self.send(json!({"do": "pages"}))?;
         let before = Usage::of(self.pid)?;
         let start = Instant::now();
         std::thread::sleep(self.idle);
+
         let after = Usage::of(self.pid)?;
         let idle_ms_per_s = (after.cpu_ms - before.cpu_ms) as f64 / start.elapsed().as_secs_f64();
         let cpu_ms = cpu_ms - idle_ms_per_s * singles_s;
+
         let each = |sum: f64| sum / number(&singles["servers"]);
         let judged = |what, value| Figure { what, value, is_judged: true };
         let shown = |what, value| Figure { what, value, is_judged: false };
@@ -104,6 +108,7 @@ impl Run {
 fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(String, Vec<String>)> {
     let join_s = number(&run.send(json!({"do": "join", "hosts": hosts}))?.0["ms"]) / 1000.0;
     util::progress(&format!("{hosts} hosts have their state"));
+
     let few = FEW.min(servers / 2 / SERVERS_PER_PROJECT * SERVERS_PER_PROJECT);
     let before = run.stage(few)?;
     let after = run.stage(servers)?;
@@ -112,6 +117,7 @@ fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(Strin
          | figure | {few} servers | {servers} servers | factor |\n|---|---|---|---|\n",
         machine()
     );
+
     let mut missed = Vec::new();
     for (small, Figure { what, value, is_judged }) in before.iter().map(|f| f.value).zip(after) {
         let factor = value / small;
@@ -120,10 +126,12 @@ fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(Strin
             missed.push(format!("{what}: {factor:.1} times as much (at most {GROWTH_MAX})"));
         }
     }
+
     let peak = Usage::of(run.pid)?.peak;
     if peak > MEMORY_MAX {
         missed.push(format!("the cloud held {} MiB (at most {})", peak >> 20, MEMORY_MAX >> 20));
     }
+
     Ok((text, missed))
 }
 
@@ -135,13 +143,16 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let servers = value("--servers", FULL.1)?;
     ensure!(args.is_empty() && servers >= 400 && servers.is_multiple_of(SERVERS_PER_PROJECT), USAGE);
     ensure!(hosts.saturating_mul(256) >= servers, "a simulated host has room for 256 servers");
+
     let is_full = (hosts, servers) == FULL;
     let profile = if is_full { Profile::Release } else { Profile::Dev }.unless_chosen()?;
     profile.build(&["loligo", "crowd"])?;
+
     let port = util::free_ports(2)?.to_string();
     let up = ["up", "--dir", "DIR", "--cloud", "--fake-hypervisor", "--osds", "1", "--port", &port];
     let cloud = Cloud::new("scale-cloud", &profile.dir().join("loligo"), &up, &["down", "--dir", "DIR"])?;
     cloud.run(&cloud.up)?;
+
     let openrc = cloud.dir.join("openrc");
     let log = cloud.dir.join("crowd.log");
     let mut run = Run {
@@ -150,6 +161,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         projects: 0,
         idle: if is_full { IDLE } else { IDLE / 10 },
     };
+
     let found = measure(&mut run, hosts, servers);
     let (text, missed) =
         found.with_context(|| format!("{}logs are in {}", util::tail(&log, 10), cloud.dir.display()))?;
@@ -158,5 +170,6 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "scale --cloud", &text))?;
         ensure!(missed.is_empty(), "{}", missed.join("; "));
     }
+
     Ok(())
 }

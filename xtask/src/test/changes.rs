@@ -167,11 +167,13 @@ impl Dependencies {
                 reads.extend(outside_paths(&text).map(|path| (package.folder(), path.to_owned())));
             }
         }
+
         let script = |path: &str| {
             let text = fs::read_to_string(root.join(path)).unwrap_or_default();
             let code: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
             Script::new(path, code.join("\n"))
         };
+
         let listed =
             git::output(&["ls-files", "-z", "-co", "--exclude-standard", "tests/*.sh", "tests/*.py"])?;
         Ok(Dependencies { packages, scripts: listed.split_terminator('\0').map(script).collect(), reads })
@@ -197,6 +199,7 @@ impl Dependencies {
             }
             next += 1;
         }
+
         found
     }
 
@@ -213,6 +216,7 @@ impl Dependencies {
             }
             next += 1;
         }
+
         let is_touched = move |p: &&Package| {
             built.iter().any(|b| b.name == p.name || p.dev_dependencies.contains(&b.name))
         };
@@ -229,6 +233,7 @@ impl Dependencies {
             changes.crates.insert("xtask".to_owned());
             return true;
         }
+
         if let Some(package) = self.packages.iter().find(|p| is_within(path, &p.folder())) {
             let is_test = Path::new(path).starts_with(package.dir.join("tests"));
             let folders = if is_test { &mut changes.crates } else { &mut changes.sources };
@@ -238,6 +243,7 @@ impl Dependencies {
         if LINTED_ONLY.iter().any(|dir| is_within(path, dir)) {
             return true;
         }
+
         let users = self.users(path);
         let is_job =
             |f: &String| is_within(f, "tests/clients") && f.ends_with(".sh") && !f.ends_with("lib.sh");
@@ -316,6 +322,7 @@ mod tests {
         check("tests/deploy/stories/iscsi.py", &["deploy/iscsi"], &["deploy/guests"]);
         check("tests/deploy/cloudlab.py", &["deploy/iscsi", "deploy/guests"], &["r_rados"]);
         check("tests/deploy/soak/faults.py", &["soak", "deploy/soak"], &["deploy/guests"]);
+
         // `json.load` in tests/clients/lib.sh is no use of it.
         check("tests/deploy/load.py", &["deploy/released_cloud"], &["r_rados"]);
     }

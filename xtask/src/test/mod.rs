@@ -69,6 +69,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
     for name in &flags.names {
         ensure!(all.iter().any(|job| job.is_called(name)), "no job {name:?} in this tier: see --list");
     }
+
     let is_about = |job: &Job, folder: &String| job.subject == workspace::bare(folder);
     for folder in subjects {
         ensure!(
@@ -76,6 +77,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
             "this tier has no job of {folder:?}: see --list"
         );
     }
+
     let is_named = |job: &&Job| match (&flags.names[..], subjects) {
         ([], []) => !job.is_preparation() && (flags.is_list || !job.is_on_request),
         (names, _) => {
@@ -83,22 +85,26 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
                 || (!job.is_on_request && subjects.iter().any(|f| is_about(job, f)))
         }
     };
+
     let mut wanted: Vec<&Job> = all.iter().filter(is_named).collect();
     if let Some(part) = &flags.part {
         let names = selection::part(&all, part)?;
         wanted.retain(|job| names.contains(&job.name));
     }
+
     let changes = flags.since.as_ref().map(|revision| Dependencies::read()?.since(revision)).transpose()?;
     if let Some(changes) = &changes {
         changes.everything.iter().for_each(|path| println!("{path} touches everything"));
         leave_out(&mut wanted, "since no change touches them", |job| changes.touch(&job.inputs));
     }
+
     if flags.is_resume {
         let mut verdicts = Verdicts::read()?;
         leave_out(&mut wanted, "since they have passed on this code", |job| {
             verdicts.holding(tier, job).is_err()
         });
     }
+
     let wanted: Vec<String> = wanted.iter().map(|job| job.name.clone()).collect();
     let mut jobs = selection::with_prerequisites(all, |job| wanted.contains(&job.name));
     let packages = workspace::packages()?;
@@ -112,6 +118,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
             None => job.env.push((NOT_INCREMENTAL.0, NOT_INCREMENTAL.1.to_owned())),
         }
     }
+
     if flags.is_list {
         for job in &jobs {
             let note = if job.is_on_request { " (only with --job)" } else { "" };
@@ -119,6 +126,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
         }
         return Ok(());
     }
+
     let start = Instant::now();
     let mut recorder = Recorder::new(tier)?;
     let outcomes = queue::run(&jobs, |job, outcome| match narrowed.contains(&job.name) {
@@ -132,8 +140,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut parts = args.splitn(2, |word| word == "--");
     let mut args = parts.next().unwrap_or_default().to_vec();
     let filters = parts.next().unwrap_or_default();
+
     // Without a terminal the output is what this flag asks for.
     util::take_flag(&mut args, "--ci");
+
     let mut named = [Tier::Long, Tier::Gate].into_iter();
     let tier = named.find(|tier| util::take_flag(&mut args, &format!("--{}", tier.name())));
     let flags = Flags::take(&mut args)?;
@@ -142,6 +152,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         ensure!(flags == Flags::default(), USAGE);
         return unit::run(&args, filters);
     }
+
     ensure!(filters.is_empty(), USAGE);
     run_tier(tier.unwrap_or(Tier::Short), &flags, &args)
 }

@@ -54,6 +54,7 @@ impl Outcome {
             Ending::TimedOut => "TIMEOUT",
             Ending::NotRun => "NOT RUN",
         };
+
         let [start, wall, cpu] = [self.start, self.wall, self.cpu].map(|d| d.as_secs_f64());
         format!("{ending:<8} {:<28} {start:7.0} {wall:7.0} {cpu:7.0}", self.name)
     }
@@ -79,6 +80,7 @@ fn spawn(xtask: &Path, job: &Job) -> anyhow::Result<Child> {
         // Ports, devices and mounts of its own: jobs cannot meet, and none of it stays.
         command.args(["unshare", "--net", "--mount", "sh", "-ec", ISOLATE, "sh"]);
     }
+
     let (program, args) = job.command.split_first().context("a job without a command")?;
     command.arg(if program == "xtask" { xtask } else { Path::new(program) }).args(args);
     command.envs(job.env.iter().cloned()).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -97,9 +99,11 @@ pub fn run(
     let mut outcomes = Vec::new();
     let began = Instant::now();
     let mut shown_second = 0;
+
     // Only a job's end changes the schedule, which is costly to poll.
     let mut has_changed = true;
     println!("{}", Outcome::HEAD);
+
     while outcomes.len() < jobs.len() {
         let now = began.elapsed();
         let mut ended = Vec::new();
@@ -110,6 +114,7 @@ pub fn run(
             }
         }
         assert!(!running.is_empty() || !ended.is_empty(), "jobs wait for each other");
+
         for (&index, (child, start)) in &mut running {
             let was_stopped = child.stdin.is_none();
             let Some(status) = child.try_wait()? else {
@@ -121,6 +126,7 @@ pub fn run(
                 (false, true) => Ending::Passed,
                 (false, false) => Ending::Failed,
             };
+
             let output = std::io::read_to_string(child.stdout.take().context("no pipe")?)?;
             ended.push((
                 index,
@@ -129,6 +135,7 @@ pub fn run(
                 Duration::from_secs_f64(output.trim().parse().unwrap_or(0.0)),
             ));
         }
+
         has_changed = !ended.is_empty();
         for (index, ending, start, cpu) in ended {
             running.remove(&index);
@@ -139,6 +146,7 @@ pub fn run(
             on_end(&jobs[index], &outcome)?;
             outcomes.push(outcome);
         }
+
         if std::mem::replace(&mut shown_second, now.as_secs()) != now.as_secs() {
             let names: Vec<&str> = running.keys().map(|index| jobs[*index].name.as_str()).collect();
             show_status(&format!(
@@ -148,8 +156,10 @@ pub fn run(
                 names.join(" ")
             ));
         }
+
         std::thread::sleep(Duration::from_millis(50));
     }
+
     show_status("");
     Ok(outcomes)
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 fn failure_excerpt(path: &Path) -> String {
     const AFTER: usize = 16;
     const LINES_MAX: usize = 80;
+
     let bytes = fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().collect();
@@ -22,6 +23,7 @@ fn failure_excerpt(path: &Path) -> String {
             wanted.extend(i..(i + AFTER).min(lines.len()));
         }
     }
+
     let end = lines.len().saturating_sub(15);
     let mut shown: Vec<&str> =
         wanted.into_iter().take_while(|i| *i < end).take(LINES_MAX).map(|i| lines[i]).collect();
@@ -39,11 +41,13 @@ pub fn report(mut outcomes: Vec<Outcome>, wall: Duration) -> anyhow::Result<()> 
         format!("{} jobs in {:.1} minutes, with {cpu:.1} minutes of CPU", outcomes.len(), minutes(wall));
     let rows: String = outcomes.iter().map(|o| o.row() + "\n").collect();
     fs::write("target/test/jobs.txt", format!("{}\n{rows}{sum}\n", Outcome::HEAD))?;
+
     let failed: Vec<&Outcome> = outcomes.iter().filter(|o| o.ending != Ending::Passed).collect();
     for outcome in failed.iter().filter(|o| o.ending != Ending::NotRun) {
         let log = queue::log(&outcome.name);
         println!("\n-- {}; of {}:\n{}", outcome.name, log.display(), failure_excerpt(&log));
     }
+
     println!("{sum} (by CPU time: target/test/jobs.txt)");
     let names: Vec<&str> = failed.iter().map(|o| o.name.as_str()).collect();
     ensure!(names.is_empty(), "{} did not pass: {}", names.len(), names.join(" "));

@@ -84,12 +84,14 @@ impl Schedule {
     pub fn poll(&mut self) -> Option<Step> {
         let mut waiting: Vec<usize> =
             (0..self.jobs.len()).filter(|i| self.jobs[*i].2 == State::Waiting).collect();
+
         // A job that others wait for goes before all that nobody waits for.
         let is_awaited = |name: &str| self.jobs.iter().any(|(_, needs, _)| needs.after.contains(&name));
         waiting.sort_by_key(|i| {
             let (name, needs, _) = &self.jobs[*i];
             (needs.is_alone, Reverse((is_awaited(name), needs.seconds)))
         });
+
         // Shorter jobs do not overtake one that waits for room: it would be left for the end.
         let mut is_full = [false; 2];
         for index in waiting {
@@ -98,11 +100,13 @@ impl Schedule {
                 self.jobs[index].2 = State::Failed;
                 return Some(Step::Abandon(index));
             }
+
             let is_ready = job.after.iter().all(|name| self.state(name) == State::Passed);
             let is_rival = |r: &Needs| {
                 job.is_alone || r.is_alone || job.exclusive.is_some() && r.exclusive == job.exclusive
             };
             let is_taken = self.running().any(is_rival);
+
             let is_full = &mut is_full[usize::from(job.is_background)];
             if !is_ready || is_taken || *is_full {
                 continue;
@@ -111,8 +115,10 @@ impl Schedule {
                 self.jobs[index].2 = State::Running;
                 return Some(Step::Start(index));
             }
+
             *is_full = true;
         }
+
         None
     }
 
@@ -178,6 +184,7 @@ mod tests {
         let alone = |seconds| Needs { is_alone: true, ..job(seconds, 0.1) };
         let mut s = schedule(&[alone(99), alone(50), Needs { is_background: true, ..job(1, 0.1) }]);
         assert_eq!(steps(&mut s), [Start(2)]);
+
         s.handle_end(2, true);
         assert_eq!(steps(&mut s), [Start(0)]);
         s.handle_end(0, false);

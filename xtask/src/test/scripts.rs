@@ -12,6 +12,7 @@ pub enum Runs {
     /// In the short tier, and its long form in the long one.
     Both,
 }
+
 use Runs::{Both, Long, Short};
 
 /// Name, subjects, tier, seconds, cores.

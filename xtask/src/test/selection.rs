@@ -12,12 +12,14 @@ use std::path::Path;
 /// The wanted jobs, and all that they come after.
 pub fn with_prerequisites(all: Vec<Job>, is_wanted: impl Fn(&Job) -> bool) -> Vec<Job> {
     let mut names: BTreeSet<String> = all.iter().filter(|j| is_wanted(j)).map(|j| j.name.clone()).collect();
+
     // A job stands behind those that it comes after.
     for job in all.iter().rev() {
         if names.contains(&job.name) {
             names.extend(job.needs.after.iter().map(|name| name.to_string()));
         }
     }
+
     all.into_iter().filter(|job| names.contains(&job.name)).collect()
 }
 
@@ -27,6 +29,7 @@ pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
     let numbers = part.split_once('/').and_then(|(n, m)| n.parse::<usize>().ok().zip(m.parse().ok()));
     let (number, count) = numbers.with_context(|| format!("--part {part}: not N/M, as in 2/3"))?;
     ensure!((1..=count).contains(&number) && count <= all.len(), "--part {part}: there is no such part");
+
     let mut jobs: Vec<&Job> = all.iter().filter(|job| !job.is_preparation() && !job.is_on_request).collect();
     jobs.sort_by_key(|job| Reverse(job.cost()));
     let mut parts = vec![(0, Vec::new()); count];
@@ -35,6 +38,7 @@ pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
         *cost += job.cost();
         names.push(job.name.clone());
     }
+
     Ok(parts.swap_remove(number - 1).1)
 }
 
@@ -47,6 +51,7 @@ pub fn narrow(job: &mut Job, changes: &Changes, packages: &[Package]) -> bool {
         (name, [Input::Crates(folder), ..]) if name.starts_with("unit/") => folder,
         _ => return false,
     };
+
     let is_wanted =
         |p: &&Package| p.dir.starts_with(Path::new(folder)) && changes.crates.contains(&p.folder());
     let crates = packages.iter().filter(is_wanted).filter(|p| p.name != HACK);
@@ -58,6 +63,7 @@ pub fn narrow(job: &mut Job, changes: &Changes, packages: &[Package]) -> bool {
         job.command.truncate(if job.name == "clippy" { 3 } else { 2 });
         job.command.extend(crates.map(Package::folder));
     }
+
     true
 }
 
@@ -95,6 +101,7 @@ mod tests {
             narrow(&mut job, &changes, &packages).then(|| job.command.join(" "))
         };
         assert_eq!(command("unit/osd").unwrap(), "xtask test crates/osd/pg");
+
         assert_eq!(command("clippy").unwrap(), "xtask check --clippy crates/osd/pg");
         assert!(!command("build-tests").unwrap().contains("--workspace"));
         assert_eq!(command("sim"), None);

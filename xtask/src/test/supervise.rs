@@ -47,13 +47,16 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let [priority, program, args @ ..] = args else { bail!("only `cargo xtask test` calls this") };
     let me = process::setsid()?;
     process::set_child_subreaper(Some(me))?;
+
     if priority == "background" {
         process::setpriority_process(None, LOWEST_PRIORITY)?;
         // Linux may share processors among sessions first. Then the session needs a low priority, too.
         let _ = fs::write("/proc/self/autogroup", LOWEST_PRIORITY.to_string());
     }
+
     let mut command = Command::new(program);
     command.args(args).stdin(Stdio::null()).stdout(std::io::stderr());
+
     let job =
         command.spawn().map(|job| Pid::from_child(&job)).with_context(|| format!("cannot run {program}"))?;
     std::thread::spawn(move || {
@@ -62,8 +65,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         std::thread::sleep(GRACE);
         signal_descendants(me, Signal::KILL);
     });
+
     let mut code = None;
     let mut has_ended = false;
+
     // Until there is no child left.
     while let Ok(Some((pid, status))) = process::wait(WaitOptions::empty()) {
         if pid == job {
@@ -73,6 +78,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             signal_descendants(me, Signal::KILL);
         }
     }
+
     println!("{}", cpu_seconds()?);
     ensure!(code == Some(0), "the job {}", code.map_or("was killed".into(), |c| format!("exited with {c}")));
     Ok(())

@@ -24,6 +24,7 @@ pub fn run(words: &[String], filters: &[String]) -> anyhow::Result<()> {
         // Stock's tools are their oracles.
         packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
     }
+
     let passes = |targets: &str, crates: &[&Package]| -> anyhow::Result<bool> {
         let mut cargo = Command::new("cargo");
         cargo.args(["test", "--locked", "--no-fail-fast", targets]).args(SAME_FEATURES);
@@ -32,6 +33,7 @@ pub fn run(words: &[String], filters: &[String]) -> anyhow::Result<()> {
         let seed = std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into());
         Ok(cargo.env("PROPTEST_RNG_SEED", seed).env("LOLIGO_ORACLES", "1").status()?.success())
     };
+
     let documented: Vec<&Package> = selected.iter().copied().filter(|p| may_have_doctests(p)).collect();
     let has_passed =
         passes("--tests", &selected)? && (documented.is_empty() || passes("--doc", &documented)?);

@@ -43,6 +43,7 @@ impl Verdict {
         let [tier, job, result, commit, ended, wall, cpu, ref rest @ ..] = fields[..] else {
             return None;
         };
+
         Some(Verdict {
             tier: tier.to_owned(),
             job: job.to_owned(),
@@ -133,6 +134,7 @@ fn read_all() -> anyhow::Result<Vec<Verdict>> {
             all.push(Verdict::parse(line).with_context(|| format!("{file} has the line {line:?}"))?);
         }
     }
+
     Ok(all)
 }
 
@@ -200,6 +202,7 @@ impl Recorder {
             self.edited.extend(new);
             self.changes = self.dependencies.of(&self.edited);
         }
+
         Ok(())
     }
 
@@ -209,6 +212,7 @@ impl Recorder {
         if job.is_preparation() || outcome.ending == Ending::NotRun || self.changes.touch(&job.inputs) {
             return Ok(());
         }
+
         let verdict = Verdict {
             tier: self.tier.name().to_owned(),
             job: job.name.clone(),
@@ -220,6 +224,7 @@ impl Recorder {
             attempt: next_attempt(&self.earlier, self.tier, &job.name),
             machine: self.machine.clone(),
         };
+
         let mut file = fs::OpenOptions::new().create(true).append(true).open(util::root().join(LOCAL))?;
         Ok(file.write_all(format!("{verdict}\n").as_bytes())?)
     }

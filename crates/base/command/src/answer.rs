@@ -23,14 +23,17 @@ pub type Answer = Result<Output, (Errno, String)>;
 pub fn done(outs: impl Into<String>) -> Answer {
     Ok(Output { outs: outs.into(), ..Output::default() })
 }
+
 /// Success with output.
 pub fn text(data: impl Into<String>) -> Answer {
     text_outs(data, "")
 }
+
 /// Success with output and a status text.
 pub fn text_outs(data: impl Into<String>, outs: impl Into<String>) -> Answer {
     Ok(Output { outs: outs.into(), data: data.into().into_bytes(), ret: 0 })
 }
+
 /// Failure.
 pub fn fail(e: Errno, outs: impl Into<String>) -> Answer {
     Err((e, outs.into()))
@@ -43,6 +46,7 @@ pub fn render(a: &CommandRequest, v: &Value, plain: impl FnOnce() -> String) -> 
         _ => as_json(a, v),
     }
 }
+
 /// JSON in any case; who asks for plain text gets the indented form.
 pub fn as_json(a: &CommandRequest, v: &Value) -> Answer {
     let (json, newline) = match a.format() {
@@ -55,14 +59,17 @@ pub fn as_json(a: &CommandRequest, v: &Value) -> Answer {
 fn missing(name: &str) -> (Errno, String) {
     (Errno::EINVAL, format!("bad or missing field '{name}'"))
 }
+
 /// The argument, or stock's complaint.
 pub fn need(a: &CommandRequest, name: &str) -> Result<String, (Errno, String)> {
     a.str(name).ok_or_else(|| missing(name))
 }
+
 /// An integer argument, or stock's complaint.
 pub fn need_int(a: &CommandRequest, name: &str) -> Result<i64, (Errno, String)> {
     a.int(name).ok_or_else(|| missing(name))
 }
+
 /// A float argument, or stock's complaint.
 pub fn need_float(a: &CommandRequest, name: &str) -> Result<f64, (Errno, String)> {
     a.float(name).ok_or_else(|| missing(name))

@@ -61,6 +61,7 @@ impl CommandRequest {
         if text.len() > COMMAND_BYTES_MAX {
             return Err("command is too long".into());
         }
+
         // Stock reads one value and no further: `rbd perf image iostat` has a quotation mark behind it.
         let value = serde_json::Deserializer::from_str(&text).into_iter().next();
         let Some(Ok(Value::Object(map))) = value else {
@@ -72,6 +73,7 @@ impl CommandRequest {
         let prefix = prefix.to_owned();
         Ok(CommandRequest { prefix, map, ..CommandRequest::default() })
     }
+
     /// `format`, plain without.
     pub fn format(&self) -> Format {
         match self.map.get("format").and_then(Value::as_str) {
@@ -80,6 +82,7 @@ impl CommandRequest {
             _ => Format::Plain,
         }
     }
+
     /// Text of an argument.
     pub fn str(&self, name: &str) -> Option<String> {
         match self.map.get(name)? {
@@ -90,10 +93,12 @@ impl CommandRequest {
             _ => None,
         }
     }
+
     /// Text, empty when absent.
     pub fn text(&self, name: &str) -> String {
         self.str(name).unwrap_or_default()
     }
+
     /// An integer.
     pub fn int(&self, name: &str) -> Option<i64> {
         match self.map.get(name)? {
@@ -102,6 +107,7 @@ impl CommandRequest {
             _ => None,
         }
     }
+
     pub fn float(&self, name: &str) -> Option<f64> {
         match self.map.get(name)? {
             Value::Number(n) => n.as_f64(),
@@ -109,6 +115,7 @@ impl CommandRequest {
             _ => None,
         }
     }
+
     /// A switch: true, or a choice word such as `--yes-i-really-mean-it`.
     pub fn flag(&self, name: &str) -> bool {
         match self.map.get(name) {
@@ -118,10 +125,12 @@ impl CommandRequest {
             _ => false,
         }
     }
+
     /// True when the argument is there at all.
     pub fn has(&self, name: &str) -> bool {
         self.map.contains_key(name)
     }
+
     /// A list of texts; a single value counts as one.
     pub fn list(&self, name: &str) -> Vec<String> {
         match self.map.get(name) {
@@ -137,6 +146,7 @@ impl CommandRequest {
             _ => Vec::new(),
         }
     }
+
     /// Pairs of texts for `command with` caps (`key=value` in stock's grammar).
     pub fn caps_pairs(&self) -> Vec<(String, String)> {
         self.map.iter().map(|(k, _)| (k.clone(), self.text(k))).collect()

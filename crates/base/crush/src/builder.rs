@@ -37,6 +37,7 @@ fn straws(weights: &[u32], version: u8) -> Vec<u32> {
     let mut out = vec![0; weights.len()];
     let mut straw = 1.0f64;
     let mut below = 0.0f64;
+
     let mut last = 0.0f64;
     let mut left = weights.len() as u32;
     let mut i = 0;
@@ -48,6 +49,7 @@ fn straws(weights: &[u32], version: u8) -> Vec<u32> {
             }
             continue;
         }
+
         out[order[i]] = (straw * 65536.0) as u32;
         i += 1;
         if i == weights.len() {
@@ -56,6 +58,7 @@ fn straws(weights: &[u32], version: u8) -> Vec<u32> {
         if version == 0 && w(i) == w(i - 1) {
             continue;
         }
+
         below += (f64::from(w(i - 1)) - last) * f64::from(left);
         if version == 0 {
             let same = (i..weights.len()).take_while(|j| w(*j) == w(i)).count();
@@ -63,11 +66,13 @@ fn straws(weights: &[u32], version: u8) -> Vec<u32> {
         } else {
             left -= 1;
         }
+
         let next = f64::from(left.wrapping_mul(w(i).wrapping_sub(w(i - 1))));
         let share = below / (below + next);
         straw *= (1.0 / share).powf(1.0 / f64::from(left));
         last = f64::from(w(i - 1));
     }
+
     out
 }
 
@@ -76,11 +81,13 @@ fn tree_nodes(weights: &[u32]) -> Vec<u32> {
     if weights.is_empty() {
         return Vec::new();
     }
+
     let depth = 1 + (usize::BITS - (weights.len() - 1).leading_zeros());
     let mut nodes = vec![0u32; 1 << depth];
     for (i, w) in weights.iter().enumerate() {
         nodes[2 * i + 1] = *w;
     }
+
     for h in 1..depth {
         let mut n = 1usize << h;
         while n < nodes.len() {
@@ -89,6 +96,7 @@ fn tree_nodes(weights: &[u32]) -> Vec<u32> {
             n += 1 << (h + 1);
         }
     }
+
     nodes
 }
 
@@ -114,6 +122,7 @@ impl Bucket {
             }
             BucketAlg::Straw2 => BucketData::Straw2 { item_weights: weights },
         };
+
         let mut b = Bucket { id, kind, hash: 0, weight: 0, items: ids, data };
         b.weight = b.items_with_weights().fold(0u32, |s, (_, w)| s.wrapping_add(w));
         b
@@ -148,18 +157,22 @@ impl CrushMap {
     pub fn type_name(&self, kind: i32) -> Option<&str> {
         self.type_map.get(&kind).map(String::as_str)
     }
+
     /// Number of a type.
     pub fn type_id(&self, name: &str) -> Option<i32> {
         self.type_map.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }
+
     /// Name of a device or bucket.
     pub fn item_name(&self, id: i32) -> Option<&str> {
         self.name_map.get(&id).map(String::as_str)
     }
+
     /// Id of a device or bucket.
     pub fn item_id(&self, name: &str) -> Option<i32> {
         self.name_map.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }
+
     /// Name of an item as commands show it: a device without a name is `osd.N`.
     pub fn shown_name(&self, id: i32) -> String {
         match self.item_name(id) {
@@ -168,29 +181,36 @@ impl CrushMap {
             None => String::new(),
         }
     }
+
     fn id_of(&self, name: &str) -> Result<i32, CrushError> {
         self.item_id(name).ok_or_else(|| CrushError::NoSuchName(name.to_owned()))
     }
+
     pub fn rule_id(&self, name: &str) -> Option<i32> {
         self.rule_name_map.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }
+
     /// Type number of an item: 0 for devices.
     pub fn item_type(&self, id: i32) -> Option<i32> {
         if id >= 0 { Some(0) } else { self.bucket(id).map(|b| i32::from(b.kind)) }
     }
+
     /// True when the item is in some bucket.
     pub fn is_linked(&self, id: i32) -> bool {
         self.buckets.iter().flatten().any(|b| b.items.contains(&id))
     }
+
     /// Buckets that hold the item, shadow ones too.
     pub fn parents(&self, id: i32) -> impl Iterator<Item = i32> + '_ {
         self.buckets.iter().flatten().filter(move |b| b.items.contains(&id)).map(|b| b.id)
     }
+
     /// The bucket that holds the item, not counting shadow buckets.
     pub fn parent(&self, id: i32) -> Option<i32> {
         let shadow = self.is_shadow(id);
         self.parents(id).find(|p| self.is_shadow(*p) == shadow)
     }
+
     /// Buckets without a parent, ascending by id; with or without those of shadow trees.
     pub fn roots(&self, shadow: bool) -> Vec<i32> {
         let children: BTreeSet<i32> =
@@ -200,6 +220,7 @@ impl CrushMap {
         roots.sort_unstable();
         roots
     }
+
     /// Where an item is: type and name of each bucket above it, the nearest first.
     pub fn above(&self, id: i32) -> Vec<(String, String)> {
         let mut out: Vec<(String, String)> = Vec::new();
@@ -212,17 +233,21 @@ impl CrushMap {
             out.push((kind.to_owned(), self.item_name(parent).unwrap_or_default().to_owned()));
             at = parent;
         }
+
         out
     }
+
     /// The same by type (`get_full_location`).
     pub fn location(&self, id: i32) -> Location {
         self.above(id).into_iter().collect()
     }
+
     /// True when `item` is `root` or below it.
     pub fn subtree_contains(&self, root: i32, item: i32) -> bool {
         root == item
             || self.bucket(root).is_some_and(|b| b.items.iter().any(|i| self.subtree_contains(*i, item)))
     }
+
     /// Devices below a bucket, in map order; a device alone is itself.
     pub fn devices_under(&self, id: i32) -> Vec<i32> {
         match self.bucket(id) {
@@ -231,6 +256,7 @@ impl CrushMap {
             Some(b) => b.items.iter().flat_map(|i| self.devices_under(*i)).collect(),
         }
     }
+
     /// CRUSH weight of an item in the first (non-shadow) bucket that holds it; of a root, its own.
     pub fn item_weight(&self, id: i32) -> Option<u32> {
         match self.parent(id).and_then(|p| self.bucket(p)) {
@@ -238,6 +264,7 @@ impl CrushMap {
             None => self.bucket(id).map(|b| b.weight),
         }
     }
+
     /// Depth-first walk from a bucket: (id, depth, weight in the parent), the bucket itself first.
     pub fn walk(&self, root: i32) -> Vec<(i32, usize, u32)> {
         let mut out = Vec::new();
@@ -249,6 +276,7 @@ impl CrushMap {
                 stack.extend(items.into_iter().rev().map(|(i, w)| (i, depth + 1, w)));
             }
         }
+
         out
     }
 
@@ -285,6 +313,7 @@ impl CrushMap {
         if self.item_id(name).is_some() {
             return Err(CrushError::NameInUse(name.to_owned()));
         }
+
         let kind = self.type_id(kind_name).filter(|t| (1..=i32::from(u16::MAX)).contains(t));
         let kind = kind.ok_or_else(|| CrushError::NoSuchType(kind_name.to_owned()))?;
         let id = self.add_bucket_unnamed(kind as u16, self.default_alg(), &[]);
@@ -299,6 +328,7 @@ impl CrushMap {
         let Some(b) = self.bucket_mut(id) else { return };
         let before = b.items.clone();
         b.set_items(items, version);
+
         for args in self.choose_args.values_mut() {
             let Some(arg) = args.get_mut(&((-1 - id) as u32)) else { continue };
             let old = |item: &i32| before.iter().position(|i| i == item);
@@ -307,6 +337,7 @@ impl CrushMap {
                 let kept = |i: &i32, w: &u32| old(i).and_then(|p| from.get(p).copied()).unwrap_or(*w);
                 *set = items.iter().map(|(i, w)| kept(i, w)).collect();
             }
+
             if !arg.ids.is_empty() {
                 let from = arg.ids.clone();
                 arg.ids = items.iter().map(|(i, _)| old(i).map_or(*i, |p| from[p])).collect();
@@ -320,6 +351,7 @@ impl CrushMap {
         let Some(b) = self.bucket(bucket) else { return };
         let mut items: Vec<_> = b.items_with_weights().collect();
         items.iter_mut().filter(|(i, _)| *i == item).for_each(|(_, w)| *w = weight);
+
         let at = b.items.iter().position(|i| *i == item);
         self.set_bucket_items(bucket, &items);
         if let (Some(at), true) = (at, weight_sets) {
@@ -330,6 +362,7 @@ impl CrushMap {
             }
             self.sum_weight_sets_up(bucket);
         }
+
         let sum = self.bucket(bucket).map_or(0, |b| b.weight);
         let parents: Vec<i32> = self.parents(bucket).collect();
         for p in parents {
@@ -350,6 +383,7 @@ impl CrushMap {
                     set[at] = below.iter().fold(0u32, |s, w| s.wrapping_add(*w));
                 }
             }
+
             self.sum_weight_sets_up(p);
         }
     }
@@ -361,6 +395,7 @@ impl CrushMap {
         if parents.is_empty() {
             return Err(CrushError::NoSuchItem(item));
         }
+
         for p in parents {
             self.set_weight_in(p, item, weight, true);
         }
@@ -373,6 +408,7 @@ impl CrushMap {
         if self.bucket(root).is_none() {
             return Err(CrushError::NoSuchItem(root));
         }
+
         let devices = self.devices_under(root);
         for d in &devices {
             let parents: Vec<i32> = self.parents(*d).filter(|p| self.subtree_contains(root, *p)).collect();
@@ -380,6 +416,7 @@ impl CrushMap {
                 self.set_weight_in(p, *d, weight, true);
             }
         }
+
         self.rebuild_classes();
         Ok(devices.len())
     }
@@ -393,6 +430,7 @@ impl CrushMap {
                 return Err(CrushError::BadName(name.clone()));
             }
         }
+
         Ok(())
     }
 
@@ -421,6 +459,7 @@ impl CrushMap {
         if !is_valid_name(name) {
             return Err(CrushError::BadName(name.to_owned()));
         }
+
         self.check_location(loc)?;
         match self.item_id(name) {
             Some(id) if id != item => return Err(CrushError::NameInUse(name.to_owned())),
@@ -429,6 +468,7 @@ impl CrushMap {
                 self.name_map.insert(item, name.to_owned());
             }
         }
+
         let mut cur = item;
         let types: Vec<(i32, String)> = self.type_map.iter().map(|(n, t)| (*n, t.clone())).collect();
         for (kind, kind_name) in types.into_iter().filter(|(n, _)| *n != 0) {
@@ -439,6 +479,7 @@ impl CrushMap {
                 cur = id;
                 continue;
             };
+
             let b = self.bucket(id).ok_or_else(|| CrushError::WrongType(bucket_name.clone()))?;
             if i32::from(b.kind) != kind {
                 return Err(CrushError::WrongType(bucket_name.clone()));
@@ -449,11 +490,13 @@ impl CrushMap {
             if self.subtree_contains(id, cur) {
                 return Err(CrushError::NoLocation);
             }
+
             let mut items: Vec<_> = b.items_with_weights().collect();
             items.push((cur, 0));
             self.set_bucket_items(id, &items);
             break;
         }
+
         let holders: Vec<i32> = loc.values().filter_map(|n| self.item_id(n)).collect();
         let holders: Vec<i32> = holders
             .into_iter()
@@ -462,9 +505,11 @@ impl CrushMap {
         if holders.is_empty() {
             return Err(CrushError::NoLocation);
         }
+
         for h in holders {
             self.set_weight_in(h, item, weight, item >= 0);
         }
+
         if item >= 0 {
             let n = item.checked_add(1).ok_or(CrushError::Range("device id"))?;
             self.max_devices = self.max_devices.max(n);
@@ -495,6 +540,7 @@ impl CrushMap {
         if self.is_at(item, loc) {
             return Ok(false);
         }
+
         let weight = if self.is_linked(item) { self.item_weight(item).unwrap_or(weight) } else { weight };
         let mut next = self.clone();
         next.unlink_everywhere(item);
@@ -522,9 +568,11 @@ impl CrushMap {
                 }
                 self.name_map.insert(item, name.to_owned());
             }
+
             self.set_item_weight(item, weight)?;
             return Ok(true);
         }
+
         let mut next = self.clone();
         next.unlink_everywhere(item);
         next.insert_item_at(item, weight, name, loc)?;
@@ -559,10 +607,12 @@ impl CrushMap {
         if self.subtree_contains(a, b) || self.subtree_contains(b, a) {
             return Err(CrushError::Loop(self.item_name(a).unwrap_or_default().to_owned()));
         }
+
         let items_a: Vec<_> = ba.items_with_weights().collect();
         let items_b: Vec<_> = bb.items_with_weights().collect();
         self.set_bucket_items(a, &items_b);
         self.set_bucket_items(b, &items_a);
+
         let na = self.name_map.remove(&a);
         let nb = self.name_map.remove(&b);
         na.map(|n| self.name_map.insert(b, n));
@@ -570,6 +620,7 @@ impl CrushMap {
         for id in [a, b] {
             self.push_weight_up(id);
         }
+
         self.rebuild_classes();
         Ok(())
     }
@@ -613,6 +664,7 @@ impl CrushMap {
         } else if !self.is_linked(item) && !self.name_map.contains_key(&item) {
             return Err(CrushError::NoSuchItem(item));
         }
+
         self.unlink_everywhere(item);
         self.drop_item(item);
         self.rebuild_classes();
@@ -625,9 +677,11 @@ impl CrushMap {
         if parents.is_empty() {
             return Err(CrushError::NoSuchItem(item));
         }
+
         for p in parents {
             self.unlink(item, p);
         }
+
         if item >= 0 && !self.parents(item).any(|p| !self.is_shadow(p)) {
             self.drop_item(item);
         }
@@ -643,6 +697,7 @@ impl CrushMap {
                 args.remove(&((-1 - item) as u32));
             }
         }
+
         self.name_map.remove(&item);
         self.class_map.remove(&item);
     }
@@ -664,6 +719,7 @@ impl CrushMap {
         if self.item_id(to).is_some() {
             return Err(CrushError::NameInUse(to.to_owned()));
         }
+
         self.name_map.insert(id, to.to_owned());
         self.rebuild_classes();
         Ok(())
@@ -682,16 +738,19 @@ impl CrushMap {
         if self.rule_id(name).is_some() {
             return Err(CrushError::NameInUse(name.to_owned()));
         }
+
         let mut take = self.id_of(root)?;
         let kind = match failure_domain {
             "" => 0,
             t => self.type_id(t).ok_or_else(|| CrushError::NoSuchType(t.to_owned()))?,
         };
+
         if let Some(class) = class.filter(|c| !c.is_empty()) {
             let id = self.class_id(class).ok_or_else(|| CrushError::NoSuchClass(class.to_owned()))?;
             let shadow = self.class_bucket.get(&take).and_then(|m| m.get(&id));
             take = *shadow.ok_or_else(|| CrushError::NoSuchClass(class.to_owned()))?;
         }
+
         let pool_type = if mode == RuleMode::Firstn { 1 } else { 3 };
         self.add_rule_taking(name, take, kind, mode, pool_type)
     }
@@ -711,12 +770,14 @@ impl CrushMap {
             steps.push(step(op::SET_CHOOSE_TRIES, 100, 0));
         }
         steps.push(step(op::TAKE, take, 0));
+
         let choose = match (mode, kind) {
             (RuleMode::Firstn, 0) => op::CHOOSE_FIRSTN,
             (RuleMode::Firstn, _) => op::CHOOSELEAF_FIRSTN,
             (RuleMode::Indep, 0) => op::CHOOSE_INDEP,
             (RuleMode::Indep, _) => op::CHOOSELEAF_INDEP,
         };
+
         steps.push(step(choose, 0, kind));
         steps.push(step(op::EMIT, 0, 0));
         let (min_size, max_size) = if mode == RuleMode::Firstn { (1, 10) } else { (3, 20) };
@@ -730,6 +791,7 @@ impl CrushMap {
         if id == self.rules.len() {
             self.rules.push(None);
         }
+
         self.rules[id] = Some(rule);
         self.rule_name_map.insert(id as i32, name.to_owned());
         Ok(id as i32)
@@ -741,6 +803,7 @@ impl CrushMap {
         if let Some(slot) = self.rules.get_mut(id as usize) {
             *slot = None;
         }
+
         self.rule_name_map.remove(&id);
         self.rebuild_classes();
         Ok(id)
@@ -765,6 +828,7 @@ impl CrushMap {
         if keep {
             self.tunables.straw_calc_version = straw;
         }
+
         true
     }
 

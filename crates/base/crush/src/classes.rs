@@ -15,19 +15,23 @@ impl CrushMap {
     pub fn class_id(&self, name: &str) -> Option<i32> {
         self.class_name.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }
+
     pub fn device_class(&self, device: i32) -> Option<&str> {
         self.class_name.get(self.class_map.get(&device)?).map(String::as_str)
     }
+
     /// True for a bucket of a shadow tree.
     pub fn is_shadow(&self, id: i32) -> bool {
         id < 0 && self.name_map.get(&id).is_some_and(|n| n.contains('~'))
     }
+
     /// For a shadow bucket: the bucket that it shadows and the class id.
     pub fn shadow_of(&self, id: i32) -> Option<(i32, i32)> {
         self.class_bucket
             .iter()
             .find_map(|(orig, m)| m.iter().find(|(_, s)| **s == id).map(|(class, _)| (*orig, *class)))
     }
+
     /// Ids of a class's devices.
     pub fn devices_of_class(&self, class: &str) -> Vec<i32> {
         let Some(id) = self.class_id(class) else { return Vec::new() };
@@ -43,11 +47,13 @@ impl CrushMap {
         if !crate::builder::is_valid_name(class) {
             return Err(CrushError::BadName(class.to_owned()));
         }
+
         match self.device_class(device) {
             Some(now) if now == class => return Ok(false),
             Some(now) => return Err(CrushError::ClassBound { osd: device, class: now.to_owned() }),
             None => {}
         }
+
         let id = self.class_id_or_new(class);
         self.class_map.insert(device, id);
         self.rebuild_classes();
@@ -83,6 +89,7 @@ impl CrushMap {
         if self.class_id(to).is_some() {
             return Err(CrushError::NameInUse(to.to_owned()));
         }
+
         self.class_name.insert(id, to.to_owned());
         let suffix = format!("~{from}");
         for name in self.name_map.values_mut() {
@@ -90,6 +97,7 @@ impl CrushMap {
                 *name = format!("{base}~{to}");
             }
         }
+
         Ok(())
     }
 
@@ -108,18 +116,21 @@ impl CrushMap {
         if self.class_name.is_empty() && self.class_bucket.is_empty() {
             return;
         }
+
         let old = self.class_bucket.clone();
         let dead: Vec<i32> = self.class_name.keys().copied().filter(|c| self.is_dead_class(*c)).collect();
         for class in dead {
             self.class_name.remove(&class);
             self.class_map.retain(|_, c| *c != class);
         }
+
         let shadows: Vec<i32> =
             self.buckets.iter().flatten().map(|b| b.id).filter(|id| self.is_shadow(*id)).collect();
         for id in shadows {
             self.drop_item(id);
         }
         self.class_bucket.clear();
+
         let mut used: BTreeSet<i32> = old.values().flat_map(|m| m.values().copied()).collect();
         let mut sums = SetSums::new();
         let classes: Vec<i32> = self.class_name.keys().copied().collect();
@@ -142,6 +153,7 @@ impl CrushMap {
         if let Some(done) = self.class_bucket.get(&original).and_then(|m| m.get(&class)) {
             return Some(*done);
         }
+
         let from = self.bucket(original)?.clone();
         let name = format!("{}~{}", self.item_name(original)?, self.class_name.get(&class)?);
         let mut items = Vec::new();
@@ -157,6 +169,7 @@ impl CrushMap {
                 origin.push(pos);
             }
         }
+
         let id = match old.get(&original).and_then(|m| m.get(&class)) {
             Some(id) => *id,
             None => {
@@ -168,6 +181,7 @@ impl CrushMap {
                 id
             }
         };
+
         let mut copy = Bucket::new(id, from.kind, from.alg(), &items, self.tunables.straw_calc_version);
         copy.hash = from.hash;
         self.put_bucket(copy);
@@ -198,12 +212,14 @@ impl CrushMap {
                     below.get(&item).and_then(|s| s.get(position).copied()).unwrap_or(0)
                 }
             };
+
             let sets: Vec<Vec<u32>> = arg
                 .weight_set
                 .iter()
                 .enumerate()
                 .map(|(position, set)| (0..items.len()).map(|at| entry(position, set, at)).collect())
                 .collect();
+
             let sum = |set: &Vec<u32>| set.iter().fold(0u32, |s, w| s.wrapping_add(*w));
             below.insert(id, sets.iter().map(sum).collect());
             args.insert((-1 - id) as u32, ChooseArg { weight_set: sets, ids: Vec::new() });

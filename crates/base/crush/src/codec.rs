@@ -36,6 +36,7 @@ impl Encode for CrushMap {
         e.count(self.buckets.len());
         e.count(self.rules.len());
         e.i32(self.max_devices);
+
         for (i, b) in self.buckets.iter().enumerate() {
             match b {
                 None => e.u32(0),
@@ -45,6 +46,7 @@ impl Encode for CrushMap {
                 }
             }
         }
+
         for r in &self.rules {
             e.u32(r.is_some() as u32);
             if let Some(r) = r {
@@ -57,9 +59,11 @@ impl Encode for CrushMap {
                 }
             }
         }
+
         e.put(&self.type_map);
         e.put(&self.name_map);
         e.put(&self.rule_name_map);
+
         let t = &self.tunables;
         e.u32(t.choose_local_tries);
         e.u32(t.choose_local_fallback_tries);
@@ -68,9 +72,11 @@ impl Encode for CrushMap {
         e.u8(t.chooseleaf_vary_r);
         e.u8(t.straw_calc_version);
         e.u32(t.allowed_bucket_algs);
+
         if e.has(FEATURE_TUNABLES5) {
             e.u8(t.chooseleaf_stable);
         }
+
         if luminous {
             e.put(&self.class_map);
             e.put(&self.class_name);
@@ -88,15 +94,18 @@ fn encode_bucket(e: &mut Encoder, b: &Bucket, weights_instead: Option<&Vec<u32>>
     e.u8(b.hash);
     e.u32(b.weight);
     e.count(b.items.len());
+
     for i in &b.items {
         e.i32(*i);
     }
+
     let pairs = |e: &mut Encoder, a: &[u32], b: &[u32]| {
         for (a, b) in a.iter().zip(b) {
             e.u32(*a);
             e.u32(*b);
         }
     };
+
     match &b.data {
         BucketData::Uniform { item_weight } => e.u32(*item_weight),
         BucketData::List { item_weights, sum_weights } => pairs(e, item_weights, sum_weights),
@@ -133,33 +142,40 @@ impl Decode for CrushMap {
         if magic != MAGIC {
             return Err(invalid("crush magic", magic));
         }
+
         let n_buckets = d.u32()? as usize;
         let n_rules = d.u32()?;
         let mut m = CrushMap { max_devices: d.i32()?, tunables: Tunables::LEGACY, ..CrushMap::default() };
         if n_buckets.saturating_mul(4) > d.remaining() {
             return Err(DencError::Short { what: "crush buckets", need: n_buckets * 4, have: d.remaining() });
         }
+
         if n_rules > RULES_MAX {
             return Err(invalid("crush rule count", n_rules));
         }
         if m.max_devices < 0 {
             return Err(invalid("crush max_devices", m.max_devices));
         }
+
         for i in 0..n_buckets {
             m.buckets.push(decode_bucket(d, i)?);
         }
+
         for _ in 0..n_rules {
             m.rules.push(decode_rule(d)?);
         }
+
         m.type_map = decode_names(d)?;
         m.name_map = decode_names(d)?;
         m.rule_name_map = decode_names(d)?;
         decode_tunables(d, &mut m.tunables)?;
+
         if !d.is_empty() {
             m.class_map = d.get()?;
             m.class_name = d.get()?;
             m.class_bucket = d.get()?;
         }
+
         if !d.is_empty() {
             m.choose_args = decode_choose_args(d)?;
         }
@@ -174,21 +190,27 @@ fn decode_tunables(d: &mut Decoder<'_>, t: &mut Tunables) -> Result<(), DencErro
         t.choose_local_fallback_tries = d.u32()?;
         t.choose_total_tries = d.u32()?;
     }
+
     if !d.is_empty() {
         t.chooseleaf_descend_once = d.u32()?;
     }
+
     if !d.is_empty() {
         t.chooseleaf_vary_r = d.u8()?;
     }
+
     if !d.is_empty() {
         t.straw_calc_version = d.u8()?;
     }
+
     if !d.is_empty() {
         t.allowed_bucket_algs = d.u32()?;
     }
+
     if !d.is_empty() {
         t.chooseleaf_stable = d.u8()?;
     }
+
     Ok(())
 }
 
@@ -197,20 +219,24 @@ fn decode_bucket(d: &mut Decoder<'_>, slot: usize) -> Result<Option<Bucket>, Den
     if alg == 0 {
         return Ok(None);
     }
+
     let id = d.i32()?;
     if id >= 0 || (-1 - id) as usize != slot {
         return Err(invalid("crush bucket id", id));
     }
+
     let kind = d.u16()?;
     let alg_again = d.u8()?;
     let alg = BucketAlg::from_u8(alg_again)
         .filter(|a| *a as u32 == alg)
         .ok_or_else(|| invalid("crush bucket algorithm", alg))?;
+
     let hash = d.u8()?;
     let weight = d.u32()?;
     let n = d.count("crush bucket items", 4)?;
     let items = (0..n).map(|_| d.i32()).collect::<Result<Vec<_>, _>>()?;
     let words = |d: &mut Decoder<'_>, n: usize| (0..n).map(|_| d.u32()).collect::<Result<Vec<_>, _>>();
+
     let pairs = |d: &mut Decoder<'_>| -> Result<(Vec<u32>, Vec<u32>), DencError> {
         let mut a = Vec::with_capacity(n);
         let mut b = Vec::with_capacity(n);
@@ -220,6 +246,7 @@ fn decode_bucket(d: &mut Decoder<'_>, slot: usize) -> Result<Option<Bucket>, Den
         }
         Ok((a, b))
     };
+
     let data = match alg {
         BucketAlg::Uniform => BucketData::Uniform { item_weight: d.u32()? },
         BucketAlg::List => {
@@ -247,10 +274,12 @@ fn decode_rule(d: &mut Decoder<'_>) -> Result<Option<Rule>, DencError> {
     if d.u32()? == 0 {
         return Ok(None);
     }
+
     let n = d.u32()? as usize;
     if n > STEPS_MAX {
         return Err(invalid("crush rule steps", n as u32));
     }
+
     let [ruleset, kind, min_size, max_size] = d.get::<[u8; 4]>()?;
     let steps = (0..n)
         .map(|_| Ok(Step { op: d.u32()?, arg1: d.i32()?, arg2: d.i32()? }))
@@ -272,9 +301,11 @@ fn decode_names(d: &mut Decoder<'_>) -> Result<BTreeMap<i32, String>, DencError>
                 return Err(DencError::Invalid { what: "empty crush name", value: key as u32 as u64 });
             }
         }
+
         let s = std::str::from_utf8(d.raw(len)?).map_err(|_| DencError::Utf8 { what: "crush name" })?;
         m.insert(key, s.to_owned());
     }
+
     Ok(m)
 }
 
@@ -291,6 +322,7 @@ fn decode_choose_args(d: &mut Decoder<'_>) -> Result<BTreeMap<i64, ChooseArgs>, 
         }
         all.insert(key, args);
     }
+
     Ok(all)
 }
 
@@ -314,6 +346,7 @@ impl CrushMap {
                 BucketData::Straw { item_weights, straws } => item_weights.len() == n && straws.len() == n,
                 BucketData::Straw2 { item_weights } => item_weights.len() == n,
             };
+
             if !fits {
                 return Err(invalid("crush bucket arrays", b.id));
             }
@@ -321,6 +354,7 @@ impl CrushMap {
                 return Err(invalid("crush child of bucket", b.id));
             }
         }
+
         for (bucket, arg) in self.choose_args.values().flatten() {
             let Some(Some(b)) = self.buckets.get(*bucket as usize) else {
                 return Err(invalid("crush choose_arg bucket", *bucket));
@@ -331,6 +365,7 @@ impl CrushMap {
                 return Err(invalid("crush choose_arg size", *bucket));
             }
         }
+
         self.check_depth()
     }
 
@@ -339,12 +374,14 @@ impl CrushMap {
         const NEW: u8 = 0;
         const OPEN: u8 = 1;
         const DONE: u8 = 2;
+
         let mut state = vec![NEW; self.buckets.len()];
         let mut height = vec![0usize; self.buckets.len()];
         for root in 0..self.buckets.len() {
             if state[root] != NEW {
                 continue;
             }
+
             state[root] = OPEN;
             let mut stack = vec![(root, 0usize)];
             while let Some((slot, next)) = stack.pop() {
@@ -358,6 +395,7 @@ impl CrushMap {
                     continue;
                 };
                 stack.push((slot, at + 1));
+
                 let to = (-1 - items[at]) as usize;
                 match state[to] {
                     OPEN => return Err(invalid("crush cycle through bucket", items[at])),
@@ -368,10 +406,12 @@ impl CrushMap {
                     }
                 }
             }
+
             if height[root] >= DEPTH_MAX {
                 return Err(invalid("crush depth", height[root] as u32));
             }
         }
+
         Ok(())
     }
 }

@@ -31,21 +31,27 @@ impl CrushMap {
         {
             f |= TUNABLES;
         }
+
         if t.chooseleaf_descend_once != 0 {
             f |= TUNABLES2;
         }
+
         if t.chooseleaf_vary_r != 0 {
             f |= TUNABLES3;
         }
+
         if t.chooseleaf_stable != 0 {
             f |= TUNABLES5;
         }
+
         if self.buckets.iter().flatten().any(|b| b.alg() == BucketAlg::Straw2) {
             f |= V4;
         }
+
         if self.has_incompat_choose_args() {
             f |= CHOOSE_ARGS;
         }
+
         f
     }
 

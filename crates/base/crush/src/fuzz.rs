@@ -12,6 +12,7 @@ pub fn fuzz_crush_map(data: &[u8]) {
     let back = CrushMap::from_bytes(&again).expect("what was encoded from a valid map decodes");
     assert_eq!(back.buckets, map.buckets);
     let weights = [0x10000, 0x8000, 0, 0x10000];
+
     // One: a placement by a hostile map may cost all the work that the mapper allows, and this may run
     // without optimization.
     if let Some(rule) = data.len().checked_rem(map.rules.len()) {

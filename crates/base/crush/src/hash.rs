@@ -15,6 +15,7 @@ fn mix(a: &mut u32, b: &mut u32, c: &mut u32) {
             *$p = $p.wrapping_sub(*$q).wrapping_sub(*$r) ^ (*$r >> $s);
         };
     }
+
     line!(a, b, c, >> 13);
     line!(b, c, a, << 8);
     line!(c, a, b, >> 13);
@@ -60,6 +61,7 @@ pub fn hash32_3(a: u32, b: u32, c: u32) -> u32 {
     let mut b = b;
     let mut c = c;
     let mut x = X;
+
     let mut y = Y;
     mix(&mut a, &mut b, &mut h);
     mix(&mut c, &mut x, &mut h);
@@ -79,6 +81,7 @@ pub fn hash32_4(a: u32, b: u32, c: u32, d: u32) -> u32 {
     let mut d = d;
     let mut x = X;
     let mut y = Y;
+
     mix(&mut a, &mut b, &mut h);
     mix(&mut c, &mut d, &mut h);
     mix(&mut a, &mut x, &mut h);
@@ -93,6 +96,7 @@ pub fn hash32_5(a: u32, b: u32, c: u32, d: u32, e: u32) -> u32 {
     let mut h = SEED ^ a ^ b ^ c ^ d ^ e;
     let mut a = a;
     let mut b = b;
+
     let mut c = c;
     let mut d = d;
     let mut e = e;
@@ -100,6 +104,7 @@ pub fn hash32_5(a: u32, b: u32, c: u32, d: u32, e: u32) -> u32 {
     let mut y = Y;
     mix(&mut a, &mut b, &mut h);
     mix(&mut c, &mut d, &mut h);
+
     mix(&mut e, &mut x, &mut h);
     mix(&mut y, &mut a, &mut h);
     mix(&mut b, &mut x, &mut h);

@@ -23,6 +23,7 @@ pub(crate) fn crush_ln(draw: u32) -> u64 {
         x <<= bits;
         exponent -= u64::from(bits);
     }
+
     let k = (x >> 8) as usize - 128;
     let low = (u64::from(x).wrapping_mul(RH[k]) >> 48) & 0xff;
     (exponent << 44) + ((LH[k] + LL[low as usize]) >> 4)

@@ -30,6 +30,7 @@ pub enum BucketAlg {
     /// Straws drawn from an exponential distribution; the default.
     Straw2 = 5,
 }
+
 impl BucketAlg {
     /// From the number in a map.
     pub fn from_u8(n: u8) -> Option<BucketAlg> {
@@ -42,6 +43,7 @@ impl BucketAlg {
             _ => return None,
         })
     }
+
     /// The name in text maps and dumps.
     pub fn name(self) -> &'static str {
         match self {
@@ -197,6 +199,7 @@ pub struct Tunables {
     /// Leaf choice does not depend on the replica's position.
     pub chooseleaf_stable: u8,
 }
+
 impl Tunables {
     /// Argonaut's values, what a map without tunables means.
     pub const LEGACY: Tunables = Tunables {
@@ -241,6 +244,7 @@ impl Tunables {
         })
     }
 }
+
 impl Default for Tunables {
     fn default() -> Self {
         Tunables::DEFAULT
@@ -293,16 +297,19 @@ impl CrushMap {
         }
         self.buckets.get((-1 - id) as usize)?.as_ref()
     }
+
     pub(crate) fn bucket_mut(&mut self, id: i32) -> Option<&mut Bucket> {
         if id >= 0 {
             return None;
         }
         self.buckets.get_mut((-1 - id) as usize)?.as_mut()
     }
+
     /// The rule with this id.
     pub fn rule(&self, id: i32) -> Option<&Rule> {
         self.rules.get(usize::try_from(id).ok()?)?.as_ref()
     }
+
     /// Alternative weights for a pool: its own, else the default set (`choose_args_get_with_fallback`).
     pub fn choose_args_for(&self, pool: i64) -> Option<&ChooseArgs> {
         self.choose_args.get(&pool).or_else(|| self.choose_args.get(&DEFAULT_CHOOSE_ARGS))

@@ -42,6 +42,7 @@ struct Choose {
 fn hashed3(b: &Bucket, x: u32, y: u32, z: u32) -> u32 {
     if b.hash == 0 { hash32_3(x, y, z) } else { 0 }
 }
+
 fn hashed4(b: &Bucket, x: u32, y: u32, z: u32, w: u32) -> u32 {
     if b.hash == 0 { hash32_4(x, y, z, w) } else { 0 }
 }
@@ -54,6 +55,7 @@ fn perm_choose(b: &Bucket, x: u32, r: u32) -> i32 {
     if pr == 0 {
         return b.items[swap(0) as usize];
     }
+
     let mut perm: SmallVec<[u32; 64]> = (0..size).collect();
     for p in 0..=pr {
         // There is nothing to swap the last one with.
@@ -61,6 +63,7 @@ fn perm_choose(b: &Bucket, x: u32, r: u32) -> i32 {
             perm.swap(p as usize, (p + swap(p)) as usize);
         }
     }
+
     b.items[perm[pr as usize] as usize]
 }
 
@@ -71,6 +74,7 @@ fn list_choose(b: &Bucket, item_weights: &[u32], sum_weights: &[u32], x: u32, r:
             return b.items[i];
         }
     }
+
     b.items[0]
 }
 
@@ -82,6 +86,7 @@ fn tree_choose(b: &Bucket, node_weights: &[u32], x: u32, r: u32) -> i32 {
         let left = n - half;
         n = if t < u64::from(node_weights[left as usize]) { left } else { n + half };
     }
+
     // A tree whose weights are all zero can lead beyond the items; stock reads past the array there.
     b.items.get((n >> 1) as usize).copied().unwrap_or(ITEM_NONE)
 }
@@ -95,6 +100,7 @@ fn straw_choose(b: &Bucket, straws: &[u32], x: u32, r: u32) -> i32 {
             (high, high_draw) = (i, draw);
         }
     }
+
     b.items[high]
 }
 
@@ -109,6 +115,7 @@ fn straw2_choose(b: &Bucket, own: &[u32], x: u32, r: u32, arg: Option<&ChooseArg
             ids = &arg.ids;
         }
     }
+
     let mut high = 0;
     let mut high_draw = i64::MIN;
     for (i, (id, weight)) in ids.iter().zip(weights).enumerate() {
@@ -120,6 +127,7 @@ fn straw2_choose(b: &Bucket, own: &[u32], x: u32, r: u32, arg: Option<&ChooseArg
             (high, high_draw) = (i, draw);
         }
     }
+
     b.items[high]
 }
 
@@ -190,6 +198,7 @@ impl<'a> Ctx<'a> {
             if !self.spend(b.items.len()) {
                 return Found::Bad;
             }
+
             let item = pick(self, b);
             match self.kind_of(item) {
                 None => return Found::Bad,
@@ -201,6 +210,7 @@ impl<'a> Ctx<'a> {
                 },
             }
         }
+
         Found::Bad
     }
 
@@ -221,12 +231,14 @@ impl<'a> Ctx<'a> {
             if self.work == 0 {
                 return;
             }
+
             if let Some(item) = self.firstn_one(bucket, c, out, out_base, left, leaves.as_deref_mut(), rep) {
                 out.push(item);
                 left -= 1;
             } else if !self.spend(0) {
                 return;
             }
+
             rep += 1;
         }
     }
@@ -257,6 +269,7 @@ impl<'a> Ctx<'a> {
                     ctx.choose(b, r, outpos)
                 }
             });
+
             let (inside, collide) = match found {
                 Found::Bad => return None,
                 Found::Empty(b) => (b, false),
@@ -270,6 +283,7 @@ impl<'a> Ctx<'a> {
             };
             ftotal += 1;
             flocal += 1;
+
             let retry_bucket = collide && flocal <= self.local_tries
                 || fallback > 0 && flocal <= (inside.items.len() as u32).saturating_add(fallback);
             if retry_bucket {
@@ -305,16 +319,20 @@ impl<'a> Ctx<'a> {
                 let base = leaves.len() - outpos;
                 let before = leaves.len();
                 self.firstn(below, sub, leaves, base, left.min(1), None, first_rep);
+
                 if leaves.len() == before {
                     return false;
                 }
             }
+
             if item >= 0 && self.is_out(item) {
                 leaves.pop();
                 return false;
             }
+
             return true;
         }
+
         item < 0 || !self.is_out(item)
     }
 
@@ -331,6 +349,7 @@ impl<'a> Ctx<'a> {
         if let Some(l) = leaves.as_deref_mut() {
             l[range.clone()].fill(ITEM_UNDEF);
         }
+
         let mut left = range.len();
         let mut ftotal = 0u32;
         while left > 0 && ftotal < c.tries && self.work > 0 {
@@ -338,6 +357,7 @@ impl<'a> Ctx<'a> {
                 if out[rep] != ITEM_UNDEF {
                     continue;
                 }
+
                 match self.indep_one(bucket, c, out, rep, range.clone(), leaves.as_deref_mut(), ftotal) {
                     Some(item) => {
                         out[rep] = item;
@@ -348,8 +368,10 @@ impl<'a> Ctx<'a> {
                     }
                 }
             }
+
             ftotal += 1;
         }
+
         let undef_to_none = |v: &mut [i32]| {
             v.iter_mut().filter(|i| **i == ITEM_UNDEF).for_each(|i| *i = ITEM_NONE);
         };
@@ -381,6 +403,7 @@ impl<'a> Ctx<'a> {
             r = (rep as u32).wrapping_add(c.parent_r).wrapping_add(stride.wrapping_mul(ftotal));
             ctx.choose(b, r, position)
         });
+
         let item = match found {
             Found::Empty(_) => return None,
             Found::Bad => {
@@ -391,9 +414,11 @@ impl<'a> Ctx<'a> {
             }
             Found::Item(item, _) => item,
         };
+
         if out[range].contains(&item) {
             return None;
         }
+
         if let Some(leaves) = leaves {
             if item >= 0 {
                 leaves[rep] = item;
@@ -406,9 +431,11 @@ impl<'a> Ctx<'a> {
                 }
             }
         }
+
         if item >= 0 && self.is_out(item) {
             return None;
         }
+
         Some(item)
     }
 }
@@ -441,6 +468,7 @@ impl CrushMap {
     ) {
         result.clear();
         let Some(rule) = self.rule(rule) else { return };
+
         // Pool sizes are bytes on the wire; larger results only come from tools.
         let result_max = result_max.min(4096);
         let t = &self.tunables;
@@ -455,6 +483,7 @@ impl CrushMap {
             stable: t.chooseleaf_stable != 0,
             work: WORK_MAX,
         };
+
         // The stored number counts retries, the loop counts tries.
         let mut tries = t.choose_total_tries.saturating_add(1);
         let mut leaf_tries = 0u32;
@@ -485,6 +514,7 @@ impl CrushMap {
                 _ => {}
             }
         }
+
         if ctx.work == 0 {
             result.clear();
         }
@@ -496,6 +526,7 @@ impl<'a> Ctx<'a> {
     fn choose_step(&mut self, s: &Step, w: &Ints, result_max: usize, tries: u32, leaf_tries: u32) -> Ints {
         let firstn = matches!(s.op, op::CHOOSE_FIRSTN | op::CHOOSELEAF_FIRSTN);
         let leaf = matches!(s.op, op::CHOOSELEAF_FIRSTN | op::CHOOSELEAF_INDEP);
+
         // 0 and below are relative to the size that is asked for.
         let numrep = if s.arg1 > 0 { s.arg1 } else { s.arg1.saturating_add(result_max as i32) };
         let mut out = Ints::new();
@@ -503,6 +534,7 @@ impl<'a> Ctx<'a> {
         if numrep <= 0 {
             return out;
         }
+
         for from in w {
             let Some(bucket) = self.map.bucket(*from) else { continue };
             let base = out.len();
@@ -513,6 +545,7 @@ impl<'a> Ctx<'a> {
                 (0, false) => 1,
                 (n, _) => n,
             };
+
             let c = Choose { numrep, kind: s.arg2, tries, recurse_tries, parent_r: 0 };
             if firstn {
                 let l = leaf.then_some(&mut leaves);
@@ -526,6 +559,7 @@ impl<'a> Ctx<'a> {
                 self.indep(bucket, c, &mut out[base..], 0..n, leaf.then_some(&mut leaves[base..]));
             }
         }
+
         if leaf { leaves } else { out }
     }
 }
@@ -540,6 +574,7 @@ mod tests {
     fn tries_without_end_in_an_empty_bucket_come_to_an_end() {
         let mut m = CrushMap::new_default(1);
         m.tunables.choose_total_tries = u32::MAX;
+
         let run = |m: &CrushMap, op: u32| {
             let mut m = m.clone();
             let take = Step { op: op::TAKE, arg1: -1, arg2: 0 };
@@ -547,9 +582,11 @@ mod tests {
             m.rules = vec![Some(Rule { ruleset: 0, kind: 1, min_size: 1, max_size: 10, steps })];
             m.do_rule(0, 7, 3, &[], None)
         };
+
         for op in [op::CHOOSE_FIRSTN, op::CHOOSELEAF_FIRSTN, op::CHOOSE_INDEP, op::CHOOSELEAF_INDEP] {
             assert_eq!(run(&m, op), [0i32; 0]);
         }
+
         // With the usual tries it is just empty, or full of holes.
         m.tunables.choose_total_tries = 50;
         assert_eq!(run(&m, op::CHOOSE_FIRSTN), [0i32; 0]);

@@ -11,6 +11,7 @@ impl CrushMap {
         if self.choose_args.contains_key(&key) {
             return false;
         }
+
         let one = |b: &Bucket| {
             let weights: Vec<u32> = b.items_with_weights().map(|(_, w)| w).collect();
             ChooseArg { weight_set: vec![weights; positions], ids: Vec::new() }
@@ -37,10 +38,12 @@ impl CrushMap {
         if positions != weights.len() {
             return Err(CrushError::Range("number of weights"));
         }
+
         let parents: Vec<i32> = self.parents(item).collect();
         for p in &parents {
             self.set_in_bucket(key, *p, item, weights);
         }
+
         Ok(parents.len())
     }
 
@@ -53,9 +56,11 @@ impl CrushMap {
         if arg.weight_set.len() != weights.len() {
             arg.weight_set = vec![own; weights.len()];
         }
+
         for (set, w) in arg.weight_set.iter_mut().zip(weights) {
             set[at] = *w;
         }
+
         let sums: Vec<u32> =
             arg.weight_set.iter().map(|s| s.iter().fold(0u32, |a, w| a.wrapping_add(*w))).collect();
         let parents: Vec<i32> = self.parents(bucket).collect();
@@ -77,12 +82,14 @@ impl CrushMap {
     fn reweight_below(&mut self, id: i32, depth: usize) -> u32 {
         let Some(b) = self.bucket(id) else { return 0 };
         let mut items: Vec<(i32, u32)> = b.items_with_weights().collect();
+
         // Checked maps have no loops.
         if depth < 64 {
             for (item, w) in items.iter_mut().filter(|(i, _)| *i < 0) {
                 *w = self.reweight_below(*item, depth + 1);
             }
         }
+
         self.set_bucket_items(id, &items);
         self.bucket(id).map_or(0, |b| b.weight)
     }
@@ -96,6 +103,7 @@ impl CrushMap {
                 n += 1;
             }
         }
+
         n
     }
 }
@@ -112,6 +120,7 @@ mod tests {
                 Location::from([("host".into(), format!("h{}", i / 2)), ("root".into(), "default".into())]);
             c.create_or_move(i, 65536, &format!("osd.{i}"), &loc).expect("a place");
         }
+
         c
     }
 
@@ -122,10 +131,12 @@ mod tests {
         assert_eq!(c.weight_set_positions(7), Some(2));
         assert_eq!(c.set_weight_set(7, 0, &[10, 20]).expect("set"), 1);
         assert!(c.set_weight_set(7, 0, &[10]).is_err() && c.set_weight_set(8, 0, &[1]).is_err());
+
         let host = c.item_id("h0").expect("h0");
         let root = c.item_id("default").expect("root");
         let sets = &c.choose_args[&7];
         assert_eq!(sets[&((-1 - host) as u32)].weight_set, [[10, 65536], [20, 65536]]);
+
         let of_root = &sets[&((-1 - root) as u32)].weight_set;
         let at = c.bucket(root).expect("root").items.iter().position(|i| *i == host).expect("there");
         assert_eq!((of_root[0][at], of_root[1][at]), (65546, 65556));

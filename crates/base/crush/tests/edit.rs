@@ -15,6 +15,7 @@ fn sample() -> CrushMap {
         assert!(m.create_or_move(osd, 0x10000, &format!("osd.{osd}"), &loc(&host)).unwrap());
         m.set_device_class(osd, if osd % 2 == 0 { "hdd" } else { "ssd" }).unwrap();
     }
+
     m
 }
 
@@ -23,8 +24,10 @@ fn weights_and_shadow_trees_follow_every_edit() {
     let mut m = sample();
     let root = m.item_id("default").unwrap();
     assert_eq!(m.bucket(root).unwrap().weight, 6 * 0x10000);
+
     let shadow = m.item_id("default~ssd").unwrap();
     assert_eq!(m.bucket(shadow).unwrap().weight, 3 * 0x10000);
+
     m.set_item_weight(1, 0x20000).unwrap();
     assert_eq!(m.bucket(root).unwrap().weight, 7 * 0x10000);
     assert_eq!(m.item_id("default~ssd"), Some(shadow), "shadow ids stay");
@@ -32,11 +35,13 @@ fn weights_and_shadow_trees_follow_every_edit() {
     assert!(!m.create_or_move(1, 0x10000, "osd.1", &loc("h0")).unwrap(), "already there");
     assert!(m.create_or_move(1, 0x10000, "osd.1", &loc("h9")).unwrap());
     assert_eq!(m.item_weight(1), Some(0x20000), "a move keeps the weight");
+
     let rule = m.add_simple_rule("fast", "default", "host", Some("ssd"), RuleMode::Firstn).unwrap();
     for x in 0..200 {
         let osds = m.do_rule(rule, x, 3, &[0x10000; 6], None);
         assert!(osds.iter().all(|o| o % 2 == 1), "{osds:?}");
     }
+
     let bytes = denc::to_bytes(&m, Features::ALL);
     assert_eq!(CrushMap::from_bytes(&bytes).unwrap(), m);
 }
@@ -50,6 +55,7 @@ fn refused_edits_leave_the_map_alone() {
     assert!(matches!(m.insert_item(7, 1, "osd.1", &loc("h0")), Err(CrushError::NameInUse(_))));
     assert!(matches!(m.insert_item(7, 1, "osd.7", &Location::new()), Err(CrushError::NoLocation)));
     assert!(matches!(m.add_bucket("x y", "host"), Err(CrushError::BadName(_))));
+
     let root = m.item_id("default").unwrap();
     assert!(m.move_bucket(root, &[("host".to_owned(), "h0".to_owned())].into()).is_err());
     assert_eq!(m, before);
@@ -71,6 +77,7 @@ fn truncated_and_spoiled_maps_do_not_panic() {
     for n in 0..bytes.len() {
         crush::fuzz::fuzz_crush_map(&bytes[..n]);
     }
+
     let mut rng = rng::Rng::new(5);
     for _ in 0..800 {
         let mut bad = bytes.to_vec();

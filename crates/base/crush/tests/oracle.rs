@@ -16,10 +16,12 @@ fn have_tool() -> bool {
 }
 
 struct Dir(tempfile::TempDir);
+
 impl Dir {
     fn new() -> Dir {
         Dir(tempfile::tempdir().unwrap())
     }
+
     fn path(&self, f: &str) -> String {
         self.0.path().join(f).to_str().unwrap().to_owned()
     }
@@ -52,6 +54,7 @@ fn check_lines(
         assert_eq!(got, want, "{what}: rule {rule} x {x} reps {reps}");
         n += 1;
     }
+
     n
 }
 
@@ -79,6 +82,7 @@ fn compare(path: &str, rules: i32, reps: &[usize], args: Option<i64>) -> usize {
                 }
             }
         }
+
         for rule in 0..rules {
             for r in reps {
                 let rule = rule.to_string();
@@ -92,6 +96,7 @@ fn compare(path: &str, rules: i32, reps: &[usize], args: Option<i64>) -> usize {
             }
         }
     }
+
     total
 }
 
@@ -140,6 +145,7 @@ fn mappings_agree_with_crushtool_for_every_algorithm_and_tunables() {
     if !have_tool() {
         return;
     }
+
     let dir = Dir::new();
     let mut total = 0;
     for alg in ["uniform", "list", "tree", "straw", "straw2"] {
@@ -162,6 +168,7 @@ fn mappings_agree_with_crushtool_for_every_algorithm_and_tunables() {
             alg,
             "0",
         ];
+
         tool(&build);
         tool(&["-d", &bin, "-o", &text]);
         let mut t = std::fs::read_to_string(&text).unwrap();
@@ -170,12 +177,14 @@ fn mappings_agree_with_crushtool_for_every_algorithm_and_tunables() {
             t = t.replace("item osd.2 weight 1.000", "item osd.2 weight 3.100");
             t = t.replace("item osd.9 weight 1.000", "item osd.9 weight 0.200");
         }
+
         t = t.replace("type 1 osd", "type 1 osdx");
         let at = t.find("# end crush map").unwrap();
         t.insert_str(at, RULES);
         std::fs::write(&text, t).unwrap();
         tool(&["-c", &text, "-o", &bin2]);
         total += compare(&bin2, 7, &[1, 2, 3, 4, 6], None);
+
         for tunables in [
             &["--set-choose-local-tries", "2", "--set-choose-local-fallback-tries", "5"][..],
             &["--set-chooseleaf-vary-r", "0", "--set-chooseleaf-stable", "0"],
@@ -188,6 +197,7 @@ fn mappings_agree_with_crushtool_for_every_algorithm_and_tunables() {
             total += compare(&bin, 7, &[3, 5], None);
         }
     }
+
     println!("{total} mappings agree");
     assert!(total > 20_000);
 }
@@ -197,11 +207,13 @@ fn mappings_agree_with_crushtool_under_choose_args() {
     if !have_tool() {
         return;
     }
+
     let dir = Dir::new();
     let bin = dir.path("m");
     let text = dir.path("t");
     tool(&["--outfn", &bin, "--build", "--num_osds", "9", "host", "straw2", "3", "root", "straw2", "0"]);
     tool(&["-d", &bin, "-o", &text]);
+
     let mut t = std::fs::read_to_string(&text).unwrap();
     t = t.replace(
         "# end crush map",
@@ -214,11 +226,13 @@ fn mappings_agree_with_crushtool_under_choose_args() {
 }
 # end crush map",
     );
+
     std::fs::write(&text, t).unwrap();
     tool(&["-c", &text, "-o", &bin]);
     let map = load(&bin);
     assert_eq!(map.choose_args.len(), 1);
     assert!(map.choose_args[&3].values().any(|a| a.weight_set.len() == 2));
+
     let n =
         tool(&["-i", &bin, "--test", "--show-mappings", "--rule", "0", "--num-rep", "3", "--max-x", "900"]);
     let without = check_lines(&map, &n, 3, &[0x10000; 9], None, "no args");
@@ -237,5 +251,6 @@ fn golden_mappings_agree() {
         weights[4] = 0;
         total += check_lines(&map, &lines, 4, &weights, None, alg);
     }
+
     assert!(total >= 5 * 2 * 60);
 }

@@ -155,6 +155,7 @@ impl<'a> Decoder<'a> {
         if n > have {
             return Err(DencError::Short { what, need: n, have });
         }
+
         let s = &self.bytes[self.pos..self.pos + n];
         self.pos += n;
         Ok(s)
@@ -173,6 +174,7 @@ impl<'a> Decoder<'a> {
         if n > have {
             return Err(DencError::Short { what: "bytes", need: n, have });
         }
+
         let b = self.bytes.slice(self.pos..self.pos + n);
         self.pos += n;
         Ok(b)
@@ -276,6 +278,7 @@ impl<'a> Decoder<'a> {
         if len > have {
             return Err(DencError::Short { what, need: len, have });
         }
+
         let sub = Decoder { bytes: self.bytes, pos: self.pos, end: self.pos + len };
         self.pos += len;
         Ok(sub)

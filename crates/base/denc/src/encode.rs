@@ -85,31 +85,37 @@ impl Encoder {
     pub fn u8(&mut self, v: u8) {
         self.buf.push(v);
     }
+
     /// Appends a u16.
     #[inline]
     pub fn u16(&mut self, v: u16) {
         self.raw(&v.to_le_bytes());
     }
+
     /// Appends a u32.
     #[inline]
     pub fn u32(&mut self, v: u32) {
         self.raw(&v.to_le_bytes());
     }
+
     /// Appends a u64.
     #[inline]
     pub fn u64(&mut self, v: u64) {
         self.raw(&v.to_le_bytes());
     }
+
     /// Appends an i32.
     #[inline]
     pub fn i32(&mut self, v: i32) {
         self.raw(&v.to_le_bytes());
     }
+
     /// Appends an i64.
     #[inline]
     pub fn i64(&mut self, v: i64) {
         self.raw(&v.to_le_bytes());
     }
+
     /// Appends a bool as one byte.
     #[inline]
     pub fn bool(&mut self, v: bool) {

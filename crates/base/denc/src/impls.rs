@@ -21,6 +21,7 @@ macro_rules! ints {
         }
     )*};
 }
+
 ints!(u8, u16, u32, u64, i8, i16, i32, i64);
 
 impl Encode for bool {
@@ -29,6 +30,7 @@ impl Encode for bool {
         e.bool(*self);
     }
 }
+
 impl Decode for bool {
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
@@ -42,21 +44,26 @@ impl Encode for f32 {
         e.u32(self.to_bits());
     }
 }
+
 impl Decode for f32 {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(f32::from_bits(d.u32()?))
     }
 }
+
 impl Encode for f64 {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
         e.u64(self.to_bits());
     }
 }
+
 impl Decode for f64 {
     const MIN_SIZE: usize = 8;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(f64::from_bits(d.u64()?))
@@ -69,14 +76,17 @@ impl Encode for str {
         e.blob(self.as_bytes());
     }
 }
+
 impl Encode for String {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
         e.blob(self.as_bytes());
     }
 }
+
 impl Decode for String {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         d.string()
@@ -89,8 +99,10 @@ impl Encode for Bytes {
         e.blob(self);
     }
 }
+
 impl Decode for Bytes {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         d.blob()
@@ -103,8 +115,10 @@ impl<const N: usize> Encode for [u8; N] {
         e.raw(self);
     }
 }
+
 impl<const N: usize> Decode for [u8; N] {
     const MIN_SIZE: usize = N;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let mut a = [0u8; N];
@@ -126,8 +140,10 @@ impl<T: Encode + ?Sized> Encode for std::sync::Arc<T> {
         (**self).encode(e);
     }
 }
+
 impl<T: Decode> Decode for std::sync::Arc<T> {
     const MIN_SIZE: usize = T::MIN_SIZE;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         T::decode(d).map(std::sync::Arc::new)
@@ -143,6 +159,7 @@ impl<T: Encode> Encode for Option<T> {
         }
     }
 }
+
 impl<T: Decode> Decode for Option<T> {
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
@@ -157,8 +174,10 @@ impl<A: Encode, B: Encode> Encode for (A, B) {
         self.1.encode(e);
     }
 }
+
 impl<A: Decode, B: Decode> Decode for (A, B) {
     const MIN_SIZE: usize = A::MIN_SIZE + B::MIN_SIZE;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok((A::decode(d)?, B::decode(d)?))
@@ -174,14 +193,17 @@ impl<T: Encode> Encode for [T] {
         }
     }
 }
+
 impl<T: Encode> Encode for Vec<T> {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
         self.as_slice().encode(e);
     }
 }
+
 impl<T: Decode> Decode for Vec<T> {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("vector", T::MIN_SIZE)?;
@@ -190,6 +212,7 @@ impl<T: Decode> Decode for Vec<T> {
         for _ in 0..n {
             v.push(T::decode(d)?);
         }
+
         Ok(v)
     }
 }
@@ -203,8 +226,10 @@ impl<T: Encode> Encode for VecDeque<T> {
         }
     }
 }
+
 impl<T: Decode> Decode for VecDeque<T> {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Vec::<T>::decode(d)?.into())
@@ -221,8 +246,10 @@ impl<K: Encode, V: Encode> Encode for BTreeMap<K, V> {
         }
     }
 }
+
 impl<K: Decode + Ord, V: Decode> Decode for BTreeMap<K, V> {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("map", K::MIN_SIZE + V::MIN_SIZE)?;
@@ -231,6 +258,7 @@ impl<K: Decode + Ord, V: Decode> Decode for BTreeMap<K, V> {
             let k = K::decode(d)?;
             m.insert(k, V::decode(d)?);
         }
+
         Ok(m)
     }
 }
@@ -244,8 +272,10 @@ impl<K: Encode> Encode for BTreeSet<K> {
         }
     }
 }
+
 impl<K: Decode + Ord> Decode for BTreeSet<K> {
     const MIN_SIZE: usize = 4;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("set", K::MIN_SIZE)?;
@@ -278,6 +308,7 @@ mod tests {
             e.u32(8);
         });
         e.u8(42);
+
         let b = e.finish();
         let mut d = Decoder::new(&b);
         let (v, mut s) = d.open("T", 1).unwrap();
@@ -300,6 +331,7 @@ mod tests {
             [("a".to_owned(), vec![None, Some(3)]), ("".to_owned(), vec![])].into();
         let b = to_bytes(&m, Features::ALL);
         assert_eq!(from_bytes_exact::<BTreeMap<String, Vec<Option<u16>>>>(&b).unwrap(), m);
+
         for n in 0..b.len() {
             assert!(from_bytes_exact::<BTreeMap<String, Vec<Option<u16>>>>(&b.slice(..n)).is_err());
         }

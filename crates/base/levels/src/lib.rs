@@ -114,6 +114,7 @@ mod tests {
         for (number, level) in (FIRST..).zip(L::ALL) {
             assert!(L::from_number(number) == Ok(*level));
         }
+
         let newest = L::NEWEST.number();
         for found in [0, newest + 1] {
             assert!(L::from_number(found) == Err(Unsupported { found, newest }));

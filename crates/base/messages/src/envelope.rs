@@ -58,21 +58,25 @@ impl Message {
         };
         Message { header, front, middle, data, ..Message::default() }
     }
+
     /// Sets the transaction id.
     pub fn with_tid(mut self, tid: u64) -> Message {
         self.header.tid = tid;
         self
     }
+
     /// Sets the priority.
     pub fn with_priority(mut self, priority: u16) -> Message {
         self.header.priority = priority;
         self
     }
+
     /// Decodes as `P`; fails when the type differs or the bytes are bad.
     pub fn decode<P: Payload>(&self) -> Result<P, DencError> {
         if self.header.kind != P::KIND {
             return Err(DencError::Invalid { what: P::NAME, value: self.header.kind.into() });
         }
+
         if self.header.compat > P::VERSION {
             return Err(DencError::Incompatible {
                 what: P::NAME,
@@ -81,12 +85,15 @@ impl Message {
                 known: P::VERSION.min(255) as u8,
             });
         }
+
         P::decode_parts(self)
     }
+
     /// Bytes in all three parts; what throttles count.
     pub fn len(&self) -> usize {
         self.front.len() + self.middle.len() + self.data.len()
     }
+
     /// True when all three parts are empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -108,8 +115,10 @@ pub trait Payload: Sized {
     fn version(&self, _features: Features) -> u16 {
         Self::VERSION
     }
+
     /// Encodes front, middle and data.
     fn encode_parts(&self, features: Features) -> (Bytes, Bytes, Bytes);
+
     /// Decodes from a message whose type was checked; must honour `msg.header.version`.
     fn decode_parts(msg: &Message) -> Result<Self, DencError>;
 }

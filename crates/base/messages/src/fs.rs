@@ -61,6 +61,7 @@ pub struct MdsHealthMetric {
     /// Details by name.
     pub metadata: BTreeMap<String, String>,
 }
+
 impl Encode for MdsHealthMetric {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -71,8 +72,10 @@ impl Encode for MdsHealthMetric {
         });
     }
 }
+
 impl Decode for MdsHealthMetric {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("MDSHealthMetric", 1)?;
         Ok(MdsHealthMetric { kind: d.u16()?, severity: d.u8()?, message: d.get()?, metadata: d.get()? })
@@ -85,13 +88,16 @@ pub struct MdsHealth {
     /// The complaints.
     pub metrics: Vec<MdsHealthMetric>,
 }
+
 impl Encode for MdsHealth {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| e.put(&self.metrics));
     }
 }
+
 impl Decode for MdsHealth {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("MDSHealth", 1)?;
         Ok(MdsHealth { metrics: d.get()? })
@@ -122,11 +128,13 @@ pub struct MMdsBeacon {
     /// Name of the file system that it prefers (`mds_join_fs`).
     pub fs: String,
 }
+
 impl Payload for MMdsBeacon {
     const KIND: u16 = crate::kinds::MDS_BEACON;
     const NAME: &'static str = "mdsbeacon";
     const VERSION: u16 = 8;
     const COMPAT: u16 = 6;
+
     fn encode_parts(&self, features: Features) -> (Bytes, Bytes, Bytes) {
         let mut e = Encoder::new(features);
         e.put(&self.paxos);
@@ -135,6 +143,7 @@ impl Payload for MMdsBeacon {
         e.i32(self.state);
         e.u64(self.seq);
         e.put(&self.name);
+
         e.i32(RANK_NONE); // whom it wants to follow, in old releases
         e.put("");
         e.put(&self.compat);
@@ -142,12 +151,14 @@ impl Payload for MMdsBeacon {
         if self.state == state::BOOT {
             e.put(&self.sys_info);
         }
+
         e.u64(self.mds_features);
         e.i32(FSCID_NONE);
         e.bool(false);
         e.put(&self.fs);
         (e.finish(), Bytes::new(), Bytes::new())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
         let version = msg.header.version;
@@ -160,6 +171,7 @@ impl Payload for MMdsBeacon {
             name: d.get()?,
             ..MMdsBeacon::default()
         };
+
         d.i32()?;
         d.string()?;
         b.compat = d.get()?;
@@ -167,14 +179,17 @@ impl Payload for MMdsBeacon {
         if b.state == state::BOOT {
             b.sys_info = d.get()?;
         }
+
         b.mds_features = d.u64()?;
         d.i32()?;
         if version >= 7 {
             d.bool()?;
         }
+
         if version >= 8 {
             b.fs = d.get()?;
         }
+
         Ok(b)
     }
 }

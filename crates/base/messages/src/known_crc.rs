@@ -25,6 +25,7 @@ pub fn recall(data: &Bytes) -> Option<u32> {
     if data.len() < SHARED_BYTES_MIN {
         return None;
     }
+
     LAST.with(|l| {
         let (last, crc) = &*l.borrow();
         let same = last.as_ptr() == data.as_ptr() && last.len() == data.len();
@@ -44,6 +45,7 @@ mod tests {
         assert_eq!(recall(&data.clone()), Some(7));
         assert_eq!(recall(&data.slice(1..)), None);
         assert_eq!(recall(&Bytes::from(vec![1; SHARED_BYTES_MIN + 1])), None);
+
         remember(&Bytes::from_static(b"short"), 8);
         assert_eq!(recall(&data), Some(7));
         assert_eq!(recall(&Bytes::new()), None);

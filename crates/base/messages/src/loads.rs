@@ -48,6 +48,7 @@ fn put_length(e: &mut Encoder, mut n: usize) {
     }
     e.u8(n as u8);
 }
+
 fn get_length(d: &mut Decoder<'_>, item_min: usize) -> Result<usize, DencError> {
     let mut n = 0usize;
     for shift in (0..28).step_by(7) {
@@ -59,6 +60,7 @@ fn get_length(d: &mut Decoder<'_>, item_min: usize) -> Result<usize, DencError> 
             return if need <= have { Ok(n) } else { Err(DencError::Short { what: "list", need, have }) };
         }
     }
+
     Err(DencError::Invalid { what: "length of a list", value: n as u64 })
 }
 
@@ -74,13 +76,16 @@ pub struct KeyPart {
 fn put_kind(e: &mut Encoder, kind: u8) {
     e.versioned(1, 1, |e| e.u8(kind));
 }
+
 fn get_kind(d: &mut Decoder<'_>) -> Result<u8, DencError> {
     d.open("PerformanceCounterDescriptor", 1)?.1.u8()
 }
+
 fn put_counters(e: &mut Encoder, counters: &[u8]) {
     put_length(e, counters.len());
     counters.iter().for_each(|kind| put_kind(e, *kind));
 }
+
 fn get_counters(d: &mut Decoder<'_>) -> Result<Vec<u8>, DencError> {
     (0..get_length(d, 7)?).map(|_| get_kind(d)).collect()
 }
@@ -93,6 +98,7 @@ pub struct LoadQuery {
     /// See [`counter`].
     pub counters: Vec<u8>,
 }
+
 impl Encode for LoadQuery {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -107,8 +113,10 @@ impl Encode for LoadQuery {
         });
     }
 }
+
 impl Decode for LoadQuery {
     const MIN_SIZE: usize = 8;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("OSDPerfMetricQuery", 1)?;
         let part = |d: &mut Decoder<'_>| {
@@ -128,6 +136,7 @@ pub struct LoadLimit {
     /// How many.
     pub max: u64,
 }
+
 impl Encode for LoadLimit {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -136,8 +145,10 @@ impl Encode for LoadLimit {
         });
     }
 }
+
 impl Decode for LoadLimit {
     const MIN_SIZE: usize = 21;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("OSDPerfMetricLimit", 1)?;
         Ok(LoadLimit { order_by: get_kind(&mut d)?, max: d.u64()? })
@@ -157,6 +168,7 @@ pub struct LoadReport {
     /// The numbers of each group, packed by [`pack`].
     pub groups: BTreeMap<LoadKey, Bytes>,
 }
+
 impl Encode for LoadReport {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -165,8 +177,10 @@ impl Encode for LoadReport {
         });
     }
 }
+
 impl Decode for LoadReport {
     const MIN_SIZE: usize = 11;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("OSDPerfMetricReport", 1)?;
         Ok(LoadReport { counters: get_counters(&mut d)?, groups: d.get()? })
@@ -190,8 +204,10 @@ pub fn pack(counters: &[u8], numbers: &[(u64, u64)]) -> Bytes {
             e.u64(*ops);
         }
     }
+
     e.finish()
 }
+
 /// The sums of a group.
 pub fn unpack(counters: &[u8], packed: &Bytes) -> Result<Vec<u64>, DencError> {
     let mut d = Decoder::new(packed);
@@ -216,6 +232,7 @@ pub enum Metrics<T> {
     /// Another daemon's.
     Other(Bytes),
 }
+
 impl<T: Encode> Encode for Metrics<T> {
     fn encode(&self, e: &mut Encoder) {
         match self {
@@ -229,8 +246,10 @@ impl<T: Encode> Encode for Metrics<T> {
         }
     }
 }
+
 impl<T: Decode> Decode for Metrics<T> {
     const MIN_SIZE: usize = 1;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         // (It is the last part of its message.)
         let all = d.clone().take_rest();
@@ -241,6 +260,7 @@ impl<T: Decode> Decode for Metrics<T> {
             d.take_rest();
             return Ok(Metrics::Other(all));
         }
+
         Ok(Metrics::Osd(d.open("metrics of an OSD", 1)?.1.get()?))
     }
 }
@@ -262,12 +282,15 @@ mod tests {
         let queries = Metrics::Osd(LoadQueries::from([(query(), limits)]));
         let bytes = to_bytes(&queries, Features::ALL);
         assert_eq!(from_bytes_exact::<Metrics<LoadQueries>>(&bytes).unwrap(), queries);
+
         for end in 0..bytes.len() {
             assert!(from_bytes_exact::<Metrics<LoadQueries>>(&bytes.slice(..end)).is_err());
         }
+
         let counters = query().counters;
         let packed = pack(&counters, &[(3, 9), (500, 2)]);
         assert_eq!((packed.len(), unpack(&counters, &packed).unwrap()), (24, vec![3, 500]));
+
         let groups = [(vec![vec![Bytes::from_static(b"7")]], packed)].into();
         let report = LoadReport { counters, groups };
         let bytes = to_bytes(&report, Features::ALL);
@@ -281,6 +304,7 @@ mod tests {
         assert_eq!(e.as_slice(), [0xac, 2]);
         e.raw(&[0; 300]);
         assert_eq!(get_length(&mut Decoder::new(&e.finish()), 1).unwrap(), 300);
+
         for bad in [&[0x7f][..], &[0xff; 9], &[0xff, 0xff, 0xff, 0x7f]] {
             assert!(get_length(&mut Decoder::new(&Bytes::copy_from_slice(bad)), 1).is_err());
         }

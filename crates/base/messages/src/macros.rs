@@ -9,12 +9,14 @@ pub struct PaxosHeader {
     /// Newest version of the service's map that the sender has; 0 when it does not matter.
     pub version: u64,
 }
+
 impl PaxosHeader {
     /// A header that names `version`.
     pub const fn new(version: u64) -> Self {
         PaxosHeader { version }
     }
 }
+
 impl Encode for PaxosHeader {
     fn encode(&self, e: &mut Encoder) {
         e.u64(self.version);
@@ -22,8 +24,10 @@ impl Encode for PaxosHeader {
         e.u64(0); // deprecated_session_mon_tid
     }
 }
+
 impl Decode for PaxosHeader {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let version = d.u64()?;
         d.skip(10)?;
@@ -79,4 +83,5 @@ macro_rules! message {
         if $msg.header.version >= $since { $d.get()? } else { Default::default() }
     };
 }
+
 pub(crate) use message;

@@ -28,6 +28,7 @@ pub struct CommandDesc {
     /// Bits: 1 no-forward, 2 obsolete, 4 deprecated, 8 mgr, 16 poll, 32 hidden.
     pub flags: u64,
 }
+
 impl Encode for CommandDesc {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -40,8 +41,10 @@ impl Encode for CommandDesc {
         });
     }
 }
+
 impl Decode for CommandDesc {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("MonCommand", 1)?;
         let mut c = CommandDesc {
@@ -51,6 +54,7 @@ impl Decode for CommandDesc {
             req_perms: d.get()?,
             flags: 0,
         };
+
         d.string()?;
         c.flags = d.get()?;
         Ok(c)
@@ -72,6 +76,7 @@ pub struct PerfCounterType {
     /// 0 bytes, 1 none.
     pub unit: u8,
 }
+
 impl Encode for PerfCounterType {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(3, 1, |e| {
@@ -84,8 +89,10 @@ impl Encode for PerfCounterType {
         });
     }
 }
+
 impl Decode for PerfCounterType {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("PerfCounterType", 3)?;
         Ok(PerfCounterType {
@@ -104,6 +111,7 @@ pub type Texts = BTreeMap<String, String>;
 /// Names and addresses of a manager's own clients: two parallel lists on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MgrClients(pub Vec<(String, AddrVec)>);
+
 impl Encode for MgrClients {
     fn encode(&self, e: &mut Encoder) {
         e.count(self.0.len());
@@ -112,8 +120,10 @@ impl Encode for MgrClients {
         self.0.iter().for_each(|(name, _)| e.put(name));
     }
 }
+
 impl Decode for MgrClients {
     const MIN_SIZE: usize = 8;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let addrs: Vec<AddrVec> = d.get()?;
         let names: Vec<String> = d.get()?;
@@ -280,6 +290,7 @@ pub struct MMgrOpen {
     /// Defaults: map of option to value, encoded.
     pub config_defaults: Bytes,
 }
+
 impl Payload for MMgrOpen {
     const KIND: u16 = crate::kinds::MGR_OPEN;
     const NAME: &'static str = "mgropen";
@@ -295,6 +306,7 @@ impl Payload for MMgrOpen {
         e.put(&self.config_defaults);
         (e.finish(), Bytes::new(), Bytes::new())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
         let mut m = MMgrOpen { daemon_name: d.get()?, ..MMgrOpen::default() };
@@ -302,10 +314,12 @@ impl Payload for MMgrOpen {
             m.service_name = d.get()?;
             m.service_daemon = d.get()?;
         }
+
         if msg.header.version >= 3 {
             m.config = d.get()?;
             m.config_defaults = d.get()?;
         }
+
         Ok(m)
     }
 }

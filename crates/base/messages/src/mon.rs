@@ -21,20 +21,24 @@ pub struct MPing {
     /// Front, raw.
     pub payload: Bytes,
 }
+
 impl MPing {
     /// The answer to `ceph ping`: one string.
     pub fn with_text(text: &str) -> MPing {
         MPing { payload: denc::to_bytes(text, Features::ALL) }
     }
 }
+
 impl Payload for MPing {
     const KIND: u16 = crate::kinds::PING;
     const NAME: &'static str = "ping";
     const VERSION: u16 = 1;
     const COMPAT: u16 = 1;
+
     fn encode_parts(&self, _features: Features) -> (Bytes, Bytes, Bytes) {
         (self.payload.clone(), Bytes::new(), Bytes::new())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         Ok(MPing { payload: msg.front.clone() })
     }
@@ -48,22 +52,27 @@ pub struct SubItem {
     /// Bits; 1 = [`SubItem::ONETIME`].
     pub flags: u8,
 }
+
 impl SubItem {
     /// Send once, then forget.
     pub const ONETIME: u8 = 1;
+
     /// True when one message satisfies it.
     pub fn is_onetime(self) -> bool {
         self.flags & Self::ONETIME != 0
     }
 }
+
 impl Encode for SubItem {
     fn encode(&self, e: &mut Encoder) {
         e.u64(self.start);
         e.u8(self.flags);
     }
 }
+
 impl Decode for SubItem {
     const MIN_SIZE: usize = 9;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(SubItem { start: d.u64()?, flags: d.u8()? })
     }
@@ -349,15 +358,18 @@ impl MMonMap {
     pub fn new(map: &MonMap, features: Features) -> MMonMap {
         MMonMap { monmap: denc::to_bytes(map, features) }
     }
+
     /// The map inside.
     pub fn decode_map(&self) -> Result<MonMap, DencError> {
         denc::from_bytes(&self.monmap)
     }
 }
+
 impl MFormatLevel {
     /// The name to subscribe to. Stock's monitors ignore it.
     pub const SUBSCRIPTION: &str = "loligo_format_level";
 }
+
 impl MMonSubscribe {
     /// One wish: `what` from `start` on, once or for good.
     pub fn one(what: &str, start: u64, onetime: bool) -> MMonSubscribe {
@@ -365,18 +377,21 @@ impl MMonSubscribe {
         MMonSubscribe { what: [(what.to_owned(), SubItem { start, flags })].into(), hostname: String::new() }
     }
 }
+
 impl MMonCommand {
     /// A command with input.
     pub fn new(fsid: Fsid, json: impl Into<String>, data: Bytes) -> MMonCommand {
         MMonCommand { paxos: PaxosHeader::default(), fsid, cmd: vec![json.into()], data }
     }
 }
+
 impl MOsdMap {
     /// Newest epoch in the message, 0 when it has none.
     pub fn last_epoch(&self) -> Epoch {
         let last = |m: &BTreeMap<Epoch, Bytes>| m.keys().next_back().copied().unwrap_or_default();
         last(&self.incremental_maps).max(last(&self.maps))
     }
+
     /// Oldest epoch in the message, 0 when it has none.
     pub fn first_epoch(&self) -> Epoch {
         let first = |m: &BTreeMap<Epoch, Bytes>| m.keys().next().copied();

@@ -27,6 +27,7 @@ macro_rules! opcodes {
         }
     };
 }
+
 opcodes! {
     READ = 0x1201 "read", STAT = 0x1202 "stat", MAPEXT = 0x1203 "mapext", MASKTRUNC = 0x1204 "masktrunc",
     SPARSE_READ = 0x1205 "sparse-read", NOTIFY = 0x1206 "notify", NOTIFY_ACK = 0x1207 "notify-ack",
@@ -54,40 +55,49 @@ opcodes! {
     RMXATTR = 0x2304 "rmxattr",
     CACHE_FLUSH = 0x821f "cache-flush", CACHE_EVICT = 0x8220 "cache-evict", CACHE_TRY_FLUSH = 0x8221 "cache-try-flush",
 }
+
 impl OpCode {
     /// True when the code's class reads. A class call is not counted: only the class knows.
     pub fn is_read(self) -> bool {
         self.0 & MODE_RD != 0 && self != OpCode::CALL
     }
+
     /// True when the code's class modifies. A class call is not counted: only the class knows.
     pub fn is_write(self) -> bool {
         self.0 & MODE_WR != 0
     }
+
     /// True for cache tier operations.
     pub fn is_cache(self) -> bool {
         self.0 & MODE_CACHE != 0
     }
+
     /// True for operations that only OSDs sent each other, long ago.
     pub fn is_sub(self) -> bool {
         self.0 & 0xf000 == MODE_SUB
     }
+
     /// True for operations on a PG instead of an object (listings).
     pub fn is_pg(self) -> bool {
         self.0 & TYPE_MASK == 0x0500
     }
+
     /// True for operations on data (also omap, watch and notify).
     pub fn is_data(self) -> bool {
         self.0 & TYPE_MASK == 0x0200
     }
+
     /// True for operations on xattrs.
     pub fn is_attr(self) -> bool {
         self.0 & TYPE_MASK == 0x0300
     }
+
     /// True for class calls.
     pub fn is_exec(self) -> bool {
         self.0 & TYPE_MASK == 0x0400
     }
 }
+
 impl fmt::Display for OpCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.name() {
@@ -96,6 +106,7 @@ impl fmt::Display for OpCode {
         }
     }
 }
+
 impl fmt::Debug for OpCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -35,6 +35,7 @@ pub struct Extent {
     /// Sequence of that truncation; CephFS only.
     pub truncate_seq: u32,
 }
+
 /// `xattr`: name and value are in the data, one behind the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Xattr {
@@ -47,6 +48,7 @@ pub struct Xattr {
     /// How to compare: 1 as strings, 2 as u64.
     pub cmp_mode: u8,
 }
+
 /// `watch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Watch {
@@ -61,6 +63,7 @@ pub struct Watch {
     /// Seconds; 0 means the server's default.
     pub timeout_secs: u32,
 }
+
 /// `copy_from`; source name and locator are in the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct CopyFrom {
@@ -73,6 +76,7 @@ pub struct CopyFrom {
     /// Access hints for the source.
     pub src_fadvise_flags: u32,
 }
+
 /// `alloc_hint`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct AllocHint {
@@ -83,6 +87,7 @@ pub struct AllocHint {
     /// `CEPH_OSD_ALLOC_HINT_FLAG_*`.
     pub flags: u32,
 }
+
 /// `writesame`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct WriteSame {
@@ -93,6 +98,7 @@ pub struct WriteSame {
     /// Bytes of pattern in the data; must divide `length`.
     pub data_length: u64,
 }
+
 /// `checksum`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Checksum {
@@ -105,6 +111,7 @@ pub struct Checksum {
     /// 0 xxhash32, 1 xxhash64, 2 crc32c.
     pub kind: u8,
 }
+
 /// A class call, taken apart. Slices share the op's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassCall {
@@ -137,24 +144,29 @@ impl OsdOp {
     pub fn new(code: OpCode) -> OsdOp {
         OsdOp { code, ..OsdOp::default() }
     }
+
     /// An operation on an extent.
     pub fn extent_op(code: OpCode, offset: u64, length: u64, data: Bytes) -> OsdOp {
         let mut op = OsdOp { code, data, ..OsdOp::default() };
         op.set_extent(Extent { offset, length, ..Extent::default() });
         op
     }
+
     /// `read`; length 0 reads to the end.
     pub fn read(offset: u64, length: u64) -> OsdOp {
         Self::extent_op(OpCode::READ, offset, length, Bytes::new())
     }
+
     /// `write`.
     pub fn write(offset: u64, data: Bytes) -> OsdOp {
         Self::extent_op(OpCode::WRITE, offset, data.len() as u64, data)
     }
+
     /// `writefull`.
     pub fn write_full(data: Bytes) -> OsdOp {
         Self::extent_op(OpCode::WRITEFULL, 0, data.len() as u64, data)
     }
+
     /// A class call.
     ///
     /// # Panics
@@ -168,6 +180,7 @@ impl OsdOp {
         op.data = [class.as_bytes(), method.as_bytes(), input].concat().into();
         op
     }
+
     /// An xattr operation (`getxattr`, `setxattr`, `rmxattr`, `cmpxattr` with `cmp` = (op, mode)).
     pub fn xattr_op(code: OpCode, name: &[u8], value: &[u8], cmp: (u8, u8)) -> OsdOp {
         let mut op = OsdOp::new(code);
@@ -178,11 +191,13 @@ impl OsdOp {
         op.data = [name, value].concat().into();
         op
     }
+
     /// Sets flags.
     pub fn with_flags(mut self, flags: OpFlags) -> OsdOp {
         self.flags = flags;
         self
     }
+
     /// Sets the input.
     pub fn with_data(mut self, data: Bytes) -> OsdOp {
         self.data = data;
@@ -192,16 +207,19 @@ impl OsdOp {
     fn u8_at(&self, at: usize) -> u8 {
         self.union[at]
     }
+
     fn u32_at(&self, at: usize) -> u32 {
         let mut a = [0; 4];
         a.copy_from_slice(&self.union[at..at + 4]);
         u32::from_le_bytes(a)
     }
+
     fn u64_at(&self, at: usize) -> u64 {
         let mut a = [0; 8];
         a.copy_from_slice(&self.union[at..at + 8]);
         u64::from_le_bytes(a)
     }
+
     fn put(&mut self, at: usize, bytes: &[u8]) {
         self.union[at..at + bytes.len()].copy_from_slice(bytes);
     }
@@ -215,6 +233,7 @@ impl OsdOp {
             truncate_seq: self.u32_at(24),
         }
     }
+
     /// Writes the `extent` member.
     pub fn set_extent(&mut self, x: Extent) {
         self.put(0, &x.offset.to_le_bytes());
@@ -222,6 +241,7 @@ impl OsdOp {
         self.put(16, &x.truncate_size.to_le_bytes());
         self.put(24, &x.truncate_seq.to_le_bytes());
     }
+
     /// The `xattr` member.
     pub fn xattr(&self) -> Xattr {
         Xattr {
@@ -231,6 +251,7 @@ impl OsdOp {
             cmp_mode: self.u8_at(9),
         }
     }
+
     /// Name and value of an xattr operation, when the data is long enough for them.
     pub fn xattr_parts(&self) -> Option<(Bytes, Bytes)> {
         let x = self.xattr();
@@ -239,8 +260,10 @@ impl OsdOp {
         if end > self.data.len() {
             return None;
         }
+
         Some((self.data.slice(..name_end), self.data.slice(name_end..end)))
     }
+
     /// A class call's parts, when the data is long enough for them.
     pub fn class_call(&self) -> Option<ClassCall> {
         let class_end = usize::from(self.u8_at(0));
@@ -249,29 +272,35 @@ impl OsdOp {
         if end > self.data.len() {
             return None;
         }
+
         Some(ClassCall {
             class: self.data.slice(..class_end),
             method: self.data.slice(class_end..method_end),
             input: self.data.slice(method_end..end),
         })
     }
+
     /// `pgls`: how many entries, and the epoch that the listing began in.
     pub fn pgls(&self) -> (u64, u32) {
         (self.u64_at(0), self.u32_at(8))
     }
+
     /// Writes the `pgls` member.
     pub fn set_pgls(&mut self, count: u64, start_epoch: u32) {
         self.put(0, &count.to_le_bytes());
         self.put(8, &start_epoch.to_le_bytes());
     }
+
     /// `snap`: the snapshot of a rollback.
     pub fn snap(&self) -> SnapId {
         SnapId(self.u64_at(0))
     }
+
     /// Writes the `snap` member.
     pub fn set_snap(&mut self, snap: SnapId) {
         self.put(0, &snap.0.to_le_bytes());
     }
+
     /// The `watch` member.
     pub fn watch(&self) -> Watch {
         Watch {
@@ -282,6 +311,7 @@ impl OsdOp {
             timeout_secs: self.u32_at(21),
         }
     }
+
     /// Writes the `watch` member.
     pub fn set_watch(&mut self, w: Watch) {
         self.put(0, &w.cookie.to_le_bytes());
@@ -290,26 +320,32 @@ impl OsdOp {
         self.put(17, &w.generation.to_le_bytes());
         self.put(21, &w.timeout_secs.to_le_bytes());
     }
+
     /// `notify`: the notifier's cookie.
     pub fn notify_cookie(&self) -> u64 {
         self.u64_at(0)
     }
+
     /// Writes the `notify` member.
     pub fn set_notify_cookie(&mut self, cookie: u64) {
         self.put(0, &cookie.to_le_bytes());
     }
+
     /// `assert_ver`: the user version that the object must have.
     pub fn assert_ver(&self) -> u64 {
         self.u64_at(8)
     }
+
     /// Writes the `assert_ver` member.
     pub fn set_assert_ver(&mut self, ver: u64) {
         self.put(8, &ver.to_le_bytes());
     }
+
     /// `copy_get`: most bytes that the reply may have.
     pub fn copy_get_max(&self) -> u64 {
         self.u64_at(0)
     }
+
     /// The `copy_from` member.
     pub fn copy_from(&self) -> CopyFrom {
         CopyFrom {
@@ -319,25 +355,30 @@ impl OsdOp {
             src_fadvise_flags: self.u32_at(17),
         }
     }
+
     /// Source name and locator of a `copy-from`.
     pub fn copy_from_source(&self) -> Result<(Bytes, ObjectLocator), DencError> {
         let mut d = Decoder::new(&self.data);
         Ok((d.blob()?, d.get()?))
     }
+
     /// The `alloc_hint` member.
     pub fn alloc_hint(&self) -> AllocHint {
         AllocHint { object_size: self.u64_at(0), write_size: self.u64_at(8), flags: self.u32_at(16) }
     }
+
     /// Writes the `alloc_hint` member.
     pub fn set_alloc_hint(&mut self, h: AllocHint) {
         self.put(0, &h.object_size.to_le_bytes());
         self.put(8, &h.write_size.to_le_bytes());
         self.put(16, &h.flags.to_le_bytes());
     }
+
     /// The `writesame` member.
     pub fn writesame(&self) -> WriteSame {
         WriteSame { offset: self.u64_at(0), length: self.u64_at(8), data_length: self.u64_at(16) }
     }
+
     /// The `checksum` member.
     pub fn checksum(&self) -> Checksum {
         Checksum {
@@ -347,6 +388,7 @@ impl OsdOp {
             kind: self.u8_at(20),
         }
     }
+
     /// `hit_set_get`: the time that is asked for.
     pub fn hit_set_stamp(&self) -> Utime {
         Utime { sec: self.u32_at(0), nsec: self.u32_at(4) }
@@ -359,6 +401,7 @@ impl OsdOp {
         e.raw(&self.union);
         e.u32(u32::try_from(self.data.len()).expect("a message's data is shorter than 4 GiB"));
     }
+
     /// Reads the 38 bytes; the data stays empty, its length is returned.
     pub fn decode_head(d: &mut Decoder<'_>) -> Result<(OsdOp, u32), DencError> {
         let code = OpCode(d.u16()?);
@@ -412,6 +455,7 @@ impl fmt::Display for OsdOp {
         }
     }
 }
+
 impl fmt::Debug for OsdOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -447,9 +491,11 @@ mod tests {
         let w = Watch { cookie: 1 << 40, ver: 7, op: watch_op::RECONNECT, generation: 9, timeout_secs: 30 };
         op.set_watch(w);
         assert_eq!(op.watch(), w);
+
         let h = AllocHint { object_size: 4 << 20, write_size: 4096, flags: 0x101 };
         op.set_alloc_hint(h);
         assert_eq!(op.alloc_hint(), h);
+
         let x = Extent { offset: 1, length: 2, truncate_size: 3, truncate_seq: 4 };
         op.set_extent(x);
         assert_eq!(op.extent(), x);

@@ -15,12 +15,14 @@ pub mod watch_event {
     pub const NOTIFY_COMPLETE: u8 = 2;
     pub const DISCONNECT: u8 = 3;
 }
+
 /// What an `osd_backoff` says (`CEPH_OSD_BACKOFF_OP_*`).
 pub mod backoff_op {
     pub const BLOCK: u8 = 1;
     pub const ACK_BLOCK: u8 = 2;
     pub const UNBLOCK: u8 = 3;
 }
+
 /// What an `osd_ping` says.
 pub mod ping_op {
     pub const HEARTBEAT: u8 = 0;
@@ -111,6 +113,7 @@ impl Payload for MOsdPing {
         e.put(&self.map_epoch);
         e.u8(self.op);
         e.put(&self.ping_stamp);
+
         e.u32(padding);
         e.put(&self.up_from);
         e.i64(self.mono_ping_stamp_ns);
@@ -129,6 +132,7 @@ impl Payload for MOsdPing {
             ping_stamp: d.get()?,
             ..MOsdPing::default()
         };
+
         let padding = d.u32()?;
         if msg.header.version >= 5 {
             p.up_from = d.get()?;
@@ -137,6 +141,7 @@ impl Payload for MOsdPing {
             p.delta_ub_ns = d.get()?;
         }
         d.skip(padding as usize)?;
+
         // Without padding any smaller minimum would have given the same bytes.
         p.min_message_size = if padding == 0 { 0 } else { padding + PING_FIXED };
         Ok(p)

@@ -31,14 +31,17 @@ pub struct PgCreateExtra {
     /// Past intervals: empty unless the PG's mapping has changed since it was ordered.
     pub past_intervals: PastIntervals,
 }
+
 impl Encode for PgCreateExtra {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.history);
         e.put(&self.past_intervals);
     }
 }
+
 impl Decode for PgCreateExtra {
     const MIN_SIZE: usize = 12;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(PgCreateExtra { history: d.get()?, past_intervals: d.get()? })
     }

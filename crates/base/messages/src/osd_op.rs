@@ -154,6 +154,7 @@ fn decode_ops<T>(
     if need > d.remaining() {
         return Err(DencError::Short { what: "osd_op ops", need, have: d.remaining() });
     }
+
     let mut ops = Vec::with_capacity(n);
     let mut at = 0;
     for _ in 0..n {
@@ -163,12 +164,14 @@ fn decode_ops<T>(
         if len > have {
             return Err(DencError::Short { what: "osd_op data", need: len, have });
         }
+
         if len > 0 {
             op.data = data.slice(at..at + len);
             at += len;
         }
         ops.push(wrap(op));
     }
+
     Ok(ops)
 }
 
@@ -201,6 +204,7 @@ impl Payload for MOsdOp {
         e.u32(self.hash);
         e.put(&self.epoch);
         e.u32(self.flags.0);
+
         e.put(&self.reqid);
         e.raw(&[0; TRACE_LEN]);
         e.u32(self.client_inc);
@@ -208,9 +212,11 @@ impl Payload for MOsdOp {
         e.put(&self.locator);
         e.blob(&self.oid);
         e.u16(u16::try_from(self.ops.len()).expect("a request has fewer than 65536 operations"));
+
         for op in &self.ops {
             op.encode_head(&mut e);
         }
+
         e.put(&self.snapid);
         e.put(&self.snapc);
         e.i32(self.retry_attempt);
@@ -223,6 +229,7 @@ impl Payload for MOsdOp {
         if version < 8 {
             return Err(DencError::TooOld { what: "osd_op", version: version as u8, oldest: 8 });
         }
+
         // v9 put a field in the middle and still calls itself readable for decoders of v3. So `compat` says
         // nothing here, and a version that we do not know may have its fields anywhere.
         if version > WITH_SPAN {
@@ -230,6 +237,7 @@ impl Payload for MOsdOp {
             let compat = msg.header.compat.min(255) as u8;
             return Err(DencError::Incompatible { what: "osd_op", version, compat, known: WITH_SPAN as u8 });
         }
+
         let d = &mut Decoder::new(&msg.front);
         let pgid = d.get()?;
         let hash = d.u32()?;
@@ -237,12 +245,15 @@ impl Payload for MOsdOp {
         let flags = OsdFlags(d.u32()?);
         let reqid = d.get()?;
         d.skip(TRACE_LEN)?;
+
         if version >= WITH_SPAN {
             d.open("jspan_context", 1)?;
         }
+
         let client_inc = d.u32()?;
         let mtime = d.get()?;
         let locator = d.get()?;
+
         let oid = d.blob()?;
         let n = usize::from(d.u16()?);
         let ops = decode_ops(d, n, &msg.data, |op| op)?;
@@ -276,6 +287,7 @@ pub struct Redirect {
     /// Was a list of operations; empty.
     pub legacy: Bytes,
 }
+
 impl Encode for Redirect {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -285,8 +297,10 @@ impl Encode for Redirect {
         });
     }
 }
+
 impl Decode for Redirect {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("request_redirect_t", 1)?;
         Ok(Redirect { locator: d.get()?, object: d.blob()?, legacy: d.blob()? })
@@ -395,6 +409,7 @@ impl Payload for MOsdOpReply {
         e.blob(&self.oid);
         e.put(&self.pgid);
         e.u64(u64::from(self.flags.0));
+
         e.i32(self.result);
         e.put(&self.bad_replay_version);
         e.put(&self.epoch);
@@ -402,10 +417,12 @@ impl Payload for MOsdOpReply {
         for r in &self.ops {
             r.op.encode_head(&mut e);
         }
+
         e.i32(self.retry_attempt);
         for r in &self.ops {
             e.i32(r.rval);
         }
+
         e.put(&self.replay_version);
         e.u64(self.user_version);
         e.put(&self.redirect);
@@ -421,12 +438,14 @@ impl Payload for MOsdOpReply {
                 oldest: 7,
             });
         }
+
         let d = &mut Decoder::new(&msg.front);
         let oid = d.blob()?;
         let pgid = d.get()?;
         let flags = OsdFlags(d.u64()? as u32);
         let result = d.i32()?;
         let bad_replay_version = d.get()?;
+
         let epoch = d.get()?;
         let n = d.count("osd_op_reply ops", OsdOp::WIRE_SIZE)?;
         let mut ops = decode_ops(d, n, &msg.data, |op| OpReply { op, rval: 0 })?;
@@ -434,6 +453,7 @@ impl Payload for MOsdOpReply {
         for op in &mut ops {
             op.rval = d.i32()?;
         }
+
         Ok(MOsdOpReply {
             oid,
             pgid,
@@ -476,12 +496,15 @@ mod tests {
         let req = request(ops);
         let msg = Message::new(&req, Features(types::features::SUPPORTED));
         assert_eq!(msg.data.len(), 4 + 4 + 13 + 1);
+
         let got: MOsdOp = msg.decode().unwrap();
         assert_eq!(got, req);
+
         let mut reply = MOsdOpReply::to(&got, -5, Epoch(10));
         reply.ops[2].op.data = Bytes::from_static(b"out");
         reply.ops[2].rval = -5;
         reply.set_versions(EVersion::new(10, 77), 70);
+
         let back: MOsdOpReply = Message::new(&reply, Features::ALL).decode().unwrap();
         assert_eq!(back, reply);
         assert_eq!(back.bad_replay_version, EVersion::new(10, 70));
@@ -506,6 +529,7 @@ mod tests {
         for span in [&none[..], &valid, &longer] {
             assert_eq!(with_span(&req, span).decode::<MOsdOp>().unwrap(), req);
         }
+
         let beyond = with_span(&req, &[1, 1, 255, 255, 255, 255, 0]);
         assert!(matches!(beyond.decode::<MOsdOp>(), Err(DencError::Short { .. })));
     }
@@ -515,6 +539,7 @@ mod tests {
         let req = request(vec![OsdOp::new(OpCode::STAT)]);
         let mut msg = Message::new(&req, Features::ALL);
         assert_eq!(msg.header.version, 8);
+
         msg.header.version = 7;
         assert!(matches!(msg.decode::<MOsdOp>(), Err(DencError::TooOld { .. })));
         msg.header.version = 10;
@@ -529,6 +554,7 @@ mod tests {
             Features::ALL,
         );
         assert_eq!(msg.data.as_ptr(), data.as_ptr());
+
         let got: MOsdOp = msg.decode().unwrap();
         assert_eq!(got.ops[1].data.as_ptr(), data.as_ptr());
     }

@@ -32,6 +32,7 @@ macro_rules! kinds {
         pub const KNOWN: &[u16] = &[$(<$ty>::KIND),*];
     };
 }
+
 with_payloads!(kinds);
 
 fn recode_as<P: Payload>(msg: &Message, features: Features) -> Result<Message, DencError> {
@@ -52,6 +53,7 @@ pub fn recode(msg: &Message, features: Features) -> Option<Result<Message, DencE
             }
         };
     }
+
     with_payloads!(go)
 }
 
@@ -65,6 +67,7 @@ pub fn describe(msg: &Message) -> String {
             }
         };
     }
+
     with_payloads!(go).unwrap_or_else(|| {
         let h = &msg.header;
         let front = msg.front.len();

@@ -65,6 +65,7 @@ impl fmt::Display for DiskStall {
             Operation::Sync => "sync",
             Operation::Discard => "discard",
         };
+
         let device = if self.is_journal { "journal" } else { "data device" };
         write!(f, "a {operation} of its {device} has not ended for {} s", self.waited.as_secs())
     }

@@ -28,9 +28,11 @@ fn read(path: &Path) -> Message {
         tid: u64::from_le_bytes(b[6..14].try_into().unwrap()),
         ..MsgHeader::default()
     };
+
     let front = 26 + u32_at(14);
     let middle = 26 + u32_at(14) + u32_at(18);
     assert_eq!(b.len(), middle + u32_at(22));
+
     Message {
         header,
         front: b.slice(26..front),
@@ -51,6 +53,7 @@ fn samples() -> Vec<(PathBuf, Message)> {
             all.push((path, msg));
         }
     }
+
     all
 }
 
@@ -88,6 +91,7 @@ fn every_captured_message_encodes_to_itself() {
             }
         }
     }
+
     for (kind, [ok, unknown, bad]) in &counts {
         println!("{kind:#x} {}: {ok} ok, {unknown} not known, {bad} bad", kinds::name(*kind));
     }
@@ -107,6 +111,7 @@ fn a_request_of_release_19_is_one_of_16_with_a_span() {
     /// PG, hash, epoch, flags, identity, trace ids.
     const BEFORE: usize = 24 + 4 + 4 + 4 + 27 + 24;
     const NO_SPAN: &[u8] = &[1, 1, 1, 0, 0, 0, 0];
+
     for msg in with_span() {
         assert_eq!((msg.header.version, msg.header.compat), (9, 3));
         let ours = registry::recode(&msg, STOCK).unwrap().unwrap();
@@ -124,11 +129,14 @@ fn golden<P: messages::Payload>(name: &str) -> P {
 fn what_we_build_ourselves_is_what_stock_builds() {
     let fsmap: messages::MFsMap = golden("002d-0");
     assert_eq!(types::fsmap::FsMap::empty(fsmap.epoch), fsmap.fsmap);
+
     let boot: messages::MOsdBoot = golden("0047-0");
     assert_eq!(types::superblock::OsdSuperblock::pacific_features(), boot.superblock.compat_features);
+
     let create: messages::MOsdPgCreate2 = golden("0078-0");
     let extra = create.pg_extra.values().next().unwrap();
     assert_eq!(extra.past_intervals, types::past_intervals::PastIntervals::default());
+
     let map: messages::MMonMap = golden("0004-0");
     let map = map.decode_map().unwrap();
     assert_eq!(map.persistent_features, types::monmap::MonFeatures::PACIFIC_ALL);
@@ -146,6 +154,7 @@ fn monitor_maps_inside_messages_encode_to_themselves() {
         assert_eq!(messages::MMonMap::new(&map, STOCK), got);
         count += 1;
     }
+
     assert!(count > 0);
 }
 
@@ -168,6 +177,7 @@ fn garbage_never_panics() {
             (0..len).map(|_| if rng.one_in(3) { rng.next_u64() as u8 } else { rng.below(3) as u8 }).collect();
         messages::fuzz::fuzz_message(&bytes);
     }
+
     let golden = samples();
     for _ in 0..20_000 {
         let (_, msg) = rng.pick(&golden);

@@ -43,6 +43,7 @@ impl EntityAddr {
     pub fn new(kind: AddrType, sock: SocketAddr, nonce: u32) -> Self {
         EntityAddr { kind, nonce, sock: Some(sock) }
     }
+
     /// True when there is no IP in it.
     pub fn is_blank(&self) -> bool {
         self.sock.is_none()
@@ -54,6 +55,7 @@ impl EntityAddr {
         let mut ss = [0u8; 128];
         let body = self.sockaddr();
         ss[2..2 + body.len()].copy_from_slice(&body);
+
         // The legacy form carries the family in network order, the new one in host order.
         ss[..2].copy_from_slice(&self.family().to_be_bytes());
         e.raw(&ss);
@@ -129,6 +131,7 @@ impl EntityAddr {
             4 => AddrType::Cidr,
             other => return Err(DencError::Invalid { what: "entity_addr_t type", value: other.into() }),
         };
+
         let nonce = d.u32()?;
         let len = d.u32()? as usize;
         let sock = if len == 0 {
@@ -149,6 +152,7 @@ impl Encode for EntityAddr {
         if !e.has(features::MSG_ADDR2) {
             return self.encode_legacy(e);
         }
+
         e.u8(1);
         e.versioned(1, 1, |e| {
             e.u32(self.kind as u32);
@@ -160,8 +164,10 @@ impl Encode for EntityAddr {
         });
     }
 }
+
 impl Decode for EntityAddr {
     const MIN_SIZE: usize = 19;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         match d.u8()? {
             0 => Self::decode_legacy_after_marker(d),
@@ -182,9 +188,11 @@ impl fmt::Display for EntityAddr {
             AddrType::Cidr => f.write_str("cidr:")?,
             AddrType::None => {}
         }
+
         write!(f, "{sock}/{}", self.nonce)
     }
 }
+
 impl fmt::Debug for EntityAddr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -200,20 +208,24 @@ impl AddrVec {
     pub fn msgr2(&self) -> Option<&EntityAddr> {
         self.0.iter().find(|a| a.kind == AddrType::Msgr2)
     }
+
     /// The address for messenger v1.
     pub fn legacy(&self) -> Option<&EntityAddr> {
         self.0.iter().find(|a| a.kind == AddrType::Legacy)
     }
+
     /// The answer of stock's `legacy_addr()`: the v1 address, else the first as v1 is wanted for display,
     /// else blank.
     pub fn legacy_or_front(&self) -> EntityAddr {
         self.legacy().or(self.0.first()).copied().unwrap_or_default()
     }
+
     /// True without any address.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
+
 impl Encode for AddrVec {
     fn encode(&self, e: &mut Encoder) {
         if e.has(features::MSG_ADDR2) {
@@ -225,8 +237,10 @@ impl Encode for AddrVec {
         }
     }
 }
+
 impl Decode for AddrVec {
     const MIN_SIZE: usize = 5;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         match d.u8()? {
             0 => {
@@ -245,6 +259,7 @@ impl Decode for AddrVec {
         }
     }
 }
+
 impl fmt::Display for AddrVec {
     /// `[v2:ip:port/nonce,v1:ip:port/nonce]`, or the one address without brackets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -260,6 +275,7 @@ impl fmt::Display for AddrVec {
         }
     }
 }
+
 impl fmt::Debug for AddrVec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -11,6 +11,7 @@ pub struct FeatureSet {
     /// Names by number.
     pub names: BTreeMap<u64, String>,
 }
+
 impl FeatureSet {
     /// A set of these.
     pub fn new(features: &[(u64, &str)]) -> FeatureSet {
@@ -22,11 +23,13 @@ impl FeatureSet {
         s
     }
 }
+
 impl Default for FeatureSet {
     fn default() -> Self {
         FeatureSet { mask: 1, names: BTreeMap::new() }
     }
 }
+
 impl Encode for FeatureSet {
     fn encode(&self, e: &mut Encoder) {
         // Stock leaves bit 0, which only marks the new form, out of what it writes.
@@ -34,8 +37,10 @@ impl Encode for FeatureSet {
         e.put(&self.names);
     }
 }
+
 impl Decode for FeatureSet {
     const MIN_SIZE: usize = 12;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(FeatureSet { mask: d.u64()? | 1, names: d.get()? })
     }
@@ -51,6 +56,7 @@ pub struct CompatSet {
     /// A reader must know these.
     pub incompat: FeatureSet,
 }
+
 impl Encode for CompatSet {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.compat);
@@ -58,8 +64,10 @@ impl Encode for CompatSet {
         e.put(&self.incompat);
     }
 }
+
 impl Decode for CompatSet {
     const MIN_SIZE: usize = 36;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(CompatSet { compat: d.get()?, ro_compat: d.get()?, incompat: d.get()? })
     }

@@ -65,6 +65,7 @@ impl ConfFile {
                 }
             }
         }
+
         Ok(conf)
     }
 
@@ -83,6 +84,7 @@ pub fn decode_utf8(content: &[u8]) -> Result<&str, ConfError> {
     if content.starts_with(b"\xff\xfe") || content.starts_with(b"\xfe\xff") {
         return Err(ConfError { line: 1, what: "the file is UTF-16; save it as UTF-8" });
     }
+
     std::str::from_utf8(content).map_err(|e| {
         let valid = with_lf(&String::from_utf8_lossy(&content[..e.valid_up_to()]));
         ConfError { line: 1 + valid.matches('\n').count(), what: "invalid UTF-8" }
@@ -112,6 +114,7 @@ pub fn statements(text: &str) -> Result<Vec<(usize, Statement)>, ConfError> {
         let statement = lexer.statement().map_err(|what| ConfError { line, what })?;
         all.extend(statement.map(|statement| (line, statement)));
     }
+
     Ok(all)
 }
 
@@ -215,8 +218,10 @@ impl Lexer<'_> {
                 }
                 Token::Plain(c) | Token::Escaped(c) => value.push(c),
             }
+
             next = self.token();
         }
+
         Ok(value.trim().to_owned())
     }
 }
@@ -234,6 +239,7 @@ mod tests {
         .unwrap();
         assert_eq!(c.get("client", "a", "fsid"), Some("1"));
         assert_eq!(c.get("client", "a", "mon host"), Some("a,  b"));
+
         assert_eq!(c.get("client", "a", "mon host x"), Some("q # not a comment"));
         assert_eq!(c.get("client", "a", "log_file"), Some("y"));
         assert_eq!(c.get("osd", "1", "log-file"), Some("z"));

@@ -19,6 +19,7 @@ pub struct MirrorPeer {
     /// File system there.
     pub fs_name: String,
 }
+
 impl Encode for MirrorPeer {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -31,8 +32,10 @@ impl Encode for MirrorPeer {
         });
     }
 }
+
 impl Decode for MirrorPeer {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("Peer", 1)?;
         let uuid = d.get()?;
@@ -51,6 +54,7 @@ pub struct Filesystem {
     /// To whom.
     pub mirror_peers: Vec<MirrorPeer>,
 }
+
 impl Encode for Filesystem {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -63,8 +67,10 @@ impl Encode for Filesystem {
         });
     }
 }
+
 impl Decode for Filesystem {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("Filesystem", 2)?;
         let fscid = d.i32()?;
@@ -75,6 +81,7 @@ impl Decode for Filesystem {
             fs.mirrored = d.bool()?;
             fs.mirror_peers = d.get()?;
         }
+
         Ok(fs)
     }
 }
@@ -103,6 +110,7 @@ pub struct FsMap {
     /// More than one file system was allowed once.
     pub ever_enabled_multiple: bool,
 }
+
 /// Id of no file system.
 pub const FSCID_NONE: i32 = -1;
 
@@ -135,6 +143,7 @@ impl FsMap {
             ever_enabled_multiple: true,
         }
     }
+
     /// A daemon by global id.
     pub fn info(&self, gid: u64) -> Option<&MdsInfo> {
         match self.mds_roles.get(&gid)? {
@@ -142,6 +151,7 @@ impl FsMap {
             fscid => self.filesystems.get(fscid)?.mds_map.mds_info.get(&gid),
         }
     }
+
     /// The same to change.
     pub fn info_mut(&mut self, gid: u64) -> Option<&mut MdsInfo> {
         match self.mds_roles.get(&gid)? {
@@ -149,27 +159,32 @@ impl FsMap {
             fscid => self.filesystems.get_mut(fscid)?.mds_map.mds_info.get_mut(&gid),
         }
     }
+
     /// All daemons.
     pub fn daemons(&self) -> impl Iterator<Item = &MdsInfo> {
         self.standby_daemons
             .values()
             .chain(self.filesystems.values().flat_map(|f| f.mds_map.mds_info.values()))
     }
+
     /// A daemon by name: the one that serves, before one that waits.
     pub fn by_name(&self, name: &str) -> Option<&MdsInfo> {
         let serving = self.filesystems.values().flat_map(|f| f.mds_map.mds_info.values());
         serving.chain(self.standby_daemons.values()).find(|i| i.name == name)
     }
+
     /// A file system by name.
     pub fn fs_by_name(&self, name: &str) -> Option<&Filesystem> {
         self.filesystems.values().find(|f| f.mds_map.fs_name == name)
     }
+
     /// True when a file system uses this pool.
     pub fn pool_in_use(&self, pool: i64) -> bool {
         self.filesystems
             .values()
             .any(|f| f.mds_map.metadata_pool == pool || f.mds_map.data_pools.contains(&pool))
     }
+
     /// The map with only these file systems, and the daemons of others left out.
     pub fn only(&self, names: &[&str]) -> FsMap {
         let mut m = self.clone();
@@ -178,8 +193,10 @@ impl FsMap {
         if !m.filesystems.contains_key(&m.legacy_client_fscid) {
             m.legacy_client_fscid = FSCID_NONE;
         }
+
         m
     }
+
     /// The part of it that clients are told.
     pub fn for_users(&self) -> FsMapUser {
         FsMapUser {
@@ -192,17 +209,20 @@ impl FsMap {
                 .collect(),
         }
     }
+
     /// The first thing in it that contradicts another, as stock's `sanity` checks it.
     pub fn contradiction(&self) -> Option<String> {
         if self.legacy_client_fscid != FSCID_NONE && !self.filesystems.contains_key(&self.legacy_client_fscid)
         {
             return Some(format!("no default file system {}", self.legacy_client_fscid));
         }
+
         for (gid, fscid) in &self.mds_roles {
             if self.info(*gid).is_none_or(|i| i.global_id != *gid) {
                 return Some(format!("daemon {gid} is not in file system {fscid}"));
             }
         }
+
         for (gid, i) in &self.standby_daemons {
             let waits = i.rank == RANK_NONE && i.state == state::STANDBY;
             if !waits
@@ -212,6 +232,7 @@ impl FsMap {
                 return Some(format!("standby {gid} is {}", state::name(i.state)));
             }
         }
+
         for f in self.filesystems.values() {
             let m = &f.mds_map;
             for (rank, gid) in &m.up {
@@ -221,6 +242,7 @@ impl FsMap {
                     return Some(format!("rank {}:{rank} is not {gid}'s", f.fscid));
                 }
             }
+
             for (gid, i) in &m.mds_info {
                 let follows = i.state == state::STANDBY_REPLAY;
                 if self.mds_roles.get(gid) != Some(&f.fscid)
@@ -231,14 +253,17 @@ impl FsMap {
                 }
             }
         }
+
         None
     }
 }
+
 impl Default for FsMap {
     fn default() -> Self {
         FsMap::empty(Epoch(0))
     }
 }
+
 impl Encode for FsMap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(7, 6, |e| {
@@ -246,6 +271,7 @@ impl Encode for FsMap {
             e.put(&self.next_filesystem_id);
             e.put(&self.legacy_client_fscid);
             e.put(&self.default_compat);
+
             e.put(&self.enable_multiple);
             e.count(self.filesystems.len());
             self.filesystems.values().for_each(|f| e.put(f));
@@ -256,13 +282,16 @@ impl Encode for FsMap {
         });
     }
 }
+
 impl Decode for FsMap {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("FSMap", 7)?;
         if v < 7 {
             return Err(DencError::TooOld { what: "FSMap", version: v, oldest: 7 });
         }
+
         Ok(FsMap {
             epoch: d.get()?,
             next_filesystem_id: d.get()?,
@@ -285,6 +314,7 @@ pub struct FsInfo {
     pub cid: i32,
     pub name: String,
 }
+
 impl Encode for FsInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -293,8 +323,10 @@ impl Encode for FsInfo {
         });
     }
 }
+
 impl Decode for FsInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("FSMapUser::fs_info_t", 1)?;
         Ok(FsInfo { cid: d.get()?, name: d.get()? })
@@ -311,11 +343,13 @@ pub struct FsMapUser {
     /// File systems.
     pub filesystems: Vec<FsInfo>,
 }
+
 impl Default for FsMapUser {
     fn default() -> Self {
         FsMapUser { epoch: Epoch(0), legacy_client_fscid: -1, filesystems: Vec::new() }
     }
 }
+
 impl Encode for FsMapUser {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -325,8 +359,10 @@ impl Encode for FsMapUser {
         });
     }
 }
+
 impl Decode for FsMapUser {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("FSMapUser", 1)?;
         Ok(FsMapUser { epoch: d.get()?, legacy_client_fscid: d.get()?, filesystems: d.get()? })

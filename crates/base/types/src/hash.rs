@@ -32,6 +32,7 @@ pub fn str_hash_rjenkins(bytes: &[u8]) -> u32 {
         c = c.wrapping_add(word(&w[8..12]));
         mix(&mut a, &mut b, &mut c);
     }
+
     c = c.wrapping_add(bytes.len() as u32);
     for (i, byte) in chunks.remainder().iter().enumerate() {
         let v = u32::from(*byte);
@@ -42,6 +43,7 @@ pub fn str_hash_rjenkins(bytes: &[u8]) -> u32 {
             _ => c = c.wrapping_add(v << (8 * (i - 7))),
         }
     }
+
     mix(&mut a, &mut b, &mut c);
     c
 }

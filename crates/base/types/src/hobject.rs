@@ -54,28 +54,34 @@ impl HObject {
     pub fn is_min(&self) -> bool {
         *self == HObject::MIN
     }
+
     /// The key that objects sort by inside a hash: the locator key if there is one, else the name.
     pub fn effective_key(&self) -> &Bytes {
         if self.key.is_empty() { &self.name } else { &self.key }
     }
+
     /// The same object at another snap.
     pub fn at(&self, snap: SnapId) -> HObject {
         HObject { snap, ..self.clone() }
     }
+
     /// The same object in bytes of its own. Names decoded from a message share the receive buffer: whatever
     /// outlives the message (logs, indexes, caches) must keep an owned one, or it keeps the whole buffer.
     pub fn owned(&self) -> HObject {
         let own = |b: &Bytes| if b.is_empty() { Bytes::new() } else { Bytes::copy_from_slice(b) };
         HObject { key: own(&self.key), name: own(&self.name), nspace: own(&self.nspace), ..*self }
     }
+
     /// The head of this object.
     pub fn head(&self) -> HObject {
         self.at(SnapId::HEAD)
     }
+
     /// True for the head.
     pub fn is_head(&self) -> bool {
         self.snap == SnapId::HEAD
     }
+
     fn bitwise_key(&self) -> u64 {
         if self.max { 1 << 32 } else { self.hash.reverse_bits() as u64 }
     }
@@ -104,7 +110,9 @@ impl PartialEq for HObject {
             && same(&self.nspace, &o.nspace)
     }
 }
+
 impl Eq for HObject {}
+
 impl Hash for HObject {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.key, &self.name, self.snap, self.hash, self.max, &self.nspace, self.pool).hash(state);
@@ -127,6 +135,7 @@ impl Ord for HObject {
             .then_with(|| self.snap.cmp(&o.snap))
     }
 }
+
 impl PartialOrd for HObject {
     fn partial_cmp(&self, o: &Self) -> Option<Ordering> {
         Some(self.cmp(o))
@@ -147,8 +156,10 @@ impl Encode for HObject {
         });
     }
 }
+
 impl Decode for HObject {
     const MIN_SIZE: usize = 6;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("hobject_t", 4)?;
@@ -157,6 +168,7 @@ impl Decode for HObject {
         if v >= 2 {
             o.max = d.bool()?;
         }
+
         if v >= 4 {
             o.nspace = d.blob()?;
             o.pool = d.get()?;
@@ -165,9 +177,11 @@ impl Decode for HObject {
                 o.pool = PoolId(i64::MIN);
             }
         }
+
         if o.max {
             o = HObject::MAX;
         }
+
         Ok(o)
     }
 }
@@ -185,6 +199,7 @@ impl fmt::Display for HObject {
         if self.is_min() {
             return f.write_str("MIN");
         }
+
         write!(
             f,
             "{}:{:08x}:{}:{}:{}:{}",
@@ -197,6 +212,7 @@ impl fmt::Display for HObject {
         )
     }
 }
+
 impl fmt::Debug for HObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -215,12 +231,14 @@ pub struct ObjectLocator {
     /// Explicit hash position, or -1.
     pub hash: i64,
 }
+
 impl ObjectLocator {
     /// A pool's default namespace without a key.
     pub fn pool(pool: PoolId) -> Self {
         ObjectLocator { pool, key: Bytes::new(), nspace: Bytes::new(), hash: -1 }
     }
 }
+
 impl Encode for ObjectLocator {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -234,14 +252,17 @@ impl Encode for ObjectLocator {
         });
     }
 }
+
 impl Decode for ObjectLocator {
     const MIN_SIZE: usize = 22;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("object_locator_t", 6)?;
         if v < 3 {
             return Err(DencError::TooOld { what: "object_locator_t", version: v, oldest: 3 });
         }
+
         let pool = d.get()?;
         d.i32()?;
         let key = d.blob()?;
@@ -260,6 +281,7 @@ pub struct SnapContext {
     /// Existing snapshots, descending.
     pub snaps: Vec<SnapId>,
 }
+
 impl SnapContext {
     /// True when `snaps` descends strictly and none is above `seq`, as `SnapContext::is_valid`.
     pub fn is_valid(&self) -> bool {
@@ -270,6 +292,7 @@ impl SnapContext {
             && self.snaps.windows(2).all(|w| w[0] > w[1] && w[1].0 != 0)
     }
 }
+
 impl Encode for SnapContext {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -277,8 +300,10 @@ impl Encode for SnapContext {
         self.snaps.encode(e);
     }
 }
+
 impl Decode for SnapContext {
     const MIN_SIZE: usize = 12;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(SnapContext { seq: d.get()?, snaps: d.get()? })

@@ -54,10 +54,12 @@ impl Epoch {
         Epoch(self.0.checked_add(1).expect("epochs do not run out"))
     }
 }
+
 impl OsdId {
     /// CRUSH_ITEM_NONE: a hole in an up or acting set.
     pub const NONE: OsdId = OsdId(0x7fff_ffff);
 }
+
 impl ShardId {
     /// `shard_id_t::NO_SHARD`.
     pub const NO_SHARD: ShardId = ShardId(-1);
@@ -66,25 +68,30 @@ impl ShardId {
 /// A snapshot id, or one of the two special values (`snapid_t`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct SnapId(pub u64);
+
 impl SnapId {
     /// CEPH_NOSNAP: the head.
     pub const HEAD: SnapId = SnapId(u64::MAX - 1);
     /// CEPH_SNAPDIR: the set of clones, for `list-snaps`.
     pub const SNAPDIR: SnapId = SnapId(u64::MAX);
 }
+
 impl Encode for SnapId {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
         e.u64(self.0);
     }
 }
+
 impl Decode for SnapId {
     const MIN_SIZE: usize = 8;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(SnapId(d.u64()?))
     }
 }
+
 impl fmt::Display for SnapId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
@@ -94,6 +101,7 @@ impl fmt::Display for SnapId {
         }
     }
 }
+
 impl fmt::Debug for SnapId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -103,6 +111,7 @@ impl fmt::Debug for SnapId {
 /// Kinds of entity (`CEPH_ENTITY_TYPE_*`). A byte on the wire; a u32 in cephx.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EntityType(pub u8);
+
 impl EntityType {
     pub const MON: EntityType = EntityType(0x01);
     pub const MDS: EntityType = EntityType(0x02);
@@ -123,6 +132,7 @@ impl EntityType {
             _ => "unknown",
         }
     }
+
     /// The type that `name` stands for.
     pub fn parse(name: &str) -> Option<EntityType> {
         [Self::MON, Self::MDS, Self::OSD, Self::CLIENT, Self::MGR, Self::AUTH]
@@ -130,11 +140,13 @@ impl EntityType {
             .find(|t| t.name() == name)
     }
 }
+
 impl fmt::Display for EntityType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
+
 impl fmt::Debug for EntityType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}(0x{:x})", self.name(), self.0)
@@ -148,24 +160,29 @@ pub struct EntityName {
     /// Its number: rank, OSD id or global_id; -1 when not known yet.
     pub num: i64,
 }
+
 impl EntityName {
     /// Builds a name.
     pub const fn new(kind: EntityType, num: i64) -> Self {
         EntityName { kind, num }
     }
+
     /// `osd.N`.
     pub const fn osd(id: OsdId) -> Self {
         Self::new(EntityType::OSD, id.0 as i64)
     }
+
     /// `client.N`.
     pub const fn client(global_id: u64) -> Self {
         Self::new(EntityType::CLIENT, global_id as i64)
     }
+
     /// `mon.N` by rank.
     pub const fn mon(rank: i64) -> Self {
         Self::new(EntityType::MON, rank)
     }
 }
+
 impl Encode for EntityName {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -173,18 +190,22 @@ impl Encode for EntityName {
         e.i64(self.num);
     }
 }
+
 impl Decode for EntityName {
     const MIN_SIZE: usize = 9;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(EntityName { kind: EntityType(d.u8()?), num: d.i64()? })
     }
 }
+
 impl fmt::Display for EntityName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.num < 0 { write!(f, "{}.?", self.kind) } else { write!(f, "{}.{}", self.kind, self.num) }
     }
 }
+
 impl fmt::Debug for EntityName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -198,12 +219,14 @@ pub struct PgId {
     /// The PG's number in the pool (or, in a raw pg, the whole object hash).
     pub seed: u32,
 }
+
 impl PgId {
     /// Builds an id.
     pub const fn new(pool: i64, seed: u32) -> Self {
         PgId { pool: PoolId(pool), seed }
     }
 }
+
 impl Encode for PgId {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -213,31 +236,38 @@ impl Encode for PgId {
         e.i32(-1); // was "preferred"
     }
 }
+
 impl Decode for PgId {
     const MIN_SIZE: usize = 17;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let version = d.u8()?;
         if version != 1 {
             return Err(DencError::Invalid { what: "pg_t version", value: version.into() });
         }
+
         let pg = PgId { pool: PoolId(d.i64()?), seed: d.u32()? };
         d.i32()?;
         Ok(pg)
     }
 }
+
 impl fmt::Display for PgId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:x}", self.pool, self.seed)
     }
 }
+
 impl fmt::Debug for PgId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
+
 impl FromStr for PgId {
     type Err = ();
+
     fn from_str(s: &str) -> Result<Self, ()> {
         let (pool, seed) = s.split_once('.').ok_or(())?;
         Ok(PgId::new(pool.parse().map_err(|_| ())?, u32::from_str_radix(seed, 16).map_err(|_| ())?))
@@ -250,12 +280,14 @@ pub struct SpgId {
     pub pg: PgId,
     pub shard: ShardId,
 }
+
 impl SpgId {
     /// A replicated pool's PG.
     pub const fn replicated(pg: PgId) -> Self {
         SpgId { pg, shard: ShardId::NO_SHARD }
     }
 }
+
 impl Encode for SpgId {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -265,19 +297,23 @@ impl Encode for SpgId {
         });
     }
 }
+
 impl Decode for SpgId {
     const MIN_SIZE: usize = 24;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("spg_t", 1)?;
         Ok(SpgId { pg: d.get()?, shard: d.get()? })
     }
 }
+
 impl fmt::Display for SpgId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.shard == ShardId::NO_SHARD { self.pg.fmt(f) } else { write!(f, "{}s{}", self.pg, self.shard) }
     }
 }
+
 impl fmt::Debug for SpgId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -292,16 +328,19 @@ pub struct EVersion {
     /// Counter, one per change of the PG.
     pub version: u64,
 }
+
 impl EVersion {
     /// Before every change.
     pub const ZERO: EVersion = EVersion { epoch: Epoch(0), version: 0 };
     /// `eversion_t::max()`.
     pub const MAX: EVersion = EVersion { epoch: Epoch(u32::MAX), version: u64::MAX };
+
     /// Builds a version.
     pub const fn new(epoch: u32, version: u64) -> Self {
         EVersion { epoch: Epoch(epoch), version }
     }
 }
+
 impl Encode for EVersion {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -309,19 +348,23 @@ impl Encode for EVersion {
         self.epoch.encode(e);
     }
 }
+
 impl Decode for EVersion {
     const MIN_SIZE: usize = 12;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let version = d.u64()?;
         Ok(EVersion { version, epoch: d.get()? })
     }
 }
+
 impl fmt::Display for EVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}'{}", self.epoch, self.version)
     }
 }
+
 impl fmt::Debug for EVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -338,6 +381,7 @@ pub struct ReqId {
     /// The asker's incarnation.
     pub inc: i32,
 }
+
 impl Encode for ReqId {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
@@ -348,19 +392,23 @@ impl Encode for ReqId {
         });
     }
 }
+
 impl Decode for ReqId {
     const MIN_SIZE: usize = 27;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("osd_reqid_t", 2)?;
         Ok(ReqId { name: d.get()?, tid: d.u64()?, inc: d.i32()? })
     }
 }
+
 impl fmt::Display for ReqId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}:{}", self.name, self.inc, self.tid)
     }
 }
+
 impl fmt::Debug for ReqId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -370,11 +418,13 @@ impl fmt::Debug for ReqId {
 /// A UUID, for cluster and OSD identity (`uuid_d`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Fsid(pub [u8; 16]);
+
 impl Fsid {
     /// True for the all-zero id.
     pub fn is_zero(self) -> bool {
         self.0 == [0; 16]
     }
+
     /// Turns 16 random bytes into a version 4 UUID.
     pub fn from_random(mut b: [u8; 16]) -> Fsid {
         b[6] = b[6] & 0x0f | 0x40;
@@ -382,19 +432,23 @@ impl Fsid {
         Fsid(b)
     }
 }
+
 impl Encode for Fsid {
     #[inline]
     fn encode(&self, e: &mut Encoder) {
         e.raw(&self.0);
     }
 }
+
 impl Decode for Fsid {
     const MIN_SIZE: usize = 16;
+
     #[inline]
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Fsid(d.get()?))
     }
 }
+
 impl fmt::Display for Fsid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, b) in self.0.iter().enumerate() {
@@ -403,26 +457,32 @@ impl fmt::Display for Fsid {
             }
             write!(f, "{b:02x}")?;
         }
+
         Ok(())
     }
 }
+
 impl fmt::Debug for Fsid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
+
 impl FromStr for Fsid {
     type Err = ();
+
     fn from_str(s: &str) -> Result<Self, ()> {
         let hex: Vec<u8> = s.bytes().filter(|b| *b != b'-').collect();
         if s.len() != 36 || hex.len() != 32 {
             return Err(());
         }
+
         let mut out = [0u8; 16];
         for (i, pair) in hex.chunks(2).enumerate() {
             let text = std::str::from_utf8(pair).map_err(|_| ())?;
             out[i] = u8::from_str_radix(text, 16).map_err(|_| ())?;
         }
+
         Ok(Fsid(out))
     }
 }

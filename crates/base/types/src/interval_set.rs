@@ -14,26 +14,32 @@ impl IntervalSet {
     pub fn new() -> Self {
         Self::default()
     }
+
     /// True without any element.
     pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
+
     /// Number of ranges.
     pub fn num_intervals(&self) -> usize {
         self.ranges.len()
     }
+
     /// Number of elements.
     pub fn len(&self) -> u64 {
         self.ranges.values().sum()
     }
+
     /// The ranges as (start, length), ascending.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, u64)> + '_ {
         self.ranges.iter().map(|(s, l)| (*s, *l))
     }
+
     /// True when `v` is in the set.
     pub fn contains(&self, v: u64) -> bool {
         self.ranges.range(..=v).next_back().is_some_and(|(s, l)| v - s < *l)
     }
+
     /// True when all of `[start, start+len)` is in the set.
     pub fn contains_range(&self, start: u64, len: u64) -> bool {
         self.ranges.range(..=start).next_back().is_some_and(|(s, l)| {
@@ -41,38 +47,46 @@ impl IntervalSet {
             off < *l && *l - off >= len
         })
     }
+
     /// Adds one element.
     pub fn insert(&mut self, v: u64) {
         self.insert_range(v, 1);
     }
+
     /// Adds `[start, start+len)`; parts that are there already are fine.
     pub fn insert_range(&mut self, start: u64, len: u64) {
         if len == 0 {
             return;
         }
+
         let mut start = start;
         let mut end = start.saturating_add(len);
         if let Some((s, l)) = self.ranges.range(..=start).next_back().filter(|(s, l)| *s + *l >= start) {
             end = end.max(s + l);
             start = *s;
         }
+
         while let Some((s, l)) = self.ranges.range(start..=end).next() {
             let s = *s;
             let l = *l;
             end = end.max(s + l);
             self.ranges.remove(&s);
         }
+
         self.ranges.insert(start, end - start);
     }
+
     /// Removes one element.
     pub fn remove(&mut self, v: u64) {
         self.remove_range(v, 1);
     }
+
     /// Removes `[start, start+len)`; parts that are not there are fine.
     pub fn remove_range(&mut self, start: u64, len: u64) {
         if len == 0 {
             return;
         }
+
         let end = start.saturating_add(len);
         if let Some((s, l)) = self.ranges.range(..start).next_back() {
             let s = *s;
@@ -84,6 +98,7 @@ impl IntervalSet {
                 }
             }
         }
+
         while let Some((s, l)) = self.ranges.range(start..end).next() {
             let s = *s;
             let l = *l;
@@ -93,18 +108,22 @@ impl IntervalSet {
             }
         }
     }
+
     /// Adds all of `other`.
     pub fn union_with(&mut self, other: &IntervalSet) {
         other.iter().for_each(|(s, l)| self.insert_range(s, l));
     }
+
     /// Removes all of `other`.
     pub fn subtract(&mut self, other: &IntervalSet) {
         other.iter().for_each(|(s, l)| self.remove_range(s, l));
     }
+
     /// True when every element of `self` is in `other`.
     pub fn is_subset_of(&self, other: &IntervalSet) -> bool {
         self.iter().all(|(s, l)| other.contains_range(s, l))
     }
+
     /// Smallest element.
     pub fn first(&self) -> Option<u64> {
         self.ranges.keys().next().copied()
@@ -116,8 +135,10 @@ impl Encode for IntervalSet {
         self.ranges.encode(e);
     }
 }
+
 impl Decode for IntervalSet {
     const MIN_SIZE: usize = 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("interval_set", 16)?;
         let mut set = IntervalSet::new();
@@ -130,9 +151,11 @@ impl Decode for IntervalSet {
             free_from = end.ok_or(DencError::Invalid { what: "interval_set range", value: start })?;
             set.ranges.insert(start, len);
         }
+
         Ok(set)
     }
 }
+
 impl FromIterator<(u64, u64)> for IntervalSet {
     fn from_iter<T: IntoIterator<Item = (u64, u64)>>(iter: T) -> Self {
         let mut set = IntervalSet::new();
@@ -160,8 +183,10 @@ mod tests {
                 set.remove_range(start, len);
                 model.retain(|v| !(start..start + len).contains(v));
             }
+
             assert!((0..80).all(|v| set.contains(v) == model.contains(&v)));
             assert_eq!(set.len(), model.len() as u64);
+
             let b = denc::to_bytes(&set, denc::Features::ALL);
             assert_eq!(denc::from_bytes_exact::<IntervalSet>(&b).unwrap(), set);
         }

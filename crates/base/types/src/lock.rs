@@ -25,6 +25,7 @@ pub struct LockerId {
     /// Its name for this hold.
     pub cookie: Bytes,
 }
+
 impl Encode for LockerId {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -33,8 +34,10 @@ impl Encode for LockerId {
         });
     }
 }
+
 impl Decode for LockerId {
     const MIN_SIZE: usize = 6 + 9 + 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("locker_id_t", 1)?;
         Ok(LockerId { entity: d.get()?, cookie: d.blob()? })
@@ -51,6 +54,7 @@ pub struct LockerInfo {
     /// Any text.
     pub description: Bytes,
 }
+
 impl Encode for LockerInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -60,8 +64,10 @@ impl Encode for LockerInfo {
         });
     }
 }
+
 impl Decode for LockerInfo {
     const MIN_SIZE: usize = 6 + 8 + 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("locker_info_t", 1)?;
         Ok(LockerInfo { expiration: d.get()?, addr: d.get()?, description: d.blob()? })
@@ -78,6 +84,7 @@ pub struct LockInfo {
     /// All holders name the same.
     pub tag: Bytes,
 }
+
 impl Encode for LockInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -87,6 +94,7 @@ impl Encode for LockInfo {
         });
     }
 }
+
 impl Decode for LockInfo {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("lock_info_t", 1)?;

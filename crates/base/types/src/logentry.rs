@@ -11,39 +11,47 @@ pub struct AuthName {
     pub kind: EntityType,
     pub id: String,
 }
+
 impl AuthName {
     /// Builds a name.
     pub fn new(kind: EntityType, id: impl Into<String>) -> AuthName {
         AuthName { kind, id: id.into() }
     }
+
     /// Parses `client.admin`.
     pub fn parse(text: &str) -> Option<AuthName> {
         let (kind, id) = text.split_once('.')?;
         Some(AuthName::new(EntityType::parse(kind)?, id))
     }
+
     /// True for mon, osd, mds and mgr: their connections follow `auth_cluster_required`.
     pub fn is_daemon(&self) -> bool {
         matches!(self.kind, EntityType::MON | EntityType::OSD | EntityType::MDS | EntityType::MGR)
     }
 }
+
 impl fmt::Display for AuthName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.kind, self.id)
     }
 }
+
 impl fmt::Debug for AuthName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
+
 impl Encode for AuthName {
     fn encode(&self, e: &mut Encoder) {
         e.u32(u32::from(self.kind.0));
         e.put(&self.id);
     }
 }
+
 impl Decode for AuthName {
     const MIN_SIZE: usize = 8;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let kind = d.u32()?;
         let kind = u8::try_from(kind)
@@ -55,6 +63,7 @@ impl Decode for AuthName {
 /// Severity of an entry (`clog_type`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct LogPrio(pub u16);
+
 impl LogPrio {
     pub const DEBUG: LogPrio = LogPrio(0);
     pub const INFO: LogPrio = LogPrio(1);
@@ -95,6 +104,7 @@ pub struct LogEntry {
     /// `cluster` or `audit`.
     pub channel: String,
 }
+
 impl Encode for LogEntry {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(5, 5, |e| {
@@ -109,13 +119,16 @@ impl Encode for LogEntry {
         });
     }
 }
+
 impl Decode for LogEntry {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("LogEntry", 5)?;
         if v < 5 {
             return Err(DencError::TooOld { what: "LogEntry", version: v, oldest: 5 });
         }
+
         Ok(LogEntry {
             name: d.get()?,
             rank: d.get()?,
@@ -128,6 +141,7 @@ impl Decode for LogEntry {
         })
     }
 }
+
 impl fmt::Display for LogEntry {
     /// As `ceph -w` and the log file have it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

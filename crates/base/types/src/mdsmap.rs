@@ -72,23 +72,29 @@ pub const RANK_NONE: i32 = -1;
 /// A set of client features by number (`feature_bitset_t`): blocks of 64 bits.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FeatureBits(pub Vec<u64>);
+
 impl FeatureBits {
     /// Blocks that are accepted.
     const BLOCKS_MAX: usize = 1024;
+
     /// True when the bit is set.
     pub fn has(&self, bit: usize) -> bool {
         self.0.get(bit / 64).is_some_and(|b| b & (1 << (bit % 64)) != 0)
     }
+
     /// Sets a bit, below 64 * 1024.
     pub fn insert(&mut self, bit: usize) {
         if bit / 64 >= Self::BLOCKS_MAX {
             return;
         }
+
         if self.0.len() <= bit / 64 {
             self.0.resize(bit / 64 + 1, 0);
         }
+
         self.0[bit / 64] |= 1 << (bit % 64);
     }
+
     /// Clears a bit.
     pub fn remove(&mut self, bit: usize) {
         if let Some(b) = self.0.get_mut(bit / 64) {
@@ -98,29 +104,35 @@ impl FeatureBits {
             self.0.pop();
         }
     }
+
     /// The bits that are set.
     pub fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         (0..self.0.len() * 64).filter(|b| self.has(*b))
     }
+
     /// True without bits.
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|b| *b == 0)
     }
 }
+
 impl Encode for FeatureBits {
     fn encode(&self, e: &mut Encoder) {
         e.u32(self.0.len() as u32 * 8);
         self.0.iter().for_each(|b| e.u64(*b));
     }
 }
+
 impl Decode for FeatureBits {
     const MIN_SIZE: usize = 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let mut d = d.sub("feature_bitset_t")?;
         let len = d.remaining();
         if len > Self::BLOCKS_MAX * 8 {
             return Err(DencError::Invalid { what: "feature_bitset_t length", value: len as u64 });
         }
+
         let mut blocks = Vec::with_capacity(len.div_ceil(8));
         while !d.is_empty() {
             let part = d.raw(d.remaining().min(8))?;
@@ -128,6 +140,7 @@ impl Decode for FeatureBits {
             b[..part.len()].copy_from_slice(part);
             blocks.push(u64::from_le_bytes(b));
         }
+
         Ok(FeatureBits(blocks))
     }
 }
@@ -160,6 +173,7 @@ pub struct MdsInfo {
     /// On-disk features it knows.
     pub compat: CompatSet,
 }
+
 impl Default for MdsInfo {
     fn default() -> Self {
         MdsInfo {
@@ -179,16 +193,19 @@ impl Default for MdsInfo {
         }
     }
 }
+
 impl MdsInfo {
     /// True when it was silent for too long.
     pub fn is_laggy(&self) -> bool {
         !self.laggy_since.is_zero()
     }
+
     /// True when an operator froze it.
     pub fn is_frozen(&self) -> bool {
         self.flags & MDS_FROZEN != 0
     }
 }
+
 impl Encode for MdsInfo {
     fn encode(&self, e: &mut Encoder) {
         let version = if e.has(features::SERVER_NAUTILUS) { 10 } else { 7 };
@@ -199,11 +216,13 @@ impl Encode for MdsInfo {
             e.i32(self.inc);
             e.i32(self.state);
             e.u64(self.state_seq);
+
             if version < 8 {
                 e.put(&self.addrs.legacy_or_front());
             } else {
                 e.put(&self.addrs);
             }
+
             e.put(&self.laggy_since);
             e.i32(RANK_NONE); // whom it was to follow, in old releases
             e.put("");
@@ -211,22 +230,27 @@ impl Encode for MdsInfo {
             e.u64(self.mds_features);
             e.i32(self.join_fscid);
             e.bool(false);
+
             if version >= 9 {
                 e.u64(self.flags);
             }
+
             if version >= 10 {
                 e.put(&self.compat);
             }
         });
     }
 }
+
 impl Decode for MdsInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MDSMap::mds_info_t", 10)?;
         if v < 7 {
             return Err(DencError::TooOld { what: "MDSMap::mds_info_t", version: v, oldest: 7 });
         }
+
         let mut i = MdsInfo {
             global_id: d.u64()?,
             name: d.get()?,
@@ -238,18 +262,22 @@ impl Decode for MdsInfo {
             laggy_since: d.get()?,
             ..MdsInfo::default()
         };
+
         d.i32()?;
         d.string()?;
         i.export_targets = d.get()?;
         i.mds_features = d.u64()?;
         i.join_fscid = d.i32()?;
         d.bool()?;
+
         if v >= 9 {
             i.flags = d.u64()?;
         }
+
         if v >= 10 {
             i.compat = d.get()?;
         }
+
         Ok(i)
     }
 }
@@ -320,6 +348,7 @@ pub struct MdsMap {
     /// Client features that a client must have.
     pub required_client_features: FeatureBits,
 }
+
 impl Default for MdsMap {
     fn default() -> Self {
         MdsMap {
@@ -371,6 +400,7 @@ impl Encode for MdsMap {
             e.i32(self.root);
             e.u32(self.session_timeout);
             e.u32(self.session_autoclose);
+
             e.u64(self.max_file_size);
             e.i32(self.max_mds);
             e.put(&self.mds_info);
@@ -378,6 +408,7 @@ impl Encode for MdsMap {
             e.i64(self.cas_pool);
             e.u16(TAIL_VERSION);
             e.put(&self.compat);
+
             e.i64(self.metadata_pool);
             e.put(&self.created);
             e.put(&self.modified);
@@ -385,6 +416,7 @@ impl Encode for MdsMap {
             e.put(&self.in_ranks);
             e.put(&self.inc);
             e.put(&self.up);
+
             e.put(&self.failed);
             e.put(&self.stopped);
             e.put(&self.last_failure_osd_epoch);
@@ -392,6 +424,7 @@ impl Encode for MdsMap {
             e.u8(self.explicitly_allowed_features);
             e.bool(self.inline_data_enabled);
             e.bool(self.enabled);
+
             e.put(&self.fs_name);
             e.put(&self.damaged);
             e.put(&self.balancer);
@@ -402,13 +435,16 @@ impl Encode for MdsMap {
         });
     }
 }
+
 impl Decode for MdsMap {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MDSMap", 5)?;
         if v < 5 {
             return Err(DencError::TooOld { what: "MDSMap", version: v, oldest: 5 });
         }
+
         let mut m = MdsMap {
             epoch: d.get()?,
             flags: d.u32()?,
@@ -423,10 +459,12 @@ impl Decode for MdsMap {
             cas_pool: d.i64()?,
             ..MdsMap::default()
         };
+
         let ev = d.u16()?;
         if ev < 15 {
             return Err(DencError::TooOld { what: "MDSMap tail", version: ev.min(255) as u8, oldest: 15 });
         }
+
         m.compat = d.get()?;
         m.metadata_pool = d.i64()?;
         m.created = d.get()?;
@@ -434,6 +472,7 @@ impl Decode for MdsMap {
         m.tableserver = d.i32()?;
         m.in_ranks = d.get()?;
         m.inc = d.get()?;
+
         m.up = d.get()?;
         m.failed = d.get()?;
         m.stopped = d.get()?;
@@ -441,6 +480,7 @@ impl Decode for MdsMap {
         m.ever_allowed_features = d.u8()?;
         m.explicitly_allowed_features = d.u8()?;
         m.inline_data_enabled = d.bool()?;
+
         m.enabled = d.bool()?;
         m.fs_name = d.get()?;
         m.damaged = d.get()?;
@@ -448,9 +488,11 @@ impl Decode for MdsMap {
         m.standby_count_wanted = d.i32()?;
         m.old_max_mds = d.i32()?;
         d.u8()?;
+
         if ev >= 16 {
             m.required_client_features = d.get()?;
         }
+
         Ok(m)
     }
 }
@@ -460,29 +502,35 @@ impl MdsMap {
     pub fn to_bytes(&self, f: denc::Features) -> Bytes {
         denc::to_bytes(self, f)
     }
+
     /// The daemon of a rank.
     pub fn info_of_rank(&self, rank: i32) -> Option<&MdsInfo> {
         self.mds_info.get(self.up.get(&rank)?)
     }
+
     /// Daemons in a state.
     pub fn num_in_state(&self, s: i32) -> usize {
         self.mds_info.values().filter(|i| i.state == s).count()
     }
+
     /// True when a flag is set.
     pub fn has_flag(&self, f: u32) -> bool {
         self.flags & f != 0
     }
+
     /// True when a rank has no daemon, is damaged, or is on its way back.
     pub fn is_degraded(&self) -> bool {
         !self.failed.is_empty()
             || !self.damaged.is_empty()
             || self.mds_info.values().any(|i| (state::REPLAY..=state::CLIENTREPLAY).contains(&i.state))
     }
+
     /// True when new ranks may be made or ranks stopped now: no daemon is in between.
     pub fn is_resizeable(&self) -> bool {
         !self.is_degraded()
             && [state::CREATING, state::STARTING, state::STOPPING].iter().all(|s| self.num_in_state(*s) == 0)
     }
+
     /// How many standbys lack where `standbys` wait that serve no file system.
     pub fn standbys_missing(&self, standbys: usize) -> i64 {
         let have = (self.num_in_state(state::STANDBY_REPLAY) + standbys) as i64;

@@ -30,6 +30,7 @@ pub struct ModuleOption {
     /// Related options.
     pub see_also: BTreeSet<String>,
 }
+
 impl Encode for ModuleOption {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -38,6 +39,7 @@ impl Encode for ModuleOption {
             e.u8(self.level);
             e.u32(self.flags);
             e.put(&self.default_value);
+
             e.put(&self.min);
             e.put(&self.max);
             e.put(&self.enum_allowed);
@@ -48,8 +50,10 @@ impl Encode for ModuleOption {
         });
     }
 }
+
 impl Decode for ModuleOption {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("MgrMap::ModuleOption", 1)?;
         Ok(ModuleOption {
@@ -79,6 +83,7 @@ pub struct ModuleInfo {
     pub error_string: String,
     pub module_options: BTreeMap<String, ModuleOption>,
 }
+
 impl Encode for ModuleInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -89,8 +94,10 @@ impl Encode for ModuleInfo {
         });
     }
 }
+
 impl Decode for ModuleInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MgrMap::ModuleInfo", 2)?;
         let mut m =
@@ -98,6 +105,7 @@ impl Decode for ModuleInfo {
         if v >= 2 {
             m.module_options = d.get()?;
         }
+
         Ok(m)
     }
 }
@@ -115,6 +123,7 @@ pub struct StandbyInfo {
     pub available_modules: Vec<ModuleInfo>,
     pub mgr_features: u64,
 }
+
 impl Encode for StandbyInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(4, 1, |e| {
@@ -126,16 +135,20 @@ impl Encode for StandbyInfo {
         });
     }
 }
+
 impl Decode for StandbyInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MgrMap::StandbyInfo", 4)?;
         if v < 3 {
             return Err(DencError::TooOld { what: "MgrMap::StandbyInfo", version: v, oldest: 3 });
         }
+
         let gid = d.get()?;
         let name = d.get()?;
         d.get::<BTreeSet<String>>()?;
+
         let available_modules = d.get()?;
         let mgr_features = if v >= 4 { d.get()? } else { 0 };
         Ok(StandbyInfo { gid, name, available_modules, mgr_features })
@@ -172,6 +185,7 @@ pub struct MgrMap {
     /// OSD map epoch of the last failover.
     pub last_failure_osd_epoch: Epoch,
 }
+
 impl MgrMap {
     /// A map with one active manager that listens at `addrs`, and with these modules turned on.
     pub fn with_active(
@@ -198,6 +212,7 @@ impl MgrMap {
         }
     }
 }
+
 impl Encode for MgrMap {
     fn encode(&self, e: &mut Encoder) {
         if !e.has(crate::features::SERVER_NAUTILUS) {
@@ -215,6 +230,7 @@ impl Encode for MgrMap {
             });
             return;
         }
+
         e.versioned(12, 6, |e| {
             e.put(&self.epoch);
             e.put(&self.active_addrs);
@@ -223,6 +239,7 @@ impl Encode for MgrMap {
             e.put(&self.active_name);
             e.put(&self.standbys);
             e.put(&self.modules);
+
             e.put(&self.services);
             e.put(&self.available_modules);
             e.put(&self.active_change);
@@ -236,13 +253,16 @@ impl Encode for MgrMap {
         });
     }
 }
+
 impl Decode for MgrMap {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MgrMap", 12)?;
         if v < 6 {
             return Err(DencError::TooOld { what: "MgrMap", version: v, oldest: 6 });
         }
+
         let mut m = MgrMap {
             epoch: d.get()?,
             active_addrs: d.get()?,
@@ -255,18 +275,23 @@ impl Decode for MgrMap {
             available_modules: d.get()?,
             ..MgrMap::default()
         };
+
         if v >= 7 {
             m.active_change = d.get()?;
         }
+
         if v >= 8 {
             m.always_on_modules = d.get()?;
         }
+
         if v >= 9 {
             m.active_mgr_features = d.get()?;
         }
+
         if v >= 10 {
             m.last_failure_osd_epoch = d.get()?;
         }
+
         if v >= 11 {
             let addrs: Vec<AddrVec> = d.get()?;
             let mut names = vec![String::new(); addrs.len()];
@@ -279,8 +304,10 @@ impl Decode for MgrMap {
                     });
                 }
             }
+
             m.clients = names.into_iter().zip(addrs).collect();
         }
+
         Ok(m)
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A set of monitor features (`mon_feature_t`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct MonFeatures(pub u64);
+
 impl MonFeatures {
     /// `kraken`.
     pub const KRAKEN: u64 = 1 << 0;
@@ -29,13 +30,16 @@ impl MonFeatures {
     /// The features that a pacific cluster has turned on.
     pub const PACIFIC_ALL: MonFeatures = MonFeatures(0xff);
 }
+
 impl Encode for MonFeatures {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| e.u64(self.0));
     }
 }
+
 impl Decode for MonFeatures {
     const MIN_SIZE: usize = 14;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("mon_feature_t", 1)?;
         Ok(MonFeatures(d.u64()?))
@@ -56,6 +60,7 @@ pub struct MonInfo {
     /// Place, for stretch clusters.
     pub crush_loc: BTreeMap<String, String>,
 }
+
 impl Encode for MonInfo {
     fn encode(&self, e: &mut Encoder) {
         let modern = e.has(SERVER_NAUTILUS);
@@ -72,22 +77,27 @@ impl Encode for MonInfo {
         });
     }
 }
+
 impl Decode for MonInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("mon_info_t", 5)?;
         let mut m = MonInfo { name: d.get()?, public_addrs: d.get()?, ..MonInfo::default() };
         if v >= 2 {
             m.priority = d.u16()?;
         }
+
         // Writers of version 2 since octopus append the newer fields without raising the version; older ones
         // do not.
         if v >= 4 {
             m.weight = d.u16()?;
         }
+
         if v >= 5 {
             m.crush_loc = d.get()?;
         }
+
         Ok(m)
     }
 }
@@ -139,6 +149,7 @@ impl MonMap {
                 (name, info)
             })
             .collect();
+
         MonMap {
             fsid,
             epoch: Epoch(1),
@@ -195,6 +206,7 @@ impl Encode for MonMap {
             });
             return;
         }
+
         e.versioned(9, 6, |e| {
             e.put(&self.fsid);
             e.put(&self.epoch);
@@ -203,6 +215,7 @@ impl Encode for MonMap {
             e.put(&self.persistent_features);
             e.put(&self.optional_features);
             e.put(&self.mons);
+
             e.put(&self.ranks);
             e.u8(self.min_mon_release);
             e.put(&self.removed_ranks);
@@ -214,24 +227,29 @@ impl Encode for MonMap {
         });
     }
 }
+
 impl Decode for MonMap {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MonMap", 9)?;
         if v < 3 {
             return Err(DencError::TooOld { what: "MonMap", version: v, oldest: 3 });
         }
+
         let mut m = MonMap { fsid: d.get()?, epoch: d.get()?, strategy: 1, ..MonMap::default() };
         let mut legacy = BTreeMap::new();
         if v < 6 {
             legacy = d.get::<BTreeMap<String, EntityAddr>>()?;
         }
+
         m.last_changed = d.get()?;
         m.created = d.get()?;
         if v >= 4 {
             m.persistent_features = d.get()?;
             m.optional_features = d.get()?;
         }
+
         if v >= 5 {
             m.mons = d.get()?;
         } else {
@@ -240,17 +258,21 @@ impl Decode for MonMap {
                 m.mons.insert(name.clone(), MonInfo { name, public_addrs, ..MonInfo::default() });
             }
         }
+
         if v >= 6 {
             m.ranks = d.get()?;
         } else {
             m.calc_ranks();
         }
+
         if v >= 7 {
             m.min_mon_release = d.u8()?;
         }
+
         if v >= 8 {
             m.removed_ranks = d.get()?;
         }
+
         if v >= 9 {
             m.strategy = d.u8()?;
             m.disallowed_leaders = d.get()?;
@@ -258,6 +280,7 @@ impl Decode for MonMap {
             m.tiebreaker_mon = d.get()?;
             m.stretch_marked_down_mons = d.get()?;
         }
+
         Ok(m)
     }
 }

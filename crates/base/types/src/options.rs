@@ -41,14 +41,17 @@ impl Opt {
     pub fn type_name(&self) -> &'static str {
         if self.kind == "debug" { "str" } else { self.kind }
     }
+
     /// True for an option that loligo adds, and tags so that daemons hold it to its bounds.
     pub fn is_own(&self) -> bool {
         self.tags.split(',').any(|tag| tag == "loligo")
     }
+
     /// True if only stock's daemons and clients read it.
     pub fn is_ignored(&self) -> bool {
         self.texts().0.is_empty()
     }
+
     /// Its meaning in a line, and more about it.
     pub fn texts(&self) -> (String, String) {
         if let Some(of) = self.name.strip_prefix("debug_")
@@ -56,6 +59,7 @@ impl Opt {
         {
             return (format!("Debug level for {of}"), DEBUG_TEXT.to_owned());
         }
+
         let mut f = TEXTS
             .lines()
             .find_map(|l| l.strip_prefix(self.name)?.strip_prefix('\t'))
@@ -112,6 +116,7 @@ pub fn check(opt: &Opt, value: &str) -> Result<String, String> {
     if opt.name == "auth_allow_insecure_global_id_reclaim" && stored == "true" {
         return Err("insecure global_id reclaim cannot be allowed here: a client keeps its id only with a valid ticket".into());
     }
+
     // Stock shows some negative bounds as huge unsigned numbers.
     let number = |t: &str| t.parse::<f64>().ok().filter(|v| *v < i64::MAX as f64);
     if let (Some(v), Some(min)) = (number(&stored), number(opt.min))
@@ -119,6 +124,7 @@ pub fn check(opt: &Opt, value: &str) -> Result<String, String> {
     {
         return Err(format!("error parsing value: Value '{stored}' is below minimum {}", opt.min));
     }
+
     if let (Some(v), Some(max)) = (number(&stored), number(opt.max))
         && v > max
     {
@@ -128,6 +134,7 @@ pub fn check(opt: &Opt, value: &str) -> Result<String, String> {
         let list = opt.choices.replace(',', ", ");
         return Err(format!("error parsing value: '{stored}' is not one of the permitted values: {list}"));
     }
+
     Ok(stored)
 }
 
@@ -175,6 +182,7 @@ pub fn parse_si(value: &str, iec: bool) -> Result<u64, String> {
     if v.is_empty() {
         return Err(format!("error parsing value: {name}: value not specified"));
     }
+
     let at = v.find(|c: char| !c.is_ascii_digit()).unwrap_or(v.len());
     let (digits, unit) = v.split_at(at);
     let base: u64 = if iec { 1024 } else { 1000 };
@@ -189,6 +197,7 @@ pub fn parse_si(value: &str, iec: bool) -> Result<u64, String> {
         _ if iec => return Err(format!("error parsing value: {name}: unit prefix not recognized")),
         _ => return Err("error parsing value: strict_si_cast: unit prefix not recognized".into()),
     };
+
     let n: u64 = digits
         .parse()
         .map_err(|_| format!("error parsing value: Expected option value to be integer, got '{value}'"))?;
@@ -209,6 +218,7 @@ pub fn parse_injected(text: &str) -> Result<Vec<(String, String)>, String> {
             Some((n, v)) => (normalize(n), Some(v.to_owned())),
             None => (normalize(flag), None),
         };
+
         let is_switch = |n: &str| find(n).is_some_and(|o| o.kind == "bool");
         if let (Some(n), None) = (name.strip_prefix("no_"), &value)
             && is_switch(n)
@@ -216,6 +226,7 @@ pub fn parse_injected(text: &str) -> Result<Vec<(String, String)>, String> {
             out.push((n.to_owned(), "false".to_owned()));
             continue;
         }
+
         let value = match value {
             Some(v) => v,
             None if is_switch(&name) => match rest.peek() {
@@ -229,6 +240,7 @@ pub fn parse_injected(text: &str) -> Result<Vec<(String, String)>, String> {
         };
         out.push((name, value));
     }
+
     Ok(out)
 }
 
@@ -250,6 +262,7 @@ mod tests {
         let switch = find("mon_cluster_log_to_stderr").unwrap();
         assert_eq!(check(&switch, "2").unwrap(), "true");
         assert!(check(&switch, "").is_err());
+
         assert_eq!(e("osd_pool_default_size", "11"), text("Value '11' exceeds maximum 10"));
         assert_eq!(e("mon_max_pg_per_osd", "0"), text("Value '0' is below minimum 1"));
         assert_eq!(e("osd_memory_target", "100"), text("Value '100' is below minimum 939524096"));
@@ -290,6 +303,7 @@ mod tests {
             check(&o, "x").unwrap_err(),
             "error parsing value: strict_si_cast: unit prefix not recognized"
         );
+
         for value in ["nan", "inf", "-inf"] {
             assert!(check(&find("osd_recovery_sleep").unwrap(), value).is_err(), "{value}");
         }
@@ -302,6 +316,7 @@ mod tests {
         let one = |n: &str, v: &str| vec![(n.to_owned(), v.to_owned())];
         assert_eq!(read("--mon_pg_warn_min_objects 10K"), one("mon_pg_warn_min_objects", "10K"));
         assert_eq!(read("-- --mon-lease=6"), one("mon_lease", "6"));
+
         let obsolete = "mon_debug_deprecated_as_obsolete";
         assert_eq!(read("--mon-debug-deprecated-as-obsolete"), one(obsolete, "true"));
         assert_eq!(read("--no-mon-debug-deprecated-as-obsolete"), one(obsolete, "false"));

@@ -21,6 +21,7 @@ pub struct RwInterval {
     /// The acting set.
     pub acting: BTreeSet<PgShard>,
 }
+
 impl RwInterval {
     /// True when who can answer for `self` can answer for `other`, an older one, as well.
     fn supersedes(&self, other: &RwInterval) -> bool {
@@ -42,6 +43,7 @@ pub struct PastIntervals {
     /// Those that may have seen writes, oldest first.
     pub intervals: Vec<RwInterval>,
 }
+
 impl PastIntervals {
     /// Adds the interval that came after those that are there. `went_rw`: writes may have been acknowledged
     /// in it.
@@ -49,6 +51,7 @@ impl PastIntervals {
         if self.first == Epoch(0) {
             self.first = first;
         }
+
         self.last = last;
         self.participants.extend(acting.iter().copied());
         if went_rw {
@@ -68,13 +71,16 @@ impl Encode for RwInterval {
         });
     }
 }
+
 impl Decode for RwInterval {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("compact_interval_t", 1)?;
         Ok(RwInterval { first: d.get()?, last: d.get()?, acting: d.get()? })
     }
 }
+
 impl Encode for PastIntervals {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -88,8 +94,10 @@ impl Encode for PastIntervals {
         });
     }
 }
+
 impl Decode for PastIntervals {
     const MIN_SIZE: usize = 7;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("PastIntervals", 1)?;
         let erasure = match d.u8()? {
@@ -100,6 +108,7 @@ impl Decode for PastIntervals {
                 return Err(DencError::Invalid { what: "PastIntervals representation", value: other.into() });
             }
         };
+
         let (_, mut d) = d.open("pi_compact_rep", 1)?;
         Ok(PastIntervals {
             erasure,

@@ -16,6 +16,7 @@ pub struct PgCount {
     /// As acting primary.
     pub primary: i32,
 }
+
 impl Encode for PgCount {
     fn encode(&self, e: &mut Encoder) {
         e.i32(self.acting);
@@ -23,8 +24,10 @@ impl Encode for PgCount {
         e.i32(self.primary);
     }
 }
+
 impl Decode for PgCount {
     const MIN_SIZE: usize = 12;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(PgCount { acting: d.get()?, up_not_acting: d.get()?, primary: d.get()? })
     }
@@ -66,6 +69,7 @@ pub struct PgMapDigest {
     /// Over the OSDs of a device class.
     pub osd_sum_by_class: BTreeMap<String, OsdStat>,
 }
+
 impl Encode for PgMapDigest {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(4, 1, |e| {
@@ -73,6 +77,7 @@ impl Encode for PgMapDigest {
             e.i64(self.num_pg_active);
             e.i64(self.num_pg_unknown);
             e.i64(self.num_osd);
+
             e.put(&self.pg_pool_sum);
             e.put(&self.pg_sum);
             e.put(&self.osd_sum);
@@ -80,6 +85,7 @@ impl Encode for PgMapDigest {
             e.put(&self.num_pg_by_osd);
             e.put(&self.num_pg_by_pool);
             e.put(&self.osd_last_seq);
+
             e.put(&self.per_pool_sum_delta);
             e.put(&self.per_pool_sum_deltas_stamps);
             e.put(&self.pg_sum_delta);
@@ -90,14 +96,17 @@ impl Encode for PgMapDigest {
         });
     }
 }
+
 impl Decode for PgMapDigest {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("PGMapDigest", 4)?;
         // Before 3 the states were narrower; such a manager is of luminous.
         if v < 3 {
             return Err(DencError::TooOld { what: "PGMapDigest", version: v, oldest: 3 });
         }
+
         Ok(PgMapDigest {
             num_pg: d.get()?,
             num_pg_active: d.get()?,
@@ -131,6 +140,7 @@ pub struct ProgressEvent {
     /// The status shows it.
     pub add_to_ceph_s: bool,
 }
+
 impl Encode for ProgressEvent {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -140,8 +150,10 @@ impl Encode for ProgressEvent {
         });
     }
 }
+
 impl Decode for ProgressEvent {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("ProgressEvent", 2)?;
         let message: String = d.get()?;

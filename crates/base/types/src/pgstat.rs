@@ -17,11 +17,13 @@ pub struct PgShard {
     pub osd: OsdId,
     pub shard: ShardId,
 }
+
 impl PgShard {
     pub const fn replica(osd: OsdId) -> PgShard {
         PgShard { osd, shard: ShardId::NO_SHARD }
     }
 }
+
 /// `3`, or `3(1)` for shard 1 of an erasure-coded PG.
 impl fmt::Display for PgShard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -32,6 +34,7 @@ impl fmt::Display for PgShard {
         }
     }
 }
+
 impl Encode for PgShard {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -40,8 +43,10 @@ impl Encode for PgShard {
         });
     }
 }
+
 impl Decode for PgShard {
     const MIN_SIZE: usize = 11;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("pg_shard_t", 1)?;
         Ok(PgShard { osd: d.get()?, shard: d.get()? })
@@ -110,6 +115,7 @@ macro_rules! counters {
         }
     };
 }
+
 counters! {
     num_bytes: i64, num_objects: i64, num_object_clones: i64, num_object_copies: i64,
     num_objects_missing_on_primary: i64, num_objects_degraded: i64, num_objects_unfound: i64,
@@ -158,15 +164,18 @@ stat! {
         internal_metadata: i64,
     }
 }
+
 impl StoreStatfs {
     /// Bytes used for anything (`get_used_raw`).
     pub fn used_raw(&self) -> u64 {
         self.total.saturating_sub(self.available)
     }
+
     /// Bytes that users' data takes (`get_used`).
     pub fn used(&self) -> u64 {
         self.total.saturating_sub(self.available).saturating_sub(self.internally_reserved)
     }
+
     /// Adds another store's numbers.
     pub fn add(&mut self, o: &StoreStatfs) {
         self.total = self.total.wrapping_add(o.total);
@@ -174,6 +183,7 @@ impl StoreStatfs {
         self.internally_reserved = self.internally_reserved.wrapping_add(o.internally_reserved);
         self.allocated = self.allocated.wrapping_add(o.allocated);
         self.data_stored = self.data_stored.wrapping_add(o.data_stored);
+
         self.data_compressed = self.data_compressed.wrapping_add(o.data_compressed);
         self.data_compressed_allocated =
             self.data_compressed_allocated.wrapping_add(o.data_compressed_allocated);
@@ -254,6 +264,7 @@ pub mod pg_state {
             const NAMES: &[(u64, &str)] = &[$(($name, $text)),*];
         };
     }
+
     states! {
         STALE = 17 "stale", CREATING = 0 "creating", ACTIVE = 1 "active", ACTIVATING = 24 "activating",
         CLEAN = 2 "clean", RECOVERY_WAIT = 22 "recovery_wait", RECOVERY_TOOFULL = 28 "recovery_toofull",
@@ -326,6 +337,7 @@ pub struct PgStat {
     pub avail_no_missing: Vec<PgShard>,
     pub object_location_counts: BTreeMap<BTreeSet<PgShard>, i32>,
 }
+
 impl Encode for PgStat {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(26, 22, |e| {
@@ -333,6 +345,7 @@ impl Encode for PgStat {
             e.u64(self.reported_seq);
             e.put(&self.reported_epoch);
             e.u32(self.state as u32); // the upper half follows far below
+
             e.put(&self.log_start);
             e.put(&self.ondisk_log_start);
             e.put(&self.created);
@@ -340,6 +353,7 @@ impl Encode for PgStat {
             e.put(&self.parent);
             e.u32(self.parent_split_bits);
             e.put(&self.last_scrub);
+
             e.put(&self.last_scrub_stamp);
             e.put(&self.stats);
             e.i64(self.log_size);
@@ -347,6 +361,7 @@ impl Encode for PgStat {
             e.put(&self.up);
             e.put(&self.acting);
             e.put(&self.last_fresh);
+
             e.put(&self.last_change);
             e.put(&self.last_active);
             e.put(&self.last_clean);
@@ -354,6 +369,7 @@ impl Encode for PgStat {
             e.put(&self.mapping_epoch);
             e.put(&self.last_deep_scrub);
             e.put(&self.last_deep_scrub_stamp);
+
             e.bool(self.stats_invalid);
             e.put(&self.last_clean_scrub_stamp);
             e.put(&self.last_became_active);
@@ -361,6 +377,7 @@ impl Encode for PgStat {
             e.put(&self.up_primary);
             e.put(&self.acting_primary);
             e.bool(self.omap_stats_invalid);
+
             e.bool(self.hitset_stats_invalid);
             e.put(&self.blocked_by);
             e.put(&self.last_undegraded);
@@ -368,6 +385,7 @@ impl Encode for PgStat {
             e.bool(self.hitset_bytes_stats_invalid);
             e.put(&self.last_peered);
             e.put(&self.last_became_peered);
+
             e.bool(self.pin_stats_invalid);
             e.u32(self.snaptrimq_len);
             e.u32((self.state >> 32) as u32);
@@ -378,13 +396,16 @@ impl Encode for PgStat {
         });
     }
 }
+
 impl Decode for PgStat {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("pg_stat_t", 26)?;
         if v < 22 {
             return Err(DencError::TooOld { what: "pg_stat_t", version: v, oldest: 22 });
         }
+
         let d = &mut d;
         let mut s = PgStat {
             version: d.get()?,
@@ -430,20 +451,25 @@ impl Decode for PgStat {
             manifest_stats_invalid: v < 25,
             ..PgStat::default()
         };
+
         if v >= 23 {
             s.snaptrimq_len = d.get()?;
         }
+
         if v >= 24 {
             s.state |= u64::from(d.u32()?) << 32;
             s.purged_snaps = d.get()?;
         }
+
         if v >= 25 {
             s.manifest_stats_invalid = d.get()?;
         }
+
         if v >= 26 {
             s.avail_no_missing = d.get()?;
             s.object_location_counts = d.get()?;
         }
+
         Ok(s)
     }
 }

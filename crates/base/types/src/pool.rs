@@ -185,8 +185,10 @@ impl Encode for PoolOpts {
         });
     }
 }
+
 impl Decode for PoolOpts {
     const MIN_SIZE: usize = 10;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("pool_opts_t", 2)?;
         let n = d.count("pool_opts_t", 12)?;
@@ -201,6 +203,7 @@ impl Decode for PoolOpts {
             };
             opts.insert(key, value);
         }
+
         Ok(PoolOpts(opts))
     }
 }
@@ -213,6 +216,7 @@ pub struct PoolSnapInfo {
     pub stamp: Utime,
     pub name: String,
 }
+
 impl Encode for PoolSnapInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 2, |e| {
@@ -222,8 +226,10 @@ impl Encode for PoolSnapInfo {
         });
     }
 }
+
 impl Decode for PoolSnapInfo {
     const MIN_SIZE: usize = 26;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("pool_snap_info_t", 2)?;
         Ok(PoolSnapInfo { snap: d.get()?, stamp: d.get()?, name: d.get()? })
@@ -250,6 +256,7 @@ pub enum HitSetParams {
         seed: u64,
     },
 }
+
 impl Encode for HitSetParams {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| match self {
@@ -273,8 +280,10 @@ impl Encode for HitSetParams {
         });
     }
 }
+
 impl Decode for HitSetParams {
     const MIN_SIZE: usize = 7;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("HitSet::Params", 1)?;
         Ok(match d.u8()? {
@@ -300,6 +309,7 @@ pub struct PgMergeMeta {
     pub source_version: EVersion,
     pub target_version: EVersion,
 }
+
 impl Encode for PgMergeMeta {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -312,8 +322,10 @@ impl Encode for PgMergeMeta {
         });
     }
 }
+
 impl Decode for PgMergeMeta {
     const MIN_SIZE: usize = 59;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("pg_merge_meta_t", 1)?;
         Ok(PgMergeMeta {
@@ -332,6 +344,7 @@ pub mod autoscale {
     pub const OFF: u8 = 0;
     pub const WARN: u8 = 1;
     pub const ON: u8 = 2;
+
     /// The mode's name.
     pub fn name(mode: u8) -> &'static str {
         match mode {
@@ -472,38 +485,47 @@ impl PgPool {
     pub fn has_flag(&self, flag: u64) -> bool {
         self.flags & flag == flag
     }
+
     /// True for an erasure coded pool.
     pub fn is_erasure(&self) -> bool {
         self.kind == PoolType::Erasure
     }
+
     /// True when holes in an OSD set close up (replicated) instead of keeping their position (erasure).
     pub fn can_shift_osds(&self) -> bool {
         self.kind == PoolType::Replicated
     }
+
     /// True when this pool is a cache tier of another.
     pub fn is_tier(&self) -> bool {
         self.tier_of >= 0
     }
+
     /// True when this pool has cache tiers.
     pub fn has_tiers(&self) -> bool {
         !self.tiers.is_empty()
     }
+
     /// True when snapshots are made by clients (RBD).
     pub fn is_unmanaged_snaps_mode(&self) -> bool {
         self.has_flag(flag::SELFMANAGED_SNAPS)
     }
+
     /// True when snapshots are of the whole pool.
     pub fn is_pool_snaps_mode(&self) -> bool {
         self.has_flag(flag::POOL_SNAPS)
     }
+
     /// True for pools of a stretch cluster.
     pub fn is_stretch(&self) -> bool {
         self.peering_crush_bucket_count != 0
     }
+
     /// Mask for `pg_num`.
     pub fn pg_num_mask(&self) -> u32 {
         stable_mask(self.pg_num)
     }
+
     /// Mask for `pgp_num`.
     pub fn pgp_num_mask(&self) -> u32 {
         stable_mask(self.pgp_num)
@@ -515,6 +537,7 @@ impl PgPool {
         if nspace.is_empty() {
             return hash(key);
         }
+
         let mut joined = Vec::with_capacity(nspace.len() + 1 + key.len());
         joined.extend_from_slice(nspace);
         joined.push(0x1f);
@@ -568,6 +591,7 @@ impl Encode for PgPool {
         } else {
             29
         };
+
         e.versioned(v, 5, |e| {
             self.encode_base(e, v);
             self.encode_tail(e, v);
@@ -584,6 +608,7 @@ impl PgPool {
         e.u32(self.pg_num);
         e.u32(self.pgp_num);
         e.u32(0); // localized PGs, gone since long
+
         e.u32(0);
         e.put(&self.last_change);
         e.put(&self.snap_seq);
@@ -591,11 +616,13 @@ impl PgPool {
         e.put(&self.snaps);
         e.put(&self.removed_snaps);
         e.u64(self.auid);
+
         let hidden = flag::SELFMANAGED_SNAPS | flag::POOL_SNAPS | flag::CREATING;
         e.u64(if v >= 27 { self.flags } else { self.flags & !hidden });
         e.u32(0); // crash_replay_interval
         e.u8(self.min_size);
         e.u64(self.quota_max_bytes);
+
         e.u64(self.quota_max_objects);
         e.put(&self.tiers);
         e.i64(self.tier_of);
@@ -603,6 +630,7 @@ impl PgPool {
         e.i64(self.read_tier);
         e.i64(self.write_tier);
         e.put(&self.properties);
+
         e.put(&self.hit_set_params);
         e.u32(self.hit_set_period);
         e.u32(self.hit_set_count);
@@ -610,6 +638,7 @@ impl PgPool {
         e.u64(self.target_max_bytes);
         e.u64(self.target_max_objects);
         e.u32(self.cache_target_dirty_ratio_micro);
+
         e.u32(self.cache_target_full_ratio_micro);
         e.u32(self.cache_min_flush_age);
         e.u32(self.cache_min_evict_age);
@@ -627,15 +656,19 @@ impl PgPool {
         e.u32(self.hit_set_grade_decay_rate);
         e.u32(self.hit_set_search_last_n);
         e.put(&self.opts);
+
         if v >= 25 {
             e.put(&self.last_force_op_resend_prenautilus);
         }
+
         if v >= 26 {
             e.put(&self.application_metadata);
         }
+
         if v >= 27 {
             e.put(&self.create_time);
         }
+
         if v >= 28 {
             e.u32(self.pg_num_target);
             e.u32(self.pgp_num_target);
@@ -645,9 +678,11 @@ impl PgPool {
             e.put(&self.last_force_op_resend);
             e.u8(self.pg_autoscale_mode);
         }
+
         if v >= 29 {
             e.put(&self.last_pg_merge_meta);
         }
+
         if v >= 30 {
             e.u32(self.peering_crush_bucket_count);
             e.u32(self.peering_crush_bucket_target);
@@ -659,11 +694,13 @@ impl PgPool {
 
 impl Decode for PgPool {
     const MIN_SIZE: usize = 200;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open_known("pg_pool_t", 30)?;
         if v < 24 {
             return Err(DencError::TooOld { what: "pg_pool_t", version: v, oldest: 24 });
         }
+
         let mut p = PgPool::default();
         p.decode_base(&mut d)?;
         p.decode_tail(&mut d, v)?;
@@ -678,9 +715,11 @@ impl PgPool {
             3 => PoolType::Erasure,
             t => return Err(DencError::Invalid { what: "pg_pool_t type", value: t.into() }),
         };
+
         self.size = d.u8()?;
         self.crush_rule = d.u8()?;
         self.object_hash = d.u8()?;
+
         self.pg_num = d.u32()?;
         self.pgp_num = d.u32()?;
         d.skip(8)?;
@@ -688,6 +727,7 @@ impl PgPool {
         self.snap_seq = d.get()?;
         self.snap_epoch = d.get()?;
         self.snaps = d.get()?;
+
         self.removed_snaps = d.get()?;
         self.auid = d.u64()?;
         self.flags = d.u64()?;
@@ -695,6 +735,7 @@ impl PgPool {
         self.min_size = d.u8()?;
         self.quota_max_bytes = d.u64()?;
         self.quota_max_objects = d.u64()?;
+
         self.tiers = d.get()?;
         self.tier_of = d.i64()?;
         self.cache_mode = d.u8()?;
@@ -702,6 +743,7 @@ impl PgPool {
         self.write_tier = d.i64()?;
         self.properties = d.get()?;
         self.hit_set_params = d.get()?;
+
         self.hit_set_period = d.u32()?;
         self.hit_set_count = d.u32()?;
         self.stripe_width = d.u32()?;
@@ -709,6 +751,7 @@ impl PgPool {
         self.target_max_objects = d.u64()?;
         self.cache_target_dirty_ratio_micro = d.u32()?;
         self.cache_target_full_ratio_micro = d.u32()?;
+
         self.cache_min_flush_age = d.u32()?;
         self.cache_min_evict_age = d.u32()?;
         self.erasure_code_profile = d.get()?;
@@ -724,6 +767,7 @@ impl PgPool {
         self.use_gmt_hitset = d.bool()?;
         self.fast_read = d.bool()?;
         self.hit_set_grade_decay_rate = d.u32()?;
+
         self.hit_set_search_last_n = d.u32()?;
         self.opts = d.get()?;
         self.last_force_op_resend_prenautilus =
@@ -731,9 +775,11 @@ impl PgPool {
         if v >= 26 {
             self.application_metadata = d.get()?;
         }
+
         if v >= 27 {
             self.create_time = d.get()?;
         }
+
         if v >= 28 {
             self.pg_num_target = d.u32()?;
             self.pgp_num_target = d.u32()?;
@@ -748,15 +794,18 @@ impl PgPool {
             self.last_force_op_resend = self.last_force_op_resend_prenautilus;
             self.pg_autoscale_mode = autoscale::WARN;
         }
+
         if v >= 29 {
             self.last_pg_merge_meta = d.get()?;
         }
+
         if v >= 30 {
             self.peering_crush_bucket_count = d.u32()?;
             self.peering_crush_bucket_target = d.u32()?;
             self.peering_crush_bucket_barrier = d.u32()?;
             self.peering_crush_mandatory_member = d.i32()?;
         }
+
         Ok(())
     }
 }

@@ -22,6 +22,7 @@ pub struct ServiceDaemon {
     /// The daemon's current work.
     pub task_status: BTreeMap<String, String>,
 }
+
 impl Encode for ServiceDaemon {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -34,8 +35,10 @@ impl Encode for ServiceDaemon {
         });
     }
 }
+
 impl Decode for ServiceDaemon {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("ServiceMap::Daemon", 2)?;
         Ok(ServiceDaemon {
@@ -56,6 +59,7 @@ pub struct Service {
     /// One line.
     pub summary: String,
 }
+
 impl Encode for Service {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -64,8 +68,10 @@ impl Encode for Service {
         });
     }
 }
+
 impl Decode for Service {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ServiceMap::Service", 1)?;
         Ok(Service { daemons: d.get()?, summary: d.get()? })
@@ -82,6 +88,7 @@ pub struct ServiceMap {
     /// Services by name.
     pub services: BTreeMap<String, Service>,
 }
+
 impl Encode for ServiceMap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -91,8 +98,10 @@ impl Encode for ServiceMap {
         });
     }
 }
+
 impl Decode for ServiceMap {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ServiceMap", 1)?;
         Ok(ServiceMap { epoch: d.get()?, modified: d.get()?, services: d.get()? })
@@ -108,6 +117,7 @@ pub enum HealthStatus {
     #[default]
     Ok = 2,
 }
+
 impl HealthStatus {
     /// `HEALTH_OK` and the like.
     pub fn name(self) -> &'static str {
@@ -117,6 +127,7 @@ impl HealthStatus {
             HealthStatus::Ok => "HEALTH_OK",
         }
     }
+
     /// `[WRN]` and the like.
     pub fn tag(self) -> &'static str {
         match self {
@@ -139,6 +150,7 @@ pub struct HealthCheck {
     /// How many things are affected.
     pub count: i64,
 }
+
 impl Encode for HealthCheck {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -149,8 +161,10 @@ impl Encode for HealthCheck {
         });
     }
 }
+
 impl Decode for HealthCheck {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("health_check_t", 2)?;
         let severity = match d.u8()? {
@@ -159,6 +173,7 @@ impl Decode for HealthCheck {
             2 => HealthStatus::Ok,
             other => return Err(DencError::Invalid { what: "health_status_t", value: other.into() }),
         };
+
         Ok(HealthCheck {
             severity,
             summary: d.get()?,
@@ -171,17 +186,21 @@ impl Decode for HealthCheck {
 /// Health checks by code (`health_check_map_t`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HealthCheckMap(pub BTreeMap<String, HealthCheck>);
+
 impl Deref for HealthCheckMap {
     type Target = BTreeMap<String, HealthCheck>;
+
     fn deref(&self) -> &Self::Target {
         &self.0
     }
 }
+
 impl DerefMut for HealthCheckMap {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.0
     }
 }
+
 impl HealthCheckMap {
     /// Raises a check, in place of one with the same code. `count` is the number of things that it is about.
     pub fn add(
@@ -195,13 +214,16 @@ impl HealthCheckMap {
         self.0.insert(code.to_owned(), HealthCheck { severity, summary, detail, count: count as i64 });
     }
 }
+
 impl Encode for HealthCheckMap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| e.put(&self.0));
     }
 }
+
 impl Decode for HealthCheckMap {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("health_check_map_t", 1)?;
         Ok(HealthCheckMap(d.get()?))
@@ -216,6 +238,7 @@ pub struct DaemonHealthMetric {
     /// Two u32 or one u64, by `kind`.
     pub value: u64,
 }
+
 impl Encode for DaemonHealthMetric {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -224,8 +247,10 @@ impl Encode for DaemonHealthMetric {
         });
     }
 }
+
 impl Decode for DaemonHealthMetric {
     const MIN_SIZE: usize = 15;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("DaemonHealthMetric", 1)?;
         Ok(DaemonHealthMetric { kind: d.get()?, value: d.get()? })

@@ -27,6 +27,7 @@ impl Settings {
     pub fn new(own: BTreeMap<String, String>) -> Settings {
         Settings { own, ..Settings::default() }
     }
+
     /// An option as text.
     pub fn text(&self, name: &str) -> String {
         let central = self.central.get(name).filter(|_| !self.layers.contains_key(name));
@@ -35,15 +36,18 @@ impl Settings {
             None => find(name).map_or_else(String::new, |o| o.default.to_owned()),
         }
     }
+
     /// An option as a number; stock's default when the configured value is none.
     pub fn num(&self, name: &str) -> f64 {
         let default = || find(name).and_then(|o| number(o.default));
         number(&self.text(name)).or_else(default).unwrap_or(0.0)
     }
+
     /// An option as a time.
     pub fn secs(&self, name: &str) -> Duration {
         Duration::from_secs_f64(self.num(name).clamp(0.0, SECONDS_MAX))
     }
+
     /// An option as a switch.
     pub fn flag(&self, name: &str) -> bool {
         let text = self.text(name).trim().to_ascii_lowercase();
@@ -63,6 +67,7 @@ pub fn number(text: &str) -> Option<f64> {
         "T" => 4,
         _ => return None,
     };
+
     let v = digits.trim().parse::<f64>().ok().filter(|v| v.is_finite())?;
     Some(v * 1024f64.powi(unit)).filter(|v| v.is_finite())
 }

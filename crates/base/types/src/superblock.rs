@@ -38,6 +38,7 @@ pub struct OsdSuperblock {
     /// Oldest map that the cluster has, as far as it knows.
     pub cluster_osdmap_trim_lower_bound: Epoch,
 }
+
 impl OsdSuperblock {
     /// The on-disk features that a new OSD of 16.2 has; monitors look at some of them.
     pub fn pacific_features() -> CompatSet {
@@ -65,6 +66,7 @@ impl OsdSuperblock {
         }
     }
 }
+
 impl Encode for OsdSuperblock {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(10, 5, |e| {
@@ -75,6 +77,7 @@ impl Encode for OsdSuperblock {
             e.put(&self.newest_map);
             e.put(&self.weight);
             e.put(&self.compat_features);
+
             e.put(&self.clean_thru);
             e.put(&self.mounted);
             e.put(&self.osd_fsid);
@@ -86,13 +89,16 @@ impl Encode for OsdSuperblock {
         });
     }
 }
+
 impl Decode for OsdSuperblock {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("OSDSuperblock", 10)?;
         if v < 5 {
             return Err(DencError::TooOld { what: "OSDSuperblock", version: v, oldest: 5 });
         }
+
         let mut s = OsdSuperblock {
             cluster_fsid: d.get()?,
             whoami: d.get()?,
@@ -106,19 +112,24 @@ impl Decode for OsdSuperblock {
             osd_fsid: d.get()?,
             ..OsdSuperblock::default()
         };
+
         if v >= 6 {
             s.last_map_marked_full = d.get()?;
         }
+
         if v >= 7 {
             s.pool_last_map_marked_full = d.get()?;
         }
+
         if v >= 9 {
             s.purged_snaps_last = d.get()?;
             s.last_purged_snaps_scrub = d.get()?;
         }
+
         if v >= 10 {
             s.cluster_osdmap_trim_lower_bound = d.get()?;
         }
+
         Ok(s)
     }
 }

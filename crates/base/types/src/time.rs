@@ -24,22 +24,27 @@ impl Utime {
     pub const fn from_nanos(n: u64) -> Self {
         Utime { sec: (n / 1_000_000_000) as u32, nsec: (n % 1_000_000_000) as u32 }
     }
+
     /// From whole seconds.
     pub const fn from_secs(sec: u32) -> Self {
         Utime { sec, nsec: 0 }
     }
+
     /// As whole nanoseconds.
     pub const fn as_nanos(self) -> u64 {
         self.sec as u64 * 1_000_000_000 + self.nsec as u64
     }
+
     /// As seconds with a fraction.
     pub fn as_secs_f64(self) -> f64 {
         self.as_nanos() as f64 / 1e9
     }
+
     /// True for the zero time.
     pub const fn is_zero(self) -> bool {
         self.sec == 0 && self.nsec == 0
     }
+
     /// Time from `earlier` to `self`; zero when `earlier` is later.
     pub fn since(self, earlier: Utime) -> Duration {
         Duration::from_nanos(self.as_nanos().saturating_sub(earlier.as_nanos()))
@@ -48,6 +53,7 @@ impl Utime {
 
 impl std::ops::Add<Duration> for Utime {
     type Output = Utime;
+
     fn add(self, d: Duration) -> Utime {
         let nanos = u64::try_from(d.as_nanos()).unwrap_or(u64::MAX);
         Utime::from_nanos(self.as_nanos().saturating_add(nanos).min(Utime::MAX_NANOS))
@@ -60,8 +66,10 @@ impl Encode for Utime {
         e.u32(self.nsec);
     }
 }
+
 impl Decode for Utime {
     const MIN_SIZE: usize = 8;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Utime { sec: d.u32()?, nsec: d.u32()? })
     }
@@ -85,6 +93,7 @@ impl Utime {
         const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
         const MONTHS: [&str; 12] =
             ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
         let days = self.sec / 86_400;
         let (y, m, d) = civil(i64::from(days));
         let month = usize::try_from(m).ok().and_then(|m| MONTHS.get(m.wrapping_sub(1))).unwrap_or(&"???");
@@ -93,6 +102,7 @@ impl Utime {
         format!("{day} {month} {d:2} {:02}:{:02}:{:02} {y}", s / 3600, s / 60 % 60, s % 60)
     }
 }
+
 impl fmt::Display for Utime {
     /// `2026-11-22T13:40:00.123456+0000`; times in the first ten years print as plain seconds, as `utime_t`
     /// does.
@@ -100,6 +110,7 @@ impl fmt::Display for Utime {
         if self.sec < 60 * 60 * 24 * 365 * 10 {
             return write!(f, "{}.{:06}", self.sec, self.nsec / 1000);
         }
+
         let (y, m, d) = civil(i64::from(self.sec) / 86_400);
         let s = self.sec % 86_400;
         write!(
@@ -112,6 +123,7 @@ impl fmt::Display for Utime {
         )
     }
 }
+
 impl fmt::Debug for Utime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

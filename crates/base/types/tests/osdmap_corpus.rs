@@ -36,12 +36,14 @@ fn check_chain(dir: &Path) {
             assert!(again == *bytes, "{name}: differs at {}", first_difference(&again, bytes));
             assert_eq!(map.epoch.0.to_string(), n);
         }
+
         if let Some(n) = name.strip_prefix("inc.") {
             let inc: OsdMapIncremental =
                 denc::from_bytes_exact(bytes).unwrap_or_else(|e| panic!("{name}: {e}"));
             let features = Features(inc.encode_features);
             let again = denc::to_bytes(&inc, features);
             assert!(again == *bytes, "{name}: differs at {}", first_difference(&again, bytes));
+
             let n: u32 = n.parse().unwrap();
             let Some(full) = all.get(&format!("full.{n}")) else { continue };
             let before = match all.get(&format!("full.{}", n - 1)) {
@@ -49,6 +51,7 @@ fn check_chain(dir: &Path) {
                 None if n == 1 => OsdMap::default(),
                 None => continue,
             };
+
             let next = before.with_incremental(&inc).unwrap_or_else(|e| panic!("{name}: {e}"));
             let bytes = next.to_bytes(features);
             if bytes != *full {
@@ -59,10 +62,12 @@ fn check_chain(dir: &Path) {
                 lines.for_each(|(a, b)| println!("ours {a}\nwant {b}"));
                 panic!("full({n}) differs at {}", first_difference(&bytes, full));
             }
+
             assert_eq!(next.crc_for(features), inc.full_crc, "full_crc of inc {n}");
             chained += 1;
         }
     }
+
     assert!(chained > 0, "no pair in {}", dir.display());
     println!("{}: {} files, {chained} steps", dir.display(), all.len());
 }
@@ -93,6 +98,7 @@ fn the_object_corpus_encodes_to_its_own_bytes() {
             Err(e) => println!("OSDMap {name}: FAILED {e}"),
         }
     }
+
     for (name, bytes) in files(&Path::new(&dir).join("OSDMap::Incremental")) {
         match denc::from_bytes_exact::<OsdMapIncremental>(&bytes) {
             Ok(inc) => {

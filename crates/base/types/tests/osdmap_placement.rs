@@ -41,6 +41,7 @@ fn check_dump(map: &OsdMap, dump: &str, what: &str) -> usize {
         let (Ok(pg), true) = (pg.parse::<PgId>(), rest.starts_with("raw (")) else { continue };
         let raw = map.pg_to_raw_osds(pg);
         let first = raw.iter().find(|o| **o != OsdId::NONE).copied();
+
         let u = map.pg_to_up_acting_osds(pg).unwrap();
         let got = format!(
             "raw {} up {} acting {}",
@@ -51,6 +52,7 @@ fn check_dump(map: &OsdMap, dump: &str, what: &str) -> usize {
         assert_eq!(got, rest, "{what} pg {pg}");
         n += 1;
     }
+
     n
 }
 
@@ -70,10 +72,12 @@ fn golden_placements_agree() {
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/osdmap-65.placement"))
             .unwrap();
     assert!(check_dump(&map, &dump, "full.65") >= 16);
+
     let start = std::time::Instant::now();
     for seed in 0..100_000 {
         std::hint::black_box(map.pg_to_up_acting_osds(PgId::new(2, seed)));
     }
+
     println!("{} ns for a PG", start.elapsed().as_nanos() / 100_000);
 }
 
@@ -81,12 +85,14 @@ fn golden_placements_agree() {
 fn stored_maps_place_as_osdmaptool_does() {
     let Some(dir) = std::env::var_os("LOLIGO_OSDMAPS") else { return };
     assert!(have_tool());
+
     let mut total = 0;
     for f in std::fs::read_dir(dir).unwrap().map(|f| f.unwrap()) {
         if f.file_name().to_str().unwrap().starts_with("full.") {
             total += check_dump(&load(&f.path()), &dump_of(&f.path()), &format!("{:?}", f.path()));
         }
     }
+
     println!("{total} placements agree");
 }
 
@@ -103,12 +109,15 @@ fn random_map(seed: u64) -> OsdMap {
         crush.insert_item(osd, weight, &format!("osd.{osd}"), &loc.into()).unwrap();
         crush.set_device_class(osd, if d.below(2) == 0 { "hdd" } else { "ssd" }).unwrap();
     }
+
     crush.add_simple_rule("ec", "default", "osd", None, crush::RuleMode::Indep).unwrap();
     let class = crush.class_name.values().next().unwrap().clone();
     crush.add_simple_rule("class", "default", "osd", Some(&class), crush::RuleMode::Firstn).unwrap();
+
     let mut inc = OsdMapIncremental::after(&map, Utime::from_secs(1_700_000_100));
     inc.new_max_osd = Some(n);
     inc.crush = denc::to_bytes(&crush, STOCK);
+
     for osd in (0..n).map(OsdId) {
         let state = if d.below(8) == 0 { 1 } else { 3 };
         inc.new_state.insert(osd, if d.below(12) == 0 { 2 } else { state });
@@ -117,6 +126,7 @@ fn random_map(seed: u64) -> OsdMap {
             inc.new_primary_affinity.insert(osd, d.below(0x10001) as u32);
         }
     }
+
     for (id, rule) in [(1i64, 0u8), (2, 1), (3, 2)] {
         let pg_num = 1 + d.below(40) as u32;
         let pool = PgPool {
@@ -135,6 +145,7 @@ fn random_map(seed: u64) -> OsdMap {
         };
         inc.new_pools.insert(PoolId(id), pool);
         inc.new_pool_names.insert(PoolId(id), format!("p{id}"));
+
         let some = |d: &mut Rng| OsdId(d.below(n as u64) as i32);
         for seed in 0..pg_num.min(6) {
             let pg = PgId::new(id, seed);
@@ -150,6 +161,7 @@ fn random_map(seed: u64) -> OsdMap {
             }
         }
     }
+
     inc.new_pool_max = Some(3);
     map = map.set_full_crc(&mut inc, STOCK).unwrap();
     map
@@ -160,6 +172,7 @@ fn random_maps_place_as_osdmaptool_does() {
     if !have_tool() {
         return;
     }
+
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut total = 0;
     for seed in 0..40 {
@@ -167,6 +180,7 @@ fn random_maps_place_as_osdmaptool_does() {
         std::fs::write(&file, map.to_bytes(STOCK)).unwrap();
         total += check_dump(&map, &dump_of(file.path()), &format!("seed {seed}"));
     }
+
     println!("{total} placements agree");
     assert!(total > 500);
 }
@@ -186,6 +200,7 @@ fn a_new_cluster_starts_with_stocks_map() {
     let stock = load(&PathBuf::from(GOLDEN).join("full.1"));
     let mut new = NewMap::new(stock.fsid, stock.created);
     new.chooseleaf_type = 0;
+
     let ours = NewMap { ..new }.build();
     assert_eq!(
         format!("{:#?}", OsdMap { modified: stock.modified, crc: stock.crc, ..ours }),
@@ -203,6 +218,7 @@ fn truncated_and_spoiled_maps_are_errors_not_panics() {
             assert!(denc::from_bytes::<OsdMap>(&cut).is_err());
             assert!(denc::from_bytes::<OsdMapIncremental>(&cut).is_err());
         }
+
         let mut d = Rng::new(3);
         for _ in 0..2_000 {
             let mut bad = data.clone();
@@ -224,14 +240,17 @@ fn an_upmapped_primary_changes_places_with_the_first_osd() {
         let (pg, osds) = pgs.map(|pg| (pg, map.pg_to_raw_upmap(pg))).find(|(_, osds)| osds.len() > 1)?;
         Some((map, pg, osds))
     };
+
     let (map, pg, mut osds) = (1..100).map(random_map).find_map(with_replicas).unwrap();
     let features = denc::Features(types::features::SUPPORTED);
     let mut inc = OsdMapIncremental::after(&map, Utime::ZERO);
     inc.new_pg_upmap_primary.insert(pg, osds[1]);
+
     let next = map.with_incremental(&denc::from_bytes(&denc::to_bytes(&inc, features)).unwrap()).unwrap();
     let next: OsdMap = denc::from_bytes(&next.to_bytes(features)).unwrap();
     osds.swap(0, 1);
     assert_eq!(next.pg_to_raw_upmap(pg), osds);
+
     let mut inc = OsdMapIncremental::after(&next, Utime::ZERO);
     inc.old_pg_upmap_primary.insert(pg);
     assert_eq!(next.with_incremental(&inc).unwrap().pg_to_raw_upmap(pg), map.pg_to_raw_upmap(pg));

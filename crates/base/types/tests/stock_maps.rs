@@ -29,28 +29,34 @@ fn check_newest<T: Decode + Encode + PartialEq + Debug>(name: &str, newest: fn(&
         for entry in dir {
             let path = entry.unwrap().path();
             let bytes = Bytes::from(std::fs::read(&path).unwrap());
+
             // Some corpus files have junk behind the object; every type here but two says its own length.
             let len = u32::from_le_bytes(bytes[2..6].try_into().unwrap()) as usize + 6;
             let headed = !matches!(name, "EntityName" | "CompatSet");
             let bytes = if headed && len < bytes.len() { bytes.slice(..len) } else { bytes };
             let value: T =
                 denc::from_bytes_exact(&bytes).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+
             // The corpus was written with every feature bit, also those that no stock peer advertises.
             let same = [STOCK, Features::ALL].iter().any(|f| denc::to_bytes(&value, *f) == bytes);
             if bytes[0] == denc::to_bytes(&value, STOCK)[0] && newest(&value) {
                 assert!(same, "{}: encodes differently", path.display());
             }
+
             let again: T = denc::from_bytes(&denc::to_bytes(&value, STOCK)).unwrap();
             assert_eq!(again, value, "{}", path.display());
+
             if bytes.len() < 4000 {
                 for n in 0..bytes.len() {
                     assert!(denc::from_bytes_exact::<T>(&bytes.slice(..n)).is_err(), "cut at {n}");
                 }
             }
+
             garbage::<T>(&bytes);
             count += 1;
         }
     }
+
     // All samples of this one are large: they stay in the corpus.
     assert!(count > 0 || name == "MgrMap::StandbyInfo", "no sample of {name}");
     println!("{name}: {count}");
@@ -65,6 +71,7 @@ fn garbage<T: Decode + Encode>(bytes: &Bytes) {
             let at = rng.index(b.len());
             b[at] = if rng.one_in(2) { rng.next_u64() as u8 } else { 0xff };
         }
+
         if let Ok(value) = denc::from_bytes::<T>(&b.into()) {
             let once = denc::to_bytes(&value, STOCK);
             let again: T = denc::from_bytes(&once).expect("our own bytes decode");
@@ -77,6 +84,7 @@ fn garbage<T: Decode + Encode>(bytes: &Bytes) {
 fn monmaptool_prints_the_map_that_we_built() {
     use types::monmap::MonMap;
     use types::{AddrType, AddrVec, EntityAddr, Fsid, Utime};
+
     let addr = |kind, port| EntityAddr::new(kind, std::net::SocketAddr::from(([127, 0, 0, 1], port)), 0);
     let both = |p: u16| AddrVec(vec![addr(AddrType::Msgr2, p), addr(AddrType::Legacy, p + 1)]);
     let fsid: Fsid = "01234567-89ab-4cde-8f01-23456789abcd".parse().unwrap();
@@ -85,14 +93,17 @@ fn monmaptool_prints_the_map_that_we_built() {
         Utime::from_secs(1_795_354_800),
         [("b".into(), both(3300)), ("a".into(), both(4300))],
     );
+
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, denc::to_bytes(&map, STOCK)).unwrap();
+
     let run = std::process::Command::new("monmaptool").arg("--print").arg(file.path()).output();
     let Ok(out) = run else {
         assert!(std::env::var_os("LOLIGO_ORACLES").is_none(), "LOLIGO_ORACLES is set, monmaptool is missing");
         return eprintln!("SKIPPED: monmaptool is not installed");
     };
     let text = String::from_utf8_lossy(&out.stdout).into_owned();
+
     for line in [
         "epoch 1",
         "fsid 01234567-89ab-4cde-8f01-23456789abcd",
@@ -113,6 +124,7 @@ fn a_map_for_old_peers_decodes_to_the_same_monitors() {
         std::net::SocketAddr::from(([127, 0, 0, 1], 6789)),
         0,
     );
+
     let mons = [("a".to_owned(), types::AddrVec(vec![addr]))];
     let map = MonMap::build(types::Fsid([1; 16]), types::Utime::from_secs(1), mons);
     let old: MonMap = denc::from_bytes_exact(&denc::to_bytes(&map, Features(0))).unwrap();
@@ -127,6 +139,7 @@ macro_rules! stock {
         }
     )*};
 }
+
 stock! {
     monmap: types::monmap::MonMap = "MonMap";
     mgrmap: types::mgrmap::MgrMap = "MgrMap";
@@ -160,6 +173,7 @@ fn standby_info() {
 fn tells_compat(m: &types::mdsmap::MdsMap) -> bool {
     m.mds_info.values().all(|i| i.compat.incompat.mask > 1)
 }
+
 /// Some of its maps are in no order with stock.
 #[test]
 fn pg_map_digest() {
@@ -168,6 +182,7 @@ fn pg_map_digest() {
         sizes.iter().chain(&[d.per_pool_sum_delta.len(), d.per_pool_sum_deltas_stamps.len()]).all(|n| *n < 2)
     });
 }
+
 #[test]
 fn fsmap() {
     check_newest::<types::fsmap::FsMap>("FSMap", |m| {
@@ -175,10 +190,12 @@ fn fsmap() {
             && m.standby_daemons.values().all(|i| i.compat.incompat.mask > 1)
     });
 }
+
 #[test]
 fn filesystem() {
     check_newest::<types::fsmap::Filesystem>("Filesystem", |f| tells_compat(&f.mds_map));
 }
+
 #[test]
 fn stock_maps_do_not_contradict_themselves() {
     for root in roots() {

@@ -52,6 +52,7 @@ impl Completion {
         if anybody {
             self.changed.notify_all();
         }
+
         out
     }
 
@@ -69,6 +70,7 @@ impl Completion {
         for call in callbacks.into_iter().flatten() {
             call(Handle::lent(self), self.arg);
         }
+
         // Who polls counts on the callbacks (fio does).
         then();
         self.change(|s| s.is_over = true);
@@ -82,6 +84,7 @@ impl Completion {
             s.is_over = s.callbacks.iter().all(Option::is_none);
             !s.is_over
         });
+
         if has_callbacks {
             finisher.run(move || {
                 let callbacks = std::mem::take(&mut self.state().callbacks);
@@ -97,6 +100,7 @@ impl Completion {
     pub fn request(&self) -> u64 {
         self.request.load(Ordering::Relaxed)
     }
+
     pub fn set_request(&self, id: u64) {
         self.request.store(id, Ordering::Relaxed);
     }
@@ -117,25 +121,31 @@ impl Completion {
             state.waiting -= 1;
         }
     }
+
     pub fn wait_for_result(&self) {
         self.wait(|s| s.result.is_some());
     }
+
     /// Waits for the result and the end of the callbacks.
     pub fn wait_for_callbacks(&self) {
         self.wait(|s| s.is_over);
     }
+
     /// True when the result is there.
     pub fn is_complete(&self) -> bool {
         self.state().result.is_some()
     }
+
     /// True when the callbacks have ended, too.
     pub fn is_over(&self) -> bool {
         self.state().is_over
     }
+
     /// The result; 0 before it is there.
     pub fn result(&self) -> i64 {
         self.state().result.map_or(0, |(result, _)| result)
     }
+
     /// The version of the object.
     pub fn version(&self) -> u64 {
         self.state().result.map_or(0, |(_, version)| version)
@@ -162,10 +172,12 @@ mod tests {
         let callback: Callback = Some(callback);
         let call = Completion::new(Arg::NONE, [callback; 2]);
         assert!(!call.is_complete());
+
         call.clone().finish(&finisher, 5, 9);
         call.wait_for_callbacks();
         assert_eq!((call.version(), CALLED.load(Ordering::Relaxed)), (9, 2));
         assert!(!call.cancel(), "it is complete");
+
         let cancelled = Completion::new(Arg::NONE, [None; 2]);
         assert!(cancelled.cancel());
         cancelled.clone().finish(&finisher, 5, 9);

@@ -43,21 +43,25 @@ pub trait Code {
     /// The result that stands for it.
     fn failed(errno: Errno) -> Self;
 }
+
 impl Code for c_int {
     fn failed(errno: Errno) -> c_int {
         errno.negated()
     }
 }
+
 impl Code for i64 {
     fn failed(errno: Errno) -> i64 {
         errno.negated().into()
     }
 }
+
 impl Code for isize {
     fn failed(errno: Errno) -> isize {
         errno.negated() as isize
     }
 }
+
 macro_rules! silent {
     ($($ty:ty = $value:expr),*) => {
         $(impl Code for $ty {
@@ -67,12 +71,15 @@ macro_rules! silent {
         })*
     };
 }
+
 silent!(() = (), u32 = 0, u64 = 0);
+
 impl<T> Code for Handle<T> {
     fn failed(_: Errno) -> Handle<T> {
         Handle(std::ptr::null())
     }
 }
+
 impl<T> Code for Owned<T> {
     fn failed(_: Errno) -> Owned<T> {
         Owned(std::ptr::null_mut())
@@ -97,38 +104,46 @@ impl Text {
     pub fn lent(text: &[u8]) -> Text {
         if text.last() == Some(&0) { Text(text.as_ptr().cast()) } else { Text::NONE }
     }
+
     /// Its bytes; `None` for null.
     pub fn given(&self) -> Option<&[u8]> {
         // SAFETY: the caller gave null or a text.
         (!self.0.is_null()).then(|| unsafe { CStr::from_ptr(self.0) }.to_bytes())
     }
+
     /// Its bytes. Null is EINVAL.
     pub fn bytes(&self) -> Result<&[u8], Errno> {
         self.given().ok_or(Errno::EINVAL)
     }
+
     /// The same as a name that lasts.
     pub fn name(&self) -> Result<Bytes, Errno> {
         self.bytes().map(Bytes::copy_from_slice)
     }
+
     /// The text. What is not UTF-8 is EINVAL, as null is.
     pub fn str(&self) -> Result<&str, Errno> {
         std::str::from_utf8(self.bytes()?).map_err(|_| Errno::EINVAL)
     }
+
     /// A path or an argument of any bytes ([`runtime::escaped`]). Null is EINVAL.
     pub fn escaped(&self) -> Result<String, Errno> {
         self.bytes().map(runtime::escaped::from_bytes)
     }
+
     /// So many texts, one behind the other.
     pub fn row(&self, count: usize) -> Result<Vec<String>, Errno> {
         let mut at = Text(self.0);
         (0..count).map(|_| at.take()).collect()
     }
+
     fn take(&mut self) -> Result<String, Errno> {
         let text = self.str()?.to_owned();
         // SAFETY: the text ends with its zero, so this is at most one byte past it.
         self.0 = unsafe { self.0.add(text.len() + 1) };
         Ok(text)
     }
+
     /// The first bytes of a key that may have zeros in it.
     pub fn key(&self, len: usize) -> Result<&[u8], Errno> {
         array(self.0.cast(), len)
@@ -168,18 +183,22 @@ impl<T> List<T> {
     pub fn lent(items: &[T]) -> List<T> {
         if items.is_empty() { List::NONE } else { List(items.as_ptr()) }
     }
+
     /// True for null.
     pub fn is_null(&self) -> bool {
         self.0.is_null()
     }
+
     /// The same memory, where C has a `void *` and another argument tells the type.
     pub fn cast<U>(&self) -> List<U> {
         List(self.0.cast())
     }
+
     /// The memory itself, when the program gives back what it got from us.
     pub fn given(&self) -> Given {
         Given(self.0.cast_mut().cast())
     }
+
     /// The values. Null is EINVAL unless there are none.
     pub fn items(&self, count: usize) -> Result<&[T], Errno> {
         array(self.0, count)
@@ -194,6 +213,7 @@ fn array<'a, T>(first: *const T, count: usize) -> Result<&'a [T], Errno> {
     if first.is_null() || count.checked_mul(size_of::<T>()).is_none_or(|n| n > isize::MAX as usize) {
         return Err(Errno::EINVAL);
     }
+
     // SAFETY: the caller gave an array of so many values.
     Ok(unsafe { slice::from_raw_parts(first, count) })
 }
@@ -206,6 +226,7 @@ impl Input {
     pub fn bytes(&self, len: usize) -> Result<&[u8], Errno> {
         self.items(len)
     }
+
     /// A copy, for requests that outlast the call.
     pub fn copy(&self, len: usize) -> Result<Bytes, Errno> {
         let bytes = self.items(len)?;
@@ -235,6 +256,7 @@ impl<T> Clone for Out<T> {
         *self
     }
 }
+
 impl<T> Copy for Out<T> {}
 // SAFETY: the caller leaves the room to us until the call is complete, whichever thread fills it.
 unsafe impl<T: Send> Send for Out<T> {}
@@ -247,6 +269,7 @@ impl<T> Out<T> {
     pub fn needed(self) -> Result<Out<T>, Errno> {
         if self.0.is_null() { Err(Errno::EINVAL) } else { Ok(self) }
     }
+
     /// Gives the result.
     pub fn set(self, value: T) {
         if !self.0.is_null() {
@@ -254,6 +277,7 @@ impl<T> Out<T> {
             unsafe { self.0.write(value) }
         }
     }
+
     /// The value that the caller left there.
     pub fn get(self) -> Result<T, Errno>
     where
@@ -262,11 +286,13 @@ impl<T> Out<T> {
         // SAFETY: the caller gave null or a value.
         self.needed().map(|out| unsafe { *out.0 })
     }
+
     /// Puts a value in place of the one that is there.
     pub fn replace(self, value: T) -> Result<T, Errno> {
         // SAFETY: the caller gave null or a value.
         self.needed().map(|out| unsafe { out.0.replace(value) })
     }
+
     /// The room for the value at a place of an array.
     pub fn at(self, index: usize) -> Out<T> {
         // (An address beyond the array is never used.)
@@ -292,6 +318,7 @@ impl OutBuffer {
         if bytes.len() > size {
             return Err(Errno::ERANGE);
         }
+
         if !bytes.is_empty() {
             let buffer = self.needed()?;
             let mut at = 0;
@@ -301,8 +328,10 @@ impl OutBuffer {
                 at += piece.len();
             }
         }
+
         Ok(())
     }
+
     /// Fills it with zeros.
     pub fn zero(self, size: usize) -> Result<(), Errno> {
         if size > 0 {
@@ -312,10 +341,12 @@ impl OutBuffer {
         }
         Ok(())
     }
+
     /// The same memory, to be read.
     pub fn as_input(self) -> Input {
         List(self.0)
     }
+
     /// A text with its zero, into room whose size the caller gave in `size`. That is then what the text
     /// needs.
     pub fn give_text(self, size: Out<usize>, text: &[u8]) -> Result<(), Errno> {
@@ -323,6 +354,7 @@ impl OutBuffer {
         size.set(text.len() + 1);
         self.fill_text(capacity, text)
     }
+
     /// The same for a text, with its zero.
     pub fn fill_text(self, size: usize, text: &[u8]) -> Result<(), Errno> {
         if text.len() >= size {
@@ -351,40 +383,48 @@ impl Given {
         if bytes.is_empty() {
             return Given::NONE;
         }
+
         // SAFETY: `malloc` gives room of this size or null.
         let memory = unsafe { malloc(bytes.len()) };
         if !memory.is_null() {
             // SAFETY: the room is new.
             unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), memory.cast(), bytes.len()) }
         }
+
         Given(memory)
     }
+
     /// A copy of a text, with its zero.
     pub fn text(text: &[u8]) -> Given {
         Given::copy(&[text, b"\0"].concat())
     }
+
     /// True for null.
     pub fn is_none(&self) -> bool {
         self.0.is_null()
     }
+
     /// Room for an array, not filled yet.
     pub fn array<T>(count: usize) -> Out<T> {
         let size = count.saturating_mul(size_of::<T>());
         // SAFETY: `malloc` gives room of this size or null.
         Out(if size == 0 { std::ptr::null_mut() } else { unsafe { malloc(size) }.cast() })
     }
+
     /// Takes it back.
     pub fn free(self) {
         // SAFETY: the caller got it from `malloc` by way of us.
         unsafe { free(self.0) }
     }
 }
+
 impl From<&str> for Given {
     /// A copy of a text, with its zero.
     fn from(text: &str) -> Given {
         Given::text(text.as_bytes())
     }
 }
+
 impl<T> From<Out<T>> for Given {
     fn from(array: Out<T>) -> Given {
         Given(array.0.cast())
@@ -408,9 +448,11 @@ pub fn give_all<const N: usize>(
         fits &= text.len() <= size.get()?;
         size.set(text.len());
     }
+
     if !fits {
         return Err(Errno::ERANGE);
     }
+
     buffers.iter().zip(&texts).try_for_each(|((buffer, _), text)| buffer.fill(text.len(), text))
 }
 
@@ -423,6 +465,7 @@ impl<T> Clone for Handle<T> {
         *self
     }
 }
+
 impl<T> Copy for Handle<T> {}
 // SAFETY: it is an `Arc` in another form.
 unsafe impl<T: Send + Sync> Send for Handle<T> {}
@@ -432,15 +475,18 @@ impl<T> Handle<T> {
     pub fn new(of: Arc<T>) -> Handle<T> {
         Handle(Arc::into_raw(of))
     }
+
     /// A name for somebody who knows that it lives.
     pub fn lent(of: &Arc<T>) -> Handle<T> {
         Handle(Arc::as_ptr(of))
     }
+
     /// What it names. Null is EINVAL.
     pub fn get(&self) -> Result<&T, Errno> {
         // SAFETY: the caller gave null or a name that is not closed.
         unsafe { self.0.as_ref() }.ok_or(Errno::EINVAL)
     }
+
     /// The same, for longer than the call.
     pub fn share(self) -> Result<Arc<T>, Errno> {
         self.get()?;
@@ -450,6 +496,7 @@ impl<T> Handle<T> {
             Arc::from_raw(self.0)
         })
     }
+
     /// Ends the name.
     pub fn close(self) -> Option<Arc<T>> {
         // SAFETY: the caller gave null or a name that is not closed, and uses it no more.
@@ -466,11 +513,13 @@ impl<T> Owned<T> {
     pub fn new(value: T) -> Owned<T> {
         Owned(Box::into_raw(Box::new(value)))
     }
+
     /// Uses it. Null is EINVAL.
     pub fn with<R>(&self, f: impl FnOnce(&mut T) -> R) -> Result<R, Errno> {
         // SAFETY: the caller gave null or what `new` gave, and nobody else uses it now.
         unsafe { self.0.as_mut() }.map(f).ok_or(Errno::EINVAL)
     }
+
     /// Takes it back.
     pub fn close(self) {
         if !self.0.is_null() {
@@ -490,6 +539,7 @@ impl Default for Arg {
         Arg::NONE
     }
 }
+
 impl Arg {
     pub const NONE: Arg = Arg(std::ptr::null_mut());
 
@@ -522,6 +572,7 @@ mod tests {
         assert_eq!(Input::NONE.items(1), Err(Errno::EINVAL));
         assert_eq!(Input::NONE.items(0), Ok(&[][..]));
         assert_eq!(Handle::<u8>(std::ptr::null()).get(), Err(Errno::EINVAL));
+
         let mut memory = [7u8; 4];
         let buffer = Out(memory.as_mut_ptr());
         assert_eq!(buffer.fill_text(3, b"abc"), Err(Errno::ERANGE));

@@ -36,6 +36,7 @@ impl Finisher {
                 Err(e) => eprintln!("{}: no thread for callbacks: {e}", self.name),
             }
         }
+
         if let Some((jobs, _)) = &*running {
             // (The thread takes jobs until we drop the sender.)
             drop(jobs.send(Box::new(job)));
@@ -53,6 +54,7 @@ impl Finisher {
             }
             _ => return,
         }
+
         let _ = is_done.recv();
     }
 }
@@ -87,6 +89,7 @@ mod tests {
                 calls.lock().unwrap().push(i);
             });
         }
+
         finisher.flush();
         assert_eq!(*calls.lock().unwrap(), [0, 1, 2]);
     }

@@ -14,11 +14,13 @@ impl Header {
         if !header.data_offset.is_multiple_of(header.sector_size as u64) {
             return Err(LuksError::Damaged("the data begins inside of a sector"));
         }
+
         for slot in &header.slots {
             if slot.offset > header.data_offset || slot.area(header.key_size).end > header.data_offset {
                 return Err(LuksError::Damaged("a key lies in the data"));
             }
         }
+
         Ok(header)
     }
 }

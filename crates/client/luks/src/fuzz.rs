@@ -14,6 +14,7 @@ pub fn fuzz_header(data: &[u8]) {
             head[v2::CHECKSUM][..sum.len()].copy_from_slice(&sum);
         }
     }
+
     match Header::decode(&disk) {
         Ok(header) => {
             header.slots.iter().for_each(|slot| assert!(header.area(slot).end <= header.data_offset))

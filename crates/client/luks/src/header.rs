@@ -74,11 +74,13 @@ impl Header {
         let area_key = slot.kdf.derive(passphrase, slot.area_key)?;
         let mut pieces = zeroize::Zeroizing::new(area.to_vec());
         Sectors::new(AREA_SECTOR, &area_key)?.decrypt(0, &mut pieces);
+
         let key = merge(slot.hash, &pieces, self.key_size);
         let digest = self.digest.kdf.derive(&key, self.digest.value.len())?;
         if !bool::from(digest.ct_eq(&self.digest.value)) {
             return Ok(None);
         }
+
         let sectors = Sectors::new(self.sector_size, &key)?;
         Ok(Some(Volume { data_offset: self.data_offset, sectors }))
     }

@@ -38,6 +38,7 @@ impl Hash {
         let all = [Hash::Sha1, Hash::Sha256, Hash::Sha512];
         all.into_iter().find(|h| h.name() == name).ok_or(LuksError::Unsupported("the hash function"))
     }
+
     pub fn name(self) -> &'static str {
         match self {
             Hash::Sha1 => "sha1",
@@ -45,6 +46,7 @@ impl Hash {
             Hash::Sha512 => "sha512",
         }
     }
+
     /// Bytes of its outcome.
     pub fn size(self) -> usize {
         match self {
@@ -53,6 +55,7 @@ impl Hash {
             Hash::Sha512 => 64,
         }
     }
+
     /// The hash of these parts, one behind the other.
     pub fn digest(self, parts: &[&[u8]]) -> Zeroizing<Vec<u8>> {
         fn run<D: Digest>(parts: &[&[u8]]) -> Zeroizing<Vec<u8>> {
@@ -60,6 +63,7 @@ impl Hash {
             parts.iter().for_each(|p| hash.update(p));
             Zeroizing::new(hash.finalize().to_vec())
         }
+
         match self {
             Hash::Sha1 => run::<Sha1>(parts),
             Hash::Sha256 => run::<Sha256>(parts),
@@ -111,12 +115,15 @@ impl Kdf {
         if !is_fine || salt.len() > SALT_MAX {
             return Err(LuksError::Unsupported("the cost of its keys"));
         }
+
         Ok(Kdf { cost, salt })
     }
+
     /// How expensive it is.
     pub fn cost(&self) -> Cost {
         self.cost
     }
+
     /// What makes equal passphrases differ.
     pub fn salt(&self) -> &[u8] {
         &self.salt
@@ -138,6 +145,7 @@ impl Kdf {
                 let mut blocks = Vec::new();
                 blocks.try_reserve_exact(params.block_count()).map_err(|_| LuksError::Memory)?;
                 blocks.resize(params.block_count(), Block::default());
+
                 let argon2 = Argon2::new(algorithm, Version::V0x13, params);
                 let done =
                     argon2.hash_password_into_with_memory(passphrase, &self.salt, &mut key, &mut blocks);
@@ -145,6 +153,7 @@ impl Kdf {
                 done.map_err(unsupported)?;
             }
         }
+
         Ok(key)
     }
 }

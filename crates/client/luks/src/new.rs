@@ -46,6 +46,7 @@ impl New {
     pub(crate) fn area(&self) -> u64 {
         ((STRIPES * self.key_size) as u64).next_multiple_of(AREA_ALIGN)
     }
+
     /// Where the slots begin.
     pub(crate) fn areas(&self) -> u64 {
         match self.version {
@@ -53,6 +54,7 @@ impl New {
             Version::Two => 2 * v2::LENGTH,
         }
     }
+
     /// Where the data will begin.
     pub fn data_offset(&self) -> u64 {
         let end = match self.version {
@@ -61,6 +63,7 @@ impl New {
         };
         end.next_multiple_of(self.align.max(AREA_ALIGN))
     }
+
     /// Bytes of a sector.
     pub fn sector_size(&self) -> usize {
         match self.version {
@@ -82,10 +85,12 @@ impl New {
             random(&mut b);
             b
         };
+
         let key = bytes(self.key_size);
         let slot_salt = bytes(32);
         let digest_salt = bytes(32);
         let sectors = Sectors::new(self.sector_size(), &key)?;
+
         let kdf = Kdf::new(work.cost, slot_salt.to_vec())?;
         let digest_cost = Cost::Pbkdf2 { hash: Hash::Sha256, rounds: work.digest_rounds };
         let digest = Kdf::new(digest_cost, digest_salt.to_vec())?;
@@ -96,16 +101,19 @@ impl New {
             uuid: uuid(random),
             work,
         };
+
         let mut head = match self.version {
             Version::One => v1::encode(self, &parts)?,
             Version::Two => v2::encode(self, &parts, random),
         };
+
         let mut pieces = split(Hash::Sha256, &key, random);
         Sectors::new(v1::SECTOR as usize, &kdf.derive(passphrase, self.key_size)?)?.encrypt(0, &mut pieces);
         head.extend_from_slice(&pieces);
         debug_assert!(Header::decode(&head).is_ok_and(|h| h.data_offset == self.data_offset()));
         Ok((head, Volume { data_offset: self.data_offset(), sectors }))
     }
+
     fn digest_size(&self) -> usize {
         match self.version {
             Version::One => v1::DIGEST,
@@ -138,6 +146,7 @@ mod tests {
             });
         }
     }
+
     const FAST: Cost = Cost::Pbkdf2 { hash: Hash::Sha256, rounds: 1000 };
 
     #[test]
@@ -155,9 +164,11 @@ mod tests {
             let header = Header::decode(&disk).unwrap();
             assert_eq!((header.version, header.slots.len()), (version, 1));
             assert_eq!(header.data_offset, if version == Version::One { 4 << 20 } else { 16 << 20 });
+
             let area = header.area(&header.slots[0]);
             let area = &disk[area.start as usize..area.end as usize];
             assert!(header.unlock(&header.slots[0], b"past", area).unwrap().is_none());
+
             let volume = header.unlock(&header.slots[0], b"pass", area).unwrap().unwrap();
             let mut sector = vec![1; volume.sectors.size()];
             made.sectors.encrypt(1 << 20, &mut sector);
@@ -202,6 +213,7 @@ mod tests {
         let whole = include_bytes!("../tests/golden/luks2");
         let expected = Header::decode(whole);
         assert!(expected.is_ok());
+
         for at in [0, 300, 5000] {
             let mut disk = whole.to_vec();
             disk[at] ^= 1;
@@ -209,6 +221,7 @@ mod tests {
             disk[at + v2::LENGTH as usize] ^= 1;
             assert!(Header::decode(&disk).is_err());
         }
+
         assert_eq!(Header::decode(&whole[..5000]), Err(LuksError::Short(32768)));
         assert_eq!(Header::decode(&[0; 32768]), Err(LuksError::Absent));
     }
@@ -232,11 +245,13 @@ mod tests {
         let mut disk = golden.to_vec();
         disk[212..216].fill(0xff);
         assert_eq!(Header::decode(&disk), Err(LuksError::Unsupported("the cost of its keys")));
+
         for (passes, memory, lanes) in [(4, 5 << 20, 4), (u32::MAX, 1 << 20, 4), (4, 1 << 20, 64), (0, 64, 1)]
         {
             let cost = Cost::Argon2 { id: true, passes, memory, lanes };
             assert!(Kdf::new(cost, Vec::new()).is_err(), "{cost:?}");
         }
+
         assert!(
             Kdf::new(Cost::Argon2 { id: true, passes: 12, memory: 1 << 20, lanes: 4 }, Vec::new()).is_ok()
         );

@@ -37,11 +37,13 @@ impl<C: BlockSizeUser<BlockSize = U16> + BlockEncrypt + BlockDecrypt + KeyInit> 
         let cipher = |key| C::new_from_slice(key).map_err(|_| LuksError::Unsupported("the key's length"));
         Ok(Xts { bytes: cipher(bytes)?, tweak: cipher(tweak)? })
     }
+
     fn first_tweak(&self, number: u64) -> u128 {
         let mut block = u128::from(number).to_le_bytes().into();
         self.tweak.encrypt_block(&mut block);
         u128::from_le_bytes(block.into())
     }
+
     // (A whole sector at once: the processor then works on eight blocks side by side.)
     fn encrypt(&self, number: u64, sector: &mut [u8]) {
         let tweak = self.first_tweak(number);
@@ -49,6 +51,7 @@ impl<C: BlockSizeUser<BlockSize = U16> + BlockEncrypt + BlockDecrypt + KeyInit> 
         self.bytes.encrypt_blocks_inout(InOutBuf::from(&mut *sector).into_chunks().0);
         blend(sector, tweak);
     }
+
     fn decrypt(&self, number: u64, sector: &mut [u8]) {
         let tweak = self.first_tweak(number);
         blend(sector, tweak);
@@ -80,6 +83,7 @@ impl Sectors {
         if !matches!(size, 512 | 1024 | 2048 | 4096) {
             return Err(LuksError::Unsupported("the sectors' size"));
         }
+
         let cipher = match key.len() {
             32 => Cipher::Aes128(Box::new(Xts::new(key)?)),
             64 => Cipher::Aes256(Box::new(Xts::new(key)?)),
@@ -87,10 +91,12 @@ impl Sectors {
         };
         Ok(Sectors { size, cipher })
     }
+
     /// Bytes of a sector.
     pub fn size(&self) -> usize {
         self.size
     }
+
     fn numbered<'a>(&self, start: u64, bytes: &'a mut [u8]) -> impl Iterator<Item = (u64, &'a mut [u8])> {
         let size = self.size as u64;
         assert!(start.is_multiple_of(size) && bytes.len().is_multiple_of(self.size));
@@ -111,6 +117,7 @@ impl Sectors {
             }
         }
     }
+
     /// Decrypts whole sectors. Those that were never written stay zero.
     ///
     /// # Panics
@@ -144,9 +151,11 @@ mod tests {
         let sectors = Sectors::new(512, &key).unwrap();
         sectors.encrypt(0, &mut sector);
         assert_eq!(sector[..32], hex("27a7479befa1d476489f308cd4cfa6e2a96e4bbe3208ff25287dd3819616e89c"));
+
         // Vector 5: the result again, in sector 1.
         sectors.encrypt(512, &mut sector);
         assert_eq!(sector[..16], hex("264d3ca8512194fec312c8c9891f279f"));
+
         // Vector 10: AES-256, sector 0xff.
         let key = [
             "2718281828459045235360287471352662497757247093699959574966967627",
@@ -182,6 +191,7 @@ mod tests {
             assert_eq!((&bytes[..size], &bytes[2 * size..]), (&plain[..size], &plain[2 * size..]));
             assert!(bytes[size..2 * size].iter().all(|b| *b == 0));
         }
+
         assert!(Sectors::new(512, &[1; 16]).is_err() && Sectors::new(100, &[1; 64]).is_err());
     }
 }

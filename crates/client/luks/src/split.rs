@@ -28,6 +28,7 @@ pub fn merge(hash: Hash, pieces: &[u8], length: usize) -> Zeroizing<Vec<u8>> {
         }
         add(&mut key, piece);
     }
+
     key
 }
 
@@ -36,6 +37,7 @@ pub fn split(hash: Hash, key: &[u8], random: &mut dyn FnMut(&mut [u8])) -> Zeroi
     let mut pieces = Zeroizing::new(vec![0; key.len() * STRIPES]);
     let (free, last) = pieces.split_at_mut(key.len() * (STRIPES - 1));
     random(free);
+
     let mut sum = merge(hash, free, key.len());
     diffuse(hash, &mut sum);
     add(&mut sum, key);
@@ -57,6 +59,7 @@ mod tests {
                 (state >> 24) as u8
             });
         };
+
         for hash in [Hash::Sha1, Hash::Sha256, Hash::Sha512] {
             let mut pieces = split(hash, &key, &mut random);
             assert_eq!(*merge(hash, &pieces, 64), key);

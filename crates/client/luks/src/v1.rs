@@ -40,19 +40,23 @@ pub fn version(disk: &[u8]) -> Result<u16, LuksError> {
 
 /// Fields, one after the other.
 struct Fields<'a>(&'a [u8]);
+
 impl<'a> Fields<'a> {
     fn bytes(&mut self, n: usize) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(n);
         self.0 = rest;
         taken
     }
+
     fn u32(&mut self) -> u32 {
         self.bytes(4).iter().fold(0, |n, b| n << 8 | u32::from(*b))
     }
+
     fn text(&mut self, n: usize) -> &'a str {
         text(self.bytes(n))
     }
 }
+
 /// A text that ends at its first zero. One that is none is empty.
 pub fn text(field: &[u8]) -> &str {
     std::str::from_utf8(field.split(|b| *b == 0).next().unwrap_or_default()).unwrap_or_default()
@@ -64,23 +68,27 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
     if (f.text(32), f.text(32)) != ("aes", "xts-plain64") {
         return Err(LuksError::Unsupported("its cipher"));
     }
+
     let hash = Hash::named(f.text(32))?;
     let data = f.u32();
     let key_size = f.u32() as usize;
     if !matches!(key_size, 32 | 64) {
         return Err(LuksError::Unsupported("the key's length"));
     }
+
     let value = f.bytes(DIGEST).to_vec();
     let salt = f.bytes(32).to_vec();
     let kdf = |rounds, salt| Kdf::new(Cost::Pbkdf2 { hash, rounds }, salt);
     let digest = Digest { kdf: kdf(f.u32(), salt)?, value };
     f.bytes(40);
+
     let mut slots = Vec::new();
     for _ in 0..SLOTS {
         let state = f.u32();
         let rounds = f.u32();
         let salt = f.bytes(32).to_vec();
         let first = f.u32();
+
         let stripes = f.u32();
         if state != SLOT_ON {
             continue;
@@ -88,6 +96,7 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
         if stripes as usize != STRIPES {
             return Err(LuksError::Damaged("the number of a key's pieces"));
         }
+
         slots.push(Slot {
             kdf: kdf(rounds, salt)?,
             area_key: key_size,
@@ -95,6 +104,7 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
             offset: u64::from(first) * SECTOR,
         });
     }
+
     let data_offset = u64::from(data) * SECTOR;
     Ok(Header { version: Version::One, data_offset, sector_size: SECTOR as usize, slots, key_size, digest })
 }
@@ -104,6 +114,7 @@ pub fn encode(new: &New, parts: &Parts) -> Result<Vec<u8>, LuksError> {
     let Cost::Pbkdf2 { hash: Hash::Sha256, rounds } = parts.work.cost else {
         return Err(LuksError::Unsupported("the way to its key"));
     };
+
     let sector = |offset: u64| ((offset / SECTOR) as u32).to_be_bytes();
     let mut out = Vec::with_capacity(new.areas() as usize);
     let mut field = |bytes: &[u8], length: usize| {
@@ -111,9 +122,11 @@ pub fn encode(new: &New, parts: &Parts) -> Result<Vec<u8>, LuksError> {
         out.resize(out.len() + length - bytes.len(), 0);
     };
     field(MAGIC, 6);
+
     field(&1u16.to_be_bytes(), 2);
     field(b"aes", 32);
     field(b"xts-plain64", 32);
+
     field(b"sha256", 32);
     field(&sector(new.data_offset()), 4);
     field(&(new.key_size as u32).to_be_bytes(), 4);
@@ -121,6 +134,7 @@ pub fn encode(new: &New, parts: &Parts) -> Result<Vec<u8>, LuksError> {
     field(&parts.digest_salt, 32);
     field(&parts.work.digest_rounds.to_be_bytes(), 4);
     field(parts.uuid.as_bytes(), 40);
+
     for slot in 0..SLOTS as u64 {
         let (state, rounds, salt): (_, _, &[u8]) =
             if slot == 0 { (SLOT_ON, rounds, &parts.slot_salt) } else { (SLOT_OFF, 0, &[]) };
@@ -130,6 +144,7 @@ pub fn encode(new: &New, parts: &Parts) -> Result<Vec<u8>, LuksError> {
         field(&sector(new.areas() + slot * new.area()), 4);
         field(&(STRIPES as u32).to_be_bytes(), 4);
     }
+
     out.resize(new.areas() as usize, 0);
     Ok(out)
 }

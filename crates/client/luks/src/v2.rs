@@ -46,20 +46,24 @@ fn part<'a>(disk: &'a [u8], at: usize, magic: &[u8]) -> Result<(u64, &'a [u8]), 
     if !head.starts_with(magic) {
         return Err(LuksError::Absent);
     }
+
     let length = number(head, 8);
     if !(LENGTH..=LENGTH_MAX).contains(&length) || !length.is_power_of_two() {
         return Err(LuksError::Damaged("its length"));
     }
+
     // (Both headers: they are as long as each other.)
     let head = head.get(..length as usize).ok_or(LuksError::Short(2 * length))?;
     if head[6..8] != [0, 2] || number(head, 256) != at as u64 {
         return Err(LuksError::Damaged("its fields"));
     }
+
     let sum = Hash::named(text(&head[72..104]))?.digest(&[
         &head[..CHECKSUM.start],
         &[0; CHECKSUM.end - CHECKSUM.start],
         &head[CHECKSUM.end..],
     ]);
+
     if head[CHECKSUM.start..].starts_with(&sum) {
         Ok((number(head, 16), &head[FIELDS..]))
     } else {
@@ -71,10 +75,12 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
     if disk.len() < 2 * LENGTH as usize {
         return Err(LuksError::Short(2 * LENGTH));
     }
+
     let first = part(disk, 0, MAGIC);
     if let Err(e @ LuksError::Short(_)) = first {
         return Err(e);
     }
+
     // Without the first one, nothing tells where the second begins: its length is one of nine.
     let lengths = (0..9).map(|i| (LENGTH << i) as usize).take_while(|at| *at < disk.len());
     let second = lengths.filter_map(|at| part(disk, at, SECOND).ok()).next();
@@ -83,6 +89,7 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
         (Ok((_, text)), _) | (Err(_), Some((_, text))) => text,
         (Err(e), None) => return Err(e),
     };
+
     let text = text.split(|b| *b == 0).next().unwrap_or_default();
     let json: Value = serde_json::from_slice(text).map_err(|_| LuksError::Damaged("its JSON"))?;
     described(&json)
@@ -97,31 +104,40 @@ trait Fields {
     fn u64(&self, key: &str) -> Result<u64, LuksError>;
     fn bytes(&self, key: &str) -> Result<Vec<u8>, LuksError>;
     fn hash(&self, key: &str) -> Result<Hash, LuksError>;
+
     /// True when a list has this text.
     fn lists(&self, key: &str, text: &str) -> bool;
+
     fn members(&self, key: &str) -> Result<&Map<String, Value>, LuksError>;
 }
+
 const MISSING: LuksError = LuksError::Damaged("a field is missing");
 
 impl Fields for Value {
     fn text(&self, key: &str) -> Result<&str, LuksError> {
         self[key].as_str().ok_or(MISSING)
     }
+
     fn u32(&self, key: &str) -> Result<u32, LuksError> {
         self[key].as_u64().and_then(|n| n.try_into().ok()).ok_or(MISSING)
     }
+
     fn u64(&self, key: &str) -> Result<u64, LuksError> {
         self.text(key)?.parse().map_err(|_| MISSING)
     }
+
     fn bytes(&self, key: &str) -> Result<Vec<u8>, LuksError> {
         base64::engine::general_purpose::STANDARD.decode(self.text(key)?).map_err(|_| MISSING)
     }
+
     fn hash(&self, key: &str) -> Result<Hash, LuksError> {
         Hash::named(self.text(key)?)
     }
+
     fn lists(&self, key: &str, text: &str) -> bool {
         self[key].as_array().is_some_and(|all| all.iter().any(|x| x == text))
     }
+
     fn members(&self, key: &str) -> Result<&Map<String, Value>, LuksError> {
         self[key].as_object().ok_or(MISSING)
     }
@@ -132,10 +148,12 @@ fn described(json: &Value) -> Result<Header, LuksError> {
     if needs.as_array().is_some_and(|all| !all.is_empty()) {
         return Err(LuksError::Unsupported("a feature that it requires"));
     }
+
     let segments = json.members("segments")?;
     let (Some((segment_name, segment)), 1) = (segments.iter().next(), segments.len()) else {
         return Err(LuksError::Unsupported("data in several parts"));
     };
+
     if segment.text("type")? != "crypt"
         || segment.text("encryption")? != CIPHER
         || segment.text("size")? != "dynamic"
@@ -144,11 +162,13 @@ fn described(json: &Value) -> Result<Header, LuksError> {
     {
         return Err(LuksError::Unsupported("its cipher"));
     }
+
     let digests = json.members("digests")?;
     let digest = digests.values().find(|d| d.lists("segments", segment_name)).ok_or(MISSING)?;
     if digest.text("type")? != "pbkdf2" {
         return Err(LuksError::Unsupported("the key's digest"));
     }
+
     let mut slots = Vec::new();
     let mut key_size = None;
     for (name, slot) in json.members("keyslots")?.iter().take(SLOTS_MAX) {
@@ -158,22 +178,27 @@ fn described(json: &Value) -> Result<Header, LuksError> {
         if !digest.lists("keyslots", name) || slot.text("type")? != "luks2" || priority == 0 {
             continue;
         }
+
         let length = slot.u32("key_size")? as usize;
         if *key_size.get_or_insert(length) != length {
             return Err(LuksError::Damaged("keys of several lengths"));
         }
+
         slots.push((std::cmp::Reverse(priority), slot_of(slot)?));
     }
+
     slots.sort_by_key(|(priority, _)| *priority);
     let key_size = key_size.unwrap_or(64);
     if !matches!(key_size, 32 | 64) {
         return Err(LuksError::Unsupported("the key's length"));
     }
+
     let cost = Cost::Pbkdf2 { hash: digest.hash("hash")?, rounds: digest.u32("iterations")? };
     let value = digest.bytes("digest")?;
     if !(16..=64).contains(&value.len()) {
         return Err(LuksError::Damaged("the key's digest"));
     }
+
     Ok(Header {
         version: Version::Two,
         data_offset: segment.u64("offset")?,
@@ -194,10 +219,12 @@ fn slot_of(slot: &Value) -> Result<Slot, LuksError> {
     if split.text("type")? != "luks1" || split.u32("stripes")? as usize != STRIPES {
         return Err(LuksError::Unsupported("the split of its keys"));
     }
+
     let area_key = area.u32("key_size")? as usize;
     if area.text("type")? != "raw" || area.text("encryption")? != CIPHER || !matches!(area_key, 32 | 64) {
         return Err(LuksError::Unsupported("the cipher of its keys"));
     }
+
     let cost = match kdf.text("type")? {
         "pbkdf2" => Cost::Pbkdf2 { hash: kdf.hash("hash")?, rounds: kdf.u32("iterations")? },
         kind @ ("argon2i" | "argon2id") => Cost::Argon2 {
@@ -225,6 +252,7 @@ pub fn encode(new: &New, parts: &Parts, random: &mut dyn FnMut(&mut [u8])) -> Ve
         random(&mut salt);
         put(0, magic);
         put(6, &2u16.to_be_bytes());
+
         put(8, &LENGTH.to_be_bytes());
         put(16, &1u64.to_be_bytes());
         put(72, b"sha256");
@@ -232,10 +260,12 @@ pub fn encode(new: &New, parts: &Parts, random: &mut dyn FnMut(&mut [u8])) -> Ve
         put(168, parts.uuid.as_bytes());
         put(256, &at.to_be_bytes());
         put(FIELDS, text.as_bytes());
+
         let sum = Hash::Sha256.digest(&[&head]);
         head[CHECKSUM][..sum.len()].copy_from_slice(&sum);
         out.extend_from_slice(&head);
     }
+
     out
 }
 
@@ -251,6 +281,7 @@ fn describe(new: &New, parts: &Parts) -> Value {
             json!({"type": kind, "time": passes, "memory": memory, "cpus": lanes, "salt": salt})
         }
     };
+
     json!({
         "keyslots": {"0": {
             "type": "luks2",

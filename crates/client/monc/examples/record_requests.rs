@@ -29,15 +29,18 @@ impl Dispatcher for Client {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.link.get()?.client_auth(peer)
     }
+
     fn on_connect(&self, conn: &Connection) {
         if self.link.get().is_some_and(|l| l.on_connect(conn) == LinkEvent::Opened) {
             self.open.set(true);
             self.came.notify_one();
         }
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _: MsgHold) {
         if self.link.get().is_some_and(|l| l.on_message(conn, &msg) == LinkEvent::Pass)
             && msg.header.kind == MOsdOpReply::KIND
@@ -60,6 +63,7 @@ impl Client {
         m.snapc = r.snapc.clone();
         m.flags = m.flags | r.flags | OsdFlags::SUPPORTSPOOLEIO;
         osd.send(Message::new(&m, osd.features()).with_tid(tid));
+
         loop {
             tokio::time::timeout(Duration::from_secs(4), self.came.notified()).await.ok()?;
             let got = self.answer.borrow_mut().take();
@@ -81,12 +85,14 @@ fn main() {
         }
         addrs
     };
+
     let pool = PoolId(pool.parse().expect("a number"));
     let key = CryptoKey::from_base64(key).expect("a key");
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let local = tokio::task::LocalSet::new();
     let epoch = Epoch(epoch.parse().expect("an epoch"));
     let client = Rc::new(Client { epoch, ..Client::default() });
+
     let osd = local.block_on(&rt, async {
         let name = AuthName { kind: EntityType::CLIENT, id: "admin".into() };
         let tickets = TicketStore::new(name, key, &[EntityType::MON, EntityType::OSD]).shared();
@@ -94,17 +100,20 @@ fn main() {
         let messenger = Messenger::new(config, client.clone());
         let link = MonLink::new(messenger.clone(), tickets, Rc::new(runtime::System), vec![addr(mon)], false);
         assert!(client.link.set(link).is_ok());
+
         while !client.open.get() {
             client.link.get().expect("set").tick();
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         messenger.connect(EntityType::OSD, &addr(osd))
     });
+
     let mut tid = 0;
     let mut send = |r: &Request| {
         tid += 1;
         local.block_on(&rt, client.send(&osd, pool, tid, r))
     };
+
     let text = table(pool, |row, state, cell| {
         for r in &cell.setup {
             let done = send(r).map(|m| m.result);

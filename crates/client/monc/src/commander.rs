@@ -110,14 +110,17 @@ impl Request {
     pub fn mon(fsid: Fsid, cmd: String, data: Bytes) -> Request {
         Request::Mon(MMonCommand { fsid, cmd: vec![cmd], data, ..MMonCommand::default() })
     }
+
     /// A command for the manager.
     pub fn mgr(fsid: Fsid, cmd: String, data: Bytes) -> Request {
         Request::Mgr(MMgrCommand { fsid, cmd: vec![cmd], data })
     }
+
     /// A command for one daemon.
     pub fn tell(fsid: Fsid, cmd: String, data: Bytes) -> Request {
         Request::Tell(MCommand { fsid, cmd: vec![cmd], data })
     }
+
     fn message(&self, tid: u64, features: Features) -> Message {
         let m = match self {
             Request::Mon(m) => Message::new(m, features),
@@ -156,10 +159,12 @@ impl State {
         let Some(link) = self.link.get() else { return };
         link.send(request.message(tid, link.features()));
     }
+
     fn subscribe(&self) {
         let (Some(link), Some(m)) = (self.link.get(), self.maps.borrow().subscription()) else { return };
         link.send(Message::new(&m, link.features()));
     }
+
     fn answer(&self, tid: u64, answer: Answer) {
         if let Some(w) = self.waiting.borrow_mut().remove(&tid) {
             // The asker may have given up; then nobody wants the answer.
@@ -184,6 +189,7 @@ impl State {
         self.open.set(true);
         self.settled.notify_one();
         self.subscribe();
+
         // What a session took with it is asked again under its number: the monitors answer it once
         // (`mon-core`'s `done`).
         for (tid, w) in self.waiting.borrow().iter().filter(|(_, w)| w.via.is_none()) {
@@ -196,14 +202,17 @@ impl Dispatcher for State {
     fn server_auth(&self, _info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer: EntityType, _addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.link.get()?.client_auth(peer)
     }
+
     fn on_connect(&self, conn: &Connection) {
         if self.link.get().is_some_and(|l| l.on_connect(conn) == LinkEvent::Opened) {
             self.opened();
         }
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
         let Some(link) = self.link.get() else { return };
         match link.on_message(conn, &msg) {
@@ -216,9 +225,11 @@ impl Dispatcher for State {
                 return;
             }
         }
+
         if let Some(answer) = answer_of(&msg) {
             return self.answer(msg.header.tid, answer);
         }
+
         if msg.header.kind == MPing::KIND {
             // Its answer has no number.
             let pending = self
@@ -227,15 +238,18 @@ impl Dispatcher for State {
                 .iter()
                 .find(|(_, w)| matches!(w.request, Request::Ping))
                 .map(|(tid, _)| *tid);
+
             if let (Some(tid), Ok(outs)) = (pending, denc::from_bytes::<String>(&msg.front)) {
                 self.answer(tid, Answer { code: 0, outs, outbl: Bytes::new() });
             }
             return;
         }
+
         if self.maps.borrow_mut().take(&msg) {
             self.arrived.notify_one();
         }
     }
+
     fn on_reset(&self, conn: &Connection) {
         if self.link.get().is_some_and(|l| l.on_reset(conn) != LinkEvent::Pass) {
             self.broken.set(self.broken.get() + 1);
@@ -245,9 +259,11 @@ impl Dispatcher for State {
             }
             return;
         }
+
         // The askers hear it by the loss of their sender.
         self.waiting.borrow_mut().retain(|_, w| w.via.as_ref() != Some(conn));
     }
+
     fn on_refused(&self, _conn: &Connection) {
         self.refused.set(true);
     }
@@ -283,6 +299,7 @@ impl Commander {
     pub async fn login(login: Login, env: Rc<dyn Env>) -> Result<Commander, CommanderError> {
         let mut nonce = [0u8; 4];
         env.random(&mut nonce);
+
         let state = Rc::new(State {
             link: OnceCell::new(),
             waiting: RefCell::default(),
@@ -294,10 +311,12 @@ impl Commander {
             broken: Cell::new(0),
             attempts_max: login.attempts_max,
         });
+
         // A tool with the monitors' key is no monitor. Their sessions would retry a dead address for ever.
         let kind = if login.name.kind == EntityType::MON { EntityType::CLIENT } else { login.name.kind };
         let config = MessengerConfig::new(EntityName::new(kind, -1), u32::from_le_bytes(nonce));
         let messenger = Messenger::new(config, state.clone());
+
         let services: Vec<EntityType> = [EntityType::MON].into_iter().chain(login.services).collect();
         let tickets = match login.key {
             Some(key) => TicketStore::new(login.name, key, &services),
@@ -306,6 +325,7 @@ impl Commander {
         let link = MonLink::new(messenger.clone(), tickets.shared(), env, login.mons, false);
         let link = link.with_modes(login.modes);
         assert!(state.link.set(link).is_ok(), "the link is set once");
+
         let ticking = state.clone();
         let ticker = tokio::task::spawn_local(async move {
             loop {
@@ -315,6 +335,7 @@ impl Commander {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
+
         let commander =
             Commander { state, messenger, fsid: Default::default(), next_tid: Cell::new(1), ticker };
         let _ = tokio::time::timeout(login.timeout, commander.state.settled.notified()).await;
@@ -329,6 +350,7 @@ impl Commander {
     fn enqueue(&self, request: Request, via: Option<Connection>) -> (u64, oneshot::Receiver<Answer>) {
         let tid = self.next_tid.get();
         self.next_tid.set(tid + 1);
+
         let (to, from) = oneshot::channel();
         match &via {
             None => self.state.send(tid, &request),
@@ -342,6 +364,7 @@ impl Commander {
     pub async fn command(&self, cmd: serde_json::Value, input: Bytes) -> Result<Answer, CommanderError> {
         const TIMEOUT: Duration = Duration::from_secs(60);
         let prefix = cmd["prefix"].as_str().unwrap_or_default().to_owned();
+
         // Stock's monitors refuse a command without the cluster's id.
         let fsid = self.fsid.get_or_init(|| self.map("monmap", |maps| maps.mon.as_ref().map(|map| map.fsid)));
         let Ok(&fsid) = tokio::time::timeout(TIMEOUT, fsid).await else {

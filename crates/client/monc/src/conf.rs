@@ -71,6 +71,7 @@ fn split_list(text: &str) -> Vec<&str> {
             _ => {}
         }
     }
+
     parts.push(&text[from..]);
     parts.into_iter().map(str::trim).filter(|p| !p.is_empty()).collect()
 }
@@ -90,6 +91,7 @@ fn host_and_port(text: &str, resolver: Resolver<'_>) -> Option<(Vec<IpAddr>, u16
     if let Ok(ip) = text.trim_matches(['[', ']']).parse() {
         return Some((vec![ip], 0));
     }
+
     let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
     let port = if port.is_empty() { 0 } else { port.parse().ok()? };
     Some((resolver(host), port)).filter(|(ips, _)| !ips.is_empty())
@@ -103,6 +105,7 @@ fn parse_addr(text: &str, resolver: Resolver<'_>) -> Option<Vec<EntityAddr>> {
         Some(("any", rest)) => (None, rest),
         _ => (None, text),
     };
+
     // A nonce may follow.
     let (ips, port) = host_and_port(rest.split('/').next().unwrap_or(rest), resolver)?;
     let v1 = AddrType::Legacy;
@@ -114,6 +117,7 @@ fn parse_addr(text: &str, resolver: Resolver<'_>) -> Option<Vec<EntityAddr>> {
         (None, 0) => vec![(v2, PORT_V2), (v1, PORT_V1)],
         (None, port) => vec![(v2, port), (v1, port)],
     };
+
     let mut addrs = Vec::new();
     for ip in ips {
         for (kind, port) in &endpoints {
@@ -123,6 +127,7 @@ fn parse_addr(text: &str, resolver: Resolver<'_>) -> Option<Vec<EntityAddr>> {
             }
         }
     }
+
     Some(addrs)
 }
 
@@ -161,6 +166,7 @@ pub fn new_monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
             AddrVec(addrs)
         }
     };
+
     let first = |host: &str| -> Vec<IpAddr> { resolve(host).into_iter().take(1).collect() };
     Ok(parts(&config.str("mon_host"), &first)?.into_iter().map(one).collect())
 }
@@ -183,6 +189,7 @@ fn parts(text: &str, resolver: Resolver<'_>) -> Result<Vec<Part>, ConfError> {
         let addrs = addrs?.concat();
         mons.push(if has_protocols { Part::Explicit(addrs) } else { Part::Any(addrs) });
     }
+
     if mons.is_empty() { Err(ConfError::NoMonHost) } else { Ok(mons) }
 }
 
@@ -193,12 +200,14 @@ pub fn monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
     if let Some(hosts) = set("mon_host_override") {
         return parse_mon_host(&hosts);
     }
+
     if let Some(path) = set("monmap") {
         return monitors_of_map(&escaped::to_path(&path));
     }
     if let Some(hosts) = set("mon_host") {
         return parse_mon_host(&hosts);
     }
+
     // A section with a bad address is skipped while another has a good one.
     let sections: Vec<_> = config.mon_addrs().iter().map(|addr| parse_mon_host(addr)).collect();
     let good: Vec<AddrVec> = sections.iter().flatten().flatten().cloned().collect();
@@ -212,6 +221,7 @@ fn monitors_of_map(path: &Path) -> Result<Vec<AddrVec>, ConfError> {
     if map.mons.is_empty() {
         return Err(bad("it has no monitors".into()));
     }
+
     Ok(map.mons.values().map(|mon| mon.public_addrs.clone()).collect())
 }
 
@@ -222,6 +232,7 @@ pub fn load_key(config: &Config, name: &AuthName) -> Result<CryptoKey, ConfError
         SearchError::NotFound => ConfError::NoKeyring(escaped::display(&list)),
         SearchError::Unusable { path, why } => ConfError::BadKeyring { path, why },
     })?;
+
     let ring = match Keyring::from_bytes(&content) {
         Ok(ring) => ring,
         Err(e) => return Err(ConfError::BadKeyring { path, why: e.to_string() }),
@@ -260,6 +271,7 @@ mod tests {
                 .map(|ip| ip.parse().unwrap())
                 .collect()
         };
+
         assert_eq!(shown(contacts("mons:3300", &resolver)), ["v2:[::1]:3300/0", "v2:10.0.0.1:3300/0"]);
         assert_eq!(shown(contacts("mons", &resolver)).len(), 4);
         assert_eq!(
@@ -280,8 +292,10 @@ mod tests {
             monitors(&config)
         };
         assert_eq!(shown(by("")), ["v1:10.0.0.1:6789/0"]);
+
         let hosts = "mon host = 10.0.0.2:3300";
         assert_eq!(shown(by(hosts)), ["v2:10.0.0.2:3300/0"]);
+
         let map = format!("{hosts}\nmonmap = /dev/null");
         assert!(matches!(by(&map), Err(ConfError::BadMonMap { .. })));
         assert_eq!(shown(by(&format!("{map}\nmon host override = 10.0.0.3:3300"))), ["v2:10.0.0.3:3300/0"]);
@@ -294,6 +308,7 @@ mod tests {
         assert_eq!(show("10.0.0.1:4000").unwrap(), ["v2:10.0.0.1:4000/0", "v1:10.0.0.1:4000/0"]);
         assert_eq!(show("10.0.0.1:3300").unwrap(), ["v2:10.0.0.1:3300/0"]);
         assert_eq!(show("10.0.0.1:6789").unwrap(), ["v1:10.0.0.1:6789/0"]);
+
         assert_eq!(
             show("[v2:10.0.0.1:3300/0,v1:10.0.0.1:6789/0],v2:10.0.0.2:4000").unwrap(),
             ["[v2:10.0.0.1:3300/0,v1:10.0.0.1:6789/0]", "v2:10.0.0.2:4000/0"]

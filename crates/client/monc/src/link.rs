@@ -106,6 +106,7 @@ impl ClientAuth for Noting {
     fn start(&mut self) -> Result<AuthRequest, AuthError> {
         self.inner.start()
     }
+
     fn handle_bad_method(
         &mut self,
         method: u32,
@@ -117,9 +118,11 @@ impl ClientAuth for Noting {
         self.denied.set(next.is_err());
         next
     }
+
     fn handle_reply_more(&mut self, payload: Bytes) -> Result<Bytes, AuthError> {
         self.inner.handle_reply_more(payload)
     }
+
     fn handle_done(&mut self, global_id: u64, mode: u32, payload: Bytes) -> Result<SessionKeys, AuthError> {
         self.inner.handle_done(global_id, mode, payload)
     }
@@ -233,6 +236,7 @@ impl MonLink {
         if mons.is_empty() {
             return;
         }
+
         let n = self.next_mon.get();
         self.next_mon.set(n.wrapping_add(1));
         let addrs = &mons[n % mons.len()];
@@ -245,6 +249,7 @@ impl MonLink {
         if !self.is_ours(conn) {
             return LinkEvent::Pass;
         }
+
         self.backoff.set(HUNT_MIN);
         self.pinged_at.set(self.env.now());
         if conn.is_v1() {
@@ -254,6 +259,7 @@ impl MonLink {
             conn.send(Message::new(&m, conn.features()));
             return LinkEvent::Nothing;
         }
+
         self.logged_in(conn)
     }
 
@@ -264,6 +270,7 @@ impl MonLink {
             conn.send(auth_message(payload, conn.features()));
             return LinkEvent::Nothing;
         }
+
         self.ready.set(true);
         LinkEvent::Opened
     }
@@ -273,6 +280,7 @@ impl MonLink {
         if !self.is_ours(conn) {
             return LinkEvent::Pass;
         }
+
         match msg.header.kind {
             MAuthReply::KIND => self.on_auth_reply(conn, msg),
             MMonMap::KIND => {
@@ -284,6 +292,7 @@ impl MonLink {
                         if !addrs.is_empty() {
                             *self.mons.borrow_mut() = addrs;
                         }
+
                         // Monitors take a daemon's addresses from its session, and v1 tells only one of them.
                         if self.wants_rotating && conn.is_v1() && has_v2 {
                             self.drop_session();
@@ -292,6 +301,7 @@ impl MonLink {
                     }
                     Err(e) => tracing::warn!(error = %e, "malformed monmap from {:?}", msg.src),
                 }
+
                 LinkEvent::Pass
             }
             _ => LinkEvent::Pass,
@@ -313,6 +323,7 @@ impl MonLink {
         } else {
             tickets.handle_reply(&reply.payload, now).map(|()| None).map_err(|e| e.to_string())
         };
+
         match next {
             Ok(Some(proof)) => {
                 self.login.set(Login::Proven);
@@ -343,6 +354,7 @@ impl MonLink {
                 return LinkEvent::Nothing;
             }
         };
+
         if self.login.get() != Login::Done {
             return self.on_login_reply(conn, &reply);
         }
@@ -351,6 +363,7 @@ impl MonLink {
             self.drop_session();
             return LinkEvent::Closed;
         }
+
         if let Err(e) = self.tickets.borrow_mut().handle_reply(&reply.payload, self.env.now()) {
             tracing::warn!(error = %e, "unusable auth_reply");
             return LinkEvent::Nothing;
@@ -359,6 +372,7 @@ impl MonLink {
             self.ready.set(true);
             return LinkEvent::Opened;
         }
+
         LinkEvent::Nothing
     }
 
@@ -367,6 +381,7 @@ impl MonLink {
         if let Some(c) = self.conn.borrow_mut().take() {
             c.mark_down();
         }
+
         self.ready.set(false);
         let wait = self.backoff.get();
         self.retry_at.set(self.env.now() + wait);
@@ -386,10 +401,12 @@ impl MonLink {
     /// Time passes: opens, pings, gives up, renews. Answers `Closed` when a silent monitor was given up.
     pub fn tick(&self) -> LinkEvent {
         let now = self.env.now();
+
         // After the clock was set back, these would lie in the future and stall all of the below.
         for past in [&self.opened_at, &self.pinged_at, &self.renewal_sent] {
             past.set(past.get().min(now));
         }
+
         self.retry_at.set(self.retry_at.get().min(now + HUNT_MAX));
         let conn = self.conn.borrow().clone();
         let Some(conn) = conn else {
@@ -398,6 +415,7 @@ impl MonLink {
             }
             return LinkEvent::Nothing;
         };
+
         if !self.ready.get() {
             // Neither refused nor answered: try the next one.
             if now.since(self.opened_at.get()) > Duration::from_secs(10) {
@@ -405,6 +423,7 @@ impl MonLink {
             }
             return LinkEvent::Nothing;
         }
+
         if now.since(self.pinged_at.get()) >= PING_INTERVAL {
             let heard = conn.last_keepalive_ack().max(self.opened_at.get());
             if now.since(heard) > SILENCE_MAX {
@@ -414,6 +433,7 @@ impl MonLink {
             self.pinged_at.set(now);
             conn.keepalive();
         }
+
         self.renew(&conn, now);
         LinkEvent::Nothing
     }
@@ -422,9 +442,11 @@ impl MonLink {
         if now.since(self.renewal_sent.get()) < Duration::from_secs(2) {
             return;
         }
+
         if self.ticket_refused.take() {
             self.tickets.borrow_mut().renew_service_tickets();
         }
+
         let request = self.tickets.borrow_mut().renewal_request(&*self.env);
         match request {
             Ok(Some(payload)) => {
@@ -440,6 +462,7 @@ impl MonLink {
                 return;
             }
         }
+
         if self.wants_rotating && self.tickets.borrow().need_rotating(now) {
             self.renewal_sent.set(now);
             let payload = self.tickets.borrow().rotating_request();

@@ -36,6 +36,7 @@ impl Maps {
             "fsmap" => self.fs = None,
             _ => {}
         }
+
         let flags = if once { SubItem::ONETIME } else { 0 };
         self.wants.insert(what.to_owned(), SubItem { start: 0, flags });
     }
@@ -91,6 +92,7 @@ impl Maps {
                         item.start = m.paxos.version + 1;
                     }
                 }
+
                 self.log.extend(m.entries);
                 while self.log.len() > LOG_MAX {
                     self.log.pop_front();
@@ -98,6 +100,7 @@ impl Maps {
             }
             _ => return Ok(false),
         }
+
         Ok(true)
     }
 }

@@ -36,9 +36,11 @@ impl Service {
         let service_daemon = Some((self.metadata, self.status));
         message(&MMgrOpen { daemon_name, service_name, service_daemon, ..MMgrOpen::default() })
     }
+
     fn close(self) -> Message {
         message(&MMgrClose { daemon_name: self.daemon, service_name: self.service })
     }
+
     fn report(self) -> Message {
         let daemon_name = self.daemon;
         let service_name = self.service;
@@ -57,6 +59,7 @@ impl TellClient {
         let Some(active) = self.active_manager(None).await else { return false };
         let session = self.monitors.daemon(EntityType::MGR, &active.active_addrs);
         session.send(service().open());
+
         loop {
             tokio::select! {
                 () = tokio::time::sleep(Service::PERIOD) => {}
@@ -66,11 +69,13 @@ impl TellClient {
                     return true;
                 }
             }
+
             let now = self.active_manager(None).await;
             if session.is_closed() || now.is_none_or(|m| m.active_gid != active.active_gid) {
                 session.mark_down();
                 return false;
             }
+
             session.send(service().report());
         }
     }

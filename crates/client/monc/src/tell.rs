@@ -70,6 +70,7 @@ impl TellClient {
         if let Some(c) = self.direct.borrow().get(name) {
             return Ok(c.clone());
         }
+
         let map = self.monmap().await;
         let info = map.mons.get(name).ok_or(Errno::ENOENT)?;
         let login = Login {
@@ -78,6 +79,7 @@ impl TellClient {
             attempts_max: Some(DIRECT_ATTEMPTS),
             ..self.login.clone()
         };
+
         let commander = Commander::login(login, self.env.clone()).await.map_err(|_| Errno::ENXIO)?;
         let commander = Rc::new(commander);
         self.direct.borrow_mut().insert(name.to_owned(), commander.clone());
@@ -129,6 +131,7 @@ impl TellClient {
                 return a;
             }
         }
+
         failed(Errno::ENXIO)
     }
 
@@ -146,6 +149,7 @@ impl TellClient {
                 return a;
             }
         }
+
         failed(Errno::ENXIO)
     }
 
@@ -163,6 +167,7 @@ impl TellClient {
                 return a;
             }
         }
+
         failed(Errno::ENXIO)
     }
 
@@ -179,6 +184,7 @@ impl TellClient {
                 };
                 of.mds_map.mds_info.values().find(|i| i.rank == rank)
             };
+
             let info = map
                 .by_name(id)
                 .or_else(|| rank.parse().ok().and_then(of_rank))
@@ -188,6 +194,7 @@ impl TellClient {
                 return a;
             }
         }
+
         failed(Errno::ENXIO)
     }
 

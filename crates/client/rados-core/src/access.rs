@@ -19,28 +19,39 @@ use types::{Epoch, Errno, Utime};
 pub trait Rados: Clone {
     /// Sends a request on an object for as long as it takes.
     fn ask(&self, request: Ask) -> impl Future<Output = Answer>;
+
     /// Sends a request to the monitors for as long as it takes.
     fn ask_mon(&self, msg: Message) -> impl Future<Output = Message>;
+
     /// How long the functions of [`crate::monitors`] wait; `None` for ever.
     fn mon_timeout(&self) -> Option<Duration> {
         None
     }
+
     /// The newest OSDMap that came.
     fn map(&self) -> Arc<OsdMap>;
+
     /// Waits for the map of an epoch; `None` for the newest that the monitors have now.
     fn await_map(&self, epoch: Option<Epoch>) -> impl Future<Output = ()>;
+
     /// Watches an object. An OSD forgets a watcher that is silent for so long; 0 leaves that to the OSD.
     fn watch(&self, object: Object, timeout: Duration) -> impl Future<Output = Result<Watched, Errno>>;
+
     /// Hears no more of a watch. Its object must be told, too (`Pool::unwatch`).
     fn forget(&self, watch: AskId);
+
     /// Tells everyone who watches an object, and gathers their replies ([`crate::replies`]).
     fn notify(&self, object: Object, payload: Bytes, timeout: Duration) -> impl Future<Output = Answer>;
+
     /// Our global id.
     fn global_id(&self) -> u64;
+
     /// A random number.
     fn random(&self) -> u64;
+
     /// The time.
     fn now(&self) -> Utime;
+
     /// Lets time pass.
     fn sleep(&self, time: Duration) -> impl Future<Output = ()>;
 }
@@ -49,16 +60,19 @@ pub trait Rados: Clone {
 pub trait Host: Rados + 'static {
     /// Runs a task until it ends, or until the thread does.
     fn spawn(&self, task: impl Future<Output = ()> + 'static);
+
     /// Sends a request on an object; `then` gets the answer on this thread. Where it can, a host saves the
     /// task that waits.
     fn ask_then(&self, request: Ask, then: impl FnOnce(Answer) + 'static) {
         let rados = self.clone();
         self.spawn(async move { then(rados.ask(request).await) });
     }
+
     /// An option's value in the client's configuration; stock's default where there is none.
     fn option(&self, name: &str) -> String {
         types::options::find(name).map_or_else(String::new, |o| o.default.to_owned())
     }
+
     /// Tells somebody when the configuration changes, for as long as it lives.
     fn follow_options(&self, _who: Weak<dyn Follower>) {}
     /// Something for the client's log. It is only put into words when somebody wants it.
@@ -115,24 +129,29 @@ impl WatchSender {
         // (Nothing that can panic happens under the lock.)
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     fn change(&self, f: impl FnOnce(&mut Queue)) {
         let reader = {
             let mut q = self.queue();
             f(&mut q);
             q.reader.take()
         };
+
         if let Some(r) = reader {
             r.wake();
         }
     }
+
     /// Adds an event.
     pub fn send(&self, event: WatchEvent) {
         self.change(|q| q.events.push_back(event));
     }
+
     /// Says that no more will come.
     pub fn end(&self) {
         self.change(|q| q.ended = true);
     }
+
     /// The watch with this number, which reads here.
     pub fn watched(&self, id: AskId) -> Watched {
         Watched { id, from: self.clone() }
@@ -163,6 +182,7 @@ impl Watched {
         })
         .await
     }
+
     /// Lets whoever waits for the next event go.
     pub fn end(&self) {
         self.from.end();
@@ -182,6 +202,7 @@ mod tests {
         let mut cx = Context::from_waker(Waker::noop());
         let lost = WatchEvent::Lost(Errno::ENOTCONN);
         assert!(pin!(watched.next()).poll(&mut cx).is_pending());
+
         sender.send(lost.clone());
         assert_eq!(pin!(watched.next()).poll(&mut cx), Poll::Ready(Some(lost)));
         watched.end();

@@ -105,22 +105,27 @@ impl Client {
             out: Vec::new(),
         }
     }
+
     /// The newest map that came; epoch 0 before the first.
     pub fn map(&self) -> &Arc<OsdMap> {
         &self.placements.map
     }
+
     /// The part of the cluster's map that this client cannot follow, if there is one.
     pub fn refusal(&self) -> Option<&str> {
         self.refusal.as_deref()
     }
+
     /// Requests without an answer, as text: what, where to, how often.
     pub fn requests(&self) -> impl Iterator<Item = String> {
         self.requests.iter().map(|(tid, r)| format!("tid {tid}: {r}"))
     }
+
     /// Requests that were sent again, since the start.
     pub fn resends(&self) -> u64 {
         self.counts.resent
     }
+
     /// Copies there are asked first by reads with `LOCALIZE_READS`.
     pub fn set_near(&mut self, near: BTreeSet<OsdId>) {
         self.near = near;
@@ -158,6 +163,7 @@ impl Client {
             Event::Cancel(id) => self.cancel(id),
             Event::Tick => self.tick(),
         }
+
         self.subscribe();
         std::mem::take(&mut self.out)
     }
@@ -195,6 +201,7 @@ impl Client {
         if !self.mon_open || !self.wants_map || self.now.since(self.subscribed) < SUBSCRIBE_AGAIN {
             return;
         }
+
         (self.wants_map, self.subscribed) = (false, self.now);
         let epoch = u64::from(self.map().epoch.0);
         let start = if epoch == 0 { 0 } else { epoch + 1 };
@@ -228,6 +235,7 @@ impl Client {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -255,6 +263,7 @@ impl Client {
     fn take_maps(&mut self, m: &MOsdMap) -> Result<(), DencError> {
         let before = self.map().epoch;
         let last = m.last_epoch();
+
         // A primary that was none for one epoch has dropped its requests. So each epoch counts, not just the
         // last one.
         let mut moved = BTreeSet::new();
@@ -266,6 +275,7 @@ impl Client {
                 }
                 step => step?,
             };
+
             match step {
                 Step::Next => {
                     self.counts.next_maps += 1;
@@ -280,17 +290,21 @@ impl Client {
                     break;
                 }
             }
+
             self.note_new_intervals();
             self.sessions.forget_backoffs_of_merged_pgs(&self.placements.map);
         }
+
         if self.map().epoch == before {
             return Ok(());
         }
+
         let map = self.map().clone();
         self.refuse(map.unsupported());
         for osd in self.sessions.outdated(|o| map.addrs(o).filter(|_| map.is_up(o)).cloned()) {
             self.sessions.close(osd, &mut self.out);
         }
+
         self.send_again(&moved);
         self.follow_watches();
         self.tell_of_map();
@@ -302,6 +316,7 @@ impl Client {
         if self.refusal == refusal {
             return;
         }
+
         self.refusal = refusal;
         if let Some(why) = &self.refusal {
             self.out.push(Effect::Malformed(format!("the OSDMap: {why}")));
@@ -325,11 +340,13 @@ impl Client {
                 let resend = placements.map.pool(now.pg.pool).map_or(Epoch(0), |p| p.last_force_op_resend);
                 !sent.placement.moved(&now, was_primary) && resend <= sent.epoch
             });
+
             let was_held = std::mem::replace(&mut r.was_held, is_held);
             if !stays || (was_held && !is_held) {
                 moved.push(*tid);
             }
         }
+
         moved
     }
 
@@ -370,11 +387,13 @@ impl Client {
         if self.placements.map.epoch == Epoch(0) {
             return;
         }
+
         let at = self.placements.pool(r.object.locator.pool, r.msg.flags);
         let Some(pool) = self.placements.map.pool(at) else { return self.pool_unknown(tid) };
         if pool.has_flag(flag::EIO) {
             return self.fail(tid, Errno::EIO);
         }
+
         if r.is_held(&self.placements.map, at) {
             return;
         }
@@ -383,6 +402,7 @@ impl Client {
             // Only the primary can put an object together.
             r.msg.flags = r.msg.flags.without(OsdFlags::BALANCE_READS | OsdFlags::LOCALIZE_READS);
         }
+
         let Some(osd) = choose_target(&placement.osds, r.msg.flags, &self.near, &mut self.rng) else {
             self.wants_map = true;
             return;
@@ -391,16 +411,19 @@ impl Client {
         r.msg.pgid = placement.spg();
         r.msg.hash = placement.hash;
         r.msg.locator.pool = at;
+
         if self.sessions.is_blocked(osd, &r.msg) {
             return;
         }
         let Some(session) = self.sessions.with(osd, addrs, &mut self.out) else { return };
         r.msg.epoch = self.placements.map.epoch;
         r.msg.retry_attempt = r.attempts;
+
         if r.attempts > 0 {
             r.msg.flags |= OsdFlags::RETRY;
             self.counts.resent += 1;
         }
+
         r.attempts += 1;
         r.was_held = false;
         r.sent = Some(Sent { session, osd, placement, epoch: r.msg.epoch, at: self.now, is_outdated: false });
@@ -449,6 +472,7 @@ impl Client {
         for tid in over {
             self.fail(tid, Errno::ETIMEDOUT);
         }
+
         self.sessions.try_again();
         self.wants_map |= self.map().epoch == Epoch(0)
             || !self.awaited.is_empty()
@@ -464,6 +488,7 @@ impl Client {
         if !self.sessions.closed(id) {
             return;
         }
+
         // The OSD may be down: a newer map would say it.
         self.wants_map = true;
         self.send_again(&BTreeSet::new());
@@ -479,6 +504,7 @@ impl Client {
             MWatchNotify::KIND => msg.decode().map(|m| self.notified(id, m)),
             _ => Ok(()),
         };
+
         if let Err(e) = done {
             self.out.push(Effect::Malformed(format!("osd.{osd}: {e}")));
             self.sessions.close(osd, &mut self.out);
@@ -494,6 +520,7 @@ impl Client {
             // An answer to an earlier attempt: the newest one is answered, too.
             return Ok(());
         }
+
         let Some(mut r) = self.requests.remove(&tid) else { return Ok(()) };
         let elsewhere = OsdFlags::BALANCE_READS | OsdFlags::LOCALIZE_READS;
         if let Some(to) = m.redirect {
@@ -503,6 +530,7 @@ impl Client {
                 self.ended(r, Answer { result: Errno::ELOOP.negated(), ..Answer::default() });
                 return Ok(());
             }
+
             r.object.locator = to.locator;
             if !to.object.is_empty() {
                 r.object.name = to.object;
@@ -520,6 +548,7 @@ impl Client {
             self.ended(r, answer);
             return Ok(());
         }
+
         r.begin_again();
         let tid = self.tid();
         self.requests.insert(tid, r);
@@ -570,11 +599,13 @@ fn choose_target(
     if flags.has(OsdFlags::WRITE) {
         return Some(primary);
     }
+
     let mut copies = osds.acting.iter().copied().filter(|o| *o != OsdId::NONE);
     if flags.has(OsdFlags::BALANCE_READS) {
         let copies: Vec<OsdId> = copies.collect();
         return Some(*rng.pick(&copies));
     }
+
     let wants_near = flags.has(OsdFlags::LOCALIZE_READS);
     Some(copies.find(|o| wants_near && near.contains(o)).unwrap_or(primary))
 }

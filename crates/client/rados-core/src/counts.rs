@@ -40,19 +40,23 @@ impl Counts {
             (_, true) => self.writes += 1,
             _ => self.reads += 1,
         }
+
         match origin {
             Origin::Watch(_) | Origin::Notify(_) => self.watched += 1,
             Origin::Ping(_) => self.pinged += 1,
             Origin::Caller(_) => {}
         }
+
         for op in ops {
             *self.ops.entry(op.code).or_default() += 1;
         }
     }
+
     pub(crate) fn sent(&mut self, request: &Request) {
         self.sent += 1;
         self.sent_bytes += request.msg.ops.iter().map(|op| op.data.len() as u64).sum::<u64>();
     }
+
     /// Requests on objects.
     pub fn requests(&self) -> u64 {
         self.reads + self.writes + self.both

@@ -28,6 +28,7 @@ impl Object {
     pub fn new(pool: PoolId, name: impl Into<Bytes>) -> Object {
         Object { locator: ObjectLocator::pool(pool), name: name.into() }
     }
+
     /// Not an object but the PG of a pool that holds this hash, for listings.
     pub fn pg(pool: PoolId, hash: u32) -> Object {
         let locator = ObjectLocator { hash: i64::from(hash), ..ObjectLocator::pool(pool) };

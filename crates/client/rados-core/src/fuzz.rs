@@ -27,6 +27,7 @@ fn map() -> OsdMap {
     let mut m = OsdMap { epoch: Epoch(1), ..OsdMap::default() };
     m.set_max_osd(1);
     Arc::make_mut(&mut m.osd_state)[0] = state::EXISTS | state::UP;
+
     let addr = EntityAddr::new(AddrType::Msgr2, ([127, 0, 0, 1], 7000).into(), 1);
     Arc::make_mut(&mut m.client_addrs)[0] = AddrVec(vec![addr]);
     let pool = PgPool { pg_num: 1, pgp_num: 1, size: 1, min_size: 1, ..PgPool::default() };
@@ -48,6 +49,7 @@ pub fn fuzz_client(data: &[u8]) {
     let mut now = Utime { sec: 1000, nsec: 0 };
     client.handle(now, Event::MonOpened);
     client.handle(now, Event::Mon(Message::new(&maps(&map()), FEATURES)));
+
     let object = Object::new(PoolId(1), "o");
     let read = Op::read().read_at(0, 4).stat().omap_get(b"", b"", 9);
     let begin = [
@@ -55,9 +57,11 @@ pub fn fuzz_client(data: &[u8]) {
         Event::Watch(AskId(2), object.clone(), Duration::ZERO),
         Event::Notify(AskId(3), object, Bytes::new(), Duration::from_secs(1)),
     ];
+
     for event in begin {
         client.handle(now, event);
     }
+
     let mut rest = data;
     while let [kind, tid, session, a, b, body @ ..] = rest {
         let len = usize::from(u16::from_le_bytes([*a, *b])).min(body.len());
@@ -65,6 +69,7 @@ pub fn fuzz_client(data: &[u8]) {
         let header = MsgHeader { kind, version: 8, compat: 1, tid: (*tid).into(), ..MsgHeader::default() };
         let msg = Message { header, front: Bytes::copy_from_slice(&body[..len]), ..Message::default() };
         rest = &body[len..];
+
         let event =
             if *session == 0 { Event::Mon(msg) } else { Event::Osd(SessionId((*session).into()), msg) };
         for effect in client.handle(now, event) {
@@ -72,6 +77,7 @@ pub fn fuzz_client(data: &[u8]) {
                 decode_all(&answer.output(0));
             }
         }
+
         now.sec += 1;
         client.handle(now, Event::Tick);
     }
@@ -94,12 +100,14 @@ pub fn samples() -> Vec<Vec<u8>> {
         "o".into(),
         Op::read().stat().ops,
     );
+
     let one = |kind: u8, session: u8, msg: Message| {
         (1u8..=3).map(move |tid| {
             let len = (msg.front.len() as u16).to_le_bytes();
             [&[kind, tid, session, len[0], len[1]], &msg.front[..]].concat()
         })
     };
+
     let mut newer = map();
     newer.epoch = Epoch(2);
     one(0, 1, Message::new(&MOsdOpReply::to(&op, 0, Epoch(1)), FEATURES))

@@ -53,6 +53,7 @@ impl Op {
         });
         self.call("lock", "lock", &input)
     }
+
     /// EBUSY unless we hold the lock.
     pub fn assert_locked(self, lock: &Lock, kind: u8) -> Op {
         let input = args(|e| {
@@ -63,6 +64,7 @@ impl Op {
         });
         self.call("lock", "assert_locked", &input)
     }
+
     /// Asks who holds a lock: [`info`].
     pub fn lock_info(self, name: &str) -> Op {
         self.call("lock", "get_info", &args(|e| e.put(name)))
@@ -79,10 +81,12 @@ impl<R: Rados> Pool<R> {
     pub async fn lock_exclusive(&self, object: impl Into<Bytes>, lock: &Lock) -> Result<(), Errno> {
         self.operate(object, Op::write().lock(lock, kind::EXCLUSIVE)).await.map(drop)
     }
+
     /// Takes a lock for many holders.
     pub async fn lock_shared(&self, object: impl Into<Bytes>, lock: &Lock) -> Result<(), Errno> {
         self.operate(object, Op::write().lock(lock, kind::SHARED)).await.map(drop)
     }
+
     /// Lets go; ENOENT when we do not hold it.
     pub async fn unlock(&self, object: impl Into<Bytes>, name: &str, cookie: &str) -> Result<(), Errno> {
         let input = args(|e| {
@@ -91,6 +95,7 @@ impl<R: Rados> Pool<R> {
         });
         self.call_write(object, "lock", "unlock", &input).await
     }
+
     /// Takes it away from a holder.
     pub async fn break_lock(
         &self,
@@ -105,10 +110,12 @@ impl<R: Rados> Pool<R> {
         });
         self.call_write(object, "lock", "break_lock", &input).await
     }
+
     /// Who holds a lock.
     pub async fn lock_info(&self, object: impl Into<Bytes>, name: &str) -> Result<LockInfo, Errno> {
         info(&self.operate(object, Op::read().lock_info(name)).await?.output(0))
     }
+
     /// Names of the locks of an object.
     pub async fn locks(&self, object: impl Into<Bytes>) -> Result<Vec<String>, Errno> {
         let output = self.call(object, "lock", "list_locks", &[]).await?;

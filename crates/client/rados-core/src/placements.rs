@@ -31,6 +31,7 @@ impl Placement {
     pub fn spg(&self) -> SpgId {
         SpgId { pg: self.pg, shard: self.shard }
     }
+
     /// True when a request that went to the primary (or to another copy) has to be sent again. Stock's
     /// clients do it for the same reasons.
     pub fn moved(&self, now: &Placement, was_primary: bool) -> bool {
@@ -38,6 +39,7 @@ impl Placement {
             != (now.spg(), now.hash_bits, now.osds.acting_primary)
             || (!was_primary && self.osds.acting != now.osds.acting)
     }
+
     /// True when the PG peers again, and so forgets the connections of its watchers.
     pub fn is_new_interval(&self, now: &Placement) -> bool {
         self.moved(now, false)
@@ -88,9 +90,11 @@ impl Placements {
         } else {
             return Ok(Step::Gap);
         };
+
         if self.map.epoch < next {
             return Err(DencError::Invalid { what: "epoch of an OSDMap", value: self.map.epoch.0.into() });
         }
+
         self.placed.clear();
         Ok(step)
     }
@@ -108,6 +112,7 @@ impl Placements {
     pub fn of(&mut self, object: &Object, flags: OsdFlags) -> Option<Placement> {
         let mut locator = object.locator.clone();
         locator.pool = self.pool(locator.pool, flags);
+
         let raw = self.map.object_to_raw_pg(&locator, &object.name)?;
         let pg = self.map.raw_pg_to_pg(raw)?;
         let pool = self.map.pool(pg.pool)?;
@@ -115,6 +120,7 @@ impl Placements {
             pool.pending_merge().is_some_and(|(source, target)| [source, target].contains(&pg.seed));
         let hash_bits = hash_bits(pool, pg.seed);
         let sizes = (pool.size, pool.min_size);
+
         let osds = match self.placed.get(&pg) {
             Some(osds) => osds.clone(),
             None => {
@@ -123,6 +129,7 @@ impl Placements {
                 osds
             }
         };
+
         let at = || osds.acting.iter().position(|osd| Some(*osd) == osds.acting_primary)?.try_into().ok();
         let shard = pool.is_erasure().then(at).flatten().map_or(ShardId::NO_SHARD, ShardId);
         Some(Placement { pg, hash: raw.seed, hash_bits, is_merging, sizes, shard, osds })

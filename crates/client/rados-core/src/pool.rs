@@ -47,10 +47,12 @@ impl Cursor {
     pub fn of_pg(pg: PgId) -> Cursor {
         Cursor(HObject { hash: pg.seed, pool: pg.pool, ..HObject::MIN })
     }
+
     /// Where a listing begins.
     pub const BEGIN: Cursor = Cursor(HObject::MIN);
     /// Where it ends.
     pub const END: Cursor = Cursor(HObject::MAX);
+
     /// True when nothing follows.
     pub fn is_end(&self) -> bool {
         self.0.max
@@ -68,8 +70,10 @@ pub struct Replies {
     /// Watchers that did not reply in time.
     pub missing: Vec<Replier>,
 }
+
 impl Decode for Replies {
     const MIN_SIZE: usize = 8;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Replies { replies: d.get()?, missing: d.get()? })
     }
@@ -89,6 +93,7 @@ impl<R: Rados> Pool<R> {
             timeout: None,
         }
     }
+
     /// A pool by its name. ENOENT when the newest map has none.
     pub async fn open(rados: R, name: &str) -> Result<Pool<R>, Errno> {
         let id = match rados.map().pool_by_name(name) {
@@ -100,10 +105,12 @@ impl<R: Rados> Pool<R> {
         };
         Ok(Pool::new(rados, id))
     }
+
     /// The same pool with another namespace.
     pub fn in_namespace(&self, nspace: impl Into<Bytes>) -> Pool<R> {
         Pool { nspace: nspace.into(), ..self.clone() }
     }
+
     /// The same by another way to the cluster.
     pub fn over<S>(&self, rados: S) -> Pool<S> {
         let Pool { id, snap, flags, timeout, .. } = *self;
@@ -112,15 +119,18 @@ impl<R: Rados> Pool<R> {
         let snapc = self.snapc.clone();
         Pool { rados, id, nspace, key, snap, snapc, flags, timeout }
     }
+
     /// The same objects in a snapshot.
     pub fn at(&self, snap: SnapId) -> Pool<R> {
         Pool { snap, ..self.clone() }
     }
+
     /// An object's address.
     pub fn object(&self, name: impl Into<Bytes>) -> Object {
         let locator = ObjectLocator { key: self.key.clone(), nspace: self.nspace.clone(), ..self.locator() };
         Object { locator, name: name.into() }
     }
+
     fn locator(&self) -> ObjectLocator {
         ObjectLocator::pool(self.id)
     }
@@ -130,13 +140,16 @@ impl<R: Rados> Pool<R> {
         let writes = op.flags.has(OsdFlags::WRITE);
         let mut request = Ask::new(self.object(name), op.flags | self.flags, op.ops);
         (request.mtime, request.timeout) = (op.mtime, self.timeout);
+
         if writes {
             request.snapc.clone_from(&self.snapc);
         } else {
             request.snap = self.snap;
         }
+
         request
     }
+
     /// Carries out an operation on an object. EROFS for a write while a snapshot is read.
     pub async fn operate(&self, name: impl Into<Bytes>, op: Op) -> Result<Answer, Errno> {
         if self.snap != SnapId::HEAD && op.flags.has(OsdFlags::WRITE) {
@@ -144,10 +157,12 @@ impl<R: Rados> Pool<R> {
         }
         self.rados.ask(self.request(name, op)).await.checked()
     }
+
     /// The same, for the output of its first part.
     async fn output(&self, name: impl Into<Bytes>, op: Op) -> Result<Bytes, Errno> {
         Ok(self.operate(name, op).await?.output(0))
     }
+
     async fn change(&self, name: impl Into<Bytes>, op: Op) -> Result<(), Errno> {
         self.operate(name, op).await.map(drop)
     }
@@ -158,26 +173,32 @@ impl<R: Rados> Pool<R> {
     pub async fn read(&self, name: impl Into<Bytes>, offset: u64, length: u64) -> Result<Bytes, Errno> {
         self.output(name, Op::read().read_at(offset, length)).await
     }
+
     /// Writes bytes into their place. The object is made when it is not there.
     pub async fn write(&self, name: impl Into<Bytes>, offset: u64, bytes: Bytes) -> Result<(), Errno> {
         self.change(name, Op::write().write_at(offset, bytes)).await
     }
+
     /// Replaces an object's bytes.
     pub async fn write_full(&self, name: impl Into<Bytes>, bytes: Bytes) -> Result<(), Errno> {
         self.change(name, Op::write().write_full(bytes)).await
     }
+
     /// Writes bytes behind the end.
     pub async fn append(&self, name: impl Into<Bytes>, bytes: Bytes) -> Result<(), Errno> {
         self.change(name, Op::write().append(bytes)).await
     }
+
     /// Changes the size.
     pub async fn truncate(&self, name: impl Into<Bytes>, size: u64) -> Result<(), Errno> {
         self.change(name, Op::write().truncate(size)).await
     }
+
     /// Size and modification time; ENOENT without the object.
     pub async fn stat(&self, name: impl Into<Bytes>) -> Result<(u64, Utime), Errno> {
         op::stat(&self.output(name, Op::read().stat()).await?)
     }
+
     /// Removes an object; ENOENT when it is not there.
     pub async fn remove(&self, name: impl Into<Bytes>) -> Result<(), Errno> {
         self.change(name, Op::write().remove()).await
@@ -189,18 +210,22 @@ impl<R: Rados> Pool<R> {
     pub async fn get_xattr(&self, name: impl Into<Bytes>, xattr: &[u8]) -> Result<Bytes, Errno> {
         self.output(name, Op::read().get_xattr(xattr)).await
     }
+
     /// All xattrs.
     pub async fn get_xattrs(&self, name: impl Into<Bytes>) -> Result<Pairs, Errno> {
         op::pairs(&self.output(name, Op::read().get_xattrs()).await?)
     }
+
     /// Sets an xattr.
     pub async fn set_xattr(&self, name: impl Into<Bytes>, xattr: &[u8], value: &[u8]) -> Result<(), Errno> {
         self.change(name, Op::write().set_xattr(xattr, value)).await
     }
+
     /// Removes an xattr.
     pub async fn remove_xattr(&self, name: impl Into<Bytes>, xattr: &[u8]) -> Result<(), Errno> {
         self.change(name, Op::write().remove_xattr(xattr)).await
     }
+
     /// All pairs of an object's omap whose key begins with `prefix`, by as many requests as it takes.
     pub async fn omap(&self, name: impl Into<Bytes>, prefix: &[u8]) -> Result<Pairs, Errno> {
         let name = name.into();
@@ -217,6 +242,7 @@ impl<R: Rados> Pool<R> {
             }
         }
     }
+
     /// Calls a method that only reads.
     pub async fn call(
         &self,
@@ -227,6 +253,7 @@ impl<R: Rados> Pool<R> {
     ) -> Result<Bytes, Errno> {
         self.output(name, Op::read().call(class, method, input)).await
     }
+
     /// Calls a method that changes the object.
     pub async fn call_write(
         &self,
@@ -247,6 +274,7 @@ impl<R: Rados> Pool<R> {
         op.set_pgls(max, 0);
         let mut e = Encoder::new(Features::ALL);
         e.put(&cursor.0);
+
         let mut object = Object::pg(self.id, cursor.0.hash);
         object.locator.nspace.clone_from(&self.nspace);
         let flags = OsdFlags::READ | OsdFlags::IGNORE_OVERLAY | self.flags;
@@ -254,13 +282,16 @@ impl<R: Rados> Pool<R> {
         (request.snap, request.timeout) = (self.snap, self.timeout);
         let answer = self.rados.ask(request).await.checked()?;
         let (next, listed) = op::listing(&answer.output(0))?;
+
         // One that does not move on would be asked for ever.
         if next < cursor.0 || (next == cursor.0 && listed.is_empty() && !next.max) {
             return Err(Errno::EIO);
         }
+
         cursor.0 = next;
         Ok(listed)
     }
+
     /// All objects of the namespace.
     pub async fn list_all(&self) -> Result<Vec<Listed>, Errno> {
         let mut cursor = Cursor::BEGIN;
@@ -270,6 +301,7 @@ impl<R: Rados> Pool<R> {
         }
         Ok(all)
     }
+
     /// The object's clones, oldest first, and the newest snapshot that it knows.
     pub async fn clones(&self, name: impl Into<Bytes>) -> Result<(Vec<ObjectClone>, SnapId), Errno> {
         op::clones(&self.at(SnapId::SNAPDIR).output(name, Op::read().list_snaps()).await?)
@@ -281,10 +313,12 @@ impl<R: Rados> Pool<R> {
     pub async fn watchers(&self, name: impl Into<Bytes>) -> Result<Vec<Watcher>, Errno> {
         op::watchers(&self.output(name, Op::read().list_watchers()).await?)
     }
+
     /// Watches an object. It must be there.
     pub async fn watch(&self, name: impl Into<Bytes>, timeout: Duration) -> Result<Watched, Errno> {
         self.rados.watch(self.object(name), timeout).await
     }
+
     /// Ends a watch.
     pub async fn unwatch(&self, name: impl Into<Bytes>, watch: AskId) -> Result<(), Errno> {
         self.rados.forget(watch);
@@ -292,6 +326,7 @@ impl<R: Rados> Pool<R> {
         op.set_watch(WatchArgs { cookie: watch.0, op: watch_op::UNWATCH, ..WatchArgs::default() });
         self.change(name, Op::write().with(op).with_flags(OsdFlags::FULL_TRY)).await
     }
+
     /// Replies to a notify.
     pub async fn notify_ack(
         &self,
@@ -306,6 +341,7 @@ impl<R: Rados> Pool<R> {
         e.blob(reply);
         self.change(name, Op::read().with(OsdOp::new(OpCode::NOTIFY_ACK).with_data(e.finish()))).await
     }
+
     /// Tells everyone who watches an object. ETIMEDOUT when some did not reply in time; the replies of the
     /// others are there nevertheless.
     pub async fn notify(
@@ -326,10 +362,12 @@ impl<R: Rados> Pool<R> {
         let data = self.pool_op(pool_op::CREATE_UNMANAGED_SNAP, "", SnapId(0)).await?;
         denc::from_bytes(&data).map(SnapId).map_err(|_| Errno::EIO)
     }
+
     /// Gives an id back: the OSDs drop what only it needs.
     pub async fn remove_snap_id(&self, snap: SnapId) -> Result<(), Errno> {
         self.pool_op(pool_op::DELETE_UNMANAGED_SNAP, "", snap).await.map(drop)
     }
+
     /// Takes a snapshot of the whole pool. EEXIST when it has one of this name.
     pub async fn create_snap(&self, name: &str) -> Result<(), Errno> {
         // (The monitors take a repeated request for done.)
@@ -338,17 +376,20 @@ impl<R: Rados> Pool<R> {
         }
         self.pool_op(pool_op::CREATE_SNAP, name, SnapId(0)).await.map(drop)
     }
+
     /// Removes a snapshot of the whole pool. ENOENT when there is none of this name.
     pub async fn remove_snap(&self, name: &str) -> Result<(), Errno> {
         self.snap_named(name)?;
         self.pool_op(pool_op::DELETE_SNAP, name, SnapId(0)).await.map(drop)
     }
+
     /// The id of a snapshot of the whole pool. ENOENT when there is none of this name.
     pub fn snap_named(&self, name: &str) -> Result<SnapId, Errno> {
         let map = self.rados.map();
         let mut snaps = map.pool(self.id).into_iter().flat_map(|p| p.snaps.values());
         snaps.find(|s| s.name == name).map(|s| s.snap).ok_or(Errno::ENOENT)
     }
+
     async fn pool_op(&self, op: u32, name: &str, snap: SnapId) -> Result<Bytes, Errno> {
         monitors::pool_op(&self.rados, self.id, op, name, snap).await
     }

@@ -78,6 +78,7 @@ impl Client {
                 by_replica: sent.is_some_and(|s| Some(s.osd) != s.placement.osds.acting_primary),
                 snap: r.msg.snapid,
             };
+
             Pending {
                 tid: *tid,
                 target,

@@ -58,12 +58,14 @@ impl Request {
         let locator = object.locator.clone();
         let name = object.name.clone();
         let mut msg = MOsdOp::new(SpgId::default(), 0, Epoch(0), locator, name, ops);
+
         // (A listing names its PG by the hash; on the wire the PG's id does.)
         msg.locator.hash = -1;
         msg.flags |= flags;
         msg.snapid = snap;
         msg.snapc = snapc;
         msg.mtime = mtime.unwrap_or(now);
+
         Request {
             origin,
             object,
@@ -87,6 +89,7 @@ impl Request {
         if !flags.has(OsdFlags::WRITE) {
             return false;
         }
+
         let is_full =
             || map.has_flag(flag::FULL) || map.pool(at).is_some_and(|p| p.has_flag(pool::flag::FULL));
         map.has_flag(flag::PAUSEWR) || (!flags.any(OsdFlags::FULL_TRY | OsdFlags::FULL_FORCE) && is_full())

@@ -43,6 +43,7 @@ impl Sessions {
         if addrs.0.is_empty() || self.silent.get(&osd) == Some(addrs) {
             return None;
         }
+
         self.last += 1;
         let id = SessionId(self.last);
         out.push(Effect::Connect(id, osd, addrs.clone()));
@@ -50,6 +51,7 @@ impl Sessions {
         self.of.insert(osd, Session { id, addrs: addrs.clone(), heard: false, backoffs: Vec::new() });
         Some(id)
     }
+
     /// Ends the session with an OSD.
     pub fn close(&mut self, osd: OsdId, out: &mut Vec<Effect>) {
         if let Some(s) = self.of.remove(&osd) {
@@ -57,6 +59,7 @@ impl Sessions {
             out.push(Effect::Close(s.id));
         }
     }
+
     /// A session ended by itself. True when it was one of ours.
     pub fn closed(&mut self, id: SessionId) -> bool {
         let Some(osd) = self.osds.remove(&id) else { return false };
@@ -65,6 +68,7 @@ impl Sessions {
         }
         true
     }
+
     /// The OSD of a session that brought a message.
     pub fn heard(&mut self, id: SessionId) -> Option<OsdId> {
         let osd = *self.osds.get(&id)?;
@@ -73,18 +77,22 @@ impl Sessions {
         }
         Some(osd)
     }
+
     /// True while there is this session.
     pub fn is_open(&self, id: SessionId) -> bool {
         self.osds.contains_key(&id)
     }
+
     /// Those that are open, and all that there were.
     pub fn count(&self) -> (u64, u64) {
         (self.osds.len() as u64, self.last)
     }
+
     /// Silent OSDs may be tried again.
     pub fn try_again(&mut self) {
         self.silent.clear();
     }
+
     /// OSDs with a session whose address is not (or no more) this one.
     pub fn outdated(&self, addrs: impl Fn(OsdId) -> Option<AddrVec>) -> Vec<OsdId> {
         self.of
@@ -101,16 +109,19 @@ impl Sessions {
             s.backoffs.push(b);
         }
     }
+
     /// It wants them again. Gives what was held back; nothing when that is unknown.
     pub fn unblock(&mut self, osd: OsdId, id: u64) -> Option<MOsdBackoff> {
         let all = &mut self.of.get_mut(&osd)?.backoffs;
         let at = all.iter().position(|b| b.id == id)?;
         Some(all.swap_remove(at))
     }
+
     /// A PG that is merged away releases nothing, and a later split would bring its name back.
     pub fn forget_backoffs_of_merged_pgs(&mut self, map: &OsdMap) {
         self.of.values_mut().for_each(|s| s.backoffs.retain(|b| map.pg_exists(b.pgid.pg)));
     }
+
     /// True when a request is to be held back.
     pub fn is_blocked(&self, osd: OsdId, request: &MOsdOp) -> bool {
         let Some(s) = self.of.get(&osd).filter(|s| !s.backoffs.is_empty()) else { return false };

@@ -67,6 +67,7 @@ impl Client {
         self.watches.watches.insert(id, w);
         self.watch_op(id, watch_op::WATCH);
     }
+
     pub(crate) fn unwatch(&mut self, id: AskId) {
         self.watches.watches.remove(&id);
     }
@@ -75,9 +76,11 @@ impl Client {
         let Some(w) = self.watches.watches.get_mut(&id) else { return };
         let mut args = WatchArgs { cookie: id.0, op, generation: w.generation, ..WatchArgs::default() };
         args.timeout_secs = seconds(w.timeout);
+
         let mut o = OsdOp::new(OpCode::WATCH);
         o.set_watch(args);
         let is_ping = op == watch_op::PING;
+
         // A watch takes no room. Without one nobody could open an image of a full pool, to delete it.
         let flags = if is_ping { OsdFlags::READ } else { OsdFlags::WRITE | OsdFlags::FULL_TRY };
         let mut request = Ask::new(w.object.clone(), flags, vec![o]);
@@ -89,11 +92,13 @@ impl Client {
         let now = self.now;
         let Some(w) = self.watches.watches.get_mut(&id) else { return };
         let is_new = w.generation == 0;
+
         if answer.result >= 0 {
             (w.known, w.pinged, w.held) = (sent, now, now);
             // From now on it is taken up again, not begun.
             w.generation = w.generation.max(1);
         }
+
         if is_new {
             if answer.result < 0 {
                 self.watches.watches.remove(&id);
@@ -144,6 +149,7 @@ impl Client {
         let is_stale = |known: &mut Option<Sent>| {
             known.take_if(|k| k.is_outdated || !sessions.is_open(k.session)).is_some()
         };
+
         let Watches { watches, notifies } = &mut self.watches;
         let mut again = Vec::new();
         for (id, w) in watches.iter_mut() {
@@ -152,8 +158,10 @@ impl Client {
                 again.push(*id);
             }
         }
+
         let stale = notifies.iter_mut().filter_map(|(id, n)| is_stale(&mut n.known).then_some(*id));
         let untold: Vec<AskId> = stale.collect();
+
         // A ping that is on its way would find the watch unconnected, and report it lost.
         if !again.is_empty() {
             self.requests.retain(|_, r| !matches!(r.origin, Origin::Ping(id) if again.contains(&id)));
@@ -186,6 +194,7 @@ impl Client {
         e.u32(NOTIFY_VERSION);
         e.u32(seconds(n.timeout));
         e.blob(&n.payload);
+
         let mut o = OsdOp::new(OpCode::NOTIFY).with_data(e.finish());
         o.set_notify_cookie(id.0);
         let mut request = Ask::new(n.object.clone(), OsdFlags::READ, vec![o]);
@@ -202,6 +211,7 @@ impl Client {
         }
         n.known = sent;
     }
+
     pub(crate) fn end_notify(&mut self, id: AskId) {
         self.watches.notifies.remove(&id);
     }

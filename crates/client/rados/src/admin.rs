@@ -46,6 +46,7 @@ impl Admin {
             is_blocklisted: Cell::new(false),
         }
     }
+
     /// The client's configuration.
     pub fn conf(&self) -> &Conf {
         &self.conf
@@ -60,6 +61,7 @@ impl Admin {
         if config.borrow().str("admin_socket").is_empty() {
             return;
         }
+
         let socket = AdminSocket::new("16.2.15");
         let weak = Rc::downgrade(shell);
         let for_options = weak.clone();
@@ -72,6 +74,7 @@ impl Admin {
             }
             Ok(())
         };
+
         let count = move || match counter.upgrade() {
             Some(shell) => {
                 show::count(&shell.core.borrow(), &shell.admin.counters);
@@ -79,6 +82,7 @@ impl Admin {
             }
             None => PerfCounters::new(),
         };
+
         let observer = ConfigObserver { on_change: Rc::new(tell), ..ConfigObserver::of_table() };
         register_common(&socket, &config, Rc::new(count), admin.log.clone(), observer);
         socket.register("objecter_requests", "show in-progress osd requests", move |_| {
@@ -87,16 +91,19 @@ impl Admin {
                 None => (108, "the client ends".to_owned()),
             }
         });
+
         let bound = socket.open(&config.borrow());
         match bound {
             Ok(bound) => *admin.socket.borrow_mut() = bound.map(|bound| (socket, bound)),
             Err(e) => tracing::error!(target: "rados", "{e}"),
         }
     }
+
     /// Closes it.
     pub fn close(&self) {
         drop(self.socket.take());
     }
+
     /// Its commands, while it is open, and the counters that it shows.
     pub fn socket(&self) -> Option<(AdminSocket, PerfCounters)> {
         self.socket.borrow().as_ref().map(|(socket, _)| (socket.clone(), self.counters.clone()))
@@ -114,17 +121,20 @@ impl Admin {
             Err(e) => tracing::warn!(target: "rados", "options from a monitor cannot be understood: {e}"),
         }
     }
+
     /// Options have other values now.
     pub fn changed(&self, names: &[String]) {
         if names.is_empty() {
             return;
         }
+
         if let Some(log) = self.log.as_ref().filter(|_| names.iter().any(|n| is_of_log(n))) {
             log.configure(&self.conf.config());
         }
         tracing::info!(target: "rados", "options changed: {}", names.join(" "));
         self.tell_followers(names);
     }
+
     /// Tells somebody of changes, for as long as it lives.
     pub fn follow(&self, who: Weak<dyn Follower>) {
         let mut all = self.followers.borrow_mut();
@@ -134,6 +144,7 @@ impl Admin {
         }
         all.push(who);
     }
+
     fn tell_followers(&self, names: &[String]) {
         let all: Vec<_> = self.followers.borrow().iter().filter_map(Weak::upgrade).collect();
         all.iter().for_each(|f| f.options_changed(names));
@@ -146,19 +157,23 @@ impl Admin {
         if !tracing::enabled!(target: "objecter", tracing::Level::WARN) {
             return;
         }
+
         let late: Vec<(u64, String)> = client.late(System::now(), SLOW).collect();
         let mut reported = self.slow.borrow_mut();
         for (tid, request) in late.iter().filter(|(tid, _)| !reported.contains(tid)) {
             tracing::warn!(target: "objecter", "slow request, {SLOW:?} without an answer: tid {tid}: {request}");
         }
+
         *reported = late.into_iter().map(|(tid, _)| tid).collect();
     }
+
     /// A new map came.
     pub fn on_map(&self, client: &Client, addrs: &AddrVec) {
         let map = client.map();
         if map.epoch > Epoch(0) {
             tracing::debug!(target: "objecter", "osdmap e{}", map.epoch);
         }
+
         let is_out = addrs.0.iter().any(|a| map.is_blocklisted(a));
         match (self.is_blocklisted.replace(is_out), is_out) {
             (false, true) => {

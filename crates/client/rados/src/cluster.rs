@@ -33,6 +33,7 @@ impl Handle {
     fn is_forked(&self) -> bool {
         std::process::id() != self.process
     }
+
     fn end(&self) {
         if self.is_forked() {
             if let (Ok(mut jobs), Ok(mut thread)) = (self.jobs.try_lock(), self.thread.try_lock()) {
@@ -41,6 +42,7 @@ impl Handle {
             return;
         }
         *self.jobs.lock().unwrap_or_else(PoisonError::into_inner) = None;
+
         // The last handle may be dropped by the thread itself, in an answer. It ends by itself then.
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(t) = thread.filter(|t| t.thread().id() != std::thread::current().id()) {
@@ -66,6 +68,7 @@ impl<F: FnOnce(Answer)> Reply<F> {
         }
     }
 }
+
 impl<F: FnOnce(Answer)> Drop for Reply<F> {
     fn drop(&mut self) {
         if let Some(then) = self.0.take() {
@@ -113,6 +116,7 @@ impl Cluster {
             let tasks = tokio::task::LocalSet::new();
             tasks.block_on(&runtime, serve(conf, log, of_thread, work, ready));
         };
+
         let thread = std::thread::Builder::new().name("rados".into()).spawn(main);
         let thread = Mutex::new(Some(thread.map_err(ConnectError::Thread)?));
         Ok(Cluster(Arc::new(Handle {
@@ -131,6 +135,7 @@ impl Cluster {
             Some(jobs) => jobs.send(Box::new(job)).err().map(|e| e.0),
             None => Some(Box::new(job)),
         };
+
         // The asker hears it by the loss of the answer, and may ask again.
         drop(jobs);
         drop(left);
@@ -161,6 +166,7 @@ impl Cluster {
         if self.is_forked() {
             return None;
         }
+
         let (to, from) = std::sync::mpsc::channel();
         self.post(move |local| {
             let work = work(local.clone());
@@ -190,6 +196,7 @@ impl Cluster {
     pub fn is_forked(&self) -> bool {
         self.0.is_forked()
     }
+
     /// Ends the connection although there may be other handles. Their requests answer ESHUTDOWN.
     pub fn shutdown(&self) {
         self.0.end();
@@ -199,15 +206,18 @@ impl Cluster {
     pub async fn pool(&self, name: &str) -> Result<Pool<Cluster>, Errno> {
         Pool::open(self.clone(), name).await
     }
+
     /// True on the client's thread. Whoever waits for the client there waits for ever.
     pub fn is_this_thread(&self) -> bool {
         let thread = self.0.thread.lock().unwrap_or_else(PoisonError::into_inner);
         thread.as_ref().is_some_and(|t| t.thread().id() == std::thread::current().id())
     }
+
     /// Our addresses, as the cluster sees them.
     pub fn addrs(&self) -> AddrVec {
         self.0.facts.addrs()
     }
+
     /// A number for a request that nobody else has.
     pub fn ask_id(&self) -> AskId {
         self.0.facts.ask_id()
@@ -238,6 +248,7 @@ impl Cluster {
         let mut waiting = Waiting { cluster: Some(self), id: self.ask_id() };
         let id = waiting.id;
         self.post(move |local| send(local, id, to));
+
         let answer = from.await.unwrap_or_else(|_| ended());
         waiting.cluster = None;
         answer
@@ -249,6 +260,7 @@ struct Waiting<'a> {
     cluster: Option<&'a Cluster>,
     id: AskId,
 }
+
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         let id = self.id;
@@ -275,6 +287,7 @@ async fn serve(
     };
     local.open_admin();
     ready(Ok(()));
+
     let mut jobs = Vec::with_capacity(BATCH);
     while work.recv_many(&mut jobs, BATCH).await > 0 {
         // What they send leaves at once, by one system call for each socket.
@@ -282,6 +295,7 @@ async fn serve(
         jobs.drain(..).for_each(|job| job(&local));
         local.flush();
     }
+
     tracing::info!(target: "rados", "the client ends");
     local.close_admin();
 }
@@ -290,39 +304,50 @@ impl Rados for Cluster {
     async fn ask(&self, request: Ask) -> Answer {
         self.answer(|local, id, to| local.ask_then(id, request, move |a| drop(to.send(a)))).await
     }
+
     async fn ask_mon(&self, msg: Message) -> Message {
         self.run_while_awaited(|local| async move { local.ask_mon(msg).await }).await.unwrap_or_default()
     }
+
     fn mon_timeout(&self) -> Option<Duration> {
         self.0.facts.mon_timeout()
     }
+
     fn map(&self) -> Arc<OsdMap> {
         self.0.facts.map()
     }
+
     async fn await_map(&self, epoch: Option<Epoch>) {
         self.run_while_awaited(move |local| async move { local.await_map(epoch).await }).await;
     }
+
     async fn watch(&self, object: Object, timeout: Duration) -> Result<Watched, Errno> {
         let id = self.ask_id();
         let watch = self.run(move |local| async move { local.watch_as(id, object, timeout).await });
         watch.await.unwrap_or(Err(Errno::ESHUTDOWN))
     }
+
     fn forget(&self, watch: AskId) {
         self.post(move |local| local.forget(watch));
     }
+
     async fn notify(&self, object: Object, payload: Bytes, timeout: Duration) -> Answer {
         let notify = self.run(move |local| async move { local.notify(object, payload, timeout).await });
         notify.await.unwrap_or_else(ended)
     }
+
     fn global_id(&self) -> u64 {
         self.0.facts.global_id()
     }
+
     fn random(&self) -> u64 {
         System::random_u64()
     }
+
     fn now(&self) -> Utime {
         System::now()
     }
+
     async fn sleep(&self, time: Duration) {
         self.run_while_awaited(move |_| tokio::time::sleep(time)).await;
     }

@@ -66,6 +66,7 @@ pub fn take_options(words: Vec<String>) -> (Vec<(String, String)>, Vec<String>) 
             rest.extend(words);
             break;
         }
+
         let (name, glued) = match (word.strip_prefix("--"), SHORT.iter().find(|(s, _)| word.starts_with(s))) {
             (Some(long), _) => match long.split_once('=') {
                 Some((n, v)) => (n.to_owned(), Some(v.to_owned())),
@@ -81,6 +82,7 @@ pub fn take_options(words: Vec<String>) -> (Vec<(String, String)>, Vec<String>) 
                 continue;
             }
         };
+
         let no = name.strip_prefix("no-").or(name.strip_prefix("no_")).filter(|n| is_switch(n) == Some(true));
         match (is_switch(&name), no) {
             (Some(true), _) => {
@@ -96,6 +98,7 @@ pub fn take_options(words: Vec<String>) -> (Vec<(String, String)>, Vec<String>) 
             (None, _) => rest.push(word),
         }
     }
+
     (options, rest)
 }
 
@@ -190,6 +193,7 @@ impl Conf {
                 set => set?,
             }
         }
+
         Ok(())
     }
 
@@ -200,6 +204,7 @@ impl Conf {
         if !methods.contains(&METHOD_CEPHX) {
             return Ok(None);
         }
+
         let key = config.str("key");
         let file = config.str("keyfile");
         let (text, from) = if !key.is_empty() {
@@ -211,6 +216,7 @@ impl Conf {
         } else {
             return Ok(Some(monc::conf::load_key(&config, &self.name)?));
         };
+
         let bad = |e: cephx::CephxError| ConfError::File { path: from, why: e.to_string() };
         CryptoKey::from_base64(text.trim()).map(Some).map_err(bad)
     }
@@ -247,6 +253,7 @@ mod tests {
             ["mon_host=1.2.3.4", "keyring=/k", "keyring=/k2", "debug-ms=1", "log-to-stderr=true"]
         );
         assert_eq!(rest, "osd pool create x --pg-num 8 -- -m x");
+
         let (options, rest) = taken(
             "--no-log-to-stderr --err-to-stderr false --rbd-cache=false --client-reconnect-stale osd crush reweight osd.0 -1 --yes-i-really-mean-it --mon-host",
         );
@@ -278,6 +285,7 @@ mod tests {
         std::fs::write(&ring, "[client.glance]\n\tkey = AQDFNHRgiR3ENRAAxoYCw8frWxZlyZysFK4PSg==\n").unwrap();
         let text = format!("[global]\nmon host = 10.0.0.1\n[client.glance]\nkeyring = {}\n", ring.display());
         std::fs::write(&file, text).unwrap();
+
         let conf = Conf::new("client.glance", "ceph").unwrap();
         assert!(conf.read_file(Some(&file.display().to_string())).unwrap().is_empty());
         assert_eq!(conf.config().str("mon_host"), "10.0.0.1");

@@ -80,15 +80,19 @@ impl Facts {
     pub fn mon_timeout(&self) -> Option<Duration> {
         *self.mon_timeout.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     pub fn map(&self) -> Arc<OsdMap> {
         self.map.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+
     pub fn global_id(&self) -> u64 {
         self.global_id.load(Ordering::Relaxed)
     }
+
     pub fn addrs(&self) -> AddrVec {
         self.addrs.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+
     /// A number for a request that nobody else has.
     pub fn ask_id(&self) -> AskId {
         AskId(self.next_request_id.fetch_add(1, Ordering::Relaxed) + 1)
@@ -140,6 +144,7 @@ impl Shell {
         if !self.turns.enter(event) {
             return;
         }
+
         while let Some(event) = self.turns.next() {
             let has_maps =
                 matches!(&event, Event::Mon(m) | Event::Osd(_, m) if m.header.kind == MOsdMap::KIND);
@@ -147,6 +152,7 @@ impl Shell {
             if has_maps {
                 self.publish_map();
             }
+
             for effect in effects.drain(..) {
                 self.perform(effect);
             }
@@ -256,9 +262,11 @@ impl Shell {
         if let (Some(link), Some(messenger)) = (self.link.get(), self.messenger.get()) {
             let global_id = link.tickets().borrow().global_id();
             self.facts.global_id.store(global_id, Ordering::Relaxed);
+
             // Stock's OSDs tell clients apart by this name: whose a lock is, and which request came twice.
             messenger.set_my_name(EntityName::client(global_id));
             *self.facts.addrs.lock().unwrap_or_else(PoisonError::into_inner) = messenger.my_addrs();
+
             // Monitors that come later are known then, should this one go.
             let maps = ["config", "monmap"].into_iter().chain(self.fs_events.as_ref().map(|_| "fsmap"));
             let what = maps.map(|w| (w.to_owned(), SubItem::default())).collect();
@@ -267,6 +275,7 @@ impl Shell {
             let monitor = link.monitor().map(|m| m.to_string()).unwrap_or_default();
             tracing::info!(target: "rados", "client.{global_id} has a session with the monitor at {monitor}");
         }
+
         self.event(Event::MonOpened);
         self.settled.notify_one();
     }
@@ -282,6 +291,7 @@ impl Shell {
         if link.tick() == LinkEvent::Closed {
             self.closed();
         }
+
         self.event(Event::Tick);
         self.admin.report_slow_requests(&self.core.borrow());
         if link.is_ready() { TICK } else { HUNT }
@@ -292,14 +302,17 @@ impl Dispatcher for Shell {
     fn server_auth(&self, _info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer: EntityType, _addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.link.get()?.client_auth(peer)
     }
+
     fn on_connect(&self, conn: &Connection) {
         if self.link.get().is_some_and(|l| l.on_connect(conn) == LinkEvent::Opened) {
             self.opened();
         }
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
         tracing::info!(target: "messages", "<== {:?} {}", msg.src, message(&msg));
         let session = self.numbers.borrow().get(&conn.id()).copied();
@@ -309,6 +322,7 @@ impl Dispatcher for Shell {
         if conn.peer_type() == EntityType::MDS {
             return self.fs_event(FsEvent::Message(conn.id(), msg));
         }
+
         match self.link.get().map(|l| l.on_message(conn, &msg)) {
             Some(LinkEvent::Pass) if msg.header.kind == MFsMap::KIND => self.fs_event(FsEvent::Map(msg)),
             Some(LinkEvent::Pass) if msg.header.kind == MConfig::KIND => {
@@ -320,18 +334,22 @@ impl Dispatcher for Shell {
             Some(LinkEvent::Closed) => self.closed(),
             Some(LinkEvent::Nothing) | None => {}
         }
+
         // (A login by messages may have been refused.)
         self.tell_if_denied();
     }
+
     fn on_remote_reset(&self, conn: &Connection) {
         if conn.peer_type() == EntityType::MDS {
             self.fs_event(FsEvent::Reset(conn.id()));
         }
     }
+
     fn on_reset(&self, conn: &Connection) {
         if conn.peer_type() == EntityType::MDS {
             return self.fs_event(FsEvent::Reset(conn.id()));
         }
+
         let session = self.numbers.borrow_mut().remove(&conn.id());
         if let Some(id) = session {
             if let Some((osd, _)) = self.osds.borrow_mut().remove(&id) {
@@ -343,6 +361,7 @@ impl Dispatcher for Shell {
         if link.on_reset(conn) == LinkEvent::Closed {
             self.closed();
         }
+
         self.tell_if_denied();
     }
 }
@@ -352,6 +371,7 @@ struct Owned {
     shell: Rc<Shell>,
     tasks: [tokio::task::JoinHandle<()>; 2],
 }
+
 impl Drop for Owned {
     fn drop(&mut self) {
         self.tasks.iter().for_each(|task| task.abort());
@@ -405,11 +425,13 @@ impl Local {
         let mons = monc::conf::monitors(&conf.config())?;
         let mut services = vec![EntityType::MON, EntityType::MGR, EntityType::OSD];
         services.extend(fs_events.as_ref().map(|_| EntityType::MDS));
+
         let (key, missing_keyring) = conf.login_key()?;
         let tickets = match key {
             Some(key) => TicketStore::new(conf.name.clone(), key, &services),
             None => TicketStore::none(conf.name.clone()),
         };
+
         let shell = Rc::new(Shell {
             core: RefCell::new(Client::new(Rng::new(System::random_u64()))),
             admin: Admin::new(conf.clone(), log),
@@ -428,8 +450,10 @@ impl Local {
             settled: Notify::new(),
             fs_events,
         });
+
         let mut nonce = [0; 4];
         System::random(&mut nonce);
+
         let name = EntityName::new(conf.name.kind, -1);
         let messenger = Messenger::new(MessengerConfig::new(name, u32::from_le_bytes(nonce)), shell.clone());
         let link = MonLink::new(messenger.clone(), tickets.shared(), Rc::new(System), mons, false);
@@ -437,12 +461,14 @@ impl Local {
         shell.apply_timeouts();
         let set = shell.messenger.set(messenger).is_ok() && shell.link.set(link).is_ok();
         assert!(set, "a client is started once");
+
         let ticking = Rc::downgrade(&shell);
         let ticker = tokio::task::spawn_local(async move {
             while let Some(wait) = ticking.upgrade().map(|s| s.tick()) {
                 tokio::time::sleep(wait).await;
             }
         });
+
         let ender = tokio::task::spawn_local(Shell::end_turns(Rc::downgrade(&shell), shell.turn_end.clone()));
         let local = Local(Rc::new(Owned { shell, tasks: [ticker, ender] }));
         let limit = conf.config().timeout("client_mount_timeout").unwrap_or(Duration::MAX);
@@ -463,6 +489,7 @@ impl Local {
         if shell.link.get().is_some_and(|l| !l.is_ready() && l.is_denied()) {
             return false;
         }
+
         self.await_map(Some(Epoch(1))).await;
         true
     }
@@ -470,14 +497,17 @@ impl Local {
     pub(crate) fn facts(&self) -> &Arc<Facts> {
         &self.0.shell.facts
     }
+
     /// Sends a request on an object; `then` gets the answer, on this thread.
     pub fn ask_then(&self, id: AskId, request: Ask, then: impl FnOnce(Answer) + 'static) {
         self.answered_event(id, Event::Ask(id, request), then);
     }
+
     fn answered_event(&self, id: AskId, event: Event, then: impl FnOnce(Answer) + 'static) {
         self.0.shell.pending.borrow_mut().insert(id, Box::new(then));
         self.0.shell.event(event);
     }
+
     /// Nobody waits for this answer any more.
     pub fn cancel(&self, id: AskId) {
         let shell = &self.0.shell;
@@ -486,61 +516,74 @@ impl Local {
             shell.event(Event::Cancel(id));
         }
     }
+
     /// A number for a request that nobody else has.
     pub fn ask_id(&self) -> AskId {
         self.facts().ask_id()
     }
+
     /// From here to [`Local::flush`], which must follow soon, what is sent is gathered.
     pub(crate) fn hold(&self) {
         if let Some(m) = self.0.shell.messenger.get() {
             m.hold();
         }
     }
+
     pub(crate) fn flush(&self) {
         if let Some(m) = self.0.shell.messenger.get() {
             m.flush();
         }
     }
+
     /// Does something once all answers that are there now have been told, from whichever OSD.
     pub fn after_turn(&self, f: impl FnOnce() + 'static) {
         self.0.shell.after.borrow_mut().push(Box::new(f));
         self.0.shell.turn_end.notify_one();
     }
+
     /// Keeps a value that must not leave this thread.
     pub(crate) fn settle<T: 'static>(&self, id: u64, value: T) {
         self.0.shell.residents.borrow_mut().insert(id, Rc::new(value));
     }
+
     pub(crate) fn resident<T: 'static>(&self, id: u64) -> Option<Rc<T>> {
         let value = self.0.shell.residents.borrow().get(&id).cloned()?;
         value.downcast().ok()
     }
+
     pub(crate) fn unsettle(&self, id: u64) {
         let gone = self.0.shell.residents.borrow_mut().remove(&id);
         // (Its end may need the list.)
         drop(gone);
     }
+
     /// Opens the admin socket, if the configuration names one.
     pub fn open_admin(&self) {
         Admin::open(&self.0.shell);
     }
+
     /// Closes it. (That happens with the client's end, too.)
     pub fn close_admin(&self) {
         self.0.shell.admin.close();
     }
+
     /// The admin socket while it is open, and the counters that it shows. Whoever lives on this thread may
     /// add its own.
     pub fn admin(&self) -> Option<(AdminSocket, PerfCounters)> {
         self.0.shell.admin.socket()
     }
+
     /// The program gave options other values.
     pub fn options_changed(&self, names: &[String]) {
         self.0.shell.apply_timeouts();
         self.0.shell.admin.changed(names);
     }
+
     /// Our addresses, as the cluster sees them.
     pub fn addrs(&self) -> AddrVec {
         self.facts().addrs()
     }
+
     /// Time since a watch was surely held; `None` when it is lost or was ended.
     pub fn watch_age(&self, watch: AskId) -> Option<Duration> {
         self.0.shell.core.borrow().watch_age(System::now(), watch)
@@ -554,6 +597,7 @@ impl Local {
         self.answered_event(waiting.id, event(waiting.id), move |answer| drop(to.send(answer)));
         from.await.unwrap_or_else(|_| ended())
     }
+
     pub(crate) async fn watch_as(
         &self,
         id: AskId,
@@ -563,6 +607,7 @@ impl Local {
         let (to, from) = oneshot::channel();
         let sender = WatchSender::default();
         self.0.shell.watches.borrow_mut().insert(id, sender.clone());
+
         let then = move |answer: Answer| drop(to.send(answer));
         self.answered_event(id, Event::Watch(id, object, timeout), then);
         match from.await.unwrap_or_else(|_| ended()).checked() {
@@ -585,6 +630,7 @@ struct Waiting<'a> {
     local: &'a Local,
     id: AskId,
 }
+
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.local.cancel(self.id);
@@ -595,45 +641,57 @@ impl Rados for Local {
     async fn ask(&self, request: Ask) -> Answer {
         self.answer(|id| Event::Ask(id, request)).await
     }
+
     async fn ask_mon(&self, msg: Message) -> Message {
         let (to, from) = oneshot::channel();
         let waiting = Waiting { local: self, id: self.ask_id() };
         let then = move |msg: Message| drop(to.send(msg));
         self.0.shell.pending_mon.borrow_mut().insert(waiting.id, Box::new(then));
         self.0.shell.event(Event::MonRequest(waiting.id, msg));
+
         // (Without one, the client has ended, and no message is understood as an answer.)
         from.await.unwrap_or_default()
     }
+
     fn mon_timeout(&self) -> Option<Duration> {
         self.facts().mon_timeout()
     }
+
     fn map(&self) -> Arc<OsdMap> {
         self.0.shell.core.borrow().map().clone()
     }
+
     async fn await_map(&self, epoch: Option<Epoch>) {
         self.answer(|id| Event::AwaitMap(id, epoch)).await;
     }
+
     async fn watch(&self, object: Object, timeout: Duration) -> Result<Watched, Errno> {
         self.watch_as(self.ask_id(), object, timeout).await
     }
+
     fn forget(&self, watch: AskId) {
         if let Some(to) = self.0.shell.watches.borrow_mut().remove(&watch) {
             to.end();
         }
         self.0.shell.event(Event::Unwatch(watch));
     }
+
     async fn notify(&self, object: Object, payload: Bytes, timeout: Duration) -> Answer {
         self.answer(|id| Event::Notify(id, object, payload, timeout)).await
     }
+
     fn global_id(&self) -> u64 {
         self.facts().global_id()
     }
+
     fn random(&self) -> u64 {
         System::random_u64()
     }
+
     fn now(&self) -> Utime {
         System::now()
     }
+
     async fn sleep(&self, time: Duration) {
         tokio::time::sleep(time).await;
     }
@@ -643,15 +701,19 @@ impl Host for Local {
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         tokio::task::spawn_local(task);
     }
+
     fn ask_then(&self, request: Ask, then: impl FnOnce(Answer) + 'static) {
         Local::ask_then(self, self.ask_id(), request, then);
     }
+
     fn option(&self, name: &str) -> String {
         self.0.shell.admin.conf().get(name).unwrap_or_default()
     }
+
     fn follow_options(&self, who: Weak<dyn Follower>) {
         self.0.shell.admin.follow(who);
     }
+
     fn note(&self, note: Note, what: impl FnOnce() -> String) {
         match note {
             Note::Error => tracing::error!(target: "rbd", "{}", what()),

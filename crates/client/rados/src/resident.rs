@@ -11,6 +11,7 @@ struct ResidentId {
     cluster: Cluster,
     id: u64,
 }
+
 impl Drop for ResidentId {
     fn drop(&mut self) {
         let id = self.id;
@@ -23,6 +24,7 @@ pub struct Resident<T> {
     id: Arc<ResidentId>,
     kind: PhantomData<fn() -> T>,
 }
+
 impl<T> Clone for Resident<T> {
     fn clone(&self) -> Self {
         Resident { id: self.id.clone(), kind: PhantomData }
@@ -46,6 +48,7 @@ impl<T: Clone + 'static> Resident<T> {
             local.settle(id, value);
             Ok(())
         });
+
         let made: Result<(), E> = made.await?;
         Some(made.map(|()| Resident { id: Arc::new(resident_id), kind: PhantomData }))
     }
@@ -54,6 +57,7 @@ impl<T: Clone + 'static> Resident<T> {
     pub fn cluster(&self) -> &Cluster {
         &self.id.cluster
     }
+
     /// Does something with it, on its thread, which must not block.
     pub fn post(&self, work: impl FnOnce(T) + Send + 'static) {
         let id = self.id.id;
@@ -63,6 +67,7 @@ impl<T: Clone + 'static> Resident<T> {
             }
         });
     }
+
     /// Runs async code with it, on its thread. `None` when the client ends before.
     pub fn run<O, F, W>(&self, work: W) -> impl Future<Output = Option<O>> + Send + use<O, F, T, W>
     where
@@ -77,6 +82,7 @@ impl<T: Clone + 'static> Resident<T> {
         });
         async move { from.await.ok() }
     }
+
     /// The same for a thread that may wait.
     pub fn run_blocking<O, F>(&self, work: impl FnOnce(T) -> F + Send + 'static) -> Option<O>
     where
@@ -86,6 +92,7 @@ impl<T: Clone + 'static> Resident<T> {
         if self.cluster().is_forked() {
             return None;
         }
+
         let (to, from) = std::sync::mpsc::channel();
         self.post(move |value| {
             let work = work(value);

@@ -68,6 +68,7 @@ fn target(t: &Target) -> Map<String, Value> {
 fn pending(p: &Pending) -> Value {
     let mut row = Map::from_iter([("tid".to_owned(), json!(p.tid))]);
     row.extend(target(&p.target));
+
     let sent = p.sent.map_or_else(|| "never".to_owned(), |t| t.to_string());
     let fields = [
         ("last_sent", json!(sent)),
@@ -91,6 +92,7 @@ pub fn requests(client: &Client, now: Utime) -> Value {
         row.insert("registered".to_owned(), json!(i32::from(is_known).to_string()));
         Value::Object(row)
     });
+
     let mut pool_ops = Vec::new();
     let mut pool_stats = Vec::new();
     let mut statfs = Vec::new();
@@ -109,6 +111,7 @@ pub fn requests(client: &Client, now: Utime) -> Value {
             _ => {}
         }
     }
+
     json!({
         "ops": client.pending(now).map(|p| pending(&p)).collect::<Vec<_>>(),
         "linger_ops": lingering.collect::<Vec<_>>(),
@@ -162,6 +165,7 @@ pub fn count(client: &Client, to: &PerfCounters) {
     let (open, opened) = client.session_count();
     let lingering = client.lingering().count() as u64;
     to.clear(GROUP);
+
     let now = [
         ("op_active", "Requests without an answer", client.requests().count() as u64),
         ("linger_active", "Watches and notifies", lingering),
@@ -169,6 +173,7 @@ pub fn count(client: &Client, to: &PerfCounters) {
         ("osd_sessions", "Open sessions with OSDs", open),
     ];
     now.into_iter().for_each(|(name, about, n)| to.gauge(GROUP, name, about).set(n));
+
     let ever = [
         ("op", "Requests", c.requests()),
         ("op_r", "Requests that only read", c.reads),
@@ -185,6 +190,7 @@ pub fn count(client: &Client, to: &PerfCounters) {
         ("osd_session_open", "Sessions that were opened", opened),
         ("osd_session_close", "Sessions that ended", opened - open),
     ];
+
     ever.into_iter().for_each(|(name, about, n)| to.counter(GROUP, name, about).add(n));
     for (name, codes) in OPERATIONS {
         let n = codes.iter().filter_map(|code| c.ops.get(code)).sum();

@@ -59,11 +59,13 @@ impl<R: Host> ImageBuilder<R> {
         let data = Pool { id: data_pool.unwrap_or(pool.id), ..pool.clone() };
         let layout = Layout::new(order, 0, 0)?;
         let size = expected.min(OBJECTS_FIRST * layout.object_size());
+
         // The monitors work on the snapshot's id meanwhile. An id that is never used takes no room.
         let snap = Slot::default();
         let to = snap.clone();
         let data_pool_handle = data.clone();
         pool.rados.spawn(async move { to.give(data_pool_handle.create_snap_id().await) });
+
         let how = Create { order, data_pool, ..Create::default() };
         let id = directory::create_as(pool, name, size, &how, EXISTS).await?;
         let (growing, end, written) = Default::default();
@@ -94,6 +96,7 @@ impl<R: Host> ImageBuilder<R> {
                 self.resize(end.saturating_mul(2)).await?;
             }
         }
+
         self.end.set(self.end.get().max(end));
         let prefix = directory::data_prefix(self.pool.id, &self.id, Some(self.data.id));
         let object_size = self.layout.object_size();
@@ -103,6 +106,7 @@ impl<R: Host> ImageBuilder<R> {
             let op = Op::write().alloc_hint(object_size, object_size, 0).write_at(x.offset, part);
             self.data.operate(names::data(&prefix, x.object), op).await?;
         }
+
         Ok(())
     }
 
@@ -139,10 +143,12 @@ impl<R: Host> ImageBuilder<R> {
         if size < self.end.get() {
             return Err(Errno::EINVAL);
         }
+
         if size != self.size.get() {
             self.resize(size).await?;
         }
         let snap = self.snap.clone().take().await?;
+
         // The snapshot comes before its map: nothing else leads to that object.
         let add = Op::write().rbd("snapshot_add", |e| {
             e.put(name);
@@ -150,10 +156,12 @@ impl<R: Host> ImageBuilder<R> {
             e.put(&SnapNamespace::default());
         });
         self.change_header(add).await?;
+
         let mut of_snap = self.written.take();
         of_snap.resize(self.layout.objects(size), NONE);
         let mut of_head = of_snap.clone();
         (0..of_snap.count).filter(|i| of_snap.get(*i) == EXISTS).for_each(|i| of_head.set(i, CLEAN));
+
         let last: Vec<Boxed<'_, _>> = vec![
             Box::pin(self.save_map(snap, &of_snap)),
             Box::pin(self.save_map(SnapId::HEAD, &of_head)),

@@ -40,10 +40,12 @@ impl<R: Host> Image<R> {
             cache.late.borrow_mut().push_back(Late { x, bytes, inside, then: Box::new(then) });
             return;
         }
+
         cache.add(x, bytes, inside);
         then();
         self.send_ready();
     }
+
     /// The same for a task that is inside the gate.
     pub(crate) async fn hold_extent(&self, x: Extent, bytes: Bytes) {
         let slot = Slot::default();
@@ -63,6 +65,7 @@ impl<R: Host> Image<R> {
                 }
             }
         }
+
         overlay
     }
 
@@ -101,6 +104,7 @@ impl<R: Host> Image<R> {
         let writes = |op, ranges: &[(u64, Bytes)]| {
             ranges.iter().fold(op, |op: Op, (at, bytes)| op.write_at(*at, bytes.clone()))
         };
+
         // The short way, as in `quick`: nothing is to be done before it.
         if let Some(may_be_new) = self.may_be_new(object).filter(|_| !self.is_shared(object))
             && self.may_write_now()
@@ -112,6 +116,7 @@ impl<R: Host> Image<R> {
                 .rados()
                 .ask_then(request, move |answer| image.landed(object, answer.checked().map(drop)));
         }
+
         self.rados().spawn(async move {
             // (The lock may be lost since the write was answered.)
             let mut result = if image.may_write_now() { Ok(()) } else { image.own().await };
@@ -140,6 +145,7 @@ impl<R: Host> Image<R> {
             cache.add(x, bytes, inside);
             then();
         }
+
         self.send_ready();
     }
 }

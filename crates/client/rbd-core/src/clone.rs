@@ -37,6 +37,7 @@ impl<R: Host> Image<R> {
         self.refresh().await?;
         let header = self.header();
         let snap = header.user_snap(snap)?;
+
         let is_old = match version {
             0 => self.rados().map().require_min_compat_client < release::MIMIC,
             v => v == 1,
@@ -44,12 +45,14 @@ impl<R: Host> Image<R> {
         if is_old && snap.protection != protection::PROTECTED {
             return Err(Errno::EINVAL);
         }
+
         if !header.has(feature::LAYERING) || how.features & feature::LAYERING == 0 {
             return Err(Errno::ENOSYS);
         }
         if is_old && to.nspace != self.0.pool.nspace {
             return Err(Errno::EXDEV);
         }
+
         let snap_id = snap.info.id;
         let size = snap.info.image_size;
         let how =
@@ -59,6 +62,7 @@ impl<R: Host> Image<R> {
         if attached.is_err() {
             directory::remove_parts(to, name, &id).await?;
         }
+
         attached
     }
 
@@ -79,14 +83,17 @@ impl<R: Host> Image<R> {
             e.u64(overlap);
             e.bool(false);
         });
+
         if overlap > 0 {
             to.operate(names::header(id), attach).await?;
         }
+
         if is_old {
             let mut args = old_parent(pool.id, &self.0.id, snap).to_vec();
             args.extend_from_slice(&input(|e| e.put(id)));
             return to.call_write(names::CHILDREN, "rbd", "add_child", &args).await;
         }
+
         let bits = types::rbd::op_feature::CLONE_CHILD;
         let child = self.child(to, id)?;
         let mark = Op::write().rbd("op_features_set", |e| {
@@ -94,6 +101,7 @@ impl<R: Host> Image<R> {
             e.u64(bits);
         });
         to.operate(names::header(id), mark).await?;
+
         pool.operate(
             self.header_name(),
             Op::write().rbd("child_attach", |e| {
@@ -102,6 +110,7 @@ impl<R: Host> Image<R> {
             }),
         )
         .await?;
+
         tell_all(pool, self.header_name(), News::HeaderUpdated).await;
         Ok(())
     }
@@ -120,10 +129,12 @@ impl<R: Host> Image<R> {
             Err(Errno::ENOENT | Errno::EOPNOTSUPP) => Vec::new(),
             Err(e) => return Err(e),
         };
+
         let namespace = directory::namespace_name(&self.0.pool)?;
         for (pool, image_id) in self.old_clones(snap).await? {
             all.push(Child { pool: pool.0, image_id, namespace: namespace.clone() });
         }
+
         Ok(all)
     }
 
@@ -137,6 +148,7 @@ impl<R: Host> Image<R> {
             let Some(parent) = header.parent.clone().filter(|_| header.overlap_at(SnapId::HEAD) > 0) else {
                 return Err(Errno::EINVAL);
             };
+
             let all = header.layout.objects(header.overlap_at(SnapId::HEAD));
             let done = Cell::new(0);
             let work = async |object| {
@@ -145,16 +157,19 @@ impl<R: Host> Image<R> {
                 copied.and(progress(done.get(), all).go_on())
             };
             each(AT_ONCE, 0..all, &work).await?;
+
             let stays =
                 !header.has(feature::DEEP_FLATTEN) && header.snaps.values().any(|s| s.overlap.is_some());
             let op = self.guarded().rbd("parent_detach", |_| {});
             self.0.pool.operate(self.header_name(), op).await?;
+
             // Snapshots that still share bytes keep the clone on the parent's list.
             if !stays {
                 detach_child(&self.0.pool, &self.0.id, &parent).await?;
             }
             self.reload().await?;
         }
+
         self.tell_update().await;
         Ok(())
     }
@@ -168,9 +183,11 @@ impl<R: Host> Image<R> {
             Err(Errno::ENOENT) => {}
             Err(e) => return Err(e),
         }
+
         if self.parents_object(object).await?.is_empty() {
             return Ok(());
         }
+
         self.will_exist(object..object + 1).await?;
         self.copy_up(object).await
     }
@@ -186,6 +203,7 @@ pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Par
         e.put(&parent.snap);
         e.put(&child);
     });
+
     let is_old = async || {
         let own = Header::load(pool, id, true).await;
         own.is_ok_and(|h| h.op_features & types::rbd::op_feature::CLONE_CHILD == 0)
@@ -202,6 +220,7 @@ pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Par
         }
         Err(e) => return Err(e),
     }
+
     match remove_trashed(&of_parent, parent).await {
         // (A user who may only read the parent leaves the snapshot to its owner.)
         Err(Errno::ENOENT | Errno::EPERM) => Ok(()),
@@ -216,6 +235,7 @@ async fn remove_trashed<R: Host>(pool: &Pool<R>, parent: &Parent) -> Result<(), 
     if snap.namespace.kind != types::rbd::snap_ns::TRASH || snap.child_count > 0 {
         return Ok(());
     }
+
     let image = Box::pin(Image::open_id(pool, &parent.image_id, &Open::default())).await?;
     let removed = Box::pin(image.snap_remove(parent.snap)).await;
     Box::pin(image.close()).await?;

@@ -61,6 +61,7 @@ impl<R: Host> Image<R> {
         if to.size() < size || self.volume().is_some() {
             return Err(Errno::EINVAL);
         }
+
         let period = self.header().layout.object_size() * self.header().layout.stripe().1;
         let done = Cell::new(0);
         let all = size.div_ceil(period);
@@ -72,10 +73,12 @@ impl<R: Host> Image<R> {
                     to.write(offset + start as u64, bytes.slice(start..end)).await?;
                 }
             }
+
             done.set(done.get() + 1);
             progress(done.get(), all);
             Ok(())
         };
+
         each(AT_ONCE, 0..all, &work).await?;
         self.copy_metadata(to).await
     }
@@ -104,6 +107,7 @@ impl<R: Host> Image<R> {
         let snaps: Vec<Snap> = header.snaps.values().filter(before).cloned().collect();
         let first = snaps.first().map_or(self.snap(), |s| s.info.id);
         let id = directory::create(pool, name, header.size_at(first)?, how).await?;
+
         let parent = self.parent().filter(|_| !flatten);
         if let Some(parent) = &parent {
             let is_old = header.op_features & op_feature::CLONE_CHILD == 0;
@@ -113,6 +117,7 @@ impl<R: Host> Image<R> {
                 return Err(e);
             }
         }
+
         let copy = async |to: &Image<R>| {
             let mut from = SnapId(0);
             let all = snaps.len() as u64 + 1;
@@ -125,6 +130,7 @@ impl<R: Host> Image<R> {
                 }
                 from = snap.info.id;
             }
+
             if from != self.snap() {
                 let step = |done, of: u64| progress((all - 1) * of + done, all * of);
                 self.copy_state(to, from, self.snap(), parent.is_none(), &step).await?;
@@ -145,12 +151,14 @@ impl<R: Host> Image<R> {
     ) -> Result<(), Errno> {
         // The source is opened anew, and does not see what this image's cache holds.
         self.0.flights.land().await;
+
         let how =
             Open { snap_id: Some(at).filter(|s| *s != SnapId::HEAD), read_only: true, ..Open::default() };
         let source = Image::open_id(&self.0.pool, &self.0.id, &how).await?;
         let header = source.header();
         let size = source.size();
         to.resize(size, true, |_, _| ()).await?;
+
         // Object maps know what exists, but miss what librbd's rollback has changed between two snapshots.
         let fast = if from == SnapId(0) { source.fast_diff(from).await? } else { None };
         let done = Cell::new(0);
@@ -162,13 +170,16 @@ impl<R: Host> Image<R> {
                 Some(fast) => fast.get(object as usize).is_some_and(Option::is_some),
                 None => source.object_differs(object, from).await?,
             };
+
             if changed {
                 source.copy_object(to, object).await?;
             }
+
             done.set(done.get() + 1);
             progress(done.get(), all);
             Ok(())
         };
+
         let copied = each(AT_ONCE, 0..all, &work).await;
         source.close().await?;
         copied
@@ -191,6 +202,7 @@ impl<R: Host> Image<R> {
             if offset >= size {
                 continue;
             }
+
             let bytes = self.read(offset, length.min(size - offset)).await?;
             for (start, end, is_zero) in runs(&bytes, PIECE) {
                 let at = offset + start as u64;
@@ -200,6 +212,7 @@ impl<R: Host> Image<R> {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -219,5 +232,6 @@ async fn new_image<R: Host>(
         // (The first error is the one that matters. The rest can be removed by hand.)
         let _ = directory::remove(pool, name, |_, _| ()).await;
     }
+
     done
 }

@@ -32,6 +32,7 @@ pub(crate) fn state_at(clones: &[ObjectClone], seq: SnapId, snap: SnapId) -> Opt
         // A clone stands for the snapshots that it names only.
         return clones[at].snaps.contains(&snap).then_some(at);
     }
+
     // Not changed since that snapshot: the present state, unless the object is younger.
     if seq < snap { clones.iter().position(|c| c.id == SnapId::HEAD) } else { None }
 }
@@ -51,6 +52,7 @@ pub(crate) fn object_diff(clones: &[ObjectClone], seq: SnapId, from: SnapId, to:
             let old = clones[a].size;
             let new = clones[b].size;
             let mut changed = IntervalSet::new();
+
             // Each clone on the way says which bytes it shares with the next.
             for c in &clones[a..b] {
                 let mut all = IntervalSet::new();
@@ -60,6 +62,7 @@ pub(crate) fn object_diff(clones: &[ObjectClone], seq: SnapId, from: SnapId, to:
                 all.subtract(&c.overlap);
                 changed.union_with(&all);
             }
+
             let mut out = Vec::new();
             for (start, length) in changed.iter() {
                 let end = start + length;
@@ -72,6 +75,7 @@ pub(crate) fn object_diff(clones: &[ObjectClone], seq: SnapId, from: SnapId, to:
                     out.push((start, end.min(old) - start, false));
                 }
             }
+
             out
         }
     }
@@ -112,12 +116,14 @@ impl<R: Host> Image<R> {
     ) -> Result<(), Errno> {
         // Objects are asked here, not the cache.
         self.0.flights.land().await;
+
         let _pass = self.reading().await?;
         let header = self.header();
         let from = from(&header)?;
         if from != SnapId(0) && from >= self.snap() {
             return if from == self.snap() { Ok(()) } else { Err(Errno::EINVAL) };
         }
+
         let (position, length) = self.image_range(offset, length)?;
         let fast = if whole { self.fast_diff(from).await? } else { None };
         let extents = header.layout.pieces(position, length);
@@ -133,15 +139,18 @@ impl<R: Host> Image<R> {
                     _ => Box::pin(self.listed_diff(x.object, from)),
                 }
             });
+
             let found = all(work.collect()).await;
             for (x, ranges) in window.iter().zip(found) {
                 let mut ranges = ranges?;
                 if let (true, Some((.., exists))) = (whole, ranges.last()) {
                     ranges = vec![(0, header.layout.object_size(), *exists)];
                 }
+
                 if ranges.is_empty() && parent && from == SnapId(0) {
                     ranges = self.parents_ranges(x.object).await?;
                 }
+
                 for (start, length, exists) in ranges {
                     let end = (start + length).min(x.offset + x.length);
                     let start = start.max(x.offset);
@@ -152,6 +161,7 @@ impl<R: Host> Image<R> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -168,17 +178,20 @@ impl<R: Host> Image<R> {
         let layout = self.header().layout;
         let from = from.unwrap_or(SnapId(0));
         let to = self.snap();
+
         // A migration's target reads its source, too.
         if self.migration_source().is_some() {
             tell(0, self.size());
             return Ok(());
         }
+
         let data: Pool<R> = self.0.data.borrow().clone();
         let inspect = async |object: u64| match data.clones(self.object_name(object)).await {
             Ok((clones, seq)) => Ok(differs(&clones, seq, from, to).then_some(object)),
             Err(Errno::ENOENT) => Ok(None),
             Err(e) => Err(e),
         };
+
         let objects = if from == to { 0 } else { layout.objects(self.size()) };
         in_order(AT_ONCE, 0..objects, &inspect, |object| {
             let ranges = object.into_iter().flat_map(|object| layout.ranges(object, 0, layout.object_size()));
@@ -192,6 +205,7 @@ impl<R: Host> Image<R> {
         if let Some(ranges) = self.diff_migrating(object, from).await? {
             return Ok(ranges);
         }
+
         let data: Pool<R> = self.0.data.borrow().clone();
         match data.clones(self.object_name(object)).await {
             Ok((clones, seq)) => Ok(object_diff(&clones, seq, from, self.snap())),
@@ -217,6 +231,7 @@ impl<R: Host> Image<R> {
         if !header.has(feature::FAST_DIFF) || self.migration_source().is_some() {
             return Ok(None);
         }
+
         let snaps = header.snaps.keys().copied().chain([SnapId::HEAD]);
         let snap_path: Vec<SnapId> = snaps.filter(|s| *s >= from && *s <= to).collect();
         let mut diff: Vec<Option<bool>> = Vec::new();
@@ -225,12 +240,14 @@ impl<R: Host> Image<R> {
             if header.flags_at(snap) & invalid != 0 {
                 return Ok(None);
             }
+
             let oid = crate::names::object_map(&self.0.id, snap);
             let map = match self.0.pool.call(oid, "rbd", "object_map_load", &[]).await {
                 Ok(map) => BitVector::decode(&map).map_err(|_| Errno::EIO)?,
                 Err(Errno::ENOENT) => return Ok(None),
                 Err(e) => return Err(e),
             };
+
             let is_start = snap == from;
             diff.resize(diff.len().max(map.count as usize), None);
             for (i, d) in diff.iter_mut().enumerate() {
@@ -241,6 +258,7 @@ impl<R: Host> Image<R> {
                 if is_start {
                     continue;
                 }
+
                 match now {
                     object_state::NONE if was != object_state::NONE => *d = Some(false),
                     object_state::NONE => {}
@@ -248,12 +266,15 @@ impl<R: Host> Image<R> {
                     _ => *d = Some(true),
                 }
             }
+
             before = Some(map);
         }
+
         // An object that came and went on the way is no difference to nothing.
         if from == SnapId(0) {
             diff.iter_mut().filter(|d| **d == Some(false)).for_each(|d| *d = None);
         }
+
         Ok(Some(diff))
     }
 }
@@ -277,17 +298,21 @@ mod tests {
             clone(4, &[4], &[(0, 80)], 200),
             clone(0, &[], &[], 80),
         ];
+
         let diff = |from, to| object_diff(&clones, SnapId(4), SnapId(from), to);
         assert_eq!(diff(0, SnapId(2)), [(0, 200, true)]);
         assert_eq!(diff(2, SnapId(4)), [(100, 50, true)]);
         assert_eq!(diff(4, SnapId::HEAD), [(80, 120, false)]);
         assert_eq!(diff(2, SnapId::HEAD), [(80, 120, false)]);
         assert_eq!(diff(0, SnapId::HEAD), [(0, 80, true)]);
+
         // A snapshot that is newer than all changes shows the present state.
         assert_eq!(object_diff(&clones, SnapId(4), SnapId(5), SnapId::HEAD), []);
+
         // Made after snapshot 3: clone 4 stands for 4 alone.
         let young = [clone(4, &[4], &[(0, 10)], 10), clone(0, &[], &[], 10)];
         assert_eq!(object_diff(&young, SnapId(4), SnapId(3), SnapId(4)), [(0, 10, true)]);
+
         // Removed since.
         let gone = [clone(4, &[4], &[], 10)];
         assert_eq!(object_diff(&gone, SnapId(4), SnapId(4), SnapId::HEAD), [(0, 10, false)]);

@@ -69,6 +69,7 @@ pub struct Create {
     /// Another pool for the data.
     pub data_pool: Option<PoolId>,
 }
+
 impl Default for Create {
     fn default() -> Self {
         Create { order: 0, features: DEFAULT_FEATURES, stripe_unit: 0, stripe_count: 0, data_pool: None }
@@ -78,6 +79,7 @@ impl Default for Create {
 pub(crate) fn ignore(errno: Errno, result: Result<(), Errno>) -> Result<(), Errno> {
     if result == Err(errno) { Ok(()) } else { result }
 }
+
 fn decoded<T: Decode>(bytes: &Bytes) -> Result<T, Errno> {
     denc::from_bytes(bytes).map_err(|_| Errno::EIO)
 }
@@ -100,6 +102,7 @@ pub(crate) async fn listed<R: Rados, T: Decode>(
             Err(Errno::ENOENT) => BTreeMap::new(),
             Err(e) => return Err(e),
         };
+
         let count = page.len() as u64;
         let last = page.last_key_value().map(|(k, _)| k.clone());
         all.extend(page);
@@ -123,6 +126,7 @@ pub async fn validate<R: Rados>(pool: &Pool<R>) -> Result<(), Errno> {
         Ok(_) | Err(Errno::ENOENT) => {}
         Err(e) => return Err(e),
     }
+
     let id = pool.create_snap_id().await?;
     pool.remove_snap_id(id).await?;
     for text in [b"validate".as_slice(), VALIDATED] {
@@ -132,6 +136,7 @@ pub async fn validate<R: Rados>(pool: &Pool<R>) -> Result<(), Errno> {
             written => written?,
         }
     }
+
     Ok(())
 }
 
@@ -141,6 +146,7 @@ fn names_op(method: &str, name: &str, id: &str) -> Op {
         e.put(id);
     })
 }
+
 fn id_op(id: &str) -> Op {
     Op::write().create(true).rbd("set_id", |e| e.put(id))
 }
@@ -162,20 +168,24 @@ pub(crate) fn plan<R>(pool: &Pool<R>, how: &Create) -> Result<(Layout, u64, Opti
     if !ORDERS.contains(&order) {
         return Err(Errno::EDOM);
     }
+
     let layout = Layout::new(order, how.stripe_unit, how.stripe_count)?;
     let data_pool = how.data_pool.filter(|p| *p != pool.id);
     let mut features = how.features & !(feature::DATA_POOL | feature::STRIPINGV2);
     if data_pool.is_some() {
         features |= feature::DATA_POOL;
     }
+
     if layout.stripe() != (layout.object_size(), 1) {
         features |= feature::STRIPINGV2;
     }
+
     // As with librbd, there is no object map without fast-diff, and no fast-diff without a map.
     features = match features & feature::OBJECT_MAP {
         0 => features & !feature::FAST_DIFF,
         _ => features | feature::FAST_DIFF,
     };
+
     let needs = |a: u64, b: u64| features & a != 0 && features & b == 0;
     if needs(feature::OBJECT_MAP, feature::EXCLUSIVE_LOCK)
         || needs(feature::JOURNALING, feature::EXCLUSIVE_LOCK)
@@ -185,6 +195,7 @@ pub(crate) fn plan<R>(pool: &Pool<R>, how: &Create) -> Result<(Layout, u64, Opti
     if features & (feature::JOURNALING | feature::INTERNAL | feature::DIRTY_CACHE) != 0 {
         return Err(Errno::ENOSYS);
     }
+
     Ok((layout, features, data_pool))
 }
 
@@ -200,9 +211,11 @@ pub(crate) async fn create_as<R: Rados>(
     if name.is_empty() {
         return Err(Errno::EINVAL);
     }
+
     validate(&Pool { id: data_pool.unwrap_or(pool.id), ..pool.clone() }).await?;
     let id = new_id(&pool.rados);
     enter(pool, name, &id).await?;
+
     // The entry leads to all other parts, so they may come in any order.
     let map = async {
         match features & feature::OBJECT_MAP {
@@ -210,15 +223,18 @@ pub(crate) async fn create_as<R: Rados>(
             _ => size_map(pool, &id, layout.objects(size), state).await,
         }
     };
+
     let header = make_header(pool, &id, size, &layout, features, data_pool);
     let (named, header, map) = join3(pool.operate(names::id(name), id_op(&id)), header, map).await;
     let named = named.map(drop);
     let Err(e) = named.and(header).and(map) else { return Ok(id) };
+
     // (An object of this name that we did not make is another image's.)
     remove_parts(pool, if named.is_ok() { name } else { "" }, &id).await?;
     if named.is_err() {
         leave(pool, name, &id).await?;
     }
+
     Err(e)
 }
 
@@ -228,6 +244,7 @@ async fn enter<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Err
         // ENOENT when the namespace was removed.
         ready = ready.rbd("dir_state_assert", |e| e.u8(0));
     }
+
     let ops = [ready.ops, names_op("dir_add_image", name, id).ops].concat();
     pool.operate(names::DIRECTORY, Op { ops, ..Op::write() }).await.map(drop)
 }
@@ -286,6 +303,7 @@ async fn make_header<R: Rados>(
         e.put(&prefix);
         e.i64(data_pool.map_or(-1, |p| p.0));
     });
+
     pool.operate(names::header(id), op).await?;
     if features & feature::STRIPINGV2 != 0 {
         let (unit, count) = layout.stripe();
@@ -296,6 +314,7 @@ async fn make_header<R: Rados>(
         });
         pool.operate(names::header(id), op).await?;
     }
+
     Ok(())
 }
 
@@ -328,6 +347,7 @@ pub(crate) async fn remove_parts<R: Rados>(pool: &Pool<R>, name: &str, id: &str)
         ignore(Errno::ENOENT, pool.remove(names::id(name)).await)?;
         leave(pool, name, id).await?;
     }
+
     Ok(())
 }
 
@@ -405,9 +425,11 @@ pub async fn remove_image<R: Host, P: GoOn>(
         },
         Err(e) => return Err(e),
     };
+
     if !is_listed && !is_half_removed(pool, name, id).await? {
         return Err(Errno::ENOENT);
     }
+
     remove_from(pool, is_listed.then_some(name), id, progress).await
 }
 
@@ -479,9 +501,11 @@ async fn remove_content<R: Host, P: GoOn>(
         Err(Errno::ENOENT) => return Ok(name.is_none()),
         header => header?,
     };
+
     if header.migration.is_some() {
         return Err(Errno::EBUSY);
     }
+
     let stays = |Snap { info, .. }: &Snap| {
         info.child_count > 0 || ![snap_ns::MIRROR, snap_ns::TRASH].contains(&info.namespace.kind)
     };
@@ -494,11 +518,13 @@ async fn remove_content<R: Host, P: GoOn>(
             _ => Err(Errno::ENOTEMPTY),
         };
     }
+
     let watchers = pool.watchers(names::header(id)).await?;
     if !watchers.is_empty() {
         let daemons = mirroring::daemons(pool).await?;
         watchers.iter().try_for_each(|watcher| daemons.get(&watcher.name).map(drop).ok_or(Errno::EBUSY))?;
     }
+
     if !header.snaps.is_empty() || header.has(feature::NON_PRIMARY) {
         // What follows cannot be undone, and the removal would be refused only after it.
         if header.group.is_some() {
@@ -506,6 +532,7 @@ async fn remove_content<R: Host, P: GoOn>(
         }
         end_mirroring(pool, id).await?;
     }
+
     let image = match Image::open_id(pool, id, &Open::default()).await {
         // Its parent is gone: the clone was never on the parent's list, or an earlier removal took it off.
         Err(Errno::ENOENT) if header.parent.is_some() => {
@@ -514,6 +541,7 @@ async fn remove_content<R: Host, P: GoOn>(
         }
         image => image?,
     };
+
     let removed = async {
         let _operating = image.operate();
         image.remove_user_snaps(|_| false).await?;
@@ -524,6 +552,7 @@ async fn remove_content<R: Host, P: GoOn>(
         let is_in_trash = withdraw(pool, name, id).await?;
         image.remove_data(progress).await.map(|()| is_in_trash)
     };
+
     let removed = removed.await;
     image.close().await?;
     removed
@@ -536,6 +565,7 @@ async fn end_mirroring<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> 
         Ok(None) | Err(Errno::EPERM) => return Ok(()),
         Err(e) => return Err(e),
     };
+
     match Header::load(pool, id, true).await?.features {
         // Only the journal knows which side this is.
         _ if !mirror.is_by_snapshots() => Err(Errno::EOPNOTSUPP),
@@ -555,6 +585,7 @@ impl<R: Host> Image<R> {
         if header.group.is_some() {
             return Err(Errno::EMLINK);
         }
+
         Ok(alone)
     }
 
@@ -565,6 +596,7 @@ impl<R: Host> Image<R> {
         if let Some(parent) = &header.parent {
             crate::clone::detach_child(&self.0.pool, &self.0.id, parent).await?;
         }
+
         Ok(())
     }
 }
@@ -576,15 +608,18 @@ pub async fn rename<R: Rados>(pool: &Pool<R>, from: &str, to: &str) -> Result<()
         return Err(Errno::EINVAL);
     }
     pool.operate(names::id(to), id_op(&id)).await?;
+
     let rename = Op::write().rbd("dir_rename_image", |e| {
         e.put(from);
         e.put(to);
         e.put(&id);
     });
+
     if let Err(e) = pool.operate(names::DIRECTORY, rename).await {
         pool.remove(names::id(to)).await?;
         return Err(e);
     }
+
     ignore(Errno::ENOENT, pool.remove(names::id(from)).await)?;
     tell_all(pool, names::header(&id), News::HeaderUpdated).await;
     Ok(())
@@ -721,6 +756,7 @@ pub async fn trash_entry<R: Rados>(pool: &Pool<R>, id: &str) -> Result<TrashImag
 pub(crate) async fn begin_removal<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
     set_trash_state(pool, id, state::REMOVING, state::NORMAL).await
 }
+
 /// True when that was noted, and the image is still there.
 pub(crate) async fn is_being_removed<R: Rados>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
     match trash_entry(pool, id).await {
@@ -757,6 +793,7 @@ pub async fn trash_purge<R: Host>(
 ) -> Result<(), Errno> {
     let mut old = trash(pool).await?;
     old.retain(|_, e| BY_USERS.contains(&e.source) && e.deferment_end_time.sec <= by.sec);
+
     let all = old.len() as u64;
     let mut done = 0;
     let mut left = Vec::from_iter(old.into_keys());
@@ -776,10 +813,12 @@ pub async fn trash_purge<R: Host>(
                 Err(e) => return Err(e),
             }
         }
+
         if left.len() == before {
             return failed;
         }
     }
+
     Ok(())
 }
 
@@ -803,6 +842,7 @@ pub async fn namespaces<R: Rados>(pool: &Pool<R>) -> Result<Vec<String>, Errno> 
             Err(Errno::ENOENT) => Vec::new(),
             Err(e) => return Err(e),
         };
+
         let count = page.len() as u64;
         all.extend(page);
         if count < PAGE {
@@ -816,6 +856,7 @@ pub async fn namespace_exists<R: Rados>(pool: &Pool<R>, name: &str) -> Result<bo
     if name.is_empty() {
         return Ok(false);
     }
+
     let is_ready = Op::read().rbd("dir_state_assert", |e| e.u8(0));
     match pool.in_namespace(name.to_owned()).operate(names::DIRECTORY, is_ready).await {
         Ok(_) => Ok(true),
@@ -845,11 +886,13 @@ pub async fn namespace_remove<R: Rados>(pool: &Pool<R>, name: &str) -> Result<()
     if !trash(&inside).await?.is_empty() {
         return Err(Errno::EBUSY);
     }
+
     // From here on nobody makes an image there; EBUSY when somebody did.
     let close = Op::write().rbd("dir_state_set", |e| e.u8(1));
     ignore(Errno::ENOENT, inside.operate(names::DIRECTORY, close).await.map(drop))?;
     for object in [names::DIRECTORY, names::TRASH, names::CHILDREN, names::INFO, names::MIRRORING] {
         ignore(Errno::ENOENT, inside.remove(object).await)?;
     }
+
     namespace_op(pool, "namespace_remove", name).await
 }

@@ -16,11 +16,13 @@ pub struct Batch<W> {
     pub bytes: u64,
     pub writes: Vec<W>,
 }
+
 /// The writes of one object: those under way, and those that wait for them.
 pub struct Held<W> {
     pub flying: Option<Batch<W>>,
     pub waiting: Option<Batch<W>>,
 }
+
 /// A write that waits for room.
 pub struct Late<W> {
     pub x: Extent,
@@ -67,20 +69,24 @@ impl<W> Cache<W> {
     pub fn resize(&self, size: CacheSize) {
         self.size.set(size);
     }
+
     /// True while writes are answered early.
     pub fn is_on(&self) -> bool {
         let size = self.size.get();
         size.max_dirty > 0 && (!size.after_flush || self.is_flushed.get())
     }
+
     /// True when nothing is held.
     pub fn is_empty(&self) -> bool {
         self.objects.borrow().is_empty()
     }
+
     /// The user flushes. Gives the error of a write that was answered before.
     pub fn flushed(&self) -> Result<(), Errno> {
         self.is_flushed.set(true);
         self.error.take().map_or(Ok(()), Err)
     }
+
     pub fn has_capacity(&self, bytes: &Bytes) -> bool {
         self.bytes.get() == 0 || self.bytes.get() + bytes.len() as u64 <= self.size.get().max_dirty
     }
@@ -93,6 +99,7 @@ impl<W> Cache<W> {
         if held.flying.is_none() && held.waiting.is_none() {
             self.ready.borrow_mut().push_back(x.object);
         }
+
         let batch = held.waiting.get_or_insert_with(|| {
             self.last.set(self.last.get() + 1);
             Batch { number: self.last.get(), overlay: Overlay::default(), bytes: 0, writes: Vec::new() }
@@ -101,6 +108,7 @@ impl<W> Cache<W> {
         batch.bytes += length;
         batch.writes.push(inside);
     }
+
     /// An object's batch is durable, or lost.
     pub fn end(&self, object: u64, result: Result<(), Errno>) {
         let batch = {
@@ -113,11 +121,13 @@ impl<W> Cache<W> {
             }
             batch
         };
+
         self.flying.set(self.flying.get() - 1);
         if let Err(e) = result {
             self.error.set(self.error.get().or(Some(e)));
         }
         self.bytes.set(self.bytes.get() - batch.as_ref().map_or(0, |b| b.bytes));
+
         // Those who wait for its writes go on now.
         drop(batch);
         self.landed.tell();

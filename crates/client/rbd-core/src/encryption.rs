@@ -33,6 +33,7 @@ impl<R: Host> Image<R> {
     pub(crate) fn volume(&self) -> Option<Rc<Volume>> {
         self.0.volume.borrow().clone()
     }
+
     /// Bytes in front of the user's.
     pub(crate) fn data_offset(&self) -> u64 {
         self.0.volume.borrow().as_ref().map_or(0, |v| v.data_offset)
@@ -46,6 +47,7 @@ impl<R: Host> Image<R> {
             None => Ok(()),
         }
     }
+
     /// From now on, users see what is behind the header. EINVAL when a sector would lie in two objects.
     pub async fn set_volume(&self, volume: Volume) -> Result<(), Errno> {
         let _alone = self.0.io.enter_alone().await;
@@ -53,6 +55,7 @@ impl<R: Host> Image<R> {
         if !self.header().layout.stripe().0.is_multiple_of(volume.sectors.size() as u64) {
             return Err(Errno::EINVAL);
         }
+
         *self.0.volume.borrow_mut() = Some(Rc::new(volume));
         Ok(())
     }
@@ -65,10 +68,12 @@ impl<R: Host> Image<R> {
             let _alone = self.0.io.enter_alone().await;
             *self.0.volume.borrow_mut() = None;
         }
+
         self.write_zeroes(0, volume.data_offset).await?;
         self.write(0, header).await?;
         self.set_volume(volume).await
     }
+
     /// The errors of [`Image::encrypt`], for a header that is still to be made.
     pub fn check_encryptable(&self, data_offset: u64) -> Result<(), Errno> {
         if self.parent().is_some() || self.header().has(feature::JOURNALING) {
@@ -77,6 +82,7 @@ impl<R: Host> Image<R> {
         if self.header().size <= data_offset {
             return Err(Errno::ENOSPC);
         }
+
         if self.is_read_only() { Err(Errno::EROFS) } else { Ok(()) }
     }
 
@@ -93,10 +99,12 @@ impl<R: Host> Image<R> {
         let from = offset / size * size;
         let to = (offset + length).next_multiple_of(size);
         let mut pieces = self.pieces_of(from, to - from).await?;
+
         // (Only a parent that is cut up in another way has pieces that begin inside of a sector.)
         if pieces.iter().any(|p| !p.at.is_multiple_of(size)) {
             pieces = vec![Piece { at: 0, bytes: join(pieces, to - from) }];
         }
+
         let skip = offset - from;
         let clear = pieces.into_iter().filter_map(|p| {
             let mut bytes = BytesMut::zeroed(p.bytes.len().next_multiple_of(size as usize));
@@ -137,6 +145,7 @@ impl<R: Host> Image<R> {
         let sectors = Extent { offset: from, length: to - from, ..x };
         let start = (x.offset - from) as usize;
         let all = sectors.length as usize;
+
         // Sectors whose present bytes matter: offset and length.
         let wanted = match expected {
             Some(_) => vec![(0, all)],
@@ -147,15 +156,18 @@ impl<R: Host> Image<R> {
                 ends.into_iter().filter(|(is, _)| *is).map(|(_, at)| (at, sector)).collect()
             }
         };
+
         loop {
             let stored = self.stored(sectors, &wanted).await.map_err(|e| (e, 0))?;
             let mut new = BytesMut::zeroed(all);
             for (at, old) in &stored {
                 new[*at..*at + old.len()].copy_from_slice(old);
             }
+
             if !stored.is_empty() {
                 self.each_range(volume, sectors, |at, a, b| volume.sectors.decrypt(at, &mut new[a..b]));
             }
+
             let target = &mut new[start..start + bytes.len()];
             if let Some(expected) = expected
                 && let Some(at) = target.iter().zip(expected).position(|(a, b)| a != b)
@@ -164,6 +176,7 @@ impl<R: Host> Image<R> {
             }
             target.copy_from_slice(bytes);
             self.each_range(volume, sectors, |at, a, b| volume.sectors.encrypt(at, &mut new[a..b]));
+
             let new = new.freeze();
             let guarded = |op: Op| {
                 let same = |op: Op, (at, old): &(usize, Bytes)| op.cmp_ext(from + *at as u64, old.clone());
@@ -188,6 +201,7 @@ impl<R: Host> Image<R> {
             self.write_clear(volume, part, &zeros[..length as usize], None).await.map_err(|(e, _)| e)?;
             at += length;
         }
+
         Ok(())
     }
 
@@ -197,11 +211,13 @@ impl<R: Host> Image<R> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
+
         if self.migration_source_of(sectors.object).is_some() {
             // (It may exist, and be half pulled.)
             self.will_exist(sectors.object..sectors.object + 1).await?;
             self.copy_up(sectors.object).await?;
         }
+
         let read =
             |op: Op, (at, length): &(usize, usize)| op.read_at(sectors.offset + *at as u64, *length as u64);
         let op = wanted.iter().fold(Op::read(), read);
@@ -209,6 +225,7 @@ impl<R: Host> Image<R> {
             if self.is_absent(sectors.object) && !self.is_shared(sectors.object) {
                 break None;
             }
+
             let request = {
                 let name = names::data(&self.0.header.borrow().prefix, sectors.object);
                 self.0.data.borrow().request(name, op.clone())
@@ -222,6 +239,7 @@ impl<R: Host> Image<R> {
                 found => break Some(found?),
             }
         };
+
         let whole = |(i, (at, length)): (usize, &(usize, usize))| {
             let bytes = found.as_ref().map(|f| f.output(i)).unwrap_or_default();
             if bytes.len() == *length {

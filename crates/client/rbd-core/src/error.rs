@@ -17,11 +17,13 @@ impl From<Errno> for Error {
         Error { errno, reason: None }
     }
 }
+
 impl From<Error> for Errno {
     fn from(error: Error) -> Errno {
         error.errno
     }
 }
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.reason {
@@ -30,6 +32,7 @@ impl fmt::Display for Error {
         }
     }
 }
+
 impl std::error::Error for Error {}
 
 pub(crate) fn refuse<T>(errno: Errno, reason: &'static str) -> Result<T, Error> {

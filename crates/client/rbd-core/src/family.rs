@@ -33,6 +33,7 @@ impl Relative {
             Err(Errno::ENOENT) => (directory::trash_entry(pool, id).await?.name, true),
             Err(e) => return Err(e),
         };
+
         Ok(Relative {
             pool_name: pool.rados.map().pool_name(pool.id).unwrap_or_default().to_owned(),
             pool: pool.id,
@@ -78,8 +79,10 @@ impl<R: Host> Image<R> {
                     Err(e) => return Err(e),
                 }
             }
+
             found.insert(Relative::find(&pool, &child.image_id).await?);
         }
+
         Ok(found.into_iter().collect())
     }
 
@@ -105,6 +108,7 @@ impl<R: Host> Image<R> {
             flat?;
             progress(i as u64 + 1, all);
         }
+
         Ok(())
     }
 }

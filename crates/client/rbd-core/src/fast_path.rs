@@ -26,6 +26,7 @@ impl<R: Host> Image<R> {
         if held.length() == length {
             return then(Ok((&held.pieces(), length)));
         }
+
         self.rados().ask_then(self.read_request(&x), move |answer| match read::bytes_of(answer, length) {
             Err(Errno::ENOENT) if inside.image.0.parent.borrow().is_some() => {
                 inside.image.read_slowly(offset, length, then);
@@ -36,6 +37,7 @@ impl<R: Host> Image<R> {
             Ok(bytes) => then(Ok((&held.over(vec![Piece { at: 0, bytes }]), length))),
         });
     }
+
     fn read_slowly(
         &self,
         offset: u64,
@@ -48,11 +50,13 @@ impl<R: Host> Image<R> {
             then(found.as_ref().map(|(pieces, length)| (&pieces[..], *length)).map_err(|e| *e));
         });
     }
+
     fn quick_read(&self, offset: u64, length: u64) -> Option<(Extent, Inside<R>)> {
         let x = self.only_piece(offset, length)?;
         if self.snap() == SnapId::HEAD && self.is_absent(x.object) || self.migration_source().is_some() {
             return None;
         }
+
         let inside = self.enter_now(false)?;
         self.touch(false);
         Some((x, inside))
@@ -63,6 +67,7 @@ impl<R: Host> Image<R> {
         if let Some((x, inside)) = self.early_write(offset, &bytes) {
             return self.hold(x, bytes, inside, || then(Ok(())));
         }
+
         match self.quick_write(offset, &bytes) {
             Some((request, inside)) => self.rados().ask_then(request, move |answer| {
                 drop(inside);
@@ -74,24 +79,29 @@ impl<R: Host> Image<R> {
             }
         }
     }
+
     fn early_write(&self, offset: u64, bytes: &Bytes) -> Option<(Extent, Inside<R>)> {
         if !self.answers_early() || !self.may_write_now() {
             return None;
         }
+
         let x = self.only_piece(offset, bytes.len() as u64)?;
         let inside = self.enter_now(true)?;
         self.touch(true);
         Some((x, inside))
     }
+
     fn quick_write(&self, offset: u64, bytes: &Bytes) -> Option<(Ask, Inside<R>)> {
         if self.answers_early() || !self.0.cache.is_empty() || !self.may_write_now() {
             return None;
         }
+
         let x = self.only_piece(offset, bytes.len() as u64)?;
         let may_be_new = self.may_be_new(x.object)?;
         if self.is_shared(x.object) {
             return None;
         }
+
         let inside = self.enter_now(true)?;
         self.touch(true);
         let op = self.hinted(may_be_new, Op::write().write_at(x.offset, bytes.clone()));
@@ -105,6 +115,7 @@ impl<R: Host> Image<R> {
         }
         self.0.header.borrow().layout.piece(offset, length)
     }
+
     /// Goes in if the header is new and the gate open.
     fn enter_now(&self, writes: bool) -> Option<Inside<R>> {
         if !self.is_current() || !self.0.io.enter_now() {

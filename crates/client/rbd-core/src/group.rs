@@ -25,6 +25,7 @@ mod attached {
     pub const YES: u8 = 0;
     pub const INCOMPLETE: u8 = 1;
 }
+
 /// States of a group's snapshot.
 mod taken {
     pub const INCOMPLETE: u8 = 0;
@@ -45,6 +46,7 @@ pub struct Member {
     /// 0 when the image knows its group, too.
     pub state: u8,
 }
+
 impl Member {
     fn spec(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -53,8 +55,10 @@ impl Member {
         });
     }
 }
+
 impl Decode for Member {
     const MIN_SIZE: usize = 25;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("GroupImageStatus", 1)?;
         let (_, mut spec) = d.open("GroupImageSpec", 1)?;
@@ -72,6 +76,7 @@ pub struct Part {
     /// Its snapshot.
     pub snap: SnapId,
 }
+
 impl Encode for Part {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -81,8 +86,10 @@ impl Encode for Part {
         });
     }
 }
+
 impl Decode for Part {
     const MIN_SIZE: usize = 26;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ImageSnapshotSpec", 1)?;
         Ok(Part { pool: d.i64()?, id: d.string()?, snap: d.get()? })
@@ -101,12 +108,14 @@ pub struct GroupSnap {
     /// The images' parts.
     pub parts: Vec<Part>,
 }
+
 impl GroupSnap {
     /// True when all images have it.
     pub fn is_complete(&self) -> bool {
         self.state == taken::YES
     }
 }
+
 impl Encode for GroupSnap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -117,8 +126,10 @@ impl Encode for GroupSnap {
         });
     }
 }
+
 impl Decode for GroupSnap {
     const MIN_SIZE: usize = 19;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("GroupSnapshot", 1)?;
         Ok(GroupSnap { id: d.string()?, name: d.string()?, state: d.u8()?, parts: d.get()? })
@@ -135,6 +146,7 @@ pub struct Belongs {
     /// Id of the group's snapshot.
     pub snap: String,
 }
+
 impl Belongs {
     /// From a snapshot's namespace.
     pub fn read(namespace: &SnapNamespace) -> Result<Belongs, Errno> {
@@ -143,6 +155,7 @@ impl Belongs {
         };
         read(&mut Decoder::new(&namespace.rest)).map_err(|_| Errno::EIO)
     }
+
     fn write(&self) -> SnapNamespace {
         let mut e = Encoder::new(Features::ALL);
         e.i64(self.pool);
@@ -150,6 +163,7 @@ impl Belongs {
         e.put(&self.snap);
         SnapNamespace { kind: snap_ns::GROUP, rest: e.finish() }
     }
+
     /// The name of an image's snapshot.
     fn snap_name(&self) -> String {
         format!(".group.{:x}_{}_{}", self.pool, self.group, self.snap)
@@ -162,6 +176,7 @@ fn names_op(method: &str, name: &str, id: &str) -> Op {
         e.put(id);
     })
 }
+
 fn spec(pool: PoolId, id: &str) -> Bytes {
     input(|e| {
         e.versioned(1, 1, |e| {
@@ -175,10 +190,12 @@ fn spec(pool: PoolId, id: &str) -> Bytes {
 pub async fn list<R: Rados>(pool: &Pool<R>) -> Result<BTreeMap<String, String>, Errno> {
     listed(pool, DIRECTORY, "group_dir_list").await
 }
+
 /// A group's id; ENOENT without it.
 pub async fn id_of<R: Rados>(pool: &Pool<R>, name: &str) -> Result<String, Errno> {
     list(pool).await?.remove(name).ok_or(Errno::ENOENT)
 }
+
 /// A group's name; ENOENT without it.
 pub async fn name_of<R: Rados>(pool: &Pool<R>, id: &str) -> Result<String, Errno> {
     let found = list(pool).await?.into_iter().find(|(_, i)| i == id);
@@ -193,6 +210,7 @@ pub async fn create<R: Rados>(pool: &Pool<R>, name: &str) -> Result<(), Errno> {
         pool.operate(DIRECTORY, names_op("group_dir_remove", name, &id)).await?;
         return Err(e);
     }
+
     Ok(())
 }
 
@@ -216,6 +234,7 @@ pub async fn remove<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Errno> {
     for snap in snaps(pool, &id).await? {
         snap_remove(pool, &id, &snap).await?;
     }
+
     for m in members(pool, &id).await? {
         image_remove(pool, &id, &Pool { id: PoolId(m.pool), ..pool.clone() }, &m.id).await?;
     }
@@ -237,6 +256,7 @@ pub async fn members<R: Rados>(pool: &Pool<R>, id: &str) -> Result<Vec<Member>, 
         let page: Vec<Member> = denc::from_bytes(&page).map_err(|_| Errno::EIO)?;
         let count = page.len() as u64;
         all.extend(page);
+
         if count < PAGE {
             return Ok(all);
         }
@@ -267,6 +287,7 @@ pub async fn image_add<R: Rados>(
         forget_member(pool, group, &member).await?;
         return Err(e);
     }
+
     tell_all(of, names::header(image), News::HeaderUpdated).await;
     set_member(pool, group, &Member { state: attached::YES, ..member }).await
 }
@@ -305,11 +326,13 @@ pub async fn snaps<R: Rados>(pool: &Pool<R>, id: &str) -> Result<Vec<GroupSnap>,
         let page: Vec<GroupSnap> = denc::from_bytes(&page).map_err(|_| Errno::EIO)?;
         let count = page.len() as u64;
         all.extend(page);
+
         if count < PAGE {
             return Ok(all);
         }
     }
 }
+
 /// A group's snapshot by its name; ENOENT without it.
 pub async fn snap_named<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Result<GroupSnap, Errno> {
     snaps(pool, id).await?.into_iter().find(|s| s.name == name).ok_or(Errno::ENOENT)
@@ -318,6 +341,7 @@ pub async fn snap_named<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Resul
 async fn set_snap<R: Rados>(pool: &Pool<R>, group: &str, snap: &GroupSnap) -> Result<(), Errno> {
     pool.operate(header(group), Op::write().rbd("group_snap_set", |e| e.put(snap))).await.map(drop)
 }
+
 /// Gives a group's snapshot another name.
 pub async fn snap_rename<R: Rados>(pool: &Pool<R>, group: &str, from: &str, to: &str) -> Result<(), Errno> {
     let snap = snap_named(pool, group, from).await?;
@@ -342,6 +366,7 @@ async fn with_images<R: Host, T>(
             }
         }
     }
+
     let mut done = match failed {
         Some(e) => Err(e),
         None => work(&images).await,
@@ -350,6 +375,7 @@ async fn with_images<R: Host, T>(
         let closed = image.close().await;
         done = done.and_then(|d| closed.map(|()| d));
     }
+
     done
 }
 
@@ -368,14 +394,17 @@ pub async fn snap_together<R: Host>(images: &[Image<R>], name: &str) -> Result<(
     if let [image] = images {
         return image.snap_create(name).await;
     }
+
     let alone = all_alone(images).await?;
     for image in images {
         image.take_snap_alone(name, &SnapNamespace::default()).await?;
     }
+
     drop(alone);
     for image in images {
         image.tell_update().await;
     }
+
     Ok(())
 }
 
@@ -389,6 +418,7 @@ pub async fn snap_create<R: Host>(pool: &Pool<R>, group: &str, name: &str) -> Re
         parts: Vec::new(),
     };
     set_snap(pool, group, &snap).await?;
+
     let belongs = Belongs { pool: pool.id.0, group: group.to_owned(), snap: snap.id.clone() };
     let ids = members.into_iter().filter(|m| m.state == attached::YES).map(|m| (m.pool, m.id));
     let work = async |images: &[Image<R>]| -> Result<Vec<Part>, Errno> {
@@ -400,6 +430,7 @@ pub async fn snap_create<R: Host>(pool: &Pool<R>, group: &str, name: &str) -> Re
         }
         Ok(parts)
     };
+
     match with_images(pool, ids, work).await {
         Ok(parts) => {
             (snap.parts, snap.state) = (parts, taken::YES);
@@ -431,9 +462,11 @@ pub async fn snap_remove<R: Host>(pool: &Pool<R>, group: &str, snap: &GroupSnap)
             }
             Ok(())
         };
+
         // (The image may be gone.)
         ignore(Errno::ENOENT, with_images(pool, [id], remove).await)?;
     }
+
     let op = Op::write().rbd("group_snap_remove", |e| e.put(&snap.id));
     pool.operate(header(group), op).await.map(drop)
 }
@@ -447,6 +480,7 @@ pub async fn snap_rollback<R: Host>(
     if !snap.is_complete() {
         return Err(Errno::EINVAL);
     }
+
     let ids = snap.parts.iter().map(|p| (p.pool, p.id.clone()));
     let work = async |images: &[Image<R>]| {
         let alone = all_alone(images).await?;
@@ -456,6 +490,7 @@ pub async fn snap_rollback<R: Host>(
             let inner = |done: u64, of: u64| progress(at * of + done, all * of);
             image.rollback_alone(part.snap, &inner).await?;
         }
+
         drop(alone);
         for image in images {
             image.tell_update().await;
@@ -483,6 +518,7 @@ mod tests {
         let snap = GroupSnap { id: "i".into(), name: "n".into(), state: taken::YES, parts: vec![part] };
         let bytes = denc::to_bytes(&snap, Features::ALL);
         assert_eq!(denc::from_bytes::<GroupSnap>(&bytes).unwrap(), snap);
+
         for n in 0..bytes.len() {
             assert!(denc::from_bytes::<GroupSnap>(&bytes.slice(..n)).is_err());
         }

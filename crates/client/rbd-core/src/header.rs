@@ -29,6 +29,7 @@ pub trait Rbd {
     #[must_use]
     fn rbd(self, method: &str, args: impl FnOnce(&mut Encoder)) -> Self;
 }
+
 impl Rbd for Op {
     fn rbd(self, method: &str, args: impl FnOnce(&mut Encoder)) -> Op {
         self.call("rbd", method, &input(args))
@@ -103,6 +104,7 @@ fn decoded<T>(
 ) -> Result<T, Errno> {
     f(&mut Decoder::new(&answer.output(at))).map_err(|_| Errno::EIO)
 }
+
 fn get<T: Decode>(answer: &Answer, at: usize) -> Result<T, Errno> {
     answer.decoded(at)
 }
@@ -146,6 +148,7 @@ impl Header {
             .rbd("get_modify_timestamp", |_| {})
             .rbd("op_features_get", |_| {})
             .rbd("image_group_get", |_| {});
+
         let a = pool.operate(oid.clone(), op).await?;
         let (order, size) = decoded(&a, 0, |d| Ok((d.u8()?, d.u64()?)))?;
         let (features, incompatible) = decoded(&a, 1, |d| Ok((d.u64()?, d.u64()?)))?;
@@ -153,15 +156,18 @@ impl Header {
         let data_pool: i64 = get(&a, 5)?;
         let mut parent = decoded(&a, 6, Parent::decode_spec)?;
         parent.head_overlap = get(&a, 7)?;
+
         let group = decoded(&a, 13, |d| {
             let (_, mut d) = d.open("GroupSpec", 1)?;
             Ok(GroupRef { pool: d.i64()?, id: d.string()? })
         })?;
+
         let mut stripe = (0, 0);
         if features & feature::STRIPINGV2 != 0 {
             let op = Op::read().rbd("get_stripe_unit_count", |_| {});
             stripe = decoded(&pool.operate(oid, op).await?, 0, |d| Ok((d.u64()?, d.u64()?)))?;
         }
+
         let migration = if features & feature::MIGRATING != 0 { Spec::load(pool, id).await? } else { None };
         let header = Header {
             migration,
@@ -189,14 +195,17 @@ impl Header {
     pub fn has(&self, bits: u64) -> bool {
         self.features & bits == bits
     }
+
     /// The snapshots that writes to its objects respect.
     pub fn snapc(&self) -> SnapContext {
         SnapContext { seq: self.snap_seq, snaps: self.snaps.keys().rev().copied().collect() }
     }
+
     /// Size of the image, or of a snapshot. ENOENT without the snapshot.
     pub fn size_at(&self, snap: SnapId) -> Result<u64, Errno> {
         if snap == SnapId::HEAD { Ok(self.size) } else { self.snap(snap).map(|s| s.info.image_size) }
     }
+
     /// Bytes that the image, or a snapshot, shares with the parent.
     pub fn overlap_at(&self, snap: SnapId) -> u64 {
         let Some(parent) = &self.parent else { return 0 };
@@ -207,14 +216,17 @@ impl Header {
         };
         overlap.unwrap_or(0)
     }
+
     /// Flags of the image or a snapshot.
     pub fn flags_at(&self, snap: SnapId) -> u64 {
         if snap == SnapId::HEAD { self.flags } else { self.snaps.get(&snap).map_or(0, |s| s.flags) }
     }
+
     /// A snapshot; ENOENT without it.
     pub fn snap(&self, id: SnapId) -> Result<&Snap, Errno> {
         self.snaps.get(&id).ok_or(Errno::ENOENT)
     }
+
     /// A snapshot by its name.
     pub fn snap_named(&self, name: &str, namespace: &SnapNamespace) -> Result<&Snap, Errno> {
         // A mirror snapshot's fields change, and its name is unique.
@@ -223,6 +235,7 @@ impl Header {
         let is_it = |s: &&Snap| s.info.name == name && is_same(&s.info.namespace);
         self.snaps.values().find(is_it).ok_or(Errno::ENOENT)
     }
+
     /// A user's snapshot by its name.
     pub fn user_snap(&self, name: &str) -> Result<&Snap, Errno> {
         let is_it = |s: &&Snap| s.info.name == name && s.info.namespace.kind == snap_ns::USER;
@@ -243,6 +256,7 @@ async fn load_snaps<R: Rados>(
                 op = op.rbd(method, |e| e.put(id));
             }
         }
+
         let a = pool.operate(oid.to_owned(), op).await?;
         for (i, id) in ids.iter().enumerate() {
             let snap = Snap {
@@ -254,5 +268,6 @@ async fn load_snaps<R: Rados>(
             snaps.insert(*id, snap);
         }
     }
+
     Ok(snaps)
 }

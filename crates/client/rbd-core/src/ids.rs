@@ -13,6 +13,7 @@ pub async fn id_of<R: Rados>(pool: &Pool<R>, name: &str) -> Result<String, Errno
     let id = pool.call(names::id(name), "rbd", "get_id", &[]).await?;
     denc::from_bytes(&id).map_err(|_| Errno::EIO)
 }
+
 /// An image's name; ENOENT without it.
 pub async fn name_of<R: Rados>(pool: &Pool<R>, id: &str) -> Result<String, Errno> {
     let name = pool.call(names::DIRECTORY, "rbd", "dir_get_name", &input(|e| e.put(id))).await?;

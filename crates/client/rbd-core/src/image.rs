@@ -73,11 +73,13 @@ impl<R: Host> Image<R> {
             (None, Some(id)) => header.snap(id)?.info.id,
             (None, None) => SnapId::HEAD,
         };
+
         let read_only = how.read_only || snap != SnapId::HEAD;
         let known = if read_only { KNOWN_TO_READ } else { KNOWN };
         if header.incompatible & !known != 0 {
             return Err(Errno::ENOSYS);
         }
+
         let image = Image::new(pool, id, name, Rc::new(header.clone()), snap, how);
         image.0.migration.is_managed.set(for_migration);
         if !read_only {
@@ -85,15 +87,18 @@ impl<R: Host> Image<R> {
             // Changes between the reading and the watching told nobody.
             image.0.stale.set(true);
         }
+
         let who: Rc<dyn Follower> = image.0.clone();
         pool.rados.follow_options(Rc::downgrade(&who));
         if let Err(e) = image.take_all(header, true).await {
             // (Its watch must not stay: nobody could remove the image.)
             return image.close().await.and(Err(e));
         }
+
         pool.rados.note(Note::Event, || format!("image {} is open{}", image.title(), image.manner()));
         Ok(image)
     }
+
     /// A handle that has done nothing yet. [`Image::install`] must follow.
     pub(crate) fn new(
         pool: &Pool<R>,
@@ -134,6 +139,7 @@ impl<R: Host> Image<R> {
             touched: Cell::default(),
         }))
     }
+
     /// The header, and the options if they may have changed.
     async fn take_all(&self, header: Header, has_new_options: bool) -> Result<(), Errno> {
         let mut work: Vec<Boxed<'_, Result<(), Errno>>> = vec![Box::pin(self.take_or_newer(header))];
@@ -142,6 +148,7 @@ impl<R: Host> Image<R> {
         }
         all(work).await.into_iter().collect()
     }
+
     /// The parent that a header names can be gone before it is opened: the image was flattened meanwhile.
     async fn take_or_newer(&self, mut header: Header) -> Result<(), Errno> {
         loop {
@@ -156,10 +163,12 @@ impl<R: Host> Image<R> {
             }
         }
     }
+
     /// The image for people.
     pub(crate) fn title(&self) -> String {
         format!("{} (id {})", self.name(), self.id())
     }
+
     fn manner(&self) -> &'static str {
         if self.is_read_only() { " for reading" } else { "" }
     }
@@ -169,14 +178,17 @@ impl<R: Host> Image<R> {
         if self.0.closed.replace(true) {
             return Ok(());
         }
+
         self.0.changed.tell();
         self.release().await;
         let flushed = self.0.cache.flushed();
         self.rados().note(Note::Event, || format!("image {} is closed", self.title()));
+
         let parent = self.0.parent.take();
         if let Some(p) = parent {
             Box::pin(p.close()).await?;
         }
+
         let watch = self.0.watch.take();
         match watch {
             Some(w) => self.0.pool.unwatch(self.header_name(), w.id).await.and(flushed),
@@ -188,37 +200,46 @@ impl<R: Host> Image<R> {
     pub fn header(&self) -> Rc<Header> {
         self.0.header.borrow().clone()
     }
+
     /// The image's id.
     pub fn id(&self) -> &str {
         &self.0.id
     }
+
     /// The name that it was opened by.
     pub fn name(&self) -> String {
         self.0.name.borrow().clone()
     }
+
     /// Pool and namespace.
     pub fn pool(&self) -> &Pool<R> {
         &self.0.pool
     }
+
     /// The snapshot that is read.
     pub fn snap(&self) -> SnapId {
         self.0.snap.get()
     }
+
     /// True when it cannot be written.
     pub fn is_read_only(&self) -> bool {
         self.0.read_only || self.snap() != SnapId::HEAD
     }
+
     /// The open parent.
     pub fn parent(&self) -> Option<Image<R>> {
         self.0.parent.borrow().clone()
     }
+
     /// Bytes of the image, or of the snapshot that is read, as users see it.
     pub fn size(&self) -> u64 {
         self.0.header.borrow().size_at(self.snap()).unwrap_or(0).saturating_sub(self.data_offset())
     }
+
     pub(crate) fn rados(&self) -> &R {
         &self.0.pool.rados
     }
+
     pub(crate) fn header_name(&self) -> String {
         names::header(&self.0.id)
     }
@@ -232,6 +253,7 @@ impl<R: Host> Image<R> {
             Some(_) => Header::load(&self.0.pool, &self.0.id, self.0.read_only).await?,
             None => (*self.header()).clone(),
         };
+
         header.size_at(snap)?;
         let before = self.0.snap.replace(snap);
         self.take(header).await.inspect_err(|_| self.0.snap.set(before))
@@ -243,30 +265,37 @@ impl<R: Host> Image<R> {
     pub(crate) fn is_current(&self) -> bool {
         !self.0.stale.get() && !self.0.refreshing.is_taken()
     }
+
     /// Reads the header again if it may have changed.
     pub async fn refresh(&self) -> Result<(), Errno> {
         if self.is_current() {
             return Ok(());
         }
+
         let _one = self.0.refreshing.enter_alone().await;
         if !self.0.stale.replace(false) {
             return Ok(());
         }
+
         let taken = match Header::load(&self.0.pool, &self.0.id, self.0.read_only).await {
             Ok(header) => self.take_all(header, self.0.settings_stale.get()).await,
             Err(e) => Err(e),
         };
+
         if let Err(e) = taken {
             self.rados()
                 .note(Note::Error, || format!("image {}: its header cannot be read: {e}", self.title()));
             self.0.stale.set(true);
         }
+
         taken
     }
+
     /// The number of header updates so far, for [`Image::next_update`].
     pub fn updates(&self) -> u64 {
         self.0.updates.get()
     }
+
     /// Waits until the header was updated more than `seen` times, and returns the new count; `None` once the
     /// image is closed. [`Image::refresh`] then reads the change: a size, a snapshot, metadata. A lost watch
     /// counts as an update. An image that was opened read-only has no watch, and so no updates.
@@ -277,6 +306,7 @@ impl<R: Host> Image<R> {
         };
         self.0.changed.until(poll).await
     }
+
     /// The header changed, or may have.
     pub(crate) fn header_updated(&self) {
         // (Options are metadata.)
@@ -285,6 +315,7 @@ impl<R: Host> Image<R> {
         self.0.updates.set(self.updates() + 1);
         self.0.changed.tell();
     }
+
     /// Reads it in any case.
     pub(crate) async fn reload(&self) -> Result<(), Errno> {
         self.0.stale.set(true);
@@ -297,6 +328,7 @@ impl<R: Host> Image<R> {
         if let Some(spec) = header.migration.as_ref().filter(|_| !migration.is_managed.get()) {
             spec.check_open(self.0.read_only)?;
         }
+
         let parent = match header.parent.as_ref().filter(|_| header.overlap_at(self.snap()) > 0) {
             Some(spec) => {
                 let is_same = |p: &Image<R>| {
@@ -310,11 +342,13 @@ impl<R: Host> Image<R> {
             }
             None => None,
         };
+
         // (Anew each time: the source's parent may have moved, too.)
         let source = self.open_source(&header).await?;
         if source.is_none() {
             migration.complete.take();
         }
+
         *migration.source.borrow_mut() = source.map(Rc::new);
         self.install(Rc::new(header), parent);
         Ok(())
@@ -367,11 +401,13 @@ impl<R: Host> Image<R> {
             }
         }
     }
+
     /// The same for a write. EROFS where none is allowed.
     pub(crate) async fn writing(&self) -> Result<Pass<'_>, Errno> {
         if self.is_read_only() {
             return Err(Errno::EROFS);
         }
+
         loop {
             let pass = self.reading().await?;
             if !self.is_open_side(true) {
@@ -384,22 +420,27 @@ impl<R: Host> Image<R> {
             self.own().await?;
         }
     }
+
     /// True when a write needs neither the lock nor another answer before it.
     pub(crate) fn may_write_now(&self) -> bool {
         !self.is_read_only() && self.is_open_side(true) && (!self.needs_lock() || self.0.owner.is_held())
     }
+
     /// Gets the lock. EROFS when somebody has it by hand: that may last for ever.
     pub(crate) async fn own(&self) -> Result<(), Errno> {
         self.acquire().await.map_err(|e| if e == Errno::EBUSY { Errno::EROFS } else { e })
     }
+
     /// EROFS for an image that was opened to be read, and for a mirrored one that is not primary.
     pub(crate) fn check_writable(&self) -> Result<(), Errno> {
         if self.0.read_only || !self.is_open_side(false) { Err(Errno::EROFS) } else { Ok(()) }
     }
+
     /// Waits until nothing else is done with the image, and this client may change its bytes.
     pub(crate) async fn alone(&self) -> Result<Alone<'_>, Errno> {
         if self.is_read_only() { Err(Errno::EROFS) } else { self.alone_with_header().await }
     }
+
     /// The same for its description only. That may be changed even while a snapshot is read.
     pub(crate) async fn alone_with_header(&self) -> Result<Alone<'_>, Errno> {
         loop {
@@ -409,6 +450,7 @@ impl<R: Host> Image<R> {
             if !self.is_current() {
                 continue;
             }
+
             self.check_writable()?;
             if !self.needs_lock() || self.0.owner.is_held() {
                 return Ok(alone);
@@ -417,6 +459,7 @@ impl<R: Host> Image<R> {
             self.own().await?;
         }
     }
+
     /// Waits for all writes that were asked before. They are durable then, or the error of one is told.
     pub async fn flush(&self) -> Result<(), Errno> {
         self.0.flights.land().await;

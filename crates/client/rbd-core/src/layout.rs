@@ -39,29 +39,36 @@ impl Layout {
         if (unit == 0) != (count == 0) {
             return Err(Errno::EINVAL);
         }
+
         let size = 1u64 << order;
         let (unit, count) = if unit == 0 { (size, 1) } else { (unit, count) };
         if unit > size || !size.is_multiple_of(unit) || count > u64::from(u32::MAX) {
             return Err(Errno::EINVAL);
         }
+
         Ok(Layout { order, unit, count })
     }
+
     /// log2 of the objects' size.
     pub fn order(&self) -> u8 {
         self.order
     }
+
     /// Bytes of an object.
     pub fn object_size(&self) -> u64 {
         1 << self.order
     }
+
     /// Unit and count, as images keep them.
     pub fn stripe(&self) -> (u64, u64) {
         (self.unit, self.count)
     }
+
     /// True when each object has a range of the image.
     pub fn is_simple(&self) -> bool {
         self.count == 1
     }
+
     /// Objects of an image of this size.
     pub fn objects(&self, size: u64) -> u64 {
         let period = self.object_size() * self.count;
@@ -75,6 +82,7 @@ impl Layout {
     pub fn pieces(&self, offset: u64, length: u64) -> Vec<Extent> {
         self.extents(offset, length).collect()
     }
+
     /// The same one by one: a range may have billions.
     pub fn extents(self, offset: u64, length: u64) -> impl Iterator<Item = Extent> {
         let mut at = 0;
@@ -84,11 +92,13 @@ impl Layout {
             Some(piece)
         })
     }
+
     /// The piece of a range that lies in one object; none when it lies in several, or is empty.
     pub fn piece(&self, offset: u64, length: u64) -> Option<Extent> {
         let piece = self.first_piece(offset, length);
         (length > 0 && piece.length == length).then_some(piece)
     }
+
     /// The piece that a range begins with.
     fn first_piece(&self, offset: u64, length: u64) -> Extent {
         let size = self.object_size();
@@ -96,6 +106,7 @@ impl Layout {
         let width = if self.is_simple() { size } else { self.unit };
         let unit = offset / width;
         let inside = offset % width;
+
         let stripe = unit / self.count;
         let column = unit % self.count;
         let per_object = size / width;
@@ -125,6 +136,7 @@ impl Layout {
             }
             at += n;
         }
+
         ranges
     }
 }
@@ -151,6 +163,7 @@ mod tests {
                 }
                 assert_eq!(count, p.length);
             }
+
             assert_eq!(at, length);
             assert_eq!(l.piece(from, length), None);
             assert_eq!(l.piece(from, 100), l.pieces(from, 100).first().copied());
@@ -161,6 +174,7 @@ mod tests {
     fn objects_are_counted_as_stock_does_and_impossible_layouts_refused() {
         let l = Layout::new(22, 0, 0).unwrap();
         assert_eq!((l.objects(0), l.objects(1), l.objects(1 << 22), l.objects((1 << 22) + 1)), (0, 1, 1, 2));
+
         let l = Layout::new(22, 1 << 16, 4).unwrap();
         assert_eq!(
             (l.objects(1), l.objects(3 << 16), l.objects(16 << 20), l.objects((16 << 20) + 1)),

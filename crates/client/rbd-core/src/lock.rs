@@ -38,6 +38,7 @@ pub fn blocklist_name(addr: &EntityAddr) -> String {
 /// Shuts a client out of the cluster, by its [`blocklist_name`]. With 0 seconds the cluster sets the time.
 pub async fn shut_out(rados: &impl Rados, addr: &str, seconds: u64) -> Result<(), Errno> {
     let expire = if seconds == 0 { String::new() } else { format!(r#","expire":{seconds}.0"#) };
+
     // (Releases before 16 know the older word only.)
     for (prefix, op) in [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")] {
         let command = format!(r#"{{"prefix":"{prefix}","{op}":"add","addr":"{addr}"{expire}}}"#);
@@ -47,6 +48,7 @@ pub async fn shut_out(rados: &impl Rados, addr: &str, seconds: u64) -> Result<()
             e => return Err(Errno::new(-e)),
         }
     }
+
     rados.await_map(None).await;
     Ok(())
 }
@@ -69,6 +71,7 @@ impl<R: Host> Image<R> {
             tell_all(&image.0.pool, image.header_name(), notification).await;
         });
     }
+
     /// Says that the header changed, and waits until the others know.
     pub(crate) async fn tell_update(&self) {
         tell_all(&self.0.pool, self.header_name(), News::HeaderUpdated).await;
@@ -101,16 +104,19 @@ impl<R: Host> Image<R> {
     pub async fn acquire(&self) -> Result<(), Errno> {
         self.acquire_by(true).await
     }
+
     /// The same without asking another owner: EROFS while there is one.
     pub(crate) async fn acquire_if_free(&self) -> Result<(), Errno> {
         self.acquire_by(false).await.map_err(|e| if e == Errno::EBUSY { Errno::EROFS } else { e })
     }
+
     async fn acquire_by(&self, may_request: bool) -> Result<(), Errno> {
         let owner = &self.0.owner;
         let _one = owner.acquiring.enter_alone().await;
         if owner.held.get() {
             return Ok(());
         }
+
         loop {
             let cookie = format!("{COOKIE}{}", self.client_id().handle);
             match self.0.pool.lock_exclusive(self.header_name(), &lock(&cookie, TAG)).await {
@@ -122,6 +128,7 @@ impl<R: Host> Image<R> {
                 Err(e) => return Err(e),
             }
         }
+
         // Whoever had the lock may have changed anything.
         self.reload().await?;
         self.open_map().await?;
@@ -149,12 +156,14 @@ impl<R: Host> Image<R> {
         let Some(handle) = handle.filter(|_| info.kind == kind::EXCLUSIVE && info.tag == TAG) else {
             return Err(Errno::EBUSY);
         };
+
         if !may_request {
             return match self.is_alive(facts, handle).await? {
                 true => Err(Errno::EROFS),
                 false => self.break_dead(id, facts).await,
             };
         }
+
         let before = owner.releases.get();
         let request = News::Requested(self.client_id(), false).write();
         let (_, replies) = self.0.pool.notify(oid, request, NOTIFY).await;
@@ -200,9 +209,11 @@ impl<R: Host> Image<R> {
         self.rados().note(Note::Event, || {
             format!("image {}: the lock of {} at {addr} is broken", self.title(), id.entity)
         });
+
         if settings.blocklist_on_break {
             shut_out(self.rados(), &addr, settings.blocklist_seconds).await?;
         }
+
         match self.0.pool.break_lock(self.header_name(), LOCK, id).await {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
@@ -216,16 +227,19 @@ impl<R: Host> Image<R> {
         let _alone = self.0.io.enter_alone().await;
         self.drop_lock().await;
     }
+
     /// The same, when nothing else is done with the image.
     pub(crate) async fn drop_lock(&self) {
         let owner = &self.0.owner;
         if !owner.held.replace(false) {
             return;
         }
+
         owner.keep.set(false);
         self.rados().note(Note::Event, || format!("image {}: the lock goes", self.title()));
         self.close_map().await;
         let cookie = owner.cookie.take();
+
         // Without it, the others find out by themselves that we are gone.
         if self.0.pool.unlock(self.header_name(), LOCK, &cookie).await.is_ok() {
             self.tell(News::Released(self.client_id()));
@@ -238,6 +252,7 @@ impl<R: Host> Image<R> {
         if !owner.held.get() {
             return;
         }
+
         let new = format!("{COOKIE}{}", self.client_id().handle);
         let input = crate::header::input(|e| {
             e.versioned(1, 1, |e| {
@@ -248,11 +263,13 @@ impl<R: Host> Image<R> {
                 e.put(&new);
             });
         });
+
         match self.0.pool.call_write(self.header_name(), "lock", "set_cookie", &input).await {
             Ok(()) => *owner.cookie.borrow_mut() = new,
             Err(_) => self.lost(),
         }
     }
+
     /// Somebody took the lock away. The next write asks for it again.
     pub(crate) fn lost(&self) {
         if self.0.owner.held.replace(false) {
@@ -307,6 +324,7 @@ impl<R: Host> Image<R> {
             }
             _ => Bytes::new(),
         };
+
         self.0.changed.tell();
         let image = self.clone();
         self.rados().spawn(async move { image.reply(me.handle, notify, reply).await });
@@ -339,6 +357,7 @@ impl<R: Host> Image<R> {
             Some(Some(e)) => return response(Err(Errno::new(-e))),
             None => {}
         }
+
         while all.len() >= DONE_MAX {
             let oldest = all.iter().find(|(_, r)| r.is_some()).map(|(id, _)| *id);
             match oldest {
@@ -346,6 +365,7 @@ impl<R: Host> Image<R> {
                 None => return response(Err(Errno::EAGAIN)),
             }
         }
+
         all.insert(id, None);
         let image = self.clone();
         self.rados().spawn(async move {

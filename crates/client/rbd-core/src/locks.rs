@@ -13,6 +13,7 @@ impl<R: Host> Image<R> {
     pub async fn lockers(&self) -> Result<LockInfo, Errno> {
         self.0.pool.lock_info(self.header_name(), LOCK).await
     }
+
     /// Locks the image. With a tag, all who name the same one can have the lock at a time. EBUSY when
     /// somebody else has it.
     pub async fn lock_by_hand(&self, cookie: &str, tag: Option<&str>) -> Result<(), Errno> {
@@ -22,10 +23,12 @@ impl<R: Host> Image<R> {
             None => self.0.pool.lock_exclusive(self.header_name(), &lock).await,
         }
     }
+
     /// Lets go of the lock that was taken under that name. ENOENT when it was not.
     pub async fn unlock_by_hand(&self, cookie: &str) -> Result<(), Errno> {
         self.0.pool.unlock(self.header_name(), LOCK, cookie).await
     }
+
     /// Takes the lock away from a holder, and shuts it out of the cluster. ENOENT when it has none.
     pub async fn break_lock(&self, entity: EntityName, cookie: &str) -> Result<(), Errno> {
         let id = LockerId { entity, cookie: cookie.to_owned().into() };

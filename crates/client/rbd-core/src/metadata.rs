@@ -46,19 +46,23 @@ pub async fn get<R: Rados>(pool: &Pool<R>, object: &str, key: &str) -> Result<By
     let value = pool.call(object.to_owned(), "rbd", "metadata_get", &input(|e| e.put(key))).await?;
     denc::from_bytes(&value).map_err(|_| Errno::EIO)
 }
+
 /// Sets one value.
 pub async fn set<R: Rados>(pool: &Pool<R>, object: &str, key: &str, value: &[u8]) -> Result<(), Errno> {
     pool.operate(object.to_owned(), set_op(key, value)).await.map(drop)
 }
+
 /// Removes one value; ENOENT without it.
 pub async fn remove<R: Rados>(pool: &Pool<R>, object: &str, key: &str) -> Result<(), Errno> {
     get(pool, object, key).await?;
     pool.operate(object.to_owned(), remove_op(key)).await.map(drop)
 }
+
 fn set_op(key: &str, value: &[u8]) -> Op {
     let pairs: BTreeMap<String, Bytes> = [(key.to_owned(), Bytes::copy_from_slice(value))].into();
     Op::write().call("rbd", "metadata_set", &input(|e| e.put(&pairs)))
 }
+
 fn remove_op(key: &str) -> Op {
     Op::write().call("rbd", "metadata_remove", &input(|e| e.put(key)))
 }
@@ -68,15 +72,18 @@ impl<R: Host> Image<R> {
     pub async fn metadata(&self) -> Result<BTreeMap<String, Bytes>, Errno> {
         list(&self.0.pool, &self.header_name()).await
     }
+
     /// One value; ENOENT without it.
     pub async fn metadata_get(&self, key: &str) -> Result<Bytes, Errno> {
         get(&self.0.pool, &self.header_name(), key).await
     }
+
     /// Sets one value.
     pub async fn metadata_set(&self, key: &str, value: &[u8]) -> Result<(), Errno> {
         self.0.settings_stale.set(true);
         self.change_header(set_op(key, value)).await
     }
+
     /// Removes one value; ENOENT without it.
     pub async fn metadata_remove(&self, key: &str) -> Result<(), Errno> {
         self.metadata_get(key).await?;

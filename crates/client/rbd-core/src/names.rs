@@ -20,10 +20,12 @@ pub const MIRRORING: &str = "rbd_mirroring";
 pub fn id(name: &str) -> String {
     format!("rbd_id.{name}")
 }
+
 /// An image's header.
 pub fn header(id: &str) -> String {
     format!("rbd_header.{id}")
 }
+
 /// The object map of an image, or of a snapshot of it.
 pub fn object_map(id: &str, snap: SnapId) -> String {
     if snap == SnapId::HEAD {
@@ -32,10 +34,12 @@ pub fn object_map(id: &str, snap: SnapId) -> String {
         format!("rbd_object_map.{id}.{:016x}", snap.0)
     }
 }
+
 /// The start of the names of data objects that lie in their image's pool.
 pub fn prefix(id: &str) -> String {
     format!("rbd_data.{id}")
 }
+
 /// A data object.
 pub fn data(prefix: &str, object: u64) -> Bytes {
     // (Each read and write makes one. This takes a tenth of `format!`.)
@@ -46,6 +50,7 @@ pub fn data(prefix: &str, object: u64) -> Bytes {
     name.extend((0..16).rev().map(digit));
     name.into()
 }
+
 /// The header of an image of the old format.
 pub fn old_header(name: &str) -> String {
     format!("{name}.rbd")

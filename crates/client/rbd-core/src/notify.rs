@@ -22,14 +22,17 @@ pub struct ClientId {
     /// Cookie.
     pub handle: u64,
 }
+
 impl Encode for ClientId {
     fn encode(&self, e: &mut Encoder) {
         e.u64(self.gid);
         e.u64(self.handle);
     }
 }
+
 impl Decode for ClientId {
     const MIN_SIZE: usize = 16;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(ClientId { gid: d.u64()?, handle: d.u64()? })
     }
@@ -43,14 +46,17 @@ pub struct RequestId {
     /// Its number there.
     pub request: u64,
 }
+
 impl Encode for RequestId {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.client);
         e.u64(self.request);
     }
 }
+
 impl Decode for RequestId {
     const MIN_SIZE: usize = 24;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(RequestId { client: d.get()?, request: d.u64()? })
     }
@@ -214,12 +220,15 @@ fn encode_work(e: &mut Encoder, id: RequestId, work: &Work) {
 
 impl Decode for News {
     const MIN_SIZE: usize = 10;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("NotifyMessage", VERSION)?;
         let op = d.u32()?;
+
         // Before version 2, nobody said who it was.
         let client = |d: &mut Decoder<'_>| if v >= 2 { d.get() } else { Ok(ClientId::default()) };
         let namespace = |d: &mut Decoder<'_>| if v >= 6 { d.get() } else { Ok(SnapNamespace::default()) };
+
         // Since version 7 all work has a number.
         let late = |d: &mut Decoder<'_>| if v >= 7 { d.get().map(Some) } else { Ok(None) };
         let d = &mut d;
@@ -312,10 +321,12 @@ impl News {
             },
         }
     }
+
     /// From a notify's payload. An empty one is what the oldest clients send after a change.
     pub fn read(payload: &Bytes) -> Result<News, DencError> {
         if payload.is_empty() { Ok(News::HeaderUpdated) } else { denc::from_bytes(payload) }
     }
+
     /// A notify's payload.
     pub fn write(&self) -> Bytes {
         denc::to_bytes(self, Features::ALL)
@@ -381,6 +392,7 @@ mod tests {
                 assert!(News::read(&payload.slice(..n)).is_err());
             }
         }
+
         assert_eq!(News::read(&Bytes::new()).unwrap(), News::HeaderUpdated);
     }
 

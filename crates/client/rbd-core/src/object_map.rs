@@ -18,6 +18,7 @@ use types::{Errno, SnapId};
 
 /// A range that nobody else changes.
 struct Busy<'a>(&'a ObjectMap, Range<u64>);
+
 impl Drop for Busy<'_> {
     fn drop(&mut self) {
         let mut busy = self.0.busy.borrow_mut();
@@ -45,6 +46,7 @@ impl<R: Host> Image<R> {
         if !header.has(feature::OBJECT_MAP) {
             return Ok(());
         }
+
         let pool = &self.0.pool;
         let oid = self.map_name();
         if pool.lock_exclusive(oid.clone(), &lock()).await == Err(Errno::EBUSY) {
@@ -57,6 +59,7 @@ impl<R: Host> Image<R> {
             }
             pool.lock_exclusive(oid.clone(), &lock()).await?;
         }
+
         let wanted = header.layout.objects(header.size);
         let loaded = pool.call(oid, "rbd", "object_map_load", &[]).await;
         let mut bits = match loaded.and_then(|b| BitVector::decode(&b).map_err(|_| Errno::EIO)) {
@@ -67,14 +70,17 @@ impl<R: Host> Image<R> {
             }
             Err(e) => return Err(e),
         };
+
         if bits.count < wanted {
             // Somebody grew the image and died before the map's turn.
             self.distrust_map().await?;
             bits.resize(wanted, EXISTS);
         }
+
         *self.0.map.bits.borrow_mut() = Some(bits);
         Ok(())
     }
+
     /// Lets the map go.
     pub(crate) async fn close_map(&self) {
         if self.0.map.bits.take().is_some() {
@@ -82,6 +88,7 @@ impl<R: Host> Image<R> {
             let _ = self.0.pool.unlock(self.map_name(), LOCK, "").await;
         }
     }
+
     pub(crate) fn forget_map(&self) {
         self.0.map.bits.take();
     }
@@ -96,6 +103,7 @@ impl<R: Host> Image<R> {
             e.put(&SnapId::HEAD);
         });
         self.0.pool.operate(self.header_name(), op).await?;
+
         let mut header = (*self.header()).clone();
         header.flags |= bits;
         *self.0.header.borrow_mut() = std::rc::Rc::new(header);
@@ -124,8 +132,10 @@ impl<R: Host> Image<R> {
             is_new |= range.1;
             self.change_map(range.0, EXISTS, None).await?;
         }
+
         Ok(is_new)
     }
+
     /// These objects will be removed; [`Image::are_gone`] follows.
     pub(crate) async fn will_go(&self, objects: Range<u64>) -> Result<(), Errno> {
         match self.changing(objects, |state| matches!(state, EXISTS | CLEAN)).await {
@@ -133,6 +143,7 @@ impl<R: Host> Image<R> {
             None => Ok(()),
         }
     }
+
     /// These objects were removed.
     pub(crate) async fn are_gone(&self, objects: Range<u64>) -> Result<(), Errno> {
         match self.changing(objects, |state| state == PENDING).await {
@@ -156,6 +167,7 @@ impl<R: Host> Image<R> {
             if busy.iter().any(|b| b.start < range.end && range.start < b.end) {
                 return None;
             }
+
             busy.push(range.clone());
             let is_new = range.clone().any(|i| bits.get(i) == NONE);
             Some(Some((Busy(map, range), is_new)))
@@ -171,6 +183,7 @@ impl<R: Host> Image<R> {
             e.u8(new);
             e.put(&old);
         });
+
         match self.0.pool.operate(self.map_name(), op).await {
             Ok(_) => {}
             // Somebody else owns the image now.
@@ -180,6 +193,7 @@ impl<R: Host> Image<R> {
             }
             Err(_) => self.distrust_map().await?,
         }
+
         if let Some(bits) = self.0.map.bits.borrow_mut().as_mut() {
             for i in range {
                 let state = bits.get(i);
@@ -188,6 +202,7 @@ impl<R: Host> Image<R> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -196,6 +211,7 @@ impl<R: Host> Image<R> {
         if self.0.map.bits.borrow().is_none() {
             return Ok(());
         }
+
         let op = Op::write().assert_locked(&lock(), kind::EXCLUSIVE).rbd("object_map_resize", |e| {
             e.u64(objects);
             e.u8(NONE);
@@ -203,9 +219,11 @@ impl<R: Host> Image<R> {
         if self.0.pool.operate(self.map_name(), op).await.is_err() {
             self.distrust_map().await?;
         }
+
         if let Some(bits) = self.0.map.bits.borrow_mut().as_mut() {
             bits.resize(objects, NONE);
         }
+
         Ok(())
     }
 
@@ -225,6 +243,7 @@ impl<R: Host> Image<R> {
             e.u8(new);
             e.put(&old);
         });
+
         match self.0.pool.operate(names::object_map(&self.0.id, snap), op).await {
             Ok(_) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
@@ -240,6 +259,7 @@ impl<R: Host> Image<R> {
         if snap != SnapId::HEAD {
             return self.mark_in_snap(object, snap, new, (new == CLEAN).then_some(NONE)).await;
         }
+
         match self.changing(object..object + 1, |state| state == NONE || new == EXISTS && state != new).await
         {
             Some((range, _)) => self.change_map(range, new, None).await,
@@ -253,6 +273,7 @@ impl<R: Host> Image<R> {
         if !header.has(feature::OBJECT_MAP) {
             return Ok(());
         }
+
         let pool = &self.0.pool;
         let copied = match pool.read(self.map_name(), 0, 0).await {
             Ok(all) => pool.write_full(names::object_map(&self.0.id, snap), all).await,
@@ -261,13 +282,16 @@ impl<R: Host> Image<R> {
         if copied.is_err() {
             return self.distrust_map().await;
         }
+
         if !header.has(feature::FAST_DIFF) {
             return Ok(());
         }
+
         let op = Op::write().assert_locked(&lock(), kind::EXCLUSIVE).rbd("object_map_snap_add", |_| {});
         if pool.operate(self.map_name(), op).await.is_err() {
             return self.distrust_map().await;
         }
+
         if let Some(bits) = self.0.map.bits.borrow_mut().as_mut() {
             for i in 0..bits.count {
                 if bits.get(i) == EXISTS {
@@ -275,6 +299,7 @@ impl<R: Host> Image<R> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -284,6 +309,7 @@ impl<R: Host> Image<R> {
         if !header.has(feature::OBJECT_MAP) {
             return Ok(());
         }
+
         let pool = &self.0.pool;
         let oid = names::object_map(&self.0.id, snap);
         let next = header.snaps.keys().find(|s| **s > snap).copied().unwrap_or(SnapId::HEAD);
@@ -295,12 +321,14 @@ impl<R: Host> Image<R> {
                 }
                 Err(e) => Err(e),
             };
+
             match merged {
                 Ok(()) if next == SnapId::HEAD => self.reread_map().await?,
                 Ok(()) | Err(Errno::ENOENT) => {}
                 Err(_) => self.distrust_map().await?,
             }
         }
+
         match pool.remove(oid).await {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),
@@ -312,24 +340,29 @@ impl<R: Host> Image<R> {
         if !self.header().has(feature::OBJECT_MAP) {
             return Ok(());
         }
+
         let pool = &self.0.pool;
         let changed = self.fast_diff(snap).await.ok().flatten().unwrap_or_default();
         let written = async {
             let loaded =
                 pool.call(names::object_map(&self.0.id, snap), "rbd", "object_map_load", &[]).await?;
             let mut bits = BitVector::decode(&loaded).map_err(|_| Errno::EIO)?;
+
             // What has changed since the snapshot now differs from the later ones.
             for (object, change) in (0..bits.count).zip(changed) {
                 if change.is_some() && bits.get(object) == CLEAN {
                     bits.set(object, EXISTS);
                 }
             }
+
             pool.call_write(self.map_name(), "rbd", "object_map_save", &bits.encode(true)).await
         };
+
         let written = written.await;
         if written.is_err() {
             self.distrust_map().await?;
         }
+
         self.reread_map().await
     }
 
@@ -337,6 +370,7 @@ impl<R: Host> Image<R> {
         if self.0.map.bits.borrow().is_none() {
             return Ok(());
         }
+
         let loaded = self.0.pool.call(self.map_name(), "rbd", "object_map_load", &[]).await?;
         let bits = BitVector::decode(&loaded).map_err(|_| Errno::EIO)?;
         *self.0.map.bits.borrow_mut() = Some(bits);

@@ -29,6 +29,7 @@ impl<R: Host> Image<R> {
         for part in all(vec![of_pool, of_image]).await {
             own.extend(part.inspect_err(|_| self.0.settings_stale.set(true))?);
         }
+
         *self.0.own_options.borrow_mut() = own;
         self.0.settle();
         Ok(())
@@ -43,6 +44,7 @@ impl<R: Host> Inner<R> {
         if self.has_cache {
             self.cache.resize(settings.cache);
         }
+
         drop(self.settings.replace(Rc::new(settings)));
     }
 }

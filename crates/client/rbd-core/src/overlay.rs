@@ -22,6 +22,7 @@ impl Overlay {
         if bytes.is_empty() {
             return;
         }
+
         let end = at + bytes.len() as u64;
         while let Some((from, old)) = self.last_before(end).filter(|(from, old)| from + old.len() as u64 > at)
         {
@@ -33,8 +34,10 @@ impl Overlay {
                 self.0.insert(from, old.slice(..(at - from) as usize));
             }
         }
+
         self.0.insert(at, bytes);
     }
+
     fn last_before(&self, end: u64) -> Option<(u64, Bytes)> {
         self.0.range(..end).next_back().map(|(from, bytes)| (*from, bytes.clone()))
     }
@@ -49,6 +52,7 @@ impl Overlay {
             (a < b).then(|| (a, bytes.slice((a - at) as usize..(b - at) as usize)))
         })
     }
+
     /// All entries in order. Small ones that lie behind each other are one.
     pub fn joined(&self, small: usize) -> Vec<(u64, Bytes)> {
         let mut runs: Vec<(u64, Vec<&Bytes>, usize)> = Vec::with_capacity(self.0.len());
@@ -61,6 +65,7 @@ impl Overlay {
                 _ => runs.push((*at, vec![bytes], bytes.len())),
             }
         }
+
         let join = |(at, parts, length): (u64, Vec<&Bytes>, usize)| {
             if let [one] = parts[..] {
                 return (at, one.clone());
@@ -76,14 +81,17 @@ impl Overlay {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
     /// Bytes of all entries.
     pub fn length(&self) -> u64 {
         self.0.values().map(|b| b.len() as u64).sum()
     }
+
     /// The entries as pieces.
     pub fn pieces(self) -> Vec<Piece> {
         self.0.into_iter().map(|(at, bytes)| Piece { at, bytes }).collect()
     }
+
     /// Pieces of a range with these bytes over them.
     pub fn over(self, below: Vec<Piece>) -> Vec<Piece> {
         if self.is_empty() {

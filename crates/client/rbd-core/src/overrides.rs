@@ -73,6 +73,7 @@ pub async fn load<R: Rados>(pool: &Pool<R>, object: &str) -> Result<BTreeMap<Str
             page => page?,
         };
         let is_last = (page.len() as u64) < PAGE;
+
         for (key, value) in page {
             let Some(name) = key.strip_prefix(PREFIX).filter(|_| key > after) else { return Ok(own) };
             let value = String::from_utf8_lossy(&value);
@@ -81,11 +82,13 @@ pub async fn load<R: Rados>(pool: &Pool<R>, object: &str) -> Result<BTreeMap<Str
             }
             after = key;
         }
+
         if is_last {
             return Ok(own);
         }
     }
 }
+
 /// Those of a pool, whatever its namespace.
 pub async fn of_pool<R: Rados>(pool: &Pool<R>) -> Result<BTreeMap<String, String>, Errno> {
     load(&pool.in_namespace(""), names::INFO).await

@@ -20,6 +20,7 @@ pub fn fill(pieces: &[Piece], to: &mut [u8]) {
         at = from + p.bytes.len();
         to[from..at].copy_from_slice(&p.bytes);
     }
+
     to[at..].fill(0);
 }
 
@@ -31,6 +32,7 @@ pub fn join(mut pieces: Vec<Piece>, length: u64) -> Bytes {
     {
         return std::mem::take(&mut p.bytes);
     }
+
     let mut out = BytesMut::zeroed(length as usize);
     fill(&pieces, &mut out);
     out.freeze()
@@ -59,12 +61,14 @@ impl<R: Host> Image<R> {
         let _pass = self.reading().await?;
         let (offset, length) = self.image_range(offset, length)?;
         self.touch(false);
+
         let pieces = match self.volume() {
             None => self.pieces_of(offset, length).await?,
             Some(volume) => self.decrypted(&volume, offset, length).await?,
         };
         Ok((pieces, length))
     }
+
     /// The same in one piece.
     pub async fn read(&self, offset: u64, length: u64) -> Result<Bytes, Errno> {
         let (pieces, length) = self.read_pieces(offset, length).await?;
@@ -77,11 +81,13 @@ impl<R: Host> Image<R> {
         if let [one] = &extents[..] {
             return self.read_extent(*one).await;
         }
+
         let reads = extents.into_iter().map(|x| Box::pin(self.read_extent(x)) as Boxed<'_, _>);
         let mut pieces = Vec::new();
         for read in all(reads.collect()).await {
             pieces.append(&mut read?);
         }
+
         Ok(pieces)
     }
 
@@ -97,6 +103,7 @@ impl<R: Host> Image<R> {
         }
         self.read_stored(x).await.map(|stored| held.over(stored))
     }
+
     async fn read_stored(&self, x: Extent) -> Result<Vec<Piece>, Errno> {
         if self.migration_source().is_some() {
             let read: Boxed<'_, _> = Box::pin(self.read_migrating(x));
@@ -107,11 +114,13 @@ impl<R: Host> Image<R> {
         if self.snap() == SnapId::HEAD && self.is_absent(x.object) {
             return self.read_parent(x).await;
         }
+
         match self.read_own(x).await? {
             Some(pieces) => Ok(pieces),
             None => self.read_parent(x).await,
         }
     }
+
     /// An extent as its object has it; `None` without the object.
     pub(crate) async fn read_own(&self, x: Extent) -> Result<Option<Vec<Piece>>, Errno> {
         match bytes_of(self.rados().ask(self.read_request(&x)).await, x.length) {
@@ -128,6 +137,7 @@ impl<R: Host> Image<R> {
         let overlap = self.0.header.borrow().overlap_at(self.snap());
         self.read_through(&parent, overlap, x).await
     }
+
     /// The bytes that another image has in the place of an extent, up to `overlap`.
     pub(crate) async fn read_through(
         &self,
@@ -148,6 +158,7 @@ impl<R: Host> Image<R> {
             let (found, _) = read.await?;
             pieces.extend(found.into_iter().map(|p| Piece { at: x.at + inside + p.at, ..p }));
         }
+
         Ok(pieces)
     }
 
@@ -158,6 +169,7 @@ impl<R: Host> Image<R> {
         pieces.retain(|p| p.bytes.iter().any(|b| *b != 0));
         Ok(pieces)
     }
+
     /// True when an object, or a part of it, could come from the parent or from a migration's source.
     pub(crate) fn is_shared(&self, object: u64) -> bool {
         if self.migration_source_of(object).is_some() {
@@ -177,10 +189,12 @@ mod tests {
     fn pieces_are_joined_with_zeros_between_them() {
         let piece = |at, text: &'static str| Piece { at, bytes: text.into() };
         assert_eq!(join(vec![piece(1, "ab"), piece(5, "c")], 7), "\0ab\0\0c\0");
+
         let whole = Bytes::from_static(b"abc");
         let joined = join(vec![Piece { at: 0, bytes: whole.clone() }], 3);
         assert_eq!(joined.as_ptr(), whole.as_ptr(), "no copy");
         assert_eq!(join(Vec::new(), 2), "\0\0");
+
         let mut to = *b"xxxx";
         fill(&[piece(2, "yz")], &mut to);
         assert_eq!(&to, b"\0\0yz");

@@ -21,11 +21,13 @@ fn state_at(clones: &[ObjectClone], seq: SnapId, snaps: &[SnapId], at: SnapId, f
             (false, Some(min), Some(max)) => (*min, *max),
             _ => continue,
         };
+
         let first = snaps.iter().copied().find(|s| *s >= from).unwrap_or(SnapId::HEAD);
         if first <= at && at <= to {
             return if fast_diff && first != at { CLEAN } else { EXISTS };
         }
     }
+
     NONE
 }
 
@@ -37,6 +39,7 @@ impl<R: Host> Image<R> {
         let snaps: Vec<SnapId> = header.snaps.keys().copied().collect();
         let mut bits = BitVector::default();
         bits.resize(objects, NONE);
+
         let bits = RefCell::new(bits);
         let done = Cell::new(0);
         let data = self.0.data.borrow().clone();
@@ -51,6 +54,7 @@ impl<R: Host> Image<R> {
             progress(done.get(), objects);
             Ok(())
         };
+
         each(AT_ONCE, 0..objects, &work).await?;
         Ok(bits.into_inner())
     }
@@ -72,6 +76,7 @@ impl<R: Host> Image<R> {
             if !self.header().has(feature::OBJECT_MAP) {
                 return Err(Errno::EINVAL);
             }
+
             let bits = self.true_map(at, &progress).await?;
             let oid = names::object_map(&self.0.id, at);
             self.0.pool.call_write(oid, "rbd", "object_map_save", &bits.encode(true)).await?;
@@ -80,6 +85,7 @@ impl<R: Host> Image<R> {
                 self.reread_map().await?;
             }
         }
+
         self.tell_update().await;
         Ok(())
     }
@@ -92,6 +98,7 @@ impl<R: Host> Image<R> {
             if !self.header().has(feature::OBJECT_MAP) {
                 return Err(Errno::EINVAL);
             }
+
             let should = self.true_map(at, &progress).await?;
             let loaded =
                 self.0.pool.call(names::object_map(&self.0.id, at), "rbd", "object_map_load", &[]).await?;
@@ -102,15 +109,18 @@ impl<R: Host> Image<R> {
                 // A write that failed may have left no object.
                 is != should && !(at == SnapId::HEAD && is == EXISTS && should == NONE)
             };
+
             let wrong: Vec<u64> = (0..should.count).filter(is_wrong).collect();
             if !wrong.is_empty() {
                 self.flag_map(at, flag::OBJECT_MAP_INVALID | flag::FAST_DIFF_INVALID).await?;
             }
             wrong
         };
+
         if !wrong.is_empty() {
             self.tell_update().await;
         }
+
         Ok(wrong)
     }
 }
@@ -129,6 +139,7 @@ mod tests {
             size: 1,
         };
         let snaps = [2, 4, 6, 8].map(SnapId);
+
         // Made after snapshot 2, written between 6 and 8.
         let clones = [clone(6, &[6, 4]), clone(0, &[])];
         let all = |fast| [2, 4, 6, 8].map(|s| state_at(&clones, SnapId(6), &snaps, SnapId(s), fast));
@@ -136,6 +147,7 @@ mod tests {
         assert_eq!(all(false), [NONE, EXISTS, EXISTS, EXISTS]);
         assert_eq!(state_at(&clones, SnapId(6), &snaps, SnapId::HEAD, true), CLEAN);
         assert_eq!(state_at(&clones, SnapId(8), &snaps, SnapId::HEAD, true), EXISTS);
+
         // Removed after snapshot 6.
         assert_eq!(state_at(&clones[..1], SnapId(6), &snaps, SnapId::HEAD, true), NONE);
     }

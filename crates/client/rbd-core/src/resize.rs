@@ -25,6 +25,7 @@ impl<R: Host> Image<R> {
             }
             self.change_size(size, &progress).await?;
         }
+
         self.tell_update().await;
         Ok(())
     }
@@ -35,11 +36,13 @@ impl<R: Host> Image<R> {
         if size == header.size {
             return Ok(());
         }
+
         if size < header.size {
             // Nothing would record it, so the source's bytes would come back with the next growth.
             self.check_not_migrating()?;
             self.trim(size, progress).await?;
         }
+
         self.set_size(size).await
     }
 
@@ -50,11 +53,13 @@ impl<R: Host> Image<R> {
         if size > header.size {
             self.resize_map(objects).await?;
         }
+
         let op = self.guarded().rbd("set_size", |e| e.u64(size));
         self.0.pool.operate(self.header_name(), op).await?;
         if size < header.size {
             self.resize_map(objects).await?;
         }
+
         self.reload().await
     }
 
@@ -63,6 +68,7 @@ impl<R: Host> Image<R> {
         let header = self.header();
         let keep = header.layout.objects(size);
         let all = header.layout.objects(header.size);
+
         if !header.snaps.is_empty() {
             // Its snapshots still show what they share with the parent. They keep it when the image is
             // flattened.
@@ -70,6 +76,7 @@ impl<R: Host> Image<R> {
             each(AT_ONCE, keep..shared.max(keep), |object| self.flatten_object(object)).await?;
         }
         self.remove_all(keep..all, progress).await?;
+
         // An object that the end lies in is cut off there, or it would come back when the image grows.
         let period = header.layout.object_size() * header.layout.stripe().1;
         let end = size.next_multiple_of(period).min(header.size);
@@ -78,6 +85,7 @@ impl<R: Host> Image<R> {
                 self.write_tail(x.object, x.offset).await?;
             }
         }
+
         Ok(())
     }
 
@@ -85,6 +93,7 @@ impl<R: Host> Image<R> {
         if self.is_shared(object) {
             return self.write_object(object, |op| op.truncate(offset)).await;
         }
+
         self.will_exist(object..object + 1).await?;
         match self.change_object(object, Op::write().truncate(offset)).await {
             Err(Errno::ENOENT) => Ok(()),
@@ -101,6 +110,7 @@ impl<R: Host> Image<R> {
         let done = Cell::new(0);
         let all = objects.end.saturating_sub(objects.start);
         self.will_go(objects.clone()).await?;
+
         let work = async |object| {
             let removed = match self.is_absent(object) {
                 true => Ok(()),
@@ -120,11 +130,13 @@ impl<R: Host> Image<R> {
         let map = feature::OBJECT_MAP;
         let diff = feature::FAST_DIFF;
         let allowed = if on { lock | map | diff } else { lock | map | diff | feature::DEEP_FLATTEN };
+
         // As with librbd, the two are turned on and off together.
         let bits = if bits & (map | diff) != 0 { bits | map | diff } else { bits };
         if bits == 0 || bits & !allowed != 0 {
             return Err(Errno::EINVAL);
         }
+
         {
             let _alone = self.alone().await?;
             let header = self.header();
@@ -136,24 +148,29 @@ impl<R: Host> Image<R> {
             if new == header.features {
                 return Err(Errno::EINVAL);
             }
+
             if on && bits & map != 0 {
                 self.make_maps().await?;
             }
+
             let op = self.guarded().rbd("set_features", |e| {
                 e.u64(new);
                 e.u64(bits);
             });
             self.0.pool.operate(self.header_name(), op).await?;
+
             // New maps say that everything may exist, until they are rebuilt.
             let invalid = if bits & map != 0 { flag::OBJECT_MAP_INVALID } else { 0 }
                 | if bits & (map | diff) != 0 { flag::FAST_DIFF_INVALID } else { 0 };
             if invalid != 0 {
                 self.set_flags(if on { invalid } else { 0 }, invalid).await?;
             }
+
             if !on && bits & map != 0 {
                 self.forget_map();
                 self.remove_maps().await?;
             }
+
             self.reload().await?;
             if !on && bits & lock != 0 {
                 self.drop_lock().await;
@@ -161,6 +178,7 @@ impl<R: Host> Image<R> {
                 self.open_map().await?;
             }
         }
+
         self.tell_update().await;
         Ok(())
     }
@@ -176,6 +194,7 @@ impl<R: Host> Image<R> {
             });
             self.0.pool.operate(self.header_name(), op).await?;
         }
+
         Ok(())
     }
 
@@ -187,6 +206,7 @@ impl<R: Host> Image<R> {
             let oid = names::object_map(&self.0.id, snap);
             self.0.pool.call_write(oid, "rbd", "object_map_save", &bits.encode(true)).await?;
         }
+
         Ok(())
     }
 
@@ -197,6 +217,7 @@ impl<R: Host> Image<R> {
                 Err(e) => return Err(e),
             }
         }
+
         Ok(())
     }
 }

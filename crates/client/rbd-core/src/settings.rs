@@ -59,6 +59,7 @@ mod tests {
             };
             Settings::new(option).cache
         };
+
         assert_eq!(with(&[]), CacheSize { max_dirty: 24 << 20, after_flush: true });
         assert!(!with(&[("rbd_cache_writethrough_until_flush", "false")]).after_flush);
         assert_eq!(with(&[("rbd_cache", "false")]).max_dirty, 0);

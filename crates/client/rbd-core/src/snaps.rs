@@ -21,6 +21,7 @@ impl<R: Host> Image<R> {
     pub async fn snap_create(&self, name: &str) -> Result<(), Errno> {
         self.snap_create_in(name, &SnapNamespace::default()).await
     }
+
     pub(crate) async fn snap_create_in(&self, name: &str, namespace: &SnapNamespace) -> Result<(), Errno> {
         self.refresh().await?;
         if self.header().snap_named(name, namespace).is_ok() {
@@ -40,6 +41,7 @@ impl<R: Host> Image<R> {
             Err(e) => Err(e),
         };
         self.tell(News::Unquiesce(rest));
+
         let id = done?;
         self.tell_update().await;
         Ok(id)
@@ -71,6 +73,7 @@ impl<R: Host> Image<R> {
                 e.put(&id);
                 e.put(namespace);
             });
+
             match self.0.pool.operate(self.header_name(), add).await {
                 Ok(_) => {
                     self.snap_map(id).await?;
@@ -94,6 +97,7 @@ impl<R: Host> Image<R> {
         if !self.0.owner.is_held() {
             return Op::write();
         }
+
         let cookie = self.0.owner.cookie();
         let lock = rados_core::lock::Lock {
             name: LOCK.into(),
@@ -114,8 +118,10 @@ impl<R: Host> Image<R> {
             if snap.protection != protection::UNPROTECTED {
                 return Err(Errno::EBUSY);
             }
+
             let oid = self.header_name();
             let mut has_clones = snap.info.child_count > 0;
+
             // A peer that is reading the snapshot must see its end before its bytes go.
             let may_be_read = snap.info.namespace.kind == snap_ns::USER && !header.mirror_snaps().is_empty();
             if has_clones || may_be_read {
@@ -128,6 +134,7 @@ impl<R: Host> Image<R> {
                 self.reload().await?;
                 has_clones = self.header().snap(id).map_or(true, |s| s.info.child_count > 0);
             }
+
             if !has_clones {
                 if snap.info.namespace.kind == snap_ns::MIRROR {
                     self.remove_mirror_settings(id).await?;
@@ -137,12 +144,14 @@ impl<R: Host> Image<R> {
                 data.remove_snap_id(id).await?;
                 self.0.pool.operate(oid, self.guarded().rbd("snapshot_remove", |e| e.put(&id))).await?;
             }
+
             self.reload().await?;
             if let Some(parent) = header.parent.as_ref().filter(|_| self.header().parent.is_none()) {
                 // The image itself was flattened before: this was the last one that shared bytes.
                 crate::clone::detach_child(&self.0.pool, &self.0.id, parent).await?;
             }
         }
+
         self.tell_update().await;
         Ok(())
     }
@@ -159,6 +168,7 @@ impl<R: Host> Image<R> {
             }
             self.snap_remove(info.id).await?;
         }
+
         Ok(())
     }
 
@@ -191,6 +201,7 @@ impl<R: Host> Image<R> {
     pub async fn snap_protect(&self, name: &str) -> Result<(), Errno> {
         self.check_writable()?;
         self.refresh().await?;
+
         let header = self.header();
         let snap = header.user_snap(name)?;
         if !header.has(feature::LAYERING) {
@@ -199,6 +210,7 @@ impl<R: Host> Image<R> {
         if snap.protection == protection::PROTECTED {
             return Err(Errno::EBUSY);
         }
+
         self.change_header(Self::protect_op(snap.info.id, protection::PROTECTED)).await
     }
 
@@ -211,9 +223,11 @@ impl<R: Host> Image<R> {
         if snap.protection == protection::UNPROTECTED {
             return Err(Errno::EINVAL);
         }
+
         let id = snap.info.id;
         // From here on nobody makes another clone.
         self.change_header(Self::protect_op(id, protection::UNPROTECTING)).await?;
+
         let status = match self.old_clones(id).await {
             Ok(clones) if clones.is_empty() => protection::UNPROTECTED,
             _ => protection::PROTECTED,
@@ -239,6 +253,7 @@ impl<R: Host> Image<R> {
                 Err(e) => return Err(e),
             }
         }
+
         Ok(clones)
     }
 
@@ -248,14 +263,17 @@ impl<R: Host> Image<R> {
         if !self.is_read_only() && self.header().has(feature::EXCLUSIVE_LOCK) {
             self.acquire_if_free().await?;
         }
+
         {
             let _alone = self.alone().await?;
             let id = self.header().user_snap(name)?.info.id;
             self.rollback_alone(id, &progress).await?;
         }
+
         self.tell_update().await;
         Ok(())
     }
+
     /// The same when nothing else is done with the image.
     pub(crate) async fn rollback_alone(&self, id: SnapId, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
         self.check_not_migrating()?;
@@ -264,6 +282,7 @@ impl<R: Host> Image<R> {
         if size != header.size {
             self.change_size(size, progress).await?;
         }
+
         let all = header.layout.objects(size);
         let done = std::cell::Cell::new(0);
         let work = async |object| {
@@ -275,6 +294,7 @@ impl<R: Host> Image<R> {
             progress(done.get(), all);
             rolled
         };
+
         each(AT_ONCE, 0..all, &work).await?;
         self.rollback_map(id).await?;
         self.reload().await
@@ -288,6 +308,7 @@ impl<R: Host> Image<R> {
         let limit: u64 = denc::from_bytes(&limit).map_err(|_| Errno::EIO)?;
         Ok(Some(limit).filter(|l| *l != u64::MAX))
     }
+
     /// Limits the number of snapshots; `None` ends that.
     pub async fn set_snap_limit(&self, limit: Option<u64>) -> Result<(), Errno> {
         self.change_header(Op::write().rbd("snapshot_set_limit", |e| e.u64(limit.unwrap_or(u64::MAX)))).await

@@ -13,8 +13,10 @@ impl<R: Host> Image<R> {
         if !(4096..=self.header().layout.object_size()).contains(&piece) || !piece.is_power_of_two() {
             return Err(Errno::EINVAL);
         }
+
         let _alone = self.alone().await?;
         self.check_not_migrating()?;
+
         let header = self.header();
         let done = Cell::new(0);
         let all = header.layout.objects(header.size);
@@ -32,12 +34,14 @@ impl<R: Host> Image<R> {
     async fn sparsify_object(&self, object: u64, piece: u64) -> Result<(), Errno> {
         let data = self.0.data.borrow().clone();
         let name = self.object_name(object);
+
         // (Without the object nothing is written, and the map stays as it is.)
         match data.stat(name.clone()).await {
             Ok(_) => {}
             Err(Errno::ENOENT) => return Ok(()),
             Err(e) => return Err(e),
         }
+
         self.will_exist(object..object + 1).await?;
         let punch = Op::write().rbd("sparsify", |e| {
             e.u64(piece);
@@ -45,6 +49,7 @@ impl<R: Host> Image<R> {
         });
         data.operate(name.clone(), punch).await?;
         let (size, _) = op::stat(&data.operate(name, Op::read().stat()).await?.output(0))?;
+
         // An empty object still hides the parent's bytes.
         if size == 0 && !self.is_shared(object) {
             self.remove_objects(object..object + 1).await

@@ -56,6 +56,7 @@ pub struct Inside<R: Host> {
     pub(crate) image: Image<R>,
     pub(crate) flight: Option<u64>,
 }
+
 impl<R: Host> Inside<R> {
     /// A write of somebody who is inside already.
     pub fn one_more(image: &Image<R>) -> Inside<R> {
@@ -63,6 +64,7 @@ impl<R: Host> Inside<R> {
         Inside { image: image.clone(), flight: Some(image.0.flights.start()) }
     }
 }
+
 impl<R: Host> Drop for Inside<R> {
     fn drop(&mut self) {
         let image = &self.image.0;
@@ -176,6 +178,7 @@ impl Ownership {
     pub fn is_held(&self) -> bool {
         self.held.get()
     }
+
     /// The name of our hold.
     pub fn cookie(&self) -> String {
         self.cookie.borrow().clone()

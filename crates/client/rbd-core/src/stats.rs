@@ -29,6 +29,7 @@ impl Stats {
                 Err(e) => return Err(e),
             }
         }
+
         Ok(all)
     }
 
@@ -45,6 +46,7 @@ impl Stats {
 pub async fn images<R: Rados>(pool: &Pool<R>) -> Result<Stats, Errno> {
     Stats::of(pool, directory::list(pool).await?.into_values()).await
 }
+
 /// The images in its trash.
 pub async fn trash<R: Rados>(pool: &Pool<R>) -> Result<Stats, Errno> {
     Stats::of(pool, directory::trash(pool).await?.into_keys()).await

@@ -79,6 +79,7 @@ fn encoded(f: impl FnOnce(&mut Encoder)) -> Bytes {
     f(&mut e);
     e.finish()
 }
+
 fn sized(tag: u8, length: Option<u64>, f: impl FnOnce(&mut Encoder)) -> Bytes {
     encoded(|e| {
         e.u8(tag);
@@ -112,12 +113,14 @@ impl Record {
             Record::Unknown(tag, length) => sized(*tag, long(*length), |_| {}),
         }
     }
+
     /// The next record of a file.
     pub fn read(version: Version, from: &mut impl Read) -> io::Result<Record> {
         let tag = byte(from)?;
         if tag == b'e' {
             return Ok(Record::End);
         }
+
         let length = if version == Version::Two { number(from)? } else { 0 };
         Ok(match tag {
             b'f' => Record::From(name(from)?),
@@ -145,12 +148,14 @@ impl Property {
             Property::Unknown(tag, length) => sized(*tag, Some(*length), |_| {}),
         }
     }
+
     /// The next property of a file.
     pub fn read(from: &mut impl Read) -> io::Result<Property> {
         let tag = byte(from)?;
         if tag == b'E' {
             return Ok(Property::End);
         }
+
         let length = number(from)?;
         Ok(match tag {
             b'O' => Property::Order(number(from)?),
@@ -204,15 +209,18 @@ fn byte(from: &mut impl Read) -> io::Result<u8> {
     from.read_exact(&mut b)?;
     Ok(b[0])
 }
+
 /// A number of 64 bits.
 pub fn number(from: &mut impl Read) -> io::Result<u64> {
     let mut b = [0; 8];
     from.read_exact(&mut b)?;
     Ok(u64::from_le_bytes(b))
 }
+
 fn name(from: &mut impl Read) -> io::Result<String> {
     String::from_utf8(blob(from)?).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
 }
+
 fn blob(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     from.read_exact(&mut length)?;
@@ -220,6 +228,7 @@ fn blob(from: &mut impl Read) -> io::Result<Vec<u8>> {
     if length > NAME_MAX {
         return Err(io::Error::from(io::ErrorKind::InvalidData));
     }
+
     let mut bytes = vec![0; length];
     from.read_exact(&mut bytes)?;
     Ok(bytes)
@@ -231,6 +240,7 @@ pub fn runs(bytes: &[u8], piece: usize) -> Vec<(usize, usize, bool)> {
     if piece == 0 || bytes.is_empty() {
         return if bytes.is_empty() { Vec::new() } else { vec![(0, bytes.len(), false)] };
     }
+
     let mut runs = Vec::<(usize, usize, bool)>::new();
     let mut at = 0;
     for p in bytes.chunks(piece) {
@@ -242,6 +252,7 @@ pub fn runs(bytes: &[u8], piece: usize) -> Vec<(usize, usize, bool)> {
         }
         at = end;
     }
+
     runs
 }
 
@@ -259,6 +270,7 @@ pub(crate) fn changed_runs(old: &[u8], new: &[u8]) -> Vec<(usize, usize, bool)> 
             _ => runs.push((at, end, is_zero)),
         }
     }
+
     runs
 }
 
@@ -286,6 +298,7 @@ mod tests {
         let from = &mut &*EXPORTED;
         let mut written = IMAGE.to_vec();
         assert!(is_next(IMAGE, from).unwrap());
+
         loop {
             let p = Property::read(from).unwrap();
             written.extend_from_slice(&p.write());
@@ -294,14 +307,17 @@ mod tests {
             }
         }
         assert!(is_next(DIFFS, from).unwrap());
+
         let count = number(from).unwrap();
         assert!(is_next(Version::Two.banner(), from).unwrap());
         written.extend_from_slice(&[DIFFS, &count.to_le_bytes(), Version::Two.banner()].concat());
+
         let mut records = Vec::new();
         while !from.is_empty() {
             records.push(Record::read(Version::Two, from).unwrap());
             written.extend_from_slice(&records[records.len() - 1].write(Version::Two));
         }
+
         let expected = [
             Record::To("s1".into()),
             Record::Protected(false),

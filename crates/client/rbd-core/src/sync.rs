@@ -23,6 +23,7 @@ impl Signal {
         let waiting = self.0.take();
         waiting.into_iter().for_each(Waker::wake);
     }
+
     /// Waits until `poll` finds what it looks for.
     pub async fn until<T>(&self, mut poll: impl FnMut() -> Option<T>) -> T {
         poll_fn(|cx| match poll() {
@@ -56,6 +57,7 @@ impl Gate {
     pub async fn enter(&self) -> Pass<'_> {
         self.changed.until(|| self.enter_now().then(|| Pass(self))).await
     }
+
     /// The same if the gate is open. When it was, [`Gate::leave`] must follow.
     pub fn enter_now(&self) -> bool {
         let is_open = !self.alone.get() && self.wanting.get() == 0;
@@ -64,15 +66,18 @@ impl Gate {
         }
         is_open
     }
+
     /// Goes in for somebody who is inside already, even while new ones are kept out. [`Gate::leave`] must
     /// follow.
     pub fn enter_again(&self) {
         self.inside.set(self.inside.get() + 1);
     }
+
     /// True while somebody is in there alone.
     pub fn is_taken(&self) -> bool {
         self.alone.get()
     }
+
     /// Goes out again.
     pub fn leave(&self) {
         self.inside.set(self.inside.get() - 1);
@@ -80,6 +85,7 @@ impl Gate {
             self.changed.tell();
         }
     }
+
     /// Waits until all are out, and goes in alone.
     pub async fn enter_alone(&self) -> Alone<'_> {
         self.wanting.set(self.wanting.get() + 1);
@@ -94,17 +100,20 @@ impl Gate {
         self.changed.until(poll).await
     }
 }
+
 impl Drop for Pass<'_> {
     fn drop(&mut self) {
         self.0.leave();
     }
 }
+
 impl Drop for Alone<'_> {
     fn drop(&mut self) {
         self.0.alone.set(false);
         self.0.changed.tell();
     }
 }
+
 impl Drop for Wanting<'_> {
     fn drop(&mut self) {
         self.0.wanting.set(self.0.wanting.get() - 1);
@@ -119,6 +128,7 @@ pub struct Flights {
     flying: RefCell<BTreeSet<u64>>,
     landed: Signal,
 }
+
 /// A request under way.
 pub struct Flight<'a>(&'a Flights, u64);
 
@@ -127,6 +137,7 @@ impl Flights {
     pub fn begin(&self) -> Flight<'_> {
         Flight(self, self.start())
     }
+
     /// The same by its number. [`Flights::end`] must follow.
     pub fn start(&self) -> u64 {
         let id = self.next.get();
@@ -134,11 +145,13 @@ impl Flights {
         self.flying.borrow_mut().insert(id);
         id
     }
+
     /// It is over.
     pub fn end(&self, id: u64) {
         self.flying.borrow_mut().remove(&id);
         self.landed.tell();
     }
+
     /// Waits for all that began before.
     pub async fn land(&self) {
         let next = self.next.get();
@@ -146,6 +159,7 @@ impl Flights {
         self.landed.until(poll).await;
     }
 }
+
 impl Drop for Flight<'_> {
     fn drop(&mut self) {
         self.0.end(self.1);
@@ -160,17 +174,20 @@ impl<T> Default for Slot<T> {
         Slot(Rc::new((Cell::new(None), Signal::default())))
     }
 }
+
 impl<T> Clone for Slot<T> {
     fn clone(&self) -> Self {
         Slot(self.0.clone())
     }
 }
+
 impl<T> Slot<T> {
     /// Gives it.
     pub fn give(&self, value: T) {
         self.0.0.set(Some(value));
         self.0.1.tell();
     }
+
     /// Waits for it.
     pub async fn take(self) -> T {
         self.0.1.until(|| self.0.0.take()).await
@@ -210,11 +227,13 @@ where
                 let Some(item) = items.next() else { break };
                 running.push_back(Box::pin(work(item)));
             }
+
             // (All that ran may have ended at once, with more to do.)
             let before = running.len();
             if before == 0 {
                 return Poll::Ready(());
             }
+
             for _ in 0..before {
                 let Some(mut f) = running.pop_front() else { break };
                 match f.as_mut().poll(cx) {
@@ -222,12 +241,14 @@ where
                     Poll::Pending => running.push_back(f),
                 }
             }
+
             if running.len() == before {
                 return Poll::Pending;
             }
         }
     })
     .await;
+
     result
 }
 
@@ -236,11 +257,13 @@ pub trait GoOn {
     /// The error, if there is one.
     fn go_on(self) -> Result<(), Errno>;
 }
+
 impl GoOn for () {
     fn go_on(self) -> Result<(), Errno> {
         Ok(())
     }
 }
+
 impl GoOn for Result<(), Errno> {
     fn go_on(self) -> Result<(), Errno> {
         self
@@ -271,9 +294,11 @@ where
                 let Some(item) = items.next() else { break };
                 steps.push_back(Step::Runs(Box::pin(work(item))));
             }
+
             if steps.is_empty() {
                 return Poll::Ready(Ok(()));
             }
+
             for step in &mut steps {
                 if let Step::Runs(f) = step
                     && let Poll::Ready(result) = f.as_mut().poll(cx)
@@ -284,9 +309,11 @@ where
                     }
                 }
             }
+
             if !matches!(steps.front(), Some(Step::Done(_))) {
                 return Poll::Pending;
             }
+
             while let Some(step) = steps.pop_front() {
                 match step {
                     Step::Done(t) => {
@@ -336,19 +363,23 @@ mod tests {
         let Poll::Ready(first) = pin!(gate.enter()).poll(&mut cx) else { panic!("the gate is open") };
         let mut alone = Box::pin(gate.enter_alone());
         assert!(alone.as_mut().poll(&mut cx).is_pending());
+
         let mut second = Box::pin(gate.enter());
         assert!(second.as_mut().poll(&mut cx).is_pending(), "somebody wants to be alone");
         drop(first);
+
         let Poll::Ready(inside) = alone.as_mut().poll(&mut cx) else { panic!("all are out") };
         drop(alone);
         assert!(second.as_mut().poll(&mut cx).is_pending());
         drop(inside);
         assert!(second.as_mut().poll(&mut cx).is_ready());
+
         // One who gives up lets the others in.
         drop(second);
         let mut alone = Box::pin(gate.enter_alone());
         let third = pin!(gate.enter());
         assert!(third.poll(&mut cx).is_ready());
+
         drop(alone.as_mut().poll(&mut cx));
         drop(alone);
         assert!(pin!(gate.enter()).poll(&mut cx).is_ready());
@@ -365,18 +396,21 @@ mod tests {
                 if left == 0 { Poll::Ready(Ok(i)) } else { Poll::Pending }
             })
         };
+
         let mut reported = Vec::new();
         let tell = |i| {
             reported.push(i);
             if i == 7 { Err(Errno::EIO) } else { Ok(()) }
         };
         let mut all = Box::pin(in_order(3, 0..9, work, tell));
+
         let mut cx = Context::from_waker(Waker::noop());
         let result = loop {
             if let Poll::Ready(r) = all.as_mut().poll(&mut cx) {
                 break r;
             }
         };
+
         drop(all);
         assert_eq!((result, reported), (Err(Errno::EIO), (0..8).collect()));
     }
@@ -397,6 +431,7 @@ mod tests {
                     begun.set(begun.get() + 1);
                     most.set(most.get().max(running.get()));
                 }
+
                 polled += 1;
                 if polled < 3 {
                     cx.waker().wake_by_ref();
@@ -406,6 +441,7 @@ mod tests {
                 Poll::Ready(if i == 5 { Err(Errno::EIO) } else { Ok(()) })
             })
         };
+
         let drive = |f: &mut Boxed<'_, Result<(), Errno>>| {
             let mut cx = Context::from_waker(Waker::noop());
             loop {

@@ -37,10 +37,12 @@ impl<R: Host> Image<R> {
     pub async fn write(&self, offset: u64, bytes: Bytes) -> Result<(), Errno> {
         self.write_as(offset, bytes, false).await
     }
+
     /// Writes bytes that are durable then in any case.
     pub async fn write_through(&self, offset: u64, bytes: Bytes) -> Result<(), Errno> {
         self.write_as(offset, bytes, true).await
     }
+
     async fn write_as(&self, offset: u64, bytes: Bytes, through: bool) -> Result<(), Errno> {
         self.change(offset, bytes.len() as u64, EXTENTS_AT_ONCE, |image, x| {
             let part = bytes.slice(x.at as usize..(x.at + x.length) as usize);
@@ -48,6 +50,7 @@ impl<R: Host> Image<R> {
         })
         .await
     }
+
     async fn write_extent(&self, x: Extent, bytes: Bytes, through: bool) -> Result<(), Errno> {
         match self.volume() {
             None if !through && self.answers_early() => {
@@ -88,6 +91,7 @@ impl<R: Host> Image<R> {
                 }
                 (x.offset, x.length) = (from, to - from);
             }
+
             Box::pin(image.zero_extent(x))
         })
         .await
@@ -100,6 +104,7 @@ impl<R: Host> Image<R> {
             return Err(Errno::EINVAL);
         }
         let period = bytes.len() as u64;
+
         // All extents share one buffer, which grows with the longest.
         let buffer = RefCell::new(bytes.clone());
         let repeated = |x: &Extent, length: u64| {
@@ -111,6 +116,7 @@ impl<R: Host> Image<R> {
             }
             buffer.slice(start..end)
         };
+
         self.change(offset, length, AT_ONCE, |image, x| {
             if image.volume().is_some() || !x.length.is_multiple_of(period) {
                 return Box::pin(image.write_extent(x, repeated(&x, x.length), true));
@@ -135,6 +141,7 @@ impl<R: Host> Image<R> {
         if expected.len() != bytes.len() {
             return Err(plain(Errno::EINVAL));
         }
+
         let _flight = self.0.flights.begin();
         let _pass = self.writing().await.map_err(plain)?;
         let length = bytes.len() as u64;
@@ -142,17 +149,20 @@ impl<R: Host> Image<R> {
         if there < length {
             return Err(plain(Errno::EINVAL));
         }
+
         let extents = self.0.header.borrow().layout.pieces(offset, length);
         // One object makes it atomic.
         let [x] = extents[..] else { return Err(plain(Errno::EINVAL)) };
         if let Some(volume) = self.volume() {
             return self.write_clear(&volume, x, &bytes, Some(&expected)).await;
         }
+
         self.settled(x.object).await;
         self.will_exist(x.object..x.object + 1).await.map_err(plain)?;
         if self.is_shared(x.object) {
             self.copy_up(x.object).await.map_err(plain)?;
         }
+
         let object = self.object_name(x.object);
         let at = x.offset;
         let request =
@@ -176,6 +186,7 @@ impl<R: Host> Image<R> {
         let _pass = self.writing().await?;
         let (offset, length) = self.image_range(offset, length)?;
         self.touch(true);
+
         let layout = self.0.header.borrow().layout;
         match layout.piece(offset, length) {
             Some(one) => work(self, one).await,
@@ -186,6 +197,7 @@ impl<R: Host> Image<R> {
     pub(crate) fn object_name(&self, object: u64) -> Bytes {
         names::data(&self.0.header.borrow().prefix, object)
     }
+
     pub(crate) async fn change_object(&self, object: u64, op: Op) -> Result<(), Errno> {
         let request = self.0.data.borrow().request(self.object_name(object), op);
         self.rados().ask(request).await.checked().map(drop)
@@ -198,6 +210,7 @@ impl<R: Host> Image<R> {
         if self.migration_source().is_some() && Box::pin(self.write_migrating(object, &op)).await? {
             return Ok(());
         }
+
         if self.is_shared(object) {
             // It is there, or gets the parent's bytes in the same step.
             let guarded =
@@ -207,8 +220,10 @@ impl<R: Host> Image<R> {
                 done => done,
             };
         }
+
         self.change_object(object, self.hinted(may_be_new, op)).await
     }
+
     /// A change of an object. If that may be new, the OSD hears how large it will be.
     pub(crate) fn hinted(&self, may_be_new: bool, op: Op) -> Op {
         if !may_be_new {
@@ -235,6 +250,7 @@ impl<R: Host> Image<R> {
         if header.snaps.is_empty() || pieces.is_empty() {
             return self.change_object(object, Op { ops: [copy.ops, op.ops].concat(), ..copy }).await;
         }
+
         // The snapshots shall have the bytes, too: so they are written as if there was no snapshot yet.
         self.mark_in_snaps(object).await?;
         let mut request = self.0.data.borrow().request(self.object_name(object), copy);
@@ -249,6 +265,7 @@ impl<R: Host> Image<R> {
         if !header.has(feature::OBJECT_MAP) {
             return Ok(());
         }
+
         let mut state = object_state::EXISTS;
         for (id, snap) in header.snaps.iter().filter(|(_, s)| s.overlap.is_some()) {
             if object >= header.layout.objects(snap.info.image_size) {
@@ -260,6 +277,7 @@ impl<R: Host> Image<R> {
                 state = object_state::CLEAN;
             }
         }
+
         Ok(())
     }
 
@@ -276,6 +294,7 @@ impl<R: Host> Image<R> {
         if x.length == size && !is_shared {
             return self.remove_objects(x.object..x.object + 1).await;
         }
+
         if x.length == size {
             // Without bytes, but there: the parent's do not show through.
             return self.empty_object(x.object).await;
@@ -283,12 +302,14 @@ impl<R: Host> Image<R> {
         if let Some(volume) = self.volume() {
             return self.write_clear_zeros(&volume, x).await;
         }
+
         let ends = x.offset + x.length == size;
         let change = |op: Op| if ends { op.truncate(x.offset) } else { op.zero(x.offset, x.length) };
         if is_shared {
             return self.write_object(x.object, change).await;
         }
         self.will_exist(x.object..x.object + 1).await?;
+
         // (Neither makes an object that is not there.)
         match self.change_object(x.object, change(Op::write())).await {
             Err(Errno::ENOENT) => Ok(()),
@@ -314,6 +335,7 @@ impl<R: Host> Image<R> {
                 Err(e) => return Err(e),
             }
         }
+
         self.are_gone(objects).await
     }
 
@@ -324,16 +346,19 @@ impl<R: Host> Image<R> {
         if self.is_read_only() || self.snap() != SnapId::HEAD {
             return;
         }
+
         let now = self.rados().now();
         let (read, written) = self.0.touched.get();
         let last: Utime = if writes { written } else { read };
         if now.since(last) < TOUCH {
             return;
         }
+
         self.0.touched.set(if writes { (read, now) } else { (now, written) });
         let method = if writes { "set_modify_timestamp" } else { "set_access_timestamp" };
         let pool = self.0.pool.clone();
         let header = self.header_name();
+
         // (Nothing depends on it.)
         self.rados().spawn(async move {
             let _ = pool.call_write(header, "rbd", method, &[]).await;

@@ -55,6 +55,7 @@ impl Presence {
                 Err(Errno::EBUSY) => {}
                 Err(e) => return Err(e),
             }
+
             for (holder, facts) in pool.lock_info(OBJECT, LOCK).await?.lockers {
                 if pool.watchers(OBJECT).await?.iter().any(|watcher| watcher.name == holder.entity) {
                     return Ok(false);

@@ -53,10 +53,12 @@ impl Args {
         conf.read_optional_file(self.conf.as_deref())?;
         conf.read_env()?;
         self.keyring.iter().try_for_each(|file| conf.set("keyring", file))?;
+
         // `debug_rbd` would log each image that is opened.
         for (name, value) in [("log_file", ""), ("debug_rbd", "0")] {
             conf.set(name, value)?;
         }
+
         Ok(conf)
     }
 }
@@ -66,12 +68,14 @@ async fn report(conf: Conf, id: String, instance: u64, board: StatusByPool, leav
     let mut metadata = runtime::host::metadata();
     let daemon = instance.to_string();
     metadata.extend([("id".into(), id), ("instance_id".into(), daemon.clone())]);
+
     let service = || Service {
         service: "rbd-mirror".into(),
         daemon: daemon.clone(),
         metadata: metadata.clone(),
         status: [("json".into(), json!(*board.borrow()).to_string())].into(),
     };
+
     loop {
         if let Ok(tell_client) = conf.teller().await
             && tell_client.report(service, &leaves).await
@@ -99,6 +103,7 @@ async fn follow_pools(local: &Local, job: &Job, tasks: &mut BTreeMap<PoolId, Joi
                 tasks.insert(*id, spawn_local(pool::serve(job.clone(), *id)));
             }
         }
+
         sleep(job.interval).await;
     }
 }
@@ -116,12 +121,14 @@ async fn run(args: Args) -> anyhow::Result<()> {
         local = Local::connect(&conf) => local.context("cannot log in")?,
         () = service.stopped() => return Ok(()),
     };
+
     let limit =
         conf.get("rbd_mirror_concurrent_image_syncs").and_then(|text| text.parse().ok()).unwrap_or(1usize);
     let (stop, stopping) = tokio::sync::watch::channel(false);
     let board = StatusByPool::default();
     let leaves = Rc::new(Notify::new());
     let mut tasks = BTreeMap::new();
+
     let reporter =
         spawn_local(report(conf.clone(), args.id, local.global_id(), board.clone(), leaves.clone()));
     let slots = Rc::new(Semaphore::new(limit.clamp(1, 1024)));
@@ -130,6 +137,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
         () = follow_pools(&local, &job, &mut tasks) => {}
         () = service.stopped() => {}
     }
+
     stop.send_replace(true);
     leaves.notify_one();
     drop(timeout(LEAVE, futures_util::future::join_all(tasks.into_values().chain([reporter]))).await);

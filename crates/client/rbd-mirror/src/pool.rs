@@ -77,6 +77,7 @@ async fn source(pool: &Pool<Local>) -> Result<Option<(Peer, site::Attributes)>, 
         Err(Errno::ENOENT) => site::Attributes::new(),
         found => found?,
     };
+
     // The rest changes as the peer's own daemon comes by.
     Ok(Some((Peer { uuid: peer.uuid, site: peer.site, client: peer.client, ..Peer::default() }, login)))
 }
@@ -102,11 +103,13 @@ impl Session<'_> {
                         .await;
                 }
             };
+
             let replayed = tokio::select! {
                 replayed = link.replay(global, &tell) => replayed,
                 never = show => never,
             };
             drop(slot);
+
             match replayed {
                 Ok(None) => {}
                 Ok(Some(report)) => return report,
@@ -123,10 +126,12 @@ impl Session<'_> {
             None => None,
         };
         drop(permit);
+
         let last = self.images.borrow().get(&key).and_then(|image| image.last.clone());
         let holds = |(report, last_version, at): &(Report, _, Instant)| {
             report.is_settled && *last_version == version && at.elapsed() < self.job.interval * RECHECK
         };
+
         let mut now = last.clone();
         if !last.as_ref().is_some_and(holds) {
             let mut report = self.work(&link, &key.1).await;
@@ -138,6 +143,7 @@ impl Session<'_> {
             }
             now = Some((report, version, Instant::now()));
         }
+
         self.images.borrow_mut().insert(key, Tracked { is_running: false, last: now });
     }
 
@@ -150,6 +156,7 @@ impl Session<'_> {
                 all.push(name);
             }
         }
+
         Ok(all)
     }
 
@@ -177,6 +184,7 @@ impl Session<'_> {
             all.extend(local.into_values().map(|global| ((name.clone(), global), None)));
             all.extend(remote.into_iter().map(|(id, global)| ((name.clone(), global), Some(id))));
         }
+
         Ok(all)
     }
 
@@ -195,6 +203,7 @@ impl Session<'_> {
         for name in &namespaces {
             watches.push(self.attend(name).await?);
         }
+
         let (sender, mut begun) = tokio::sync::mpsc::unbounded_channel();
         let rounds = async {
             while source(&self.link.local).await?.as_ref() == Some(peer)
@@ -210,6 +219,7 @@ impl Session<'_> {
                         drop(sender.send(self.check_image(key, remote_id)));
                     }
                 }
+
                 post(self.job, &self.link.local, true, self.callouts());
                 if timeout(self.job.interval, self.changed.notified()).await.is_ok() {
                     let mut images = self.images.borrow_mut();
@@ -219,8 +229,10 @@ impl Session<'_> {
                         .for_each(|(report, ..)| report.is_settled = false);
                 }
             }
+
             Ok::<(), Errno>(())
         };
+
         let checks =
             futures_util::stream::poll_fn(|cx| begun.poll_recv(cx)).for_each_concurrent(None, |poll| poll);
         let removals = async {
@@ -233,6 +245,7 @@ impl Session<'_> {
                 sleep(self.job.interval * RECHECK).await;
             }
         };
+
         tokio::select! {
             ended = rounds => ended.context("a site does not answer"),
             Some(cause) = watches.next() => Err(anyhow!("a site has dropped this daemon: {cause}")),
@@ -248,6 +261,7 @@ async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Re
         if records::mode(pool).await? == PoolMode::Disabled {
             return Ok(false);
         }
+
         if let Some(peer @ (Peer { site: name, client, .. }, login)) = &source(pool).await?
             && candidate.lead().await?
         {
@@ -264,6 +278,7 @@ async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Re
                     continue;
                 }
             };
+
             tracing::info!("pool {}: copying from {name}", pool.id.0);
             let session = Session {
                 job,
@@ -274,6 +289,7 @@ async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Re
             };
             return session.run(peer).await.with_context(|| format!("peer {name}")).map(|()| true);
         }
+
         post(job, pool, false, Vec::new());
         sleep(job.interval).await;
     }
@@ -286,15 +302,18 @@ async fn live(job: &Job, id: PoolId) -> anyhow::Result<bool> {
     if pool.rados.map().pool(id).is_none() {
         return Ok(false);
     }
+
     let candidate = Presence::of_candidate(&pool).await?;
     let ended = tokio::select! {
         ended = lead(job, &pool, &candidate) => ended,
         cause = candidate.listen(|| ()) => Err(anyhow!("the cluster has dropped this daemon: {cause}")),
         _ = stopping.wait_for(|stops| *stops) => Ok(false),
     };
+
     if let Err(e) = &ended {
         post(job, &pool, false, vec![callout(format!("{e:#}"))]);
     }
+
     // Without it, the next leader waits for the watch's timeout.
     drop(timeout(job.interval, candidate.end()).await);
     ended

@@ -16,6 +16,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (Some(pool), Some(data)) = (args.next(), args.next()) else {
         return Err("usage: images POOL DATA_POOL".into());
     };
+
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
         tokio::spawn(async move { tour(&pool, &data).await.map_err(|e| e.to_string()) }).await??;
         println!("all is well");
@@ -96,15 +97,18 @@ async fn shrink_and_flatten(pool: &Pool<Cluster>, parent: &Image) -> Result<(), 
             i.clone_to("before", &pool, "child", &Create::default(), 0).await
         })
         .await?;
+
     let child = Image::open(pool, "child", &Open::default()).await?;
     child.snapshot("whole").await?;
     child.resize(MIB).await?;
     child.with(async |i| i.flatten(|_, _| ()).await).await?;
+
     let old = Image::open(pool, "child", &Open { snap: Some("whole".into()), ..Open::default() }).await?;
     assert_eq!(old.read(5 * MIB, 2).await?, "xx");
     old.close().await?;
     child.with(async |i| i.snap_rollback("whole", |_, _| ()).await).await?;
     assert_eq!(child.read(5 * MIB, 2).await?, "xx");
+
     let id = child.with(async |i| Ok(i.snaps().await?[0].info.id)).await?;
     child.with(async move |i| i.snap_remove(id).await).await?;
     child.close().await?;
@@ -118,15 +122,18 @@ async fn with_data_pool(pool: &Pool<Cluster>, data: &Pool<Cluster>) -> Result<()
         data.remove_snap_id(used).await?;
         used = data.create_snap_id().await?;
     }
+
     data.remove_snap_id(used).await?;
     rbd::create(pool, "apart", 8 * MIB, &Create { data_pool: Some(data.id), ..Create::default() }).await?;
     let disk = Image::open(pool, "apart", &Open::default()).await?;
     disk.write(0, "old".into()).await?;
     disk.snapshot("s").await?;
     disk.write(0, "new".into()).await?;
+
     let old = Image::open(pool, "apart", &Open { snap: Some("s".into()), ..Open::default() }).await?;
     assert_eq!((old.read(0, 3).await?, disk.read(0, 3).await?), ("old".into(), "new".into()));
     old.close().await?;
+
     let id = disk.with(async |i| Ok(i.snaps().await?[0].info.id)).await?;
     assert!(id > used, "{id} is not the data pool's");
     disk.with(async move |i| i.snap_remove(id).await).await?;

@@ -22,6 +22,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let a: Vec<String> = std::env::args().collect();
     let [_, pool, name, what, bytes, depth, seconds] = &a[..] else { return Err("see the source".into()) };
     let bytes: u64 = bytes.parse()?;
+
     let depth: u64 = depth.parse()?;
     let writes = what == "write";
     let time = Duration::from_secs(seconds.parse()?);
@@ -36,6 +37,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             }
             image.close().await?;
         }
+
         let image = Image::open(&pool, name, &Open::default()).await?;
         let began = Instant::now();
         let before = cpu();
@@ -59,14 +61,17 @@ fn main() -> Result<(), Box<dyn Error>> {
                         }
                         count.set(count.get() + 1);
                     }
+
                     Ok::<(), rados::Errno>(())
                 }));
             }
+
             for t in tasks {
                 t.await.map_err(|_| rados::Errno::EIO)??;
             }
             Ok(count.get())
         });
+
         let done = done.await?;
         let seconds = began.elapsed().as_secs_f64();
         let used = cpu() - before;

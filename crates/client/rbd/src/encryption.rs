@@ -54,6 +54,7 @@ async fn heavy<T: Send + 'static>(
     };
     tokio::task::spawn_blocking(run).await.unwrap_or(Err(Errno::EIO))
 }
+
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, |n| n.get().min(THREADS))
 }
@@ -95,6 +96,7 @@ pub async fn load_layers(image: &LocalImage, layers: Vec<Layer>) -> Result<(), E
     if layers.len() > chain.len() {
         return Err(Errno::EINVAL);
     }
+
     let mut layers = chain.iter().zip(layers);
     let (_, own) = layers.next().ok_or(Errno::EINVAL)?;
     let volume = unlock(image, own).await?;
@@ -103,6 +105,7 @@ pub async fn load_layers(image: &LocalImage, layers: Vec<Layer>) -> Result<(), E
             return Err(Errno::EOPNOTSUPP);
         }
     }
+
     image.set_volume(volume).await
 }
 
@@ -120,6 +123,7 @@ async fn unlock(image: &LocalImage, Layer { version, passphrase }: Layer) -> Res
     if version.is_some_and(|version| version != header.version) {
         return Err(Errno::EINVAL);
     }
+
     let passphrase = Arc::new(passphrase);
     for slot in header.slots.clone() {
         let area = header.area(&slot);
@@ -130,6 +134,7 @@ async fn unlock(image: &LocalImage, Layer { version, passphrase }: Layer) -> Res
             return Ok(volume);
         }
     }
+
     Err(Errno::EPERM)
 }
 
@@ -147,6 +152,7 @@ pub async fn format(
     };
     let new = New { version, key_size, align: image.header().layout.object_size() };
     image.check_encryptable(new.data_offset())?;
+
     let made = heavy(move || {
         let mut random = |to: &mut [u8]| getrandom::fill(to).expect("the system has random bytes");
         new.make(work(version, key_size)?, &passphrase, &mut random)
@@ -168,6 +174,7 @@ fn time(cost: Cost, key_size: usize) -> Result<Duration, LuksError> {
 /// So much work that a key takes the time that it should.
 fn work(version: Version, key_size: usize) -> Result<Work, LuksError> {
     let pbkdf2 = |rounds| Cost::Pbkdf2 { hash: Hash::Sha256, rounds };
+
     // Enough rounds to be measured.
     let mut tried = ROUNDS_MIN;
     let mut took = Duration::ZERO;
@@ -175,6 +182,7 @@ fn work(version: Version, key_size: usize) -> Result<Work, LuksError> {
         tried *= 4;
         took = time(pbkdf2(tried), key_size)?;
     }
+
     let rounds = |wanted: Duration| {
         let rounds = f64::from(tried) * wanted.as_secs_f64() / took.as_secs_f64();
         (rounds as u32).max(ROUNDS_MIN)
@@ -191,6 +199,7 @@ fn argon2(key_size: usize) -> Result<Cost, LuksError> {
     let cost = |memory, passes| Cost::Argon2 { id: true, passes, memory, lanes: threads() as u32 };
     let least = *MEMORY.start();
     let pass = time(cost(least, PASSES), key_size)? / PASSES;
+
     // Passes over the least memory that the time allows.
     let passes = KEY_TIME.as_secs_f64() / pass.as_secs_f64();
     let most = (rustix::system::sysinfo().totalram / 2 / 1024).min((*MEMORY.end()).into()) as u32;

@@ -64,6 +64,7 @@ impl Image {
         let open = async move |local| LocalImage::open(&there(local), &name, &how).await;
         Resident::make(&pool.rados, open).await.unwrap_or(Err(Errno::ESHUTDOWN)).map(Image)
     }
+
     /// Opens an image by its id.
     pub async fn open_id(pool: &Pool<Cluster>, id: &str, how: &Open) -> Result<Image, Errno> {
         let there = on_thread(pool);
@@ -72,10 +73,12 @@ impl Image {
         let open = async move |local| LocalImage::open_id(&there(local), &id, &how).await;
         Resident::make(&pool.rados, open).await.unwrap_or(Err(Errno::ESHUTDOWN)).map(Image)
     }
+
     /// The image on its thread, for all that has no method here.
     pub fn resident(&self) -> &Resident<LocalImage> {
         &self.0
     }
+
     /// Does something with the image, on its thread.
     pub async fn with<T, F>(&self, work: impl FnOnce(LocalImage) -> F + Send + 'static) -> Result<T, Errno>
     where
@@ -89,31 +92,38 @@ impl Image {
     pub async fn size(&self) -> Result<u64, Errno> {
         self.with(async |i| i.refresh().await.map(|()| i.size())).await
     }
+
     /// Reads a range, cut off where the image ends.
     pub async fn read(&self, offset: u64, length: u64) -> Result<Bytes, Errno> {
         self.with(async move |i| i.read(offset, length).await).await
     }
+
     /// Writes bytes. They are durable when this ends, unless the image was opened with a cache.
     pub async fn write(&self, offset: u64, bytes: Bytes) -> Result<(), Errno> {
         self.with(async move |i| i.write(offset, bytes).await).await
     }
+
     /// Writes zeros.
     pub async fn write_zeroes(&self, offset: u64, length: u64) -> Result<(), Errno> {
         self.with(async move |i| i.write_zeroes(offset, length).await).await
     }
+
     /// Waits for all writes that were asked before.
     pub async fn flush(&self) -> Result<(), Errno> {
         self.with(async |i| i.flush().await).await
     }
+
     /// Changes the size.
     pub async fn resize(&self, size: u64) -> Result<(), Errno> {
         self.with(async move |i| i.resize(size, true, |_, _| ()).await).await
     }
+
     /// Takes a snapshot.
     pub async fn snapshot(&self, name: &str) -> Result<(), Errno> {
         let name = name.to_owned();
         self.with(async move |i| i.snap_create(&name).await).await
     }
+
     /// Lets the lock go, and ends the watch.
     pub async fn close(&self) -> Result<(), Errno> {
         self.with(async |i| i.close().await).await

@@ -24,12 +24,14 @@ pub async fn connect(
         let file = format!("/etc/ceph/{site}.conf");
         conf.read_file(Some(&file)).map_err(|_| failed(Errno::ENOENT, "the peer has no mon_host"))?;
     }
+
     let login = attributes.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let limits = ["client_mount_timeout", "rados_mon_op_timeout", "rados_osd_op_timeout"];
     let login = login.filter(|(name, _)| ["mon_host", "key"].contains(name));
     for (name, value) in login.chain(limits.map(|name| (name, PEER_SECONDS))) {
         conf.set(name, value).map_err(|_| failed(Errno::EINVAL, "the peer's mon_host or key is bad"))?;
     }
+
     let remote = Local::connect(&conf).await.map_err(|e| match e.errno() {
         errno @ (Errno::EACCES | Errno::EPERM) => failed(errno, "the peer refuses our key"),
         errno => failed(errno, "the peer's monitors cannot be reached"),

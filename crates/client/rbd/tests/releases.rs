@@ -40,6 +40,7 @@ fn the_list_of_each_release_is_compiled() {
     let compiled = include_str!("../../../../tests/releases/rust-api.txt");
     let releases =
         include_str!("../../../../tests/releases/releases.txt").lines().filter(|l| !l.starts_with('#'));
+
     // The first release had no such crates.
     for number in releases.skip(1).filter_map(|line| line.split(' ').next()) {
         assert!(compiled.contains(&format!("\"{number}/rust-api.txt\"")), "{number} is not compiled");

@@ -9,18 +9,22 @@ use std::marker::PhantomData;
 /// In a request it may be left out or null. In a response `None` is null.
 impl<T: Wire> Wire for Option<T> {
     type Value = Option<T::Value>;
+
     fn schema(minor: Minor) -> Json {
         json!({"anyOf": [T::schema(minor), {"type": "null"}]})
     }
 }
+
 impl<T: Parse> Parse for Option<T> {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         T::parse(json, minor).map(Some)
     }
+
     fn absent(_: Minor) -> Option<Self::Value> {
         Some(None)
     }
 }
+
 impl<T: Render> Render for Option<T> {
     fn render(value: Self::Value, minor: Minor) -> Json {
         value.map_or(Json::Null, |value| T::render(value, minor))
@@ -32,17 +36,21 @@ pub struct Nullable<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Nullable<T> {
     type Value = Option<Option<T::Value>>;
+
     fn schema(minor: Minor) -> Json {
         Option::<T>::schema(minor)
     }
 }
+
 impl<T: Parse> Parse for Nullable<T> {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         Option::<T>::parse(json, minor).map(Some)
     }
+
     fn absent(_: Minor) -> Option<Self::Value> {
         Some(None)
     }
+
     fn null(_: Minor) -> Option<Self::Value> {
         Some(Some(None))
     }
@@ -53,17 +61,21 @@ pub struct NonNull<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for NonNull<T> {
     type Value = Option<T::Value>;
+
     fn schema(minor: Minor) -> Json {
         T::schema(minor)
     }
 }
+
 impl<T: Parse> Parse for NonNull<T> {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         T::parse(json, minor).map(Some)
     }
+
     fn absent(_: Minor) -> Option<Self::Value> {
         Some(None)
     }
+
     fn null(_: Minor) -> Option<Self::Value> {
         None
     }
@@ -74,14 +86,17 @@ pub struct Defaulted<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Defaulted<T> {
     type Value = T::Value;
+
     fn schema(minor: Minor) -> Json {
         Option::<T>::schema(minor)
     }
 }
+
 impl<T: Parse<Value: Default>> Parse for Defaulted<T> {
     fn parse(json: &Json, minor: Minor) -> Result<T::Value, Invalid> {
         T::parse(json, minor)
     }
+
     fn absent(_: Minor) -> Option<T::Value> {
         Some(T::Value::default())
     }
@@ -92,10 +107,12 @@ pub struct List<T, const MAX: usize>(PhantomData<T>);
 
 impl<T: Wire, const MAX: usize> Wire for List<T, MAX> {
     type Value = Vec<T::Value>;
+
     fn schema(minor: Minor) -> Json {
         json!({"type": "array", "items": T::schema(minor), "maxItems": MAX})
     }
 }
+
 impl<T: Parse, const MAX: usize> Parse for List<T, MAX> {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         let items = json.as_array().ok_or_else(|| Invalid::not_of_type(json, "array"))?;
@@ -111,6 +128,7 @@ pub struct MapOf<K, V, const MAX: usize>(PhantomData<(K, V)>);
 
 impl<K: Wire, V: Wire, const MAX: usize> Wire for MapOf<K, V, MAX> {
     type Value = BTreeMap<String, V::Value>;
+
     fn schema(minor: Minor) -> Json {
         json!({
             "type": "object", "propertyNames": K::schema(minor), "additionalProperties": V::schema(minor),
@@ -118,12 +136,14 @@ impl<K: Wire, V: Wire, const MAX: usize> Wire for MapOf<K, V, MAX> {
         })
     }
 }
+
 impl<K: Parse<Value = String>, V: Parse, const MAX: usize> Parse for MapOf<K, V, MAX> {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         let object = json.as_object().ok_or_else(|| Invalid::not_of_type(json, "object"))?;
         if object.len() > MAX {
             return Err(Invalid::because(json, &format!("has too many properties: the most is {MAX}")));
         }
+
         let entry = |key: &String| {
             Ok((K::parse(&key.as_str().into(), minor)?, crate::object::field::<V>(object, key, minor)?))
         };
@@ -136,17 +156,21 @@ pub struct Rest<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Rest<T> {
     type Value = T::Value;
+
     fn schema(minor: Minor) -> Json {
         T::schema(minor)
     }
 }
+
 impl<T: Parse> Parse for Rest<T> {
     fn parse(json: &Json, minor: Minor) -> Result<T::Value, Invalid> {
         T::parse(json, minor)
     }
+
     fn take(reader: &mut Reader<'_>, _: &'static str) -> Result<T::Value, Invalid> {
         T::parse(&reader.rest(), reader.minor())
     }
+
     fn accepted(_: &str, minor: Minor) -> Vec<Property> {
         vec![Property::additional(T::schema(minor)["additionalProperties"].take())]
     }
@@ -154,10 +178,12 @@ impl<T: Parse> Parse for Rest<T> {
 
 impl<T: Wire> Wire for Vec<T> {
     type Value = Vec<T::Value>;
+
     fn schema(minor: Minor) -> Json {
         json!({"type": "array", "items": T::schema(minor)})
     }
 }
+
 impl<T: Render> Render for Vec<T> {
     fn render(items: Self::Value, minor: Minor) -> Json {
         items.into_iter().map(|item| T::render(item, minor)).collect()
@@ -166,10 +192,12 @@ impl<T: Render> Render for Vec<T> {
 
 impl<T: Wire> Wire for BTreeMap<String, T> {
     type Value = BTreeMap<String, T::Value>;
+
     fn schema(minor: Minor) -> Json {
         json!({"type": "object", "additionalProperties": T::schema(minor)})
     }
 }
+
 impl<T: Render> Render for BTreeMap<String, T> {
     fn render(map: Self::Value, minor: Minor) -> Json {
         map.into_iter().map(|(key, value)| (key, T::render(value, minor))).collect()
@@ -181,19 +209,23 @@ pub struct Omit<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Omit<T> {
     type Value = Option<T::Value>;
+
     fn schema(minor: Minor) -> Json {
         T::schema(minor)
     }
 }
+
 impl<T: Render> Render for Omit<T> {
     fn render(value: Self::Value, minor: Minor) -> Json {
         Option::<T>::render(value, minor)
     }
+
     fn insert(value: Self::Value, name: &str, minor: Minor, object: &mut Map<String, Json>) {
         if let Some(value) = value {
             T::insert(value, name, minor, object);
         }
     }
+
     fn properties(name: &str, minor: Minor) -> Vec<Property> {
         T::properties(name, minor).into_iter().map(|p| Property { is_required: false, ..p }).collect()
     }
@@ -204,19 +236,23 @@ pub struct Flatten<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Flatten<T> {
     type Value = T::Value;
+
     fn schema(minor: Minor) -> Json {
         T::schema(minor)
     }
 }
+
 impl<T: Render> Render for Flatten<T> {
     fn render(value: T::Value, minor: Minor) -> Json {
         T::render(value, minor)
     }
+
     fn insert(value: T::Value, _: &str, minor: Minor, object: &mut Map<String, Json>) {
         if let Json::Object(fields) = T::render(value, minor) {
             object.extend(fields);
         }
     }
+
     fn properties(_: &str, minor: Minor) -> Vec<Property> {
         let mut object = T::schema(minor);
         let additional =
@@ -224,13 +260,16 @@ impl<T: Render> Render for Flatten<T> {
         Property::all_of(&object).into_iter().chain(additional.map(Property::additional)).collect()
     }
 }
+
 impl<T: Record + Parse> Parse for Flatten<T> {
     fn parse(json: &Json, minor: Minor) -> Result<T, Invalid> {
         T::parse(json, minor)
     }
+
     fn take(reader: &mut Reader<'_>, _: &'static str) -> Result<T, Invalid> {
         T::take_fields(reader)
     }
+
     fn accepted(_: &str, minor: Minor) -> Vec<Property> {
         Property::all_of(&T::schema(minor))
     }
@@ -241,12 +280,14 @@ pub struct Selected<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Selected<T> {
     type Value = Json;
+
     fn schema(minor: Minor) -> Json {
         let mut schema = T::schema(minor);
         schema["required"] = json!([]);
         schema
     }
 }
+
 impl<T: Wire> Render for Selected<T> {
     fn render(value: Json, _: Minor) -> Json {
         value

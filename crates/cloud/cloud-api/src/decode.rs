@@ -163,6 +163,7 @@ pub struct Lenient<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Lenient<T> {
     type Value = T::Value;
+
     fn schema(_: Minor) -> Json {
         json!({})
     }

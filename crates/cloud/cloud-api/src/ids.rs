@@ -70,6 +70,7 @@ impl<R> fmt::Display for IdOf<R> {
 
 impl<R> Wire for IdOf<R> {
     type Value = Self;
+
     fn schema(minor: Minor) -> Json {
         String::schema(minor)
     }

@@ -33,6 +33,7 @@ pub fn field<T: Parse>(object: &Object, name: &str, minor: Minor) -> Result<T::V
             ..Invalid::new(&object.clone().into(), format!("'{name}' is a required property"))
         });
     };
+
     match json.is_null().then(|| T::null(minor)).flatten() {
         Some(value) => Ok(value),
         None => T::parse(json, minor).map_err(|invalid| invalid.within(name)),
@@ -60,10 +61,12 @@ impl<'a> Reader<'a> {
         let object = json.as_object().ok_or_else(|| Invalid::not_of_type(json, "object"))?;
         Ok(Reader { object, minor, known: Vec::new() })
     }
+
     /// The client's minor version.
     pub fn minor(&self) -> Minor {
         self.minor
     }
+
     /// Reads all of it.
     pub fn record<T: Record>(mut self) -> Result<T, Invalid> {
         let record = T::take_fields(&mut self)?;
@@ -72,6 +75,7 @@ impl<'a> Reader<'a> {
             Extent::Closed => check_known(self.object, &self.known).map(|()| record),
         }
     }
+
     /// A field. One that this microversion does not offer counts as left out.
     pub fn field<T: Parse>(&mut self, name: &'static str, is_offered: bool) -> Result<T::Value, Invalid> {
         match is_offered {
@@ -79,10 +83,12 @@ impl<'a> Reader<'a> {
             false => T::take(&mut Reader { object: &Object::new(), known: Vec::new(), ..*self }, name),
         }
     }
+
     pub(crate) fn named<T: Parse>(&mut self, name: &'static str) -> Result<T::Value, Invalid> {
         self.known.push(name);
         field::<T>(self.object, name, self.minor)
     }
+
     /// The fields that have not been taken yet.
     pub(crate) fn rest(&self) -> Json {
         let rest = self.object.iter().filter(|(name, _)| !self.known.contains(&name.as_str()));
@@ -105,6 +111,7 @@ pub fn schema(properties: impl IntoIterator<Item = Property>, extent: Extent) ->
         }
         schemas.insert(name, schema);
     }
+
     json!({"type": "object", "properties": schemas, "required": required, "additionalProperties": additional})
 }
 

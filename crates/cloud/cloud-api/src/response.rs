@@ -28,15 +28,18 @@ impl<const STATUS: u16, T: Render> Response<STATUS, T> {
     pub fn new(body: T::Value) -> Self {
         Response { body, headers: Vec::new() }
     }
+
     /// With the header `Location`.
     pub fn at(self, url: String) -> Self {
         self.with("location", url)
     }
+
     /// With one more header, whose name is in lower case.
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.headers.push((name, value.into()));
         self
     }
+
     /// As a client of this microversion gets it.
     pub fn into_answer(self, minor: Minor) -> Answer {
         let body = T::render(self.body, minor);

@@ -11,10 +11,12 @@ pub struct Text<const MIN: usize, const MAX: usize>;
 
 impl<const MIN: usize, const MAX: usize> Wire for Text<MIN, MAX> {
     type Value = String;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "minLength": MIN, "maxLength": MAX})
     }
 }
+
 impl<const MIN: usize, const MAX: usize> Parse for Text<MIN, MAX> {
     fn parse(json: &Json, _: Minor) -> Result<String, Invalid> {
         let text = json.as_str().ok_or_else(|| Invalid::not_of_type(json, "string"))?;
@@ -51,10 +53,12 @@ fn integer_schema(min: i64, max: i64) -> Json {
 
 impl<const MIN: i64, const MAX: i64> Wire for Between<MIN, MAX> {
     type Value = i64;
+
     fn schema(_: Minor) -> Json {
         integer_schema(MIN, MAX)
     }
 }
+
 impl<const MIN: i64, const MAX: i64> Parse for Between<MIN, MAX> {
     fn parse(json: &Json, _: Minor) -> Result<i64, Invalid> {
         parse_integer(json, MIN..=MAX)
@@ -66,10 +70,12 @@ pub struct Integer<const MIN: i32>;
 
 impl<const MIN: i32> Wire for Integer<MIN> {
     type Value = i64;
+
     fn schema(_: Minor) -> Json {
         integer_schema(MIN.into(), i32::MAX.into())
     }
 }
+
 impl<const MIN: i32> Parse for Integer<MIN> {
     fn parse(json: &Json, _: Minor) -> Result<i64, Invalid> {
         parse_integer(json, MIN.into()..=i32::MAX.into())
@@ -81,10 +87,12 @@ pub struct Count<const MIN: i32>;
 
 impl<const MIN: i32> Wire for Count<MIN> {
     type Value = u64;
+
     fn schema(minor: Minor) -> Json {
         Integer::<MIN>::schema(minor)
     }
 }
+
 impl<const MIN: i32> Parse for Count<MIN> {
     fn parse(json: &Json, minor: Minor) -> Result<u64, Invalid> {
         const { assert!(MIN >= 0) };
@@ -97,10 +105,12 @@ pub struct Flag;
 
 impl Wire for Flag {
     type Value = bool;
+
     fn schema(_: Minor) -> Json {
         json!({"type": ["boolean", "string", "integer"]})
     }
 }
+
 impl Parse for Flag {
     fn parse(json: &Json, _: Minor) -> Result<bool, Invalid> {
         let flag = match json {
@@ -118,14 +128,17 @@ pub struct Switch;
 
 impl Wire for Switch {
     type Value = bool;
+
     fn schema(minor: Minor) -> Json {
         Flag::schema(minor)
     }
 }
+
 impl Parse for Switch {
     fn parse(json: &Json, minor: Minor) -> Result<bool, Invalid> {
         if json == "" { Ok(true) } else { Flag::parse(json, minor) }
     }
+
     fn absent(_: Minor) -> Option<bool> {
         Some(false)
     }
@@ -136,10 +149,12 @@ pub struct Id;
 
 impl Wire for Id {
     type Value = String;
+
     fn schema(_: Minor) -> Json {
         json!({"type": ["string", "number"], "maxLength": 255})
     }
 }
+
 impl Parse for Id {
     fn parse(json: &Json, minor: Minor) -> Result<String, Invalid> {
         json.as_number().map_or_else(|| Text::<0, 255>::parse(json, minor), |number| Ok(number.to_string()))
@@ -156,10 +171,12 @@ pub struct Uuid;
 
 impl Wire for Uuid {
     type Value = String;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "format": "uuid"})
     }
 }
+
 impl Parse for Uuid {
     fn parse(json: &Json, minor: Minor) -> Result<String, Invalid> {
         let text = Text::<0, 255>::parse(json, minor)?;
@@ -172,14 +189,17 @@ pub struct Ignored;
 
 impl Wire for Ignored {
     type Value = ();
+
     fn schema(_: Minor) -> Json {
         json!({})
     }
 }
+
 impl Parse for Ignored {
     fn parse(_: &Json, _: Minor) -> Result<(), Invalid> {
         Ok(())
     }
+
     fn absent(_: Minor) -> Option<()> {
         Some(())
     }
@@ -215,15 +235,18 @@ impl Parse for bool {
 /// Free-form data.
 impl Wire for Json {
     type Value = Json;
+
     fn schema(_: Minor) -> Json {
         json!({})
     }
 }
+
 impl Parse for Json {
     fn parse(json: &Json, _: Minor) -> Result<Json, Invalid> {
         Ok(json.clone())
     }
 }
+
 impl Render for Json {
     fn render(value: Json, _: Minor) -> Json {
         value
@@ -233,15 +256,18 @@ impl Render for Json {
 /// A free-form object.
 impl Wire for Object {
     type Value = Object;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "object", "additionalProperties": true})
     }
 }
+
 impl Parse for Object {
     fn parse(json: &Json, _: Minor) -> Result<Object, Invalid> {
         json.as_object().cloned().ok_or_else(|| Invalid::not_of_type(json, "object"))
     }
 }
+
 impl Render for Object {
     fn render(value: Object, _: Minor) -> Json {
         value.into()

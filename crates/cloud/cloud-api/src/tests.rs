@@ -56,6 +56,7 @@ fn a_response_is_decoded_as_it_was_rendered() {
         former: Some(Placement { host: "two".into() }),
         ..plain_guest()
     };
+
     for guest in [plain_guest(), placed] {
         assert_eq!(Guest::decode(&Guest::render(guest.clone(), 26), 26), Ok(guest));
     }

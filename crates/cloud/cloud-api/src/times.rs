@@ -10,15 +10,18 @@ pub struct Timestamp;
 
 impl Wire for Timestamp {
     type Value = Utime;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "format": "date-time"})
     }
 }
+
 impl Parse for Timestamp {
     fn parse(json: &Json, _: Minor) -> Result<Utime, Invalid> {
         json.as_str().and_then(time::parse).ok_or_else(|| Invalid::because(json, "is not a 'date-time'"))
     }
 }
+
 impl Render for Timestamp {
     fn render(value: Utime, _: Minor) -> Json {
         time::zulu(value).into()
@@ -30,10 +33,12 @@ pub struct SecondsTimestamp;
 
 impl Wire for SecondsTimestamp {
     type Value = Utime;
+
     fn schema(minor: Minor) -> Json {
         Timestamp::schema(minor)
     }
 }
+
 impl Render for SecondsTimestamp {
     fn render(value: Utime, _: Minor) -> Json {
         format!("{:.19}Z", time::plain(value)).into()
@@ -45,10 +50,12 @@ pub struct NaiveTimestamp;
 
 impl Wire for NaiveTimestamp {
     type Value = Utime;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "pattern": r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}$"})
     }
 }
+
 impl Render for NaiveTimestamp {
     fn render(value: Utime, _: Minor) -> Json {
         time::plain(value).into()

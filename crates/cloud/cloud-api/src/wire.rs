@@ -10,6 +10,7 @@ pub type Minor = u16;
 pub trait Wire {
     /// What handlers work with.
     type Value;
+
     /// Its JSON schema.
     fn schema(minor: Minor) -> Json;
 }
@@ -18,14 +19,17 @@ pub trait Wire {
 pub trait Parse: Wire {
     /// Checks and converts a value.
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid>;
+
     /// The value of a field that is left out. `None`: it is required.
     fn absent(_: Minor) -> Option<Self::Value> {
         None
     }
+
     /// The value of a field that is null. Clients send null for what they mean to leave out.
     fn null(minor: Minor) -> Option<Self::Value> {
         Self::absent(minor)
     }
+
     /// Takes the value of the field `name` out of an object.
     fn take(reader: &mut Reader<'_>, name: &'static str) -> Result<Self::Value, Invalid>
     where
@@ -33,6 +37,7 @@ pub trait Parse: Wire {
     {
         reader.named::<Self>(name)
     }
+
     /// What [`Parse::take`] takes.
     fn accepted(name: &str, minor: Minor) -> Vec<Property> {
         let is_required = Self::absent(minor).is_none();
@@ -44,10 +49,12 @@ pub trait Parse: Wire {
 pub trait Render: Wire {
     /// Converts a value.
     fn render(value: Self::Value, minor: Minor) -> Json;
+
     /// Adds a value to an object, as its field `name`.
     fn insert(value: Self::Value, name: &str, minor: Minor, object: &mut Map<String, Json>) {
         object.insert(name.to_owned(), Self::render(value, minor));
     }
+
     /// What [`Render::insert`] adds.
     fn properties(name: &str, minor: Minor) -> Vec<Property> {
         vec![Property { name: name.to_owned(), schema: Self::schema(minor), is_required: true }]
@@ -78,6 +85,7 @@ impl Property {
         };
         object["properties"].as_object().into_iter().flatten().map(property).collect()
     }
+
     /// All other fields, with this schema.
     pub(crate) fn additional(schema: Json) -> Property {
         Property { name: Property::ADDITIONAL.to_owned(), schema, is_required: false }
@@ -117,18 +125,22 @@ impl Invalid {
         let reason = reason.into();
         Invalid { field: None, value, reason, cause: Cause::Value, is_in_query: false }
     }
+
     /// With a reason that goes on from the value: `is too long`.
     pub fn because(json: &Json, predicate: &str) -> Invalid {
         Invalid::new(json, format!("{} {predicate}", shortened(&repr(json))))
     }
+
     /// The value has another JSON type.
     pub fn not_of_type(json: &Json, expected: &str) -> Invalid {
         Invalid::because(json, &format!("is not of type '{expected}'"))
     }
+
     /// The value is none of these words.
     pub fn not_one_of(json: &Json, values: &[&str]) -> Invalid {
         Invalid::because(json, &format!("is not one of {}", repr(&values.into())))
     }
+
     /// Names the field, unless an inner one is named already.
     pub fn within(self, field: &str) -> Invalid {
         Invalid { field: self.field.or_else(|| Some(shortened(field))), ..self }

@@ -59,6 +59,7 @@ pub fn zones(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Zone>>, H
     let is_listed = |name: &&str| {
         paging.marker.as_deref() < Some(*name) && wanted.as_deref().is_none_or(|wanted| wanted == *name)
     };
+
     let item = |name: &str| {
         let description = String::new();
         api::Zone { name: name.into(), description, enabled: true, availability_zone_profile_id: () }.json()

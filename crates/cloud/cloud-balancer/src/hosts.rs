@@ -38,10 +38,12 @@ fn interface(state: &State, balancer: &str, port: &Port, is_first: bool) -> Inte
             let beyond = addresses.filter(|to| to.is_ipv6() == via.is_ipv6() && !subnet.cidr.contains(to));
             routes.extend(beyond.map(|to| Route { to: to.into(), via }));
         }
+
         let host_routes =
             subnet.host_routes.iter().filter(|route| is_first || route.destination.prefix_len() > 0);
         routes.extend(host_routes.map(|route| Route { to: route.destination, via: route.nexthop }));
     }
+
     let endpoint =
         RouterInterface { port: port.id.clone(), network: port.network.clone(), mac: port.mac.clone(), ips };
     Interface { endpoint, routes }
@@ -128,6 +130,7 @@ fn observed(all: &Tables, old: Observed, host: &str, mut report: Report) -> Obse
     report.stats.retain(|listener, _| has_listener(listener));
     stats.retain(|listener, _| has_listener(listener));
     stats.values_mut().for_each(|stats| stats.active = 0);
+
     for (listener, now) in &report.stats {
         let sum = stats.entry(listener.clone()).or_default();
         let before = before.get(listener);
@@ -136,9 +139,11 @@ fn observed(all: &Tables, old: Observed, host: &str, mut report: Report) -> Obse
             *sum = sum.saturating_add(now.checked_sub(before.map_or(0, |b| b.totals[n])).unwrap_or(now));
         }
     }
+
     // An agent that has just started may not have read the counters yet.
     before.retain(|listener, _| has_listener(listener));
     before.extend(report.stats);
+
     let Report { revision, fault, health, .. } = report;
     let fault = fault.map(|fault| fault.chars().take(FAULT_MAX).collect());
     Observed { id, host: host.to_owned(), revision, fault, health, stats, reported: before }
@@ -149,6 +154,7 @@ fn free_retired_ports(state: &mut State, host: &str, balancer: &str, report: &Re
     if report.fault.is_some() {
         return;
     }
+
     let table = &mut state.network.retired_ports;
     let is_removed = |retired: &&RetiredPort| retired.host == host && retired.revision <= report.revision;
     let removed = table.by(RetiredPortsBy::Balancer(balancer)).filter(is_removed);

@@ -21,6 +21,7 @@ pub trait ResourceKind: Settings + 'static {
     /// So many fit into one balancer.
     const MAX: usize;
     fn view(ctx: &Ctx<'_>, state: &State, row: &Resource<Self>, standard: Standard) -> Self::View;
+
     /// The status of one that is administratively up.
     fn operating(_: &Statuses<'_>, _: &Resource<Self>) -> Operating {
         Operating::Online

@@ -51,11 +51,13 @@ fn action(state: &State, row: &Resource<Policy>, new: &api::PolicySettings) -> R
         (ActionType::Url, &new.redirect_url),
         (ActionType::Prefix, &new.redirect_prefix),
     ];
+
     let mut named = targets.iter().filter_map(|(kind, target)| Some((*kind, target.as_ref()?)));
     let kind = new.action.or(named.clone().next().map(|(kind, _)| kind)).unwrap_or(old_kind);
     if named.clone().any(|(other, _)| other != kind) {
         return Err(invalid(format!("The action {} does not go with these redirect fields.", kind.as_str())));
     }
+
     let target = named.next().map(|(_, target)| target).or(old_target.filter(|_| kind == old_kind));
     let target = required("The target of the redirection", target.cloned());
     let code = new.redirect_http_code.map_or(old_code, |code| code.map(narrow)).unwrap_or(302);
@@ -64,6 +66,7 @@ fn action(state: &State, row: &Resource<Policy>, new: &api::PolicySettings) -> R
         true if url.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(url),
         _ => Err(invalid(format!("'{url}' is no URL of HTTP or HTTPS."))),
     };
+
     match kind {
         ActionType::Reject => Ok(Action::Reject),
         ActionType::Pool => {
@@ -88,10 +91,12 @@ fn arrange(
     if let Some(moved) = moved {
         all.insert(all.len().min(moved.settings.position as usize - 1), moved);
     }
+
     for (mut policy, position) in all.into_iter().zip(1..) {
         policy.settings.position = position;
         store(ctx, state, policy)?;
     }
+
     Ok(())
 }
 
@@ -118,16 +123,19 @@ pub fn insert(
     if listener.settings.protocol != Protocol::Http {
         return Err(invalid("Only an HTTP listener has L7 policies."));
     }
+
     required("action", new.settings.action)?;
     if let Some(pool) = new.redirect_pool {
         let balancer = find(state, &listener.balancer)?;
         new.settings.redirect_pool_id = Some(pools::named_or_new(ctx, state, &balancer, pool)?);
     }
+
     let row = resource::new(ctx, listener, Policy { position: u32::MAX, action: Action::Reject });
     put(ctx, state, row.clone(), new.settings)?;
     for rule in new.rules {
         l7_rules::insert(ctx, state, &row, rule)?;
     }
+
     Ok(row.id)
 }
 

@@ -33,6 +33,7 @@ fn put(
     set(&mut own.value, new.value.map(Some), String::new());
     set(&mut own.key, new.key.map(|key| Some(key.filter(|key| !key.is_empty()))), None);
     set(&mut own.is_inverted, new.invert, false);
+
     if own
         .key
         .as_deref()
@@ -40,6 +41,7 @@ fn put(
     {
         return Err(invalid("A header or cookie needs a key of letters, digits, '-', '_' and '.'."));
     }
+
     if own.value.chars().any(char::is_control) {
         return Err(invalid("A rule's value has no control characters."));
     }
@@ -48,6 +50,7 @@ fn put(
     {
         return Err(invalid(format!("The value is no regular expression: {e}.")));
     }
+
     store(ctx, state, row)
 }
 
@@ -60,6 +63,7 @@ pub fn insert(
     if state.balancer.rules.totals(By::Parent(&policy.id)).count >= api::POLICY_RULES_MAX {
         return Err(invalid(format!("An L7 policy has at most {} rules.", api::POLICY_RULES_MAX)));
     }
+
     let settings = Rule {
         kind: required("type", new.settings.kind)?,
         comparison: required("compare_type", new.settings.compare_type)?,

@@ -76,6 +76,7 @@ fn change(state: &State, row: &mut Resource<Listener>, new: api::ListenerSetting
     if let Some(Some(id)) = &new.default_pool_id {
         pools::check_in(state, &row.balancer, id)?;
     }
+
     let own = &mut row.settings;
     let defaults = Timeouts::default();
     set(&mut own.default_pool, new.default_pool_id.map(Some), None);
@@ -83,12 +84,15 @@ fn change(state: &State, row: &mut Resource<Listener>, new: api::ListenerSetting
     if let Some(cidrs) = new.allowed_cidrs {
         own.allowed_cidrs = cidrs.into_iter().flatten().map(cidr).collect::<Result<_, _>>()?;
     }
+
     if let Some(headers) = new.insert_headers {
         own.insert_headers = headers.into_iter().flatten().map(header).collect::<Result<_, _>>()?;
     }
+
     if own.protocol != Protocol::Http && !own.insert_headers.is_empty() {
         return Err(invalid("Only an HTTP listener has insert_headers."));
     }
+
     set_number(&mut own.timeouts.client_data, new.timeout_client_data, defaults.client_data);
     set_number(&mut own.timeouts.member_connect, new.timeout_member_connect, defaults.member_connect);
     set_number(&mut own.timeouts.member_data, new.timeout_member_data, defaults.member_data);
@@ -105,6 +109,7 @@ pub fn insert(
     if matches!(new.protocol, Protocol::Proxy | Protocol::ProxyV2) {
         return Err(invalid("Only a pool has the protocol PROXY."));
     }
+
     let settings = Listener {
         protocol: new.protocol,
         port: resource::narrow(new.protocol_port),
@@ -117,14 +122,17 @@ pub fn insert(
         insert_headers: BTreeMap::new(),
         timeouts: Timeouts::default(),
     };
+
     let nested = settings.default_pool.clone();
     let mut row = resource::new(ctx, balancer, settings);
     change(state, &mut row, new.settings)?;
     row.settings.default_pool = nested.or(row.settings.default_pool);
+
     let id = store(ctx, state, row.clone())?;
     for policy in new.l7policies {
         l7_policies::insert(ctx, state, &row, policy)?;
     }
+
     Ok(id)
 }
 
@@ -146,6 +154,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     for IdOnly { id } in ids(children::<Policy>(&state.balancer, &row.id)) {
         l7_policies::remove(&mut state.balancer, &id);
     }
+
     state.balancer.listeners.remove(&row.id);
     tree::commit(ctx, state, &row.balancer)?;
     Ok(NoContent::EMPTY)

@@ -46,6 +46,7 @@ fn order(ctx: &Ctx<'_>, known: &Json) -> Result<Vec<(String, bool)>, Fault> {
     let direction = ctx.request.query("sort_dir").unwrap_or_else(|| "asc".to_owned());
     let mut keys = [query_values(ctx, "sort"), query_values(ctx, "sort_key")].concat();
     keys.extend((keys.is_empty() && direction != "asc").then(|| "created_at".to_owned()));
+
     let one = |key: &String| match key.split_once(':').unwrap_or((key, &direction)) {
         (key, _) if known.get(key).is_none() => {
             Err(Fault::bad_request(format!("Sort key '{key}' is invalid.")))
@@ -91,18 +92,21 @@ fn of_rows<T: ResourceKind>(
     let tags = TagFilter::of(ctx.request);
     let paging = Paging::of(ctx.request, PAGE_MAX)?;
     let is_visible = |row: &&Resource<T>| policy::allows(ctx, READ, &row.project);
+
     let marker = paging.marker.as_ref().map(|id| {
         table
             .get(id)
             .filter(is_visible)
             .ok_or_else(|| Fault::bad_request(format!("Marker '{id}' is invalid.")))
     });
+
     let marker = marker.transpose()?;
     let balancer = OF_BALANCER.iter().find_map(|key| ctx.request.query(key));
     let rows = match (key, &balancer) {
         (By::All | By::Project(_), Some(id)) => table.select([By::Balancer(id)]),
         _ => table.select([key]),
     };
+
     let name = ctx.request.query("name");
     let matching = |row| {
         let row: &Resource<T> = Some(row).filter(is_visible)?;
@@ -112,6 +116,7 @@ fn of_rows<T: ResourceKind>(
         let json = render(ctx, state, row);
         filters.iter().all(|(field, wanted)| equals(&json[field], wanted)).then_some((row, json))
     };
+
     let items: Box<dyn Iterator<Item = _>> = if order.is_empty() {
         Box::new(rows.seek(marker.map(|m| (m.created.as_micros(), m.id.as_str())), true).filter_map(matching))
     } else {
@@ -133,6 +138,7 @@ pub fn list<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<Pag
     if named.is_none() && policy::allows(ctx, READ_GLOBAL, "") {
         return of_rows::<T>(ctx, state, By::All);
     }
+
     let project = named.as_deref().or(ctx.caller().project()).unwrap_or_default();
     policy::check(ctx, READ, project)?;
     of_rows::<T>(ctx, state, By::Project(project))

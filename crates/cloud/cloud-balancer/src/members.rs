@@ -59,6 +59,7 @@ fn check_address(address: IpAddr) -> Result<(), Fault> {
     if is_local || address.is_loopback() || address.is_multicast() {
         return Err(invalid(format!("{address} cannot be a member's address.")));
     }
+
     Ok(())
 }
 
@@ -71,11 +72,13 @@ fn change(row: &mut Resource<Member>, new: api::MemberSettings) -> Result<(), Fa
     let own = &mut row.settings;
     set_number(&mut own.weight, new.weight, 1);
     set(&mut own.is_backup, new.backup, false);
+
     if let Some(new) = new.monitor_address {
         own.monitor_address = new.as_ref().map(|(address, _)| *address);
         own.spellings.retain(|text| text.parse() == Ok(own.address));
         own.spellings.extend(new.and_then(unusual));
     }
+
     set(&mut own.monitor_port, new.monitor_port.map(|port| Some(port.map(narrow))), None);
     [own.address].into_iter().chain(own.monitor_address).try_for_each(check_address)
 }
@@ -103,6 +106,7 @@ fn put(
     if pool.settings.protocol == Protocol::Udp && new.address.0.is_ipv6() != own.is_ipv6() {
         return Err(Fault::absent("UDP members of another IP version than their load balancer's"));
     }
+
     let settings = Member {
         address: new.address.0,
         port: narrow(new.protocol_port),
@@ -113,6 +117,7 @@ fn put(
         monitor_port: None,
         spellings: unusual(new.address).into_iter().collect(),
     };
+
     let mut row = match old {
         Some(old) => Resource { settings, is_up: true, ..old },
         None => resource::new(ctx, pool, settings),
@@ -138,6 +143,7 @@ pub fn insert_all(
         }
         put(ctx, state, pool, old.remove(&at), new)?;
     }
+
     Ok(())
 }
 
@@ -147,6 +153,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateMember) -> Answ
     if children::<Member>(&state.balancer, &pool.id).any(|other| other.settings.endpoint() == at) {
         return Err(duplicate(at).into());
     }
+
     let id = put(ctx, state, &pool, None, body.member)?;
     conclude::<_, Member>(ctx, state, &id)
 }
@@ -173,6 +180,7 @@ pub fn replace(
     {
         state.balancer.members.remove(&gone.id);
     }
+
     insert_all(ctx, state, &pool, body.members)?;
     tree::commit(ctx, state, &pool.balancer)?;
     Ok(Accepted::EMPTY)

@@ -76,6 +76,7 @@ fn change(state: &State, row: &mut Resource<Monitor>, new: api::MonitorSettings)
         if http == default_probe() {
             return Ok(());
         }
+
         let request = HttpProbe { is_version_1_1: None, domain_name: None, ..http.clone() };
         if request != default_probe() {
             let kind = own.kind.word();
@@ -83,6 +84,7 @@ fn change(state: &State, row: &mut Resource<Monitor>, new: api::MonitorSettings)
                 "A monitor of the type {kind} has no http_method, url_path or expected_codes."
             )));
         }
+
         state.check_level(CloudLevel::V4, "http_version and domain_name on monitors of other types")?;
     }
     own.http = Some(http);
@@ -101,6 +103,7 @@ pub fn insert(
     if new.kind == MonitorType::Udp && pool.settings.protocol != Protocol::Udp {
         return Err(invalid("Only a UDP pool has a monitor of the type UDP-CONNECT."));
     }
+
     let settings = Monitor {
         kind: new.kind,
         delay: narrow(required("delay", new.settings.delay)?),

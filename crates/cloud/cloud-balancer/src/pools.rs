@@ -26,6 +26,7 @@ impl ResourceKind for Pool {
             persistence_timeout: p.timeout,
             persistence_granularity: p.granularity.map(|mask| mask.to_string()),
         };
+
         api::Pool {
             standard,
             protocol: own.protocol,
@@ -84,6 +85,7 @@ fn persistence(
     if !cookie_name.as_deref().is_none_or(is_token) {
         return Err(invalid("A cookie_name has letters, digits, '-', '_' and '.'."));
     }
+
     if kind != PersistenceType::SourceIp
         && matches!(pool.protocol, Protocol::Tcp | Protocol::Udp | Protocol::Https)
     {
@@ -92,6 +94,7 @@ fn persistence(
     if granularity.is_some_and(|mask| pool.protocol != Protocol::Udp || mask.is_ipv6() != is_v6) {
         return Err(invalid("persistence_granularity is for UDP, in the IP version of the load balancer."));
     }
+
     Ok(Some(Persistence {
         kind,
         cookie_name,
@@ -108,9 +111,11 @@ fn change(state: &State, row: &mut Resource<Pool>, new: api::PoolSettings) -> Re
     if (own.protocol, own.algorithm) == (Protocol::Udp, Algorithm::LeastConnections) {
         return Err(Fault::absent("LEAST_CONNECTIONS for UDP"));
     }
+
     if let Some(new) = new.session_persistence {
         own.persistence = new.map(|new| persistence(own, is_v6, new)).transpose()?.flatten();
     }
+
     Ok(())
 }
 
@@ -124,6 +129,7 @@ pub fn insert(
     let algorithm = required("lb_algorithm", new.settings.lb_algorithm)?;
     let mut row = resource::new(ctx, balancer, Pool { protocol, algorithm, persistence: None });
     change(state, &mut row, new.settings)?;
+
     let id = store(ctx, state, row.clone())?;
     members::insert_all(ctx, state, &row, new.members)?;
     new.healthmonitor.map(|monitor| monitors::insert(ctx, state, &row, monitor)).transpose()?;
@@ -154,6 +160,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreatePool) -> Answer
     let named = new.loadbalancer_id.as_deref().or(listener.as_ref().map(|l| l.balancer.as_str()));
     let balancer = of_body(ctx, state, "loadbalancer_id or listener_id", named)?;
     let id = insert(ctx, state, &balancer, new)?;
+
     if let Some(mut listener) = listener {
         check_in(state, &listener.balancer, &id)?;
         if listener.settings.default_pool.replace(id.clone()).is_some() {
@@ -163,6 +170,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreatePool) -> Answer
         }
         store(ctx, state, listener)?;
     }
+
     conclude::<_, Pool>(ctx, state, &id)
 }
 
@@ -181,10 +189,12 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     {
         return Err(Fault::conflict(format!("Pool {} is in use by L7 policy {}", row.id, policy.id)).into());
     }
+
     for mut listener in users(&state.balancer, &row).cloned().collect::<Vec<_>>() {
         listener.settings.default_pool = None;
         store(ctx, state, listener)?;
     }
+
     state.balancer.members.remove_by(By::Parent(&row.id));
     state.balancer.monitors.remove_by(By::Parent(&row.id));
     state.balancer.pools.remove(&row.id);

@@ -79,6 +79,7 @@ pub fn update(
     let new = body.quota;
     let mut quota =
         state.balancer.quotas.get(&project).cloned().unwrap_or(Quota { project, ..Quota::default() });
+
     for (name, value) in [
         ("load_balancer", new.load_balancer.or(new.loadbalancer)),
         ("listener", new.listener),
@@ -94,6 +95,7 @@ pub fn update(
             None => {}
         }
     }
+
     let json = render(Some(&quota), None);
     state.balancer.quotas.put(quota);
     Ok(Accepted::new(json))

@@ -98,6 +98,7 @@ pub fn store<T: ResourceKind>(
             row.revisions = [revision; 2];
         }
     }
+
     T::table_mut(all).put(row);
     Ok(id)
 }

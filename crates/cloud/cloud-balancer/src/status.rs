@@ -82,6 +82,7 @@ impl<'s> Statuses<'s> {
             applied if applied < row.revisions[0] => Provisioning::PendingCreate,
             _ => Provisioning::PendingUpdate,
         };
+
         let id = row.id.clone();
         let name = row.name.clone();
         Status { id, name, provisioning_status, operating_status: self.operating(row) }
@@ -98,6 +99,7 @@ pub fn tree(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatusResponse>
         address: m.settings.address.to_string(),
         protocol_port: m.settings.port,
     };
+
     let monitor =
         |m: &Resource<Monitor>| api::MonitorStatus { status: statuses.status(m), kind: m.settings.kind };
     let pool = |p: &Resource<Pool>| api::PoolStatus {
@@ -105,6 +107,7 @@ pub fn tree(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatusResponse>
         health_monitor: monitor_of(all, &p.id).map(monitor),
         members: children(all, &p.id).map(member).collect(),
     };
+
     let listener = |l: &Resource<Listener>| api::ListenerStatus {
         status: statuses.status(l),
         pools: pools_of(all, l).map(pool).collect(),

@@ -27,6 +27,7 @@ fn check(all: &Tables, balancer: &Resource<Balancer>) -> Result<(), Fault> {
                 "Another listener is already using {transport} port {port}."
             )));
         }
+
         if listener
             .allowed_cidrs
             .iter()
@@ -34,6 +35,7 @@ fn check(all: &Tables, balancer: &Resource<Balancer>) -> Result<(), Fault> {
         {
             return Err(invalid("allowed_cidrs must have the IP version of the load balancer's address."));
         }
+
         for pool in pools_of(all, row) {
             let pair = (listener.protocol, pool.settings.protocol);
             if !matches!(
@@ -49,12 +51,15 @@ fn check(all: &Tables, balancer: &Resource<Balancer>) -> Result<(), Fault> {
                     "The pool protocol {pool} does not go with the listener's, {listener}."
                 )));
             }
+
             paths += children::<Member>(all, &pool.id).count();
         }
     }
+
     if paths > PATHS_MAX {
         return Err(invalid(format!("The listeners lead to more than {PATHS_MAX} members in all.")));
     }
+
     Ok(())
 }
 
@@ -81,9 +86,11 @@ fn connect(
             balancer_ports::release(ctx, state, &port, false, placement.revision);
         }
     }
+
     if ports.len() + desired.len() > SUBNETS_MAX {
         return Err(invalid(format!("A load balancer is in at most {SUBNETS_MAX} subnets.")));
     }
+
     for id in desired {
         let new = balancer_ports::find_subnet(ctx, state, (None, Some(&id)), None)?;
         let overlaps = |old: &&Subnet| old.cidr.contains(&new.cidr) || new.cidr.contains(&old.cidr);
@@ -92,6 +99,7 @@ fn connect(
         }
         ports.push(balancer_ports::create(ctx, state, (&of.project, &of.id), &new, None)?.id);
     }
+
     Ok(())
 }
 
@@ -99,6 +107,7 @@ fn connect(
 pub fn commit(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
     let balancer = find::<Balancer>(state, id)?;
     check(&state.balancer, &balancer)?;
+
     let old = state.balancer.placements.get(id).cloned().ok_or_else(|| missing::<Balancer>(id))?;
     let mut new = Placement { revision: old.revision + 1, ..old };
     connect(ctx, state, &balancer, &mut new)?;

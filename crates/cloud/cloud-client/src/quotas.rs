@@ -54,6 +54,7 @@ fn decode_quota_set(json: &Json, minor: Minor) -> Result<BTreeMap<String, Usage>
             quotas.insert(name, usage);
         }
     }
+
     Ok(quotas)
 }
 

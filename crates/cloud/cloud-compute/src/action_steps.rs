@@ -14,6 +14,7 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     if s.is_going() {
         return message("task_state", "deleting");
     }
+
     // (A step of the host alone can be replaced by another one. Work on disks ends first.)
     let is_light = s.task.as_ref().is_none_or(|t| {
         t.then.is_none_or(VmState::is_plain)
@@ -22,16 +23,19 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
             && matches!(t.steps[0].1, Step::Host(_) | Step::Restart { .. })
             && s.launched.is_some()
     });
+
     // A guest that cannot be saved or restored must not be stuck.
     let is_stuck =
         s.task.as_ref().is_some_and(|t| t.late) && matches!(s.step(), Some(Step::Save | Step::Restore));
     if !is_light && !is_stuck && !s.task.as_ref().is_some_and(Task::is_cleanup) {
         return message("task_state", s.task_state().map_or("late", TaskState::word));
     }
+
     if s.host.is_none() && !matches!(s.vm_state, VmState::Shelved | VmState::ShelvedOffloaded) {
         let advice = if s.disks.is_empty() { "" } else { ". It has no host: unshelve it." };
         return Err(Fault::conflict(format!("Instance {} is not ready{advice}", s.id)));
     }
+
     // A rescued guest's disks are named in their order, also after a reset of its state.
     if s.rescue.is_some() && what.ends_with("_volume") {
         return message("vm_state", VmState::Rescued.word());
@@ -39,6 +43,7 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     if !states.contains(&s.vm_state) {
         return message("vm_state", s.vm_state.word());
     }
+
     Ok(())
 }
 

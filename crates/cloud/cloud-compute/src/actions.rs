@@ -103,6 +103,7 @@ const ACTIONS: &[Action] = &[
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
 const ABSENT: &[&str] = &["resetNetwork", "injectNetworkInfo", "os-getSPICEConsole", "os-getRDPConsole"];
+
 /// The rules that actions need.
 #[cfg(test)]
 pub fn rules() -> impl Iterator<Item = &'static str> {
@@ -132,11 +133,13 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         .into());
     };
+
     let target = Target { project: Some(s.project.clone()), user: Some(s.user.clone()), ..Target::default() };
     rule::enforce(ctx, action.rule, &target)?;
     if action.when_locked == WhenLocked::Refused {
         check_lock(ctx, &s)?;
     }
+
     (action.run)(ctx, state, s, arguments)
 }
 
@@ -152,6 +155,7 @@ fn start(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<
     );
     Ok(Accepted::EMPTY)
 }
+
 fn stop(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "stop", &[VmState::Active, VmState::Error])?;
     begin(
@@ -164,6 +168,7 @@ fn stop(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<A
     );
     Ok(Accepted::EMPTY)
 }
+
 fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, args: Reboot) -> Result<Accepted, Halt> {
     let hard = args.kind == RebootType::Hard;
     let states: &[VmState] = match hard {
@@ -171,10 +176,12 @@ fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, args: Reboot) -> Result<A
         false => &[VmState::Active],
     };
     check(&s, "reboot", states)?;
+
     let task_state = if hard { TaskState::RebootingHard } else { TaskState::Rebooting };
     begin(ctx, state, s, "reboot", vec![(task_state, Step::Restart { hard })], Some(VmState::Active));
     Ok(Accepted::EMPTY)
 }
+
 fn pause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "pause", &[VmState::Active])?;
     begin(
@@ -187,6 +194,7 @@ fn pause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<
     );
     Ok(Accepted::EMPTY)
 }
+
 fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "unpause", &[VmState::Paused])?;
     begin(
@@ -199,23 +207,28 @@ fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resul
     );
     Ok(Accepted::EMPTY)
 }
+
 /// The host saves the guest's memory. Hosts of format level 1 cannot, so there the guest is only paused.
 fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "suspend", &[VmState::Active])?;
     let saves = state.level() >= CloudLevel::V2;
+
     // A guest that has not started since its last suspension would be left with that old memory.
     if saves && !matches!(s.power, Power::Running | Power::Paused) {
         return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
     }
+
     let is_moving = s.volumes().try_for_each(|volume| other_services::check_not_moving(state, volume));
     is_moving.map_err(|fault| Fault::conflict(fault.message))?;
     let step = if saves { Step::Save } else { Step::Host(Power::Paused) };
     begin(ctx, state, s, "suspend", vec![(TaskState::Suspending, step)], Some(VmState::Suspended));
     Ok(Accepted::EMPTY)
 }
+
 fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     // It also ends a suspension that has failed, or whose state was reset.
     check(&s, "resume", &[if s.desired.is_suspended { s.vm_state } else { VmState::Suspended }])?;
+
     let steps =
         s.desired.is_suspended.then_some(Step::Restore).into_iter().chain([Step::Host(Power::Running)]);
     begin(
@@ -238,6 +251,7 @@ fn add_group(
     other_services::set_group(ctx, state, &s, &args.name, true)?;
     Ok(Accepted::EMPTY)
 }
+
 fn remove_group(
     ctx: &Ctx<'_>,
     state: &mut State,
@@ -253,18 +267,21 @@ fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Lock) -> Result<A
     if s.locked_by_admin && !is_admin {
         return Ok(Accepted::EMPTY);
     }
+
     (s.locked, s.locked_by_admin) = (true, is_admin);
     s.locked_reason = args.locked_reason;
     s.updated = Timestamp::from(ctx.now);
     state.compute.save(s);
     Ok(Accepted::EMPTY)
 }
+
 fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     if s.locked_by_admin && !ctx.caller().has("admin") {
         let message =
             "Policy doesn't allow os_compute_api:os-lock-server:unlock:unlock_override to be performed.";
         return Err(Fault::forbidden(message).into());
     }
+
     s.locked_by_admin = false;
     (s.locked, s.locked_reason, s.updated) = (false, None, Timestamp::from(ctx.now));
     state.compute.save(s);
@@ -294,6 +311,7 @@ fn write_root(
     if let Some(name) = root(s) {
         return Ok(vec![Step::Disks(DiskJob::Make(vec![clone(name, id, image, s.size.disk_gib)]))]);
     }
+
     let volume = s.volumes().next().unwrap_or_default();
     if ctx.is_from(93) {
         state.check_level(CloudLevel::V2, "a rebuild of a server's root volume")?;
@@ -302,11 +320,13 @@ fn write_root(
             Step::Volumes,
         ]);
     }
+
     if other_services::volume_image(state, volume).get("image_id").is_none_or(|first| first != id) {
         let message =
             "Unable to rebuild with a different image for a volume-backed server. It needs version 2.93.";
         return Err(Fault::bad_request(message));
     }
+
     Ok(Vec::new())
 }
 
@@ -320,9 +340,11 @@ fn rebuild(
     check(&s, "rebuild", &[VmState::Active, VmState::Stopped, VmState::Error])?;
     create::check_certificates(&args.trusted_image_certificates)?;
     create::check_no_files(&args.personality)?;
+
     let id = args.image;
     let image = other_services::image(ctx, state, &id)?;
     create::check_image(&s.size, &image, root(&s).is_some())?;
+
     let writes = write_root(ctx, state, &s, &id, &image)?;
     let is_written = !writes.is_empty();
     let was_off = s.vm_state == VmState::Stopped;
@@ -330,9 +352,11 @@ fn rebuild(
         create::check_metadata(ctx, state, metadata.len())?;
         s.metadata = metadata;
     }
+
     if let Some(name) = args.key_name {
         s.key = name.map(|name| create::key(ctx, state, &name)).transpose()?;
     }
+
     s.name = args.name.unwrap_or(s.name);
     s.access_v4 = args.access_v4.unwrap_or(s.access_v4);
     s.access_v6 = args.access_v6.unwrap_or(s.access_v6);
@@ -341,27 +365,33 @@ fn rebuild(
         s.hostname = hostname;
         other_services::name_ports(ctx, state, &s);
     }
+
     s.description = args.description.unwrap_or(s.description);
     s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
     s.admin_pass = Some(args.admin_pass.unwrap_or_else(|| create::password(ctx)));
     s.image = root(&s).map(|_| id.clone());
+
     if is_written {
         guest::begin(state, &s);
         let properties = other_services::image_properties(state, &id).unwrap_or_default().properties;
         s.config_drive |= guest::needs_config_drive(properties.get(guest::CONFIG_DRIVE));
     }
+
     guest::add_config_drive(state, &mut s);
     let mut steps: Steps = vec![(TaskState::Rebuilding, Step::Host(Power::Off))];
     steps.extend(writes.into_iter().map(|step| (TaskState::RebuildBlockDeviceMapping, step)));
+
     // (It tells the guest its new name, keys and data.)
     steps.extend(guest::write_config_drive(&s).map(|step| (TaskState::RebuildBlockDeviceMapping, step)));
     let then = if was_off { VmState::Stopped } else { VmState::Active };
     if !was_off {
         steps.push((TaskState::RebuildSpawning, Step::Restart { hard: true }));
     }
+
     if is_written {
         hardware::rebuild(ctx, state, &mut s, &id, &mut steps)?;
     }
+
     begin(ctx, state, s, "rebuild", steps, Some(then));
     let s = find(ctx, state)?;
     let server = RebuiltServer {
@@ -381,6 +411,7 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
         return Err(Fault::conflict(message).into());
     }
     check(&s, "os-migrateLive", &[VmState::Active, VmState::Paused])?;
+
     // A reset of the state may have called it active.
     if !matches!(s.desired.power, Power::Running | Power::Paused) || s.desired.is_suspended {
         return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
@@ -389,10 +420,12 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
         return Err(Fault::bad_request("Can't force to a non-provided destination").into());
     }
     let mut need = moves::elsewhere(state, &s, resize::known_host(state, args.host)?);
+
     // Before 2.30, to name a host is to force it.
     if need.host.is_some() && (args.force || !ctx.is_from(30)) {
         (need.zone, need.group, need.specs) = Default::default();
     }
+
     let target = match args.block_migration {
         true => Err("Block migration can not be used with shared storage.".to_owned()),
         false => moves::live_target(ctx, state, &s, need),
@@ -401,6 +434,7 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
         Err(why) if !ctx.is_from(34) => return Err(Fault::bad_request(why).into()),
         target => moves::begin_live(ctx, state, s, target),
     }
+
     Ok(Accepted::EMPTY)
 }
 
@@ -420,32 +454,39 @@ fn rescue(
         }
         Some(_) => None,
     };
+
     let Some(id) = image else {
         return Err(Fault::bad_request(format!("Cannot rescue a volume-backed instance {}", s.id)).into());
     };
+
     // A rescued guest's disks are named in their order, so one that goes would rename those behind it.
     if let Some(disk) = s.disks.iter().find(|disk| matches!(disk.plug, Plug::Leaving(_))) {
         let why = format!("Volume {} is being detached. Wait for that, or stop the server first.", disk.id);
         return Err(Fault::conflict(why).into());
     }
+
     let image = other_services::image(ctx, state, &id)?;
     let name = format!("{}_disk.rescue", s.id);
     hardware::rescue(ctx, state, &mut s, &id, &name)?;
+
     let admin_pass = args.admin_pass.unwrap_or_else(|| create::password(ctx));
     s.admin_pass = Some(admin_pass.clone());
     let mut steps = vec![
         (TaskState::Rescuing, Step::Disks(DiskJob::Make(vec![clone(name.clone(), &id, &image, 0)]))),
         (TaskState::Rescuing, Step::Rescue(Some(name))),
     ];
+
     // Only the drive has the new password, and the disks have other names now.
     if let Some(step) = guest::write_config_drive(&s) {
         steps.insert(1, (TaskState::Rescuing, Step::Host(Power::Off)));
         steps.push((TaskState::Rescuing, step));
     }
+
     steps.push((TaskState::Rescuing, Step::Restart { hard: true }));
     begin(ctx, state, s, "rescue", steps, Some(VmState::Rescued));
     Ok(Success::new(RescueResponse { admin_pass }))
 }
+
 /// [`tasks::begin`](crate::tasks::begin) adds the steps that end the rescue.
 fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     // A reset of the state leaves the guest on its rescue disk.
@@ -466,20 +507,24 @@ fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result
     begin(ctx, state, s, "shelve", steps, Some(VmState::ShelvedOffloaded));
     Ok(Accepted::EMPTY)
 }
+
 fn offload(_: &Ctx<'_>, _: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     // (Here a shelved server has left its host already.)
     check(&s, "shelveOffload", &[VmState::Shelved])?;
     Ok(Accepted::EMPTY)
 }
+
 fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> Result<Accepted, Halt> {
     // After a reset of its state, too, this is the only way back to a host.
     if s.host.is_none() && !s.disks.is_empty() {
         s.vm_state = VmState::ShelvedOffloaded;
     }
+
     check(&s, "unshelve", &[VmState::Shelved, VmState::ShelvedOffloaded])?;
     if let Some(host) = &args.host {
         create::check_destination(ctx, state, host, "os_compute_api:os-shelve:unshelve_to_host")?;
     }
+
     match args.availability_zone {
         Some(Some(zone)) if !hypervisors::has_zone(&state.compute, &zone) => {
             return Err(Fault::bad_request("The requested availability zone is not available").into());
@@ -488,12 +533,14 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
         Some(None) if ctx.is_from(91) => s.zone = None,
         Some(None) | None => {}
     }
+
     let need = RequestSpec { zone: s.zone.clone(), host: args.host, ..RequestSpec::of(&s.size) };
     let need = create::completed(state, need, &s);
     let turn = ctx.random_u64();
     s.host = Some(select_host(&state.compute, &need, turn).map_err(Fault::conflict)?);
     other_services::delete_shelved_image(state, Timestamp::from(ctx.now), &s);
     other_services::bind(state, Timestamp::from(ctx.now), &s);
+
     begin(
         ctx,
         state,

@@ -29,10 +29,12 @@ pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(
     if s.host.is_some() {
         return Err(Fault::conflict("It is still being handed back. Try again when it has stopped."));
     }
+
     let need = create::completed(state, RequestSpec { zone: s.zone.clone(), ..RequestSpec::of(&s.size) }, &s);
     let turn = ctx.random_u64();
     s.host = Some(select_host(&state.compute, &need, turn).map_err(Fault::conflict)?);
     other_services::bind(state, now, &s);
+
     let (power, then) = if runs { (Power::Running, VmState::Active) } else { (Power::Off, VmState::Stopped) };
     let steps = [AWAIT_DISKS, Step::Host(power)].map(|step| (TaskState::Spawning, step));
     let action = history::begin(ctx, state, &s, "unshelve");
@@ -47,6 +49,7 @@ pub fn give_back(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault
     if s.next_host.is_some() || s.rescue.is_some() || s.task.is_some() && !is_starting {
         return Err(Fault::conflict("It is busy, moves or is rescued. Let that end."));
     }
+
     let stop = [Step::Host(Power::Off), Step::Host(Power::Gone), Step::Leave];
     let steps =
         stop.into_iter().filter(|_| s.host.is_some()).map(|step| (TaskState::ShelvingOffloading, step));

@@ -24,6 +24,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !name.chars().all(is_name) {
         return Err(Fault::bad_request("A host's name has letters, digits, dots and dashes.").into());
     }
+
     let secret: String = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
     let ca = state.tls_roots().map(|roots| roots.pins());
     let secret = token::new(&secret, ca.as_ref());
@@ -46,6 +47,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             reserved: Reserved::default(),
         },
     };
+
     all.hosts.put(host);
     Ok(Answer::json(201, &json!({"agent": {"host": name, "secret": secret}})))
 }
@@ -56,6 +58,7 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     let host = state.compute.hosts.get(ctx.param("host"));
     let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
     let host = host.ok_or_else(Fault::unauthorized)?;
+
     let level = state.level();
     let reads = levels::announced(ctx.request.header(levels::HEADER));
     if reads < level.number() {
@@ -64,11 +67,13 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
              program."
         )));
     }
+
     // A request that has waited may be one of a process that has been rolled back since.
     if ctx.is_new {
         let pins = ctx.request.header(tls_core::OFFER_HEADER).and_then(|pins| pins.parse().ok());
         ctx.local.announced.record_agent(&host.name, reads, pins);
     }
+
     Ok(host.clone())
 }
 
@@ -131,10 +136,12 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
     let report: AgentReport = body(ctx)?;
     ctx.local.hosts.record_heartbeat(ctx.now, &host.name);
+
     let session = || ctx.random_u64();
     if let Some(Err(grant)) = report.sequence.map(|s| ctx.local.hosts.admit(&host.name, s, session)) {
         return Ok(Answer::json(200, &json!(grant)));
     }
+
     cpu::handle_report(state, &host.name, &report);
     let now = Timestamp::from(ctx.now);
     let is_fencing = state.compute.is_fencing(&host.name);
@@ -143,36 +150,44 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if has_changed {
         (host.facts, host.generation) = (report.host, host.generation + 1);
     }
+
     if is_back {
         (host.up, host.since) = (true, now);
     }
+
     if has_changed && !is_fencing || is_back {
         other_services::host_is(state, now, &host);
     }
+
     if let Some(ports) = report.wired.as_ref().filter(|_| !is_fencing) {
         other_services::wired(state, now, &host.name, ports);
         cloud_network::set_faults(state, &host.name, &report.faults);
         live_migration::handle_port_faults(state, &host.name, &report.faults, now);
     }
+
     cloud_balancer::handle_reports(state, &host.name, &report.balancers);
     if state.compute.hosts.get(&host.name) != Some(&host) {
         state.compute.hosts.put(host.clone());
     }
+
     for observed in &report.servers {
         // A fence's job may still look for the clients of the disks. The agent reports again afterwards.
         if !is_fencing || state.compute.is_fenced(&host.name) {
             handle_leftover_report(state, &host.name, observed);
         }
+
         // What a fenced guest does says nothing about its server.
         if is_fencing {
             continue;
         }
+
         handle_server_report(state, &host.name, now, observed);
         other_services::handle_copy_reports(state, now, &host.name, observed);
         if let Some(report) = &observed.migration {
             live_migration::handle_report(state, &host.name, &observed.id, report, now);
         }
     }
+
     Ok(Answer::empty(204))
 }
 
@@ -195,6 +210,7 @@ fn devices(state: &mut State, now: Timestamp, s: &mut Server, observed: &Observe
             s.disks.retain(|o| o.id != d.id);
         }
     }
+
     for n in s.nics.clone() {
         if n.plug == Plug::Coming && is_there(&n.port) {
             s.nics.iter_mut().filter(|o| o.port == n.port).for_each(|o| o.plug = Plug::There);

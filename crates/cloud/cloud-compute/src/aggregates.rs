@@ -14,11 +14,13 @@ fn json(ctx: &Ctx<'_>, a: &Aggregate, is_whole: bool) -> Value {
     if ctx.is_from(41) {
         all["uuid"] = a.uuid.as_str().into();
     }
+
     all["name"] = a.name.as_str().into();
     if is_whole {
         all["hosts"] = json!(a.hosts);
         all["metadata"] = json!(a.metadata);
     }
+
     all["created_at"] = a.created.micros().into();
     all["updated_at"] = a.updated.map(Timestamp::micros).into();
     all["deleted_at"] = Value::Null;
@@ -26,6 +28,7 @@ fn json(ctx: &Ctx<'_>, a: &Aggregate, is_whole: bool) -> Value {
     all["availability_zone"] = a.zone().into();
     all
 }
+
 fn shown(ctx: &Ctx<'_>, a: &Aggregate, is_whole: bool) -> Answer {
     Answer::json(200, &json!({"aggregate": json(ctx, a, is_whole)}))
 }
@@ -44,6 +47,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all: Value = state.compute.aggregates.iter().map(|a| json(ctx, a, true)).collect();
     Ok(Answer::json(200, &json!({"aggregates": all})))
 }
+
 /// `GET /os-aggregates/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown(ctx, &find(ctx, &state.compute)?, true))
@@ -59,12 +63,14 @@ fn check_zone(all: &Tables, a: &Aggregate) -> Result<(), Fault> {
         Some(host) => Err(Fault::conflict(format!("Host {host} is in another availability zone already."))),
     }
 }
+
 fn zone_name(f: Fields<'_>) -> Result<Option<String>, Fault> {
     match f.text("availability_zone", 1..=255)? {
         Some(z) if z.contains(':') => Err(Fault::bad_request("An availability zone's name has no colon.")),
         z => Ok(z.map(str::to_owned)),
     }
 }
+
 /// The hosts that a changed aggregate takes into another zone, each with that zone.
 fn moved_hosts(all: &Tables, new: &Aggregate) -> Vec<(String, String)> {
     let mut after = all.clone();
@@ -76,6 +82,7 @@ fn moved_hosts(all: &Tables, new: &Aggregate) -> Vec<(String, String)> {
     let zones = hosts.into_iter().map(|host| (host.clone(), scheduler::zone(&after, host)));
     zones.filter(|(host, zone)| *zone != scheduler::zone(all, host)).collect()
 }
+
 /// As in Nova, a zone keeps its name while its hosts have servers.
 fn check_renaming(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
     let refuse = |reason: &str| {
@@ -99,6 +106,7 @@ fn check_renaming(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
     }
     Ok(())
 }
+
 /// A host does not leave the zone that one of its servers is pinned to.
 fn check_pinned_servers(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
     for (host, zone) in moved_hosts(all, new) {
@@ -113,8 +121,10 @@ fn check_pinned_servers(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
             }
         }
     }
+
     Ok(())
 }
+
 fn check_name(all: &Tables, a: &Aggregate) -> Result<(), Fault> {
     match all.aggregates.iter().any(|o| o.name == a.name && o.number != a.number) {
         true => Err(Fault::conflict(format!("Aggregate {} already exists.", a.name))),
@@ -127,6 +137,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = input::body(ctx.request, "aggregate")?;
     let f = Fields(&body);
     input::only(f, &["name", "availability_zone"])?;
+
     let zone = zone_name(f)?.map(|z| ("availability_zone".to_owned(), z));
     let a = Aggregate {
         number: state.compute.number("aggregate"),
@@ -138,10 +149,12 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         updated: None,
     };
     check_name(&state.compute, &a)?;
+
     let answer = shown(ctx, &a, false);
     state.compute.aggregates.put(a);
     Ok(answer)
 }
+
 /// `PUT /os-aggregates/{id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut a = find(ctx, &state.compute)?;
@@ -151,19 +164,23 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(name) = f.text("name", 1..=255)? {
         name.clone_into(&mut a.name);
     }
+
     if let Some(zone) = zone_name(f)? {
         a.metadata.insert("availability_zone".into(), zone);
     } else if body.contains_key("availability_zone") && a.zone().is_some() {
         let message = "A zone's name cannot be null. Unset the property availability_zone instead.";
         return Err(Fault::bad_request(message).into());
     }
+
     a.updated = Some(Timestamp::from(ctx.now));
     check_name(&state.compute, &a)?;
     check_renaming(&state.compute, &a)?;
+
     let answer = shown(ctx, &a, true);
     state.compute.aggregates.put(a);
     Ok(answer)
 }
+
 /// `DELETE /os-aggregates/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = find(ctx, &state.compute)?;
@@ -181,6 +198,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let Some((action, _)) = whole.iter().next().filter(|_| whole.len() == 1) else {
         return Err(Fault::bad_request("There is no such action").into());
     };
+
     let f = Fields(&whole).need_object(action)?;
     match action.as_str() {
         "add_host" => {
@@ -193,6 +211,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     Fault::conflict(format!("Aggregate {} already has host {host}.", a.number)).into()
                 );
             }
+
             a.hosts.push(host.to_owned());
             check_zone(&state.compute, &a)?;
             check_pinned_servers(&state.compute, &a)?;
@@ -218,11 +237,13 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     _ => return Err(input::invalid(k, v, "It is not of type 'string'").into()),
                 }
             }
+
             a.updated = Some(Timestamp::from(ctx.now));
             check_renaming(&state.compute, &a)?;
         }
         other => return Err(Fault::bad_request(format!("There is no such action: {other}")).into()),
     }
+
     cpu::check_aggregate(state, &a)?;
     let answer = shown(ctx, &a, true);
     state.compute.aggregates.put(a);
@@ -237,6 +258,7 @@ fn zones(all: &Tables) -> BTreeMap<String, Vec<&cloud_state::compute::Host>> {
     }
     zones
 }
+
 fn zone_list(state: &State, with_hosts: bool) -> Answer {
     let zone = |(name, hosts): (String, Vec<&cloud_state::compute::Host>)| {
         let is_there = hosts.iter().any(|h| h.is_up() && h.enabled);
@@ -252,10 +274,12 @@ fn zone_list(state: &State, with_hosts: bool) -> Answer {
     let all: Value = zones(&state.compute).into_iter().map(zone).collect();
     Answer::json(200, &json!({"availabilityZoneInfo": all}))
 }
+
 /// `GET /os-availability-zone`.
 pub fn zone_short(_: &Ctx<'_>, state: &State) -> Reply {
     Ok(zone_list(state, false))
 }
+
 /// `GET /os-availability-zone/detail`.
 pub fn zone_detail(_: &Ctx<'_>, state: &State) -> Reply {
     Ok(zone_list(state, true))

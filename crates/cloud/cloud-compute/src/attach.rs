@@ -28,18 +28,23 @@ fn json(ctx: &Ctx<'_>, s: &Server, d: &Disk, is_new: bool) -> Option<Value> {
     if !ctx.is_from(89) || is_new {
         all["id"] = volume.as_str().into();
     }
+
     if ctx.is_from(70) {
         all["tag"] = d.tag.clone().into();
     }
+
     if ctx.is_from(79) {
         all["delete_on_termination"] = (*dies).into();
     }
+
     if ctx.is_from(89) && !is_new {
         all["attachment_id"] = attachment.as_str().into();
         all["bdm_uuid"] = d.id.as_str().into();
     }
+
     Some(all)
 }
+
 fn missing(volume: &str) -> Fault {
     Fault::not_found(format!("volume_id not found: {volume}"))
 }
@@ -57,6 +62,7 @@ pub fn volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
     let page = crate::query::by_offset(ctx, s.disks.iter().filter_map(|d| json(ctx, s, d, false)))?;
     Ok(Answer::json(200, &json!({"volumeAttachments": page})))
 }
+
 /// `GET /servers/{server_id}/os-volume_attachments/{volume_id}`.
 pub fn volume(ctx: &Ctx<'_>, state: &State) -> Reply {
     let s = find(ctx, state)?;
@@ -70,21 +76,25 @@ pub fn volume(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
     check_lock(ctx, &s)?;
+
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
     let mut known = vec!["volumeId", "device"];
     known.extend(ctx.is_from(49).then_some("tag"));
     known.extend(ctx.is_from(79).then_some("delete_on_termination"));
     input::only(f, &known)?;
+
     let id = f.need_text("volumeId", 1..=255)?;
     if !cloud_api::is_uuid(id) {
         return Err(input::invalid("volumeId", &id.into(), "It is not a 'uuid'").into());
     }
+
     check(&s, "attach_volume", VOLUME_LIVES)?;
     let device = f.text("device", 0..=255)?.map(|d| d.trim_start_matches("/dev/")).filter(|d| !d.is_empty());
     if device.is_some_and(|name| !is_disk_name(name)) {
         return Err(Fault::bad_request("The supplied device path is invalid.").into());
     }
+
     // (The guest's names follow the bus, so a request for one is a hint, as in stock with libvirt.)
     let target = hardware::next_target(state, &s)?;
     let request = VolumeRequest {
@@ -93,6 +103,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         name: String::new(),
         volume_type: None,
     };
+
     let (volume, attachment) = other_services::reserve(ctx, state, &s.id, &request, &target)?;
     let disk = Disk {
         id: ctx.new_uuid(),
@@ -108,25 +119,30 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     hardware::check_volume(state, &s, &disk)?;
     hardware::check_hot_plug(&s, &disk)?;
+
     let shown = json(ctx, &s, &disk, true);
     let action = history::begin(ctx, state, &s, "attach_volume");
     history::end(state, &action, Timestamp::from(ctx.now), None);
+
     // A shelved server has no host that could say so.
     if s.host.is_none() {
         other_services::plugged(state, Timestamp::from(ctx.now), &disk);
     }
+
     s.disks.push(disk);
     other_services::bind(state, Timestamp::from(ctx.now), &s);
     s.desired.number += u64::from(s.desired.number > 0);
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"volumeAttachment": shown})))
 }
+
 /// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: a swap for another volume; from 2.85 also
 /// whether it goes with the server.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
     let id = ctx.param("volume_id");
     check_lock(ctx, &s)?;
+
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
     let new = f.need_text("volumeId", 1..=255)?;
@@ -134,17 +150,21 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if is_swap {
         policy::enforce(ctx, policy::VOLUMES_ATTACHMENTS_SWAP, &Target::default())?;
     }
+
     if ctx.is_from(85) {
         set_fields(&mut s, id, f)?;
         state.compute.save(s.clone());
     } else {
         input::only(f, &["volumeId"])?;
     }
+
     if is_swap {
         swap(ctx, state, &s, id, new)?;
     }
+
     Ok(Answer::empty(202))
 }
+
 /// Sets `delete_on_termination`. The other fields of an attachment may only be repeated.
 fn set_fields(s: &mut Server, id: &str, f: Fields<'_>) -> Result<(), Fault> {
     input::only(f, &["volumeId", "delete_on_termination", "id", "serverId", "device", "tag"])?;
@@ -156,14 +176,18 @@ fn set_fields(s: &mut Server, id: &str, f: Fields<'_>) -> Result<(), Fault> {
         ("device", json!(format!("/dev/{}", disk.target))),
         ("tag", json!(disk.tag)),
     ];
+
     if let Some((name, _)) = fixed.iter().find(|(name, old)| f.0.get(*name).is_some_and(|new| new != old)) {
         return Err(Fault::bad_request(format!("The {name} property is not mutable")));
     }
+
     if let (Source::Volume { dies, .. }, Some(flag)) = (&mut disk.source, flag) {
         *dies = flag;
     }
+
     Ok(())
 }
+
 /// Begins a swap. The volume service ends it, and changes the server's disk then.
 fn swap(ctx: &Ctx<'_>, state: &mut State, s: &Server, old: &str, new: &str) -> Result<(), Fault> {
     check(s, "swap_volume", &[VmState::Active, VmState::Paused, VmState::Resized])?;
@@ -173,15 +197,18 @@ fn swap(ctx: &Ctx<'_>, state: &mut State, s: &Server, old: &str, new: &str) -> R
     let source = Source::Volume { volume: new.to_owned(), attachment, dies: false };
     hardware::check_volume(state, s, &Disk { source, ..disk.clone() })
 }
+
 /// `DELETE /servers/{server_id}/os-volume_attachments/{volume_id}`. May be asked again while the guest keeps
 /// it.
 pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
     let id = ctx.param("volume_id");
     check_lock(ctx, &s)?;
+
     let Some(at) = s.disks.iter().position(|d| d.volume() == Some(id)) else {
         return Err(missing(id).into());
     };
+
     check(&s, "detach_volume", VOLUME_LIVES)?;
     if at == 0 {
         return Err(Fault::forbidden("Cannot detach a root device volume").into());
@@ -189,6 +216,7 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if matches!(s.disks[at].plug, Plug::Leaving(_)) {
         return Ok(Answer::empty(202));
     }
+
     other_services::check_not_moving(state, id)?;
     hardware::check_hot_plug(&s, &s.disks[at])?;
     let action = history::begin(ctx, state, &s, "detach_volume");
@@ -196,6 +224,7 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     s.desired.number += 1;
     s.disks[at].plug = Plug::Leaving(s.desired.number);
     other_services::leaves(state, Timestamp::from(ctx.now), &s.disks[at]);
+
     if s.host.is_none() {
         other_services::detached(state, Timestamp::from(ctx.now), &s.disks[at]);
         s.disks.remove(at);
@@ -210,6 +239,7 @@ pub fn interfaces(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all: Value = s.nics.iter().filter_map(|n| interface_json(ctx, state, s, n)).collect();
     Ok(Answer::json(200, &json!({"interfaceAttachments": all})))
 }
+
 fn interface_json(ctx: &Ctx<'_>, state: &State, s: &Server, n: &Nic) -> Option<Value> {
     let mut one = other_services::interface(state, &s.id, n)?;
     if ctx.is_from(70) {
@@ -217,6 +247,7 @@ fn interface_json(ctx: &Ctx<'_>, state: &State, s: &Server, n: &Nic) -> Option<V
     }
     Some(one)
 }
+
 /// `GET /servers/{server_id}/os-interface/{port_id}`.
 pub fn interface(ctx: &Ctx<'_>, state: &State) -> Reply {
     let s = find(ctx, state)?;
@@ -225,6 +256,7 @@ pub fn interface(ctx: &Ctx<'_>, state: &State) -> Reply {
     let found = found.ok_or_else(|| Fault::not_found(format!("Port id {id} could not be found.")))?;
     Ok(Answer::json(200, &json!({"interfaceAttachment": found})))
 }
+
 /// The address that a new interface shall have.
 fn fixed_ip(f: Fields<'_>) -> Result<Option<String>, Fault> {
     let Some(item) = f.list("fixed_ips", 1)?.unwrap_or_default().first() else { return Ok(None) };
@@ -235,6 +267,7 @@ fn fixed_ip(f: Fields<'_>) -> Result<Option<String>, Fault> {
     input::only(Fields(fields), &["ip_address", "subnet_id"])?;
     Ok(Some(Fields(fields).need_text("ip_address", 1..=255)?.to_owned()))
 }
+
 /// The scheduler chose the server's hosts for the interfaces that it had then.
 fn check_wires(state: &State, s: &Server, nic: &Nic) -> Result<(), Fault> {
     let wires = other_services::wires_of(state, std::slice::from_ref(nic));
@@ -245,12 +278,15 @@ fn check_wires(state: &State, s: &Server, nic: &Nic) -> Result<(), Fault> {
             return Err(Fault::conflict(message));
         }
     }
+
     Ok(())
 }
+
 /// `POST /servers/{server_id}/os-interface`.
 pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
     check_lock(ctx, &s)?;
+
     let body = match Fields::whole(ctx.request)?.contains_key("interfaceAttachment") {
         true => input::body(ctx.request, "interfaceAttachment")?,
         false => serde_json::Map::new(),
@@ -259,17 +295,20 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut known = vec!["net_id", "port_id", "fixed_ips"];
     known.extend(ctx.is_from(49).then_some("tag"));
     input::only(f, &known)?;
+
     let text = |name| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
     let network = text("net_id")?;
     let port = text("port_id")?;
     if network.is_some() && port.is_some() {
         return Err(Fault::bad_request("Must not input both network_id and port_id").into());
     }
+
     check(&s, "attach_interface", PORT_LIVES)?;
     let request = NetworkRequest { fixed_ip: fixed_ip(f)?, tag: text("tag")?, network, port };
     if request.fixed_ip.is_some() && request.network.is_none() {
         return Err(Fault::bad_request("Must input network_id when request IP address").into());
     }
+
     let nets = match request.network.is_none() && request.port.is_none() {
         true => Networks::Auto,
         false => Networks::These(vec![request]),
@@ -279,6 +318,7 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request("No network is there that the server could get.").into());
     };
     check_wires(state, &s, &nic)?;
+
     let shown = interface_json(ctx, state, &s, &nic);
     let action = history::begin(ctx, state, &s, "attach_interface");
     history::end(state, &action, Timestamp::from(ctx.now), None);
@@ -288,15 +328,18 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"interfaceAttachment": shown})))
 }
+
 /// `DELETE /servers/{server_id}/os-interface/{port_id}`.
 pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
     let id = ctx.param("port_id");
     check_lock(ctx, &s)?;
     check(&s, "detach_interface", PORT_LIVES)?;
+
     let Some(at) = s.nics.iter().position(|n| n.port == id) else {
         return Err(Fault::not_found(format!("Port {id} is not attached")).into());
     };
+
     if !matches!(s.nics[at].plug, Plug::Leaving(_)) {
         let action = history::begin(ctx, state, &s, "detach_interface");
         history::end(state, &action, Timestamp::from(ctx.now), None);
@@ -304,5 +347,6 @@ pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         s.nics[at].plug = Plug::Leaving(s.desired.number);
         state.compute.save(s);
     }
+
     Ok(Answer::empty(202))
 }

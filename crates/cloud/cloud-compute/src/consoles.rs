@@ -38,13 +38,16 @@ pub fn output(
 fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -> Result<Console, Fault> {
     let ConsoleRequest { protocol, kind } = request;
     let is_serial = (protocol, kind.as_str()) == (ConsoleProtocol::Serial, SERIAL);
+
     // An older agent would open VNC for its token.
     if is_serial {
         state.check_level(CloudLevel::V2, "serial consoles")?;
     }
+
     if !is_serial && (protocol, kind.as_str()) != (ConsoleProtocol::Vnc, "novnc") {
         return Err(Fault::bad_request(format!("Unavailable console type {kind}.")));
     }
+
     let host = s.host.as_ref().and_then(|h| state.compute.hosts.get(h)).filter(|_| s.power != Power::Off);
     let Some(host) = host else { return Err(Fault::conflict(format!("Instance {} is not ready", s.id))) };
     let Some(page) = host.facts.as_ref().and_then(|f| f.console_url.clone()) else {
@@ -53,6 +56,7 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
             host.name
         )));
     };
+
     let token = ctx.new_uuid();
     let name = host.name.clone();
     state.compute.consoles.put(ConsoleToken {
@@ -62,6 +66,7 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
         kind: kind.clone(),
         until: Timestamp::from(ctx.now + TOKEN_TTL),
     });
+
     state.compute.touch(&name);
     let url = match is_serial {
         true => format!("{}/?token={token}", page.replacen("http", "ws", 1)),

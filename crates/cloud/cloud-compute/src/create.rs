@@ -62,6 +62,7 @@ pub fn check_destination(ctx: &Ctx<'_>, state: &State, host: &str, rule: &str) -
     if state.compute.hosts.get(host).is_none() {
         return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
     }
+
     Ok(())
 }
 

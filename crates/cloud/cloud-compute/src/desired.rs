@@ -154,6 +154,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
     if ctx.request.query("version").as_ref() == Some(&version) {
         return Err(Halt::Wait(parts.topics()));
     }
+
     let plan = other_services::with_queues(state, cloud_network::plan(state, &host.name));
     let balancers = cloud_balancer::parts(ctx.local, state, &host.name, &|_| false);
     respond(&DesiredHostState {

@@ -41,6 +41,7 @@ fn flat(counters: &Counters) -> BTreeMap<String, u64> {
                 .filter_map(|(suffix, name)| Some((format!("{device}_{suffix}"), *figures.get(*name)?))),
         );
     };
+
     counters.cpus.iter().enumerate().for_each(|(n, cpu)| add(&format!("cpu{n}"), cpu, &[("time", "time")]));
     counters.disks.iter().for_each(|(target, disk)| add(target, disk, DISK_FIGURES));
     counters.interfaces.iter().for_each(|(tap, interface)| add(tap, interface, INTERFACE_FIGURES));
@@ -49,6 +50,7 @@ fn flat(counters: &Counters) -> BTreeMap<String, u64> {
         "current" => ("memory-actual".to_owned(), *kib),
         name => (format!("memory-{}", name.replace('-', "_")), *kib),
     }));
+
     all
 }
 
@@ -88,6 +90,7 @@ fn details(ctx: &Ctx<'_>, state: &State, s: &Server, counters: &Counters) -> Det
     let ports = other_services::ports(state, s).into_iter();
     let nics: Vec<_> =
         ports.filter_map(|port| Some(nic(port.mac, counters.interfaces.get(&port.tap)?))).collect();
+
     let mib = |name| counters.memory.get(name).map(|kib| kib / 1024);
     Details {
         state: "running".to_owned(),
@@ -112,6 +115,7 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<Diagnostics>, Ha
     let Some(host) = s.host.as_deref().filter(|_| s.power == Power::Running) else {
         return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
     };
+
     let reply = common::query_host(ctx, host, &s.id, QuestionKind::Diagnostics)?;
     let counters: Counters = serde_json::from_value(reply)
         .map_err(|e| Fault::conflict(format!("The counters of host {host} cannot be read: {e}")))?;
@@ -126,6 +130,7 @@ pub fn usage(ctx: &Ctx<'_>, state: &State, Query(query): Query<UsageQuery>) -> R
     let reply = s.host.as_deref().map(|host| common::query_host(ctx, host, &s.id, about)).transpose()?;
     let points = reply.map_or(Ok(Vec::new()), serde_json::from_value::<Vec<host_state::usage::Point>>);
     let points = points.map_err(|e| Fault::conflict(format!("The host's samples cannot be read: {e}")))?;
+
     let point = |[time, cpu_percent, memory, read, written, received, sent]: [u64; 7]| UsagePoint {
         time,
         cpu_percent,
@@ -142,9 +147,11 @@ pub fn usage(ctx: &Ctx<'_>, state: &State, Query(query): Query<UsageQuery>) -> R
 pub fn crash_dump(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     use VmState::{Active, Error, Paused, Rescued, Resized};
     const ACTION: &str = "trigger_crash_dump";
+
     check(&s, ACTION, &[Active, Paused, Rescued, Resized, Error])?;
     state.check_level(CloudLevel::V2, "a crash dump")?;
     common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, QuestionKind::CrashDump)?;
+
     let action = history::begin(ctx, state, &s, ACTION);
     history::end(state, &action, ctx.now.into(), None);
     Ok(Accepted::EMPTY)

@@ -47,6 +47,7 @@ fn set_enabled(state: &mut State, name: &str, enabled: bool, now: Timestamp) -> 
         let disabled_reason = (!enabled).then(|| REASON.to_owned());
         state.compute.hosts.put(Host { enabled, disabled_reason, since: now, ..host.clone() });
     }
+
     Ok(host)
 }
 
@@ -115,18 +116,21 @@ pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -
     let mut servers = BTreeMap::new();
     let leaving = all.migrations.select([MigrationsBy::Source(name)]);
     let tried = leaving.seek(Some((0, &Migration::key_of(since))), true);
+
     // A server that was resized on this host has not left it.
     for m in all.migrations.by(MigrationsBy::Queue(name)).chain(tried).filter(|m| m.target != m.source) {
         if let Some(s) = all.servers.get(&m.server).filter(|s| s.ended.is_none()) {
             servers.insert(s.id.clone(), (s.name.clone(), progress(state, &host, m)));
         }
     }
+
     let is_on_host = |s: &&Server| s.host.as_deref() == Some(name) || s.task.is_some();
     for s in all.servers.by(ServersBy::Host(name)).filter(is_on_host).cloned().collect::<Vec<_>>() {
         if matches!(servers.get(&s.id), None | Some((_, DrainProgress::Moved(_)))) {
             servers.insert(s.id.clone(), (s.name.clone(), begin(ctx, state, &host, s)));
         }
     }
+
     let routers = state.network.routers.totals(RoutersBy::Host(name)).count;
     Ok(DrainReport { since, servers, routers, balancers: cloud_network::drain_balancers(state, name) })
 }

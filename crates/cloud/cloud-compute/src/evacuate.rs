@@ -95,10 +95,12 @@ fn need(state: &State, s: &Server) -> RequestSpec {
         not: s.host.iter().cloned().collect(),
         ..RequestSpec::of(&s.size)
     };
+
     let mut need = create::completed(state, need, s);
     if let Some((_, _, hosts)) = &mut need.group {
         hosts.retain(|host| state.compute.hosts.get(host).is_some_and(|host| host.is_up()));
     }
+
     need
 }
 
@@ -111,6 +113,7 @@ fn rehome(state: &mut State, s: &mut Server, target: String, now: Timestamp) {
         all.touch(&host);
         all.leftovers.put(Leftover { host, server: s.id.clone(), number: s.number, is_inert: true });
     }
+
     (s.host, s.power, s.updated) = (Some(target), Power::Off, now);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     other_services::bind(state, now, s);
@@ -129,12 +132,14 @@ pub fn explain_wait(state: &mut State, source: &str, why: &str, now: Timestamp) 
 /// The host on which a server of `source` would restart by itself now.
 fn restart_target(state: &State, s: &Server, source: &str, now: Timestamp) -> Option<String> {
     let is_exempt = s.metadata.get(HA_ENABLED).is_some_and(|value| parse_bool(value) == Some(false));
+
     // A live migration's other host may have the guest.
     let is_migrating = s.step() == Some(&Step::Migration);
     // A suspended one runs nowhere, and would lose its memory.
     if s.host.as_deref() != Some(source) || s.is_saved() || is_exempt || is_migrating || s.is_going() {
         return None;
     }
+
     select_host(&state.compute, &need(state, s), digest(&(&s.id, now.as_micros()))).ok()
 }
 
@@ -160,6 +165,7 @@ pub fn restart_all(state: &mut State, source: &str, now: Timestamp) {
             None,
             now,
         );
+
         let action = history::record(state, &s, ACTION, format!("req-{uuid}"), None, now);
         rehome(state, &mut s, target, now);
         if let Some(task) = &mut s.task {

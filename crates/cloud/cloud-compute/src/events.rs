@@ -28,6 +28,7 @@ pub fn create(
     if body.events.iter().any(|e| matches!(e.name, EventName::PowerUpdate | EventName::AcceleratorBound)) {
         return Err(Fault::absent("bare metal and accelerators").into());
     }
+
     let events: Vec<Event> = body.events.into_iter().map(|event| receive(state, event)).collect();
     Ok(match events.iter().all(|event| event.code == 200) {
         true => Either::Left(Response::new(Events { events })),

@@ -43,17 +43,21 @@ pub fn report_addresses(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.level() < CloudLevel::V2 {
         return Err(Fault::conflict("Format level 1 keeps no Ceph addresses.").into());
     }
+
     let all = &mut state.compute;
     let stored = all.ceph_addresses.get(&host).map(|row| row.addresses.clone());
+
     // A guest keeps the address that it has started with.
     if has_servers(all, &host) || has_leftovers(all, &host) {
         addresses.extend(stored.iter().flatten());
     }
+
     if addresses.len() > ADDRESSES_MAX {
         let message =
             format!("A host has at most {ADDRESSES_MAX} Ceph addresses, its earlier ones included.");
         return Err(Fault::bad_request(message).into());
     }
+
     if stored.as_ref() != Some(&addresses) {
         // Its probe was of other addresses.
         if !all.is_fencing(&host) {
@@ -61,6 +65,7 @@ pub fn report_addresses(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         all.ceph_addresses.put(CephAddresses { host, addresses });
     }
+
     Ok(Answer::empty(204))
 }
 
@@ -89,6 +94,7 @@ fn own_addresses(all: &Tables, host: &str) -> Result<BTreeSet<IpAddr>, String> {
             return Err(format!("it shares the address {address} with host {}", other.host));
         }
     }
+
     Ok(row.addresses.clone())
 }
 
@@ -125,11 +131,13 @@ pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFail
     if state.level() < CloudLevel::V2 {
         return;
     }
+
     // When the hosts come back one by one, the last ones get their full time.
     let calm = hosts.since_outage(now, census.are_most_silent(&state.compute, now.into()));
     let silence =
         |host: &str| if options.enabled { hosts.silence(now, host).min(calm) } else { Duration::ZERO };
     let is_late = |host: &str| silence(host) + PROBE_LEAD >= options.timeout;
+
     let all = &state.compute;
     let concerned: BTreeSet<&String> = (census.late.iter().map(|host| &host.name))
         .chain(all.fences.iter().map(|fence| &fence.host))
@@ -193,6 +201,7 @@ pub fn request(state: &mut State, host: &Host, now: Timestamp) {
     if state.compute.is_fencing(&host.name) {
         return;
     }
+
     suspect(state, &host.name, now);
     let Some(fence) = state.compute.fences.get(&host.name).cloned() else { return };
     if fence.phase == Phase::Unreachable || fence.addresses.is_none() && host.forced_down {
@@ -225,6 +234,7 @@ fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
             fence.clusters.entry(fsid).or_default().waiting.insert(s.id.clone());
         }
     }
+
     enter(state, fence, Phase::Raised, now);
     other_services::host_removed(state, &host);
     let all = &mut state.compute;
@@ -234,12 +244,14 @@ fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
         number: s.number,
         is_inert: all.is_fenced_for(&host, &s.id),
     };
+
     // A suspended server has no QEMU that could write, and its domain keeps its memory.
     for leftover in
         all.servers.by(ServersBy::Host(&host)).filter(|s| !s.is_saved()).map(leftover).collect::<Vec<_>>()
     {
         all.leftovers.put(leftover);
     }
+
     all.touch(&host);
     release(state, &host, now);
 }
@@ -252,6 +264,7 @@ fn release(state: &mut State, host: &str, now: Timestamp) {
             all.release_hold(&server, host);
         }
     }
+
     live_migration::host_fenced(state, host, now);
     tasks::without(state, host, now);
     if state.compute.fences.get(host).is_some_and(|fence| fence.restarts) {
@@ -265,6 +278,7 @@ fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) {
     if fence.restarts && fence.phase >= Phase::Raised {
         evacuate::restart_all(state, &host, now);
     }
+
     let is_clean = is_back && !has_leftovers(&state.compute, &host);
     let is_drained =
         fence.addresses.as_ref().is_none_or(BTreeSet::is_empty) || now.since(fence.since) >= DRAIN;
@@ -287,6 +301,7 @@ fn fence_job(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<JobSpe
             (_, false) => Phase::Raising,
         },
     };
+
     let spec = match (phase, fence.addresses.clone()) {
         (Phase::Suspected, Some(addresses)) => {
             let is_members = |ip: IpAddr| addresses.contains(&ip);
@@ -332,6 +347,7 @@ pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
             .map(|c| (job_key(host, &c), fences.get(host).and_then(|f| fence_job(state, f, &c))))
             .collect()
     };
+
     match update {
         JobUpdate::All(jobs) => {
             let specs = fences.iter().flat_map(|fence| specs_of(&fence.host));
@@ -352,11 +368,13 @@ fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: 
         evacuate::explain_wait(state, &host, &why, now);
         return save(state, Fence { last_error: Some(why), ..fence });
     }
+
     fence.last_error = None;
     if fence.phase == Phase::Lifting {
         fence.clusters.remove(&fsid);
         return save(state, fence);
     }
+
     fence.clusters.insert(fsid, ClusterFence::default());
     save(state, fence);
     release(state, &host, now);
@@ -370,6 +388,7 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
     if let Some(fsid) = cluster {
         return cluster_finished(state, fence, fsid, outcome, now);
     }
+
     let is_awaited = state.compute.is_fence_awaited(&fence.host);
     let is_forced = is_awaited && state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
     match (outcome, fence.phase) {

@@ -50,6 +50,7 @@ fn literal(pattern: &str) -> Option<String> {
             _ => c,
         });
     }
+
     Some(text)
 }
 
@@ -78,6 +79,7 @@ fn at_time(key: &str, text: &str, field: fn(&Server) -> Option<Timestamp>) -> Re
             field(s).map(Timestamp::whole_seconds) == Some(wanted.whole_seconds())
         }));
     }
+
     let regex = regex(key, text)?;
     let printed = |t: Timestamp| t.seconds().replace('T', " ").replace('Z', "");
     Ok(Box::new(move |_, s| field(s).is_some_and(|t| regex.is_match(&printed(t)))))
@@ -163,6 +165,7 @@ fn statuses(ctx: &Ctx<'_>) -> Result<Option<Vec<String>>, Fault> {
     if !requested.is_empty() && known.is_empty() && ctx.is_from(38) {
         return Err(Fault::bad_request("Invalid status value"));
     }
+
     Ok((!requested.is_empty()).then_some(known))
 }
 
@@ -178,10 +181,12 @@ pub fn select<'s>(
         let message = "Policy doesn't allow os_compute_api:servers:detail:get_all_tenants to be performed.";
         return Err(Fault::forbidden(message));
     }
+
     let mut filters = Vec::new();
     for (key, text) in request.queries().collect::<BTreeMap<_, _>>() {
         filters.extend(filter(ctx, &key, text, is_all)?);
     }
+
     let statuses = statuses(ctx)?;
     let changes = query::changes(ctx)?;
     let tags = if ctx.is_from(26) { TagFilter::of(request) } else { TagFilter::default() };
@@ -189,6 +194,7 @@ pub fn select<'s>(
     if includes_deleted && !is_admin {
         return Err(Fault::forbidden("Only administrators may list deleted instances"));
     }
+
     // Whether deleted servers are listed, or the others; `None` for both.
     let deleted = match request.query("deleted").filter(|_| is_admin).map(|t| parse_bool(&t) == Some(true)) {
         Some(true) => Some(true),
@@ -196,10 +202,12 @@ pub fn select<'s>(
         None if changes.is_some() => None,
         _ => Some(false),
     };
+
     let project = match is_all {
         true => request.query_all("project_id").pop().or_else(|| request.query_all("tenant_id").pop()),
         false => Some(ctx.caller().project().unwrap_or_default().to_owned()),
     };
+
     let has_failed = statuses.as_ref().is_some_and(|all| all == &["ERROR"]);
     let has_task = request.query_all("task_state").last().is_some_and(|task| task == ANY_TASK);
     let live = match project.as_deref() {
@@ -208,6 +216,7 @@ pub fn select<'s>(
         Some(project) if has_failed => ServersBy::Failed(project),
         Some(project) => ServersBy::Project(project),
     };
+
     let gone = project.as_deref().map_or(ServersBy::AllDeleted, ServersBy::Deleted);
     let keys = [(deleted != Some(true)).then_some(live), (deleted != Some(false)).then_some(gone)];
     let candidates = Candidates::Ranked(state.compute.servers.select(keys.into_iter().flatten()));
@@ -237,6 +246,7 @@ mod tests {
                 assert_eq!(is_match(text.into()), regex.is_match(text), "{pattern} in {text}");
             }
         }
+
         assert_eq!(literal(r"web\.1").as_deref(), Some("web.1"));
     }
 }

@@ -22,6 +22,7 @@ fn summary(ctx: &Ctx<'_>, f: &Flavor) -> api::FlavorSummary {
     let links = common::links(ctx, "flavors", &f.id);
     api::FlavorSummary { id: f.id.clone(), name: f.name.clone(), links, description: f.description.clone() }
 }
+
 fn view(ctx: &Ctx<'_>, f: &Flavor) -> api::Flavor {
     api::Flavor {
         summary: summary(ctx, f),
@@ -36,16 +37,20 @@ fn view(ctx: &Ctx<'_>, f: &Flavor) -> api::Flavor {
         extra_specs: f.specs.clone(),
     }
 }
+
 fn response(ctx: &Ctx<'_>, f: &Flavor) -> Success<FlavorResponse> {
     Success::new(FlavorResponse { flavor: view(ctx, f) })
 }
+
 fn missing(id: &str) -> Fault {
     Fault::not_found(format!("Flavor {id} could not be found."))
 }
+
 /// A flavor that the caller may take.
 pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Flavor, Fault> {
     state.compute.flavors.get(id).filter(|f| is_visible(ctx, f)).ok_or_else(|| missing(id))
 }
+
 fn named(ctx: &Ctx<'_>, state: &State) -> Result<Flavor, Fault> {
     find(ctx, state, ctx.param("flavor_id")).cloned()
 }
@@ -56,6 +61,7 @@ fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Flavor>, F
         75,
         &["is_public", "minRam", "minDisk", "limit", "marker", "offset", "sort_key", "sort_dir"],
     )?;
+
     let least = |name: &str| ctx.request.query(name).map_or(Ok(0), |t| http_core::query::unsigned(name, &t));
     let ram = least("minRam")?;
     let disk = least("minDisk")?;
@@ -68,29 +74,34 @@ fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Flavor>, F
         };
         is_wanted && f.ram_mib >= ram && f.disk_gib >= disk
     };
+
     let mut request = ctx.request.clone();
     for (key, default) in [("sort_key", "flavorid"), ("sort_dir", "asc")] {
         if request.query(key).is_none_or(|value| value.is_empty()) {
             request.query.push_str(&format!("&{key}={default}"));
         }
     }
+
     let marker = request.query("marker").and_then(|id| find(ctx, state, &id).ok());
     let all = Candidates::Unordered(state.compute.flavors.iter().collect());
     let cut = page(&request, &all, fits, marker, query::PAGE_MAX)?;
     cut.ok_or_else(|| query::unknown_marker(ctx))
 }
+
 /// `GET /flavors`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::FlavorSummaries>, Halt> {
     let page = select_page(ctx, state)?;
     let flavors = page.items.iter().map(|f| summary(ctx, f)).collect();
     Ok(Success::new(api::FlavorSummaries { flavors, flavors_links: query::next_link(ctx, &page, |f| &f.id) }))
 }
+
 /// `GET /flavors/detail`.
 pub fn detail(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Flavors>, Halt> {
     let page = select_page(ctx, state)?;
     let flavors = page.items.iter().map(|f| view(ctx, f)).collect();
     Ok(Success::new(api::Flavors { flavors, flavors_links: query::next_link(ctx, &page, |f| &f.id) }))
 }
+
 /// `GET /flavors/{flavor_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<FlavorResponse>, Halt> {
     Ok(response(ctx, &named(ctx, state)?))
@@ -109,6 +120,7 @@ pub fn create(
         Some(id) => id,
         None => ctx.new_uuid(),
     };
+
     let flavor = Flavor {
         id,
         name: new.name.trim().to_owned(),
@@ -124,6 +136,7 @@ pub fn create(
         projects: Vec::new(),
         created: Timestamp::from(ctx.now),
     };
+
     let all = &mut state.compute.flavors;
     if all.get(&flavor.id).is_some() {
         return Err(Fault::conflict(format!("Flavor with ID {} already exists.", flavor.id)).into());
@@ -131,10 +144,12 @@ pub fn create(
     if all.by(FlavorsBy::Name(&flavor.name)).next().is_some() {
         return Err(Fault::conflict(format!("Flavor with name {} already exists.", flavor.name)).into());
     }
+
     let response = response(ctx, &flavor);
     all.put(flavor);
     Ok(response)
 }
+
 /// `PUT /flavors/{flavor_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateFlavor) -> Result<Success<FlavorResponse>, Halt> {
     let flavor = Flavor { description: body.flavor.description, ..named(ctx, state)? };
@@ -142,6 +157,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateFlavor) -> Result<Su
     state.compute.flavors.put(flavor);
     Ok(response)
 }
+
 /// `DELETE /flavors/{flavor_id}`. Servers keep their size.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let id = ctx.param("flavor_id");
@@ -155,10 +171,12 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
 pub fn specs(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ExtraSpecs>, Halt> {
     Ok(Success::new(api::ExtraSpecs { extra_specs: named(ctx, state)?.specs }))
 }
+
 fn checked(specs: &Value) -> Result<BTreeMap<String, String>, Fault> {
     let Value::Object(map) = specs else {
         return Err(invalid("extra_specs", specs, "It is not of type 'object'"));
     };
+
     let text = |(k, v): (&String, &Value)| {
         // (Nova takes numbers, too, and keeps them as text.)
         let text = match v {
@@ -166,6 +184,7 @@ fn checked(specs: &Value) -> Result<BTreeMap<String, String>, Fault> {
             Value::Number(n) => n.to_string(),
             _ => return Err(invalid(k, v, "It is not of type 'string'")),
         };
+
         if !input::is_key(k, "") || text.chars().count() > 255 {
             return Err(invalid(
                 "extra_specs",
@@ -173,10 +192,12 @@ fn checked(specs: &Value) -> Result<BTreeMap<String, String>, Fault> {
                 "A key or value is too long, or has other signs than [a-zA-Z0-9-_:. ]",
             ));
         }
+
         Ok((k.clone(), text))
     };
     map.iter().map(text).collect()
 }
+
 /// `POST /flavors/{flavor_id}/os-extra_specs`.
 pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut flavor = named(ctx, state)?;
@@ -187,17 +208,20 @@ pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.compute.flavors.put(flavor);
     Ok(answer)
 }
+
 fn no_spec(ctx: &Ctx<'_>) -> Fault {
     let id = ctx.param("flavor_id");
     let key = ctx.param("key");
     Fault::not_found(format!("Flavor {id} has no extra specs with key {key}."))
 }
+
 /// `GET /flavors/{flavor_id}/os-extra_specs/{key}`.
 pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
     let flavor = named(ctx, state)?;
     let value = flavor.specs.get_key_value(ctx.param("key")).ok_or_else(|| no_spec(ctx))?;
     Ok(Answer::json(200, &json!(BTreeMap::from([value]))))
 }
+
 /// `PUT /flavors/{flavor_id}/os-extra_specs/{key}`.
 pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut flavor = named(ctx, state)?;
@@ -205,11 +229,13 @@ pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if specs.len() != 1 || !specs.contains_key(ctx.param("key")) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
+
     let answer = Answer::json(200, &json!(specs));
     flavor.specs.extend(specs);
     state.compute.flavors.put(flavor);
     Ok(answer)
 }
+
 /// `DELETE /flavors/{flavor_id}/os-extra_specs/{key}`.
 pub fn drop_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut flavor = named(ctx, state)?;
@@ -224,6 +250,7 @@ fn access_json(f: &Flavor) -> Value {
     let one = |p: &String| json!({"flavor_id": f.id, "tenant_id": p});
     json!({"flavor_access": f.projects.iter().map(one).collect::<Value>()})
 }
+
 /// `GET /flavors/{flavor_id}/os-flavor-access`.
 pub fn access(ctx: &Ctx<'_>, state: &State) -> Reply {
     let flavor = named(ctx, state)?;
@@ -232,6 +259,7 @@ pub fn access(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
     Ok(Answer::json(200, &access_json(&flavor)))
 }
+
 /// `POST /flavors/{flavor_id}/action`: `addTenantAccess`, `removeTenantAccess`.
 pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut flavor = named(ctx, state)?;
@@ -239,6 +267,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let Some((action, _)) = whole.iter().next().filter(|_| whole.len() == 1) else {
         return Err(Fault::bad_request("There is no such action").into());
     };
+
     let project = Fields(&whole).need_object(action)?.need_text("tenant", 1..=255)?.to_owned();
     match action.as_str() {
         "addTenantAccess" if flavor.is_public => {
@@ -262,6 +291,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "removeTenantAccess" => flavor.projects.retain(|p| *p != project),
         other => return Err(Fault::bad_request(format!("There is no such action: {other}")).into()),
     }
+
     let answer = Answer::json(200, &access_json(&flavor));
     state.compute.flavors.put(flavor);
     Ok(answer)

@@ -36,6 +36,7 @@ pub fn choose(state: &mut State, s: &Server, name: &str, format: FileSystem) -> 
             "guest_format {format} needs the cloud's upgrade to be finalized."
         )));
     }
+
     Ok(())
 }
 
@@ -49,5 +50,6 @@ pub fn check_sizes(state: &State, s: &Server, disks: &[NewDisk]) -> Result<(), F
             return Err(Fault::bad_request(format!("A local disk with {format} has at most {most} TiB.")));
         }
     }
+
     Ok(())
 }

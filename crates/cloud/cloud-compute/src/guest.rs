@@ -12,6 +12,7 @@ pub fn begin(state: &mut State, s: &Server) {
     if state.level() < GuestRecord::SINCE {
         return;
     }
+
     let record = GuestRecord {
         ec2_id: Some(format!("i-{:08x}", s.number)),
         image: s.image.as_deref().and_then(|id| other_services::image_properties(state, id)),

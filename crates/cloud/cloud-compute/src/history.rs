@@ -45,11 +45,13 @@ pub fn record(
         failed: None,
         host: s.host.clone(),
     };
+
     let rows = &mut state.compute.actions;
     let keys: Vec<String> = rows.starting(&format!("{}/", s.id)).map(Row::key).collect();
     for old in keys.iter().take((keys.len() + 1).saturating_sub(MAX)) {
         rows.remove(old);
     }
+
     let key = row.key();
     rows.put(row);
     key
@@ -73,6 +75,7 @@ pub fn revert_limit(state: &State, server: &str) -> Timestamp {
     let is_end = |row: &Action| matches!(row.action.as_str(), "create" | "confirmResize" | "revertResize");
     let mut earlier = rows.into_iter().rev().skip_while(|row| row.action != "revertResize");
     let Some(resize) = earlier.find(|row| is_move(row)) else { return Timestamp::MAX };
+
     match earlier.find(|row| is_move(row) || is_end(row)) {
         Some(row) if is_end(row) && row.failed.is_none() => {
             let begun = Duration::from_micros(resize.begun.as_micros());
@@ -105,9 +108,11 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Actions>, Halt>
     let s = find(ctx, state)?;
     let mut rows: Vec<&Action> = state.compute.actions.starting(&format!("{}/", s.id)).collect();
     rows.reverse();
+
     let mut keys = vec!["limit", "marker", "changes-since"];
     keys.extend(ctx.is_from(66).then_some("changes-before"));
     query::only_keys(ctx, 58, &keys)?;
+
     let paging = query::paging(ctx, 58)?;
     if ctx.is_from(58)
         && let Some(span) = query::changes(ctx)?
@@ -116,6 +121,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Actions>, Halt>
             span.contains(&a.ended.unwrap_or(a.begun)) || paging.marker.as_ref() == Some(&a.request)
         });
     }
+
     let cut = paging.cut(rows, |a| &a.request).ok_or_else(|| query::unknown_marker(ctx))?;
     let actions = cut.items.iter().map(|a| summary(a)).collect();
     Ok(Success::new(api::Actions { actions, links: query::next_link(ctx, &cut, |a| &a.request) }))
@@ -133,6 +139,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ActionResponse>
         ))
         .into());
     };
+
     let is_admin = ctx.caller().has("admin");
     let event = api::ActionEvent {
         event: format!("compute_{}", a.action),
@@ -144,6 +151,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ActionResponse>
         host: is_admin.then(|| a.host.clone()),
         details: a.failed.clone(),
     };
+
     let action =
         api::Action { summary: summary(a), events: (is_admin || ctx.is_from(51)).then(|| vec![event]) };
     Ok(Success::new(api::ActionResponse { action }))

@@ -30,12 +30,14 @@ pub fn housekeeping(state: &mut State, hosts: &Hosts, options: HostFailure, now:
         }
         tasks::without(state, &name, Timestamp::from(now));
     }
+
     fence::tick(state, hosts, &census, options, now);
     let now = Timestamp::from(now);
     tasks::check_timeouts(state, now);
     live_migration::check_timeouts(state, now);
     other_services::follow_moves(state, now);
     restores::expire(state, now);
+
     let over: Vec<String> = state
         .compute
         .consoles
@@ -43,9 +45,11 @@ pub fn housekeeping(state: &mut State, hosts: &Hosts, options: HostFailure, now:
         .take_while(|s| s.until < now)
         .map(|s| s.token.clone())
         .collect();
+
     for token in over {
         state.compute.consoles.remove(&token);
     }
+
     forget(state, now);
 }
 

@@ -21,6 +21,7 @@ fn block_device(mapping: &VolumeMapping) -> Result<BlockDevice, Fault> {
         "disk_bus",
         "tag",
     ];
+
     let mut device = mapping.clone();
     device.retain(|name, _| FIELDS.contains(&name.as_str()));
     let source = mapping.get("source_type").and_then(Value::as_str).unwrap_or_default();
@@ -37,6 +38,7 @@ pub fn add(ctx: &Ctx<'_>, state: &State, request: &mut NewServer) -> Result<u64,
     let Some(id) = image_root.map_or(&request.image, |n| &own[n].uuid).clone() else { return Ok(0) };
     let listed = of_servers::volume_mappings(ctx, state, &id);
     let mut listed = listed.iter().map(block_device).collect::<Result<Vec<_>, _>>()?;
+
     let mut min_ram_mib = 0;
     if let Some(root) = listed.iter_mut().find(|d| is_root(d)) {
         min_ram_mib = other_services::image_properties(state, &id).map_or(0, |image| image.min_ram_mib);
@@ -48,6 +50,7 @@ pub fn add(ctx: &Ctx<'_>, state: &State, request: &mut NewServer) -> Result<u64,
                 (wanted.delete_on_termination, wanted.volume_type);
         }
     }
+
     listed.retain(|d| d.boot_index.is_none_or(|n| n < 0 || own.iter().all(|own| own.boot_index != Some(n))));
     own.extend(listed);
     Ok(min_ram_mib)

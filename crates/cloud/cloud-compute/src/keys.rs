@@ -110,16 +110,19 @@ pub fn create(
             Fault::bad_request("Keypair data is invalid: Keypair name contains unsafe characters").into()
         );
     }
+
     let user = owner(ctx, user_id)?;
     let key_type = key_type.unwrap_or(KeyType::Ssh);
     if state.compute.keys.get(&KeyPair::key_of(&user, &name)).is_some() {
         return Err(Fault::conflict(format!("Key pair '{name}' already exists.")).into());
     }
+
     let count = state.compute.keys.starting(&format!("{user}/")).count() as i64;
     let project = ctx.caller().project().unwrap_or_default();
     if quotas::limit(&state.compute, project, &user, "key_pairs").is_some_and(|most| count >= most) {
         return Err(Fault::forbidden("Quota exceeded, too many key pairs.").into());
     }
+
     let (public, private_key) = match public_key {
         Some(public) => {
             let check =
@@ -132,6 +135,7 @@ pub fn create(
         }
         None => generate(ctx, &user, key_type)?,
     };
+
     let kind = key_type.as_str().to_owned();
     let fingerprint = fingerprint(key_type, &public).map_err(invalid_key)?;
     let number = state.compute.number("keypair");
@@ -139,6 +143,7 @@ pub fn create(
     let key = KeyPair { user, name, kind, public, fingerprint, number, created };
     let keypair = api::CreatedKeyPair { summary: summary(&key), user_id: key.user.clone(), private_key };
     state.compute.keys.put(key);
+
     let body = CreateKeyPairResponse { keypair };
     Ok(if ctx.is_from(2) { Either::Left(Response::new(body)) } else { Either::Right(Response::new(body)) })
 }

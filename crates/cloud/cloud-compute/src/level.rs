@@ -12,6 +12,7 @@ fn status(ctx: &Ctx<'_>, state: &State) -> Status {
     let announced = &ctx.local.announced;
     let view = &ctx.local.members;
     let members = view.in_log.iter().map(|name| (format!("cloud.{name}"), view.level(name)));
+
     // A host whose agent has never come runs nothing.
     let hosts = state.compute.hosts.iter().filter(|h| h.facts.is_some());
     let agents = hosts.map(|h| (format!("agent.{}", h.name), announced.agent(&h.name)));
@@ -29,9 +30,11 @@ pub fn finalize(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.level() < CloudLevel::V3 && level >= CloudLevel::V3 {
         cloud_identity::register(&mut state.identity, &ctx.random(), &cloud_balancer::SERVICE);
     }
+
     state.raise_level(level);
     if level >= Incarnation::SINCE && state.members.incarnation().is_none() {
         state.members.incarnation.put(Incarnation::first(ctx.random()));
     }
+
     show(ctx, state)
 }

@@ -21,6 +21,7 @@ fn with_valid_order(ctx: &Ctx<'_>) -> Result<Request, Fault> {
     {
         return Err(Fault::forbidden(format!("Only administrators can sort servers by {key}")));
     }
+
     let is_ignored = |key: &str| !ctx.is_from(75) && IGNORED_SORT_KEYS.split(' ').any(|k| k == key);
     let pairs = ctx.request.query.split('&').map(|pair| match pair.strip_prefix("sort_key=") {
         Some(key) if is_ignored(key) => "sort_key=progress",

@@ -34,6 +34,7 @@ pub fn part(state: &State, s: &Server, host: &str) -> Option<wire::Migration> {
         _ if live.abort.is_some() => Phase::Aborting,
         _ => Phase::Running,
     };
+
     let peer = if role == Role::Source { &live.target } else { &live.source };
     Some(wire::Migration {
         id: m.uuid.clone(),
@@ -93,12 +94,14 @@ fn end(state: &mut State, m: Migration, outcome: Outcome, now: Timestamp) {
             (Failed, Some(why.to_owned()), vec![Step::Host(Power::Gone), Step::Host(goes_on)])
         }
     };
+
     let mut loser = s.next_host.take();
     if status == Completed {
         std::mem::swap(&mut s.host, &mut loser);
         other_services::bind(state, now, &s);
         state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     }
+
     other_services::bind_target(state, now, &s.id, None);
     let leftovers = &mut state.compute.leftovers;
     if let Some(host) =
@@ -106,6 +109,7 @@ fn end(state: &mut State, m: Migration, outcome: Outcome, now: Timestamp) {
     {
         leftovers.put(Leftover { host, server: s.id.clone(), number: s.number, is_inert: true });
     }
+
     let is_going = s.is_going();
     if let Some(task) = s.task.as_mut().filter(|_| !is_going) {
         task.steps.extend(steps.into_iter().map(|step| (TaskState::Migrating, step)));
@@ -113,12 +117,14 @@ fn end(state: &mut State, m: Migration, outcome: Outcome, now: Timestamp) {
             history::end(state, &std::mem::take(&mut task.action), now, fault.clone());
         }
     }
+
     let source = m.source.clone().unwrap_or_default();
     publish(state, Migration { status, fault, live: None, ..m }, now);
     match s.step() {
         Some(Step::Migration) => tasks::advance(state, s, now),
         _ => state.compute.save(s),
     }
+
     dequeue(state, &source, now);
 }
 
@@ -152,6 +158,7 @@ pub fn handle_report(state: &mut State, host: &str, server: &str, report: &Repor
     if participant.is_fenced {
         return;
     }
+
     match (&report.status, m.status, role) {
         (Status::Ready, Preparing, _) => {
             participant.is_ready = true;
@@ -187,6 +194,7 @@ pub fn handle_port_faults(state: &mut State, host: &str, faults: &BTreeMap<Strin
         let (port, why) = nics.iter().find_map(|nic| faults.get_key_value(&nic.port))?;
         Some((m.clone(), format!("Host {host} cannot set up port {port}: {why}")))
     };
+
     let incoming = state.compute.migrations.by(MigrationsBy::Incoming(host)).filter(|m| m.status != Queued);
     for (m, why) in incoming.filter_map(fault).collect::<Vec<_>>() {
         abort(state, m, Failed, why, now);
@@ -204,6 +212,7 @@ pub fn host_fenced(state: &mut State, host: &str, now: Timestamp) {
         if participant.is_fenced || !state.compute.is_fenced_for(host, &server) {
             continue;
         }
+
         participant.is_fenced = true;
         state.compute.migrations.put(m.clone());
         abort(state, m.clone(), Failed, format!("Host {host} is down."), now);
@@ -219,6 +228,7 @@ fn obstacle(state: &State, m: &Migration, now: Timestamp) -> Option<String> {
     if let Some(host) = m.source.iter().chain(&m.target).find(is_down) {
         return Some(format!("Host {host} is down."));
     }
+
     let live = m.live.as_ref()?;
     let gib = state.compute.servers.get(&m.server)?.size.ram_mib.div_ceil(1024);
     let copy_timeout = COPY_TIMEOUT_PER_GIB.saturating_mul(u32::try_from(gib).unwrap_or(u32::MAX));

@@ -51,6 +51,7 @@ fn add(state: &State, s: &mut Server, name: &str) -> Result<(), Fault> {
         let target = hardware::next_target(state, s)?;
         s.disks.push(Disk { id, target, source, tag: None, plug: Plug::Coming, grown: None });
     }
+
     Ok(())
 }
 
@@ -66,15 +67,18 @@ pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) ->
     let added = added_name(s);
     let has = |name: &String| extra_disks(s).any(|other| other == name);
     let mut changes = Vec::new();
+
     // A server whose flavor has swap may have a volume for it.
     if from.swap_mib != to.swap_mib && (has(&swap) || from.swap_mib == 0) {
         changes.push((swap, to.swap_mib << 20));
     }
+
     // Release 0.3 would not format it, and could give the server a flavor without it.
     let may_add = state.level() >= CloudLevel::V3 && from.ephemeral_gib == 0 && !has_ephemeral(s);
     if to.ephemeral_gib == 0 && has(&added) || to.ephemeral_gib > 0 && may_add {
         changes.push((added, to.ephemeral_gib << 30));
     }
+
     let mut jobs = Vec::new();
     for (name, bytes) in changes {
         if bytes == 0 {
@@ -87,6 +91,7 @@ pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) ->
         formats::check_sizes(state, s, &disks)?;
         jobs.push(DiskJob::Make(disks));
     }
+
     Ok(jobs)
 }
 
@@ -104,6 +109,7 @@ pub fn cancel(state: &State, s: &mut Server, job: &DiskJob) -> Result<(), Fault>
             remove(s, &name);
         }
     }
+
     let is_removed = |name: &String| matches!(job, DiskJob::Remove(names) if names.contains(name));
     [swap_name(s), added_name(s)]
         .iter()

@@ -13,6 +13,7 @@ pub fn follow(state: &mut State) {
     if state.volume.exports.is_empty() {
         return;
     }
+
     let all = &state.compute;
     let of_fences = all.fences.changed_keys().flat_map(|host| all.servers.by(ServersBy::Host(host)));
     let changed = all.servers.changed_keys().filter_map(|id| all.servers.get(id)).chain(of_fences);

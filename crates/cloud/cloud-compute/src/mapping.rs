@@ -56,11 +56,13 @@ fn drive(device: &BlockDevice) -> Result<DriveRequest, Fault> {
         Bus::parse(&value.to_lowercase())
             .ok_or_else(|| refusal("disk_bus", value, "virtio, scsi, sata, ide, usb"))
     };
+
     let cdrom = |value: &str| match value.to_lowercase().as_str() {
         "disk" => Ok(false),
         "cdrom" => Ok(true),
         _ => Err(refusal("device_type", value, "disk, cdrom")),
     };
+
     Ok(DriveRequest {
         bus: non_empty(&device.disk_bus).map(bus).transpose()?,
         cdrom: non_empty(&device.device_type).map(cdrom).transpose()?,
@@ -77,6 +79,7 @@ fn mapping(device: &BlockDevice) -> Result<Mapping, Fault> {
         (Some(_), None) => return Err(invalid("Missing device UUID.")),
         (None, _) => return Err(invalid("Invalid source_type field.")),
     };
+
     let destination = match (device.destination_type, &origin) {
         (Some(DestinationType::Local), VolumeSource::Volume(_) | VolumeSource::Snapshot(_)) => {
             return Err(invalid("Mapping a volume or snapshot to local is not supported."));
@@ -86,11 +89,13 @@ fn mapping(device: &BlockDevice) -> Result<Mapping, Fault> {
         }
         (Some(DestinationType::Volume) | None, _) => Destination::Volume,
     };
+
     let boot = device.boot_index.filter(|n| *n >= 0);
     let gib = device.volume_size.filter(|n| *n > 0);
     if matches!(origin, VolumeSource::Image(_)) && destination == Destination::Own && boot != Some(0) {
         return Err(invalid("Mapping image to local is not supported."));
     }
+
     if matches!(origin, VolumeSource::Image(_)) && destination == Destination::Volume && gib.is_none() {
         return Err(invalid("Images with destination_type 'volume' need to have a non-zero size specified"));
     }
@@ -98,6 +103,7 @@ fn mapping(device: &BlockDevice) -> Result<Mapping, Fault> {
         return Err(invalid("Blank volumes (source: 'blank', dest: 'volume') need to have non-zero size"));
     }
     let guest_format = non_empty(&device.guest_format);
+
     // Nova formats only blank local disks.
     let format =
         guest_format.filter(|_| origin == VolumeSource::Blank && destination == Destination::Own).map(
@@ -124,6 +130,7 @@ fn legacy_mapping(device: &LegacyBlockDevice, is_first: bool) -> Result<Mapping,
         (_, Some(snapshot)) => VolumeSource::Snapshot(snapshot.to_owned()),
         _ => return Err(invalid("Missing device UUID.")),
     };
+
     Ok(Mapping {
         origin,
         destination: Destination::Volume,
@@ -147,15 +154,19 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
         let message = "Using different block_device_mapping syntaxes is not allowed in the same request.";
         return Err(Fault::bad_request(message));
     }
+
     let mut all = Vec::new();
     for device in new.iter().filter(|device| device.no_device.is_none()) {
         all.push(mapping(device)?);
     }
+
     for (n, device) in old.iter().enumerate() {
         all.push(legacy_mapping(device, n == 0 && image.is_none())?);
     }
+
     if let Some(image) = image {
         let origin = VolumeSource::Image(image.to_owned());
+
         // Some clients name the image beside a boot volume. The volume is the root disk then.
         let is_there = all
             .iter()
@@ -176,6 +187,7 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
             all.insert(0, root);
         }
     }
+
     all.sort_by_key(|m| m.boot.unwrap_or(i64::MAX));
     let boots: Vec<i64> = all.iter().filter_map(|m| m.boot).collect();
     if boots.is_empty() || boots.iter().zip(0..).any(|(is, should)| *is != should) {
@@ -183,11 +195,13 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
             "Boot sequence for the instance and image/block device mapping combination is not valid.",
         ));
     }
+
     if all.len() > DISKS_MAX
         || all.iter().filter(|m| m.destination == Destination::Own).count() > LOCAL_DISKS_MAX
     {
         return Err(invalid("You specified more local devices than the limit allows"));
     }
+
     Ok(all)
 }
 
@@ -197,18 +211,21 @@ pub fn check_sizes(disks: &[Mapping], size: &Size) -> Result<(), Fault> {
     if size.disk_gib > 0 && root > Some(size.disk_gib) {
         return Err(invalid("The root disk requested is larger than the flavor allows."));
     }
+
     let others = |is_swap| {
         disks.iter().skip(1).filter(move |d| d.destination == Destination::Own && d.is_swap == is_swap)
     };
     if others(true).count() > 1 {
         return Err(invalid("More than one swap drive requested."));
     }
+
     if others(true).any(|d| d.gib > Some(size.swap_mib)) {
         return Err(invalid("Swap drive requested is larger than instance type allows."));
     }
     if others(false).map(|d| d.gib.unwrap_or(size.ephemeral_gib)).sum::<u64>() > size.ephemeral_gib {
         return Err(invalid("Ephemeral disks requested are larger than the instance type allows."));
     }
+
     Ok(())
 }
 
@@ -229,6 +246,7 @@ pub fn add_flavor_disks(disks: &mut Vec<Mapping>, size: &Size) {
         volume_type: None,
         drive: DriveRequest::default(),
     };
+
     disks.extend((size.ephemeral_gib > 0 && !has_ephemeral).then(|| blank(false)));
     disks.extend((size.swap_mib > 0 && !has_swap).then(|| blank(true)));
     disks.sort_by_key(|d| (d.boot.unwrap_or(i64::MAX), d.destination == Destination::Volume, d.is_swap));
@@ -268,6 +286,7 @@ mod tests {
                 "{body}"
             );
         }
+
         // As `openstack server create --image --block-device` sends it.
         let both = json!({"block_device_mapping_v2": [
             {"uuid": "i", "source_type": "image", "destination_type": "local", "boot_index": 0, "delete_on_termination": true},

@@ -121,6 +121,7 @@ fn running(all: &Tables, host: &Host) -> Vec<Sample> {
     for server in all.servers.by(ServersBy::Host(&host.name)).filter(is_running) {
         *projects.entry(&server.project).or_default() += 1;
     }
+
     projects.into_iter().map(|(project, n)| sample(&[&host.name, &zone, "", project], n)).collect()
 }
 

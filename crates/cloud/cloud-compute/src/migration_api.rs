@@ -34,12 +34,14 @@ pub fn history(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Migrations>,
     keys.extend(ctx.is_from(66).then_some("changes-before"));
     keys.extend(["user_id", "project_id"].into_iter().filter(|_| ctx.is_from(80)));
     query::only_keys(ctx, 59, &keys)?;
+
     let paging = query::paging(ctx, 59)?;
     let span = if ctx.is_from(59) { query::changes(ctx)? } else { None };
     let is_hidden = ctx.request.switch("hidden")?;
     let [host, server, source, status, kind, user, project] =
         ["host", "instance_uuid", "source_compute", "status", "migration_type", "user_id", "project_id"]
             .map(|key| ctx.request.query(key).filter(|_| keys.contains(&key)));
+
     let fits = |wanted: &Option<String>, is: Option<&str>| wanted.is_none() || wanted.as_deref() == is;
     let matches = |m: &&Migration| {
         !is_hidden
@@ -51,6 +53,7 @@ pub fn history(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Migrations>,
             && fits(&project, m.project.as_deref())
             && span.as_ref().is_none_or(|span| span.contains(&m.updated))
     };
+
     let all = &state.compute.migrations;
     let key_of = |uuid: &String| all.by(MigrationsBy::Uuid(uuid)).next().map(Row::key);
     let marker = paging.marker.as_ref().map(|uuid| key_of(uuid).ok_or_else(|| query::unknown_marker(ctx)));
@@ -58,6 +61,7 @@ pub fn history(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Migrations>,
     let rows = server.as_ref().map_or_else(|| all.select_all(), |id| all.select([MigrationsBy::Server(id)]));
     let page =
         list::cut(rows.seek(marker.as_deref().map(|key| (0, key)), false).filter(matches), paging.limit);
+
     let one = |m: &&Migration| api::Migration {
         summary: summary(state, m),
         instance_uuid: m.server.clone(),
@@ -69,6 +73,7 @@ pub fn history(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Migrations>,
             .as_ref()
             .map(|_| common::links(ctx, &format!("servers/{}/migrations", m.server), &m.number.to_string())),
     };
+
     let migrations = page.items.iter().map(one).collect();
     Ok(Success::new(api::Migrations {
         migrations,
@@ -134,6 +139,7 @@ fn take(
             s.id
         )));
     }
+
     if !statuses.contains(&m.status) {
         return Err(Fault::bad_request(format!(
             "Migration {} state of instance {} is {}. Cannot {action} while the migration is in this state.",
@@ -142,6 +148,7 @@ fn take(
             m.status.word()
         )));
     }
+
     let row = history::begin(ctx, state, &s, &format!("live_migration_{action}"));
     history::end(state, &row, Timestamp::from(ctx.now), None);
     Ok(m)
@@ -167,5 +174,6 @@ pub fn abort(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
         "An administrator aborted it.".to_owned(),
         Timestamp::from(ctx.now),
     );
+
     Ok(Accepted::EMPTY)
 }

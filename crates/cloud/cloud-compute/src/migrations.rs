@@ -29,12 +29,14 @@ pub fn record(
     if state.level() < CloudLevel::V2 {
         return None;
     }
+
     task_failed(state, &s.id, now, "Another migration took its place.", true);
     let all = &mut state.compute;
     let keys: Vec<String> = all.migrations.by(MigrationsBy::Server(&s.id)).map(Row::key).collect();
     for old in keys.iter().take((keys.len() + 1).saturating_sub(KEPT_MAX)) {
         all.migrations.remove(old);
     }
+
     let (status, then) = match kind {
         MigrationKind::Live => (MigrationStatus::Queued, None),
         MigrationKind::Cold | MigrationKind::Resize => {
@@ -42,6 +44,7 @@ pub fn record(
         }
         MigrationKind::Evacuation => (MigrationStatus::PreMigrating, Some(MigrationStatus::Done)),
     };
+
     let (user, project) = initiator.unzip();
     let migration = Migration {
         number: all.number("migration"),

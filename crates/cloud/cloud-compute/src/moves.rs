@@ -26,14 +26,17 @@ pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: RequestSpec) 
     if need.host.as_deref() == Some(name) {
         return Err(format!("Unable to migrate instance ({}) to current host ({name}).", s.id));
     }
+
     s.volumes()
         .try_for_each(|volume| other_services::check_not_moving(state, volume))
         .map_err(|fault| fault.message)?;
+
     let facts = state.compute.hosts.get(name).filter(|h| h.is_up()).and_then(|h| h.facts.as_ref());
     let facts = facts.ok_or_else(|| format!("Compute service of {name} is unavailable at this time."))?;
     if facts.migration.is_none() {
         return Err(format!("The agent of host {name} takes no part in live migrations. Upgrade it."));
     }
+
     choose(ctx, state, &RequestSpec { live: Some(GuestCpu::of(&state.compute, s, facts)), ..need })
 }
 
@@ -44,15 +47,18 @@ pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Resul
     let recorded =
         migrations::record(state, &s, MigrationKind::Live, target.clone().ok(), ctx.new_uuid(), by, now);
     let Some(m) = recorded else { return };
+
     let action = history::begin(ctx, state, &s, "live-migration");
     if let Err(why) = target {
         history::end(state, &action, now, Some(why.clone()));
         let failed = Migration { status: MigrationStatus::Error, fault: Some(why), ..m };
         return state.compute.migrations.put(failed);
     }
+
     let source = s.host.clone().unwrap_or_default();
     let then = s.vm_state;
     s.next_host.clone_from(&m.target);
+
     let secret = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
     let live = LiveMigration { secret, since: now, ..LiveMigration::default() };
     state.compute.migrations.put(Migration { live: Some(live), ..m });
@@ -65,13 +71,16 @@ pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<
     let now = Timestamp::from(ctx.now);
     let by = migrations::initiator(ctx);
     s.next_host = Some(choose(ctx, state, &elsewhere(state, &s, None))?);
+
     let recorded =
         migrations::record(state, &s, MigrationKind::Cold, s.next_host.clone(), ctx.new_uuid(), by, now);
     if let Some(m) = recorded {
         state.compute.migrations.put(Migration { then: Some(MigrationStatus::Confirmed), ..m });
     }
+
     // Release 0.3 kept it when a resize's state was reset, and `Step::Size` would bring it back.
     s.hardware.before_resize = None;
+
     let steps = vec![
         (TaskState::ResizeMigrating, Step::Host(Power::Gone)),
         (TaskState::ResizeMigrated, Step::Move),
@@ -79,6 +88,7 @@ pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<
         (TaskState::ResizeMigrated, Step::Size(s.size.clone())),
         (TaskState::ResizeFinish, Step::Host(Power::Off)),
     ];
+
     let action = history::begin(ctx, state, &s, "migrate");
     tasks::begin(state, s, now, steps, Some(VmState::Stopped), action);
     Ok(())

@@ -54,6 +54,7 @@ pub fn image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<ImageInfo, Halt> 
     let ram = disk.metadata.get("min_ram").and_then(|n| n.parse().ok()).unwrap_or(0);
     Ok(ImageInfo { min_disk_gib: disk.min_disk, min_ram_mib: ram, bytes: disk.bytes })
 }
+
 /// True for a property that an image of a server inherits.
 fn is_inherited(key: &str) -> bool {
     const PREFIXES: &[&str] = &["os_glance", "img_signature", "cinder_encryption_key_"];
@@ -65,8 +66,10 @@ fn is_inherited(key: &str) -> bool {
         "img_mappings",
         "img_block_device_mapping",
     ];
+
     !NAMES.contains(&key) && !PREFIXES.iter().any(|p| key.starts_with(p))
 }
+
 /// An image's properties, without those that describe its file. Values are cut as Nova cuts them.
 pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
     let image = state.image.images.get(id)?;
@@ -75,10 +78,12 @@ pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
         inherited.filter_map(|(k, v)| Some((k.clone(), format!("{:.255}", v.as_str()?)))).collect();
     Some(ImageProperties { min_disk_gib: image.min_disk, min_ram_mib: image.min_ram, properties })
 }
+
 /// The same of the image that a volume began as.
 pub fn volume_properties(state: &State, volume: &str) -> ImageProperties {
     const OF_FILE: &[&str] =
         &["image_id", "image_name", "checksum", "container_format", "disk_format", "size"];
+
     let mut properties = volume_image(state, volume);
     let mut take = |key| properties.remove(key).and_then(|n| n.parse().ok()).unwrap_or(0);
     let min_disk_gib = take("min_disk");
@@ -86,6 +91,7 @@ pub fn volume_properties(state: &State, volume: &str) -> ImageProperties {
     properties.retain(|key, _| is_inherited(key) && !OF_FILE.contains(&key.as_str()));
     ImageProperties { min_disk_gib, min_ram_mib, properties }
 }
+
 /// Begins a private image of the caller. Gives its id.
 pub fn new_image(
     ctx: &Ctx<'_>,
@@ -105,6 +111,7 @@ pub fn new_image(
     };
     Ok(image::begin_copy(ctx, state, copied)?.id)
 }
+
 /// Deletes all but the newest backups, with their snapshots. Protected ones stay.
 pub fn rotate_backups(
     state: &mut State,
@@ -122,6 +129,7 @@ pub fn rotate_backups(
         }
     }
 }
+
 /// Deletes the image that shelving has made of a server.
 pub fn delete_shelved_image(state: &mut State, now: Timestamp, s: &Server) {
     let mut record = state.compute.guest_record(&s.id);
@@ -130,6 +138,7 @@ pub fn delete_shelved_image(state: &mut State, now: Timestamp, s: &Server) {
         state.compute.guests.put(record);
     }
 }
+
 /// Whether an image of a server is complete; or why it never will be.
 pub fn is_saved(state: &State, id: &str) -> Result<bool, String> {
     image::is_copied(state, id)
@@ -154,6 +163,7 @@ pub fn reserve(
         VolumeSource::Snapshot(id) => (None, Some(id.clone())),
         VolumeSource::Blank => (None, None),
     };
+
     let requested = volume::VolumeSpec {
         name: Some(request.name.clone()),
         size: request.gib,
@@ -165,6 +175,7 @@ pub fn reserve(
     let disk = volume::create_for(ctx, state, requested, server, Some(&device))?;
     Ok((disk.volume, disk.attachment))
 }
+
 fn check_shared(ctx: &Ctx<'_>, state: &State, volume: &str) -> Result<(), Fault> {
     if is_shared(state, volume) && !ctx.is_from(60) {
         let message = "Multiattach volumes are only supported starting with compute API version 2.60.";
@@ -172,6 +183,7 @@ fn check_shared(ctx: &Ctx<'_>, state: &State, volume: &str) -> Result<(), Fault>
     }
     Ok(())
 }
+
 /// Whether all volumes that a server waits for are ready; or why one never will be.
 pub fn volumes(state: &State, s: &Server) -> Result<bool, String> {
     let mut are_ready = true;
@@ -182,14 +194,17 @@ pub fn volumes(state: &State, s: &Server) -> Result<bool, String> {
             volume::Readiness::Failed(why) => return Err(why),
         }
     }
+
     Ok(are_ready)
 }
+
 fn attachment(d: &Disk) -> Option<&str> {
     match &d.source {
         Source::Volume { attachment, .. } => Some(attachment),
         Source::Own(_) => None,
     }
 }
+
 /// The host says that a volume is plugged in.
 pub fn plugged(state: &mut State, now: Timestamp, d: &Disk) {
     if let Some(a) = attachment(d) {
@@ -197,6 +212,7 @@ pub fn plugged(state: &mut State, now: Timestamp, d: &Disk) {
         let _ = volume::attached(state, now, a);
     }
 }
+
 /// An order has ended. If it made a volume larger, the guests that have it are told. Gives their servers.
 pub fn grown(state: &mut State, job: &Job) -> Vec<Server> {
     let JobSpec::Volume(volume::VolumeJob::Extend { size, .. }) = &job.spec else { return Vec::new() };
@@ -204,19 +220,23 @@ pub fn grown(state: &mut State, job: &Job) -> Vec<Server> {
     if state.volume.volumes.get(volume).is_none_or(|v| v.size != *size) {
         return Vec::new();
     }
+
     let mut servers: Vec<Server> = state.compute.servers.by(ServersBy::Volume(volume)).cloned().collect();
     for s in &mut servers {
         s.disks.iter_mut().filter(|d| d.volume() == Some(volume)).for_each(|d| d.grown = Some(size << 30));
         state.compute.save(s.clone());
     }
+
     servers
 }
+
 /// A volume shall be unplugged.
 pub fn leaves(state: &mut State, now: Timestamp, d: &Disk) {
     if let Some(a) = attachment(d) {
         let _ = volume::begin_detaching(state, now, a);
     }
 }
+
 /// The host says that a volume is plugged in no more, or it never was.
 pub fn detached(state: &mut State, now: Timestamp, d: &Disk) {
     if let Some(a) = attachment(d) {
@@ -244,9 +264,11 @@ pub fn ports_for(
             }
         },
     };
+
     if requests.is_empty() {
         return Ok(Vec::new());
     }
+
     check_groups_apply(state, &requests, groups)?;
     let groups = network::groups_of(ctx, state, &s.project, groups)?;
     let mut nics = Vec::new();
@@ -265,9 +287,11 @@ pub fn ports_for(
         let port = network::plug(ctx, state, &s.project, &s.id, &requested, &groups)?;
         nics.push(Nic { port, tag, plug: Plug::Coming });
     }
+
     name_ports(ctx, state, s);
     Ok(nics)
 }
+
 /// Refuses groups if all the new ports would be without port security: the server would be open, though its
 /// user has asked for filters. Clients send `default` without being told to.
 fn check_groups_apply(state: &State, requests: &[NetworkRequest], groups: &[String]) -> Result<(), Fault> {
@@ -283,10 +307,12 @@ fn check_groups_apply(state: &State, requests: &[NetworkRequest], groups: &[Stri
     }
     Ok(())
 }
+
 /// The ports of a server get its host name in DNS.
 pub fn name_ports(ctx: &Ctx<'_>, state: &mut State, s: &Server) {
     network::name_ports(state, ctx.now, &s.id, &s.hostname);
 }
+
 /// A port is no server's any more; one that was made for the server goes.
 pub fn unplugged(state: &mut State, now: Timestamp, n: &Nic) {
     network::unplug(state, now.utime(), &n.port);
@@ -301,10 +327,12 @@ pub fn bind(state: &mut State, now: Timestamp, s: &Server) {
         }
     }
 }
+
 /// The ports of a server are wanted at the target of its live migration, too; without one no longer.
 pub fn bind_target(state: &mut State, now: Timestamp, server: &str, target: Option<&str>) {
     network::bind_target(state, now.utime(), server, target);
 }
+
 /// The server is gone: volumes and ports are free again, and those that were made for it go.
 pub fn release(state: &mut State, now: Timestamp, s: &Server) {
     for d in &s.disks {
@@ -328,6 +356,7 @@ pub fn ports(state: &State, s: &Server) -> Vec<host_state::Port> {
                 prefix: route.destination.prefix_len(),
                 gateway: route.nexthop.to_string(),
             });
+
             Some(Address {
                 ip: ip.to_string(),
                 prefix: subnet.cidr.prefix_len(),
@@ -339,6 +368,7 @@ pub fn ports(state: &State, s: &Server) -> Vec<host_state::Port> {
                 ipv6_mode: ipv6_mode.map(|mode| mode.name().to_owned()),
             })
         };
+
         Some(host_state::Port {
             id: i.port.clone(),
             mac: i.mac.clone(),
@@ -352,6 +382,7 @@ pub fn ports(state: &State, s: &Server) -> Vec<host_state::Port> {
     };
     s.nics.iter().filter_map(port).collect()
 }
+
 /// A port of a server, as `os-interface` shows it.
 pub fn interface(state: &State, server: &str, n: &Nic) -> Option<Value> {
     let i = network::interfaces(state, server).into_iter().find(|i| i.port == n.port)?;
@@ -361,6 +392,7 @@ pub fn interface(state: &State, server: &str, n: &Nic) -> Option<Value> {
         "port_state": if i.is_wired { "ACTIVE" } else { "DOWN" },
     }))
 }
+
 /// `addresses` of a server. The long form has their types and MAC addresses.
 pub fn addresses(state: &State, s: &Server, is_long: bool) -> Addresses {
     let mut all = Addresses::new();
@@ -375,17 +407,21 @@ pub fn addresses(state: &State, s: &Server, is_long: bool) -> Addresses {
         });
         all.entry(i.name.clone()).or_default().extend(addresses);
     }
+
     all
 }
+
 /// All ports of a server join a security group, or leave it.
 pub fn set_group(ctx: &Ctx<'_>, state: &mut State, s: &Server, name: &str, joins: bool) -> Result<(), Fault> {
     network::set_group(ctx, state, &s.project, &s.id, name, joins)
 }
+
 /// Names of the security groups of a server's ports.
 pub fn groups(state: &State, s: &Server) -> Vec<String> {
     let all = network::interfaces(state, &s.id).into_iter().flat_map(|i| i.groups);
     all.collect::<BTreeSet<String>>().into_iter().collect()
 }
+
 /// The physical networks that a host needs for these cards.
 pub fn wires_of(state: &State, nics: &[Nic]) -> BTreeSet<String> {
     network::vlan_wires(state, nics.iter().map(|nic| network::NetworkRequest::Port(nic.port.clone())))
@@ -423,6 +459,7 @@ pub fn with_queues(state: &State, mut plan: Plan) -> Plan {
     plan.multi_queue = plan.ports.iter().map(|p| &p.id).filter(|id| has_queues(id)).cloned().collect();
     plan
 }
+
 /// A host has told of itself.
 pub fn host_is(state: &mut State, now: Timestamp, h: &Host) {
     let facts = h.facts.as_ref();
@@ -432,14 +469,17 @@ pub fn host_is(state: &mut State, now: Timestamp, h: &Host) {
         network::host_lives(state, &h.name, h.is_up());
     }
 }
+
 /// A host is down, or up again.
 pub fn host_lives(state: &mut State, name: &str, is_up: bool) {
     network::host_lives(state, name, is_up);
 }
+
 /// A host is no part of the cloud any more.
 pub fn host_removed(state: &mut State, name: &str) {
     network::host_removed(state, name);
 }
+
 /// A host says which of its ports are connected.
 pub fn wired(state: &mut State, now: Timestamp, host: &str, ports: &BTreeSet<String>) {
     network::wired(state, now.utime(), host, ports);
@@ -449,6 +489,7 @@ pub fn wired(state: &mut State, now: Timestamp, host: &str, ports: &BTreeSet<Str
 pub fn is_shared(state: &State, volume: &str) -> bool {
     state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
 }
+
 /// A disk's image. `None` for a volume that is gone, or has no backend.
 pub fn location(state: &State, d: &Disk) -> Option<Location> {
     match &d.source {
@@ -456,14 +497,17 @@ pub fn location(state: &State, d: &Disk) -> Option<Location> {
         Source::Volume { volume, .. } => state.volume.location(volume),
     }
 }
+
 /// The part of a server's host in the move of a disk's volume.
 pub fn disk_copy(state: &State, s: &Server, d: &Disk) -> Option<host_state::disk_copy::DiskCopy> {
     volume::moves::disk_copy(state, d.volume()?, s.host.as_ref()?)
 }
+
 /// Refuses a volume that moves to another pool.
 pub fn check_not_moving(state: &State, volume: &str) -> Result<(), Fault> {
     volume::move_status::check_idle(state, volume)
 }
+
 /// The moves of a server's volumes follow what a host says of it.
 pub fn handle_copy_reports(
     state: &mut State,
@@ -476,14 +520,17 @@ pub fn handle_copy_reports(
         volume::moves::handle_copy_report(state, now, &id, host, observed);
     }
 }
+
 /// The moves of all volumes follow what has become of their servers.
 pub fn follow_moves(state: &mut State, now: Timestamp) {
     volume::moves::follow_servers(state, now);
 }
+
 /// What opens a disk that is an encrypted volume.
 pub fn passphrase(state: &State, d: &Disk) -> Option<Credential> {
     volume::passphrase(state, d.volume()?)
 }
+
 /// Checks that the caller may write an image to a volume.
 pub fn check_reimage(ctx: &Ctx<'_>, state: &State, volume: &str, image: &str) -> Result<Reimage, Fault> {
     if is_shared(state, volume) {
@@ -491,38 +538,46 @@ pub fn check_reimage(ctx: &Ctx<'_>, state: &State, volume: &str, image: &str) ->
     }
     volume::check_reimage(ctx, state, volume, image)
 }
+
 /// Begins that with a server's root volume. Its guest is off.
 pub fn begin_reimage(state: &mut State, now: Timestamp, s: &Server, reimage: Reimage) -> Result<(), Fault> {
     volume::begin_reimage(state, now, s.volumes().next().unwrap_or_default(), reimage)
 }
+
 /// How a server may use a disk that is a volume.
 pub fn access(state: &State, d: &Disk) -> volume::Access {
     attachment(d).and_then(|a| volume::access(state, a)).unwrap_or_default()
 }
+
 /// The way for a host to a disk that is attached by iSCSI.
 pub fn iscsi_source(state: &State, d: &Disk, host: &str) -> Option<DiskSource> {
     volume::exports::source(&state.volume, d.volume()?, attachment(d)?, host)
 }
+
 /// True for a disk that the guest reaches through an iSCSI gateway.
 pub fn is_exported(state: &State, d: &Disk) -> bool {
     d.volume().zip(attachment(d)).is_some_and(|(v, a)| volume::exports::grant(&state.volume, v, a).is_some())
 }
+
 /// These hosts may log in to such a disk, and no others.
 pub fn admit_hosts(state: &mut State, d: &Disk, hosts: &BTreeSet<String>) {
     if let Some((volume, attachment)) = d.volume().zip(attachment(d)) {
         volume::exports::set_hosts(&mut state.volume, volume, attachment, hosts);
     }
 }
+
 /// A disk has another name in its server.
 pub fn renamed(state: &mut State, d: &Disk) {
     if let Some(a) = attachment(d) {
         volume::set_device(state, a, &format!("/dev/{}", d.target));
     }
 }
+
 /// The properties of the image that a volume began as.
 pub fn volume_image(state: &State, volume: &str) -> BTreeMap<String, String> {
     state.volume.volumes.get(volume).map(|v| v.image_metadata.clone()).unwrap_or_default()
 }
+
 /// The properties of an image that the caller may use, and the size of the disk in it.
 pub fn boot_image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<(BTreeMap<String, String>, u64), Fault> {
     image::disk(ctx, state, id).map(|disk| (disk.metadata, disk.bytes))

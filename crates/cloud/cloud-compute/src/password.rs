@@ -44,20 +44,24 @@ pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
 pub fn change(ctx: &Ctx<'_>, state: &mut State, s: Server, args: ChangePassword) -> Result<Accepted, Halt> {
     const ACTION: &str = "changePassword";
     action_steps::check(&s, ACTION, &[VmState::Active])?;
+
     // No server of format level 1 has an agent, so no old host gets this question.
     if !s.hardware.profile.machine.guest_agent {
         let message = "Guest agent is not enabled for the instance: its image lacks hw_qemu_guest_agent=yes.";
         return Err(Fault::conflict(message).into());
     }
+
     let is_windows = guest::is_windows(state, &s);
     let user = guest::image_property(state, &s, "os_admin_user");
     let user = user.unwrap_or_else(|| if is_windows { "Administrator" } else { "root" }.to_owned());
     let about = QuestionKind::SetPassword(user, Credential(args.admin_pass));
     common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
+
     // The one that the guest has posted is wrong now.
     if stored(state, &s).is_some() {
         store(state, &s, None);
     }
+
     let action = history::begin(ctx, state, &s, ACTION);
     history::end(state, &action, ctx.now.into(), None);
     Ok(Accepted::EMPTY)
@@ -70,16 +74,19 @@ pub fn post(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let is_there = |s: &&Server| s.ended.is_none() && s.host.as_ref() == Some(&host.name);
     let s = state.compute.servers.get(&server).filter(is_there).cloned();
     let s = s.ok_or_else(|| Fault::not_found("This host has no such server."))?;
+
     if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) {
         return Err(Fault::bad_request(format!("A password has 1 to {PASSWORD_BYTES_MAX} bytes.")).into());
     }
     if state.level() < GuestRecord::SINCE {
         return Err(Fault::absent("guests' passwords before the cloud's upgrade is finalized").into());
     }
+
     // Any process of the guest can post, so the first one stays.
     if stored(state, &s).is_some() {
         return Err(Fault::conflict("The server has a password already.").into());
     }
+
     store(state, &s, Some(password));
     Ok(Answer::empty(204))
 }

@@ -151,9 +151,11 @@ mod tests {
         let used: BTreeSet<&str> =
             of_routes.chain(actions::rules()).chain([VOLUMES_ATTACHMENTS_SWAP.0]).collect();
         assert_eq!(RULES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>(), used);
+
         let open = ROUTES.iter().filter(|r| matches!(r.entry.may, May::Everybody)).map(|r| r.path);
         let mut open: Vec<&str> = open.collect();
         open.dedup();
+
         // (Agents prove themselves in their handlers.)
         let agents = [
             "/agents/{host}/state",

@@ -65,18 +65,22 @@ impl<'a> Reader<'a> {
     fn bytes(&mut self, len: usize) -> Result<&'a [u8], KeyError> {
         self.0.split_off(..len).ok_or(KeyError::Truncated)
     }
+
     fn string(&mut self) -> Result<&'a [u8], KeyError> {
         let len = self.bytes(4)?.iter().fold(0, |len, byte| len << 8 | usize::from(*byte));
         self.bytes(len)
     }
+
     fn skip_strings(&mut self, count: usize) -> Result<(), KeyError> {
         (0..count).try_for_each(|_| self.string().map(drop))
     }
+
     /// An `mpint` above zero.
     fn positive(&mut self) -> Result<&'a [u8], KeyError> {
         let number = self.string()?;
         ensure(number.iter().any(|byte| *byte > 0) && number[0] < 0x80).map(|()| number)
     }
+
     fn key(&mut self, algorithm: Algorithm) -> Result<(), KeyError> {
         match algorithm {
             Algorithm::Rsa => {
@@ -121,9 +125,11 @@ fn check_ssh_line(line: &str) -> Result<(), KeyError> {
     if reader.string()? != name.as_bytes() {
         return Err(KeyError::OtherType);
     }
+
     // A certificate's nonce.
     reader.skip_strings(is_certificate.into())?;
     reader.key(algorithm)?;
+
     // A token's application.
     reader.skip_strings(is_security_key.into())?;
     if is_certificate {
@@ -134,6 +140,7 @@ fn check_ssh_line(line: &str) -> Result<(), KeyError> {
         reader.bytes(16)?;
         reader.skip_strings(5)?;
     }
+
     ensure(reader.0.is_empty())
 }
 
@@ -195,6 +202,7 @@ mod tests {
         let ecdsa = of_type("ecdsa-sha2-nistp256 ");
         let mut off_curve = ssh_bytes(ecdsa).unwrap();
         *off_curve.last_mut().unwrap() ^= 1;
+
         for (text, error) in [
             (String::new(), KeyError::UnknownType),
             (format!("# made by a tool\n{rsa}"), KeyError::UnknownType),

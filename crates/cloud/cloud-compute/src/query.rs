@@ -30,12 +30,14 @@ pub fn changes(ctx: &Ctx<'_>) -> Result<Option<RangeInclusive<Timestamp>>, Fault
     if since.is_none() && before.is_none() {
         return Ok(None);
     }
+
     let span =
         since.map(Timestamp::from).unwrap_or_default()..=before.map_or(Timestamp::MAX, Timestamp::from);
     if span.is_empty() {
         let message = "The value of changes-since must be less than or equal to changes-before.";
         return Err(Fault::bad_request(message));
     }
+
     Ok(Some(span))
 }
 

@@ -31,15 +31,18 @@ const ALL: &str = "default";
 fn stored(all: &Tables, of: &str, name: &str) -> Option<i64> {
     all.quotas.get(of)?.limits.get(name).copied()
 }
+
 fn of_all(all: &Tables, name: &str) -> i64 {
     let own = LIMITS.iter().find(|l| l.0 == name).map_or(-1, |l| l.1);
     stored(all, ALL, name).unwrap_or(own)
 }
+
 /// A limit as it is stored; -1 is none.
 fn value(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 {
     let of_user = user.and_then(|u| stored(all, &format!("{project}/{u}"), name));
     of_user.or_else(|| stored(all, project, name)).unwrap_or_else(|| of_all(all, name))
 }
+
 /// A limit that counts for a user of a project. `None`: there is none.
 pub fn limit(all: &Tables, project: &str, user: &str, name: &str) -> Option<i64> {
     Some(value(all, project, Some(user), name)).filter(|v| *v >= 0)
@@ -82,6 +85,7 @@ pub fn check(state: &State, project: &str, user: &str, wants: &[(&str, u64)]) ->
             (of_project, None),
             (unified(state, project, name), None),
         ];
+
         for (most, whose) in limits {
             let Some(most) = most else { continue };
             let now = used(all, project, whose, name);
@@ -92,6 +96,7 @@ pub fn check(state: &State, project: &str, user: &str, wants: &[(&str, u64)]) ->
             }
         }
     }
+
     Ok(())
 }
 
@@ -116,12 +121,14 @@ fn names(ctx: &Ctx<'_>) -> impl Iterator<Item = &'static str> {
     let fits = |l: &&(&str, i64, u16, u16)| ctx.is_from(l.2) && !ctx.is_from(l.3);
     LIMITS.iter().filter(fits).map(|l| l.0).collect::<Vec<_>>().into_iter()
 }
+
 fn set(ctx: &Ctx<'_>, id: Option<&str>, of: impl Fn(&str) -> Value) -> Value {
     let mut all = Map::new();
     all.extend(id.map(|id| ("id".to_owned(), id.into())));
     all.extend(names(ctx).map(|n| (n.to_owned(), of(n))));
     Value::Object(all)
 }
+
 /// The project in the path. Others than administrators see their own.
 fn project<'a>(ctx: &'a Ctx<'_>) -> Result<&'a str, Fault> {
     let project = ctx.param("project_id");
@@ -139,6 +146,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let of = |n: &str| value(&state.compute, project, user.as_deref(), n).into();
     Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(project), of)})))
 }
+
 /// `GET /os-quota-sets/{project_id}/detail`.
 pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
     only_keys(ctx, 75, &["user_id"])?;
@@ -150,6 +158,7 @@ pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
     };
     Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(project), of)})))
 }
+
 /// `GET /os-quota-sets/{project_id}/defaults`.
 pub fn defaults(ctx: &Ctx<'_>, state: &State) -> Reply {
     let of = |n: &str| of_all(&state.compute, n).into();
@@ -164,9 +173,11 @@ fn change(ctx: &Ctx<'_>, state: &mut State, of: &str, f: Fields<'_>) -> Result<(
             quota.limits.insert(name.to_owned(), limit);
         }
     }
+
     state.compute.quotas.put(quota);
     Ok(())
 }
+
 /// `PUT /os-quota-sets/{project_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     only_keys(ctx, 75, &["user_id"])?;
@@ -176,6 +187,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let known: Vec<&str> = names(ctx).chain(["force", "tenant_id"]).collect();
     input::only(f, &known)?;
+
     if input::flag(f, "force")? != Some(true) {
         for name in names(ctx) {
             let now = used(&state.compute, &project, user.as_deref(), name);
@@ -189,11 +201,13 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             }
         }
     }
+
     let of = user.as_ref().map_or_else(|| project.clone(), |u| format!("{project}/{u}"));
     change(ctx, state, &of, f)?;
     let of = |n: &str| value(&state.compute, &project, user.as_deref(), n).into();
     Ok(Answer::json(200, &json!({"quota_set": set(ctx, None, of)})))
 }
+
 /// `DELETE /os-quota-sets/{project_id}`: the defaults count again.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     only_keys(ctx, 75, &["user_id"])?;
@@ -205,6 +219,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             state.compute.quotas.remove_all(|q| q.of == project || q.of.starts_with(&of_users));
         }
     }
+
     Ok(Answer::empty(202))
 }
 
@@ -216,15 +231,18 @@ fn class(ctx: &Ctx<'_>, state: &State, id: Option<&str>) -> Value {
     }
     all
 }
+
 /// `GET /os-quota-class-sets/{id}`. There is one class.
 pub fn show_class(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"quota_class_set": class(ctx, state, Some(ctx.param("id")))})))
 }
+
 /// `PUT /os-quota-class-sets/{id}`.
 pub fn update_class(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if ctx.param("id") != ALL {
         return Err(Fault::absent("quota classes besides 'default'").into());
     }
+
     let body = input::body(ctx.request, "quota_class_set")?;
     let known: Vec<&str> = names(ctx).collect();
     input::only(Fields(&body), &known)?;
@@ -239,6 +257,7 @@ pub fn limits(ctx: &Ctx<'_>, state: &State) -> Reply {
     let own = ctx.caller().project().unwrap_or_default();
     let is_admin = ctx.caller().has("admin");
     let project = ctx.request.query("tenant_id").filter(|_| is_admin).unwrap_or_else(|| own.to_owned());
+
     let all = &state.compute;
     let most = |name: &str| value(all, &project, None, name);
     let now = |name: &str| used(all, &project, None, name);
@@ -249,13 +268,16 @@ pub fn limits(ctx: &Ctx<'_>, state: &State) -> Reply {
         "totalRAMUsed": now("ram"), "totalCoresUsed": now("cores"), "totalInstancesUsed": now("instances"),
         "totalServerGroupsUsed": now("server_groups"),
     });
+
     if !ctx.is_from(39) {
         absolute["maxImageMeta"] = most("metadata_items").into();
     }
+
     if !ctx.is_from(57) {
         absolute["maxPersonality"] = most("injected_files").into();
         absolute["maxPersonalitySize"] = most("injected_file_content_bytes").into();
     }
+
     if !ctx.is_from(36) {
         absolute["maxTotalFloatingIps"] = most("floating_ips").into();
         absolute["maxSecurityGroups"] = most("security_groups").into();
@@ -263,5 +285,6 @@ pub fn limits(ctx: &Ctx<'_>, state: &State) -> Reply {
         absolute["totalFloatingIpsUsed"] = 0.into();
         absolute["totalSecurityGroupsUsed"] = 0.into();
     }
+
     Ok(Answer::json(200, &json!({"limits": {"rate": [], "absolute": absolute}})))
 }

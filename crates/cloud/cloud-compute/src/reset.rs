@@ -27,6 +27,7 @@ pub fn reset_state(
     if s.step() == Some(&Step::Migration) {
         return Err(Fault::conflict(format!("Instance {} is migrating. Abort that first.", s.id)).into());
     }
+
     crate::restores::check_not_restoring(&s)?;
     let now = Timestamp::from(ctx.now);
     let mut cleanup = Vec::new();
@@ -37,6 +38,7 @@ pub fn reset_state(
         delete_images(state, &s, &task, now);
         cleanup = unfinished_work(state, &mut s, &task);
     }
+
     // Nobody can confirm or revert a resize from here on.
     migrations::conclude(state, &s.id, now, true);
     cleanup.extend(resize::commit(&mut s));
@@ -44,11 +46,13 @@ pub fn reset_state(
         ResetTarget::Active => VmState::Active,
         ResetTarget::Error => VmState::Error,
     };
+
     s.fault = (s.vm_state == VmState::Error).then(|| ServerFault {
         code: 500,
         message: "An administrator set this state.".into(),
         at: now,
     });
+
     if cleanup.is_empty() {
         state.compute.save(Server { updated: now, ..s });
     } else {
@@ -56,6 +60,7 @@ pub fn reset_state(
         let then = s.vm_state;
         tasks::begin(state, s, now, steps, Some(then), String::new());
     }
+
     Ok(Accepted::EMPTY)
 }
 
@@ -81,6 +86,7 @@ fn settle_size(state: &State, s: &mut Server, task: &Task) -> Result<(), Fault> 
         _ if is_early => s.go_back_to(s.old_size.clone().unwrap_or_else(|| s.size.clone())),
         _ => return Ok(()),
     }
+
     steps(task).skip_while(is_storage_work).try_for_each(|step| match step {
         Step::Disks(job) => local_disks::cancel(state, s, job),
         _ => Ok(()),
@@ -114,6 +120,7 @@ fn unfinished_work(state: &State, s: &mut Server, task: &Task) -> Vec<Step> {
         Some(Step::Disks(_)) if task.late => work = give_up(s, &work),
         _ => {}
     }
+
     for step in steps(task) {
         if let Step::Rescue(Some(name)) = step
             && s.rescue.is_none()
@@ -121,6 +128,7 @@ fn unfinished_work(state: &State, s: &mut Server, task: &Task) -> Vec<Step> {
             work.push(Step::Disks(DiskJob::Remove(vec![name.clone()])));
         }
     }
+
     work
 }
 
@@ -135,5 +143,6 @@ fn give_up(s: &mut Server, work: &[Step]) -> Vec<Step> {
             _ => {}
         }
     }
+
     vec![Step::Disks(DiskJob::Remove(unused))]
 }

@@ -35,6 +35,7 @@ fn move_to(
     let host = select_host(&state.compute, &need, turn).map_err(Fault::bad_request)?;
     let by = migrations::initiator(ctx);
     migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, Timestamp::from(ctx.now));
+
     let new = s.size.clone();
     let was_off = s.vm_state == VmState::Stopped;
     let mut steps: Steps = vec![(TaskState::ResizePrep, Step::Host(Power::Off))];
@@ -43,8 +44,10 @@ fn move_to(
         steps.push((TaskState::ResizeMigrating, Step::Host(Power::Gone)));
         steps.push((TaskState::ResizeMigrated, Step::Move));
     }
+
     let blanks = local_disks::fit_blank_disks(state, &mut s, &old, &new)?;
     s.old_size = Some(old);
+
     // `Grow` may run twice, so it keeps a snapshot that it finds. That must not be an earlier move's.
     let grow = |(name, bytes): (String, u64)| {
         [DiskJob::Forget { name: name.clone() }, DiskJob::Grow { name, bytes }]
@@ -52,6 +55,7 @@ fn move_to(
     let jobs = local_disks::snapshotted(&s).into_iter().flat_map(grow).chain(blanks);
     steps.extend(jobs.map(|job| (TaskState::ResizeMigrated, Step::Disks(job))));
     steps.push((TaskState::ResizeFinish, arrival(was_off)));
+
     let action = if kind == MigrationKind::Resize { "resize" } else { "migrate" };
     begin(ctx, state, s, action, steps, Some(VmState::Resized));
     Ok(())
@@ -65,6 +69,7 @@ fn check_size(state: &State, s: &Server, size: &Size) -> Result<(), Fault> {
     {
         return Err(Fault::bad_request("Resize error: Unable to resize disk down."));
     }
+
     // As in Nova, the image of a root volume does not count here.
     let Some(image) = guest::image(state, s).filter(|_| has_root) else { return Ok(()) };
     let image = ImageInfo { min_disk_gib: image.min_disk_gib, min_ram_mib: image.min_ram_mib, bytes: 0 };
@@ -78,6 +83,7 @@ pub fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> 
     if size.flavor == s.size.flavor {
         return Err(Fault::bad_request("When resizing, instances must change flavor!").into());
     }
+
     check_size(state, &s, &size)?;
     let more = |new: u64, old: u64| new.saturating_sub(old);
     let wants = [
@@ -86,6 +92,7 @@ pub fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> 
     ];
     let wants: Vec<(&str, u64)> = wants.into_iter().filter(|(_, n)| *n > 0).collect();
     quotas::check(state, &s.project, &s.user, &wants)?;
+
     let need = RequestSpec { zone: s.zone.clone(), ..RequestSpec::of(&size) };
     let old = std::mem::replace(&mut s.size, size);
     s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
@@ -140,6 +147,7 @@ pub fn revert(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -
     if s.next_host.is_some() {
         steps.extend([Step::Host(Power::Gone), Step::Move]);
     }
+
     let go_back = |(name, _)| Step::Disks(DiskJob::GoBack { name, not_before: Timestamp::default() });
     steps.extend(local_disks::snapshotted(&s).into_iter().map(go_back));
     if let Some(old) = s.old_size.clone() {
@@ -147,6 +155,7 @@ pub fn revert(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -
         steps.extend(local_disks::fit_blank_disks(state, &mut s, &new, &old)?.into_iter().map(Step::Disks));
         steps.push(Step::Size(old));
     }
+
     steps.push(arrival(was_off));
     let steps = steps.into_iter().map(|step| (TaskState::ResizeReverting, step)).collect();
     let then = if was_off { VmState::Stopped } else { VmState::Active };

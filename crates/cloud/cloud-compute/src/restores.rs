@@ -129,6 +129,7 @@ fn respond(restore: &DiskRestore) -> Response {
         image: disk.location.image.clone(),
         draft: restore.staging_name(disk),
     };
+
     let restore = api::Restore {
         id: restore.id.clone(),
         name: restore.name.clone(),

@@ -20,15 +20,19 @@ use http_core::Route;
 const fn get(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
     read(path, under(rule), run)
 }
+
 const fn post(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
     change(Post, path, under(rule), run)
 }
+
 const fn put(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
     change(Put, path, under(rule), run)
 }
+
 const fn delete(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
     change(Delete, path, under(rule), run)
 }
+
 /// An agent has no token: the handler checks its secret.
 const fn of_agent(path: &'static str, run: Run) -> Route<Entry> {
     Route { method: Post, path, entry: Entry::new(Everybody, run) }

@@ -82,17 +82,21 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
     if let Some(wanted) = &spec.host {
         filters.push((format!("called {wanted}"), Box::new(move |h| h.name == *wanted)));
     }
+
     if let Some(wanted) = &spec.zone {
         let is = move |h: &Host| zone(all, &h.name) == *wanted;
         filters.push((format!("in zone {wanted}"), Box::new(is)));
     }
+
     if !spec.not.is_empty() {
         filters
             .push(("other than those that are excluded".into(), Box::new(|h| !spec.not.contains(&h.name))));
     }
+
     if !spec.same.is_empty() {
         filters.push(("the same as asked for".into(), Box::new(|h| spec.same.contains(&h.name))));
     }
+
     if !spec.specs.is_empty() {
         let has = |h: &Host| {
             let own: Vec<_> = all.aggregates.by(AggregatesBy::Host(&h.name)).collect();
@@ -103,10 +107,12 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
         };
         filters.push(("in aggregates with the flavor's specs".into(), Box::new(has)));
     }
+
     for wire in &spec.wires {
         let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| f.bridges.contains_key(wire));
         filters.push((format!("on the physical network {wire}"), Box::new(has)));
     }
+
     if let Some((policy, most, hosts)) = &spec.group {
         let count = |h: &Host| hosts.iter().filter(|o| **o == h.name).count();
         let fits: Option<Fits<'a>> = match policy.as_str() {
@@ -116,10 +122,12 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
         };
         filters.extend(fits.map(|f| (format!("right for the group's policy {policy}"), f)));
     }
+
     filters.push((
         format!("{WITH_CPU} model that is chosen for them"),
         Box::new(|h| cpu::is_usable(all, &h.name)),
     ));
+
     if let Some(guest) = &spec.live {
         let takes_part = |h: &Host| h.facts.as_ref().is_some_and(|f| f.migration.is_some());
         filters.push(("with an agent that takes live migrations".into(), Box::new(takes_part)));
@@ -127,11 +135,13 @@ fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
             let has = move |h: &Host| cpu::has_vendor(all, &h.name, vendor);
             filters.push((format!("{WITH_CPU} vendor {vendor}"), Box::new(has)));
         }
+
         for feature in &guest.features {
             let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| cpu::has_feature(f, feature));
             filters.push((format!("{WITH_CPU} feature {feature}"), Box::new(has)));
         }
     }
+
     filters
 }
 
@@ -254,11 +264,13 @@ mod tests {
             reserved: Default::default(),
         }
     }
+
     fn tables(hosts: &[Host]) -> Tables {
         let mut all = Tables::default();
         hosts.iter().for_each(|h| all.hosts.put(h.clone()));
         all
     }
+
     fn spec(vcpus: u32, ram_mib: u64) -> RequestSpec {
         RequestSpec { vcpus, ram_mib, ..RequestSpec::default() }
     }
@@ -268,9 +280,11 @@ mod tests {
         let mut all = tables(&[host("a", 4, 4608), host("b", 4, 4608), host("c", 4, 2560)]);
         let of = |all: &Tables, turn| select_host(all, &spec(1, 512), turn).unwrap();
         assert_eq!((of(&all, 0), of(&all, 1)), ("a".into(), "b".into()));
+
         let mut big = host("d", 8, 1 << 20);
         all.hosts.put(big.clone());
         assert_eq!(select_host(&all, &spec(32, 512), 5), Ok("d".into()));
+
         big.up = false;
         all.hosts.put(big);
         assert!(select_host(&all, &spec(32, 512), 5).is_err());
@@ -286,8 +300,10 @@ mod tests {
             "No valid host was found. There are 2 hosts, 2 up, 1 enabled, 1 with 1 free vCPUs, 0 with 4096 MB of \
              free memory."
         );
+
         let far = RequestSpec { zone: Some("far".into()), ..spec(1, 1) };
         assert!(select_host(&all, &far, 0).unwrap_err().ends_with("1 enabled, 0 in zone far."));
+
         let metadata = [("availability_zone".to_owned(), "far".to_owned())].into();
         all.aggregates.put(Aggregate {
             number: 1,
@@ -298,6 +314,7 @@ mod tests {
             created: cloud_state::Timestamp::default(),
             updated: None,
         });
+
         assert_eq!(select_host(&all, &far, 0), Ok("a".into()));
         assert_eq!(zone(&all, "b"), ZONE);
         assert!(select_host(&Tables::default(), &spec(1, 1), 0).is_err());
@@ -311,6 +328,7 @@ mod tests {
             select_host(&all, &RequestSpec { group: Some((policy.into(), 1, hosts)), ..spec(1, 1) }, 0)
         };
         assert_eq!(of("affinity", &["b"]), Ok("b".into()));
+
         assert_eq!(of("affinity", &[]), Ok("a".into()));
         assert_eq!(of("anti-affinity", &["a"]), Ok("b".into()));
         assert!(of("anti-affinity", &["a", "b"]).is_err());

@@ -33,10 +33,12 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateServer) -> Result<Su
     s.access_v6 = new.access_v6.unwrap_or(s.access_v6);
     s.auto_disk = new.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
     s.description = new.description.unwrap_or(s.description);
+
     if let Some(hostname) = new.hostname {
         s.hostname = hostname;
         other_services::name_ports(ctx, state, &s);
     }
+
     s.updated = Timestamp::from(ctx.now);
     let server = view::server(ctx, state, &s, View::Update);
     state.compute.save(s);
@@ -48,6 +50,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let s = find(ctx, state)?.clone();
     common::check_lock(ctx, &s)?;
     crate::restores::check_not_restoring(&s)?;
+
     if !s.is_going() {
         let action = history::begin(ctx, state, &s, "delete");
         let mut steps: Steps = vec![(TaskState::Deleting, Step::Host(Power::Gone))];
@@ -55,20 +58,24 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         if !disks.is_empty() {
             steps.push((TaskState::Deleting, Step::Disks(DiskJob::Remove(disks))));
         }
+
         let now = Timestamp::from(ctx.now);
         let why = "The server was deleted.";
         migrations::conclude(state, &s.id, now, true);
         migrations::task_failed(state, &s.id, now, why, true);
+
         // Only the end of a live migration says which host has the guest.
         let live = migrations::active(state, &s.id).cloned();
         if live.is_some() {
             steps.insert(0, (TaskState::Deleting, Step::Migration));
         }
+
         tasks::begin(state, s, now, steps, Some(VmState::Deleted), action);
         if let Some(m) = live {
             live_migration::abort(state, m, MigrationStatus::Cancelled, why.to_owned(), now);
         }
     }
+
     Ok(NoContent::EMPTY)
 }
 
@@ -118,6 +125,7 @@ fn change_metadata(
     if s.is_going() {
         return Err(Fault::conflict(format!("Instance {} is being deleted.", s.id)));
     }
+
     change(&mut s.metadata);
     create::check_metadata(ctx, state, s.metadata.len())?;
     let metadata = s.metadata.clone();
@@ -224,16 +232,19 @@ pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !ctx.is_from(26) {
         return Err(cloud_route::no_route());
     }
+
     let s = find(ctx, state)?;
     let tag = Tag::parse(&ctx.param("tag").into(), ctx.minor());
     let tag = tag.map_err(|invalid| input::refusal(invalid.within("tags")))?;
     if s.tags.contains(&tag) {
         return Ok(Answer::empty(204));
     }
+
     if s.tags.len() >= TAGS_MAX {
         let message = format!("The number of tags exceeded the per-server limit {TAGS_MAX}");
         return Err(Fault::bad_request(message).into());
     }
+
     let location = format!("{}/tags/{tag}", common::url(ctx, "servers", &s.id));
     let tags = [s.tags.clone(), vec![tag]].concat();
     save_tags(ctx, state, tags)?;

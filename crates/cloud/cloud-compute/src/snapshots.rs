@@ -34,6 +34,7 @@ fn snapshot_volumes(
     for (n, d) in s.disks.iter().enumerate().filter(|(_, d)| !matches!(d.plug, Plug::Leaving(_))) {
         let Source::Volume { volume, dies, .. } = &d.source else { continue };
         let snapshot = cloud_volume::snapshot_for(ctx, state, volume, format!("snapshot for {name:.240}"));
+
         // Nova's status for a quota.
         let snapshot = snapshot.map_err(|f| if f.status == 413 { Fault::forbidden(f.message) } else { f })?;
         let drive = hardware::drive(s, d);
@@ -47,6 +48,7 @@ fn snapshot_volumes(
         }));
         snapshots.push(snapshot.id);
     }
+
     let mut image = other_services::volume_properties(state, s.volumes().next().unwrap_or_default());
     image.properties.extend([
         (of_servers::MAPPING.to_owned(), Value::from(mappings).to_string()),
@@ -77,11 +79,13 @@ fn begin_image(
             (Writer::Snapshots { snapshots }, image)
         }
     };
+
     let own = [
         ("instance_uuid", s.id.as_str()),
         ("user_id", ctx.caller().token.user.as_str()),
         ("base_image_ref", s.image.as_deref().unwrap_or_default()),
     ];
+
     // As in Nova, the request may name another type.
     image.properties.insert("image_type".to_owned(), image_type.to_owned());
     image.properties.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
@@ -113,9 +117,11 @@ pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBa
     check(&s, "createBackup", STATES)?;
     state.check_level(CloudLevel::V2, "a backup of a server")?;
     hardware::check_snapshot(&s)?;
+
     // The rotation finds its images by these.
     metadata.retain(|key, _| key != "image_type" && key != "instance_uuid");
     metadata.insert("backup_type".to_owned(), backup_type.clone());
+
     let image = begin_image(ctx, state, &s, &name, "backup", metadata)?;
     let project = ctx.caller().project().unwrap_or_default().to_owned();
     let steps = [Step::Image(image.clone()), Step::Rotate { project, backup_type, keep: rotation }];
@@ -129,6 +135,7 @@ pub fn shelved_image(ctx: &Ctx<'_>, state: &mut State, s: &Server) -> Result<Opt
     if root(s).is_none() || state.level() < GuestRecord::SINCE || ctx.caller().project().is_none() {
         return Ok(None);
     }
+
     other_services::delete_shelved_image(state, ctx.now.into(), s);
     let image = begin_image(ctx, state, s, &format!("{:.247}-shelved", s.name), "snapshot", BTreeMap::new())?;
     let record = GuestRecord { shelved_image: Some(image.clone()), ..state.compute.guest_record(&s.id) };

@@ -22,6 +22,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
         .filter(|m| !m.is_leaving && !view.in_quorum.contains(&m.name) && m.name != view.own.name);
     let absent =
         absent.map(|m| check("CLOUD_MEMBER_DOWN", format!("{} (cloud node at {}) is down", m.name, m.api)));
+
     let hosts = state.compute.hosts.iter().filter(|host| host.enabled && host.facts.is_some());
     let down = hosts.filter(|host| !host.is_up() || state.compute.fences.get(&host.name).is_some());
     let down = down.map(|host| check("CLOUD_HOST_DOWN", format!("{} (compute host) is down", host.name)));
@@ -31,6 +32,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
         }
         _ => None,
     });
+
     let nodes = state.members.shared_address().into_iter().chain(members.iter().map(|m| m.api));
     Ok(Success::new(Health {
         checks: absent.chain(down).chain(backends).collect(),
@@ -76,17 +78,20 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
             ..item(&s.id, Some(&s.name), &s.project, s.vm_state.word(), disks)
         }
     };
+
     let volume = |v: &Volume| {
         let snapshots = state
             .volume
             .snapshots
             .by(SnapshotsBy::Volume(&v.id))
             .filter(|s| s.status == CopyStatus::Available);
+
         let snapshots = snapshots.map(|s| s.id.clone()).collect();
         let disks = state
             .volume
             .location(&v.id)
             .map(|at| InventoryDisk { snapshots, ..disk("disk", Some(&v.id), at) });
+
         let is_unsettled = matches!(
             v.status,
             Status::Creating
@@ -96,11 +101,13 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
                 | Status::ErrorDeleting
                 | Status::ErrorManaging
         );
+
         InventoryItem {
             is_settled: !is_unsettled,
             ..item(&v.id, v.name.as_deref(), &v.project, v.status.word(), Vec::from_iter(disks))
         }
     };
+
     let storage = state.storage();
     let image = |i: &image::Image| {
         // The image of a server that starts from a volume only lists snapshots.
@@ -111,11 +118,13 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
             ..item(&i.id, i.name.as_deref(), &i.owner, i.status.word(), Vec::from_iter(disks))
         }
     };
+
     let pools = storage
         .backends
         .values()
         .map(|backend| &backend.pool)
         .chain([&storage.images.pool, &storage.disks.pool]);
+
     let pools: BTreeSet<&String> =
         pools.filter(|pool| pool.account.cluster.is_none()).map(|pool| &pool.name).collect();
     Ok(Success::new(Inventory {
@@ -134,6 +143,7 @@ fn query_guest(ctx: &Ctx<'_>, state: &State, about: QuestionKind) -> Result<Succ
             Fault::conflict("The server does not run, or its image lacks hw_qemu_guest_agent=yes.").into()
         );
     }
+
     let count = common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
     Ok(Success::new(Frozen { file_systems: count.as_u64().unwrap_or(0) }))
 }

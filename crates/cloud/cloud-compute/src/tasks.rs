@@ -91,6 +91,7 @@ fn end_of_rescue(s: &Server, steps: &Steps, then: Option<VmState>) -> Vec<Step> 
     let Some(disk) = s.rescue.clone().filter(|_| !stays && (boots || steps.iter().any(stops))) else {
         return Vec::new();
     };
+
     let mut steps = vec![Step::Host(Power::Off)];
     steps.extend(hardware::unrescue(s));
     steps.extend([Step::Rescue(None), Step::Disks(DiskJob::Remove(vec![disk]))]);
@@ -286,6 +287,7 @@ pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
         return;
     }
     history::end(state, &task.action, now, Some(why.clone()));
+
     let is_harmless = match task.steps[..] {
         [(_, Step::Image(_))] | [(_, Step::Image(_)), (_, Step::Rotate { .. })] => true,
         // (The host's report alone leads to these states.)
@@ -297,6 +299,7 @@ pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
     };
     let is_dropped = is_harmless && s.launched.is_some() && state.compute.holds.get(&s.id).is_none();
     migrations::task_failed(state, &s.id, now, &why, is_dropped);
+
     if is_dropped {
         // The desired state stays, and the host reaches it when it can. A failed image changes nothing.
         s.task = None;
@@ -306,6 +309,7 @@ pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
         s.vm_state = VmState::Error;
         s.fault = Some(ServerFault { code: 500, message: why, at: now });
     }
+
     s.updated = now;
     state.compute.save(s);
 }
@@ -316,6 +320,7 @@ pub fn record_error(state: &mut State, mut s: Server, now: Timestamp, why: Optio
     if task.last_error.as_deref() != why {
         task.last_error = why.map(str::to_owned);
     }
+
     match why {
         Some(why) if tries >= TRIES => fail(state, s, now, why.to_owned()),
         _ => state.compute.save(s),
@@ -328,13 +333,16 @@ pub fn own_disks(s: &Server) -> Vec<String> {
         Source::Own(name) => Some(name.clone()),
         Source::Volume { .. } => None,
     });
+
     // (A disk for a rescue is there before the server has it, and afterwards.)
     let may_have_one = s.disks.first().is_some_and(|d| d.volume().is_none() || s.hardware.rescue.is_some());
     let rescue = may_have_one.then(|| format!("{}_disk.rescue", s.id));
+
     // A rebuild that was broken off may have left an ISO that the server no longer lists.
     let iso = rescue.as_ref().map(|_| hardware::iso_name(s));
     let iso = iso.filter(|name| s.disks.iter().all(|d| d.id != *name));
     let mut names: Vec<String> = own.chain(rescue).chain(iso).collect();
+
     // Nor does it list a disk that its task has yet to remove.
     for (_, step) in s.task.iter().flat_map(|task| &task.steps) {
         if let Step::Disks(DiskJob::Remove(leaving)) = step {
@@ -342,6 +350,7 @@ pub fn own_disks(s: &Server) -> Vec<String> {
             names.extend(leaving.iter().cloned());
         }
     }
+
     names
 }
 

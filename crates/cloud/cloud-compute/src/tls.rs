@@ -50,6 +50,7 @@ fn new_cas(ctx: &Ctx<'_>) -> Result<Authorities, Halt> {
 pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result<NoContent, Halt> {
     let mut settings = enabled(state)?.clone();
     state.check_level(CloudLevel::V3, "new CAs")?;
+
     let all = &mut state.compute;
     let other = all.other_cas.iter().next().cloned();
     match (body.step, other) {
@@ -64,6 +65,7 @@ pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result
                 );
                 return Err(Fault::conflict(message).into());
             }
+
             all.other_cas.put(OtherCas { cas: std::mem::replace(&mut settings.cas, cas), is_former: true });
             all.tls.put(settings);
         }
@@ -74,6 +76,7 @@ pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result
         (CaStep::Forget, _) => all.other_cas.remove_all(|_| true),
         (CaStep::Prepare | CaStep::Switch, Some(_)) => {}
     }
+
     Ok(NoContent::EMPTY)
 }
 
@@ -85,6 +88,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     `optional` serves both.";
         return Err(Fault::bad_request(message).into());
     }
+
     let names = update.names.as_deref().unwrap_or_default();
     if names.len() > NAMES_MAX {
         return Err(
@@ -94,13 +98,16 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(bad) = names.iter().find(|name| !is_server_name(name)) {
         return Err(Fault::bad_request(format!("\"{bad:.80}\" is no DNS name or IP address.")).into());
     }
+
     // From that level on, no agent is too old to follow the switch.
     state.check_level(CloudLevel::V2, "TLS")?;
+
     let mut settings = match (state.tls(), update.mode) {
         (Some(old), mode) => TlsSettings { mode: mode.unwrap_or(old.mode), ..old.clone() },
         (None, Some(mode)) => TlsSettings::new(mode, new_cas(ctx)?),
         (None, None) => return Err(Fault::conflict("The cloud has no TLS yet: `loligo tls enable`.").into()),
     };
+
     settings.names = update.names.unwrap_or(settings.names);
     match update.certificate {
         None => {}
@@ -113,6 +120,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             settings.certificate = Some(checked);
         }
     }
+
     state.compute.tls.put(settings);
     show(ctx, state)
 }
@@ -131,6 +139,7 @@ pub fn ca_proof(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn console_certificate(ctx: &Ctx<'_>, state: &State) -> Reply {
     agents::host(ctx, state)?;
     require_tls(ctx)?;
+
     let address = ctx.request.query("address").and_then(|address| address.parse().ok());
     let address = address.ok_or_else(|| Fault::bad_request("The query's `address` is no IP address."))?;
     match run(ctx, TlsWork::Issue { ca: enabled(state)?.cas.console.clone(), address })? {

@@ -19,6 +19,7 @@ pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportTpm>) -> Re
     let host = host(ctx, state)?.name;
     let report = report.0?;
     state.check_level(CloudLevel::V3, "TPMs")?;
+
     let all = &mut state.compute;
     let new = TpmState { server: report.server, state: Credential(report.state) };
     let is_there =
@@ -27,5 +28,6 @@ pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportTpm>) -> Re
         all.tpms.put(new);
         all.touch(&host);
     }
+
     Ok(NoContent::EMPTY)
 }

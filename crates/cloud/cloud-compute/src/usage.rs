@@ -29,8 +29,10 @@ impl Period {
                 "Invalid start time. The start time cannot occur after the end time.",
             ));
         }
+
         Ok(Period { start: start.into(), end: end.min(ctx.now).into() })
     }
+
     /// The hours of it in which a server existed. `None` if there are none.
     fn hours(self, s: &Server) -> Option<f64> {
         let from = s.launched?.max(self.start);
@@ -64,9 +66,11 @@ fn project_json(ctx: &Ctx<'_>, period: Period, servers: &[&Server], is_detailed:
         "total_vcpus_usage": total(|s| s.size.vcpus.into()), "total_memory_mb_usage": total(|s| s.size.ram_mib),
         "total_hours": total(|_| 1), "start": period.start.micros(), "stop": period.end.micros(),
     });
+
     if is_detailed {
         usage["server_usages"] = servers.iter().map(|s| server_json(ctx, period, s)).collect();
     }
+
     usage
 }
 
@@ -98,6 +102,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
         let message = "Policy doesn't allow os_compute_api:os-simple-tenant-usage:show to be performed.";
         return Err(Fault::forbidden(message).into());
     }
+
     query::only_keys(ctx, 75, &["start", "end", "limit", "marker"])?;
     let period = Period::of(ctx)?;
     let all = &state.compute.servers;

@@ -21,16 +21,19 @@ fn current(ctx: &Ctx<'_>) -> Value {
         "links": [{"rel": "self", "href": format!("{}/v2.1/", ctx.root)}],
     })
 }
+
 fn legacy(ctx: &Ctx<'_>) -> Value {
     json!({
         "id": "v2.0", "status": "SUPPORTED", "version": "", "min_version": "", "updated": "2011-01-21T11:33:21Z",
         "links": [{"rel": "self", "href": format!("{}/v2/", ctx.root)}],
     })
 }
+
 /// `GET /`.
 pub fn list(ctx: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(200, &json!({"versions": [legacy(ctx), current(ctx)]})))
 }
+
 fn describe(mut one: Value, number: &str) -> Reply {
     if let Some(links) = one["links"].as_array_mut() {
         links.push(json!({"rel": "describedby", "type": "text/html", "href": "http://docs.openstack.org/"}));
@@ -39,10 +42,12 @@ fn describe(mut one: Value, number: &str) -> Reply {
     one["media-types"] = json!([{"base": "application/json", "type": kind}]);
     Ok(Answer::json(200, &json!({"version": one})))
 }
+
 /// `GET /v2.1`.
 pub fn show(ctx: &Ctx<'_>, _: &State) -> Reply {
     describe(current(ctx), "2.1")
 }
+
 /// `GET /v2`.
 pub fn show_legacy(ctx: &Ctx<'_>, _: &State) -> Reply {
     describe(legacy(ctx), "2")
@@ -73,6 +78,7 @@ impl Alias {
             project: project.map(str::to_owned),
         })
     }
+
     /// Refuses a path that names another project than the caller's token.
     pub fn check(&self, own: Option<&str>) -> Result<(), Fault> {
         match &self.project {
@@ -137,10 +143,12 @@ fn describe_extension((name, alias): &(&str, &str)) -> Extension {
         links: Vec::new(),
     }
 }
+
 /// `GET /v2.1/extensions`.
 pub fn extensions(_: &Ctx<'_>, _: &State) -> Result<Success<Extensions>, Halt> {
     Ok(Success::new(Extensions { extensions: EXTENSIONS.iter().map(describe_extension).collect() }))
 }
+
 /// `GET /v2.1/extensions/{alias}`.
 pub fn extension(ctx: &Ctx<'_>, _: &State) -> Result<Success<ExtensionResponse>, Halt> {
     let found = EXTENSIONS.iter().find(|(_, alias)| *alias == ctx.param("alias"));

@@ -19,6 +19,7 @@ pub enum View {
 /// Nova's `status`.
 pub fn status(s: &Server) -> ServerStatus {
     use {TaskState as Task, VmState as Vm};
+
     match (s.vm_state, s.task_state()) {
         (
             Vm::Active | Vm::Stopped | Vm::Error,
@@ -109,6 +110,7 @@ pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Serv
         id: id.clone(),
         links: vec![bookmark(ctx, collection, id)],
     };
+
     let status = status(s);
     api::Server {
         id: s.id.clone(),

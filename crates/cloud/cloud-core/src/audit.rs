@@ -110,6 +110,7 @@ pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -
     let after = &after.compute;
     let mut changes = Changes::default();
     changes.add(batch);
+
     let fences = changes.of::<Fence>().filter_map(|host| {
         let (event, fence) = match (before.is_fenced(host), after.is_fenced(host)) {
             (false, true) => ("fence", after.fences.get(host)?),
@@ -118,6 +119,7 @@ pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -
         };
         Some(json!({"time": time(now), "event": event, "host": host, "addresses": fence.addresses}))
     });
+
     let new = changes.of::<Migration>().filter(|key| before.migrations.get(key).is_none());
     let restarts = new
         .filter_map(|key| after.migrations.get(key))
@@ -134,13 +136,16 @@ impl AuditEntry {
         {
             return None;
         }
+
         let is_action = request.path.trim_end_matches('/').ends_with("/action");
         let body = is_action.then(|| serde_json::from_slice::<Value>(&request.body).ok()).flatten();
+
         // A decoy before the real action does not hide it.
         let action = body
             .as_ref()
             .and_then(Value::as_object)
             .map(|body| cut(&body.keys().map(String::as_str).collect::<Vec<_>>().join(",")));
+
         let mut entry = AuditEntry {
             time: time(now),
             request: request.id.clone(),
@@ -170,6 +175,7 @@ impl AuditEntry {
         let named = |id: &str, name: Option<&String>| Named { id: id.to_owned(), name: name.cloned() };
         self.user = Some(named(&caller.token.user, all.users.get(&caller.token.user).map(|u| &u.name)));
         self.project = caller.project().map(|id| named(id, all.projects.get(id).map(|p| &p.name)));
+
         let trust = caller.token.trust.as_ref().and_then(|id| all.trusts.get(id));
         self.trustee = trust.filter(|trust| trust.impersonation).map(|trust| trust.trustee.clone());
         (self.application_credential, self.trust, self.token) =
@@ -186,6 +192,7 @@ impl AuditEntry {
             let resources = std::iter::once(&body).chain(resources);
             let field = |key: &str| resources.clone().find_map(|resource| resource[key].as_str()).map(cut);
             self.id = field("id");
+
             if name_in_path(state, &self.path).is_none() {
                 // A new server's response has no name.
                 let made =
@@ -202,6 +209,7 @@ impl AuditEntry {
         if self.user.is_none() && !(is_password && self.status.is_none_or(|status| status < 300)) {
             return None;
         }
+
         let mut line = String::new();
         for unit in serde_json::to_string(self).ok()?.encode_utf16() {
             match u8::try_from(unit) {
@@ -209,6 +217,7 @@ impl AuditEntry {
                 _ => write!(line, "\\u{unit:04x}").ok()?,
             }
         }
+
         Some(line + "\n")
     }
 }

@@ -37,6 +37,7 @@ pub fn check(ctx: &Ctx<'_>, service: &Service, before: &State, answer: Answer) -
     if answer.status >= 300 {
         return Ok(answer);
     }
+
     let etag = answer.header("etag");
     let existed = !(request.method == Method::Put && answer.status == 201);
     if let Some(header) = request.header("if-match") {
@@ -53,6 +54,7 @@ pub fn check(ctx: &Ctx<'_>, service: &Service, before: &State, answer: Answer) -
     } else if request.header("if-unmodified-since").is_some() {
         return Err(failed("If-Unmodified-Since cannot be checked: no resource has a Last-Modified."));
     }
+
     let matches = |t: &str| Some(t.strip_prefix("W/").unwrap_or(t)) == etag || t == "*" && existed;
     if !request.header("if-none-match").is_some_and(|header| tags(header).any(matches)) {
         return Ok(answer);
@@ -60,5 +62,6 @@ pub fn check(ctx: &Ctx<'_>, service: &Service, before: &State, answer: Answer) -
     if !matches!(request.method, Method::Get | Method::Head) {
         return Err(failed("The resource matches If-None-Match."));
     }
+
     Ok(etag.into_iter().fold(Answer::empty(304), |not_modified, etag| not_modified.with("etag", etag)))
 }

@@ -80,15 +80,18 @@ impl Jobs {
                 specs
             }
         };
+
         let mut turns = Vec::new();
         for (key, spec) in specs {
             let key = (service, key);
             if self.desired.get(&key) == spec.as_ref() {
                 continue;
             }
+
             if let Some(running) = self.running.get_mut(&key) {
                 end(running, &mut turns);
             }
+
             if let Some(spec) = spec {
                 self.ready.insert(key.clone());
                 self.desired.insert(key, spec);
@@ -98,6 +101,7 @@ impl Jobs {
                 self.paused.remove(&key);
             }
         }
+
         turns
     }
 
@@ -106,11 +110,13 @@ impl Jobs {
         while self.timers.first().is_some_and(|(until, _)| *until <= now) {
             self.ready.extend(self.timers.pop_first().map(|(_, key)| key));
         }
+
         for key in std::mem::take(&mut self.ready) {
             if let Some(spec) = self.desired.get(&key) {
                 self.queued.entry(spec.clusters()).or_default().insert(key);
             }
         }
+
         let mut turns = Vec::new();
         for (lane, queue) in &mut self.queued {
             let mut free_slots = AT_ONCE - self.running.values().filter(|r| r.lane == *lane).count();
@@ -129,6 +135,7 @@ impl Jobs {
                 }
             }
         }
+
         self.queued.retain(|_, queue| !queue.is_empty());
         turns
     }
@@ -141,6 +148,7 @@ impl Jobs {
             self.ready.insert(key);
             return None;
         }
+
         match outcome {
             JobOutcome::Later(wait) => {
                 self.pause(key, Pause { spec, until: now + *wait, wait: WAIT });
@@ -154,9 +162,11 @@ impl Jobs {
             }
             _ => drop(self.paused.remove(&key)),
         }
+
         self.uncommitted.insert(key.clone());
         Some(Job { key: key.1, spec })
     }
+
     fn pause(&mut self, key: Key, pause: Pause) {
         self.timers.insert((pause.until, key.clone()));
         self.paused.insert(key, pause);
@@ -166,10 +176,12 @@ impl Jobs {
     pub fn proposed(&mut self) {
         self.proposed.append(&mut self.uncommitted);
     }
+
     /// They are committed, or changed nothing.
     pub fn committed(&mut self) {
         self.ready.extend(std::mem::take(&mut self.proposed));
     }
+
     /// This member leads no more, or begins to, or its proposal was refused. All that is wanted is forgotten.
     pub fn begin_anew(&mut self) -> Vec<JobTransition> {
         let mut turns = Vec::new();
@@ -193,14 +205,17 @@ mod tests {
     fn spec(n: u32) -> JobSpec {
         JobSpec::Image(cloud_state::image::ImageJob::Delete { image: n.to_string() })
     }
+
     fn job(key: &str, n: u32) -> Job {
         Job { key: key.into(), spec: spec(n) }
     }
+
     impl Jobs {
         fn want(&mut self, now: Utime, all: impl IntoIterator<Item = Job>) -> Vec<JobTransition> {
             [self.update(0, JobUpdate::All(all.into_iter().collect())), self.start(now)].concat()
         }
     }
+
     fn at(seconds: u32) -> Utime {
         Utime::from_secs(seconds)
     }
@@ -215,6 +230,7 @@ mod tests {
         assert_eq!(jobs.want(at(3), [job("a", 1)]), [], "the committed record does not know yet");
         jobs.proposed();
         assert_eq!(jobs.want(at(3), [job("a", 1)]), []);
+
         jobs.committed();
         assert_eq!(jobs.want(at(4), [job("a", 2)]), [JobTransition::Begin(2, spec(2))]);
         assert_eq!(jobs.want(at(4), [job("a", 3)]), [JobTransition::End(2)]);
@@ -239,12 +255,14 @@ mod tests {
                 }
                 now += 1;
             };
+
             waits.push(now - began);
             jobs.done(at(now), number, &failed).unwrap();
             jobs.proposed();
             jobs.committed();
         }
         assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60]);
+
         // Another order of the same record does not wait for it.
         assert_eq!(jobs.want(at(now), [job("a", 2)]).len(), 1);
     }
@@ -264,6 +282,7 @@ mod tests {
         assert_eq!(jobs.want(at(1), [job("a", 1), job("b", 1)]).len(), 2);
         assert_eq!(jobs.update(1, JobUpdate::All(Vec::new())), [], "those are another service's");
         assert_eq!(jobs.update(0, JobUpdate::Only([("b".into(), None)].into())), [JobTransition::End(2)]);
+
         jobs.update(0, JobUpdate::Only([("b".into(), Some(job("b", 1).spec))].into()));
         assert_eq!((jobs.start(at(2)), jobs.done(at(2), 2, &JobOutcome::Done)), (vec![], None));
         assert_eq!(jobs.start(at(2)), [JobTransition::Begin(3, job("b", 1).spec)]);
@@ -278,6 +297,7 @@ mod tests {
             let spec = cloud_state::volume::VolumeJob::Delete { volume: pool.locate(n.to_string()) };
             Job { key: n.to_string(), spec: JobSpec::Volume(spec) }
         });
+
         let mut jobs = Jobs::default();
         assert_eq!(jobs.want(at(1), stuck.clone()).len(), AT_ONCE);
         assert_eq!(
@@ -291,6 +311,7 @@ mod tests {
         let mut jobs = Jobs::default();
         let all = || (0..200).map(|n| job(&n.to_string(), n));
         assert_eq!(jobs.want(at(1), all()).len(), AT_ONCE);
+
         jobs.done(at(1), 1, &JobOutcome::Done).unwrap();
         assert_eq!(jobs.want(at(1), all()).len(), 1);
         assert_eq!(jobs.begin_anew().len(), AT_ONCE);

@@ -31,6 +31,7 @@ pub fn check_depth(body: &[u8]) -> Result<(), Fault> {
             _ => {}
         }
     }
+
     Ok(())
 }
 
@@ -45,15 +46,18 @@ impl RateLimiter {
     pub fn admit(&mut self, now: Utime, user: &str, per_second: u32) -> Result<(), Fault> {
         let Some(cost) = Duration::from_secs(1).checked_div(per_second) else { return Ok(()) };
         let full_at = self.full_at.entry(user.to_owned()).or_insert(now);
+
         // The upper bound keeps a clock that was set back from locking users out.
         *full_at = (*full_at).clamp(now, now + BURST);
         if full_at.since(now) + cost > BURST {
             let message = format!("A user may make {per_second} requests a second. Ask again later.");
             return Err(Fault::new(429, message).kind("HTTPTooManyRequests").with("retry-after", "1"));
         }
+
         *full_at = *full_at + cost;
         Ok(())
     }
+
     /// Forgets the users whose buckets are full.
     pub fn expire(&mut self, now: Utime) {
         self.full_at.retain(|_, full_at| *full_at > now);
@@ -79,6 +83,7 @@ mod tests {
         let mut admitted = |at: Utime, user| (0..1000).filter(|_| limiter.admit(at, user, 5).is_ok()).count();
         assert_eq!([admitted(start, "a"), admitted(start, "a"), admitted(start, "b")], [50, 0, 50]);
         assert_eq!(admitted(start + Duration::from_secs(2), "a"), 10);
+
         let set_back = Utime::from_secs(1_700_000_000);
         assert_eq!([admitted(set_back, "a"), admitted(set_back + Duration::from_secs(1), "a")], [0, 5]);
         limiter.expire(start + BURST);

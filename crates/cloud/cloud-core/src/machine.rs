@@ -162,6 +162,7 @@ fn request_id_of(request: &Request, user: Option<&str>) -> replica::RequestId {
         }
         _ => mac(b"asked", &[&request.random]),
     };
+
     let number = |b: &[u8]| b.iter().fold(0, |n, b| n << 8 | u64::from(*b)) | 1;
     replica::RequestId { client: number(&name[..8]), kind: ForwardedRequest::KIND, tid: number(&name[8..16]) }
 }
@@ -178,11 +179,13 @@ fn admit(
     if !caller.may_call(state, service.kind, ctx.request.method, path) {
         return Err(Fault::unauthorized().into());
     }
+
     // A stock service asks on behalf of all its users.
     let is_exempt = [Grant::Admin, Grant::Service].iter().any(|g| g.allows(&caller, &Target::default()));
     if !is_exempt && !in_flight.is_admitted.replace(true) {
         rates.admit(ctx.now, &caller.token.user, ctx.local.options.rate_limit_per_user)?;
     }
+
     Ok(caller)
 }
 
@@ -202,6 +205,7 @@ impl Cloud {
         let vault = Vault::new(&secrets);
         let mut local = LocalState::new(own, secrets, options, key);
         local.generations = state.generations(None);
+
         Cloud {
             membership: Membership::of(&state.members),
             local,
@@ -232,6 +236,7 @@ impl Cloud {
     pub fn first(secret: &[u8; 32], first: &identity::BootstrapOptions) -> Stored {
         Cloud::first_with_tls(secret, first, None)
     }
+
     /// The same for a cloud that may have TLS from its first request on.
     pub fn first_with_tls(
         secret: &[u8; 32],
@@ -242,9 +247,11 @@ impl Cloud {
         if let Some(tls) = tls {
             state.compute.tls.put(tls);
         }
+
         state.members.incarnation.put(members::Incarnation::first(mac(&first.random, &[b"incarnation"])));
         identity::begin(&mut state.identity, first, service::SERVICES);
         volume::begin(&mut state.volume, first.now.into(), &first.random);
+
         let mut batch = Batch::default();
         state.stage(&Vault::new(secret), &mut batch);
         batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect()
@@ -255,6 +262,7 @@ impl Cloud {
         self.install(state);
         self
     }
+
     fn install(&mut self, state: State) {
         (self.local.generations, self.local.plans) = (state.generations(None), Default::default());
         (self.next, self.state, self.proposed) = (state.clone(), state, None);
@@ -267,6 +275,7 @@ impl Cloud {
     pub fn metrics(&self) -> cloud_state::metrics::Snapshot {
         cloud_state::metrics::Snapshot { state: self.state.clone(), backends: self.local.backends.clone() }
     }
+
     /// The committed state.
     pub fn state(&self) -> &State {
         &self.state
@@ -304,16 +313,20 @@ impl Cloud {
             }
         });
     }
+
     fn refuse(&self, in_flight: &InFlightRequest, fault: &Fault, out: &mut Out) {
         self.respond(in_flight.origin, service::refusal(&in_flight.request, fault), out);
     }
+
     fn busy(&self, in_flight: &InFlightRequest, out: &mut Out) {
         self.refuse(in_flight, &Fault::busy("The cloud is busy, or has no majority. Ask again later."), out);
     }
+
     /// An agent gives up on a report, and sends newer ones to another member. So none waits for an election.
     fn may_be_overtaken(&self, in_flight: &InFlightRequest) -> bool {
         self.view().in_log.len() > 1 && in_flight.request.path.ends_with("/told")
     }
+
     fn park(&mut self, in_flight: InFlightRequest, out: &mut Out) {
         if self.quorum.leader.is_none() && self.may_be_overtaken(&in_flight) {
             self.busy(&in_flight, out);
@@ -335,12 +348,14 @@ impl Cloud {
         {
             return;
         }
+
         let next = self.proposals.waiting_for_next();
         let bytes: usize = next.iter().map(|w| w.in_flight.request.len_bytes() + w.answer.body.len()).sum();
         let is_full = self.quorum.leads && (next.len() >= SHARE_MAX || bytes >= SHARE_BYTES_MAX);
         if !self.can_serve() || is_full {
             return self.park(in_flight, out);
         }
+
         match self.outcome(now, &in_flight) {
             Outcome::Answer(answer) => self.respond(in_flight.origin, answer, out),
             Outcome::Changed(request_id, answer) => {
@@ -388,6 +403,7 @@ impl Cloud {
             let message = Fault::not_found("No service of this cloud is there.");
             return Outcome::Answer(service::refusal(request, &message));
         };
+
         let named = |answer| service::with_request_id(service, request, answer);
         match self.handle(now, in_flight, service, path, root) {
             Ok(Outcome::Answer(answer)) => Outcome::Answer(named(answer)),
@@ -411,6 +427,7 @@ impl Cloud {
         let request = &in_flight.request;
         let alias = if service.kind == compute::SERVICE.kind { compute::Alias::of(path) } else { None };
         let path = alias.as_ref().map_or(path, |alias| &alias.path);
+
         // `cinder` asks for the list of versions with the newest one that it knows.
         let lists_versions = service.form == Form::Keyed && matches!(path, "" | "/");
         let version = service
@@ -418,8 +435,10 @@ impl Cloud {
             .map(|m| m.of(request).or_else(|e| lists_versions.then_some(m.min).ok_or(e)));
         let version = version.transpose()?;
         let version = alias.as_ref().and_then(|alias| alias.version).or(version);
+
         // (Only Keystone and Neutron answer HEAD where there is a GET.)
         let has_head = !matches!(service.form, Form::Keyed | Form::Image);
+
         // (To them, a path that ends in a slash names a thing without an id.)
         if !has_head && path.ends_with('/') && path.trim_matches('/').contains('/') {
             let message = "The resource could not be found.";
@@ -430,6 +449,7 @@ impl Cloud {
             let body = serde_json::json!({"message": message, "code": "404 Not Found", "title": "Not Found"});
             return Ok(Outcome::Answer(Answer::json(404, &body)));
         }
+
         // Access rules see the path as it came.
         let completed = if service.kind == volume::SERVICE.kind { volume::with_project(path) } else { None };
         let routed = completed.as_deref().unwrap_or(path);
@@ -446,16 +466,19 @@ impl Cloud {
             done: &in_flight.done,
             draws: Cell::new(0),
         };
+
         if request.method == Method::Get && path == openapi::PATH {
             admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?;
             return Ok(Outcome::Answer(Answer::json(200, &openapi::document(service, &ctx.root, version))));
         }
+
         if !matches!(found, Found::Route(..))
             && let Some(fault) = service::absent(service, routed)
         {
             admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?;
             return Err(fault.into());
         }
+
         let (route, params) = match found {
             Found::Route(..) if request.method == Method::Head && !has_head => {
                 let status = if service.form == Form::Image { 405 } else { 404 };
@@ -475,6 +498,7 @@ impl Cloud {
         };
         ctx.params = params;
         limits::check_depth(&request.body)?;
+
         let run = route.entry.run.chosen(&ctx, &self.state);
         let is_change = matches!(run, Run::Change(_) | Run::Report(..));
         if is_change
@@ -483,6 +507,7 @@ impl Cloud {
         {
             return Ok(Outcome::Answer(answer));
         }
+
         if let May::Rule(rule, target) = route.entry.may {
             ctx.caller = Some(admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?);
             alias.iter().try_for_each(|alias| alias.check(ctx.caller().project()))?;
@@ -490,6 +515,7 @@ impl Cloud {
             if completed.is_some() {
                 target.project = ctx.caller().project().map(str::to_owned);
             }
+
             // (At identity a reader changes things of his own: password, tokens, credentials.)
             let is_barred = service.kind != identity::SERVICE.kind
                 && ctx.local.options.roles.bars(ctx.caller(), is_change);
@@ -501,6 +527,7 @@ impl Cloud {
                 return Err(Fault::forbidden(message).into());
             }
         }
+
         request.check_query()?;
         let mark = |answer: Answer| match service.microversions.zip(version) {
             Some((all, one)) => all.mark(one, answer),
@@ -512,6 +539,7 @@ impl Cloud {
         {
             return Ok(Outcome::Answer(mark(conditions::check(&ctx, service, &self.next, answer)?)));
         }
+
         match run {
             Run::Change(_) | Run::Leader(_) | Run::Report(..) if !self.quorum.leads => Ok(Outcome::Forward),
             Run::Read(read) | Run::Leader(read) | Run::MostlyRead(read, _) => {
@@ -528,20 +556,24 @@ impl Cloud {
                 if let Some(answer) = self.remembered(&request_id) {
                     return Ok(Outcome::Answer(answer));
                 }
+
                 if let Some(w) = self.proposals.waiting().find(|w| w.request_id == request_id) {
                     w.in_flight.origin = in_flight.origin;
                     return Ok(Outcome::Waits);
                 }
+
                 let mut next = self.next.clone();
                 let reply = change(&ctx, &mut next);
                 if ctx.caller.is_some() && service.kind != cloud_import::SERVICE.kind && reply.is_ok() {
                     cloud_import::check_change(&self.next, &next)?;
                 }
+
                 if let Err(Halt::Pending(topic)) = reply {
                     conditions::check(&ctx, service, &self.next, Answer::empty(202))?;
                     self.next = next;
                     return Ok(Outcome::Pending(topic));
                 }
+
                 let answer = mark(conditions::check(&ctx, service, &self.next, reply?)?);
                 self.next = next;
                 Ok(Outcome::Changed(request_id, answer))
@@ -569,6 +601,7 @@ impl Cloud {
                 self.local.logins.checked(&self.local.options.passwords, now, who, password, hash, *right);
             }
         }
+
         for in_flight in waiting {
             self.run(now, in_flight, out);
         }
@@ -580,6 +613,7 @@ impl Cloud {
         if self.proposals.is_in_flight() || !self.quorum.leads {
             return;
         }
+
         self.jobs.proposed();
         if !self.next.is_changed() {
             self.jobs.committed();
@@ -588,11 +622,13 @@ impl Cloud {
             }
             return;
         }
+
         compute::follow_logins(&mut self.next);
         volume::exports::follow(&mut self.next.volume);
         volume::follow_groups(&mut self.next);
         let mut batch = Batch::default();
         self.next.stage(&self.vault, &mut batch);
+
         let answer = |w: &Waiting| {
             let front = self.vault.seal(ANSWER, &packed(&w.answer));
             (
@@ -608,6 +644,7 @@ impl Cloud {
         };
         let answers: Vec<_> = self.proposals.waiting_for_next().iter().map(answer).collect();
         self.answers.remember(answers, &mut batch);
+
         let proposal = self.proposals.propose(batch);
         self.proposed = Some((proposal.batch.clone(), self.next.clone()));
         out.push(Effect::Propose(proposal));
@@ -621,14 +658,17 @@ impl Cloud {
             Some((proposed, state)) if proposed == *batch => self.state = state,
             _ => self.state.commit(&self.vault, batch),
         }
+
         for topic in self.local.generations.replace(&old, self.state.generations(Some(batch))) {
             self.local.plans.forget(topic);
             self.waiters.wake(topic);
         }
+
         if batch.changes.contains_key(replica::level::KEY) {
             self.changes.is_all = true;
             self.waiters.wake_all();
         }
+
         if self.quorum.leads {
             self.changes.add(batch);
         }
@@ -637,21 +677,25 @@ impl Cloud {
     fn committed(&mut self, now: Utime, p: &Proposal, out: &mut Out) {
         let before = (self.quorum.leads && audit::has_events(&p.batch)).then(|| self.state.clone());
         self.apply(&p.batch);
+
         let events = before.map(|before| audit::events(now, &p.batch, &before, &self.state));
         out.extend(events.into_iter().flatten().map(|line| Effect::Own(CloudEffect::Audit(line))));
         self.answers.commit(&p.batch);
         for w in self.proposals.committed(p) {
             self.respond(w.in_flight.origin, w.answer, out);
         }
+
         if !self.quorum.leads {
             self.next = self.state.clone();
         }
         self.jobs.committed();
         self.run_deferred(now, out);
     }
+
     fn wake_for_topics(&mut self) {
         self.local.hosts.take_changed_topics().into_iter().for_each(|topic| self.waiters.wake(topic));
     }
+
     fn run_woken(&mut self, now: Utime, out: &mut Out) {
         self.is_resuming = false;
         for _ in 0..WAKES_MAX {
@@ -660,6 +704,7 @@ impl Cloud {
             self.run(now, in_flight, out);
         }
     }
+
     fn resume_later(&mut self, out: &mut Out) {
         self.wake_for_topics();
         if self.waiters.has_woken() && !std::mem::replace(&mut self.is_resuming, true) {
@@ -672,6 +717,7 @@ impl Cloud {
         if !self.quorum.leads || !self.can_serve() {
             return;
         }
+
         if !self.changes.is_empty() {
             let changes = std::mem::take(&mut self.changes);
             for (n, service) in service::SERVICES.iter().enumerate() {
@@ -680,8 +726,10 @@ impl Cloud {
                 );
             }
         }
+
         out.extend(self.jobs.start(now).into_iter().map(job));
     }
+
     fn job_done(&mut self, now: Utime, number: u64, outcome: &jobs::JobOutcome) {
         if let Some(job) = self.jobs.done(now, number, outcome) {
             // (Each knows its own orders.)
@@ -741,6 +789,7 @@ impl Cloud {
             self.local.hosts.restart_timeouts();
             self.begin_anew(out);
         }
+
         if (before.leader, before.election_epoch) != (self.quorum.leader.clone(), self.quorum.election_epoch)
         {
             self.leader_lost(out);
@@ -752,11 +801,13 @@ impl Cloud {
         if let Some(secrets) = members::secret::newer(&self.state.members, &self.local.secrets) {
             (self.vault, self.local.secrets) = (Vault::new(secrets), secrets.clone());
         }
+
         let membership = Membership::of(&self.state.members);
         if membership != self.membership {
             self.membership = membership.clone();
             out.push(Effect::Own(CloudEffect::Membership(membership)));
         }
+
         if self.quorum.leads {
             let leaving =
                 members::reconcile(&self.local.members, &self.state.members, &mut self.next.members);
@@ -772,11 +823,13 @@ impl Cloud {
             compute::follow_cloud_conf(&mut self.next, self.local.options.cpu.as_ref());
             compute::housekeeping(&mut self.next, &self.local.hosts, self.local.options.host_failure, now);
         }
+
         self.changes.is_all = true;
         self.local.members.expire_uploads(now);
         self.rates.expire(now);
         self.forwarded.retain(|_, in_flight| now.since(in_flight.since) <= 2 * REQUEST_TIMEOUT);
         self.run_deferred(now, out);
+
         // The sender of a question that is overdue gets an error, not 304.
         self.wake_for_topics();
         for in_flight in self.waiters.expire(|in_flight| has_waited(in_flight, now)) {
@@ -822,6 +875,7 @@ impl Machine for Cloud {
             }
             _ => false,
         };
+
         match event {
             Event::Own(CloudEvent::Request(number, request)) => {
                 let in_flight = InFlightRequest::new(RequestOrigin::Local(number), request, now);
@@ -901,9 +955,11 @@ impl Machine for Cloud {
             Event::Closed(session) => drop(self.sessions.remove(&session)),
             Event::MemberRefused { .. } | Event::Expelled => {}
         }
+
         if concerns_members {
             self.follow_members(&mut out);
         }
+
         self.flush(&mut out);
         self.schedule_jobs(now, &mut out);
         self.resume_later(&mut out);

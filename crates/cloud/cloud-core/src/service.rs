@@ -28,6 +28,7 @@ pub fn routes() -> Vec<String> {
             lines.push(format!("{} {}{}", route.method.name(), service.prefix, route.path));
         }
     }
+
     lines
 }
 
@@ -37,6 +38,7 @@ pub fn find(request: &Request) -> Option<(&'static Service, &str, String)> {
     if request.port_of == members::SERVICE.kind {
         return Some((&members::SERVICE, &request.path, String::new()));
     }
+
     for s in on_shared_port() {
         if let Some(rest) = request.path.strip_prefix(s.prefix)
             && (rest.is_empty() || rest.starts_with('/'))
@@ -44,6 +46,7 @@ pub fn find(request: &Request) -> Option<(&'static Service, &str, String)> {
             return Some((s, rest, format!("{}{}", request.host, s.prefix)));
         }
     }
+
     let own = SERVICES.iter().find(|s| s.kind == request.port_of)?;
     Some((own, &request.path, request.host.clone()))
 }

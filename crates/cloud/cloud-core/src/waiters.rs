@@ -42,6 +42,7 @@ impl<T> Waiters<T> {
     pub fn len(&self) -> usize {
         self.waiting + self.woken.len()
     }
+
     pub fn add(&mut self, waiter: T, topics: Vec<TopicId>) {
         let first = topics.first().copied().unwrap_or_default();
         let key = self.idle.range((first, 0)..=(first, u64::MAX)).next().copied().unwrap_or_else(|| {
@@ -49,6 +50,7 @@ impl<T> Waiters<T> {
             (first, self.last)
         });
         self.idle.remove(&key);
+
         let new = Subscription { topics, waiter: Some(waiter), is_stale: false };
         let old = self.subscriptions.insert(key, new).map(|old| old.topics).unwrap_or_default();
         let new = &self.subscriptions[&key].topics;
@@ -59,14 +61,17 @@ impl<T> Waiters<T> {
             }
             self.by_topic.extend(new.difference(&old).map(|topic| (*topic, key)));
         }
+
         self.waiting += 1;
     }
+
     fn take(&mut self, key: Key) -> Option<T> {
         let waiter = self.subscriptions.get_mut(&key)?.waiter.take()?;
         self.idle.insert(key);
         self.waiting -= 1;
         Some(waiter)
     }
+
     pub fn wake(&mut self, topic: TopicId) {
         let entries = self.by_topic.range((topic, Key::default())..).take_while(|(of, _)| *of == topic);
         for key in entries.map(|(_, key)| *key).collect::<Vec<_>>() {
@@ -74,21 +79,26 @@ impl<T> Waiters<T> {
             self.woken.extend(waiter);
         }
     }
+
     pub fn wake_all(&mut self) {
         let all = self.take_all(|_| true);
         self.woken.extend(all);
     }
+
     fn take_all(&mut self, is: impl Fn(&T) -> bool) -> Vec<T> {
         let all = self.subscriptions.iter().filter(|(_, s)| s.waiter.as_ref().is_some_and(&is));
         let keys: Vec<Key> = all.map(|(key, _)| *key).collect();
         keys.into_iter().filter_map(|key| self.take(key)).collect()
     }
+
     pub fn has_woken(&self) -> bool {
         !self.woken.is_empty()
     }
+
     pub fn next_woken(&mut self) -> Option<T> {
         self.woken.pop_front()
     }
+
     /// Takes out those that have not been woken in time. To be called every few seconds.
     pub fn expire(&mut self, is_due: impl Fn(&T) -> bool) -> Vec<T> {
         self.subscriptions.retain(|key, s| {
@@ -113,6 +123,7 @@ mod tests {
     fn topics() -> [TopicId; 3] {
         ["a", "b", "c"].map(|host| Topic::Host(host).id())
     }
+
     fn wake<T>(waiters: &mut Waiters<T>, topic: TopicId) -> Vec<T> {
         waiters.wake(topic);
         std::iter::from_fn(|| waiters.next_woken()).collect()
@@ -125,6 +136,7 @@ mod tests {
         for (name, topics) in [("ab", vec![a, b, a]), ("b", vec![b]), ("c", vec![c]), ("late", vec![c])] {
             waiters.add(name, topics);
         }
+
         assert_eq!([a, b].map(|topic| wake(&mut waiters, topic)), [["ab"], ["b"]]);
         assert_eq!((waiters.expire(|name| *name == "late"), waiters.len()), (vec!["late"], 1));
         waiters.wake_all();
@@ -138,6 +150,7 @@ mod tests {
         waiters.add("first", vec![a, b]);
         assert_eq!(wake(&mut waiters, b), ["first"]);
         assert!(waiters.expire(|_| false).is_empty());
+
         waiters.add("second", vec![a, c]);
         assert!(waiters.expire(|_| false).is_empty());
         assert_eq!((waiters.last, waiters.by_topic.len()), (1, 2));

@@ -90,6 +90,7 @@ impl Checks {
         if self.count >= ALL_MAX {
             return Err(Box::new(in_flight));
         }
+
         if let Some(who) = owner(work) {
             if let Some(others) = self.behind.get_mut(&who) {
                 if others.len() >= OF_ONE_MAX {
@@ -101,6 +102,7 @@ impl Checks {
             }
             self.behind.insert(who, Vec::new());
         }
+
         self.next += 1;
         self.count += 1;
         self.working.insert(self.next, (in_flight, work.clone()));
@@ -111,6 +113,7 @@ impl Checks {
     pub fn done(&mut self, number: u64, done: WorkResult) -> Option<(Work, Vec<InFlightRequest>)> {
         let (mut in_flight, work) = self.working.remove(&number)?;
         in_flight.done.push((work.clone(), done));
+
         let mut all = vec![in_flight];
         if let Some(who) = owner(&work) {
             all.append(&mut self.behind.remove(&who).unwrap_or_default());
@@ -131,6 +134,7 @@ mod tests {
         let request = Request::new(Method::Post, "/");
         InFlightRequest::new(RequestOrigin::Local(n), request, Utime::ZERO)
     }
+
     fn check(who: &str) -> Work {
         Work::Check { who: who.into(), password: Password::new("p"), hash: "h".into() }
     }
@@ -140,15 +144,18 @@ mod tests {
         let mut c = Checks::default();
         assert_eq!(c.add(new_request(1), &check("a")).unwrap(), Some(1));
         assert_eq!(c.add(new_request(2), &check("b")).unwrap(), Some(2));
+
         for n in 0..OF_ONE_MAX as u64 {
             assert_eq!(c.add(new_request(10 + n), &check("a")).unwrap(), None);
         }
         assert!(c.add(new_request(99), &check("a")).is_err(), "a flood for one user ends");
         assert!(c.add(new_request(3), &check("c")).is_ok(), "and hinders nobody else");
+
         let (_, all) = c.done(1, WorkResult::Check(true)).unwrap();
         assert_eq!((all.len(), all[0].done.len(), all[1].done.len()), (OF_ONE_MAX + 1, 1, 0));
         assert!(c.done(1, WorkResult::Check(true)).is_none());
         assert_eq!((c.count, c.behind.len()), (2, 2));
+
         c.done(2, WorkResult::Check(false)).unwrap();
         c.done(35, WorkResult::Check(false));
         assert!(c.count <= 1);

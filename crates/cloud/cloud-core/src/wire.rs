@@ -23,11 +23,13 @@ impl Identity for Edge {
         true
     }
 }
+
 impl Encode for Edge {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |_| {});
     }
 }
+
 impl Decode for Edge {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         d.open("edge", 1)?;
@@ -40,16 +42,19 @@ impl Encode for ForwardedRequest {
         e.put(&self.0);
     }
 }
+
 impl Decode for ForwardedRequest {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(ForwardedRequest(d.get()?))
     }
 }
+
 impl Encode for ForwardedResponse {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.0);
     }
 }
+
 impl Decode for ForwardedResponse {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(ForwardedResponse(d.get()?))

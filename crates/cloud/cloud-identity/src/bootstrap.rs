@@ -57,6 +57,7 @@ pub fn begin(all: &mut Tables, bootstrap: &BootstrapOptions, services: &[&Servic
         Some("default"),
         "Bootstrap project for initializing the cloud.",
     ));
+
     let mut immutable = Extra::new();
     immutable.insert("immutable".into(), true.into());
     for (name, options) in [
@@ -69,10 +70,12 @@ pub fn begin(all: &mut Tables, bootstrap: &BootstrapOptions, services: &[&Servic
         let name = name.to_owned();
         all.roles.put(Role { id, name, domain: None, description: None, options, extra: Extra::new() });
     }
+
     let role = |name: &str| id(random, &format!("role {name}"));
     for (prior, implied) in [("admin", "member"), ("member", "reader")] {
         all.implied.put(Implied { prior: role(prior), implied: role(implied) });
     }
+
     let admin = id(random, "user admin");
     all.users.put(User {
         id: admin.clone(),
@@ -86,10 +89,12 @@ pub fn begin(all: &mut Tables, bootstrap: &BootstrapOptions, services: &[&Servic
         extra: Extra::new(),
         tokens_from: 0,
     });
+
     for target in [AssignmentTarget::Project(admins), AssignmentTarget::System] {
         let actor = Actor::User(admin.clone());
         all.assignments.put(Assignment { actor, target, role: role("admin"), inherited: false });
     }
+
     let region = bootstrap.region.clone();
     all.regions.put(Region {
         id: region.clone(),
@@ -97,6 +102,7 @@ pub fn begin(all: &mut Tables, bootstrap: &BootstrapOptions, services: &[&Servic
         parent: None,
         extra: Extra::new(),
     });
+
     services.iter().for_each(|service| add_service(all, random, Some(&region), service));
     all.keys.put(Key { number: 1, secret: mac(random, &[b"key"]), since: micros(bootstrap.now) });
 }
@@ -106,6 +112,7 @@ fn add_service(all: &mut Tables, random: &[u8; 32], region: Option<&String>, s: 
     let mut extra = Extra::new();
     extra.insert("name".into(), json!(s.name));
     all.services.put(CatalogService { id: service.clone(), kind: s.kind.into(), enabled: true, extra });
+
     for interface in ["public", "internal", "admin"] {
         all.endpoints.put(Endpoint {
             id: id(random, &format!("endpoint {} {interface}", s.kind)),
@@ -134,11 +141,13 @@ pub fn housekeeping(all: &mut Tables, options: &Options, now: Utime, random: [u8
     let now = micros(now);
     // (An expired token can still be looked at for a while, and must not seem to be good then.)
     all.revoked.remove_all(|r| r.until + GRACE_US <= now);
+
     let is_over = |trust: &&Trust| trust.expires.is_some_and(|end| end.as_micros() + GRACE_US <= now);
     let expired: Vec<_> = all.trusts.by(TrustsBy::Expiry).take_while(is_over).map(|t| t.id.clone()).collect();
     for id in expired {
         all.trusts.remove(&id);
     }
+
     // (A key must open tokens for as long as they live, after others have taken its place.)
     let lifetime = KEY_LIFETIME_US.max(options.expiration * 2_000_000);
     let Some((number, since)) = all.keys.iter().last().map(|k| (k.number, k.since)) else { return };

@@ -51,6 +51,7 @@ fn address(ctx: &Ctx<'_>, caller: &Caller, url: &str) -> Option<String> {
         });
         rest = behind;
     }
+
     out.push_str(rest);
     Some(out)
 }
@@ -60,6 +61,7 @@ pub fn offered(ctx: &Ctx<'_>, all: &Tables, caller: &Caller) -> Value {
     if caller.token.scope == Scope::None {
         return json!([]);
     }
+
     let services = all.services.iter().filter(|s| s.enabled);
     let services = services.map(|s| {
         let endpoints = all.endpoints.by(EndpointsBy::Service(&s.id)).filter(|e| e.enabled);
@@ -82,9 +84,11 @@ fn missing(what: &str, id: &str) -> Fault {
 fn shown_region(ctx: &Ctx<'_>, status: u16, r: &Region) -> Answer {
     ctx.member(status, "region", &format!("/v3/regions/{}", r.id), r.json())
 }
+
 fn find_region<'s>(all: &'s Tables, id: &str) -> Result<&'s Region, Fault> {
     all.regions.get(id).ok_or_else(|| missing("region", id))
 }
+
 const REGION: &[&str] = &["id", "description", "parent_region_id"];
 
 /// `GET /v3/regions`.
@@ -93,10 +97,12 @@ pub fn regions(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = all.map(|r| ctx.linked(&format!("/v3/regions/{}", r.id), r.json())).collect();
     collection(ctx, "regions", &["parent_region_id"], all)
 }
+
 /// `GET /v3/regions/{region_id}`.
 pub fn region(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown_region(ctx, 200, find_region(&state.identity, ctx.param("region_id"))?))
 }
+
 /// `POST /v3/regions`, `PUT /v3/regions/{region_id}`.
 pub fn create_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "region")?;
@@ -106,20 +112,24 @@ pub fn create_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         ("", Some(id)) => id.to_owned(),
         (id, _) => id.to_owned(),
     };
+
     let parent = f.text("parent_region_id", 0..=255)?.map(str::to_owned);
     if let Some(p) = &parent {
         find_region(&state.identity, p)?;
     }
+
     if state.identity.regions.get(&id).is_some() {
         let message = format!("Conflict occurred attempting to store region - Duplicate ID, {id}..");
         return Err(Fault::conflict(message).into());
     }
+
     let description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     let region = Region { id, description, parent, extra: f.unknown_fields(REGION) };
     let answer = shown_region(ctx, 201, &region);
     state.identity.regions.put(region);
     Ok(answer)
 }
+
 /// `PATCH /v3/regions/{region_id}`.
 pub fn update_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "region")?;
@@ -128,6 +138,7 @@ pub fn update_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if f.0.contains_key("description") {
         region.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
+
     if let Some(p) = f.text("parent_region_id", 0..=255)? {
         let mut above = Some(find_region(&state.identity, p)?);
         while let Some(r) = above {
@@ -138,16 +149,19 @@ pub fn update_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         region.parent = Some(p.to_owned());
     }
+
     region.extra.extend(f.unknown_fields(REGION));
     let answer = shown_region(ctx, 200, &region);
     state.identity.regions.put(region);
     Ok(answer)
 }
+
 /// `DELETE /v3/regions/{region_id}`.
 pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("region_id");
     let all = &mut state.identity;
     find_region(all, id)?;
+
     let below: Vec<String> =
         all.regions.iter().filter(|r| r.parent.as_deref() == Some(id)).map(|r| r.id.clone()).collect();
     if !below.is_empty() || all.endpoints.iter().any(|e| e.region.as_deref() == Some(id)) {
@@ -156,6 +170,7 @@ pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
         return Err(Fault::forbidden(message).into());
     }
+
     crate::limits::remove_registered(all, RegisteredLimitsBy::Region(id));
     all.regions.remove(id);
     Ok(Answer::empty(204))
@@ -164,9 +179,11 @@ pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 fn shown_service(ctx: &Ctx<'_>, status: u16, s: &CatalogService) -> Answer {
     ctx.member(status, "service", &format!("/v3/services/{}", s.id), s.json())
 }
+
 fn find_service<'s>(all: &'s Tables, id: &str) -> Result<&'s CatalogService, Fault> {
     all.services.get(id).ok_or_else(|| missing("service", id))
 }
+
 /// Name and description, checked; they are kept with the other fields.
 fn check_names(f: Fields<'_>) -> Result<(), Fault> {
     f.text("name", 0..=255)?;
@@ -180,40 +197,48 @@ pub fn services(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = all.map(|s| ctx.linked(&format!("/v3/services/{}", s.id), s.json())).collect();
     collection(ctx, "services", &["type", "name"], all)
 }
+
 /// `GET /v3/services/{service_id}`.
 pub fn service(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown_service(ctx, 200, find_service(&state.identity, ctx.param("service_id"))?))
 }
+
 /// `POST /v3/services`.
 pub fn create_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "service")?;
     let f = Fields(&body);
     check_names(f)?;
+
     let service = CatalogService {
         id: ctx.new_id(),
         kind: f.need_text("type", 1..=255)?.to_owned(),
         enabled: f.flag("enabled")?.unwrap_or(true),
         extra: f.unknown_fields(&["id", "type", "enabled"]),
     };
+
     let answer = shown_service(ctx, 201, &service);
     state.identity.services.put(service);
     Ok(answer)
 }
+
 /// `PATCH /v3/services/{service_id}`.
 pub fn update_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "service")?;
     let f = Fields(&body);
     check_names(f)?;
+
     let mut service = find_service(&state.identity, ctx.param("service_id"))?.clone();
     if let Some(kind) = f.text("type", 1..=255)? {
         service.kind = kind.to_owned();
     }
+
     service.enabled = f.flag("enabled")?.unwrap_or(service.enabled);
     service.extra.extend(f.unknown_fields(&["id", "type", "enabled"]));
     let answer = shown_service(ctx, 200, &service);
     state.identity.services.put(service);
     Ok(answer)
 }
+
 /// `DELETE /v3/services/{service_id}`: with its endpoints.
 pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("service_id");
@@ -237,14 +262,18 @@ fn endpoint_json(ctx: &Ctx<'_>, e: &Endpoint) -> Value {
     ] {
         all[k] = v;
     }
+
     all
 }
+
 fn shown_endpoint(ctx: &Ctx<'_>, status: u16, e: &Endpoint) -> Answer {
     ctx.member(status, "endpoint", &format!("/v3/endpoints/{}", e.id), endpoint_json(ctx, e))
 }
+
 fn find_endpoint<'s>(all: &'s Tables, id: &str) -> Result<&'s Endpoint, Fault> {
     all.endpoints.get(id).ok_or_else(|| missing("endpoint", id))
 }
+
 const ENDPOINT: &[&str] = &["id", "interface", "region_id", "region", "service_id", "url", "enabled"];
 
 /// The fields of a request on top of those that an endpoint has. A region that is not there is made when it
@@ -257,11 +286,13 @@ fn set_endpoint(state: &mut State, e: &mut Endpoint, f: Fields<'_>) -> Result<()
         }
         i.clone_into(&mut e.interface);
     }
+
     if let Some(s) = f.text("service_id", 1..=64)? {
         find_service(&state.identity, s)
             .map_err(|_| Fault::bad_request(format!("Could not find service: {s}.")))?;
         s.clone_into(&mut e.service);
     }
+
     if let Some(r) = f.text("region_id", 0..=255)? {
         find_region(&state.identity, r)
             .map_err(|_| Fault::bad_request(format!("Could not find region: {r}.")))?;
@@ -276,11 +307,14 @@ fn set_endpoint(state: &mut State, e: &mut Endpoint, f: Fields<'_>) -> Result<()
                 extra,
             });
         }
+
         e.region = Some(r.to_owned());
     }
+
     if let Some(u) = f.text("url", 1..=225)? {
         u.clone_into(&mut e.url);
     }
+
     e.enabled = f.flag("enabled")?.unwrap_or(e.enabled);
     e.extra.extend(f.unknown_fields(ENDPOINT));
     Ok(())
@@ -292,10 +326,12 @@ pub fn endpoints(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = all.map(|e| ctx.linked(&format!("/v3/endpoints/{}", e.id), endpoint_json(ctx, e))).collect();
     collection(ctx, "endpoints", &["interface", "service_id", "region_id"], all)
 }
+
 /// `GET /v3/endpoints/{endpoint_id}`.
 pub fn endpoint(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown_endpoint(ctx, 200, find_endpoint(&state.identity, ctx.param("endpoint_id"))?))
 }
+
 /// `POST /v3/endpoints`.
 pub fn create_endpoint(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "endpoint")?;
@@ -303,6 +339,7 @@ pub fn create_endpoint(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     for needed in ["interface", "service_id", "url"] {
         f.need_text(needed, 1..=255)?;
     }
+
     let mut e = Endpoint {
         id: ctx.new_id(),
         service: String::new(),
@@ -313,10 +350,12 @@ pub fn create_endpoint(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         extra: serde_json::Map::new(),
     };
     set_endpoint(state, &mut e, f)?;
+
     let answer = shown_endpoint(ctx, 201, &e);
     state.identity.endpoints.put(e);
     Ok(answer)
 }
+
 /// `PATCH /v3/endpoints/{endpoint_id}`.
 pub fn update_endpoint(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "endpoint")?;
@@ -326,6 +365,7 @@ pub fn update_endpoint(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.identity.endpoints.put(e);
     Ok(answer)
 }
+
 /// `DELETE /v3/endpoints/{endpoint_id}`.
 pub fn delete_endpoint(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("endpoint_id");

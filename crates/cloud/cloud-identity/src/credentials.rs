@@ -26,15 +26,19 @@ fn shown(all: &Tables, c: &Credential) -> Value {
         "system": null, "expires_at": c.expires.map(|e| plain(time(e))), "unrestricted": c.unrestricted,
         "roles": roles.collect::<Vec<_>>(),
     });
+
     if let Some(rules) = &c.access_rules {
         value["access_rules"] =
             rules.iter().filter_map(|r| all.access_rules.get(r)).map(AccessRule::json).collect();
     }
+
     value
 }
+
 fn path(c: &Credential) -> String {
     format!("/v3/application_credentials/{}", c.id)
 }
+
 fn find<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Result<&'s Credential, Fault> {
     let id = ctx.param("credential_id");
     let found = all.credentials.get(id).filter(|c| c.user == ctx.param("user_id"));
@@ -55,6 +59,7 @@ pub fn check_unrestricted(all: &Tables, caller: &Caller) -> Result<(), Fault> {
     if all.credentials.get(id).is_some_and(|c| c.unrestricted == Some(true)) {
         return Ok(());
     }
+
     Err(Fault::forbidden(
         "You are not authorized to perform the requested action: Using method 'application_credential' is not \
          allowed for managing additional application credentials.",
@@ -78,6 +83,7 @@ fn roles(all: &Tables, caller: &Caller, f: Fields<'_>) -> Result<Vec<String>, Fa
             (None, Some(name)) => all.roles.by(RolesBy::Name(None, name)).next(),
             (None, None) => None,
         };
+
         let found =
             found.ok_or_else(|| Fault::bad_request("Invalid input for field 'roles': no such role"))?;
         if !caller.roles.contains(&found.id) {
@@ -89,8 +95,10 @@ fn roles(all: &Tables, caller: &Caller, f: Fields<'_>) -> Result<Vec<String>, Fa
                 caller.project().unwrap_or_default()
             )));
         }
+
         roles.insert(found.id.clone());
     }
+
     Ok(roles.into_iter().collect())
 }
 
@@ -106,12 +114,14 @@ fn new_rule(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<AccessRule, Fault> {
     if !service.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-') {
         return Err(invalid_rule(format!("'{service}' is no type of a service, such as 'compute'")));
     }
+
     if !path.starts_with('/') {
         return Err(invalid_rule(format!("the path '{path}' does not begin with '/'")));
     }
     if !METHODS.contains(&method.as_str()) {
         return Err(invalid_rule(format!("the method '{method}' is not one of {}", METHODS.join(", "))));
     }
+
     Ok(AccessRule { id: ctx.new_id(), user: ctx.param("user_id").to_owned(), service, path, method })
 }
 
@@ -124,6 +134,7 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
         if let Some(name) = r.unknown_fields(&["id", "service", "path", "method"]).keys().next() {
             return Err(invalid_rule(format!("a rule has no field '{name:.50}'")));
         }
+
         if let Some(id) = r.text("id", 0..=64)? {
             let found = all.access_rules.get(id).filter(|r| r.user == user);
             ids.push(
@@ -134,6 +145,7 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
             );
             continue;
         }
+
         let rule = new_rule(ctx, r)?;
         // (One like it serves all credentials of the user.)
         let same =
@@ -142,9 +154,11 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
             ids.push(same.id.clone());
             continue;
         }
+
         ids.push(rule.id.clone());
         all.access_rules.put(rule);
     }
+
     Ok(Some(ids))
 }
 
@@ -153,9 +167,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
     let caller = ctx.caller();
     check_unrestricted(all, caller)?;
+
     let Some(project) = caller.project().map(str::to_owned) else {
         return Err(Fault::forbidden("An application credential needs a token for a project.").into());
     };
+
     let body = Fields::body(ctx.request, "application_credential")?;
     let f = Fields(&body);
     let name = f.need_text("name", 1..=255)?.to_owned();
@@ -171,6 +187,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             Some(micros(at))
         }
     };
+
     let user = &caller.token.user;
     if all.credentials.totals(CredentialsBy::User(user)).count >= CREDENTIALS_MAX
         || all.access_rules.totals(AccessRulesBy::User(user)).count >= ACCESS_RULES_MAX
@@ -179,6 +196,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             Fault::forbidden("This user has too many application credentials or access rules.").into()
         );
     }
+
     let id = ctx.new_id();
     if all.credentials.by(CredentialsBy::Name(&caller.token.user, &name)).next().is_some() {
         let message = format!(
@@ -186,6 +204,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
         return Err(Fault::conflict(message).into());
     }
+
     let roles = roles(all, caller, f)?;
     let access_rules = access_rules(ctx, all, f)?;
     let (secret, kept) = match f.text("secret", 0..=255)?.filter(|secret| !secret.is_empty()) {
@@ -196,6 +215,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             (secret, Secret::Ours(hash))
         }
     };
+
     let credential = Credential {
         id,
         name,
@@ -210,10 +230,12 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let mut value = shown(all, &credential);
     value["secret"] = secret.into();
+
     let answer = ctx.member(201, "application_credential", &path(&credential), value);
     all.credentials.put(credential);
     Ok(answer)
 }
+
 /// `GET /v3/users/{user_id}/application_credentials`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
@@ -225,11 +247,13 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         .collect();
     collection(ctx, "application_credentials", &["name"], mine)
 }
+
 /// `GET /v3/users/{user_id}/application_credentials/{credential_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let c = find(ctx, &state.identity)?;
     Ok(ctx.member(200, "application_credential", &path(c), shown(&state.identity, c)))
 }
+
 /// `DELETE /v3/users/{user_id}/application_credentials/{credential_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check_unrestricted(&state.identity, ctx.caller())?;
@@ -243,17 +267,20 @@ fn find_rule<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Result<&'s AccessRule, Halt>
     let found = all.access_rules.get(id).filter(|r| r.user == ctx.param("user_id"));
     found.ok_or_else(|| Fault::not_found(format!("Could not find Access Rule: {id}.")).into())
 }
+
 /// `GET /v3/users/{user_id}/access_rules`.
 pub fn rules(ctx: &Ctx<'_>, state: &State) -> Reply {
     let mine = state.identity.access_rules.by(AccessRulesBy::User(ctx.param("user_id")));
     let mine = mine.map(|r| ctx.linked(&format!("/v3/access_rules/{}", r.id), r.json())).collect();
     collection(ctx, "access_rules", &["service", "path", "method"], mine)
 }
+
 /// `GET /v3/users/{user_id}/access_rules/{access_rule_id}`.
 pub fn rule(ctx: &Ctx<'_>, state: &State) -> Reply {
     let r = find_rule(ctx, &state.identity)?;
     Ok(ctx.member(200, "access_rule", &format!("/v3/access_rules/{}", r.id), r.json()))
 }
+
 /// `DELETE /v3/users/{user_id}/access_rules/{access_rule_id}`.
 pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check_unrestricted(&state.identity, ctx.caller())?;
@@ -262,6 +289,7 @@ pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.identity.credentials.iter().any(is_used) {
         return Err(Fault::forbidden("May not delete access rule in use").into());
     }
+
     state.identity.access_rules.remove(&id);
     Ok(Answer::empty(204))
 }

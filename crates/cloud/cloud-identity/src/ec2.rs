@@ -123,6 +123,7 @@ pub fn check_signature(
         let expected = signature(&secret, text, scope)?;
         let wants_key = ctx.request.query("signing_key").is_some();
         let key = scope.filter(|_| wants_key).and_then(|scope| signing_key(&secret, scope));
+
         let token = Token {
             user: credential.user.clone(),
             scope: Scope::Project(credential.project.clone()?),
@@ -136,15 +137,18 @@ pub fn check_signature(
         let is_right = expected.as_bytes().ct_eq(signed.signature.as_bytes()).into();
         Some((all.caller(&token, ctx.now).filter(|_| is_right)?, key))
     };
+
     // RADOS Gateway tells an unknown key from a wrong signature by the status.
     if all.user_credentials.get(&ec2_id(&signed.access)).is_none() {
         return Err(Fault::not_found("EC2 access key not found.").into());
     }
+
     let (caller, key) = signer().ok_or_else(Fault::unauthorized)?;
     let mut token = token_json(ctx, state, &caller, true);
     if let Some(key) = key {
         token["signing_key"] = STANDARD.encode(key).into();
     }
+
     Ok(Success::new(Signer { token }))
 }
 
@@ -158,6 +162,7 @@ mod tests {
         let secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
         let v2 = "GET\n\n\nTue, 27 Mar 2007 19:36:42 +0000\n/johnsmith/photos/puppy.jpg";
         assert_eq!(signature(secret, v2, scope_in(v2)).unwrap(), "bWq2s1WEIj+Ydj0vQ697zp+IXMU=");
+
         let v4 = "AWS4-HMAC-SHA256\n20130524T000000Z\n20130524/us-east-1/s3/aws4_request\n\
                   7344ae5b7ee6c3e7e6b0fe0640412a37625d1fbfff95c48bbb2dc43964946972";
         let expected = "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41";

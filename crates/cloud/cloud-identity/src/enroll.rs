@@ -16,6 +16,7 @@ use serde_json::json;
 pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoContent, Halt> {
     user_credentials::check_access(ctx, ctx.param("user_id"))?;
     state.check_level(CloudLevel::V3, "logins with several factors")?;
+
     let mut user = users::find(&state.identity, ctx.param("user_id"))?.clone();
     if !is_right(ctx, &user.id, Some(&user), user.password.as_deref(), &Password::new(&body.password))? {
         return Err(Fault::bad_request("The password is wrong.").into());
@@ -23,15 +24,18 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     if !fits(ctx, &totp_key(&body.secret)?, &body.passcode) {
         return Err(Fault::bad_request("The passcode is wrong. Is the device's clock right?").into());
     }
+
     for id in Vec::from_iter(credentials(state, &user.id).map(|credential| credential.id.clone())) {
         state.identity.user_credentials.remove(&id);
     }
+
     let id = ctx.new_id();
     let credential_type = TOTP.to_owned();
     let credential =
         UserCredential { id, user: user.id.clone(), project: None, credential_type, blob: body.secret };
     user_credentials::add(ctx, state, credential)?;
     user.options.insert(MULTI_FACTOR_ENABLED.into(), json!(true));
+
     if user.login_rules().is_empty() {
         user.options.insert(MULTI_FACTOR_RULES.into(), json!([["password", TOTP]]));
     } else if !user.login_rules().iter().flatten().any(|method| method == TOTP) {
@@ -39,6 +43,7 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
             Fault::conflict("An administrator has set rules for your logins, and none has totp.").into()
         );
     }
+
     user.tokens_from = micros(ctx.now);
     state.identity.users.put(user);
     Ok(NoContent::EMPTY)

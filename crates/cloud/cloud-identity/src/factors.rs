@@ -89,6 +89,7 @@ pub fn receipt(ctx: &Ctx<'_>, state: &State, user: &User, methods: &[String]) ->
     let all = &state.identity;
     let issued = micros(ctx.now);
     let content = URL_SAFE_NO_PAD.encode(json!([user.id, methods, issued]).to_string());
+
     // Each member has the oldest key.
     let signature = all.keys.iter().next().map(|key| signature(key, &content)).unwrap_or_default();
     let body = json!({
@@ -111,6 +112,7 @@ pub fn received(ctx: &Ctx<'_>, state: &State) -> Result<Option<(String, Vec<Stri
             .keys
             .iter()
             .find(|key| signature(key, content).as_bytes().ct_eq(given.as_bytes()).into())?;
+
         let (user, methods, issued): (String, Vec<String>, u64) =
             serde_json::from_slice(&URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
         let holds = issued >= state.identity.active_user(&user)?.tokens_from;

@@ -55,6 +55,7 @@ impl<'a> Claims<'a> {
             );
             return Err(Fault::new(401, message));
         }
+
         Ok(texts(self.get(name)).collect())
     }
 }
@@ -142,6 +143,7 @@ fn with_link(user: &User, provider: &Provider, subject: &str) -> Value {
         "issuer": provider.issuer,
         "protocols": [{"protocol_id": OPENID, "unique_id": subject}],
     });
+
     let entries = user.extra.get(FEDERATED).and_then(Value::as_array).into_iter().flatten();
     let others = entries.filter(|entry| entry["idp_id"] != provider.name).cloned();
     [link].into_iter().chain(others).collect()
@@ -152,6 +154,7 @@ fn check_name(all: &Tables, provider: &Provider, user: &User, name: &str) -> Res
     else {
         return Ok(());
     };
+
     let advice = match other.federated_ids().next() {
         Some(link) if link.issuer.is_none() => format!(
             "It comes from the identity provider {:.64}, and this one is {}. If it is yours, ask an administrator \
@@ -178,6 +181,7 @@ fn set_groups(all: &mut Tables, user: &str, desired: &BTreeSet<String>) {
     for group in had.difference(desired) {
         all.members.remove(&format!("{user}/{group}"));
     }
+
     for group in desired.difference(&had) {
         all.members.put(Membership { user: user.to_owned(), group: group.clone() });
     }
@@ -203,15 +207,18 @@ pub fn follow(provider: &Provider, all: &mut Tables, answer: &Value) -> Result<S
 
     if let Some(claim) = &provider.groups_claim {
         let names = claims.groups(claim)?;
+
         // Keystone keeps a provider's users in a domain of their own, and their groups mostly elsewhere.
         let mut desired = BTreeSet::new();
         for domain in [&domain, &user.domain] {
             let groups = names.iter().flat_map(|name| all.groups.by(GroupsBy::Name(domain, name)));
             desired.extend(groups.map(|group| group.id.clone()));
         }
+
         if desired.is_empty() && is_new {
             return Err(in_no_group(claim, &names));
         }
+
         set_groups(all, &user.id, &desired);
     }
 

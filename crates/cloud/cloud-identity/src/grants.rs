@@ -19,6 +19,7 @@ fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, AssignmentTarget, bool),
         ("", id) => Actor::Group(id.to_owned()),
         (id, _) => Actor::User(users::find(all, id)?.id.clone()),
     };
+
     let target = match (ctx.param("project_id"), ctx.param("domain_id")) {
         ("", "") => AssignmentTarget::System,
         ("", id) => AssignmentTarget::Domain(find_domain(all, id)?.id.clone()),
@@ -26,6 +27,7 @@ fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, AssignmentTarget, bool),
     };
     Ok((actor, target, ctx.request.path.contains("/OS-INHERIT/")))
 }
+
 fn assignment(ctx: &Ctx<'_>, all: &Tables) -> Result<Assignment, Fault> {
     let (actor, target, inherited) = named(ctx, all)?;
     let role = roles::find(all, ctx.param("role_id"))?;
@@ -42,6 +44,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let there = there.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
     collection(ctx, "roles", &["name"], there)
 }
+
 /// `GET .../roles/{role_id}`.
 pub fn check(ctx: &Ctx<'_>, state: &State) -> Reply {
     let a = assignment(ctx, &state.identity)?;
@@ -50,12 +53,14 @@ pub fn check(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
     Ok(Answer::empty(204))
 }
+
 /// `PUT .../roles/{role_id}`.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = assignment(ctx, &state.identity)?;
     state.identity.assignments.put(a);
     Ok(Answer::empty(204))
 }
+
 /// `DELETE .../roles/{role_id}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check(ctx, state)?;
@@ -84,18 +89,21 @@ fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Li
         Actor::Group(g) => all.members.by(MembersBy::Group(g)).map(|m| m.user.clone()).collect(),
     };
     users.retain(|u| user.is_none_or(|wanted| wanted == u));
+
     let targets = if a.inherited && !users.is_empty() {
         let targets = all.projects.iter().map(|p| AssignmentTarget::Project(p.id.clone()));
         targets.filter(|p| all.counts(a, p)).collect()
     } else {
         vec![a.target.clone()]
     };
+
     let mut lines = Vec::new();
     for user in &users {
         for target in &targets {
             if lines.len() > LINES_MAX {
                 return lines;
             }
+
             // A role of a domain counts only by the roles that it implies.
             let is_global = |role: &String| all.roles.get(role).is_some_and(|role| role.domain.is_none());
             for role in all.with_implied([a.role.clone()].into()).into_iter().filter(is_global) {
@@ -105,6 +113,7 @@ fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Li
             }
         }
     }
+
     lines
 }
 
@@ -115,6 +124,7 @@ fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value
         Some(d) => json!({"id": id, "name": name, "domain": domain_json(all, d)}),
         None => json!({"id": id, "name": name}),
     };
+
     let project = |id: &str| {
         let p = all.projects.get(id);
         named(id, p.map(|p| &p.name), p.and_then(|p| p.domain.as_deref()))
@@ -124,19 +134,23 @@ fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value
         AssignmentTarget::Domain(id) => json!({"domain": project(id)}),
         AssignmentTarget::System => json!({"system": {"all": true}}),
     };
+
     if a.inherited {
         scope["OS-INHERIT:inherited_to"] = "projects".into();
     }
+
     let (whose, actor) = match &a.actor {
         Actor::User(id) => ("users", id),
         Actor::Group(id) => ("groups", id),
     };
     let (extension, end) = if a.inherited { ("/OS-INHERIT", "/inherited_to_projects") } else { ("", "") };
+
     let target = match &a.target {
         AssignmentTarget::Project(id) => format!("projects/{id}"),
         AssignmentTarget::Domain(id) => format!("domains/{id}"),
         AssignmentTarget::System => "system".to_owned(),
     };
+
     let path = format!("{extension}/{target}/{whose}/{actor}/roles/{}{end}", a.role);
     let mut out = json!({"links": {"assignment": format!("{}/v3{path}", ctx.root)}, "scope": scope});
     match (&line.user, &a.actor) {
@@ -152,9 +166,11 @@ fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value
             out["group"] = named(id, g.map(|g| &g.name), g.map(|g| g.domain.as_str()));
         }
     }
+
     if line.role != a.role {
         out["links"]["prior_role"] = format!("{}/v3/roles/{}", ctx.root, a.role).into();
     }
+
     let role = all.roles.get(&line.role);
     out["role"] = named(&line.role, role.map(|r| &r.name), role.and_then(|r| r.domain.as_deref()));
     out
@@ -165,6 +181,7 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let param = |key: &str| ctx.request.query(key).filter(|v| !v.is_empty());
     let is_effective = ctx.request.flag("effective") == Some(true);
+
     let names = ctx.request.flag("include_names") == Some(true);
     let user = param("user.id");
     let group = param("group.id");
@@ -172,6 +189,7 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
     let project = param("scope.project.id");
     let domain = param("scope.domain.id");
     let system = param("scope.system").is_some();
+
     let inherited = ctx.request.query("scope.OS-INHERIT:inherited_to").map(|to| to == "projects");
     let with_subtree = ctx.request.flag("include_subtree") == Some(true);
     let scopes = [project.is_some(), domain.is_some(), system].into_iter().filter(|is| *is).count();
@@ -180,6 +198,7 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
         (user.is_some() && group.is_some(), "Specify a user or group, not both."),
         (with_subtree && project.is_none(), "scope.project.id must be specified if include_subtree is."),
     ];
+
     if let Some((_, message)) = contradictions.into_iter().find(|(is, _)| *is) {
         return Err(Fault::bad_request(message).into());
     }
@@ -189,6 +208,7 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
         )
         .into());
     }
+
     let mut lines = Vec::new();
     for a in all.assignments.iter() {
         match is_effective {
@@ -199,18 +219,21 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
             return Err(Fault::new(413, "The list is too long. Ask for one user.").into());
         }
     }
+
     let is_in = |target: &AssignmentTarget, domain: &str| match target {
         AssignmentTarget::Project(id) | AssignmentTarget::Domain(id) => {
             all.projects.get(id).is_some_and(|p| p.domain_id() == domain)
         }
         AssignmentTarget::System => false,
     };
+
     let is_below = |target: &AssignmentTarget, top: &str| match target {
         AssignmentTarget::Project(id) => {
             all.projects.get(id).is_some_and(|p| all.above(p).iter().any(|a| a.id == top))
         }
         _ => false,
     };
+
     let fits = |l: &Line<'_>| {
         let who = match (&l.user, &l.from.actor) {
             (Some(u), _) | (None, Actor::User(u)) => Some(u),

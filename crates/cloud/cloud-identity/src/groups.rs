@@ -13,13 +13,16 @@ const KNOWN: &[&str] = &["id", "name", "domain_id", "description", "links"];
 fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Group, Fault> {
     all.groups.get(id).ok_or_else(|| Fault::not_found(format!("Could not find group: {id}.")))
 }
+
 fn shown(ctx: &Ctx<'_>, status: u16, g: &Group) -> Answer {
     ctx.member(status, "group", &format!("/v3/groups/{}", g.id), g.json())
 }
+
 fn check_name(all: &Tables, g: &Group) -> Result<(), Fault> {
     if all.groups.by(GroupsBy::Name(&g.domain, &g.name)).all(|o| o.id == g.id) {
         return Ok(());
     }
+
     Err(Fault::conflict(format!(
         "Conflict occurred attempting to store group - Duplicate entry found with name {} at domain ID {}.",
         g.name, g.domain
@@ -33,6 +36,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         is_listed.then(|| ctx.linked(&format!("/v3/groups/{}", g.id), g.json()))
     })
 }
+
 /// `GET /v3/users/{user_id}/groups`.
 pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
@@ -46,6 +50,7 @@ pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
     });
     collection(ctx, "groups", &["name"], groups.collect())
 }
+
 /// `POST /v3/groups`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "group")?;
@@ -59,15 +64,18 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         description: f.text("description", 0..=65_535)?.unwrap_or_default().to_owned(),
         extra: f.unknown_fields(KNOWN),
     };
+
     check_name(all, &group)?;
     let answer = shown(ctx, 201, &group);
     all.groups.put(group);
     Ok(answer)
 }
+
 /// `GET /v3/groups/{group_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown(ctx, 200, find(&state.identity, ctx.param("group_id"))?))
 }
+
 /// `PATCH /v3/groups/{group_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
@@ -77,18 +85,22 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if f.text("domain_id", 0..=64)?.is_some_and(|d| d != group.domain) {
         return Err(Fault::bad_request("Cannot change Domain ID").into());
     }
+
     if let Some(name) = f.text("name", 1..=64)? {
         name.clone_into(&mut group.name);
     }
+
     if f.0.contains_key("description") {
         group.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
+
     group.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &group)?;
     let answer = shown(ctx, 200, &group);
     all.groups.put(group);
     Ok(answer)
 }
+
 /// `DELETE /v3/groups/{group_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("group_id");
@@ -104,6 +116,7 @@ pub fn users(ctx: &Ctx<'_>, state: &State) -> Reply {
     let users = all.members.by(MembersBy::Group(&group.id)).filter_map(|m| all.users.get(&m.user));
     users::answer_list(ctx, users)
 }
+
 /// `GET /v3/groups/{group_id}/users/{user_id}`.
 pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
@@ -113,8 +126,10 @@ pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
         let message = format!("User '{}' not found in group '{}'.", user.id, group.id);
         return Err(Fault::not_found(message).into());
     }
+
     Ok(Answer::empty(204))
 }
+
 /// `PUT /v3/groups/{group_id}/users/{user_id}`.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
@@ -124,6 +139,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     all.members.put(member);
     Ok(Answer::empty(204))
 }
+
 /// `DELETE /v3/groups/{group_id}/users/{user_id}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     has(ctx, state)?;

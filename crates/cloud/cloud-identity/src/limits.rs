@@ -83,16 +83,19 @@ fn store_registered(
     if let Some(region) = region {
         all.regions.get(region).ok_or_else(|| invalid("region_id", region))?;
     }
+
     if let Some(known) = enforced(all, service).filter(|known| !known.contains(&resource.as_str())) {
         let message =
             format!("This service enforces no limit for {resource}, only for {known:?}. Use its quotas.");
         return Err(Fault::bad_request(message));
     }
+
     if registered_for(all, service, region, resource).is_some_and(|other| other.id != limit.id) {
         return Err(Fault::conflict(
             "Conflict occurred attempting to store registered_limit - Duplicate entry.",
         ));
     }
+
     let view = registered_view(ctx, &limit);
     all.registered_limits.put(limit);
     Ok(view)
@@ -147,9 +150,11 @@ pub fn update_registered(
         default: new.default_limit.unwrap_or(old.default),
         description: new.description.unwrap_or(old.description),
     };
+
     if (&limit.service, &limit.region, &limit.resource) != (&old.service, &old.region, &old.resource) {
         check_unused(all, &limit.id)?;
     }
+
     Ok(Success::new(RegisteredLimitResponse { registered_limit: store_registered(ctx, all, limit)? }))
 }
 
@@ -200,11 +205,13 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, new: NewLimit) -> Result<LimitView, Faul
         }
         _ => return Err(Fault::bad_request("A limit has either a 'project_id' or a 'domain_id'.")),
     };
+
     if holder.is_domain() && enforced(all, &new.service_id).is_some() {
         return Err(Fault::bad_request(
             "This service enforces the limits of projects, not those of domains.",
         ));
     }
+
     let registered =
         registered_for(all, &new.service_id, &new.region_id, &new.resource_name).ok_or_else(|| {
             Fault::forbidden("Unable to create a limit that has no corresponding registered limit.")
@@ -212,6 +219,7 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, new: NewLimit) -> Result<LimitView, Faul
     if all.limits.totals(LimitsBy::Both(&registered.id, &holder.id)).count > 0 {
         return Err(Fault::conflict("Conflict occurred attempting to store limit - Duplicate entry."));
     }
+
     let limit = Limit {
         id: ctx.new_id(),
         registered: registered.id.clone(),
@@ -219,6 +227,7 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, new: NewLimit) -> Result<LimitView, Faul
         value: new.resource_limit,
         description: new.description,
     };
+
     let view = view(ctx, all, &limit);
     all.limits.put(limit);
     view
@@ -242,6 +251,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Limits>, Halt> {
         Some(project) => all.limits.select([LimitsBy::Holder(&project)]),
         None => all.limits.select_all(),
     };
+
     let (limits, links) =
         page(ctx, FILTERS, candidates.seek(None, true).flat_map(|limit| view(ctx, all, limit)))?;
     Ok(Success::new(Limits { limits, links }))

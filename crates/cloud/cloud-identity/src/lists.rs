@@ -28,6 +28,7 @@ impl<'a> Filter<'a> {
             "endswith" => |have, wanted| have.ends_with(wanted),
             _ => return None,
         };
+
         let ignores_case = comparator.starts_with('i');
         Some(Filter {
             field,
@@ -36,6 +37,7 @@ impl<'a> Filter<'a> {
             value: if ignores_case { value.to_lowercase() } else { value },
         })
     }
+
     fn matches(&self, item: &Value) -> bool {
         match &item[self.field] {
             Value::Bool(have) => *have == parse_bool(&self.value).unwrap_or(true),
@@ -84,10 +86,12 @@ fn page_of_values(ctx: &Ctx<'_>, fields: &[&str], mut items: Vec<Value>) -> Resu
     if items.iter().any(|item| id(item).is_empty()) {
         paging = Paging { limit: usize::MAX, marker: None };
     }
+
     if paging.limit < usize::MAX || paging.marker.is_some() {
         items.retain(|item| paging.marker.as_deref().is_none_or(|marker| id(item) > marker));
         items.sort_by(|a, b| id(a).cmp(id(b)));
     }
+
     Ok(filtered(ctx, fields, items.into_iter(), paging.limit))
 }
 

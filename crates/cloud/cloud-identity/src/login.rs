@@ -98,6 +98,7 @@ fn by_password(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Ha
         let message = format!("The password is expired and needs to be changed for user: {}.", user.id);
         return Err(Fault::new(401, message).into());
     }
+
     Ok(Proven::by(user.id.clone(), "password"))
 }
 
@@ -110,13 +111,16 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
         .caller(&token, ctx.now)
         .ok_or_else(|| Fault::not_found("Failed to validate token"))?
         .token;
+
     if token.trust.is_some() {
         return Err(Fault::forbidden("A token of a trust cannot be exchanged for another token.").into());
     }
+
     let mut methods = token.methods.clone();
     if !methods.iter().any(|m| m == "token") {
         methods.push("token".to_owned());
     }
+
     // (An application credential opens one project with some roles. No token that follows from it opens
     // more.)
     let only = token.credential.is_some().then(|| token.scope.clone());
@@ -139,6 +143,7 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
             user.and_then(|u| all.by(CredentialsBy::Name(&u.id, name)).next())
         }
     };
+
     let credential = found.ok_or_else(Fault::unauthorized)?;
     let right = match &credential.secret {
         Secret::Ours(hash) => {
@@ -149,9 +154,11 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
             is_right(ctx, &login_key, None, Some(hash), &Password::new(secret))?
         }
     };
+
     if !right || state.identity.active_user(&credential.user).is_none() {
         return Err(Fault::unauthorized().into());
     }
+
     Ok(Proven {
         user: credential.user.clone(),
         methods: vec!["application_credential".to_owned()],
@@ -169,10 +176,12 @@ fn requested_scope(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fau
         Some(Value::String(s)) if s == "unscoped" => return Ok(Some(Scope::None)),
         _ => {}
     }
+
     let scope = auth.need_object("scope")?;
     if scope.0.contains_key("unscoped") {
         return Ok(Some(Scope::None));
     }
+
     if let Some(system) = scope.object("system")? {
         return match system.flag("all")? {
             Some(true) => Ok(Some(Scope::System)),
@@ -183,6 +192,7 @@ fn requested_scope(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fau
         let domain = domain(state, scope, "scope")?.ok_or_else(Fault::unauthorized)?;
         return Ok(Some(Scope::Domain(domain.to_owned())));
     }
+
     let Some(project) = scope.object("project")? else { return Err(expecting("project", "scope")) };
     let id = match project.text("id", 0..=TEXT_MAX)? {
         Some(id) => Some(id.to_owned()),
@@ -223,6 +233,7 @@ fn usable_trust<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str, proven: &Proven) 
     if trust.trustee != proven.user || proven.credential.is_some() {
         return Err(Fault::forbidden("Only the trustee uses a trust, and not by an application credential."));
     }
+
     Ok(trust)
 }
 
@@ -260,6 +271,7 @@ fn by_passcode(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, before: Option<Prove
     };
     let user = user.filter(is_due).ok_or_else(Fault::unauthorized)?;
     factors::check_passcode(ctx, state, user, passcode)?;
+
     Ok(match before {
         Some(proven) => Proven { methods: [proven.methods, vec![TOTP.to_owned()]].concat(), ..proven },
         None => Proven::by(user.id.clone(), TOTP),
@@ -273,6 +285,7 @@ fn prove(ctx: &Ctx<'_>, state: &State, identity: Fields<'_>) -> Result<Proven, H
     if let Some(method) = methods.iter().find(|method| identity.get(method).is_none()) {
         return Err(expecting(&format!("{method:.64}"), "identity").into());
     }
+
     let mut proven = match Vec::from_iter(methods.iter().copied().filter(|method| *method != TOTP))[..] {
         [] => None,
         ["password"] => Some(by_password(ctx, state, identity)?),
@@ -281,6 +294,7 @@ fn prove(ctx: &Ctx<'_>, state: &State, identity: Fields<'_>) -> Result<Proven, H
         [other] => return Err(expecting(&format!("{other:.64}"), "identity").into()),
         _ => return Err(Fault::absent("logins by several methods at once, but for totp").into()),
     };
+
     if let Some((user, done)) = factors::received(ctx, state)?.filter(|_| !methods.is_empty()) {
         let proven = proven.get_or_insert_with(|| Proven::by(user.clone(), TOTP));
         if proven.user != user {
@@ -288,9 +302,11 @@ fn prove(ctx: &Ctx<'_>, state: &State, identity: Fields<'_>) -> Result<Proven, H
         }
         proven.methods.extend(done);
     }
+
     if methods.contains(&TOTP) {
         proven = Some(by_passcode(ctx, state, identity, proven)?);
     }
+
     let mut proven = proven.ok_or_else(Fault::unauthorized)?;
     let mut seen = BTreeSet::new();
     proven.methods.retain(|method| seen.insert(method.clone()));
@@ -320,6 +336,7 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
             false => Err(Fault::unauthorized().into()),
         };
     }
+
     let trust = trust_id(auth)?.map(|id| usable_trust(ctx, state, id, &proven)).transpose()?;
     let requested = match trust {
         Some(trust) => Some(trust.project.clone().map_or(Scope::None, Scope::Project)),
@@ -331,6 +348,7 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
         (None, Some(requested)) => requested,
         (None, None) => home(state, &proven.user),
     };
+
     let (token, text) = issue(ctx, state, proven, scope, trust)?;
     Ok(Answer::json(201, &json!({"token": token})).with("x-subject-token", text).with("vary", "X-Auth-Token"))
 }
@@ -361,6 +379,7 @@ pub fn issue(
         credential: proven.credential,
         trust: trust.map(|trust| trust.id.clone()),
     };
+
     // (Whether he may go there, the token's own check tells.)
     let caller = state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)?;
     let mut iv = [0; 16];

@@ -77,6 +77,7 @@ pub fn begin(ctx: &Ctx<'_>, _: &State, body: BeginSignOn) -> Result<Success<Sign
             ("code_challenge_method", "S256"),
         ])
         .finish();
+
     let url = format!("{endpoint}{}{query}", if endpoint.contains('?') { '&' } else { '?' });
     Ok(Success::new(SignOnRequest { url }))
 }
@@ -90,6 +91,7 @@ pub fn finish(ctx: &Ctx<'_>, state: &mut State, body: FinishSignOn) -> Result<Cr
     if !is_id_token(provider(ctx)?, &answer["token"], &body.nonce, ctx.now.sec) {
         return Err(Fault::new(401, "The identity provider's token is not for this login.").into());
     }
+
     log_in(ctx, state, &answer)
 }
 
@@ -100,6 +102,7 @@ pub fn by_access_token(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<Issue
         let message = format!("The identity provider is {}, and its protocol is {OPENID}.", provider.name);
         return Err(Fault::not_found(message).into());
     }
+
     let header = ctx.request.header("authorization").and_then(|header| header.split_once(' '));
     let (_, token) =
         header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or_else(Fault::unauthorized)?;
@@ -107,6 +110,7 @@ pub fn by_access_token(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<Issue
     if !is_access_token(provider, &answer["token"]) {
         return Err(Fault::new(401, "The access token was issued to another client.").into());
     }
+
     log_in(ctx, state, &answer)
 }
 
@@ -121,6 +125,7 @@ mod tests {
             Provider { issuer: "https://idp".into(), client_id: "us".into(), ..Provider::default() };
         let token = json!({"iss": "https://idp", "aud": ["other", "us"], "exp": 100, "nonce": "n"});
         assert!(is_id_token(&provider, &token, "n", 99) && is_access_token(&provider, &token));
+
         for claim in ["iss", "aud", "azp", "exp", "nonce"] {
             for value in [json!("other"), json!(99), Value::Null] {
                 let mut token = token.clone();
@@ -128,6 +133,7 @@ mod tests {
                 assert!(!is_id_token(&provider, &token, "n", 99), "{token}");
             }
         }
+
         let other = json!({"aud": "other", "client_id": "cli"});
         assert!(!is_access_token(&provider, &other) && !is_access_token(&provider, &json!({})));
         assert!(is_access_token(&Provider { other_clients: vec!["cli".into()], ..provider }, &other));

@@ -23,6 +23,7 @@ pub fn is_right(
     password: &Password,
 ) -> Result<bool, Halt> {
     let LocalState { logins, options, .. } = ctx.local;
+
     // (Compared already: then what it was compared with counts, even if this was one wrong password too
     // many.)
     let compared = ctx.done.iter().find_map(|(work, done)| match work {
@@ -32,6 +33,7 @@ pub fn is_right(
     if let Some((compared, done)) = compared {
         return Ok(*done == WorkResult::Check(true) && hash == Some(compared));
     }
+
     let is_exempt = user.is_some_and(|user| user.has_option("ignore_lockout_failure_attempts"));
     let lifted = user.and_then(|user| user.password_state.unlocked);
     let hash = hash.filter(|_| is_exempt || !logins.is_locked(&options.passwords, ctx.now, who, lifted));
@@ -40,6 +42,7 @@ pub fn is_right(
     {
         return Ok(true);
     }
+
     let hash = hash.map_or_else(|| nobodys(options), str::to_owned);
     Err(Halt::Work(Work::Check { who: who.to_owned(), password: password.clone(), hash }))
 }
@@ -73,6 +76,7 @@ fn check_own_change(ctx: &Ctx<'_>, user: &User, password: &str) -> Result<(), Ha
     if user.has_option("lock_password") {
         return Err(Fault::bad_request("Changing your password is not allowed. Ask an administrator.").into());
     }
+
     let days = rules.minimum_password_age;
     let is_young = |chosen: Timestamp| Timestamp::from(ctx.now).since(chosen) < DAY * days;
     if user.password_state.chosen.is_some_and(is_young) && !is_expired(ctx, user) {
@@ -80,6 +84,7 @@ fn check_own_change(ctx: &Ctx<'_>, user: &User, password: &str) -> Result<(), Ha
             format!("You cannot change your password yet: it must be used for {days} day(s) first.");
         return Err(Fault::bad_request(message).into());
     }
+
     let count = rules.unique_last_password_count;
     for hash in user.password.iter().chain(&user.password_state.former).take(count) {
         // Under another name, so that no comparison counts as a failed login.
@@ -92,6 +97,7 @@ fn check_own_change(ctx: &Ctx<'_>, user: &User, password: &str) -> Result<(), Ha
             return Err(Fault::bad_request(message).into());
         }
     }
+
     Ok(())
 }
 
@@ -102,6 +108,7 @@ pub fn set(ctx: &Ctx<'_>, state: &State, user: &mut User, password: &str, by: Se
     if by == SetBy::User {
         check_own_change(ctx, user, password)?;
     }
+
     let is_provisional = by == SetBy::Administrator
         && rules.change_password_upon_first_use
         && !user.has_option("ignore_change_password_upon_first_use");
@@ -113,11 +120,14 @@ pub fn set(ctx: &Ctx<'_>, state: &State, user: &mut User, password: &str, by: Se
         former: former.take(rules.unique_last_password_count.saturating_sub(1)).cloned().collect(),
         unlocked: user.password_state.unlocked,
     };
+
     if !user.password_state.is_empty() {
         state.check_level(CloudLevel::V2, "the rules of [security_compliance]")?;
     }
+
     if user.password.replace(hashed(ctx, password)?).is_some() {
         user.tokens_from = micros(ctx.now);
     }
+
     Ok(())
 }

@@ -116,6 +116,7 @@ mod tests {
             Scope::Domain(d) => Some(d.clone()),
             _ => None,
         };
+
         let token = Token {
             user: user.into(),
             scope,
@@ -126,6 +127,7 @@ mod tests {
             credential: None,
             trust: None,
         };
+
         let names: &[&str] = match role {
             "admin" => &["admin", "member", "reader"],
             "member" => &["member", "reader"],
@@ -160,12 +162,14 @@ mod tests {
         let mut table = String::from(
             "# The callers that each rule allows something (src/policy.rs). LOLIGO_RECORD=1 writes it anew.\n",
         );
+
         for (rule, _) in RULES {
             let callers = callers();
             let who = callers.iter().filter(|(_, c)| allows(RULES, rule, c, &target));
             let who: Vec<&str> = who.map(|(name, _)| *name).collect();
             table.push_str(&format!("{rule}: {}\n", who.join(" ")));
         }
+
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/policy.txt");
         if std::env::var_os("LOLIGO_RECORD").is_some() {
             std::fs::write(path, &table).unwrap();
@@ -182,8 +186,10 @@ mod tests {
                 May::Everybody => None,
             })
             .collect();
+
         let rules: BTreeSet<&str> = RULES.iter().map(|(name, _)| *name).collect();
         assert_eq!(rules, named);
+
         let open: Vec<&str> =
             ROUTES.iter().filter(|r| matches!(r.entry.may, May::Everybody)).map(|r| r.path).collect();
         let (sign_on, open): (Vec<_>, Vec<_>) =

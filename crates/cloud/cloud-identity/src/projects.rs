@@ -26,13 +26,16 @@ const TAGS_MAX: usize = 80;
 pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Project, Fault> {
     all.projects.get(id).ok_or_else(|| Fault::not_found(format!("Could not find project: {id}.")))
 }
+
 pub fn find_domain<'s>(all: &'s Tables, id: &str) -> Result<&'s Project, Fault> {
     let found = all.projects.get(id).filter(|p| p.is_domain());
     found.ok_or_else(|| Fault::not_found(format!("Could not find domain: {id}.")))
 }
+
 fn shown(ctx: &Ctx<'_>, status: u16, p: &Project) -> Answer {
     ctx.member(status, "project", &format!("/v3/projects/{}", p.id), p.json())
 }
+
 fn shown_domain(ctx: &Ctx<'_>, status: u16, p: &Project) -> Answer {
     ctx.member(status, "domain", &format!("/v3/domains/{}", p.id), p.domain_json())
 }
@@ -46,8 +49,10 @@ pub fn options(f: Fields<'_>, old: &Extra) -> Result<Extra, Fault> {
         Some(_) => drop(all.insert("immutable".into(), o.flag("immutable")?.into())),
         None => {}
     }
+
     Ok(all)
 }
+
 /// A thing with that option can only be changed by taking the option away.
 pub fn check_mutable(what: &str, id: &str, options: &Extra, change: Option<Fields<'_>>) -> Result<(), Fault> {
     let is_immutable = |o: &Extra| o.get("immutable") == Some(&Value::Bool(true));
@@ -61,6 +66,7 @@ pub fn check_mutable(what: &str, id: &str, options: &Extra, change: Option<Field
         );
         return Err(Fault::forbidden(message));
     }
+
     Ok(())
 }
 
@@ -78,8 +84,10 @@ fn tag_list(f: Fields<'_>) -> Result<Option<Vec<String>>, Fault> {
             tags.push(t.to_owned());
         }
     }
+
     Ok(Some(tags))
 }
+
 fn is_tag(t: &str) -> bool {
     (1..=255).contains(&t.chars().count()) && !t.contains([',', '/'])
 }
@@ -113,13 +121,16 @@ fn make(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>, is_domain: bool) -> Resu
         if domain.is_some_and(|d| d != parent.domain_id()) {
             return Err(Fault::bad_request("Parent project and project are in different domains.").into());
         }
+
         if all.above(parent).len() + 1 > DEPTH_MAX {
             return Err(
                 Fault::forbidden(format!("Max hierarchy depth reached for {} branch.", parent.id)).into()
             );
         }
+
         (Some(parent.domain_id().to_owned()), Some(parent.id.clone()))
     };
+
     let project = Project {
         id: ctx.new_id(),
         name,
@@ -132,6 +143,7 @@ fn make(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>, is_domain: bool) -> Resu
         extra: f.unknown_fields(KNOWN),
         tokens_from: 0,
     };
+
     check_name(all, &project)?;
     all.projects.put(project.clone());
     Ok(project)
@@ -145,15 +157,19 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, id: &str, f: Fields<'_>) -> Result<Proje
             return Err(Fault::forbidden(format!("Update of `{field}` is not allowed.")).into());
         }
     }
+
     if f.flag("is_domain")?.is_some_and(|is_domain| is_domain != p.is_domain()) {
         return Err(Fault::bad_request("Update of `is_domain` is not allowed.").into());
     }
+
     if let Some(name) = f.text("name", 1..=64)? {
         name.clone_into(&mut p.name);
     }
+
     if f.0.contains_key("description") {
         p.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
+
     if let Some(enabled) = f.flag("enabled")? {
         if p.enabled && !enabled {
             // (Its tokens stay void when it is enabled again.)
@@ -161,9 +177,11 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, id: &str, f: Fields<'_>) -> Result<Proje
         }
         p.enabled = enabled;
     }
+
     if let Some(tags) = tag_list(f)? {
         p.tags = tags;
     }
+
     p.options = options(f, &p.options)?;
     p.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &p)?;
@@ -177,16 +195,19 @@ pub fn list_domains(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = all.map(|p| ctx.linked(&format!("/v3/domains/{}", p.id), p.domain_json())).collect();
     collection(ctx, "domains", &["name", "enabled"], all)
 }
+
 /// `POST /v3/domains`.
 pub fn create_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "domain")?;
     let p = make(ctx, &mut state.identity, Fields(&body), true)?;
     Ok(shown_domain(ctx, 201, &p))
 }
+
 /// `GET /v3/domains/{domain_id}`.
 pub fn show_domain(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown_domain(ctx, 200, find_domain(&state.identity, ctx.param("domain_id"))?))
 }
+
 /// `PATCH /v3/domains/{domain_id}`.
 pub fn update_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("domain_id");
@@ -195,6 +216,7 @@ pub fn update_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let p = set(ctx, &mut state.identity, id, Fields(&body))?;
     Ok(shown_domain(ctx, 200, &p))
 }
+
 /// `DELETE /v3/domains/{domain_id}`: with all users, groups, projects and roles in it.
 pub fn delete_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("domain_id");
@@ -231,6 +253,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             && only.is_none_or(|d| d == p.domain_id())
             && tags.matches(|wanted| p.tags.iter().any(|t| t == wanted))
     };
+
     let render = |p: &Project| fits(p).then(|| ctx.linked(&format!("/v3/projects/{}", p.id), p.json()));
     of_table(
         ctx,
@@ -240,6 +263,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         render,
     )
 }
+
 /// `GET /v3/users/{user_id}/projects`.
 pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
     let user = crate::users::find(&state.identity, ctx.param("user_id"))?;
@@ -247,6 +271,7 @@ pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
     collection(ctx, "projects", &["name", "domain_id", "enabled"], all)
 }
+
 /// `POST /v3/projects`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "project")?;
@@ -255,12 +280,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let p = make(ctx, &mut state.identity, f, is_domain)?;
     Ok(shown(ctx, 201, &p))
 }
+
 /// `GET /v3/projects/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let p = find(all, ctx.param("project_id"))?;
     let mut value = p.json();
     let has_flag = |key: &str| ctx.request.flag(key) == Some(true);
+
     for what in ["parents", "subtree"] {
         if has_flag(&format!("{what}_as_list")) && has_flag(&format!("{what}_as_ids")) {
             let message =
@@ -268,6 +295,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
             return Err(Fault::bad_request(message).into());
         }
     }
+
     if has_flag("parents_as_list") {
         let above = all.above(p).into_iter().filter(|p| !p.is_domain());
         value["parents"] = above.map(|p| json!({"project": p.json()})).collect();
@@ -275,13 +303,16 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
         value["parents"] =
             all.above(p).iter().rev().fold(Value::Null, |above, p| json!({p.id.as_str(): above}));
     }
+
     if has_flag("subtree_as_list") {
         value["subtree"] = below(all, &p.id, 0).iter().map(|p| json!({"project": p.json()})).collect();
     } else if has_flag("subtree_as_ids") {
         value["subtree"] = ids_below(all, &p.id, 0);
     }
+
     Ok(ctx.member(200, "project", &format!("/v3/projects/{}", p.id), value))
 }
+
 fn below<'s>(all: &'s Tables, id: &str, depth: usize) -> Vec<&'s Project> {
     let mut out = Vec::new();
     for p in all.projects.by(ProjectsBy::Parent(id)).filter(|_| depth <= DEPTH_MAX) {
@@ -290,12 +321,14 @@ fn below<'s>(all: &'s Tables, id: &str, depth: usize) -> Vec<&'s Project> {
     }
     out
 }
+
 fn ids_below(all: &Tables, id: &str, depth: usize) -> Value {
     let below = all.projects.by(ProjectsBy::Parent(id)).filter(|_| depth <= DEPTH_MAX);
     let ids: serde_json::Map<String, Value> =
         below.map(|p| (p.id.clone(), ids_below(all, &p.id, depth + 1))).collect();
     if ids.is_empty() { Value::Null } else { Value::Object(ids) }
 }
+
 /// `PATCH /v3/projects/{project_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("project_id");
@@ -306,12 +339,14 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     value["extra"] = Value::Object(p.extra);
     Ok(ctx.member(200, "project", &format!("/v3/projects/{id}"), value))
 }
+
 /// `DELETE /v3/projects/{project_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("project_id");
     let all = &mut state.identity;
     let p = find(all, id)?;
     check_mutable("project", id, &p.options, None)?;
+
     if p.is_domain() {
         if p.enabled {
             let message = format!(
@@ -323,12 +358,14 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             return Err(Fault::forbidden("The domain has users: delete it as a domain.").into());
         }
     }
+
     if all.projects.by(ProjectsBy::Parent(id)).next().is_some() {
         let message = format!(
             "Cannot delete the project {id} since it is not a leaf in the hierarchy. Use the cascade option if you want to delete a whole subtree."
         );
         return Err(Fault::forbidden(message).into());
     }
+
     all.drop_project(id);
     state.network.drop_project(id);
     Ok(Answer::empty(204))
@@ -337,6 +374,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 fn tags_json(ctx: &Ctx<'_>, p: &Project) -> Answer {
     Answer::json(200, &json!({"links": {"self": format!("{}/v3", ctx.root)}, "tags": p.tags}))
 }
+
 fn with_tags(
     ctx: &Ctx<'_>,
     state: &mut State,
@@ -347,9 +385,11 @@ fn with_tags(
     if p.tags.len() > TAGS_MAX {
         return Err(Fault::bad_request(format!("A project has {TAGS_MAX} tags at most.")));
     }
+
     state.identity.projects.put(p.clone());
     Ok(p)
 }
+
 fn no_tag(tag: &str) -> Fault {
     Fault::not_found(format!("Could not find project tag: {tag}."))
 }
@@ -358,6 +398,7 @@ fn no_tag(tag: &str) -> Fault {
 pub fn tags(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(tags_json(ctx, find(&state.identity, ctx.param("project_id"))?))
 }
+
 /// `PUT /v3/projects/{project_id}/tags`.
 pub fn set_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::whole(ctx.request)?;
@@ -368,6 +409,7 @@ pub fn set_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     })?;
     Ok(tags_json(ctx, &p))
 }
+
 /// `DELETE /v3/projects/{project_id}/tags`.
 pub fn drop_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     with_tags(ctx, state, |tags| {
@@ -376,18 +418,21 @@ pub fn drop_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     })?;
     Ok(Answer::empty(204))
 }
+
 /// `GET /v3/projects/{project_id}/tags/{tag}`.
 pub fn tag(ctx: &Ctx<'_>, state: &State) -> Reply {
     let p = find(&state.identity, ctx.param("project_id"))?;
     let tag = ctx.param("tag");
     if p.tags.iter().any(|t| t == tag) { Ok(Answer::empty(204)) } else { Err(no_tag(tag).into()) }
 }
+
 /// `PUT /v3/projects/{project_id}/tags/{tag}`.
 pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let tag = ctx.param("tag");
     if !is_tag(tag) {
         return Err(Fault::bad_request("A tag is text of 1 to 255 characters without ',' and '/'.").into());
     }
+
     with_tags(ctx, state, |tags| {
         if !tags.iter().any(|t| t == tag) {
             tags.push(tag.to_owned());
@@ -396,6 +441,7 @@ pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     })?;
     Ok(Answer::empty(201))
 }
+
 /// `DELETE /v3/projects/{project_id}/tags/{tag}`.
 pub fn drop_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let tag = ctx.param("tag");

@@ -13,9 +13,11 @@ const KNOWN: &[&str] = &["id", "name", "domain_id", "description", "options", "l
 pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Role, Fault> {
     all.roles.get(id).ok_or_else(|| Fault::not_found(format!("Could not find role: {id}.")))
 }
+
 fn shown(ctx: &Ctx<'_>, status: u16, r: &Role) -> Answer {
     ctx.member(status, "role", &format!("/v3/roles/{}", r.id), r.json())
 }
+
 fn check_name(all: &Tables, r: &Role) -> Result<(), Fault> {
     if all.roles.by(RolesBy::Name(r.domain.as_deref(), &r.name)).all(|o| o.id == r.id) {
         return Ok(());
@@ -32,6 +34,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = all.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
     collection(ctx, "roles", &["name"], all)
 }
+
 /// `POST /v3/roles`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "role")?;
@@ -41,6 +44,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Some(d) => Some(find_domain(all, d)?.id.clone()),
         None => None,
     };
+
     let role = Role {
         id: ctx.new_id(),
         name: f.need_text("name", 1..=255)?.to_owned(),
@@ -50,14 +54,17 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         extra: f.unknown_fields(KNOWN),
     };
     check_name(all, &role)?;
+
     let answer = shown(ctx, 201, &role);
     all.roles.put(role);
     Ok(answer)
 }
+
 /// `GET /v3/roles/{role_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown(ctx, 200, find(&state.identity, ctx.param("role_id"))?))
 }
+
 /// `PATCH /v3/roles/{role_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
@@ -65,9 +72,11 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "role")?;
     let f = Fields(&body);
     check_mutable("role", &role.id, &role.options, Some(f))?;
+
     if f.text("domain_id", 0..=64)?.is_some_and(|d| Some(d) != role.domain.as_deref()) {
         return Err(Fault::bad_request("Cannot change Domain ID").into());
     }
+
     if let Some(name) = f.text("name", 1..=255)? {
         let becomes_admin = name == "admin" && role.name != name;
         if becomes_admin && all.implied.iter().any(|rule| rule.implied == role.id) {
@@ -77,16 +86,20 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         name.clone_into(&mut role.name);
     }
+
     if f.0.contains_key("description") {
         role.description = f.text("description", 0..=65_535)?.map(str::to_owned);
     }
+
     role.options = options(f, &role.options)?;
     role.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &role)?;
+
     let answer = shown(ctx, 200, &role);
     all.roles.put(role);
     Ok(answer)
 }
+
 /// `DELETE /v3/roles/{role_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("role_id");
@@ -101,9 +114,11 @@ fn short(ctx: &Ctx<'_>, all: &Tables, id: &str) -> Value {
     let name = all.roles.get(id).map(|r| &r.name);
     json!({"id": id, "links": {"self": format!("{}/v3/roles/{id}", ctx.root)}, "name": name})
 }
+
 fn all_of(ctx: &Ctx<'_>, all: &Tables, prior: &str) -> Value {
     all.implied.starting(&format!("{prior}/")).map(|i| short(ctx, all, &i.implied)).collect()
 }
+
 fn inference(ctx: &Ctx<'_>, status: u16, all: &Tables, implies: Value) -> Answer {
     let prior = short(ctx, all, ctx.param("role_id"));
     let body = json!({
@@ -111,9 +126,11 @@ fn inference(ctx: &Ctx<'_>, status: u16, all: &Tables, implies: Value) -> Answer
     });
     Answer::json(status, &body)
 }
+
 fn pair(ctx: &Ctx<'_>) -> (String, String) {
     (ctx.param("role_id").to_owned(), ctx.param("implied_id").to_owned())
 }
+
 fn find_pair(ctx: &Ctx<'_>, all: &Tables) -> Result<String, Fault> {
     let (prior, implied) = pair(ctx);
     let key = format!("{prior}/{implied}");
@@ -128,17 +145,20 @@ pub fn inferences(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let mut priors: Vec<&str> = all.implied.iter().map(|i| i.prior.as_str()).collect();
     priors.dedup();
+
     let all: Value = priors
         .into_iter()
         .map(|p| json!({"prior_role": short(ctx, all, p), "implies": all_of(ctx, all, p)}))
         .collect();
     Ok(Answer::json(200, &json!({"role_inferences": all})))
 }
+
 /// `GET /v3/roles/{role_id}/implies`.
 pub fn implies(ctx: &Ctx<'_>, state: &State) -> Reply {
     let role = find(&state.identity, ctx.param("role_id"))?;
     Ok(inference(ctx, 200, &state.identity, all_of(ctx, &state.identity, &role.id)))
 }
+
 /// `GET /v3/roles/{role_id}/implies/{implied_id}`.
 pub fn implied(ctx: &Ctx<'_>, state: &State) -> Reply {
     find_pair(ctx, &state.identity)?;
@@ -148,11 +168,13 @@ pub fn implied(ctx: &Ctx<'_>, state: &State) -> Reply {
     let implied = short(ctx, &state.identity, ctx.param("implied_id"));
     Ok(inference(ctx, 200, &state.identity, implied))
 }
+
 /// `PUT /v3/roles/{role_id}/implies/{implied_id}`.
 pub fn imply(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
     let (prior, implied) = pair(ctx);
     find(all, &prior)?;
+
     let role = find(all, &implied)?;
     // (Stock's `[assignment] prohibited_implied_role`.)
     if role.name == "admin" {
@@ -161,10 +183,12 @@ pub fn imply(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if all.with_implied([implied.clone()].into()).contains(&prior) {
         return Err(Fault::forbidden(format!("{implied} implies {prior} already.")).into());
     }
+
     all.implied.put(Implied { prior, implied: implied.clone() });
     let implied = short(ctx, all, &implied);
     Ok(inference(ctx, 201, all, implied))
 }
+
 /// `DELETE /v3/roles/{role_id}/implies/{implied_id}`.
 pub fn imply_no_more(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let key = find_pair(ctx, &state.identity)?;

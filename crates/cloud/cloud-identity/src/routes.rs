@@ -16,13 +16,16 @@ use http_core::{Fault, Route};
 fn none(_: &Ctx<'_>, _: &State) -> Target {
     Target::default()
 }
+
 /// A list: whoever has a token for a domain sees what is in that domain.
 fn own_domain(ctx: &Ctx<'_>, _: &State) -> Target {
     Target { domains: ctx.only_domain().map(str::to_owned).into_iter().collect(), ..Target::default() }
 }
+
 fn subject(ctx: &Ctx<'_>, state: &State) -> Target {
     Target { user: tokens::subject(ctx, state).map(|t| t.user), ..Target::default() }
 }
+
 /// Everything that the path names.
 fn named(ctx: &Ctx<'_>, state: &State) -> Target {
     let all = &state.identity;
@@ -34,18 +37,21 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Target {
         all.groups.get(ctx.param("group_id")).map(|g| g.domain.clone()),
         all.roles.get(ctx.param("role_id")).and_then(|r| r.domain.clone()),
     ];
+
     Target {
         user: (!user.is_empty()).then(|| user.to_owned()),
         project: project.map(|p| p.id.clone()),
         domains: domains.into_iter().flatten().collect(),
     }
 }
+
 /// The owner is who the credential belongs to, whatever user the path names (CVE-2020-12691 was of that
 /// kind).
 fn credential(ctx: &Ctx<'_>, state: &State) -> Target {
     let user = state.identity.credentials.get(ctx.param("credential_id")).map(|c| c.user.clone());
     Target { user: user.or_else(|| Some(ctx.param("user_id").to_owned())), ..Target::default() }
 }
+
 fn access_rule(ctx: &Ctx<'_>, state: &State) -> Target {
     let user = state.identity.access_rules.get(ctx.param("access_rule_id")).map(|r| r.user.clone());
     Target { user: user.or_else(|| Some(ctx.param("user_id").to_owned())), ..Target::default() }

@@ -38,12 +38,14 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
         "expires_at": zulu(time(token.expires)),
         "issued_at": zulu(time(token.issued)),
     });
+
     if let Some(trust) = token.trust.as_ref().and_then(|id| all.trusts.get(id)) {
         out["OS-TRUST:trust"] = json!({
             "id": trust.id, "impersonation": trust.impersonation,
             "trustor_user": {"id": trust.trustor}, "trustee_user": {"id": trust.trustee},
         });
     }
+
     match &token.scope {
         Scope::None => return out,
         Scope::System => out["system"] = json!({"all": true}),
@@ -59,6 +61,7 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
             }
         }
     }
+
     let roles = caller.roles.iter().filter_map(|r| all.roles.get(r));
     out["roles"] = roles.map(|r| json!({"id": r.id, "name": r.name})).collect();
     if let Some(c) = token.credential.as_ref().and_then(|c| all.credentials.get(c)) {
@@ -69,9 +72,11 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
         }
         out["application_credential"] = shown;
     }
+
     if with_catalog {
         out["catalog"] = offered(ctx, all, caller);
     }
+
     out
 }
 
@@ -89,12 +94,14 @@ pub fn validate(ctx: &Ctx<'_>, state: &State) -> Reply {
         at = at.min(time(token.expires.saturating_sub(1)));
     }
     let caller = state.identity.caller(&token, at).ok_or_else(unknown)?;
+
     // (A service that does not know access rules would let everything pass.)
     let credential = token.credential.as_ref().and_then(|c| state.identity.credentials.get(c));
     let is_confined = credential.is_some_and(|c| c.access_rules.is_some());
     if is_confined && ctx.request.header("openstack-identity-access-rules").is_none() {
         return Err(unknown().into());
     }
+
     let with_catalog = ctx.request.query("nocatalog").is_none();
     let body = json!({"token": token_json(ctx, state, &caller, with_catalog)});
     let text = ctx.request.header("x-subject-token").unwrap_or_default();
@@ -109,6 +116,7 @@ pub fn revoke(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(audit) = token.audit.into_iter().next() {
         state.identity.revoked.put(Revoked { audit, until: token.expires });
     }
+
     Ok(Answer::empty(204))
 }
 
@@ -119,6 +127,7 @@ pub fn catalog(ctx: &Ctx<'_>, state: &State) -> Reply {
             Fault::forbidden("A project-scoped token is required to produce a service catalog.").into()
         );
     }
+
     let catalog = offered(ctx, &state.identity, ctx.caller());
     Ok(Answer::json(200, &json!({"catalog": catalog, "links": {"self": ctx.url()}})))
 }

@@ -35,6 +35,7 @@ fn find<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Result<&'s Trust, Fault> {
     if sees_all(ctx) || [&trust.trustor, &trust.trustee].contains(&user) {
         return Ok(trust);
     }
+
     Err(Fault::forbidden("Requested user has no relation to this trust."))
 }
 
@@ -73,6 +74,7 @@ fn lent_roles(
         None => all.roles_at(&caller.token.user, &AssignmentTarget::Project(project.to_owned())),
         Some(_) => caller.roles.clone(),
     };
+
     let role = |reference: &RoleReference| {
         let found = match (&reference.id, &reference.name) {
             (Some(id), _) => Some(roles::find(all, id)?),
@@ -95,10 +97,12 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateTrust) -> Result<Cre
     if new.allow_redelegation {
         return Err(Fault::absent("redelegation of trusts").into());
     }
+
     check_unrestricted(all, ctx.caller())?;
     if new.trustor_user_id != token.user {
         return Err(Fault::forbidden("The authenticated user should match the trustor.").into());
     }
+
     if let Some(credential) = token.credential.as_ref().and_then(|id| all.credentials.get(id))
         && (credential.access_rules.is_some()
             || new.project_id.clone().map(Scope::Project).as_ref() != Some(&token.scope))
@@ -107,17 +111,20 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateTrust) -> Result<Cre
             Fault::forbidden("This trust would reach further than the application credential.").into()
         );
     }
+
     if new.project_id.is_some() == new.roles.is_empty() {
         return Err(Fault::forbidden("A trust has a project and at least one role, or neither.").into());
     }
     if new.expires_at.is_some_and(|end| end <= ctx.now) {
         return Err(Fault::bad_request("The 'expires_at' must not be before now.").into());
     }
+
     if all.trusts.totals(TrustsBy::Trustor(&token.user)).count >= TRUSTS_MAX {
         return Err(
             Fault::forbidden(format!("This user has made {TRUSTS_MAX} trusts, which is the limit.")).into()
         );
     }
+
     let roles = match &new.project_id {
         Some(project) => lent_roles(ctx, all, &projects::find(all, project)?.id, &new.roles)?,
         None => BTreeSet::new(),
@@ -132,6 +139,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateTrust) -> Result<Cre
         expires: new.expires_at.map(Into::into),
         remaining_uses: new.remaining_uses,
     };
+
     let response = TrustResponse { trust: view(ctx, all, &trust) };
     state.identity.trusts.put(trust);
     Ok(Created::new(response))
@@ -148,6 +156,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State, Query(query): Query<TrustsQuery>) -> R
             all.trusts.select([TrustsBy::Trustor(user), TrustsBy::Trustee(user)])
         }
     };
+
     let views =
         candidates.seek(None, true).filter(|trust| is_current(ctx, trust)).map(|trust| view(ctx, all, trust));
     let (trusts, links) = page(ctx, &["trustor_user_id", "trustee_user_id"], views)?;
@@ -181,6 +190,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     if trust.trustor != caller.token.user && !caller.has("admin") {
         return Err(Fault::forbidden("Only the trustor or an administrator deletes a trust.").into());
     }
+
     // Heat deletes a trust by that trust's own token.
     if caller.token.trust.as_ref() != Some(&trust.id) {
         check_unrestricted(&state.identity, caller)?;

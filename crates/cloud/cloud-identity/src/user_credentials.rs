@@ -45,9 +45,11 @@ fn check(all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
     if let Some(project) = &credential.project {
         projects::find(all, project)?;
     }
+
     if credential.credential_type == factors::TOTP {
         factors::totp_key(&credential.blob)?;
     }
+
     let is_whole =
         |(access, _): (String, String)| ec2_id(&access) == credential.id && credential.project.is_some();
     if credential.credential_type == EC2 && !ec2_keys(credential).is_some_and(is_whole) {
@@ -56,6 +58,7 @@ fn check(all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
              Its access key cannot be changed.",
         ));
     }
+
     Ok(())
 }
 
@@ -70,6 +73,7 @@ fn check_role(ctx: &Ctx<'_>, all: &Tables, credential: &UserCredential) -> Resul
     {
         return Ok(());
     }
+
     Err(Fault::forbidden(format!("User {} has no role in project {project}.", credential.user)))
 }
 
@@ -81,6 +85,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, credential: UserCredential) -> Resu
     users::find(all, &credential.user)?;
     check(all, &credential)?;
     check_role(ctx, all, &credential)?;
+
     if all.user_credentials.totals(UserCredentialsBy::User(&credential.user)).count >= CREDENTIALS_MAX {
         return Err(Fault::forbidden(format!(
             "This user has {CREDENTIALS_MAX} credentials, which is the limit."
@@ -89,6 +94,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, credential: UserCredential) -> Resu
     if all.user_credentials.get(&credential.id).is_some() {
         return Err(Fault::conflict("Conflict occurred attempting to store credential - Duplicate entry."));
     }
+
     all.user_credentials.put(credential);
     Ok(())
 }
@@ -120,9 +126,11 @@ pub fn create(
         credential_type: new.credential_type,
         blob: new.blob,
     };
+
     if let Some((access, _)) = ec2_keys(&credential) {
         credential.id = ec2_id(&access);
     }
+
     let response = CredentialResponse { credential: view(ctx, &credential) };
     add(ctx, state, credential)?;
     Ok(Created::new(response))
@@ -133,6 +141,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Credentials>, Halt> 
     let all = &state.identity.user_credentials;
     let caller = ctx.caller();
     check_access(ctx, &caller.token.user)?;
+
     let user =
         if caller.has("admin") { ctx.request.query("user_id") } else { Some(caller.token.user.clone()) };
     let candidates =
@@ -156,10 +165,12 @@ pub fn update(
 ) -> Result<Success<CredentialResponse>, Halt> {
     let old = find(ctx, &state.identity, ctx.param("credential_id"))?.clone();
     let new = body.credential;
+
     // Its keys would sign as another user (CVE-2020-12691).
     if new.user_id.is_some_and(|user| user != old.user) {
         return Err(Fault::bad_request("The user of a credential cannot be changed.").into());
     }
+
     let credential = UserCredential {
         project: new.project_id.unwrap_or(old.project),
         credential_type: new.credential_type.unwrap_or(old.credential_type),
@@ -168,6 +179,7 @@ pub fn update(
     };
     check(&state.identity, &credential)?;
     check_role(ctx, &state.identity, &credential)?;
+
     let response = CredentialResponse { credential: view(ctx, &credential) };
     state.identity.user_credentials.put(credential);
     Ok(Success::new(response))

@@ -49,11 +49,13 @@ impl Flow {
     fn with(&self, answer: Answer) -> Answer {
         answer.with(HEADER, serde_json::to_string(self).unwrap_or_default())
     }
+
     /// Takes the flow out of an answer that has one.
     pub fn take(answer: &mut Answer) -> Option<Flow> {
         let at = answer.headers.iter().position(|(name, _)| name == HEADER)?;
         serde_json::from_str(&answer.headers.remove(at).1).ok()
     }
+
     /// The request that tells how an upload ended: with a file, or why without one.
     pub fn ended(ticket: &str, end: &Result<Content, String>) -> Request {
         let mut request = Request::new(Method::Put, &format!("{PREFIX}/v2/uploads"));
@@ -88,6 +90,7 @@ pub fn admit(state: &State, image: &Image, status: Status) -> Result<(), Fault> 
         let message = "Properties disk_format, container_format must be set prior to saving data.";
         return Err(Fault::bad_request(message));
     }
+
     let space = if status == Status::Uploading { Resource::Staged } else { Resource::Size };
     limits::check(state, &image.owner, &[Resource::Uploading, space])
 }
@@ -102,9 +105,11 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
         )
         .into());
     }
+
     if ctx.request.header("content-range").is_some() {
         return Err(Fault::bad_request("A file is uploaded whole: Content-Range is not supported.").into());
     }
+
     admit(state, &image, status)?;
     let ticket = ctx.new_id() + &ctx.new_id();
     let flow = Flow::Store {
@@ -115,16 +120,19 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
         ticket: ticket.clone(),
         project: ctx.caller().project().unwrap_or_default().to_owned(),
     };
+
     image.writer = Some(Writer::Client { ticket });
     (image.status, image.content, image.why) = (status, None, None);
     (image.since, image.updated) = (ctx.now.into(), ctx.now.into());
     state.image.images.put(image);
     Ok(flow.with(Answer::empty(204)))
 }
+
 /// `PUT /v2/images/{image_id}/file`.
 pub fn upload(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     begin(ctx, state, Status::Saving)
 }
+
 /// `PUT /v2/images/{image_id}/stage`: a file that waits for its import.
 pub fn stage(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     begin(ctx, state, Status::Uploading)
@@ -139,6 +147,7 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::new(410, "The image was deleted, or its upload was given up.").into());
     };
     image.writer = None;
+
     match body.get("content").cloned().map(serde_json::from_value::<Content>) {
         Some(Ok(content)) => {
             if content.refusal.is_some() {
@@ -155,6 +164,7 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             image.why = f.text("failed", 0..=10_000)?.map(str::to_owned);
         }
     }
+
     image.updated = ctx.now.into();
     state.image.images.put(image);
     Ok(Answer::empty(204))
@@ -167,11 +177,13 @@ pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
         let message = "The requested image has been deactivated. Image data download is forbidden.";
         return Err(Fault::forbidden(message).into());
     }
+
     let Some(content) = image.content.as_ref().filter(|_| image.has_file()) else {
         return Ok(Answer::empty(204));
     };
     let size = content.size;
     let md5 = Some(&content.checksum).filter(|sum| !sum.is_empty());
+
     // An image's file never changes, so without a checksum its id identifies the bytes.
     let etag = format!("\"{}\"", md5.unwrap_or(&image.id));
     let range = requested_range(ctx.request, size, &etag)?;
@@ -181,14 +193,17 @@ pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
             Answer::empty(206).with("content-range", format!("bytes {}-{}/{size}", r.start, r.end - 1))
         }
     };
+
     let mut answer = answer
         .with("content-type", "application/octet-stream")
         .with("accept-ranges", "bytes")
         .with("etag", etag);
+
     // As in Glance, the checksum is that of the whole file, also for a range.
     if let Some(md5) = md5 {
         answer = answer.with("content-md5", md5.clone());
     }
+
     let project = ctx.caller().project().unwrap_or_default().to_owned();
     Ok(Flow::Send { image: image.id.clone(), range: range.unwrap_or(0..size), project }.with(answer))
 }

@@ -35,6 +35,7 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<DiskSource, Fault>
     let Some(content) = image.content.as_ref().filter(|_| image.status == Status::Active) else {
         return Err(Fault::bad_request(format!("Invalid input received: Image {id} is not active.")));
     };
+
     if content.size == 0
         && let Some(snapshot) = crate::of_servers::snapshots(image).next()
     {
@@ -42,15 +43,18 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<DiskSource, Fault>
             format!("Image {id} holds no disk. It stands for volume snapshots, first of all {snapshot}.");
         return Err(Fault::bad_request(message));
     }
+
     if let Some(why) = image.refusal() {
         return Err(Fault::bad_request(format!("No disk can be made of image {id}: {why}")));
     }
+
     let format = image.disk_format.as_deref().unwrap_or_default();
     if image.is_archive() {
         let message =
             format!("Image {id} is an archive. Upload the disk in it, with the container format bare.");
         return Err(Fault::bad_request(message));
     }
+
     let text = |t: &Option<String>| t.clone().unwrap_or_default();
     let mut metadata: BTreeMap<String, String> =
         image.properties.iter().filter_map(|(k, v)| Some((k.clone(), v.as_str()?.to_owned()))).collect();
@@ -64,6 +68,7 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<DiskSource, Fault>
         ("min_ram".to_owned(), image.min_ram.to_string()),
         ("size".to_owned(), content.size.to_string()),
     ]);
+
     Ok(DiskSource { bytes: content.virtual_size, min_disk: image.min_disk, metadata })
 }
 
@@ -101,6 +106,7 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
     if from.visibility == Visibility::Public && !is_admin(ctx) {
         return Err(Fault::forbidden("You are not authorized to complete publicize_image action."));
     }
+
     limits::check(state, &owner, &[Resource::Count, Resource::Uploading, Resource::Size])?;
     let now = ctx.now.into();
     let image = Image {
@@ -125,6 +131,7 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
         created: now,
         updated: now,
     };
+
     state.image.images.put(image.clone());
     Ok(image)
 }

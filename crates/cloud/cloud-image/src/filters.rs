@@ -40,6 +40,7 @@ fn split_values(key: &str, list: &str) -> Result<Vec<String>, Fault> {
             c => value.push(c),
         }
     }
+
     values.push(value);
     if is_quoted { Err(malformed()) } else { Ok(values) }
 }
@@ -61,6 +62,7 @@ fn number(key: &str, text: &str) -> Result<Option<Filter>, Fault> {
         Some((name, "max")) => (name, Comparison::Lte),
         _ => (key, Comparison::Eq),
     };
+
     let field: fn(&Image) -> Option<u64> = match name {
         "size" => |i| i.content.as_ref().map(|c| c.size),
         "virtual_size" => Image::virtual_size,
@@ -68,6 +70,7 @@ fn number(key: &str, text: &str) -> Result<Option<Filter>, Fault> {
         "min_ram" => |i| Some(i.min_ram),
         _ => return Ok(None),
     };
+
     let bound = unsigned(key, text)?;
     Ok(Some(Box::new(move |i| field(i).is_some_and(|have| operator.holds(have, bound)))))
 }
@@ -81,6 +84,7 @@ fn filter(key: String, text: String) -> Result<Filter, Fault> {
     if let Some(filter) = number(&key, &text)? {
         return Ok(filter);
     }
+
     let filter: Filter = match key.as_str() {
         "id" => one_of(&key, &text, |i| Some(&i.id))?,
         "name" => one_of(&key, &text, |i| i.name.as_deref())?,

@@ -22,14 +22,17 @@ fn versions_json(ctx: &Ctx<'_>) -> Value {
     let all = ["v2.15", "v2.9", "v2.7", "v2.6", "v2.5", "v2.4", "v2.3", "v2.2", "v2.1", "v2.0"];
     json!({"versions": all.iter().enumerate().map(version).collect::<Vec<_>>()})
 }
+
 /// `GET /`, and every path that leads nowhere.
 pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(300, &versions_json(ctx)))
 }
+
 /// `GET /versions`.
 pub fn listed_versions(ctx: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(200, &versions_json(ctx)))
 }
+
 /// `GET /v2`.
 pub fn root(ctx: &Ctx<'_>, _: &State) -> Reply {
     if ctx.request.path.ends_with('/') {
@@ -49,6 +52,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let Some(project) = ctx.caller().project() else {
         return Err(Fault::forbidden("You are not permitted to create images without a project.").into());
     };
+
     let id = match Fields(&body).text("id", 36..=36)? {
         None => ctx.new_uuid(),
         // The id may be that of a deleted image, or of another Glance's file in the same pool.
@@ -58,9 +62,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Some(id) if is_uuid(id) => id.to_owned(),
         Some(id) => return Err(Fault::bad_request(format!("'{id}' is no id of an image")).into()),
     };
+
     if state.image.images.get(&id).is_some() {
         return Err(Fault::conflict(format!("Image ID {id} already exists!")).into());
     }
+
     let now = Timestamp::from(ctx.now);
     let mut image = Image {
         id,
@@ -84,9 +90,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         created: now,
         updated: now,
     };
+
     for (key, value) in body.iter().filter(|(k, _)| *k != "id") {
         patch::set(ctx, &mut image, key, value)?;
     }
+
     limits::check(state, &image.owner, &[Resource::Count])?;
     let methods: Vec<_> = imports::methods(ctx).into_iter().map(|method| method.as_str()).collect();
     let answer = Answer::json(201, &json(ctx, state, &image))
@@ -115,9 +123,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if image.protected {
         return Err(Fault::forbidden(format!("Image {id} is protected and cannot be deleted.")).into());
     }
+
     if let Some(Writer::Copy { volume }) = image.writer.take() {
         volume_status::copied(&mut state.volume, ctx.now.into(), &volume, None);
     }
+
     (image.status, image.since) = (Status::Deleted, ctx.now.into());
     state.image.images.put(image);
     Ok(Answer::empty(204))
@@ -130,14 +140,17 @@ fn change_status(ctx: &Ctx<'_>, state: &mut State, to: Status) -> Reply {
             format!("Not allowed to change an image that is {} to {}.", image.status.word(), to.word());
         return Err(Fault::forbidden(message).into());
     }
+
     (image.status, image.updated) = (to, ctx.now.into());
     state.image.images.put(image);
     Ok(Answer::empty(204))
 }
+
 /// `POST /v2/images/{image_id}/actions/deactivate`.
 pub fn deactivate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     change_status(ctx, state, Status::Deactivated)
 }
+
 /// `POST /v2/images/{image_id}/actions/reactivate`.
 pub fn reactivate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     change_status(ctx, state, Status::Active)
@@ -153,6 +166,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             Some(Visibility::parse(&v).ok_or_else(wrong)?)
         }
     };
+
     let consent = match r.query("member_status").as_deref() {
         None => Some(MemberStatus::Accepted),
         Some("all") => None,
@@ -161,8 +175,10 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             Some(MemberStatus::parse(s).ok_or_else(wrong)?)
         }
     };
+
     let hidden = r.switch("os_hidden")?;
     let matches = filters::parse(r)?;
+
     // Others' community images are listed only on demand.
     let wants_community = r.query("visibility").is_some();
     let is_listed = |i: &Image| {
@@ -174,11 +190,13 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
                 Visibility::Shared => is_admin(ctx) || shares(),
                 Visibility::Private => is_admin(ctx),
             };
+
         i.status != Status::Deleted
             && i.hidden == hidden
             && sees
             && visibility.is_none_or(|v| i.visibility == v)
     };
+
     let all = list::Candidates::Ranked(state.image.images.select([ImagesBy::All]));
     let marker = r.query("marker").and_then(|id| find(ctx, state, &id).ok());
     let max = if r.query("limit").is_some_and(|l| !l.is_empty()) { PAGE_MAX } else { PAGE };
@@ -186,6 +204,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         let marker = r.query("marker").unwrap_or_default();
         return Err(Fault::bad_request(format!("No image found with ID {marker}")).into());
     };
+
     // (Links begin at the service's root, which clients put before them.)
     let from_root = |path: &str| path.strip_prefix(PREFIX).unwrap_or(path).to_owned();
     let mut body = Map::new();
@@ -194,6 +213,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     if let Some(last) = last {
         body.insert("next".into(), from_root(&r.next_page(&last)).into());
     }
+
     let query = r.query.split('&').filter(|pair| !pair.starts_with("marker=")).collect::<Vec<_>>().join("&");
     let query = if query.is_empty() { query } else { format!("?{query}") };
     body.insert("first".into(), format!("{}{query}", from_root(&r.path)).into());

@@ -41,16 +41,19 @@ fn begin_download(
             "The import method web-download is off: the operator allows no source.",
         ));
     }
+
     let uri = uri.ok_or_else(|| Fault::bad_request("The import method web-download needs a 'uri'."))?;
     let url = options
         .source(None, &uri)
         .map_err(|why| Fault::bad_request(format!("URI for web-download does not pass filtering: {why}.")))?;
     state.check_level(CloudLevel::V2, "web-download")?;
     data::admit(state, image, Status::Importing)?;
+
     if state.image.images.totals(ImagesBy::Importing(&image.owner)).count >= DOWNLOADS_MAX {
         let message = format!("This project has {DOWNLOADS_MAX} downloads that run or wait.");
         return Err(Fault::new(429, message).with("retry-after", "5"));
     }
+
     image.writer = Some(Writer::Download { uri: url.to_string() });
     (image.status, image.why, image.since) = (Status::Importing, None, ctx.now.into());
     Ok(uri)
@@ -63,6 +66,7 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
     if !body.stores.is_empty() {
         return Err(Fault::conflict("Multi backend is not supported at this site.").into());
     }
+
     let uri = match body.method.name {
         ImportMethod::Download => Some(begin_download(ctx, state, &mut image, body.method.uri)?),
         ImportMethod::Staged if image.status != Status::Uploading || image.writer.is_some() => {
@@ -76,6 +80,7 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
             None
         }
     };
+
     image.import = (state.level() >= CloudLevel::V2).then(|| Import {
         id: ctx.new_uuid(),
         ended: uri.is_none().then_some(now),
@@ -85,6 +90,7 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
         failure: None,
         created: now,
     });
+
     image.updated = now;
     state.image.images.put(image);
     Ok(Accepted::EMPTY)
@@ -99,6 +105,7 @@ pub fn tasks(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tasks>, Halt> {
             (Some(_), None) => (TaskStatus::Success, None),
             (Some(_), failure) => (TaskStatus::Failure, failure),
         };
+
         let name = if import.uri.is_some() { ImportMethod::Download } else { ImportMethod::Staged };
         let import_req = TaskRequest { method: TaskMethod { name, uri: import.uri } };
         Task {

@@ -38,6 +38,7 @@ pub fn check(state: &State, project: &str, resources: &[Resource]) -> Result<(),
     let Some((name, Usage { limit, usage })) = usages.find(|(_, of)| of.usage >= of.limit) else {
         return Ok(());
     };
+
     Err(Fault::new(
         413,
         format!("Project {project} has reached its limit of {limit} for {name}: it uses {usage}."),

@@ -15,17 +15,20 @@ fn visible_members<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Vec<&'
     let sees_all = is_admin(ctx) || is_owner(ctx, image);
     all.filter(|m| sees_all || ctx.caller().project() == Some(m.project.as_str())).collect()
 }
+
 fn shared(image: &Image) -> Result<(), Fault> {
     match image.visibility {
         Visibility::Shared => Ok(()),
         _ => Err(Fault::forbidden("Only shared images have members.")),
     }
 }
+
 fn lost(ctx: &Ctx<'_>) -> Fault {
     let member = ctx.param("member_id");
     let image = ctx.param("image_id");
     Fault::not_found(format!("{member} not found in the member list of the image {image}."))
 }
+
 fn find_member(ctx: &Ctx<'_>, state: &State, image: &Image) -> Result<Member, Fault> {
     let member = visible_members(ctx, state, image).into_iter().find(|m| m.project == ctx.param("member_id"));
     member.cloned().ok_or_else(|| lost(ctx))
@@ -38,11 +41,13 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all: Vec<Value> = visible_members(ctx, state, image).into_iter().map(Member::json).collect();
     Ok(Answer::json(200, &json!({"members": all, "schema": "/v2/schemas/members"})))
 }
+
 /// `GET /v2/images/{image_id}/members/{member_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let image = find(ctx, state, ctx.param("image_id"))?;
     Ok(Answer::json(200, &find_member(ctx, state, image)?.json()))
 }
+
 /// `POST /v2/images/{image_id}/members`.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let image = find_own(ctx, state, ctx.param("image_id"))?;
@@ -52,11 +57,13 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.image.members.get(&Member::key_of(&image.id, &project)).is_some() {
         return Err(Fault::conflict(format!("{project} is a member of image {} already.", image.id)).into());
     }
+
     if visible_members(ctx, state, &image).len() >= COUNT_MAX {
         return Err(
             Fault::new(413, "The limit has been exceeded on the number of allowed image members.").into()
         );
     }
+
     let now = ctx.now.into();
     let member =
         Member { image: image.id, project, status: MemberStatus::Pending, created: now, updated: now };
@@ -64,6 +71,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.image.members.put(member);
     Ok(answer)
 }
+
 /// `PUT /v2/images/{image_id}/members/{member_id}`: the member says whether it wants the image.
 pub fn answer(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let image = find(ctx, state, ctx.param("image_id"))?;
@@ -71,15 +79,18 @@ pub fn answer(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !is_admin(ctx) && ctx.caller().project() != Some(member.project.as_str()) {
         return Err(Fault::forbidden(format!("Not allowed to update members for image {}.", image.id)).into());
     }
+
     let body = Fields::whole(ctx.request)?;
     let status = MemberStatus::parse(Fields(&body).need_text("status", 1..=255)?);
     let wrong =
         || Fault::bad_request("Incorrect request: Status must be \"pending\", \"accepted\" or \"rejected\".");
     (member.status, member.updated) = (status.ok_or_else(wrong)?, ctx.now.into());
+
     let answer = Answer::json(200, &member.json());
     state.image.members.put(member);
     Ok(answer)
 }
+
 /// `DELETE /v2/images/{image_id}/members/{member_id}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let image = find_own(ctx, state, ctx.param("image_id"))?;

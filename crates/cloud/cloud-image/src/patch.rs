@@ -51,9 +51,11 @@ fn wrong(key: &str, value: &Value) -> Fault {
         "Provided object does not match schema 'image': {shown} is no value of '{key}'"
     ))
 }
+
 fn text<'v>(key: &str, value: &'v Value, max: usize) -> Result<&'v str, Fault> {
     value.as_str().filter(|t| t.chars().count() <= max).ok_or_else(|| wrong(key, value))
 }
+
 fn amount(key: &str, value: &Value) -> Result<u64, Fault> {
     if value.as_i64().is_some_and(|n| n < 0) {
         let message = format!("Invalid value '{value}' for parameter '{key}': Cannot be a negative value");
@@ -61,16 +63,19 @@ fn amount(key: &str, value: &Value) -> Result<u64, Fault> {
     }
     value.as_u64().filter(|n| *n <= i32::MAX as u64).ok_or_else(|| wrong(key, value))
 }
+
 fn format(image: &Image, key: &str, value: &Value, known: &[&str]) -> Result<Option<String>, Fault> {
     if image.status != Status::Queued {
         return Err(Fault::forbidden(format!("Attribute {key} can be only replaced for a queued image.")));
     }
+
     match value {
         Value::Null => Ok(None),
         Value::String(f) if known.contains(&f.as_str()) => Ok(Some(f.clone())),
         other => Err(wrong(key, other)),
     }
 }
+
 fn too_many(what: &str) -> Fault {
     Fault::new(413, format!("The limit has been exceeded on the number of allowed image {what}."))
 }
@@ -80,6 +85,7 @@ pub fn set(ctx: &Ctx<'_>, image: &mut Image, key: &str, value: &Value) -> Result
     if READ_ONLY.contains(&key) {
         return Err(Fault::forbidden(format!("Attribute '{key}' is read-only.")));
     }
+
     match key {
         "name" => {
             image.name = if value.is_null() { None } else { Some(text(key, value, TEXT_MAX)?.to_owned()) }
@@ -124,11 +130,13 @@ pub fn set(ctx: &Ctx<'_>, image: &mut Image, key: &str, value: &Value) -> Result
             if key.is_empty() || key.chars().count() > TEXT_MAX {
                 return Err(Fault::bad_request("A property's name has 1 to 255 characters."));
             }
+
             // (Clients unset some of the known ones by null.)
             if value.is_null() {
                 image.properties.shift_remove(key);
                 return Ok(());
             }
+
             let value = text(key, value, VALUE_MAX)?;
             image.properties.insert(key.to_owned(), value.into());
             if image.properties.len() > COUNT_MAX {
@@ -136,6 +144,7 @@ pub fn set(ctx: &Ctx<'_>, image: &mut Image, key: &str, value: &Value) -> Result
             }
         }
     }
+
     Ok(())
 }
 
@@ -152,10 +161,12 @@ fn operation(item: &Value) -> Result<(&str, String, &Value), Fault> {
             (op, item.get(op))
         }
     };
+
     let path = path.and_then(Value::as_str).ok_or_else(malformed)?;
     let key = path
         .strip_prefix('/')
         .ok_or_else(|| Fault::bad_request(format!("Pointer `{path}` does not start with \"/\".")))?;
+
     // Only the hidden `locations` is changed by parts. For any other the whole value would be replaced.
     let (key, part) = key.split_once('/').map_or((key, None), |(key, part)| (key, Some(part)));
     let is_escaped = key.split('~').skip(1).all(|rest| rest.starts_with(['0', '1']));
@@ -165,6 +176,7 @@ fn operation(item: &Value) -> Result<(&str, String, &Value), Fault> {
     if matches!(op, "add" | "replace") && !item.contains_key("value") {
         return Err(Fault::bad_request(format!("Operation \"{op}\" requires a member named \"value\".")));
     }
+
     Ok((op, key.replace("~1", "/").replace("~0", "~"), item.get("value").unwrap_or(NULL)))
 }
 
@@ -172,15 +184,18 @@ fn operation(item: &Value) -> Result<(&str, String, &Value), Fault> {
 pub fn patch(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     const KINDS: &str =
         "application/openstack-images-v2.0-json-patch, application/openstack-images-v2.1-json-patch";
+
     let kind = ctx.request.header("content-type").unwrap_or_default();
     if kind.is_empty() || !KINDS.split(", ").any(|k| kind.starts_with(k)) {
         let message = format!("The request media type {kind} is not supported by this server.");
         return Err(Fault::new(415, message).with("accept-patch", KINDS).into());
     }
+
     let mut image = find_own(ctx, state, ctx.param("image_id"))?;
     let Ok(Value::Array(changes)) = serde_json::from_slice(&ctx.request.body) else {
         return Err(Fault::bad_request("Request body must be a JSON array of operation objects.").into());
     };
+
     for change in &changes {
         let (op, key, value) = operation(change)?;
         let is_own = OWN.contains(&key.as_str()) || READ_ONLY.contains(&key.as_str());
@@ -196,6 +211,7 @@ pub fn patch(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             _ => return Err(Fault::bad_request(format!("Operation \"{op}\" is not known.")).into()),
         }
     }
+
     image.updated = ctx.now.into();
     let answer = Answer::json(200, &json(ctx, state, &image));
     state.image.images.put(image);
@@ -208,6 +224,7 @@ fn tagged(ctx: &Ctx<'_>, state: &State) -> Result<Image, Fault> {
         |f: Fault| if f.status == 404 { Fault::not_found(format!("Image {id} not found.")) } else { f };
     find_own(ctx, state, id).map_err(lost)
 }
+
 /// `PUT /v2/images/{image_id}/tags/{tag}`.
 pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut image = tagged(ctx, state)?;
@@ -215,20 +232,24 @@ pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if tag.chars().count() > TEXT_MAX {
         return Err(Fault::bad_request("A tag has 255 characters at most.").into());
     }
+
     image.tags.insert(tag.to_owned());
     if image.tags.len() > COUNT_MAX {
         return Err(too_many("tags").into());
     }
+
     image.updated = ctx.now.into();
     state.image.images.put(image);
     Ok(Answer::empty(204))
 }
+
 /// `DELETE /v2/images/{image_id}/tags/{tag}`.
 pub fn remove_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut image = tagged(ctx, state)?;
     if !image.tags.remove(ctx.param("tag")) {
         return Err(Fault::not_found("The resource could not be found.").into());
     }
+
     image.updated = ctx.now.into();
     state.image.images.put(image);
     Ok(Answer::empty(204))

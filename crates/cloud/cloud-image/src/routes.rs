@@ -14,6 +14,7 @@ use http_core::{Fault, Route};
 fn none(_: &Ctx<'_>, _: &State) -> Target {
     Target::default()
 }
+
 const READ_METADEFS: May = Rule("get_metadefs", none);
 const EDIT_METADEFS: May = Rule("modify_metadefs", none);
 
@@ -37,9 +38,11 @@ pub const ABSENT: &[Absent] = &[
 const fn with_body(route: Route<Entry>, signatures: fn(u16) -> Vec<Signature>) -> Route<Entry> {
     Route { entry: Entry { signatures, ..route.entry }, ..route }
 }
+
 fn file(_: u16) -> Vec<Signature> {
     vec![Signature { request: Some(Content::bytes()), ..Signature::default() }]
 }
+
 fn json_patch(_: u16) -> Vec<Signature> {
     let schema = serde_json::json!({"type": "array", "items": {"type": "object"}});
     let request = Content { media_type: "application/openstack-images-v2.1-json-patch", schema };
@@ -134,6 +137,7 @@ mod tests {
         };
         let named: BTreeSet<&str> = ROUTES.iter().filter_map(|r| may(r).ok()).collect();
         assert_eq!(RULES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>(), named);
+
         let open: Vec<&str> = ROUTES.iter().filter_map(|r| may(r).err()).collect();
         assert_eq!(open, ["/", "/versions", "/v2/uploads", "/{anything}"]);
     }

@@ -23,6 +23,7 @@ fn image_properties() -> Map<String, Value> {
         true => json!({"pattern": UUID, "is_base": false}),
         false => json!({"is_base": false}),
     };
+
     let statuses = [
         "queued",
         "saving",
@@ -34,6 +35,7 @@ fn image_properties() -> Map<String, Value> {
         "pending_delete",
         "deactivated",
     ];
+
     let disks =
         json!([null, "ami", "ari", "aki", "vhd", "vhdx", "vmdk", "raw", "qcow2", "vdi", "iso", "ploop"]);
     let containers = json!([null, "ami", "ari", "aki", "bare", "ovf", "ova", "docker", "compressed"]);
@@ -46,6 +48,7 @@ fn image_properties() -> Map<String, Value> {
             "os_hash_value": {"type": "string", "maxLength": 128},
         },
     });
+
     let location = json!({
         "type": "object", "required": ["url", "metadata"],
         "properties": {
@@ -53,6 +56,7 @@ fn image_properties() -> Map<String, Value> {
             "validation_data": validation,
         },
     });
+
     let all = [
         ("id", &text, "The image's id.", json!({"pattern": UUID})),
         ("name", &maybe, "A name for people.", json!({"maxLength": 255})),
@@ -94,6 +98,7 @@ fn image_properties() -> Map<String, Value> {
             json!({"enum": ["on_image_deletion", "do_not_delete"], "is_base": false}),
         ),
     ];
+
     let property = |(name, kind, description, more): (&str, &Value, &str, Value)| {
         let mut p = Map::new();
         p.insert("type".into(), kind.clone());
@@ -113,6 +118,7 @@ fn image() -> Value {
         ],
     })
 }
+
 fn member() -> Value {
     let text = |description: &str| json!({"type": "string", "description": description});
     json!({"name": "member", "properties": {

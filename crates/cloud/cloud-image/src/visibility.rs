@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 pub fn is_admin(ctx: &Ctx<'_>) -> bool {
     ctx.caller().has("admin")
 }
+
 pub fn is_owner(ctx: &Ctx<'_>, image: &Image) -> bool {
     ctx.caller().project() == Some(image.owner.as_str())
 }
+
 pub fn membership<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Option<&'s Member> {
     let project = ctx.caller().project()?;
     state.image.members.get(&Member::key_of(&image.id, project))
@@ -28,6 +30,7 @@ pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Image, 
     let image = state.image.images.get(id).filter(sees);
     image.ok_or_else(|| Fault::not_found(format!("No image found with ID {id}")))
 }
+
 /// An image that the caller may change.
 pub fn find_own(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Fault> {
     let image = find(ctx, state, id)?;
@@ -40,10 +43,12 @@ pub fn find_own(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Fault> 
 /// An image as clients see it.
 pub fn json(ctx: &Ctx<'_>, state: &State, image: &Image) -> Value {
     let path = format!("/v2/images/{}", image.id);
+
     // (A staged file is not shown before its import, but for its size.)
     let content = image.content.as_ref();
     let known = content.filter(|_| image.has_file());
     let md5 = known.map(|c| &c.checksum).filter(|sum| !sum.is_empty());
+
     let sha512 = known.map(|c| &c.sha512).filter(|sum| !sum.is_empty());
     let mut all = image.properties.clone();
     let own = json!({
@@ -55,23 +60,28 @@ pub fn json(ctx: &Ctx<'_>, state: &State, image: &Image) -> Value {
         "os_hash_algo": sha512.map(|_| "sha512"), "os_hash_value": sha512,
         "id": image.id, "created_at": image.created.seconds(), "updated_at": image.updated.seconds(),
     });
+
     if let Value::Object(own) = own {
         all.extend(own);
     }
+
     let store = &state.storage().images;
     if let Some(why) = image.refusal() {
         all.insert("os_glance_format_mismatch".into(), why.into());
     }
+
     if image.status == Status::Queued && image.import.as_ref().is_some_and(|import| import.failure.is_some())
     {
         all.insert("os_glance_failed_import".into(), "rbd".into());
     }
+
     // Stock's services would clone the file by its URL.
     let has_url = known.is_some() && image.refusal().is_none() && store.show_direct_url;
     if let Some(ceph) = ctx.local.ceph.as_ref().filter(|_| has_url) {
         let url = format!("rbd://{}/{}/{}/snap", ceph.fsid, store.pool.name, image.id);
         all.insert("direct_url".into(), url.into());
     }
+
     all.insert("tags".into(), json!(image.tags));
     all.insert("self".into(), path.as_str().into());
     all.insert("file".into(), format!("{path}/file").into());

@@ -65,15 +65,18 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     | ImageJob::Empty { image: id }
     | ImageJob::Download { image: id, .. }
     | ImageJob::Delete { image: id }) = done;
+
     let now = Timestamp::from(now);
     let Some(mut image) = state.image.images.get(id).cloned() else { return };
     if desired_job(state, &image, now).as_ref() != Some(done) {
         return;
     }
+
     let volume = match &image.writer {
         Some(Writer::Copy { volume }) => volume.clone(),
         _ => String::new(),
     };
+
     match (done, outcome) {
         (ImageJob::Delete { .. }, JobOutcome::Done) => {
             state.image.members.remove_all(|m| m.image == image.id);
@@ -118,6 +121,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         }
         _ => return,
     }
+
     state.image.images.put(image);
 }
 

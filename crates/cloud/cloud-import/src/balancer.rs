@@ -164,15 +164,18 @@ fn part<T: Settings>(
     check_new(T::table(&import.state.balancer), &id)?;
     let mut fields = r.only(&format!("{COMMON} {names}"));
     fields.extend(more.as_object().cloned().unwrap_or_default());
+
     let call = Call::new(&cloud_balancer::SERVICE, Method::Post, &format!("/v2/lbaas/{path}"));
     let made: Value = match call.resource(key, fields.into()).change(import.ctx, import.state) {
         Ok(body) => body.field(key)?,
         Err(Halt::Fault(fault)) => return Err(fault),
         Err(_) => return refuse("The service of load balancers has not answered."),
     };
+
     let table = T::table_mut(&mut import.state.balancer);
     let row = need(table, "new record", made["id"].as_str().unwrap_or_default())?.clone();
     table.remove(&row.id);
+
     let created = r.created()?;
     table.put(Resource { id, created, updated: r.time("updated_at")?.unwrap_or(created), ..row });
     Ok(())
@@ -191,11 +194,13 @@ pub fn pool(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 pub fn listener(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     const FIELDS: &str = "protocol protocol_port connection_limit default_pool_id allowed_cidrs insert_headers \
         timeout_client_data timeout_member_connect timeout_member_data timeout_tcp_inspect";
+
     if r.str("protocol") == "TERMINATED_HTTPS" {
         return refuse(
             "No balancer here ends TLS. End it at the members, behind a listener of the protocol HTTPS.",
         );
     }
+
     part::<Listener>(
         import,
         r,

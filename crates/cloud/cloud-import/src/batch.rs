@@ -129,6 +129,7 @@ pub fn dry_run(
     if query.first {
         *held = Some((id.to_owned(), state.clone()));
     }
+
     let lost = || Fault::conflict("Another dry run has begun, or the cloud has a new leader. Run it again.");
     let (_, copy) = held.as_mut().filter(|(own, _)| own == id).ok_or_else(lost)?;
     store(ctx, copy, batch)

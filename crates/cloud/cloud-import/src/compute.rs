@@ -83,6 +83,7 @@ pub fn key_pair(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let all = &mut import.state.compute;
     let name = r.text("name");
     check_new(&all.keys, &KeyPair::key_of(&user, &name))?;
+
     let kind = r.text("type");
     let public = r.text("public_key");
     let fingerprint = r.text("fingerprint");
@@ -111,6 +112,7 @@ pub fn aggregate(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if all.aggregates.iter().any(|own| own.name == name) {
         return refuse("This cloud has one with its name. Rename one of them.");
     }
+
     let (hosts, absent): (Vec<_>, Vec<_>) =
         r.texts("hosts").into_iter().partition(|host| all.hosts.get(host).is_some());
     let row = Aggregate {
@@ -123,12 +125,14 @@ pub fn aggregate(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         updated: r.time("updated_at")?,
     };
     all.aggregates.put(row);
+
     if !absent.is_empty() {
         import.note(format!(
             "This cloud lacks its hosts {}. Add hosts to it before the handover.",
             absent.join(", ")
         ));
     }
+
     Ok(())
 }
 
@@ -143,6 +147,7 @@ pub fn server_group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault>
         user: r.text("user_id"),
         created: r.created()?,
     };
+
     check_new(&import.state.compute.groups, &row.id)?;
     import.state.compute.groups.put(row);
     Ok(())
@@ -163,6 +168,7 @@ fn disks(state: &State, r: Record<'_>, id: &str, size: &Size) -> Result<Vec<Disk
         plug: Plug::There,
         grown: None,
     };
+
     let root = target(r.nonempty("OS-EXT-SRV-ATTR:root_device_name").as_deref().unwrap_or("vda"));
     let mut volumes = r.each("os-extended-volumes:volumes_attached", |v| {
         let volume = need(&state.volume.volumes, "volume", v.str("id"))?.id.clone();
@@ -174,9 +180,11 @@ fn disks(state: &State, r: Record<'_>, id: &str, size: &Size) -> Result<Vec<Disk
         let source = Source::Volume { volume: volume.clone(), attachment: a.id.clone(), dies };
         Ok(disk(&volume, target(a.device.as_deref().unwrap_or_default()), source))
     })?;
+
     volumes.sort_by_key(|d| (d.target != root, d.target.len(), d.target.clone()));
     let mut images = r.texts("rbd");
     images.sort();
+
     let named = |ends: &[&str]| {
         let has_end = |name: &&String| {
             let end = name.strip_prefix(id).and_then(|rest| rest.strip_prefix("_disk"));
@@ -185,17 +193,20 @@ fn disks(state: &State, r: Record<'_>, id: &str, size: &Size) -> Result<Vec<Disk
         let own = |name: &String| disk(name, String::new(), Source::Own(name.clone()));
         images.iter().filter(has_end).map(own).collect::<Vec<_>>()
     };
+
     let mut all = match volumes.first() {
         Some(first) if first.target == root => vec![volumes.remove(0)],
         _ => named(&[""]).into_iter().map(|own| Disk { target: root.clone(), ..own }).collect(),
     };
     let ephemeral = named(&[".local", ".eph"]);
     let swap = named(&[".swap"]);
+
     if all.is_empty() || size.ephemeral_gib > 0 && ephemeral.is_empty() && volumes.is_empty() {
         return refuse(
             "The pool of disks lacks its disks. Take a snapshot of it, and make a new server of that.",
         );
     }
+
     all.extend(ephemeral.into_iter().chain(swap).chain(volumes).chain(named(&[".config"])));
     Ok(all)
 }
@@ -206,15 +217,18 @@ fn nics(state: &mut State, r: Record<'_>, s: &Server) -> Result<Vec<Nic>, Fault>
     let addresses = networks.flat_map(|(_, addresses)| addresses.as_array().into_iter().flatten());
     let macs = addresses.filter_map(|address| address["OS-EXT-IPS-MAC:mac_addr"].as_str());
     let macs: Vec<&str> = macs.filter(|mac| !mac.is_empty()).collect();
+
     let ports =
         state.network.ports.by(PortsBy::Device(&s.id)).filter(|port| port.owner.starts_with("compute:"));
     let mut ports: Vec<Port> = ports.cloned().collect();
     if let Some(mac) = macs.iter().find(|mac| ports.iter().all(|port| !port.mac.eq_ignore_ascii_case(mac))) {
         return refuse(format!("Its port with the address {mac:.17} has not come."));
     }
+
     let position =
         |port: &Port| macs.iter().position(|mac| port.mac.eq_ignore_ascii_case(mac)).unwrap_or(usize::MAX);
     ports.sort_by_key(|port| (position(port), port.meta.created));
+
     let nic = |port: Port| {
         let nic = Nic { port: port.id.clone(), tag: None, plug: Plug::There };
         // No API tells which ports Nova has made. Those have no name, and are no older than their server.
@@ -233,6 +247,7 @@ fn image_properties(import: &mut Import<'_>, r: Record<'_>, root: &Disk) -> Prop
     if image.at("properties").present().is_some() {
         return image.pairs("properties");
     }
+
     if let Some(volume) = root.volume().and_then(|id| state.volume.volumes.get(id)) {
         return volume.image_metadata.clone();
     }
@@ -240,6 +255,7 @@ fn image_properties(import: &mut Import<'_>, r: Record<'_>, root: &Disk) -> Prop
         import.note("Its image is gone, so it gets the default hardware: BIOS, and virtio disks and cards.");
         return Properties::new();
     };
+
     image
         .properties
         .iter()
@@ -304,6 +320,7 @@ pub fn check_same_volumes(state: &State, r: Record<'_>) -> Result<(), Fault> {
     if attached == at_source {
         return Ok(());
     }
+
     refuse(format!(
         "The server {} has come with its id, and has other volumes. If this is a copy, give it an id of its own.",
         server.name
@@ -314,6 +331,7 @@ fn check_status(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if let Some(task) = r.nonempty("OS-EXT-STS:task_state") {
         return refuse(format!("It is {task:.40}. Let that end, or reset its state."));
     }
+
     match r.str("status") {
         "ACTIVE" | "SHUTOFF" => {}
         status @ ("PAUSED" | "SUSPENDED" | "ERROR" | "SHELVED") => {
@@ -325,6 +343,7 @@ fn check_status(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         "RESCUE" => return refuse("It runs on a rescue disk. Unrescue it."),
         other => return refuse(format!("It is {other:.30}. Let that end, or delete it.")),
     }
+
     Ok(())
 }
 
@@ -334,9 +353,11 @@ pub fn server(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let id = r.uuid("id")?;
     let size = size(r.at("flavor"), "original_name", "ephemeral")?;
     check_new(&import.state.compute.servers, &id)?;
+
     let disks = disks(import.state, r, &id, &size)?;
     let mut image = image_properties(import, r, &disks[0]);
     fit_machine_type(import, &mut image);
+
     let state = &mut *import.state;
     let created = r.time("created")?.unwrap_or_default();
     let key = r
@@ -345,6 +366,7 @@ pub fn server(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let key =
         key.map(|key| Key { name: key.name.clone(), kind: key.kind.clone(), public: key.public.clone() });
     let lacks_key = key.is_none() && r.nonempty("key_name").is_some();
+
     let domain = r.str("OS-EXT-SRV-ATTR:instance_name").strip_prefix("instance-");
     let mut s = Server {
         number: number(
@@ -396,10 +418,12 @@ pub fn server(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         id,
     };
     s.nics = nics(state, r, &s)?;
+
     let lacks_group = s.group.is_none() && r.nonempty("server_group").is_some();
     for (volume, bus) in r.pairs("drives") {
         s.hardware.drives.insert(volume, Drive { bus: Bus::parse(&bus), ..Drive::default() });
     }
+
     let has_tpm = cloud_compute::adopt::insert(state, s, &image)
         .or_else(|fault| refuse(format!("{} Change that at the source.", fault.message)))?;
     let notes = [

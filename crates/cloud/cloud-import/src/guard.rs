@@ -37,6 +37,7 @@ pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
     if imported.is_empty() {
         return Ok(());
     }
+
     let note = |kind: Kind, id: &str| imported.get(&Imported::key_of(kind.as_str(), id));
     let has = |kind, id: &str| note(kind, id).is_some();
     let volume = |id: &str, old: Option<&Volume>, new: Option<&Volume>| {
@@ -48,9 +49,11 @@ pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
         };
         has(Kind::Volume, id) && old.is_some_and(harms)
     };
+
     let snapshot = |id: &str, _: Option<&Snapshot>, new: Option<&Snapshot>| {
         has(Kind::Snapshot, id) && new.is_none_or(|new| new.is_busy && new.status == CopyStatus::Deleting)
     };
+
     // An incremental backup writes into the image of its parent.
     let backup = |id: &str, old: Option<&Backup>, new: Option<&Backup>| match has(Kind::Backup, id) {
         true => new.is_none_or(|new| new.is_busy && new.status == CopyStatus::Deleting),
@@ -58,9 +61,11 @@ pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
             old.is_none() && new.and_then(|new| new.parent.as_deref()).is_some_and(|id| has(Kind::Backup, id))
         }
     };
+
     let image = |id: &str, _: Option<&Image>, new: Option<&Image>| {
         has(Kind::Image, id) && new.is_none_or(|new| new.status == image::Status::Deleted)
     };
+
     let server = |id: &str, old: Option<&Server>, new: Option<&Server>| {
         let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) else { return false };
         let takes_volume = |source: &Source| matches!(source, Source::Volume { volume, dies: true, .. } if has(Kind::Volume, volume));
@@ -80,9 +85,11 @@ pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
             }
         }
     };
+
     let moves = blamed([&before.volume.moves, &after.volume.moves], |id, _, new| {
         new.is_some() && has(Kind::Volume, id)
     });
+
     // A swap ends by discarding its target's image.
     let swaps = after.volume.swaps.changed_keys().filter_map(|key| after.volume.swaps.get(key));
     let target = swaps.map(|swap| swap.new_volume.as_str()).find(|id| has(Kind::Volume, id));
@@ -93,6 +100,7 @@ pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
         ("Image", blamed([&before.image.images, &after.image.images], image)),
         ("Server", blamed([&before.compute.servers, &after.compute.servers], server)),
     ];
+
     let Some((what, id)) = found.into_iter().find_map(|(what, id)| Some((what, id?))) else { return Ok(()) };
     Err(Fault::conflict(format!(
         "{what} {id} has data that the cloud from which it was imported may still need. This must wait until an \

@@ -68,6 +68,7 @@ fn tunnels<'s>(state: &'s State, device: &str) -> Vec<&'s str> {
         networks.push(port.network.as_str());
         networks.extend(all.ports.by(PortsBy::Parent(&port.id)).map(|subport| subport.network.as_str()));
     }
+
     networks.retain(|id| all.networks.get(id).is_some_and(|network| network.wire.physical().is_none()));
     networks
 }
@@ -88,6 +89,7 @@ fn connected(state: &State, mut next: Vec<String>) -> BTreeSet<String> {
             }
         }
     }
+
     devices
 }
 
@@ -128,6 +130,7 @@ fn turn(ctx: &Ctx<'_>, state: &mut State, ids: Vec<String>, is_waiting: bool) ->
         let Some((kind, note)) = note(state, &id).filter(|(_, note)| note.is_waiting != is_waiting) else {
             continue;
         };
+
         let mut next = state.clone();
         let note = Imported { is_waiting, ..note.clone() };
         let done = match (kind, is_waiting) {
@@ -138,6 +141,7 @@ fn turn(ctx: &Ctx<'_>, state: &mut State, ids: Vec<String>, is_waiting: bool) ->
                 Ok(())
             }
         };
+
         match done {
             Ok(()) => {
                 next.compute.imported.put(note);
@@ -148,6 +152,7 @@ fn turn(ctx: &Ctx<'_>, state: &mut State, ids: Vec<String>, is_waiting: bool) ->
             }
         }
     }
+
     cloud_network::schedule(state);
     outcome
 }
@@ -217,11 +222,13 @@ pub fn commit(_: &Ctx<'_>, state: &mut State, body: Commit) -> Result<Success<Co
             Fault::conflict(format!("The {} {name} ({id}) is not handed over.", kind.as_str())).into()
         );
     }
+
     state.network.withheld.remove_all(|_| true);
     cloud_network::schedule(state);
     let imported = &mut state.compute.imported;
     for key in imported.iter().take(COMMIT_MAX).map(Row::key).collect::<Vec<_>>() {
         imported.remove(&key);
     }
+
     Ok(Success::new(Committed { left: imported.len() as u64 }))
 }

@@ -40,6 +40,7 @@ fn change_id(all: &mut Tables, old: &str, new: &str) {
         }
         is_old
     };
+
     let swap_some = |id: &mut Option<String>| id.as_mut().is_some_and(swap);
     rewrite(&mut all.assignments, |a| {
         let (Actor::User(actor) | Actor::Group(actor)) = &mut a.actor;
@@ -49,11 +50,13 @@ fn change_id(all: &mut Tables, old: &str, new: &str) {
         };
         is_there | swap(actor) | swap(&mut a.role)
     });
+
     rewrite(&mut all.implied, |i| swap(&mut i.prior) | swap(&mut i.implied));
     rewrite(&mut all.members, |m| swap(&mut m.user));
     rewrite(&mut all.credentials, |c| {
         swap(&mut c.user) | swap(&mut c.project) | c.roles.iter_mut().any(swap)
     });
+
     rewrite(&mut all.access_rules, |r| swap(&mut r.user));
     rewrite(&mut all.user_credentials, |c| swap(&mut c.user) | swap_some(&mut c.project));
     rewrite(&mut all.users, |u| swap_some(&mut u.default_project));
@@ -71,6 +74,7 @@ pub fn region(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if all.regions.get(&id).is_some() {
         return Ok(());
     }
+
     let own = all.endpoints.iter().next().and_then(|endpoint| endpoint.region.clone());
     for endpoint in all.endpoints.iter().filter(|e| e.region == own).cloned().collect::<Vec<_>>() {
         let copy = uuid_of(&mac(id.as_bytes(), &[endpoint.id.as_bytes()])).replace('-', "");
@@ -111,18 +115,22 @@ pub fn domain(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             let note = format!("It is called {} here, and logins must say so.", own.name);
             import.note(note);
         }
+
         // `loligo import` sends it enabled, and its users and projects disabled. Release 0.4's does not.
         if !row.enabled {
             return refuse(
                 "It is disabled, and here it has the administrator. Disable its users one by one.",
             );
         }
+
         return Ok(());
     }
+
     check_new(&all.projects, &row.id)?;
     if all.projects.by(ProjectsBy::Name(None, &row.name)).next().is_some() {
         return refuse(NAME_TAKEN);
     }
+
     all.projects.put(row);
     Ok(())
 }
@@ -148,6 +156,7 @@ pub fn project(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     check_new(&all.projects, &row.id)?;
     need(&all.projects, "domain", r.str("domain_id"))?;
     need(&all.projects, "parent", r.str("parent_id"))?;
+
     let own =
         all.projects.by(ProjectsBy::Name(row.domain.as_deref(), &row.name)).next().map(|p| p.id.clone());
     match own {
@@ -171,6 +180,7 @@ pub fn project(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             row.enabled = true;
         }
     }
+
     import.state.identity.projects.put(row);
     Ok(())
 }
@@ -187,6 +197,7 @@ pub fn role(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     };
     check_new(&all.roles, &row.id)?;
     row.domain.as_deref().map(|id| need(&all.projects, "domain", id)).transpose()?;
+
     let own = all.roles.by(RolesBy::Name(row.domain.as_deref(), &row.name)).next().map(|own| own.id.clone());
     if let Some(own) = own {
         all.roles.remove(&own);
@@ -274,10 +285,12 @@ pub fn group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         description: r.text("description"),
         extra: r.without("id name domain_id description links"),
     };
+
     check_new(&all.groups, &row.id)?;
     if all.groups.by(GroupsBy::Name(&row.domain, &row.name)).next().is_some() {
         return refuse(NAME_TAKEN);
     }
+
     all.groups.put(row);
     Ok(())
 }
@@ -300,12 +313,14 @@ pub fn assignment(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         Some(group) => Actor::Group(need(&all.groups, "group", group.str("id"))?.id.clone()),
         None => Actor::User(user_of(all, r.at("user"), "id")?),
     };
+
     let within = |what| need(&all.projects, what, scope.at(what).str("id")).map(|found| found.id.clone());
     let target = match ["system", "domain"].map(|key| scope.at(key).present()) {
         [Some(_), _] => AssignmentTarget::System,
         [_, Some(_)] => AssignmentTarget::Domain(within("domain")?),
         _ => AssignmentTarget::Project(within("project")?),
     };
+
     let role = need(&all.roles, "role", r.at("role").str("id"))?.id.clone();
     let inherited = scope.nonempty("OS-INHERIT:inherited_to").is_some();
     all.assignments.put(Assignment { actor, target, role, inherited });

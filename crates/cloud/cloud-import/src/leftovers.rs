@@ -198,6 +198,7 @@ fn is_harmless(kind: Kind, path: &str, value: &Value) -> bool {
         Value::Bool(flag) => usual.parse() == Ok(*flag),
         _ => false,
     };
+
     let groups = harmless(kind).iter().chain(HARMLESS_EVERYWHERE);
     groups.flat_map(|group| group.split_whitespace()).any(|entry| match entry.split_once('=') {
         Some((name, usual)) => name == path && has_value(usual),

@@ -202,6 +202,7 @@ impl<'a> Record<'a> {
             }
             all.insert(name, limit);
         }
+
         all
     }
 

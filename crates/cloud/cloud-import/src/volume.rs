@@ -16,6 +16,7 @@ pub fn quota(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         matches!(name.split('_').next(), Some("volumes" | "snapshots" | "gigabytes"))
             || matches!(name, "backups" | "backup_gigabytes" | "per_volume_gigabytes" | "groups")
     };
+
     let project = r.nonempty("project_id").unwrap_or_else(|| "class/default".to_owned());
     import.state.volume.quotas.put(Quota { project, limits: r.limits(is_counted) });
     Ok(())
@@ -33,6 +34,7 @@ pub fn volume_type(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
     if r.flag("encrypted", false) {
         return refuse("It encrypts with keys in Barbican. Make an encrypted type here.");
     }
+
     let all = &mut import.state.volume;
     let row = VolumeType {
         id: r.uuid("id")?,
@@ -46,6 +48,7 @@ pub fn volume_type(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
     };
     check_new(&all.types, &row.id)?;
     row.qos.as_deref().map(|id| need(&all.qos, "QoS specs", id)).transpose()?;
+
     let own = all.types.by(TypesBy::Name(&row.name)).next().map(|own| own.id.clone());
     if let Some(own) = own {
         let is_used = all.volumes.totals(VolumesBy::Type(&own)).count > 0
@@ -57,12 +60,14 @@ pub fn volume_type(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         }
         all.types.remove(&own);
     }
+
     let is_served = |name: &&String| all.storage().backends.values().any(|b| b.volume_backend_name == **name);
     let note = row.specs.get("volume_backend_name").filter(|name| !is_served(name)).map(|name| {
         format!(
             "No backend here has the volume_backend_name {name}, so no new volume gets this type. Add one."
         )
     });
+
     let default = (r.flag("is_default", false) && row.name != "__DEFAULT__")
         .then(|| "It was the default, which is __DEFAULT__ here. Give that its specs.".to_owned());
     all.types.put(row);
@@ -233,6 +238,7 @@ pub fn snapshot(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         created,
         updated: r.time("updated_at")?,
     };
+
     check_new(&all.snapshots, &row.id)?;
     all.save(row);
     Ok(())
@@ -247,11 +253,13 @@ pub fn backup(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if exported.nonempty("encryption_key_id").is_some() {
         return refuse("Its key is in Barbican. Restore it at the source.");
     }
+
     let Some(rbd) = r.at("rbd").present() else {
         return refuse(
             "The pool of backups has no snapshot of it. Restore it at the source, and back that up here.",
         );
     };
+
     let volume = r.uuid("volume_id")?;
     let base = rbd.text("image");
     let has_base = |id: &String| all.backups.get(id).is_some_and(|parent| parent.base == base);
@@ -278,6 +286,7 @@ pub fn backup(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         volume,
         base,
     };
+
     check_new(&all.backups, &row.id)?;
     all.save(row);
     note_zone(import, r);

@@ -20,6 +20,7 @@ pub fn versions(ctx: &Ctx<'_>, _: &State) -> Result<Success<api::Versions>, Halt
     let only = api::Version { id: "v2.0".to_owned(), status: "CURRENT".to_owned(), links: links(ctx, "") };
     Ok(Success::new(api::Versions { versions: vec![only] }))
 }
+
 /// `GET /v2.0/`.
 pub fn resources(ctx: &Ctx<'_>, _: &State) -> Result<Success<api::Collections>, Halt> {
     let one = |name: &str| {
@@ -193,10 +194,12 @@ fn shown_extension(&(alias, name, description): &(&str, &str, &str)) -> api::Ext
         [alias, name, description, "2026-12-22T10:00:00-00:00"].map(str::to_owned);
     api::Extension { name, alias, description, updated, links: Vec::new() }
 }
+
 /// `GET /v2.0/extensions`.
 pub fn extensions(ctx: &Ctx<'_>, _: &State) -> Listing<api::Extension> {
     lists::lenient(ctx, EXTENSIONS.iter().map(shown_extension))
 }
+
 /// `GET /v2.0/extensions/{alias}`.
 pub fn extension(ctx: &Ctx<'_>, _: &State) -> Shown<api::Extension> {
     let alias = ctx.param("alias");
@@ -229,15 +232,18 @@ fn shown_agent(h: &Host) -> api::Agent {
         },
     }
 }
+
 /// Neutron refuses nobody a list: it leaves out what the caller may not see.
 fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = api::Agent> + use<'s> {
     let hosts = crate::policy::allows(ctx, "get_agent").then(|| state.network.hosts.iter());
     hosts.into_iter().flatten().map(shown_agent)
 }
+
 /// `GET /v2.0/agents`: the hosts that carry networks.
 pub fn agents(ctx: &Ctx<'_>, state: &State) -> Listing<api::Agent> {
     lists::of_items(ctx, &[], visible_agents(ctx, state).map(Resource::json))
 }
+
 /// `GET /v2.0/agents/{id}`.
 pub fn agent(ctx: &Ctx<'_>, state: &State) -> Shown<api::Agent> {
     let id = ctx.param("id");
@@ -246,10 +252,12 @@ pub fn agent(ctx: &Ctx<'_>, state: &State) -> Shown<api::Agent> {
         found.ok_or_else(|| fault(404, "AgentNotFound", format!("Agent {id} could not be found.")))?;
     lists::show(ctx, found.json())
 }
+
 /// `GET /v2.0/availability_zones`.
 pub fn zones(_: &Ctx<'_>, _: &State) -> Result<Success<api::Zones>, Halt> {
     Ok(Success::new(api::Zones { availability_zones: Vec::new() }))
 }
+
 /// `GET /v2.0/service-providers`: a router is on one host.
 pub fn providers(ctx: &Ctx<'_>, _: &State) -> Listing<api::ServiceProvider> {
     let service_type = "L3_ROUTER_NAT".to_owned();

@@ -16,6 +16,7 @@ pub fn net(like: IpAddr, first: u128, length: u8) -> Option<IpNet> {
 pub fn bounds(net: &IpNet) -> (u128, u128) {
     (number(net.network()), number(net.broadcast()))
 }
+
 pub fn overlap(a: &IpNet, b: &IpNet) -> bool {
     a.contains(b) || b.contains(a)
 }
@@ -66,6 +67,7 @@ pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
         return None;
     }
     let mut at = u128::from(random) % total;
+
     // (Among one more than are taken, one is free.)
     let retired = all.retired_ports.totals(RetiredPortsBy::Subnet(&subnet.id)).count;
     let taken = (all.ports.totals(PortsBy::Subnet(&subnet.id)).count + retired) as u128;
@@ -78,14 +80,18 @@ pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
             }
             is_in_range
         })?;
+
         let a = address(range.start, number(range.start) + rest);
         if !is_taken(all, &subnet.network, a) {
             return Some(a);
         }
+
         at = (at + 1) % total;
     }
+
     None
 }
+
 pub fn is_taken(all: &Tables, network: &str, a: IpAddr) -> bool {
     all.ports.by(PortsBy::Ip(network, a)).next().is_some()
         || all.retired_ports.by(RetiredPortsBy::Ip(network, a)).next().is_some()
@@ -106,6 +112,7 @@ pub fn free_net(within: &[IpNet], length: u8, taken: &[IpNet]) -> Option<IpNet> 
             at = next + 1;
         }
     }
+
     None
 }
 
@@ -115,6 +122,7 @@ pub fn of_mac(prefix: &IpNet, mac: &str) -> IpAddr {
     for (n, part) in mac.split(':').take(6).enumerate() {
         bytes[if n < 3 { n } else { n + 2 }] = u8::from_str_radix(part, 16).unwrap_or_default();
     }
+
     (bytes[3], bytes[4]) = (0xff, 0xfe);
     bytes[0] ^= 2;
     let high = number(prefix.network()) >> 64 << 64;
@@ -128,6 +136,7 @@ mod tests {
     fn n(text: &str) -> IpNet {
         text.parse().unwrap()
     }
+
     fn shown(ranges: &[Range]) -> String {
         ranges.iter().map(|r| format!("{}-{}", r.start, r.end)).collect::<Vec<_>>().join(" ")
     }
@@ -145,6 +154,7 @@ mod tests {
         ] {
             assert_eq!(shown(&whole_range(&n(net), gateway.parse().ok())), ranges, "{net} {gateway}");
         }
+
         assert_eq!(first_gateway(&n("10.0.0.0/24")).to_string(), "10.0.0.1");
         assert_eq!(first_gateway(&n("fd91::/64")).to_string(), "fd91::");
     }
@@ -165,6 +175,7 @@ mod tests {
             taken.push(net);
             cut.push(net.to_string());
         }
+
         assert_eq!(cut, ["10.0.0.128/25", "10.0.1.0/25", "10.0.1.128/25", "10.9.0.0/25", "10.9.0.128/25"]);
         assert_eq!(free_net(&[n("::/0")], 0, &[]), Some(n("::/0")));
         assert_eq!(free_net(&[n("::/0")], 0, &[n("::/0")]), None);

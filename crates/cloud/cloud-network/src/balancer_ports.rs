@@ -49,10 +49,12 @@ pub fn create(
     if !visibility.owns(&network.project) && !visibility.shares(all, network) {
         return Err(Fault::forbidden(format!("The project may have no ports in network {}.", network.id)));
     }
+
     quotas::check(all, project, "port", 1)?;
     let mut port = ports::new(ctx, all, project, &subnet.network, PORT_OWNER, balancer);
     port.security = network.port_security;
     port.name = format!("octavia-lb-{balancer}");
+
     let ip_request = [IpRequest { subnet: Some(subnet.id.clone()), address }];
     ports::check_ip_requests(all, &visibility, &port, ip_request.iter())?;
     let to = IpOwner { network: &subnet.network, owner: PORT_OWNER, mac: &port.mac, has: &[] };
@@ -76,6 +78,7 @@ pub fn borrow(
     if !port.device.is_empty() || !port.owner.is_empty() || !port.host.is_empty() || port.trunk.is_some() {
         return Err(Fault::conflict(format!("Port {id} is in use.")));
     }
+
     if let Some(RetiredPort { balancer, .. }) = state.network.retired_ports.get(id) {
         return Err(Fault::conflict(format!(
             "Port {id} is in use until its host has removed balancer {balancer}."
@@ -84,6 +87,7 @@ pub fn borrow(
     if port.qos_policy.is_some() {
         return Err(Fault::absent("QoS on the ports of load balancers"));
     }
+
     (port.device, port.owner, port.up) = (balancer.to_owned(), PORT_OWNER.to_owned(), true);
     port.meta.touch(ctx.now);
     state.network.ports.put(port.clone());
@@ -96,6 +100,7 @@ fn retire(state: &mut State, id: &str, revision: u64) {
     if state.level() < CloudLevel::V4 || state.network.hosts.get(&port.host).is_none() {
         return;
     }
+
     let retired = RetiredPort {
         port: port.id.clone(),
         network: port.network.clone(),
@@ -132,5 +137,6 @@ pub(crate) fn check_change(state: &State, id: &str, new: Option<&Port>) -> Resul
     if state.network.ports.get(id).zip(new).is_some_and(is_same) {
         return Ok(());
     }
+
     Err(fault(409, "ServicePortInUse", format!("Port {id} belongs to load balancer {}.", balancer.id)))
 }

@@ -31,6 +31,7 @@ fn current(all: &Tables) -> Vec<DefaultRule> {
         let rule = GroupRule { remote: ingress.then(|| PARENT.to_owned()), ..blank };
         DefaultRule { rule, in_default: true, in_others: !ingress }
     };
+
     all.default_rules
         .get(DefaultRules::KEY)
         .map_or_else(|| BUILT_IN.map(built_in).into(), |row| row.rules.clone())
@@ -98,6 +99,7 @@ pub fn create(
         if rule.remote.as_deref().is_some_and(|remote| remote != PARENT) {
             return Err(invalid(format!("the remote_group_id of a default rule can only be {PARENT}")));
         }
+
         let meets = |d: &&DefaultRule| d.in_default && in_default || d.in_others && in_others;
         if let Some(other) = rules.iter().filter(meets).find(|d| rule_match::is_duplicate(&d.rule, &rule)) {
             let message =
@@ -107,11 +109,13 @@ pub fn create(
         if rules.len() >= RULES_MAX {
             return Err(fault(409, "OverQuota", format!("There can be at most {RULES_MAX} default rules.")));
         }
+
         let rule = DefaultRule { rule, in_default, in_others };
         let rendered = json(&rule);
         rules.push(rule);
         Ok(rendered)
     })?;
+
     state.network.default_rules.put(DefaultRules { rules });
     Ok(made)
 }

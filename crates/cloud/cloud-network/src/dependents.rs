@@ -62,6 +62,7 @@ pub fn check_router(before: &Tables, after: &Tables, id: &str) -> Result<(), Fau
             run(after)?;
         }
     }
+
     Ok(())
 }
 
@@ -84,6 +85,7 @@ fn check_subnets(all: &Tables, router: &Router) -> Result<(), Fault> {
             return Err(bad_of("router", message));
         }
     }
+
     Ok(())
 }
 
@@ -95,6 +97,7 @@ pub fn check_extra_routes(all: &Tables, r: &Router, routes: &[StaticRoute]) -> R
     if routes.len() > ROUTES_MAX {
         return Err(fault(400, "RoutesExhausted", format!("A router has at most {ROUTES_MAX} routes.")));
     }
+
     let own: Vec<&Port> = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).collect();
     let subnets = connected_subnets(all, r);
     for route in routes {
@@ -109,6 +112,7 @@ pub fn check_extra_routes(all: &Tables, r: &Router, routes: &[StaticRoute]) -> R
             format!("Invalid format for routes: {} via {}, {why}", route.destination, route.nexthop);
         return Err(fault(400, "InvalidRoutes", message));
     }
+
     Ok(())
 }
 

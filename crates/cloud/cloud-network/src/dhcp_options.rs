@@ -34,6 +34,7 @@ pub fn merge(options: &mut Vec<DhcpOption>, changes: Vec<api::ExtraDhcpOption>) 
             Some(6) => true,
             Some(other) => return Err(input::reason(NAME, format!("ip_version {other} is not in [4, 6]"))),
         };
+
         let code = |name: &str, value: &str| encode(name, value, is_v6).map(|option| option.code);
         let replaced = code(&new.opt_name, new.opt_value.as_deref().unwrap_or_default());
         let replaced = replaced.map_err(|why| input::reason(NAME, why))?;
@@ -41,11 +42,13 @@ pub fn merge(options: &mut Vec<DhcpOption>, changes: Vec<api::ExtraDhcpOption>) 
         options.retain(|old| old.is_v6 != is_v6 || code(&old.name, "") != Ok(replaced));
         options.extend(new.opt_value.map(|value| DhcpOption { name: new.opt_name, value, is_v6 }));
     }
+
     let all = encoded(options);
     let size =
         |is_v6| all.iter().filter(|o| o.is_v6 == is_v6).map(|o| HEADER_BYTES + o.data.len()).sum::<usize>();
     if size(false).max(size(true)) > BYTES_MAX {
         return Err(input::reason(NAME, format!("the options take more than {BYTES_MAX} bytes of a packet")));
     }
+
     Ok(())
 }

@@ -23,6 +23,7 @@ pub fn parse_domain(text: &str) -> Result<String, Fault> {
     if text.is_empty() || is_domain && text.len() <= DOMAIN_MAX {
         return Ok(text);
     }
+
     let message = format!("'{text}' is not a domain of at most {DOMAIN_MAX} characters that ends with a dot");
     Err(reason("dns_domain", message))
 }
@@ -43,17 +44,20 @@ pub fn set_name(all: &Tables, p: &mut Port, text: &str) -> Result<(), Fault> {
         p.dns_name = name;
         return Ok(());
     }
+
     let domain = format!(".{}.", all.networks.get(&p.network).map_or(DEFAULT_DOMAIN, domain));
     let label = name.strip_suffix(&domain).unwrap_or(&name);
     if !is_label(label) {
         let message = format!("'{text}' is not a host name of one label, alone or followed by '{domain}'");
         return Err(reason("dns_name", message));
     }
+
     // In a shared network, one project must not draw the traffic of another's name.
     if all.ports.by(PortsBy::Hostname(&p.network, label)).any(|other| other.project != p.project) {
         let message = format!("Another project has the name {label} in network {}.", p.network);
         return Err(fault(409, "DuplicateRecordSet", message));
     }
+
     p.dns_name = name;
     Ok(())
 }

@@ -13,11 +13,13 @@ pub fn set_faults(state: &mut State, host: &str, faults: &BTreeMap<String, Strin
     if state.level() < HostFault::SINCE {
         return;
     }
+
     let all = &mut state.network;
     let old = all.faults.starting(&format!("{host}/"));
     for key in old.filter(|f| !faults.contains_key(&f.id)).map(Row::key).collect::<Vec<_>>() {
         all.faults.remove(&key);
     }
+
     for (id, reason) in faults {
         let placed = all.ports.get(id).map(|p| &p.host).or(all.routers.get(id).map(|r| &r.host));
         let reason = reason.chars().take(REASON_MAX).collect();

@@ -126,6 +126,7 @@ impl Filters {
                 }
                 return Err(bad(format!("['{key}'] is invalid attribute for filtering")));
             }
+
             let (filters, key, text) = match (key.as_str(), text.split_once('=')) {
                 ("fixed_ips", Some((key @ ("ip_address" | "ip_address_substr" | "subnet_id"), text))) => {
                     (&mut all.fixed_ips, key, text)
@@ -137,6 +138,7 @@ impl Filters {
             };
             filters.entry(key.to_owned()).or_default().push(FilterValue::parse(key, text.to_owned())?);
         }
+
         Ok(all)
     }
 

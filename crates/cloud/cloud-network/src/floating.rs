@@ -44,9 +44,11 @@ fn json(all: &Tables, f: &Floating) -> Json {
         device_id: p.device.clone(),
         device_owner: p.owner.clone(),
     });
+
     let router = router(all, f);
     let forwardings: Vec<Json> =
         all.forwardings.by(ForwardingsBy::Floating(&f.id)).map(forwarding::json).collect();
+
     let placed = router.and_then(|r| all.routers.get(r)).filter(|r| r.up && !r.host.is_empty());
     let is_up = placed.is_some_and(|r| crate::faults::reason(all, &r.host, &r.id).is_none());
     let name = all.floating_names.get(&f.id);
@@ -75,6 +77,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::FloatingIp> {
     let rows = visibility.select(&all.floating, [FloatingBy::Project(visibility.project())]);
     lists::of_rows(ctx, &["subnet_id"], &rows, |f| visibility.floating(f).then(|| json(all, f)))
 }
+
 /// `GET /v2.0/floatingips/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::FloatingIp> {
     let all = &state.network;
@@ -97,6 +100,7 @@ pub fn target(
         );
         return Err(bad_of("floatingip", message));
     }
+
     let has = port.ips.iter().filter(|f| f.address.is_ipv4() && fixed.is_none_or(|a| a == f.address));
     let has: Vec<_> = has.collect();
     let ip = match has[..] {
@@ -113,6 +117,7 @@ pub fn target(
             return Err(bad_of("floatingip", message));
         }
     };
+
     let others =
         all.floating.by(FloatingBy::Port(&port.id)).filter(|o| o.id != of.id && o.network == of.network);
     if others.filter_map(|o| o.target.as_ref()).any(|t| t.fixed == ip.address) {
@@ -122,6 +127,7 @@ pub fn target(
         );
         return Err(fault(409, "FloatingIPPortAlreadyAssociated", message));
     }
+
     let mut interfaces = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == INTERFACE);
     let leads_out = |id: &str| {
         all.routers.get(id).and_then(|r| r.gateway.as_ref()).is_some_and(|g| g.network == of.network)
@@ -151,6 +157,7 @@ fn set_target(
         let message = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
         return Err(fault(409, "FipInUseByPortForwarding", message));
     }
+
     of.target = match (port, new.fixed_ip_address.flatten()) {
         (None, Some(_)) => {
             return Err(bad_of("floatingip", "fixed_ip_address cannot be specified without a port_id"));
@@ -236,6 +243,7 @@ pub fn create(
         Ok(rendered)
     })
 }
+
 /// `PUT /v2.0/floatingips/{id}`.
 pub fn update(
     ctx: &Ctx<'_>,
@@ -250,12 +258,14 @@ pub fn update(
     if has_more || new.description.is_none() {
         set_target(all, &visibility, &mut of, &new)?;
     }
+
     of.meta.description = new.description.flatten().unwrap_or(of.meta.description);
     of.meta.touch(ctx.now);
     let value = json(all, &of);
     all.floating.put(of);
     Ok(Success::new(value))
 }
+
 /// `DELETE /v2.0/floatingips/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
@@ -263,6 +273,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     remove(all, &of);
     Ok(NoContent::EMPTY)
 }
+
 /// Removes an address with its forwardings.
 pub fn remove(all: &mut Tables, f: &Floating) {
     all.forwardings.remove_by(ForwardingsBy::Floating(&f.id));

@@ -54,12 +54,14 @@ fn check_conflicts(all: &Tables, new: &PortForwarding) -> Result<(), Fault> {
         let message = format!("A floating IP has at most {FORWARDINGS_MAX} port forwardings.");
         return Err(fault(409, "OverQuota", message));
     }
+
     if let Some(other) = siblings.iter().find(|other| other.router != new.router) {
         return Err(refused(format!(
             "The Floating IP {} had been set on router {}, the internal Neutron port {} can not reach it",
             new.floating, other.router, new.port
         )));
     }
+
     let same_external = siblings.into_iter().filter(|other| other.external == new.external);
     let same_internal = others(ForwardingsBy::Port(&new.port)).filter(|other| other.internal == new.internal);
     match same_external.chain(same_internal).find(|other| other.is_udp == new.is_udp) {
@@ -84,10 +86,12 @@ fn store(
             format!("Floating IP {} is associated with port {} as a whole.", parent.id, target.port);
         return Err(fault(409, "FloatingIPPortAlreadyAssociated", message));
     }
+
     let port = required("internal_port_id", new.internal_port_id.or(old.map(|f| f.port.clone())))?;
     let kept = old.filter(|f| f.port == port).map(|f| IpAddr::V4(*f.internal.ip()));
     let target =
         floating::target(all, &Visibility::of(ctx), &parent, &port, new.internal_ip_address.or(kept))?;
+
     if let Some(other) = all.floating.by(FloatingBy::Port(&port)).next() {
         let message = format!("Port {port} already has the floating IP {}.", other.address);
         return Err(fault(409, "PortHasBindingFloatingIP", message));
@@ -95,6 +99,7 @@ fn store(
     let (IpAddr::V4(external), IpAddr::V4(internal)) = (parent.address, target.fixed) else {
         return Err(refused("Only IPv4 addresses have port forwardings"));
     };
+
     let number = |name: &str, new: Option<i64>, old: Option<SocketAddrV4>| {
         required(name, new.and_then(|n| u16::try_from(n).ok()).or(old.map(|address| address.port())))
     };
@@ -114,6 +119,7 @@ fn store(
         router: target.router,
         description: new.description.or(old.map(|f| f.description.clone())).unwrap_or_default(),
     };
+
     check_conflicts(all, &forwarding)?;
     let rendered = json(&forwarding);
     all.forwardings.put(forwarding);

@@ -33,23 +33,27 @@ fn default_of(all: &Tables, project: &str, now: Utime) -> (Group, Vec<GroupRule>
     let rules = default_rules::for_group(all, &group, now, id);
     (group, rules)
 }
+
 /// Stores the group `default` if it is not, and gives its id.
 pub fn ensure_default(all: &mut Tables, project: &str, now: Utime) -> String {
     if let Some(g) = all.groups.by(GroupsBy::Name(project, "default")).next() {
         return g.id.clone();
     }
+
     let (group, rules) = default_of(all, project, now);
     let id = group.id.clone();
     all.groups.put(group);
     rules.into_iter().for_each(|r| all.rules.put(r));
     id
 }
+
 /// The same for the caller's project, if he has one.
 fn ensure_own(ctx: &Ctx<'_>, all: &mut Tables, visibility: &Visibility) {
     if !visibility.project().is_empty() {
         ensure_default(all, visibility.project(), ctx.now);
     }
 }
+
 /// The tables as a reader shall see them: his own group `default` is there.
 fn with_default_group(ctx: &Ctx<'_>, state: &State, visibility: &Visibility) -> Tables {
     let mut all = state.network.clone();
@@ -61,6 +65,7 @@ pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'
     let found = all.groups.get(id).filter(|g| visibility.group(all, g));
     found.ok_or_else(|| fault(404, "SecurityGroupNotFound", format!("Security group {id} does not exist")))
 }
+
 pub fn rules<'s>(all: &'s Tables, group: &str) -> impl Iterator<Item = &'s GroupRule> + use<'s> {
     all.rules.by(RulesBy::Group(group))
 }
@@ -73,6 +78,7 @@ pub fn check_alike(all: &Tables, ids: &[String]) -> Result<(), Fault> {
             "Cannot apply both stateful and stateless security groups on the same port at the same time.";
         return Err(fault(409, "SecurityGroupConflict", message));
     }
+
     Ok(())
 }
 
@@ -90,9 +96,11 @@ fn shown_rule(r: &GroupRule) -> api::Rule {
         project_id: r.project.clone(),
     }
 }
+
 fn rule_json(r: &GroupRule) -> Json {
     shown_rule(r).json()
 }
+
 fn json(all: &Tables, visibility: &Visibility, g: &Group) -> Json {
     let rules = rules(all, &g.id).map(|r| api::Rule { tags: Some(Vec::new()), ..shown_rule(r) });
     api::Group {
@@ -116,12 +124,14 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Group> {
     let rows = visibility.select(&all.groups, keys);
     lists::of_rows(ctx, &[], &rows, |g| visibility.group(&all, g).then(|| json(&all, &visibility, g)))
 }
+
 /// `GET /v2.0/security-groups/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Group> {
     let visibility = Visibility::of(ctx);
     let all = with_default_group(ctx, state, &visibility);
     lists::show(ctx, json(&all, &visibility, find(&all, &visibility, ctx.param("id"))?))
 }
+
 /// `GET /v2.0/security-group-rules`.
 pub fn list_rules(ctx: &Ctx<'_>, state: &State) -> Listing<api::Rule> {
     let visibility = Visibility::of(ctx);
@@ -130,12 +140,14 @@ pub fn list_rules(ctx: &Ctx<'_>, state: &State) -> Listing<api::Rule> {
     let rows = visibility.select(&all.rules, in_own.chain([RulesBy::Project(visibility.project())]));
     lists::of_rows(ctx, &[], &rows, |r| visibility.rule(&all, r).then(|| rule_json(r)))
 }
+
 fn find_rule<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s GroupRule, Fault> {
     let found = all.rules.get(id).filter(|r| visibility.rule(all, r));
     found.ok_or_else(|| {
         fault(404, "SecurityGroupRuleNotFound", format!("Security group rule {id} does not exist"))
     })
 }
+
 /// `GET /v2.0/security-group-rules/{id}`.
 pub fn show_rule(ctx: &Ctx<'_>, state: &State) -> Shown<api::Rule> {
     let visibility = Visibility::of(ctx);
@@ -162,6 +174,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewGroup>) -> 
         let all = &mut state.network;
         let project = input::project(ctx, &owner)?;
         ensure_default(all, &project, ctx.now);
+
         let stateful = settings.stateful != Some(false);
         let meta = Meta::new(ctx.now, "");
         let mut group = Group { id: uuid(&ctx.random()), project, name: String::new(), stateful, meta };
@@ -169,15 +182,18 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewGroup>) -> 
         if group.name == "default" {
             return Err(no_default());
         }
+
         let rules = default_rules::for_group(all, &group, ctx.now, |_| uuid(&ctx.random()));
         quotas::check(all, &group.project, "security_group", 1)?;
         quotas::check(all, &group.project, "security_group_rule", rules.len() as i64)?;
         rules.into_iter().for_each(|rule| all.rules.put(rule));
+
         let rendered = json(all, &Visibility::of(ctx), &group);
         all.groups.put(group);
         Ok(rendered)
     })
 }
+
 /// `PUT /v2.0/security-groups/{id}`.
 pub fn update(
     ctx: &Ctx<'_>,
@@ -187,9 +203,11 @@ pub fn update(
     if let Ok(Update(new)) = &body.0 {
         check_level(state, new)?;
     }
+
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
+
     let mut group = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     if let Some(stateful) = new.stateful.filter(|stateful| *stateful != group.stateful) {
@@ -199,6 +217,7 @@ pub fn update(
         }
         group.stateful = stateful;
     }
+
     if let Some(name) = new.naming.name.as_ref().filter(|n| **n != group.name) {
         if group.name == "default" {
             let message = "Updating default security group not allowed.";
@@ -208,23 +227,27 @@ pub fn update(
             return Err(no_default().into());
         }
     }
+
     rename(new.naming, &mut group.name, &mut group.meta);
     group.meta.touch(ctx.now);
     let value = json(all, &visibility, &group);
     all.groups.put(group);
     Ok(Success::new(value))
 }
+
 /// `DELETE /v2.0/security-groups/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
+
     let group = find(all, &visibility, ctx.param("id"))?.clone();
     let id = &group.id;
     if group.name == "default" && !visibility.is_admin {
         let message = "Insufficient rights for removing default security group.";
         return Err(fault(409, "SecurityGroupCannotRemoveDefault", message).into());
     }
+
     // A port that goes with a deleted server holds no group: clients do not wait for the host. Without the
     // group it only lets less through.
     let servers = &state.compute.servers;
@@ -232,17 +255,20 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     if !all.ports.by(PortsBy::Group(id)).all(is_going) {
         return Err(fault(409, "SecurityGroupInUse", format!("Security Group {id} in use.")).into());
     }
+
     for mut p in all.ports.by(PortsBy::Group(id)).cloned().collect::<Vec<_>>() {
         p.groups.retain(|g| g != id);
         p.meta.touch(ctx.now);
         all.ports.put(p);
     }
+
     // (A rule that let this group in lets nobody in: it goes, too.)
     let with = rules(all, id).chain(all.rules.by(RulesBy::Remote(id))).map(|r| r.id.clone());
     let with: Vec<String> = with.collect();
     for rule in &with {
         all.rules.remove(rule);
     }
+
     all.groups.remove(id);
     sharing::forget(all, id);
     Ok(NoContent::EMPTY)
@@ -258,6 +284,7 @@ fn read_rule(
     if !visibility.owns(&group.project) {
         return Err(input::forbidden("create_security_group_rule"));
     }
+
     let rule = rule_match::read(ctx, new.settings)?;
     rule.remote.as_deref().map(|id| find(all, visibility, id)).transpose()?;
     let project = input::project_or(ctx, &new.owner, &group.project)?;
@@ -269,32 +296,38 @@ pub fn create_rule(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRule>)
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
+
     let new = body.items.into_iter().map(|new| read_rule(ctx, all, &visibility, new));
     let new: Vec<GroupRule> = new.collect::<Result<_, _>>()?;
     if new.iter().enumerate().any(|(n, a)| new[..n].iter().any(|b| rule_match::is_duplicate(a, b))) {
         let message = "Duplicate Security Group Rule in POST.";
         return Err(fault(409, "DuplicateSecurityGroupRuleInPost", message).into());
     }
+
     create_all(Create { items: new, is_bulk: body.is_bulk }, |rule| {
         if let Some(other) = rules(all, &rule.group).find(|r| rule_match::is_duplicate(r, &rule)) {
             let message = format!("Security group rule already exists. Rule id is {}.", other.id);
             return Err(fault(409, "SecurityGroupRuleExists", message));
         }
+
         quotas::check(all, &rule.project, "security_group_rule", 1)?;
         if let Some(mut group) = all.groups.get(&rule.group).cloned() {
             group.meta.touch(ctx.now);
             all.groups.put(group);
         }
+
         let value = rule_json(&rule);
         all.rules.put(rule);
         Ok(value)
     })
 }
+
 /// `DELETE /v2.0/security-group-rules/{id}`.
 pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
+
     let rule = find_rule(all, &visibility, ctx.param("id"))?.clone();
     if let Some(mut group) = all.groups.get(&rule.group).cloned() {
         group.meta.touch(ctx.now);

@@ -8,5 +8,6 @@ pub fn uuid(random: &[u8; 32]) -> String {
     for at in [20, 16, 12, 8] {
         id.insert(at, '-');
     }
+
     id
 }

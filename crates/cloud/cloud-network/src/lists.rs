@@ -51,6 +51,7 @@ impl<'a> Query<'a> {
         if let Some(key) = keys.iter().find(|key| !is_attribute(key)) {
             return Err(bad(format!("['{key}'] is invalid attribute for sort keys")));
         }
+
         if directions.len() > keys.len() || !keys.is_empty() && keys.len() > attributes.len() {
             return Err(bad("The number of sort_keys and sort_dirs must be same, with each key once"));
         }
@@ -59,12 +60,14 @@ impl<'a> Query<'a> {
                 "['{direction}'] is invalid value for sort_dirs, valid value is 'asc' and 'desc'"
             )));
         }
+
         let ascending = directions.iter().map(|direction| direction == "asc").chain(std::iter::repeat(true));
         let limit = ctx.request.query("limit").filter(|text| !text.is_empty()).map(|text| {
             let wrong =
                 |_| bad_of("limit", format!("Limit must be an integer 0 or greater and not '{text}'."));
             text.parse::<usize>().map_err(wrong)
         });
+
         Ok(Query {
             filters,
             hidden,
@@ -84,6 +87,7 @@ impl<'a> Query<'a> {
         let keys = |(position, item): &(u64, Json)| {
             self.order.iter().map(|(name, _)| Key::from(&item[name])).chain([Key::from(*position)]).collect()
         };
+
         let ascending = self.order.iter().map(|(_, up)| *up).chain([true]).map(|up| up != self.is_reverse);
         let matching = items.into_iter().filter(|(_, item)| self.filters.matches(item));
         let count = self.limit.unwrap_or(usize::MAX);
@@ -97,6 +101,7 @@ impl<'a> Query<'a> {
             items.reverse();
         }
         let mut links = Vec::new();
+
         // An empty page behind a marker leads back to the list's end.
         if let Some(limit) = self.limit.filter(|_| !items.is_empty() || self.marker.is_some()) {
             let is_full = items.len() >= limit;
@@ -104,12 +109,14 @@ impl<'a> Query<'a> {
             links
                 .extend((is_full || !self.is_reverse).then(|| link(ctx, items.first(), Neighbour::Previous)));
         }
+
         let fields = values(ctx, "fields");
         let items = items.into_iter().map(|item| chosen(&fields, self.hidden, item));
         let mut body = Json::from_iter([(R::MANY, items.collect::<Json>())]);
         if !links.is_empty() {
             body[format!("{}_links", R::MANY)] = Vec::<PageLink>::render(links, 0);
         }
+
         Success::new(body)
     }
 }
@@ -160,12 +167,14 @@ pub fn of_rows<R: Resource, T>(
         let page = rest.filter(|item| query.filters.matches(item)).take(query.limit.unwrap_or(usize::MAX));
         return Ok(query.page(ctx, page.collect()));
     }
+
     let mut items: Vec<Json> = rows.seek(None, true).filter_map(&render).collect();
     if let Some((id, marker)) = marker
         && let Err(at) = items.binary_search_by(|item| marker_of(item).cmp(id))
     {
         items.insert(at, marker);
     }
+
     Ok(query.page(ctx, query.sorted(items)))
 }
 

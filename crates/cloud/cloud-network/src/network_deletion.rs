@@ -14,6 +14,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     remove(&mut state.network, &Visibility::of(ctx), ctx.param("id"))?;
     Ok(NoContent::EMPTY)
 }
+
 /// Removes a network with its subnets, its unused floating addresses, and the ports of DHCP servers.
 pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(), Fault> {
     let Network { id, project, .. } = find(all, visibility, id)?.clone();
@@ -25,6 +26,7 @@ pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(),
             _ => {}
         }
     }
+
     let ports: Vec<&str> = all.ports.by(PortsBy::Network(&id)).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
         let message = format!(
@@ -33,11 +35,13 @@ pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(),
         );
         return Err(fault(409, "NetworkInUse", message));
     }
+
     all.subnets.remove_by(SubnetsBy::Network(&id));
     all.networks.remove(&id);
     sharing::forget(all, &id);
     if all.topologies.get(&project).is_some_and(|topology| topology.network == id) {
         all.topologies.remove(&project);
     }
+
     Ok(())
 }

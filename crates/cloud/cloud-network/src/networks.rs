@@ -21,9 +21,11 @@ pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'
     let found = all.networks.get(id).filter(|n| visibility.network(all, n));
     found.ok_or_else(|| fault(404, "NetworkNotFound", format!("Network {id} could not be found.")))
 }
+
 fn subnets<'s>(all: &'s Tables, n: &Network) -> impl Iterator<Item = &'s Subnet> {
     all.subnets.by(SubnetsBy::Network(&n.id))
 }
+
 /// The scope that a network's subnets are of.
 fn scope(all: &Tables, n: &Network, v6: bool) -> Option<String> {
     let pool = subnets(all, n).filter(|s| s.is_v6() == v6).find_map(|s| s.pool.as_ref());
@@ -62,6 +64,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Network> {
     let rows = visibility.select(&all.networks, owners.map(NetworksBy::Project).chain([NetworksBy::Public]));
     lists::of_rows(ctx, &[], &rows, |n| visibility.network(all, n).then(|| shown(all, &visibility, n).json()))
 }
+
 /// `GET /v2.0/networks/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Network> {
     let all = &state.network;
@@ -75,6 +78,7 @@ pub fn check_no_gateways(all: &Tables, n: &Network) -> Result<(), Fault> {
     if !ports.any(|p| matches!(&*p.owner, "network:router_gateway" | "network:floatingip")) {
         return Ok(());
     }
+
     let message = format!(
         "External network {} cannot be updated to be made non-external, since it has existing gateway ports.",
         n.id
@@ -100,10 +104,12 @@ fn set(
         state.check_level(CloudLevel::V3, "DNS domains of networks")?;
         n.dns_domain = dns::parse_domain(&domain)?;
     }
+
     let all = &mut state.network;
     rename(new.naming, &mut n.name, &mut n.meta);
     n.up = new.admin_state_up.unwrap_or(n.up);
     n.port_security = new.port_security_enabled.unwrap_or(n.port_security);
+
     // A network keeps its MTU when the options are lowered, and clients may send it again.
     if let Some(mtu) = new.mtu.filter(|m| *m != 0 && *m != i64::from(n.mtu)) {
         let most = ctx.local.options.mtu.max(&n.wire);
@@ -114,6 +120,7 @@ fn set(
         dependents::check_mtu(all, n, mtu)?;
         n.mtu = mtu;
     }
+
     qos::assign(all, visibility, new.qos_policy_id, &mut n.qos_policy)?;
     if let Some(shared) = new.shared.filter(|shared| *shared != n.shared) {
         if !shared && sharing::unshare(all, ObjectType::Network, &n.id).is_err() {
@@ -125,6 +132,7 @@ fn set(
         }
         n.shared = shared;
     }
+
     if let Some(external) = new.external.filter(|external| *external != n.external) {
         if !external {
             check_no_gateways(all, n)?;
@@ -132,6 +140,7 @@ fn set(
         all.rbac.remove_by(RbacBy::Object(&n.id, Access::External));
         (n.external, n.is_restricted) = (external, false);
     }
+
     if let Some(is_default) = new.is_default {
         let other = all.networks.iter().find(|o| o.is_default && o.id != n.id);
         if let Some(other) = other.filter(|_| is_default) {
@@ -140,6 +149,7 @@ fn set(
         }
         n.is_default = is_default;
     }
+
     Ok(())
 }
 
@@ -154,6 +164,7 @@ pub fn create_one(
     let all = &state.network;
     let project = input::project(ctx, &new.owner)?;
     quotas::check(all, &project, "network", 1)?;
+
     let wire = segments::allocate(ctx, state, &project, &segment)?;
     let mut n = Network {
         id: uuid(&ctx.random()),
@@ -172,10 +183,12 @@ pub fn create_one(
         project,
     };
     set(ctx, state, visibility, &mut n, new.settings)?;
+
     let rendered = api::Network { is_default: Some(n.is_default), ..shown(&state.network, visibility, &n) };
     state.network.networks.put(n);
     Ok(rendered)
 }
+
 /// `POST /v2.0/networks`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewNetwork>) -> Creation<api::Network> {
     create_all(body, |new| create_one(ctx, state, &Visibility::of(ctx), new).map(Resource::json))
@@ -220,6 +233,7 @@ fn ip_use(all: &Tables, n: &Network, version: Option<&str>) -> Json {
             total_ips: s.ranges.iter().map(|r| count(r.count())).fold(0, u64::saturating_add),
         }
     };
+
     let subnets: Vec<_> =
         subnets(all, n).filter(|s| version.is_none_or(|v| (v == "6") == s.is_v6())).map(one).collect();
     api::IpAvailability {
@@ -233,13 +247,16 @@ fn ip_use(all: &Tables, n: &Network, version: Option<&str>) -> Json {
     }
     .json()
 }
+
 /// (JSON's numbers end earlier than IPv6.)
 fn count(n: u128) -> u64 {
     u64::try_from(n).unwrap_or(u64::MAX)
 }
+
 /// `GET /v2.0/network-ip-availabilities`.
 pub fn ip_uses(ctx: &Ctx<'_>, state: &State) -> Listing<api::IpAvailability> {
     let all = &state.network;
+
     // With both versions, or none, all subnets count.
     let versions = ctx.request.query_all("ip_version");
     let version = versions.first().filter(|first| versions.iter().all(|v| v == *first));
@@ -251,6 +268,7 @@ pub fn ip_uses(ctx: &Ctx<'_>, state: &State) -> Listing<api::IpAvailability> {
     });
     lists::of_items(ctx, &["ip_version"], items)
 }
+
 /// `GET /v2.0/network-ip-availabilities/{id}`.
 pub fn ip_use_of(ctx: &Ctx<'_>, state: &State) -> Shown<api::IpAvailability> {
     let all = &state.network;

@@ -13,8 +13,10 @@ use cloud_state::storage::DEFAULT_ZONE;
 /// Something that runs on one host, with all its ports.
 trait Appliance {
     fn id(&self) -> &str;
+
     /// Empty while no host can take it.
     fn host(&self) -> &str;
+
     fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port>;
 
     /// True if it may run and has ports, and the host has all their physical networks.
@@ -22,6 +24,7 @@ trait Appliance {
         let Some(host) = all.hosts.get(host).filter(|_| all.withheld.get(self.id()).is_none()) else {
             return false;
         };
+
         let ports = self.ports(all);
         !ports.is_empty()
             && (ports.iter().filter_map(|p| all.networks.get(&p.network)?.wire.physical()))
@@ -54,9 +57,11 @@ impl Appliance for Router {
     fn id(&self) -> &str {
         &self.id
     }
+
     fn host(&self) -> &str {
         &self.host
     }
+
     fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port> {
         all.ports.by(PortsBy::Device(&self.id)).filter(|p| p.is_own()).collect()
     }
@@ -66,9 +71,11 @@ impl Appliance for Placement {
     fn id(&self) -> &str {
         &self.id
     }
+
     fn host(&self) -> &str {
         &self.host
     }
+
     fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port> {
         self.ports.iter().filter_map(|id| all.ports.get(id)).collect()
     }
@@ -126,6 +133,7 @@ pub fn schedule_balancer(state: &mut State, placement: Placement) {
     if state.network.hosts.get(&placement.host).is_none() {
         return move_balancer(state, placement);
     }
+
     placement.bind_ports(&mut state.network);
     if !placement.fits(&state.network, &placement.host) {
         withdraw_balancer(state, placement);

@@ -51,6 +51,7 @@ pub fn local_plan(state: &State, host: &str) -> Plan {
 fn ports_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows::Port> + use<'t> {
     all.ports.by(PortsBy::Host(host)).filter(|p| is_mac(&p.mac))
 }
+
 fn routers_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows::Router> + use<'t> {
     all.routers.by(RoutersBy::Host(host)).filter(|r| r.up)
 }
@@ -105,15 +106,18 @@ pub fn peers(state: &State, outline: &PlanOutline) -> Vec<IpAddr> {
 fn is_mac(text: &str) -> bool {
     hostnet_core::mac::bytes(text).is_some()
 }
+
 fn ips(p: &rows::Port) -> Vec<IpAddr> {
     p.ips.iter().map(|f| f.address).collect()
 }
+
 /// The addresses by which a port counts as a member of its groups: its own, and its virtual ones. A pair with
 /// a whole prefix does not count, or `0.0.0.0/0` would make everybody a member.
 fn member_ips(p: &rows::Port) -> Vec<IpAddr> {
     let single = p.pairs.iter().filter(|pair| pair.net.prefix_len() == pair.net.max_prefix_len());
     ips(p).into_iter().chain(single.map(|pair| pair.net.addr())).collect()
 }
+
 fn host_routes(routes: &[rows::StaticRoute]) -> Vec<Route> {
     routes.iter().map(|w| Route { to: w.destination, via: w.nexthop }).collect()
 }
@@ -167,6 +171,7 @@ pub fn remotes(state: &State, network: &str) -> Vec<(String, Remote)> {
     if !all.networks.get(network).is_some_and(|n| matches!(n.wire, Wire::Vxlan(_))) {
         return Vec::new();
     }
+
     let remote = |(p, host): (&rows::Port, &String)| {
         Some((host.clone(), Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(host)?.address }))
     };
@@ -211,6 +216,7 @@ fn subnet(all: &Tables, s: &rows::Subnet) -> Subnet {
         other: mode != Mode::Slaac,
         managed: mode == Mode::Stateful,
     });
+
     let is_served =
         s.dhcp && (!s.is_v6() || matches!(s.address_mode, Some(Mode::Stateful | Mode::Stateless)));
     Subnet {
@@ -241,6 +247,7 @@ pub fn group(state: &State, group: &GroupUse, members: impl FnOnce() -> Vec<IpAd
         prefix: r.prefix.map(|p| p.trunc()),
         remote: r.remote.clone(),
     };
+
     Group {
         id: group.id.clone(),
         rules: if group.needs_rules {
@@ -277,6 +284,7 @@ fn router(all: &Tables, r: &rows::Router) -> Router {
         let via = p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)?.gateway).collect();
         Some(Gateway { interface: router_interface(all, p), via, snat: g.snat })
     });
+
     let floating = all.floating.by(FloatingBy::Router(&r.id));
     Router {
         id: r.id.clone(),

@@ -126,6 +126,7 @@ mod tests {
             let is_change = matches!(route.entry.run, Run::Change(_));
             assert!(!is_change || !cases.contains(&Token), "{name}");
         }
+
         assert_eq!(RULES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>(), named);
     }
 }

@@ -46,6 +46,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::SubnetPool> {
     let items = all.pools.iter().filter(|p| visibility.pool(all, p)).map(|p| json(p, Length::Text));
     lists::of_items(ctx, &[], items)
 }
+
 /// `GET /v2.0/subnetpools/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::SubnetPool> {
     lists::show(ctx, json(find(&state.network, &Visibility::of(ctx), ctx.param("id"))?, Length::Text))
@@ -73,18 +74,22 @@ fn set(
                 "Cannot mix IPv4 and IPv6 prefixes in a subnet pool.",
             ));
         }
+
         let new = compact(new);
         if let Some(gone) = p.prefixes.iter().find(|old| !new.iter().any(|n| n.contains(*old))) {
             let message = format!("Illegal update to prefixes: cannot remove {gone}.");
             return Err(fault(400, "IllegalSubnetPoolPrefixUpdate", message));
         }
+
         if p.prefixes.is_empty() {
             let most = if is_v6 { 128 } else { 32 };
             (p.min_length, p.max_length) = (if is_v6 { 64 } else { 8 }, most);
             p.default_length = p.min_length;
         }
+
         p.prefixes = new;
     }
+
     let most = if p.is_v6() { 128 } else { 32 };
     let length = |name: &str, new: Option<i64>, old: u8| match new {
         None => Ok(old),
@@ -92,12 +97,14 @@ fn set(
             bad(format!("Invalid input for {name}. Reason: '{n}' is not a length of a prefix."))
         }),
     };
+
     (p.min_length, p.max_length) = (
         length("min_prefixlen", settings.min_prefixlen, p.min_length)?,
         length("max_prefixlen", settings.max_prefixlen, p.max_length)?,
     );
     p.default_length =
         length("default_prefixlen", settings.default_prefixlen, p.default_length.max(p.min_length))?;
+
     if p.min_length > p.default_length || p.default_length > p.max_length {
         let message = format!(
             "Illegal prefix bounds: min_prefixlen={}, default_prefixlen={}, max_prefixlen={}.",
@@ -105,11 +112,13 @@ fn set(
         );
         return Err(fault(400, "IllegalSubnetPoolPrefixBounds", message));
     }
+
     if let Some(quota) = settings.default_quota {
         let quota = u64::try_from(quota)
             .map_err(|_| bad("Invalid input for default_quota. Reason: it is negative."))?;
         p.quota = Some(quota);
     }
+
     if let Some(is_default) = settings.is_default {
         if is_default && all.pools.iter().any(|o| o.is_default && o.id != p.id && o.is_v6() == p.is_v6()) {
             return Err(invalid(
@@ -118,6 +127,7 @@ fn set(
         }
         p.is_default = is_default;
     }
+
     match settings.address_scope_id {
         None => {}
         Some(None) => p.scope = None,
@@ -133,6 +143,7 @@ fn set(
             p.scope = Some(scope.id.clone());
         }
     }
+
     let others = p.scope.iter().flat_map(|s| all.pools.by(PoolsBy::Scope(s))).filter(|o| o.id != p.id);
     let overlaps = |o: &Pool| o.prefixes.iter().any(|a| p.prefixes.iter().any(|b| overlap(a, b)));
     if let Some(other) = others.into_iter().find(|o| overlaps(o)) {
@@ -142,6 +153,7 @@ fn set(
         );
         return Err(fault(409, "AddressScopePrefixConflict", message));
     }
+
     Ok(())
 }
 
@@ -159,9 +171,11 @@ pub fn create(
             "create_subnetpool",
             &[("shared", shared), ("is_default", new.settings.is_default == Some(true))],
         )?;
+
         let project = input::project(ctx, &new.owner)?;
         quotas::check(all, &project, "subnetpool", 1)?;
         input::required("prefixes", new.settings.prefixes.as_ref())?;
+
         let mut p = Pool {
             id: uuid(&ctx.random()),
             project,
@@ -177,11 +191,13 @@ pub fn create(
             meta: Meta::new(ctx.now, ""),
         };
         set(all, &visibility, &mut p, new.settings)?;
+
         let value = json(&p, Length::Text);
         all.pools.put(p);
         Ok(value)
     })
 }
+
 /// `PUT /v2.0/subnetpools/{id}`.
 pub fn update(
     ctx: &Ctx<'_>,
@@ -195,10 +211,12 @@ pub fn update(
     visibility.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
     set(all, &visibility, &mut p, new)?;
     p.meta.touch(ctx.now);
+
     let value = json(&p, Length::Number);
     all.pools.put(p);
     Ok(Success::new(value))
 }
+
 /// `DELETE /v2.0/subnetpools/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
@@ -207,6 +225,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         let message = format!("Unable to delete subnet pool: Subnet pool has existing allocations: {id}.");
         return Err(fault(409, "SubnetPoolDeleteError", message).into());
     }
+
     all.pools.remove(&id);
     sharing::forget(all, &id);
     Ok(NoContent::EMPTY)
@@ -238,6 +257,7 @@ pub fn cut(
         (None, None) => pool.default_length,
         (None, Some(n)) => u8::try_from(n).unwrap_or(u8::MAX),
     };
+
     if length < pool.min_length {
         let message = format!(
             "Unable to allocate subnet with prefix length {length}, minimum allowed prefix is {}.",
@@ -245,6 +265,7 @@ pub fn cut(
         );
         return Err(fault(400, "MinPrefixSubnetAllocationError", message));
     }
+
     if length > pool.max_length {
         let message = format!(
             "Unable to allocate subnet with prefix length {length}, maximum allowed prefix is {}.",
@@ -252,6 +273,7 @@ pub fn cut(
         );
         return Err(fault(400, "MaxPrefixSubnetAllocationError", message));
     }
+
     let net = match requested {
         Some(net)
             if !pool.prefixes.iter().any(|p| p.contains(&net)) || taken.iter().any(|t| overlap(t, &net)) =>
@@ -264,12 +286,14 @@ pub fn cut(
         None => addresses::free_net(&pool.prefixes, length, &taken)
             .ok_or_else(|| failed(format!("Insufficient prefix space to allocate subnet size /{length}")))?,
     };
+
     let used = subnets()
         .filter(|s: &&Subnet| s.project == project)
         .fold(0, |n: u64, s| n.saturating_add(weight(&s.cidr)));
     if pool.quota.is_some_and(|q| used.saturating_add(weight(&net)) > q) {
         return Err(fault(409, "SubnetPoolQuotaExceeded", "Per-tenant subnet pool prefix quota exceeded."));
     }
+
     Ok(net)
 }
 
@@ -277,6 +301,7 @@ fn find_scope<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<
     let found = all.scopes.get(id).filter(|s| visibility.scope(all, s));
     found.ok_or_else(|| fault(404, "AddressScopeNotFound", format!("Address scope {id} could not be found.")))
 }
+
 fn scope_json(s: &Scope) -> Json {
     api::AddressScope {
         id: s.id.clone(),
@@ -288,16 +313,19 @@ fn scope_json(s: &Scope) -> Json {
     }
     .json()
 }
+
 /// `GET /v2.0/address-scopes`.
 pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Listing<api::AddressScope> {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
     lists::of_items(ctx, &[], all.scopes.iter().filter(|s| visibility.scope(all, s)).map(scope_json))
 }
+
 /// `GET /v2.0/address-scopes/{id}`.
 pub fn scope(ctx: &Ctx<'_>, state: &State) -> Shown<api::AddressScope> {
     lists::show(ctx, scope_json(find_scope(&state.network, &Visibility::of(ctx), ctx.param("id"))?))
 }
+
 /// `POST /v2.0/address-scopes`.
 pub fn create_scope(
     ctx: &Ctx<'_>,
@@ -311,6 +339,7 @@ pub fn create_scope(
             n @ (4 | 6) => n as u8,
             _ => return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6].")),
         };
+
         let project = input::project(ctx, &new.owner)?;
         let name = new.settings.name.unwrap_or_default();
         let scope = Scope { id: uuid(&ctx.random()), project, name, version, shared };
@@ -319,6 +348,7 @@ pub fn create_scope(
         Ok(rendered)
     })
 }
+
 /// `PUT /v2.0/address-scopes/{id}`.
 pub fn update_scope(
     ctx: &Ctx<'_>,
@@ -331,15 +361,18 @@ pub fn update_scope(
     let Update(new) = body.0?;
     visibility.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;
     scope.name = new.name.unwrap_or(scope.name);
+
     let shared = new.shared.unwrap_or(scope.shared);
     if scope.shared && !shared {
         sharing::unshare(all, ObjectType::AddressScope, &scope.id)?;
     }
+
     scope.shared = shared;
     let value = scope_json(&scope);
     all.scopes.put(scope);
     Ok(Success::new(value))
 }
+
 /// `DELETE /v2.0/address-scopes/{id}`.
 pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
@@ -350,6 +383,7 @@ pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt>
         );
         return Err(fault(409, "AddressScopeInUse", message).into());
     }
+
     all.scopes.remove(&id);
     sharing::forget(all, &id);
     Ok(NoContent::EMPTY)

@@ -33,12 +33,15 @@ pub fn is_active(all: &Tables, p: &Port) -> bool {
     let has_balancer = p.owner == cloud_state::balancer::PORT_OWNER && !p.host.is_empty();
     p.up && (p.wired || has_balancer || p.is_own() && has_router())
 }
+
 pub fn status(all: &Tables, p: &Port) -> Status {
     if is_active(all, p) { Status::Active } else { Status::Down }
 }
+
 pub fn fixed_ips(p: &Port) -> Vec<api::FixedIp> {
     p.ips.iter().map(|f| api::FixedIp { subnet_id: f.subnet.clone(), ip_address: f.address }).collect()
 }
+
 pub fn json(all: &Tables, visibility: &Visibility, p: &Port) -> Json {
     let reason = crate::faults::reason(all, &p.host, &p.id).map(str::to_owned);
     let (vif_type, details) = visibility.is_admin.then(|| vif(all, p)).unzip();
@@ -47,11 +50,13 @@ pub fn json(all: &Tables, visibility: &Visibility, p: &Port) -> Json {
         profile.extend(p.migrating_to.as_deref().map(|target| ("migrating_to".to_owned(), target.into())));
         api::PortBinding { profile, host_id: p.host.clone(), vif_type, resource_request: () }
     });
+
     // Stock's clients print only the attributes that they know.
     let vif_details = match &reason {
         Some(_) => Some(api::VifDetails { status_reason: reason.clone(), ..details.unwrap_or_default() }),
         None => details,
     };
+
     let attributes = port_attributes::of(all, &p.id);
     let trunk = p.trunk.as_ref().filter(|role| role.vlan.is_none() && visibility.owns(&p.project));
     api::Port {
@@ -85,11 +90,13 @@ pub fn json(all: &Tables, visibility: &Visibility, p: &Port) -> Json {
     }
     .json()
 }
+
 fn vif(all: &Tables, p: &Port) -> (String, api::VifDetails) {
     if all.hosts.get(&p.host).is_none() {
         let kind = if p.host.is_empty() { "unbound" } else { "binding_failed" };
         return (kind.to_owned(), api::VifDetails::default());
     }
+
     let details =
         api::VifDetails { connectivity: Some("l2".to_owned()), port_filter: Some(true), status_reason: None };
     ("bridge".to_owned(), details)
@@ -99,6 +106,7 @@ fn vif(all: &Tables, p: &Port) -> (String, api::VifDetails) {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
+
     // Asked most often: the ports of some servers, or of some networks.
     let [devices, networks] = ["device_id", "network_id"].map(|key| ctx.request.query_all(key));
     let rows = if !devices.is_empty() && devices.iter().all(|id| !id.is_empty()) {
@@ -111,12 +119,14 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
     };
     lists::of_rows(ctx, &[], &rows, |p| visibility.port(all, p).then(|| json(all, &visibility, p)))
 }
+
 /// `GET /v2.0/ports/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Port> {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
     lists::show(ctx, json(all, &visibility, find(all, &visibility, ctx.param("id"))?))
 }
+
 /// `GET /v2.0/ports/{id}/bindings/{host}`.
 pub fn binding(ctx: &Ctx<'_>, state: &State) -> Shown<api::Binding> {
     let all = &state.network;
@@ -126,6 +136,7 @@ pub fn binding(ctx: &Ctx<'_>, state: &State) -> Shown<api::Binding> {
         let message = format!("Binding for port {} for host {host} could not be found.", p.id);
         return Err(fault(404, "PortBindingNotFound", message).into());
     }
+
     let (vif_type, vif_details) = vif(all, p);
     let binding = api::Binding {
         host: host.to_owned(),
@@ -186,6 +197,7 @@ pub fn allocate(
             format!("No more IP addresses available on network {}.", to.network),
         )
     };
+
     match ip_requests {
         Some(ip_requests) => {
             for ip_request in ip_requests {
@@ -207,6 +219,7 @@ pub fn allocate(
             }
         }
     }
+
     if !is_router {
         for s in subnets.iter().filter(|s| s.is_auto()) {
             let fixed = Fixed { subnet: s.id.clone(), address: addresses::of_mac(&s.cidr, to.mac) };
@@ -215,6 +228,7 @@ pub fn allocate(
             }
         }
     }
+
     Ok(ips)
 }
 
@@ -241,11 +255,13 @@ fn granted(
         })?,
         (None, None) => return Err(invalid("IP allocation requires subnet_id or ip_address")),
     };
+
     let fixed = |address| Fixed { subnet: subnet.id.clone(), address };
     let Some(a) = ip_request.address else {
         if subnet.is_auto() && !is_router {
             return Ok(fixed(addresses::of_mac(&subnet.cidr, to.mac)));
         }
+
         let old = to.has.iter().find(|f| f.subnet == subnet.id && !given.contains(f));
         let free = || {
             addresses::free(all, subnet, random_u64(ctx)).filter(|a| given.iter().all(|g| g.address != *a))
@@ -258,6 +274,7 @@ fn granted(
             )
         });
     };
+
     let (first, last) = addresses::bounds(&subnet.cidr);
     let n = addresses::number(a);
     let is_special = !subnet.is_v6() && subnet.cidr.prefix_len() < 31 && (n == first || n == last);
@@ -268,17 +285,20 @@ fn granted(
             format!("IP address {a} is not a valid IP for the specified subnet."),
         ));
     }
+
     if subnet.is_auto() && !is_router && a != addresses::of_mac(&subnet.cidr, to.mac) {
         return Err(invalid(format!(
             "IPv6 address {a} can not be directly assigned to a port on subnet {} since the subnet is configured for automatic addresses",
             subnet.id
         )));
     }
+
     let is_own = to.has.iter().any(|f| f.address == a);
     if !is_own && is_taken(all, to.network, a) {
         let message = format!("IP address {a} already allocated in subnet {}", subnet.id);
         return Err(fault(409, "IpAddressAlreadyAllocated", message));
     }
+
     Ok(fixed(a))
 }
 
@@ -291,6 +311,7 @@ pub fn new(ctx: &Ctx<'_>, all: &Tables, project: &str, network: &str, owner: &st
         r = ctx.random();
         new = mac(r);
     }
+
     Port {
         id: uuid(&ctx.random()),
         project: project.to_owned(),
@@ -334,8 +355,10 @@ fn pairs(list: Vec<api::AddressPairSetting>, own: &str) -> Result<Vec<Pair>, Fau
             );
             return Err(fault(400, "DuplicateAddressPairInRequest", message));
         }
+
         pairs.push(pair);
     }
+
     Ok(pairs)
 }
 
@@ -352,6 +375,7 @@ fn check_rights(
         "update_port",
         &[("binding:host_id", binds), ("binding:profile", matches!(new.profile, Some(Some(_))))],
     )?;
+
     let of_network = [
         ("mac_address", new.mac_address.is_some()),
         (
@@ -377,19 +401,23 @@ fn set(
     dhcp_options::merge(&mut p.dhcp_options, new.extra_dhcp_opts)?;
     qos::assign(all, visibility, new.qos_policy_id, &mut p.qos_policy)?;
     rename(new.naming, &mut p.name, &mut p.meta);
+
     let binding = (p.device.clone(), p.owner.clone(), p.host.clone());
     p.device = new.device_id.unwrap_or_else(|| binding.0.clone());
     p.owner = new.device_owner.unwrap_or_else(|| binding.1.clone());
     p.host = new.host_id.map_or_else(|| binding.2.clone(), Option::unwrap_or_default);
     p.wired &= p.host == binding.2;
+
     let has_moved = (&p.device, &p.owner, &p.host) != (&binding.0, &binding.1, &binding.2);
     if has_moved && (p.subport().is_some() || p.is_own()) {
         check_no_trunk(p)?;
     }
+
     p.up = new.admin_state_up.unwrap_or(p.up);
     if let Some(name) = new.dns_name.filter(|name| *name != p.dns_name) {
         dns::set_name(all, p, &name)?;
     }
+
     if let Some(text) = &new.mac_address {
         let mac = input::mac("mac_address", text)?;
         if mac != p.mac && all.ports.by(PortsBy::Mac(&p.network, &mac)).next().is_some() {
@@ -401,33 +429,41 @@ fn set(
         }
         p.mac = mac;
     }
+
     match new.vnic_type.as_deref() {
         None | Some("normal") => {}
         Some(kind) => return Err(invalid(format!("no host of this cloud has ports of vnic_type '{kind}'"))),
     }
+
     if let Some(profile) = new.profile.filter(|_| visibility.is_admin) {
         p.profile = profile.unwrap_or_default();
     }
+
     p.security = new.port_security_enabled.unwrap_or(p.security);
     if let Some(ids) = cleared(new.security_groups) {
         if !p.project.is_empty() {
             groups::ensure_default(all, &p.project, ctx.now);
         }
+
         for id in &ids {
             groups::find(all, visibility, id)?;
         }
         p.groups = input::distinct("security_groups", ids)?;
         groups::check_alike(all, &p.groups)?;
+
         // The ports of balancers that release 0.4 has made lack port security.
         let is_balancers = p.owner == cloud_state::balancer::PORT_OWNER;
         p.security |= is_balancers && !p.groups.is_empty() && new.port_security_enabled.is_none();
     }
+
     if let Some(list) = cleared(new.allowed_address_pairs) {
         p.pairs = pairs(list, &p.mac)?;
     }
+
     if p.is_own() && p.qos_policy.is_some() {
         return Err(input::absent("QoS on the ports of routers"));
     }
+
     if !p.security && !p.groups.is_empty() {
         let message =
             "Port security must be enabled and port must have an IP address in order to use security groups.";
@@ -437,6 +473,7 @@ fn set(
         let message = "Port Security must be enabled in order to have allowed address pairs on a port.";
         return Err(fault(409, "AddressPairAndPortSecurityRequired", message));
     }
+
     Ok(())
 }
 
@@ -470,9 +507,11 @@ fn check_request(state: &State, visibility: &Visibility, new: &api::PortSettings
     if !new.extra_dhcp_opts.is_empty() {
         state.check_level(CloudLevel::V2, "extra DHCP options")?;
     }
+
     if new.dns_name.as_ref().is_some_and(|name| !name.is_empty()) {
         state.check_level(CloudLevel::V3, "DNS names of ports")?;
     }
+
     // A port names no router or server of another project: it would become a part of it (CVE-2014-0056).
     let Some(id) = &new.device_id else { return Ok(()) };
     let router = state.network.routers.get(id).map(|r| &r.project);
@@ -484,6 +523,7 @@ fn check_request(state: &State, visibility: &Visibility, new: &api::PortSettings
             format!("Device {id} belongs to another project."),
         ));
     }
+
     Ok(())
 }
 
@@ -495,30 +535,37 @@ fn create_one(
 ) -> Result<Json, Fault> {
     let api::NewPort { mut settings, owner, network_id } = body;
     check_request(state, visibility, &settings)?;
+
     let all = &mut state.network;
     let project = input::project(ctx, &owner)?;
     let network = networks::find(all, visibility, &network_id)?.clone();
     if !visibility.owns(&network.project) && !visibility.shares(all, &network) {
         return Err(forbidden("create_port"));
     }
+
     quotas::check(all, &project, "port", 1)?;
     let mut p = new(ctx, all, &project, &network.id, "", "");
     p.security = network.port_security;
+
     let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
     let has_groups = matches!(settings.security_groups, Some(Some(_)));
     port_attributes::apply(state, &p, &settings)?;
+
     let all = &mut state.network;
     set(ctx, all, visibility, &mut p, settings)?;
     if p.security && !has_groups && !p.is_own() {
         p.groups = vec![groups::ensure_default(all, &project, ctx.now)];
     }
+
     check_ip_requests(all, visibility, &p, ip_requests.iter().flatten())?;
     let to = IpOwner { network: &network.id, owner: &p.owner, mac: &p.mac, has: &[] };
     p.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
+
     let value = json(all, visibility, &p);
     dependents::store_port(all, p)?;
     Ok(value)
 }
+
 /// `POST /v2.0/ports`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewPort>) -> Creation<api::Port> {
     create_all(body, |new| create_one(ctx, state, &Visibility::of(ctx), new))
@@ -535,11 +582,13 @@ pub fn update(
     let Update(mut settings) = body.0?;
     check_request(state, &visibility, &settings)?;
     port_attributes::apply(state, &p, &settings)?;
+
     let all = &mut state.network;
     let mac = p.mac.clone();
     let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
     set(ctx, all, &visibility, &mut p, settings)?;
     check_ip_requests(all, &visibility, &p, ip_requests.iter().flatten())?;
+
     if ip_requests.is_some() || p.mac != mac {
         let keep = |f: &Fixed| IpRequest { subnet: Some(f.subnet.clone()), address: Some(f.address) };
         let is_auto = |f: &&Fixed| all.subnets.get(&f.subnet).is_none_or(Subnet::is_auto);
@@ -549,6 +598,7 @@ pub fn update(
         let ips = allocate(ctx, all, to, Some(&ip_requests))?;
         p.ips = ips;
     }
+
     p.meta.touch(ctx.now);
     crate::balancer_ports::check_change(state, &p.id, Some(&p))?;
     let all = &mut state.network;
@@ -570,6 +620,7 @@ fn drop_lost_targets(all: &mut Tables, port: &str) {
     for id in forwardings.map(|f| f.id.clone()).collect::<Vec<_>>() {
         all.forwardings.remove(&id);
     }
+
     for mut f in lost {
         f.target = None;
         all.floating.put(f);
@@ -589,17 +640,20 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let p = find(all, &Visibility::of(ctx), ctx.param("id"))?;
     check_no_trunk(p)?;
+
     let id = p.id.clone();
     let is_needed = match &*p.owner {
         "network:router_interface" | "network:router_gateway" => all.routers.get(&p.device).is_some(),
         "network:floatingip" => all.floating.get(&p.device).is_some(),
         _ => false,
     };
+
     if is_needed {
         let message =
             format!("Port {id} cannot be deleted directly via the port API: has device owner {}.", p.owner);
         return Err(fault(409, "ServicePortInUse", message).into());
     }
+
     crate::balancer_ports::check_change(state, &id, None)?;
     remove(&mut state.network, &id);
     Ok(NoContent::EMPTY)

@@ -32,11 +32,13 @@ pub fn assign(
     field: &mut Option<String>,
 ) -> Result<(), Fault> {
     let Some(new) = new.filter(|new| new != field) else { return Ok(()) };
+
     // This is how an administrator imposes a limit.
     if let Some(old) = field.as_deref().filter(|old| find(all, visibility, old).is_err()) {
         let message = format!("Failed to remove provided policy {old} because you are not authorized.");
         return Err(fault(403, "PolicyRemoveAuthorizationError", message));
     }
+
     *field = new.map(|id| find(all, visibility, &id)).transpose()?.map(|policy| policy.id.clone());
     Ok(())
 }
@@ -63,6 +65,7 @@ fn json(all: &Tables, visibility: &Visibility, p: &QosPolicy) -> Json {
         qos_policy_id: p.id.clone(),
         rule_type: BANDWIDTH_LIMIT.to_owned(),
     });
+
     api::Policy {
         id: p.id.clone(),
         project_id: p.project.clone(),
@@ -105,14 +108,17 @@ fn store(ctx: &Ctx<'_>, all: &mut Tables, mut p: QosPolicy, new: api::PolicySett
     if p.shared && new.shared == Some(false) {
         sharing::unshare(all, ObjectType::QosPolicy, &p.id)?;
     }
+
     p.name = new.name.unwrap_or(p.name);
     p.meta.description = new.description.unwrap_or(p.meta.description);
     p.shared = new.shared.unwrap_or(p.shared);
     p.is_default = new.is_default.unwrap_or(p.is_default);
+
     if p.is_default && all.qos.by(QosBy::Default(&p.project)).any(|other| other.id != p.id) {
         let message = format!("A default QoS policy exists for project {}.", p.project);
         return Err(fault(409, "QoSPolicyDefaultAlreadyExists", message));
     }
+
     let rendered = json(all, &Visibility::of(ctx), &p);
     all.qos.put(p);
     Ok(rendered)
@@ -159,6 +165,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     {
         return Err(fault(409, "QosPolicyInUse", format!("QoS Policy {id} is used by {user}.")).into());
     }
+
     sharing::forget(all, &id);
     all.qos.remove(&id);
     Ok(NoContent::EMPTY)
@@ -195,6 +202,7 @@ fn store_rule(
     let number = |n: Option<u64>, old| n.and_then(|n| u32::try_from(n).ok()).unwrap_or(old);
     (r.kbps, r.burst_kbits) = (number(new.max_kbps, r.kbps), number(new.max_burst_kbps, r.burst_kbits));
     r.ingress = new.direction.map_or(r.ingress, |direction| direction == api::Direction::Ingress);
+
     if let Some(other) = policy.rules.iter().find(|other| other.ingress == r.ingress) {
         let message = format!(
             "Rule {BANDWIDTH_LIMIT} conflicts with rule {} which already exists in QoS Policy {}.",
@@ -202,6 +210,7 @@ fn store_rule(
         );
         return Err(fault(409, "QoSRulesConflict", message));
     }
+
     let rendered = rule(&r).json();
     policy.rules.push(r);
     policy.rules.sort_by(|a, b| a.id.cmp(&b.id));
@@ -255,11 +264,13 @@ pub fn rule_type(ctx: &Ctx<'_>, _: &State) -> Result<Success<One<api::RuleType>>
         let message = format!("This cloud has only the QoS rule type {BANDWIDTH_LIMIT}.");
         return Err(fault(404, "HTTPNotFound", message).into());
     }
+
     let parameter = |name: &str, of_type: &str, parameter_values| api::Parameter {
         parameter_name: name.to_owned(),
         parameter_type: of_type.to_owned(),
         parameter_values,
     };
+
     let range = || json!({"start": 0, "end": i32::MAX});
     let supported_parameters = vec![
         parameter("max_kbps", "range", range()),

@@ -38,6 +38,7 @@ fn used(all: &Tables, project: &str, what: &str) -> i64 {
     };
     i64::try_from(n).unwrap_or(i64::MAX)
 }
+
 fn limit(all: &Tables, project: &str, what: &str) -> i64 {
     let own = all.quotas.get(project).and_then(|q| q.limits.get(what).copied());
     own.or_else(|| DEFAULTS.iter().find(|(n, _)| *n == what).map(|(_, l)| *l)).unwrap_or(-1)
@@ -56,6 +57,7 @@ fn shown(limit: impl Fn(&(&str, i64)) -> i64) -> api::Quota {
     let limits = DEFAULTS.iter().map(|default| (default.0.to_owned(), limit(default))).collect();
     api::Quota { limits, project_id: None, tenant_id: None }
 }
+
 fn limits(all: &Tables, project: &str) -> api::Quota {
     shown(|(name, _)| limit(all, project, name))
 }
@@ -69,14 +71,17 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Quota> {
     };
     lists::lenient(ctx, state.network.quotas.iter().map(one))
 }
+
 /// `GET /v2.0/quotas/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Quota> {
     Ok(Success::new(limits(&state.network, ctx.param("project_id")).json()))
 }
+
 /// `GET /v2.0/quotas/{project_id}/default`.
 pub fn defaults(_: &Ctx<'_>, _: &State) -> Shown<api::Quota> {
     Ok(Success::new(shown(|(_, default)| *default).json()))
 }
+
 /// `GET /v2.0/quotas/{project_id}/details.json`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::QuotaDetails>, Halt> {
     let all = &state.network;
@@ -86,6 +91,7 @@ pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::QuotaDetails
     let quota = DEFAULTS.iter().map(|(name, _)| ((*name).to_owned(), usage(name))).collect();
     Ok(Success::new(api::QuotaDetails { quota }))
 }
+
 /// `PUT /v2.0/quotas/{project_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown<api::Quota> {
     let all = &mut state.network;
@@ -94,10 +100,12 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown
     let mut quota =
         quota.unwrap_or_else(|| Quota { project: project.to_owned(), limits: Default::default() });
     let checks_usage = body.quota.as_ref().is_some_and(|new| new.check_limit == Some(true));
+
     for (name, limit) in body.quota.into_iter().flat_map(|new| new.limits) {
         if !DEFAULTS.iter().any(|(n, _)| *n == name) {
             return Err(bad(format!("Unrecognized attribute(s) '{name}'")).into());
         }
+
         let used = used(all, project, &name);
         if checks_usage && (0..used).contains(&limit) {
             let message = format!(
@@ -105,11 +113,14 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown
             );
             return Err(bad(message).into());
         }
+
         quota.limits.insert(name, limit);
     }
+
     all.quotas.put(quota);
     Ok(Success::new(limits(all, project).json()))
 }
+
 /// `DELETE /v2.0/quotas/{project_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let project = ctx.param("project_id");

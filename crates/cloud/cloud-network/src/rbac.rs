@@ -25,6 +25,7 @@ fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
         if !visibility.owns(project) || is_stored(all, object, access, ALL_PROJECTS) {
             return;
         }
+
         // One that has got another target is stored under its id.
         let id =
             |n: usize| uuid(&mac(b"rbac policy", &[object.as_bytes(), &[access as u8], &n.to_le_bytes()]));
@@ -34,6 +35,7 @@ fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
         let target = ALL_PROJECTS.to_owned();
         policies.push(RbacPolicy { id, project, object_type, object, access, target });
     };
+
     for n in all.networks.by(NetworksBy::Public) {
         for (has, access) in [(n.shared, Access::Shared), (n.is_external_for_all(), Access::External)] {
             if has {
@@ -41,6 +43,7 @@ fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
             }
         }
     }
+
     let qos = all.qos.by(QosBy::Shared).map(|q| (ObjectType::QosPolicy, &q.id, &q.project));
     let pools = all.pools.iter().filter(|p| p.shared).map(|p| (ObjectType::SubnetPool, &p.id, &p.project));
     let scopes =
@@ -48,6 +51,7 @@ fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
     for (object_type, id, project) in qos.chain(pools).chain(scopes) {
         add(object_type, id, project, Access::Shared);
     }
+
     policies
 }
 
@@ -67,6 +71,7 @@ fn is_open(all: &Tables, p: &RbacPolicy) -> bool {
 /// Makes the fields of a policy's resource agree with its policies.
 fn set_open(ctx: &Ctx<'_>, all: &mut Tables, p: &RbacPolicy, is_open: bool) {
     let has_policies = all.rbac.totals(RbacBy::Object(&p.object, p.access)).count > 0;
+
     macro_rules! edit {
         ($table:ident, |$row:ident| $edit:expr) => {
             if let Some(mut $row) = all.$table.get(&p.object).cloned() {
@@ -75,6 +80,7 @@ fn set_open(ctx: &Ctx<'_>, all: &mut Tables, p: &RbacPolicy, is_open: bool) {
             }
         };
     }
+
     match p.object_type {
         ObjectType::Network => edit!(networks, |n| {
             match p.access {
@@ -106,11 +112,13 @@ fn replace(
         all.rbac.remove(&old.id);
         open &= old.target != ALL_PROJECTS;
     }
+
     if let Some(new) = new {
         let is_for_all = new.target == ALL_PROJECTS;
         if (is_for_all || new.access == Access::External) && !Visibility::of(ctx).is_admin {
             return Err(forbidden("create_rbac_policy:target_tenant"));
         }
+
         if is_for_all && open || is_stored(all, &new.object, new.access, &new.target) {
             return Err(fault(
                 409,
@@ -118,9 +126,11 @@ fn replace(
                 "An RBAC policy already exists with those values.",
             ));
         }
+
         all.rbac.put(new.clone());
         open |= is_for_all;
     }
+
     set_open(ctx, all, policy, open);
     let Some(old) = old.filter(|_| !open) else { return Ok(()) };
     check_unused(all, old.object_type, &old.object, old.access, &old.target)?;
@@ -192,14 +202,17 @@ pub fn create(
     if access == Access::External && object_type != ObjectType::Network {
         return Err(invalid("only networks have the action access_as_external").into());
     }
+
     if !owner(all, object_type, &new.object_id).is_some_and(|project| Visibility::of(ctx).owns(project)) {
         let what = new.object_type.as_str();
         return Err(
             invalid(format!("{what} {} does not exist, or is another project's", new.object_id)).into()
         );
     }
+
     let project = input::project(ctx, &new.owner)?;
     quotas::check(all, &project, "rbac_policy", 1)?;
+
     let id = ctx.new_uuid();
     let object = new.object_id;
     let target = new.target_tenant;

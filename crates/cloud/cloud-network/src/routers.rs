@@ -27,6 +27,7 @@ pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'
     let found = all.routers.get(id).filter(|r| visibility.router(r));
     found.ok_or_else(|| fault(404, "RouterNotFound", format!("Router {id} could not be found")))
 }
+
 /// Its ports in subnets of projects.
 pub fn interfaces<'s>(all: &'s Tables, router: &str) -> impl Iterator<Item = &'s Port> + use<'s> {
     all.ports.by(PortsBy::Device(router)).filter(|p| p.owner == INTERFACE)
@@ -38,6 +39,7 @@ fn json(all: &Tables, visibility: &Visibility, r: &Router) -> Json {
         external_fixed_ips: all.ports.get(&g.port).map(ports::fixed_ips).unwrap_or_default(),
         enable_snat: g.snat,
     });
+
     let reason = crate::faults::reason(all, &r.host, &r.id).map(str::to_owned);
     api::Router {
         id: r.id.clone(),
@@ -64,6 +66,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Router> {
     let rows = visibility.select(&all.routers, [RoutersBy::Project(visibility.project())]);
     lists::of_rows(ctx, &[], &rows, |r| visibility.router(r).then(|| json(all, &visibility, r)))
 }
+
 /// `GET /v2.0/routers/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Router> {
     let all = &state.network;
@@ -76,6 +79,7 @@ fn floating_targets<'t>(all: &'t Tables, router: &str) -> impl Iterator<Item = I
     let whole = all.floating.by(FloatingBy::Router(router)).filter_map(|f| Some(f.target.as_ref()?.fixed));
     whole.chain(all.forwardings.by(ForwardingsBy::Router(router)).map(|f| IpAddr::V4(*f.internal.ip())))
 }
+
 fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
     let Some(g) = &r.gateway else { return Ok(()) };
     if floating_targets(all, &r.id).next().is_some() {
@@ -85,6 +89,7 @@ fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
         );
         return Err(fault(409, "RouterExternalGatewayInUseByFloatingIp", message));
     }
+
     ports::remove(all, &g.port);
     r.gateway = None;
     Ok(())
@@ -105,12 +110,14 @@ fn set_gateway(
     if qos_policy_id.is_some_and(|id| !id.is_empty()) {
         return Err(input::absent("QoS on the gateways of routers"));
     }
+
     let chosen = [("external_fixed_ips", external_fixed_ips.is_some()), ("enable_snat", snat.is_some())];
     visibility.only_admin("update_router:external_gateway_info", &chosen)?;
     let network = networks::find(all, visibility, &network_id)?.clone();
     if !visibility.has_as_external(all, &network) {
         return Err(bad_of("router", format!("Network {} is not an external network", network.id)));
     }
+
     let ip_requests = ports::parse_ip_requests(external_fixed_ips)?.filter(|w| !w.is_empty());
     let same = r.gateway.clone().filter(|g| g.network == network.id);
     let mut port = match &same {
@@ -120,6 +127,7 @@ fn set_gateway(
     if port.is_none() {
         drop_gateway(all, r)?;
     }
+
     let is_new = port.is_none();
     let port = port.get_or_insert_with(|| ports::new(ctx, all, "", &network.id, GATEWAY, &r.id));
     if is_new || ip_requests.is_some() {
@@ -127,6 +135,7 @@ fn set_gateway(
         port.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
         port.host.clone_from(&r.host);
     }
+
     let gateway_subnets: Vec<&Subnet> = port.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)).collect();
     for s in interfaces(all, &r.id).flat_map(|p| &p.ips).filter_map(|f| all.subnets.get(&f.subnet)) {
         if let Some(g) = gateway_subnets.iter().find(|g| overlap(&g.cidr, &s.cidr)) {
@@ -137,6 +146,7 @@ fn set_gateway(
             return Err(bad_of("router", message));
         }
     }
+
     let snat = snat.or(same.map(|g| g.snat)).unwrap_or(true);
     r.gateway = Some(Gateway { network: network.id, port: port.id.clone(), snat });
     all.ports.put(port.clone());
@@ -156,14 +166,17 @@ fn set(
     if [new.distributed, new.ha].contains(&Some(true)) {
         return Err(input::absent("routers on more than one host"));
     }
+
     if let Some(info) = new.external_gateway_info {
         set_gateway(ctx, all, visibility, r, info.flatten())?;
     }
+
     if let Some(list) = cleared(new.routes) {
         let routes = subnets::parse_routes("routes", list)?;
         check_extra_routes(all, r, &routes)?;
         r.routes = routes;
     }
+
     Ok(())
 }
 
@@ -187,8 +200,10 @@ pub fn create_one(
     if new.flavor_id.is_some() {
         return Err(input::absent("flavors of routers"));
     }
+
     let project = input::project(ctx, &new.owner)?;
     quotas::check(all, &project, "router", 1)?;
+
     let mut r = Router {
         id: uuid(&ctx.random()),
         project,
@@ -202,12 +217,14 @@ pub fn create_one(
     set(ctx, all, visibility, &mut r, new.settings)?;
     Ok(keep(ctx, all, r))
 }
+
 /// `POST /v2.0/routers`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRouter>) -> Creation<api::Router> {
     let all = &mut state.network;
     let visibility = Visibility::of(ctx);
     create_all(body, |new| create_one(ctx, all, &visibility, new).map(|r| json(all, &visibility, &r)))
 }
+
 /// `PUT /v2.0/routers/{id}`.
 pub fn update(
     ctx: &Ctx<'_>,
@@ -220,15 +237,18 @@ pub fn update(
     let Update(new) = body.0?;
     let before = all.clone();
     set(ctx, all, &visibility, &mut r, new)?;
+
     let r = keep(ctx, all, r);
     dependents::check_router(&before, all, &r.id)?;
     Ok(Success::new(json(all, &visibility, &r)))
 }
+
 /// `DELETE /v2.0/routers/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     remove(&mut state.network, &Visibility::of(ctx), ctx.param("id"))?;
     Ok(NoContent::EMPTY)
 }
+
 pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(), Fault> {
     let mut r = find(all, visibility, id)?.clone();
     let ports: Vec<&str> = interfaces(all, &r.id).map(|p| p.id.as_str()).collect();
@@ -236,6 +256,7 @@ pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(),
         let message = format!("Router {} has ports still attached: {}", r.id, ports.join(", "));
         return Err(fault(409, "RouterInUse", message));
     }
+
     drop_gateway(all, &mut r)?;
     all.routers.remove(&r.id);
     Ok(())
@@ -261,6 +282,7 @@ fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
         if s.id == new.id {
             return Err(bad_of("router", format!("Router already has a port on subnet {}", s.id)));
         }
+
         if overlap(&s.cidr, &new.cidr) {
             let message = format!(
                 "Cidr {} of subnet {} overlaps with cidr {} of subnet {}",
@@ -269,6 +291,7 @@ fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
             return Err(bad_of("router", message));
         }
     }
+
     Ok(())
 }
 
@@ -280,6 +303,7 @@ pub fn add_interface(
 ) -> Result<Success<api::Interface>, Halt> {
     Ok(Success::new(attach(ctx, &mut state.network, &Visibility::of(ctx), ctx.param("id"), &body)?))
 }
+
 pub fn attach(
     ctx: &Ctx<'_>,
     all: &mut Tables,
@@ -302,13 +326,16 @@ pub fn attach(
                 );
                 return Err(fault(409, "PortInUse", message));
             }
+
             ports::check_no_trunk(&p)?;
             if p.ips.is_empty() {
                 return Err(bad_of("router", "Router port must have at least one fixed IP"));
             }
+
             for s in p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)) {
                 check_overlap(all, &r, s)?;
             }
+
             (p.device, p.owner) = (r.id.clone(), INTERFACE.to_owned());
             if p.qos_policy.is_some() {
                 return Err(input::absent("QoS on the ports of routers"));
@@ -326,8 +353,10 @@ pub fn attach(
             let Some(gateway) = s.gateway else {
                 return Err(bad_of("router", "Subnet for router interface must have a gateway IP"));
             };
+
             check_overlap(all, &r, &s)?;
             let ip_request = IpRequest { subnet: Some(s.id.clone()), address: Some(gateway) };
+
             // (IPv6 subnets of one network share a port, and with it the MAC that is announced.)
             let shared = interfaces(all, &r.id).find(|p| {
                 let is_v6 = p.ips.iter().all(|f| f.address.is_ipv6());
@@ -337,6 +366,7 @@ pub fn attach(
             if shared.is_none() {
                 quotas::check(all, &r.project, "port", 1)?;
             }
+
             let mut p =
                 shared.unwrap_or_else(|| ports::new(ctx, all, &r.project, &s.network, INTERFACE, &r.id));
             let to = IpOwner { network: &s.network, owner: INTERFACE, mac: &p.mac, has: &[] };
@@ -345,6 +375,7 @@ pub fn attach(
             p
         }
     };
+
     let mut port = port;
     port.host.clone_from(&r.host);
     port.meta.touch(ctx.now);
@@ -361,6 +392,7 @@ pub fn remove_interface(
 ) -> Result<Success<api::Interface>, Halt> {
     Ok(Success::new(detach(ctx, &mut state.network, &Visibility::of(ctx), ctx.param("id"), &body)?))
 }
+
 pub fn detach(
     ctx: &Ctx<'_>,
     all: &mut Tables,
@@ -374,6 +406,7 @@ pub fn detach(
     let has = |p: &&Port| {
         subnet.is_none_or(|s| p.ips.iter().any(|f| f.subnet == s)) && port.is_none_or(|id| p.id == id)
     };
+
     let found = match (port, subnet) {
         (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
         _ => interfaces(all, &r.id).find(has).cloned(),
@@ -391,12 +424,14 @@ pub fn detach(
         };
         return Err(fault(404, kind, message));
     };
+
     let goes: Vec<Subnet> = p
         .ips
         .iter()
         .filter(|f| port.is_some() || subnet == Some(&*f.subnet))
         .filter_map(|f| all.subnets.get(&f.subnet).cloned())
         .collect();
+
     for s in &goes {
         if floating_targets(all, &r.id).any(|address| s.cidr.contains(&address)) {
             let message = format!(
@@ -405,6 +440,7 @@ pub fn detach(
             );
             return Err(fault(409, "RouterInterfaceInUseByFloatingIP", message));
         }
+
         if r.routes.iter().any(|w| s.cidr.contains(&w.nexthop)) {
             let message = format!(
                 "Router interface for subnet {} on router {} cannot be deleted, as it is required by one or more routes.",
@@ -413,15 +449,18 @@ pub fn detach(
             return Err(fault(409, "RouterInterfaceInUseByRoute", message));
         }
     }
+
     let mut gone = p.clone();
     gone.ips.retain(|f| goes.iter().any(|s| s.id == f.subnet));
     p.ips.retain(|f| goes.iter().all(|s| s.id != f.subnet));
+
     if p.ips.is_empty() {
         ports::remove(all, &p.id);
     } else {
         p.meta.touch(ctx.now);
         all.ports.put(p);
     }
+
     let r = keep(ctx, all, r);
     Ok(interface(&r, &gone))
 }
@@ -433,10 +472,12 @@ pub fn add_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoute
         have.extend(routes);
     })
 }
+
 /// `PUT /v2.0/routers/{id}/remove_extraroutes`.
 pub fn remove_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
     change_routes(ctx, state, body.0, |have, routes| have.retain(|w| !routes.contains(w)))
 }
+
 fn change_routes(
     ctx: &Ctx<'_>,
     state: &mut State,
@@ -449,10 +490,12 @@ fn change_routes(
     let routes = subnets::parse_routes("routes", new.routes)?;
     let mut all_routes = r.routes.clone();
     change(&mut all_routes, routes);
+
     // An import or release 0.3 may have left more than a router can get.
     if all_routes.len() > r.routes.len() {
         check_extra_routes(all, &r, &all_routes)?;
     }
+
     r.routes = all_routes;
     let r = keep(ctx, all, r);
     Ok(Success::new(json(all, &visibility, &r)))

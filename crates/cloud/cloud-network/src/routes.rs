@@ -17,6 +17,7 @@ use serde_json::Value;
 fn none(_: &Ctx<'_>, _: &State) -> Target {
     Target::default()
 }
+
 fn of(project: Option<&str>) -> Target {
     Target { project: project.map(str::to_owned), ..Target::default() }
 }
@@ -45,12 +46,15 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Target {
         .or_else(|| all.scopes.get(id).filter(|s| visibility.scope(all, s)).map(|s| &s.project))
         .or_else(|| all.groups.get(id).filter(|g| visibility.group(all, g)).map(|g| &g.project))
         .or_else(|| all.qos.get(id).filter(|q| visibility.qos(all, q)).map(|q| &q.project));
+
     // (Ports, policies of RBAC, routers and floating addresses are seen by those alone who may change them.)
     of(owner.map(String::as_str).or(own))
 }
+
 fn project(ctx: &Ctx<'_>, _: &State) -> Target {
     of(Some(ctx.param("project_id")))
 }
+
 fn project_or_own(ctx: &Ctx<'_>, _: &State) -> Target {
     of(topology::named_project(ctx))
 }

@@ -78,6 +78,7 @@ fn protocol(text: Option<&str>, is_v6: bool) -> Result<Option<String>, Fault> {
     if text == "any" || text.is_empty() {
         return Ok(None);
     }
+
     let Some(number) = protocol_number(&text) else {
         let names: Vec<&str> = PROTOCOLS.iter().map(|(name, _)| *name).collect();
         let message = format!(
@@ -90,6 +91,7 @@ fn protocol(text: Option<&str>, is_v6: bool) -> Result<Option<String>, Fault> {
         let message = format!("Invalid ethertype IPv4 for protocol {text}.");
         return Err(fault(400, "SecurityGroupEthertypeConflictWithProtocol", message));
     }
+
     Ok(Some(text))
 }
 
@@ -106,6 +108,7 @@ fn port_range(new: &api::RuleSettings, protocol: Option<&str>) -> Result<PortRan
     if range == (None, None) || range == ALL_PORTS && !has_ports {
         return Ok((None, None));
     }
+
     match (number, range) {
         (None, _) => {
             let message = "Must also specify protocol if port range is given.";
@@ -135,12 +138,14 @@ fn check_icmp((kind, code): PortRange) -> Result<(), Fault> {
             return Err(fault(400, "SecurityGroupInvalidIcmpValue", message));
         }
     }
+
     if let (None, Some(code)) = (kind, code) {
         let message = format!(
             "ICMP code (port-range-max) {code} is provided but ICMP type (port-range-min) is missing."
         );
         return Err(fault(400, "SecurityGroupMissingIcmpType", message));
     }
+
     Ok(())
 }
 
@@ -154,6 +159,7 @@ fn prefix(text: Option<&str>, is_v6: bool) -> Result<Option<IpNet>, Fault> {
         let message = format!("Conflicting value ethertype IPv{} for CIDR {text}", if is_v6 { 6 } else { 4 });
         return Err(fault(400, "SecurityGroupRuleParameterConflict", message));
     }
+
     Ok(Some(net))
 }
 
@@ -173,11 +179,13 @@ pub fn read(ctx: &Ctx<'_>, new: api::RuleSettings) -> Result<GroupRule, Fault> {
     if new.remote_address_group_id.is_some() {
         return Err(absent("address groups"));
     }
+
     if new.remote_group_id.is_some() && prefix.is_some() {
         let message =
             "Only one of remote_ip_prefix or remote_group_id or remote_address_group_id may be provided.";
         return Err(fault(400, "SecurityGroupMultipleRemoteEntites", message));
     }
+
     let base = blank(uuid(&ctx.random()), new.direction == Direction::Ingress, is_v6, ctx.now);
     let remote = new.remote_group_id;
     let description = Some(new.description.unwrap_or_default());

@@ -24,6 +24,7 @@ fn json(all: &Tables, range: &SegmentRange) -> Json {
         }
         _ => None,
     });
+
     api::SegmentRange {
         id: range.id.clone(),
         name: range.name.clone(),
@@ -58,12 +59,14 @@ fn store(all: &mut Tables, mut range: SegmentRange, new: api::SegmentRangeSettin
     if range.minimum > range.maximum {
         return Err(invalid(format!("the minimum {} is above the maximum {}", range.minimum, range.maximum)));
     }
+
     let overlaps =
         |o: &&SegmentRange| o.id != range.id && o.minimum <= range.maximum && range.minimum <= o.maximum;
     if let Some(other) = all.segment_ranges.by(SegmentRangesBy::Physical(&range.physical)).find(overlaps) {
         let message = format!("Network segment range overlaps with range(s) with id {}", other.id);
         return Err(fault(409, "NetworkSegmentRangeOverlaps", message));
     }
+
     let rendered = json(all, &range);
     all.segment_ranges.put(range);
     Ok(rendered)
@@ -80,6 +83,7 @@ pub fn create(
         if new.network_type != "vlan" {
             return Err(absent("segment ranges of other types than vlan"));
         }
+
         required("minimum", new.settings.minimum)?;
         required("maximum", new.settings.maximum)?;
         let is_shared = new.shared.unwrap_or(true);

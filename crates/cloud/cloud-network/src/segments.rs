@@ -56,11 +56,13 @@ fn vlan(all: &Tables, project: &str, physical: Option<&str>, segment: Option<i64
         }
         (Some(name), Some(number)) => (name, vlan_id(number)?),
     };
+
     if is_taken(all, name, id) {
         let message =
             format!("Unable to create the network. The VLAN {id} on physical network {name} is in use.");
         return Err(fault(409, "VlanIdInUse", message));
     }
+
     Ok(Wire::Vlan(name.to_owned(), id))
 }
 

@@ -59,6 +59,7 @@ pub fn networks_of(state: &State, project: &str) -> Vec<String> {
     if !own.is_empty() {
         return own;
     }
+
     let shared = all.networks.by(NetworksBy::Public).filter(|n| !n.external).map(|n| n.id.as_str());
     shared.filter(usable).map(str::to_owned).collect()
 }
@@ -83,15 +84,18 @@ pub fn groups_of(
         let id = id.ok_or_else(|| {
             fault(404, "SecurityGroupNotFound", format!("Security group {name} not found."))
         })?;
+
         if by_name.next().is_some() {
             let message =
                 format!("Multiple security groups found matching '{name}'. Use an ID to be more specific.");
             return Err(fault(409, "NoUniqueMatch", message));
         }
+
         if !ids.contains(&id) {
             ids.push(id);
         }
     }
+
     groups::check_alike(all, &ids)?;
     Ok(if ids.is_empty() { vec![default] } else { ids })
 }
@@ -127,12 +131,14 @@ pub fn plug(
             if all.subnets.by(SubnetsBy::Network(id)).next().is_none() {
                 return Err(invalid(format!("Network {id} requires a subnet in order to boot instances on")));
             }
+
             quotas::check(all, project, "port", 1)?;
             let mut p = ports::new(ctx, all, project, &n.id, OWNER, server);
             p.security = n.port_security;
             if p.security {
                 p.groups = groups.to_vec();
             }
+
             let ip_request = address.map(|a| [IpRequest { subnet: None, address: Some(a) }]);
             ports::check_ip_requests(all, &visibility, &p, ip_request.iter().flatten())?;
             let to = IpOwner { network: &n.id, owner: OWNER, mac: &p.mac, has: &[] };
@@ -141,6 +147,7 @@ pub fn plug(
             p
         }
     };
+
     let id = port.id.clone();
     all.ports.put(port);
     Ok(id)
@@ -178,6 +185,7 @@ pub fn set_group(
         let message = format!("Security group {name} not associated with the instance {server}");
         return Err(Fault::not_found(message));
     }
+
     for mut p in ports {
         p.groups.retain(|g| *g != group);
         p.groups.extend(joins.then(|| group.clone()));
@@ -188,6 +196,7 @@ pub fn set_group(
         p.meta.touch(ctx.now);
         state.network.ports.put(p);
     }
+
     Ok(())
 }
 
@@ -222,11 +231,13 @@ pub fn unplug(state: &mut State, now: Utime, port: &str) {
     if p.of_server {
         return ports::remove(all, port);
     }
+
     (p.device, p.owner, p.host, p.migrating_to, p.wired) = Default::default();
     dns::drop_server_name(all, &mut p);
     p.meta.touch(now);
     subports::store_parent(all, p);
 }
+
 /// The same for all of a server's interfaces: it is deleted.
 pub fn unplug_all(state: &mut State, now: Utime, server: &str) {
     let ports: Vec<String> = of(&state.network, server).map(|p| p.id.clone()).collect();
@@ -251,6 +262,7 @@ pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
     let all = &state.network;
     let mut ports: Vec<&Port> = of(all, server).collect();
     ports.sort_by(|a, b| (a.meta.created, &a.id).cmp(&(b.meta.created, &b.id)));
+
     let one = |p: &&Port| {
         let n = all.networks.get(&p.network)?;
         let floating = all.floating.by(FloatingBy::Port(&p.id)).map(|f| f.address);
@@ -282,6 +294,7 @@ pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>
         p.meta.touch(now);
         all.ports.put(p);
     }
+
     !changed.is_empty()
 }
 
@@ -301,6 +314,7 @@ pub fn host_is(
         placement::schedule(state);
     }
 }
+
 /// A host is down, or is back. One that is down gets no more routers.
 pub fn host_lives(state: &mut State, name: &str, alive: bool) {
     let all = &mut state.network;
@@ -310,6 +324,7 @@ pub fn host_lives(state: &mut State, name: &str, alive: bool) {
         placement::schedule(state);
     }
 }
+
 /// A host is fenced, or no part of the cloud any more. Its plan is empty, and no host takes its packets.
 pub fn host_removed(state: &mut State, name: &str) {
     crate::set_faults(state, name, &BTreeMap::new());

@@ -81,6 +81,7 @@ pub fn check_unused(
             && Some(project) != owner
             && !grants(all, object, access, project)
     };
+
     match users(all, object_type, object, access).into_iter().find(|project| has_lost(project)) {
         None => Ok(()),
         Some(project) => {

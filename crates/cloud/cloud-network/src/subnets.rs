@@ -32,12 +32,15 @@ pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'
 pub fn routes(routes: &[StaticRoute]) -> Vec<Route> {
     routes.iter().map(|w| Route { destination: w.destination.to_string(), nexthop: w.nexthop }).collect()
 }
+
 fn shown_mode(mode: Option<Mode>) -> Option<api::Ipv6Mode> {
     MODES.into_iter().find(|(_, stored)| Some(*stored) == mode).map(|(shown, _)| shown)
 }
+
 fn stored_mode(mode: Option<api::Ipv6Mode>) -> Option<Mode> {
     MODES.into_iter().find(|(shown, _)| Some(*shown) == mode).map(|(_, stored)| stored)
 }
+
 fn shown(s: &Subnet) -> api::Subnet {
     api::Subnet {
         id: s.id.clone(),
@@ -70,6 +73,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Subnet> {
     let networks =
         networks.chain(sharing::granted(all, visibility.project()).filter_map(|id| all.networks.get(id)));
     let keys = networks.map(|n| SubnetsBy::Network(&n.id)).chain([SubnetsBy::Project(visibility.project())]);
+
     lists::of_rows(
         ctx,
         &["shared", "prefixlen", "use_default_subnetpool"],
@@ -81,6 +85,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Subnet> {
         },
     )
 }
+
 /// `GET /v2.0/subnets/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Subnet> {
     lists::show(ctx, shown(find(&state.network, &Visibility::of(ctx), ctx.param("id"))?).json())
@@ -98,6 +103,7 @@ pub fn parse_routes(name: &str, list: Vec<RouteSetting>) -> Result<Vec<StaticRou
             routes.push(route);
         }
     }
+
     Ok(routes)
 }
 
@@ -114,10 +120,12 @@ fn ranges(s: &Subnet, list: Vec<api::AllocationPoolSetting>) -> Result<Vec<Range
                 format!("The allocation pool {shown} is not valid."),
             ));
         }
+
         if addresses::number(start) < first || addresses::number(end) > last {
             let message = format!("The allocation pool {shown} spans beyond the subnet cidr {}.", s.cidr);
             return Err(fault(400, "OutOfBoundsAllocationPool", message));
         }
+
         if let Some(other) =
             ranges.iter().find(|r| r.has(start) || r.has(end) || start < r.start && r.end < end)
         {
@@ -127,8 +135,10 @@ fn ranges(s: &Subnet, list: Vec<api::AllocationPoolSetting>) -> Result<Vec<Range
             );
             return Err(fault(409, "OverlappingAllocationPools", message));
         }
+
         ranges.push(Range { start, end });
     }
+
     ranges.sort_by_key(|r| r.start);
     Ok(ranges)
 }
@@ -138,6 +148,7 @@ fn check_gateway(s: &Subnet) -> Result<(), Fault> {
     if gateway.is_ipv6() != s.is_v6() {
         return Err(invalid(format!("gateway_ip '{gateway}' does not match the ip_version of the subnet")));
     }
+
     let (first, last) = bounds(&s.cidr);
     let n = addresses::number(gateway);
     if !s.is_v6() && s.cidr.prefix_len() < 31 && (n == first || n == last) {
@@ -147,6 +158,7 @@ fn check_gateway(s: &Subnet) -> Result<(), Fault> {
         let message = format!("Gateway ip {gateway} conflicts with allocation pool {}-{}.", r.start, r.end);
         return Err(fault(409, "GatewayConflictWithAllocationPools", message));
     }
+
     Ok(())
 }
 
@@ -159,14 +171,17 @@ fn name_servers(list: Vec<IpAddr>, is_v6: bool) -> Result<Vec<IpAddr>, Fault> {
                 "Invalid input for dns_nameservers. Reason: Duplicate nameserver '{server}'."
             )));
         }
+
         if server.is_ipv6() != is_v6 {
             let version = if is_v6 { 6 } else { 4 };
             return Err(invalid(format!(
                 "dns_nameserver '{server}' does not match the ip_version '{version}'"
             )));
         }
+
         servers.push(server);
     }
+
     Ok(servers)
 }
 
@@ -194,19 +209,23 @@ fn set(s: &mut Subnet, new: api::SubnetSettings) -> Result<(), Fault> {
     if let Some(list) = cleared(new.dns_nameservers) {
         s.dns = name_servers(list, s.is_v6())?;
     }
+
     if let Some(list) = cleared(new.host_routes) {
         s.host_routes = parse_routes("host_routes", list)?;
         if let Some(route) = s.host_routes.iter().find(|route| route.nexthop.is_ipv6() != s.is_v6()) {
             return Err(invalid(format!("the route to {} does not match the ip_version", route.destination)));
         }
     }
+
     if let Some(types) = cleared(new.service_types) {
         s.service_types = input::distinct("service_types", types)?;
     }
+
     check_modes(s)?;
     if let Some(list) = new.allocation_pools {
         s.ranges = ranges(s, list)?;
     }
+
     Ok(())
 }
 
@@ -225,10 +244,12 @@ fn cidr(
     if requested.zip(new.prefixlen).is_some_and(|(cidr, length)| i64::from(cidr.prefix_len()) != length) {
         return Err(bad("cidr and prefixlen must not be supplied together"));
     }
+
     let by_default = new.use_default_subnetpool.unwrap_or(false);
     if by_default && new.subnetpool_id.is_some() {
         return Err(bad("subnetpool_id and use_default_subnetpool cannot both be specified"));
     }
+
     let pool =
         match &new.subnetpool_id {
             Some(id) => Some(pools::find(all, visibility, id)?),
@@ -242,17 +263,20 @@ fn cidr(
             }
             None => None,
         };
+
     let cidr = match (pool, requested) {
         (None, None) => return Err(bad("a subnetpool must be specified in the absence of a cidr")),
         (None, Some(cidr)) => cidr,
         (Some(pool), requested) => pools::cut(all, pool, project, requested, new.prefixlen)?,
     };
+
     if version.is_some_and(|v| (v == 6) != cidr.addr().is_ipv6()) {
         return Err(invalid(format!(
             "cidr '{cidr}' does not match the ip_version '{}'",
             version.unwrap_or(0)
         )));
     }
+
     Ok((cidr, pool.map(|p| p.id.clone())))
 }
 
@@ -267,8 +291,10 @@ pub fn create_one(
     if !visibility.owns(&network.project) {
         return Err(fault(403, "PolicyNotAuthorized", "rule:create_subnet is disallowed by policy"));
     }
+
     let network = network.id.clone();
     quotas::check(all, &project, "subnet", 1)?;
+
     let (cidr, pool) = cidr(all, visibility, &project, &new)?;
     let beside = || all.subnets.by(SubnetsBy::Network(&network));
     if beside().any(|s| overlap(&s.cidr, &cidr)) {
@@ -276,10 +302,12 @@ pub fn create_one(
             "Requested subnet with cidr: {cidr} for network: {network} overlaps with another subnet"
         )));
     }
+
     if beside().any(|s| s.is_v6() == cidr.addr().is_ipv6() && s.pool != pool) {
         let message = "Subnets hosted on the same network must be allocated from the same subnet pool.";
         return Err(fault(400, "NetworkSubnetPoolAffinityError", message));
     }
+
     let mut s = Subnet {
         id: uuid(&ctx.random()),
         project,
@@ -297,40 +325,48 @@ pub fn create_one(
         meta: Meta::new(ctx.now, ""),
         cidr,
     };
+
     let gateway = new.settings.gateway_ip;
     set(&mut s, new.settings)?;
     if s.dhcp {
         check_dhcp(&cidr)?;
     }
+
     // The default is none that is given out.
     let first = || Some(addresses::first_gateway(&cidr)).filter(|g| s.ranges.iter().all(|r| !r.has(*g)));
     s.gateway = gateway.unwrap_or_else(first);
     if s.ranges.is_empty() {
         s.ranges = addresses::whole_range(&cidr, s.gateway);
     }
+
     check_gateway(&s)?;
     let value = shown(&s);
     all.subnets.put(s.clone());
     if s.is_auto() {
         add_auto(ctx, all, &s);
     }
+
     if let Some(mut n) = all.networks.get(&s.network).cloned() {
         n.meta.touch(ctx.now);
         all.networks.put(n);
     }
+
     Ok(value)
 }
+
 fn check_modes(s: &Subnet) -> Result<(), Fault> {
     let modes = [s.ra_mode, s.address_mode];
     let is_any = modes.iter().any(Option::is_some);
     if is_any && !s.is_v6() {
         return Err(invalid("ipv6_ra_mode and ipv6_address_mode are for IPv6 subnets only"));
     }
+
     if is_any && !s.dhcp {
         return Err(invalid(
             "ipv6_ra_mode or ipv6_address_mode cannot be set when enable_dhcp is set to False",
         ));
     }
+
     if let [Some(ra), Some(address)] = modes.map(shown_mode)
         && ra != address
     {
@@ -340,14 +376,17 @@ fn check_modes(s: &Subnet) -> Result<(), Fault> {
             address.as_str()
         )));
     }
+
     if s.is_auto() && s.cidr.prefix_len() != 64 {
         return Err(invalid(format!(
             "Invalid CIDR {} for IPv6 address mode. OpenStack uses the EUI-64 address format, which requires the prefix to be /64",
             s.cidr
         )));
     }
+
     Ok(())
 }
+
 /// Guests that are there already make themselves an address of the new subnet.
 fn add_auto(ctx: &Ctx<'_>, all: &mut Tables, s: &Subnet) {
     let ports: Vec<_> = all.ports.by(PortsBy::Network(&s.network)).filter(|p| !p.is_own()).cloned().collect();
@@ -376,6 +415,7 @@ pub fn update(
     if new.enable_dhcp == Some(true) && !s.dhcp {
         check_dhcp(&s.cidr)?;
     }
+
     let gateway = new.gateway_ip;
     set(&mut s, new)?;
     if let Some(gateway) = gateway {
@@ -389,12 +429,14 @@ pub fn update(
         }
         s.gateway = gateway;
     }
+
     check_gateway(&s)?;
     s.meta.touch(ctx.now);
     let value = shown(&s).json();
     all.subnets.put(s);
     Ok(Success::new(value))
 }
+
 fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
     let mut ports = all.ports.by(PortsBy::Ip(&s.network, address));
     ports.find(|p| p.owner == "network:router_interface").map(|p| p.id.clone())
@@ -405,6 +447,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let s = find(all, &Visibility::of(ctx), ctx.param("id"))?.clone();
     let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).cloned().collect();
+
     // (Addresses that guests make themselves hold nobody up.)
     if ports.iter().any(|p| p.is_own() || !s.is_auto()) {
         let message = format!(
@@ -413,15 +456,18 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         );
         return Err(fault(409, "SubnetInUse", message).into());
     }
+
     for mut p in ports {
         p.ips.retain(|f| f.subnet != s.id);
         p.meta.touch(ctx.now);
         all.ports.put(p);
     }
+
     all.subnets.remove(&s.id);
     if let Some(mut n) = all.networks.get(&s.network).cloned() {
         n.meta.touch(ctx.now);
         all.networks.put(n);
     }
+
     Ok(NoContent::EMPTY)
 }

@@ -34,6 +34,7 @@ pub fn store_parent(all: &mut Tables, parent: Port) {
         (p.host, p.migrating_to) = (parent.host.clone(), parent.migrating_to.clone());
         all.ports.put(p);
     }
+
     all.ports.put(parent);
 }
 

@@ -27,6 +27,7 @@ fn with(
         }
         Ok::<_, Fault>(meta.tags.clone())
     };
+
     macro_rules! row {
         ($found:expr, $table:ident) => {{
             let mut row = $found.clone();
@@ -35,6 +36,7 @@ fn with(
             Ok(tags)
         }};
     }
+
     match ctx.param("kind") {
         "networks" => row!(networks::find(all, &visibility, id)?, networks),
         "subnets" => row!(subnets::find(all, &visibility, id)?, subnets),
@@ -58,18 +60,22 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tags>, Halt> {
     let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
     Ok(Success::new(Tags { tags }))
 }
+
 /// `GET /v2.0/{kind}/{id}/tags/{tag}`.
 pub fn has(ctx: &Ctx<'_>, state: &State) -> Result<NoContent, Halt> {
     let tag = ctx.param("tag");
     let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
     if tags.iter().any(|t| t == tag) { Ok(NoContent::EMPTY) } else { Err(missing(tag).into()) }
 }
+
 fn missing(tag: &str) -> Fault {
     fault(404, "TagNotFound", format!("Tag {tag} could not be found."))
 }
+
 fn full() -> Fault {
     bad(format!("Invalid input for tags. Reason: more than {TAGS_MAX} items."))
 }
+
 /// `PUT /v2.0/{kind}/{id}/tags`.
 pub fn replace(ctx: &Ctx<'_>, state: &mut State, body: SetTags) -> Result<Success<Tags>, Halt> {
     let new = input::distinct("tags", body.tags)?;
@@ -79,12 +85,14 @@ pub fn replace(ctx: &Ctx<'_>, state: &mut State, body: SetTags) -> Result<Succes
     })?;
     Ok(Success::new(Tags { tags }))
 }
+
 /// `PUT /v2.0/{kind}/{id}/tags/{tag}`.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<()>, Halt> {
     let tag = ctx.param("tag");
     if tag.is_empty() || tag.chars().count() > 255 {
         return Err(bad("Invalid input for tag. Reason: it has 1 to 255 characters.").into());
     }
+
     with(ctx, &mut state.network, |tags| {
         if tags.iter().all(|t| t != tag) {
             if tags.len() >= TAGS_MAX {
@@ -96,6 +104,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<()>, Halt> {
     })?;
     Ok(Created::EMPTY)
 }
+
 /// `DELETE /v2.0/{kind}/{id}/tags/{tag}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let tag = ctx.param("tag");
@@ -106,6 +115,7 @@ pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     })?;
     Ok(NoContent::EMPTY)
 }
+
 /// `DELETE /v2.0/{kind}/{id}/tags`.
 pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     with(ctx, &mut state.network, |tags| {

@@ -30,6 +30,7 @@ fn defaults(all: &Tables, visibility: &Visibility) -> Result<(String, Vec<u8>), 
     if versions.is_empty() {
         return Err(failure("No default subnetpools defined"));
     }
+
     Ok((external.id.clone(), versions))
 }
 
@@ -44,12 +45,14 @@ fn allocate(
     let name = |what: &str| Some(format!("auto_allocated_{what}"));
     let mut network = NewNetwork { owner: owner(), ..NewNetwork::default() };
     network.settings.naming.name = name("network");
+
     let network = networks::create_one(ctx, state, visibility, network)?.id;
     let all = &mut state.network;
     let mut router = NewRouter { owner: owner(), ..NewRouter::default() };
     let gateway = GatewaySettings { network_id: external, ..GatewaySettings::default() };
     (router.settings.naming.name, router.settings.external_gateway_info) =
         (name("router"), Some(Some(Some(gateway))));
+
     let router = routers::create_one(ctx, all, visibility, router)?.id;
     for version in versions {
         let mut subnet = NewSubnet { owner: owner(), network_id: network.clone(), ..NewSubnet::default() };
@@ -58,6 +61,7 @@ fn allocate(
         let subnet_id = Some(subnets::create_one(ctx, all, visibility, subnet)?.id);
         routers::attach(ctx, all, visibility, &router, &InterfaceRequest { subnet_id, port_id: None })?;
     }
+
     all.topologies.put(Topology { project: project.to_owned(), network: network.clone(), router });
     Ok(network)
 }
@@ -87,6 +91,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     else {
         return Ok(NoContent::EMPTY);
     };
+
     if all.routers.get(&router).is_some() {
         let ports = routers::interfaces(all, &router).filter(|p| p.network == network);
         for port in ports.map(|p| p.id.clone()).collect::<Vec<_>>() {
@@ -98,8 +103,10 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
                 &InterfaceRequest { subnet_id: None, port_id: Some(port) },
             )?;
         }
+
         routers::remove(all, &visibility, &router)?;
     }
+
     network_deletion::remove(all, &visibility, &network)?;
     Ok(NoContent::EMPTY)
 }

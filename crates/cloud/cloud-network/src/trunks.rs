@@ -35,6 +35,7 @@ fn shown(all: &Tables, trunk: &Trunk) -> api::Trunk {
         true if subports::of(all, &trunk.parent).all(|p| p.wired) => Status::Active,
         true => Status::Degraded,
     };
+
     api::Trunk {
         id: trunk.id.clone(),
         name: trunk.name.clone(),
@@ -75,6 +76,7 @@ fn free_port(all: &Tables, visibility: &Visibility, id: &str) -> Result<Port, Fa
     if p.trunk.is_some() || p.is_own() {
         return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use by a trunk or a router.")));
     }
+
     Ok(p.clone())
 }
 
@@ -102,6 +104,7 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSettin
     let tags = chosen_tags(new)?;
     let parent = all.ports.get(&trunk.parent).expect("a trunk goes with its parent").clone();
     let parent_mtu = all.networks.get(&parent.network).map_or(0, |n| n.mtu);
+
     let mut taken: BTreeSet<u16> =
         subports::of(all, &parent.id).filter_map(|p| Some(p.subport()?.1)).collect();
     for (subport, tag) in new.iter().zip(tags) {
@@ -109,6 +112,7 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSettin
         if !p.device.is_empty() || !p.host.is_empty() {
             return Err(fault(409, "PortInUse", format!("Port {} is still in use.", p.id)));
         }
+
         let network = all.networks.get(&p.network).expect("a network outlives its ports");
         let tag = match (tag, &network.wire) {
             (Some(tag), _) | (None, &Wire::Vlan(_, tag)) => tag,
@@ -116,6 +120,7 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSettin
                 return Err(invalid(format!("port {} is in no VLAN network, so it inherits no id", p.id)));
             }
         };
+
         if network.mtu > parent_mtu {
             let message = format!(
                 "MTU {} of subport {} cannot be greater than MTU {parent_mtu} of trunk {}.",
@@ -123,6 +128,7 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSettin
             );
             return Err(fault(409, "SubPortMtuGreaterThanTrunkPortMtu", message));
         }
+
         if !taken.insert(tag) {
             let message = format!(
                 "segmentation_type vlan and segmentation_id {tag} already in use on trunk {}.",
@@ -130,12 +136,14 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSettin
             );
             return Err(fault(409, "DuplicateSubPort", message));
         }
+
         p.trunk = Some(TrunkRole { trunk: trunk.id.clone(), parent: parent.id.clone(), vlan: Some(tag) });
         (p.device, p.owner) = (trunk.id.clone(), subports::OWNER.to_owned());
         (p.host, p.migrating_to) = (parent.host.clone(), parent.migrating_to.clone());
         p.meta.touch(ctx.now);
         all.ports.put(p);
     }
+
     Ok(())
 }
 
@@ -161,6 +169,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewTrunk>) -> 
             up: new.settings.admin_state_up.unwrap_or(true),
             meta: Meta::new(ctx.now, ""),
         };
+
         rename(new.settings.naming, &mut trunk.name, &mut trunk.meta);
         parent.trunk = Some(TrunkRole { trunk: trunk.id.clone(), parent: parent.id.clone(), vlan: None });
         all.ports.put(parent);
@@ -221,6 +230,7 @@ pub fn remove_subports(
         p.meta.touch(ctx.now);
         subports::release(all, p);
     }
+
     trunk.meta.touch(ctx.now);
     Ok(Success::new(store(all, trunk)))
 }

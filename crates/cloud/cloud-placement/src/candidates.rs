@@ -34,6 +34,7 @@ fn split_suffix(key: &str) -> (&str, &str) {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let request = ctx.request;
     filters::only_keys(ctx, KEYS, |key| split_suffix(key).0)?;
+
     let mut found: Vec<_> = hosts(state).filter(|h| h.is_up()).collect();
     let mut resources = BTreeMap::<String, u64>::new();
     let mut groups = BTreeSet::new();
@@ -49,9 +50,11 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             (name, _) => filters::retain(state, &mut found, name, &text)?,
         }
     }
+
     if resources.is_empty() {
         return Err(Fault::bad_request("'resources' is a required property").into());
     }
+
     let are_several = groups.iter().filter(|group| !group.is_empty()).count() > 1;
     match request.query("group_policy").as_deref() {
         Some("isolate") if are_several => found.clear(),
@@ -59,11 +62,13 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         None if !are_several => {}
         other => return Err(invalid("group_policy", other.unwrap_or_default(), "none or isolate").into()),
     }
+
     let limit = match request.query("limit").map(|l| l.parse::<usize>()) {
         None => usize::MAX,
         Some(Ok(n @ 1..)) => n,
         Some(_) => return Err(Fault::bad_request("Invalid query string parameters: limit").into()),
     };
+
     let mut requests = Vec::new();
     let mut summaries = Map::new();
     for h in found {
@@ -71,16 +76,19 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         if requests.len() >= limit || !has_capacity(h, &used, &resources) {
             continue;
         }
+
         let mut one = match ctx.is_from(12) {
             true => json!({"allocations": {&h.uuid: {"resources": resources}}}),
             false => {
                 json!({"allocations": [{"resource_provider": {"uuid": h.uuid}, "resources": resources}]})
             }
         };
+
         if ctx.is_from(34) {
             one["mappings"] = groups.iter().map(|group| (group.clone(), json!([h.uuid]))).collect();
         }
         requests.push(one);
+
         // (Before 1.27 only of the classes that were asked for.)
         let shown = CLASSES.iter().filter(|c| ctx.is_from(27) || resources.contains_key(**c));
         let resource_summary =
@@ -89,11 +97,13 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         if ctx.is_from(17) {
             summary["traits"] = json!(traits_of(h));
         }
+
         if ctx.is_from(29) {
             summary["parent_provider_uuid"] = Value::Null;
             summary["root_provider_uuid"] = h.uuid.as_str().into();
         }
         summaries.insert(h.uuid.clone(), summary);
     }
+
     Ok(fresh(ctx, &json!({"allocation_requests": requests, "provider_summaries": summaries})))
 }

@@ -68,5 +68,6 @@ pub fn retain(state: &State, hosts: &mut Vec<&Host>, key: &str, text: &str) -> R
         }
         _ => {}
     }
+
     Ok(())
 }

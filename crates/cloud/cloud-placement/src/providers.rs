@@ -21,6 +21,7 @@ fn json(ctx: &Ctx<'_>, h: &Host) -> Value {
     for (from, rel) in [(1, "aggregates"), (6, "traits"), (11, "allocations")] {
         rels.extend(ctx.is_from(from).then_some(rel));
     }
+
     let link = |rel: &str| match rel {
         "self" => json!({"rel": rel, "href": path}),
         _ => json!({"rel": rel, "href": format!("{path}/{rel}")}),
@@ -31,6 +32,7 @@ fn json(ctx: &Ctx<'_>, h: &Host) -> Value {
         one["parent_provider_uuid"] = Value::Null;
         one["root_provider_uuid"] = h.uuid.as_str().into();
     }
+
     one
 }
 
@@ -48,6 +50,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     for (key, text) in ctx.request.queries() {
         filters::retain(state, &mut found, &key, &text)?;
     }
+
     let all: Value = found.into_iter().map(|h| json(ctx, h)).collect();
     Ok(fresh(ctx, &json!({"resource_providers": all})))
 }
@@ -57,10 +60,12 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Host, Fault> {
     let found = state.compute.hosts.by(HostsBy::Uuid(id)).next().filter(|h| h.facts.is_some());
     found.ok_or_else(|| Fault::not_found(format!("No resource provider with uuid {id} found")))
 }
+
 /// `GET /resource_providers/{uuid}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(fresh(ctx, &json(ctx, find(ctx, state)?)))
 }
+
 /// `GET /resource_providers/{uuid}/inventories`.
 pub fn inventories(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
@@ -68,6 +73,7 @@ pub fn inventories(ctx: &Ctx<'_>, state: &State) -> Reply {
         CLASSES.iter().filter_map(|c| Some(((*c).to_owned(), inventory_json(h, c)?))).collect();
     Ok(fresh(ctx, &json!({"resource_provider_generation": h.generation, "inventories": all})))
 }
+
 /// `GET /resource_providers/{uuid}/inventories/{class}`.
 pub fn inventory(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
@@ -77,12 +83,14 @@ pub fn inventory(ctx: &Ctx<'_>, state: &State) -> Reply {
     one["resource_provider_generation"] = h.generation.into();
     Ok(fresh(ctx, &one))
 }
+
 /// `GET /resource_providers/{uuid}/usages`.
 pub fn usages(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
     let used = amounts(&compute::used(&state.compute, &h.name), true);
     Ok(fresh(ctx, &json!({"resource_provider_generation": h.generation, "usages": used})))
 }
+
 /// `GET /resource_providers/{uuid}/aggregates`.
 pub fn member_of(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
@@ -92,15 +100,18 @@ pub fn member_of(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
     Ok(fresh(ctx, &body))
 }
+
 /// Traits of a host.
 pub fn traits_of(h: &Host) -> BTreeSet<&str> {
     TRAITS.iter().copied().chain(h.facts.iter().flat_map(|f| &f.traits).map(String::as_str)).collect()
 }
+
 /// `GET /resource_providers/{uuid}/traits`.
 pub fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
     Ok(fresh(ctx, &json!({"traits": traits_of(h), "resource_provider_generation": h.generation})))
 }
+
 /// `GET /resource_providers/{uuid}/allocations`.
 pub fn allocations(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
@@ -121,19 +132,23 @@ pub fn consumer(ctx: &Ctx<'_>, state: &State) -> Reply {
     let Some(s) = server.filter(|s| s.hosts().next().is_some()) else {
         return Ok(fresh(ctx, &json!({"allocations": {}})));
     };
+
     let of = |name: &String| {
         let h = state.compute.hosts.get(name)?;
         let taken = amounts(&s.used(), false);
         Some((h.uuid.clone(), json!({"resources": taken, "generation": h.generation})))
     };
+
     let all: Map<String, Value> = s.hosts().filter_map(of).collect();
     let mut body = json!({"allocations": all});
     if ctx.is_from(12) {
         (body["project_id"], body["user_id"]) = (s.project.as_str().into(), s.user.as_str().into());
     }
+
     if ctx.is_from(28) {
         body["consumer_generation"] = 1.into();
     }
+
     Ok(fresh(ctx, &body))
 }
 
@@ -143,6 +158,7 @@ pub fn total(ctx: &Ctx<'_>, state: &State) -> Reply {
     let Some(project) = ctx.request.query("project_id") else {
         return Err(Fault::bad_request("'project_id' is a required property").into());
     };
+
     let user = ctx.request.query("user_id");
     let servers = state.compute.servers.by(ServersBy::Project(&project));
     let servers =

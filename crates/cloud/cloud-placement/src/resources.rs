@@ -32,6 +32,7 @@ pub fn inventory(h: &Host, class: &str) -> Option<(u64, u64, f64)> {
     };
     (total > 0).then_some((total, reserved, ratio))
 }
+
 pub fn inventory_json(h: &Host, class: &str) -> Option<Value> {
     let (total, reserved, ratio) = inventory(h, class)?;
     Some(json!({
@@ -39,6 +40,7 @@ pub fn inventory_json(h: &Host, class: &str) -> Option<Value> {
         "allocation_ratio": ratio,
     }))
 }
+
 /// So much can be taken of a class.
 pub fn capacity(h: &Host, class: &str) -> u64 {
     inventory(h, class)
@@ -53,6 +55,7 @@ pub fn of(used: &Used, class: &str) -> u64 {
         _ => 0,
     }
 }
+
 /// All classes of which something is taken; or all, with zeros.
 pub fn amounts(used: &Used, with_zeros: bool) -> Value {
     let all = CLASSES.iter().map(|c| ((*c).to_owned(), of(used, c))).filter(|(_, n)| with_zeros || *n > 0);
@@ -68,10 +71,12 @@ pub fn parse_resources(text: &str) -> Result<BTreeMap<String, u64>, Fault> {
     let all: Option<BTreeMap<String, u64>> = text.split(',').map(one).collect();
     all.ok_or_else(|| Fault::bad_request(format!("Badly formed resources parameter. Expected resources query string parameter in form: ?resources=VCPU:2,MEMORY_MB:1024. Got: {text}.")))
 }
+
 /// Traits that a host must have, and must not have: `A,!B`.
 pub fn fits(h: &Host, required: &str) -> bool {
     let own = h.facts.iter().flat_map(|f| &f.traits).map(String::as_str);
     let mut all: Vec<&str> = TRAITS.iter().copied().chain(own).collect();
+
     // (Nova asks for hosts without this one, so that none is taken that is switched off.)
     all.extend((!h.enabled).then_some("COMPUTE_STATUS_DISABLED"));
     required.split(',').filter(|t| !t.is_empty()).all(|t| match t.strip_prefix('!') {

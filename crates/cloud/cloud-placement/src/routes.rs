@@ -20,9 +20,11 @@ pub const RULES: &[Rule] = &[("read", &[Admin, Service]), ("write", &[Admin, Ser
 fn none(_: &Ctx<'_>, _: &State) -> Target {
     Target::default()
 }
+
 const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
     read(path, May::Rule("read", none), run)
 }
+
 /// Allocations and inventories follow from servers and hosts. To take others would be a lie.
 fn view(_: &Ctx<'_>, _: &mut State) -> Reply {
     Err(Halt::Fault(Fault::absent("providers and allocations that others write")))
@@ -50,6 +52,7 @@ fn all_traits(state: &State) -> BTreeSet<&str> {
     let own = providers::hosts(state).flat_map(providers::traits_of);
     TRAITS.iter().copied().chain(own).collect()
 }
+
 /// `GET /traits`.
 fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
     filters::only_keys(ctx, &[(0, "name"), (0, "associated")], |key| key)?;
@@ -62,6 +65,7 @@ fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
             .ok_or_else(|| malformed(text))
     });
     let wanted = wanted.transpose()?;
+
     // A trait is known because hosts have it.
     let are_associated = providers::hosts(state).next().is_some();
     let fits = |t: &&str| match wanted {
@@ -72,6 +76,7 @@ fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
     };
     Ok(fresh(ctx, &json!({"traits": all_traits(state).into_iter().filter(fits).collect::<Value>()})))
 }
+
 /// `GET /traits/{name}`.
 fn one_trait(ctx: &Ctx<'_>, state: &State) -> Reply {
     let name = ctx.param("name");
@@ -80,13 +85,16 @@ fn one_trait(ctx: &Ctx<'_>, state: &State) -> Reply {
         false => Err(Fault::not_found(format!("No such trait {name}")).into()),
     }
 }
+
 fn class(name: &str) -> Value {
     json!({"name": name, "links": [{"rel": "self", "href": format!("/resource_classes/{name}")}]})
 }
+
 /// `GET /resource_classes`.
 fn classes(ctx: &Ctx<'_>, _: &State) -> Reply {
     Ok(fresh(ctx, &json!({"resource_classes": CLASSES.iter().map(|c| class(c)).collect::<Value>()})))
 }
+
 /// `GET /resource_classes/{name}`.
 fn one_class(ctx: &Ctx<'_>, _: &State) -> Reply {
     let name = ctx.param("name");

@@ -75,6 +75,7 @@ pub fn create(
     if let Some(pool) = body.and_then(|body| body.pool).filter(|pool| !pool.is_empty()) {
         pools.retain(|network| network.id == pool || network.name == pool);
     }
+
     let fields = match &pools[..] {
         [] => return Err(Fault::not_found("Floating IP pool not found.").into()),
         [pool] => json!({"floating_network_id": pool.id}),
@@ -176,6 +177,7 @@ pub fn add_fixed(
             result = result.or_else(|_| set_fixed(ctx, state, port, Some(&subnet)));
         }
     }
+
     result
 }
 

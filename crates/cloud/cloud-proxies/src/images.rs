@@ -60,6 +60,7 @@ fn view(ctx: &Ctx<'_>, image: Image) -> api::Image {
         "queued" => (ImageStatus::Saving, 25),
         _ => (ImageStatus::Unknown, 0),
     };
+
     let metadata = image.metadata();
     let server = |id: &String| api::ImageServer { id: id.clone(), links: links(ctx, "servers", id) };
     api::Image {
@@ -102,6 +103,7 @@ fn select(ctx: &Ctx<'_>, state: &State, query: ImagesQuery) -> Result<(Vec<Image
         .query("marker", query.marker)
         .query("limit", Some(page_size(query.limit)))
         .read(ctx, state)?;
+
     let images: Vec<Image> = page.field("images")?;
     let next: Option<String> = page.field("next")?;
     let link = |last: &Image| vec![Link { rel: Relation::Next, href: ctx.next_url(&last.id) }];
@@ -147,6 +149,7 @@ fn patch(ctx: &Ctx<'_>, state: &mut State, remove: &Metadata, set: &Metadata) ->
     if let Some(key) = set.keys().find(|key| !is_property(key)) {
         return Err(Fault::bad_request(format!("'{key}' is an attribute of images, not metadata.")).into());
     }
+
     let pointer = |key: &String| format!("/{}", key.replace('~', "~0").replace('/', "~1"));
     let removals = remove.keys().map(|key| json!({"op": "remove", "path": pointer(key)}));
     let additions = set.iter().map(|(key, value)| json!({"op": "add", "path": pointer(key), "value": value}));

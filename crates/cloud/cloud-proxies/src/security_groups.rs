@@ -41,6 +41,7 @@ fn rule_view(state: &State, rule: Rule) -> api::Rule {
         (Some(_), min, max) => (min.or(Some(-1)), max.or(Some(-1))),
         (None, min, max) => (min, max),
     };
+
     let remote = rule.remote_group_id.and_then(|id| state.network.groups.get(&id));
     let group =
         remote.map(|g| api::RemoteGroup { name: Some(g.name.clone()), tenant_id: Some(g.project.clone()) });
@@ -160,6 +161,7 @@ pub fn create_rule(
         "protocol": protocol.map(|protocol| protocol.to_lowercase()),
         "port_range_min": min, "port_range_max": max, "remote_ip_prefix": cidr, "remote_group_id": group,
     });
+
     let call = network(Method::Post, "security-group-rules").resource("security_group_rule", fields);
     let rule = call.change(ctx, state)?.field("security_group_rule")?;
     Ok(Success::new(api::RuleResponse { security_group_rule: rule_view(state, rule) }))

@@ -58,6 +58,7 @@ impl Body {
     pub fn field<T: DeserializeOwned>(&self, key: &str) -> Result<T, Fault> {
         parse(&self.0[key])
     }
+
     /// All of it.
     pub fn whole<T: DeserializeOwned>(&self) -> Result<T, Fault> {
         parse(&self.0)
@@ -113,9 +114,11 @@ impl Call {
         let Call { service, mut request } = self;
         (request.id, request.host) = (ctx.request.id.clone(), ctx.request.host.clone());
         request.random = ctx.random();
+
         let Found::Route(route, params) = find(service.routes, request.method, &request.path) else {
             return Err(no_route(&request));
         };
+
         let inner = Ctx {
             request: &request,
             params,
@@ -125,12 +128,14 @@ impl Call {
             draws: Cell::new(0),
             ..*ctx
         };
+
         let Entry { may, run, .. } = route.entry;
         if let May::Rule(rule, target) = may
             && !rights::allows(service.rules, rule, inner.caller(), &target(&inner, state))
         {
             return Err(Fault::forbidden(format!("Policy doesn't allow {rule} to be performed.")).into());
         }
+
         Ok(Body(handler(&inner, run).map_err(as_novas)?.value()))
     }
 

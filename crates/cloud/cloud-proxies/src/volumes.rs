@@ -53,6 +53,7 @@ fn view(volume: Volume) -> api::Volume {
     if attachments.is_empty() {
         attachments.push(api::VolumeAttachment::default());
     }
+
     let Volume { id, status, size, availability_zone, created_at, name, description, .. } = volume;
     let Volume { volume_type, snapshot_id, metadata, .. } = volume;
     api::Volume {

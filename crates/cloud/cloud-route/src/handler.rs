@@ -13,6 +13,7 @@ use serde_json::json;
 pub trait Handler<S, Inputs> {
     /// Reads its inputs, calls it, and writes its output.
     fn run(self, ctx: &Ctx<'_>, state: S, refusal: Refusal) -> Reply;
+
     /// What it takes and gives in a minor version.
     fn signature(self, minor: Minor) -> Signature;
 }
@@ -57,6 +58,7 @@ impl<R, B: Parse<Value = B>, O: Output> Act<R, B, O> {
         let arguments = B::parse(&arguments, ctx.minor()).map_err(|e| refusal(e.within(name)))?;
         Ok(self.0(ctx, state, resource, arguments)?.into_answer(ctx.minor()))
     }
+
     /// What it takes and gives in a minor version.
     pub fn signature(self, name: &str, minor: Minor) -> Signature {
         let can_be_null = B::parse(&json!({}), minor).is_ok();
@@ -84,6 +86,7 @@ impl Guard<Rule> {
         under(self.0)
     }
 }
+
 #[doc(hidden)]
 impl Guard<May> {
     pub const fn may(self) -> May {

@@ -12,6 +12,7 @@ pub type Refusal = fn(Invalid) -> Fault;
 pub trait Input: Sized {
     /// Takes it from the request.
     fn read(ctx: &Ctx<'_>, refusal: Refusal) -> Result<Self, Fault>;
+
     /// Adds it to a route's description.
     fn describe(minor: Minor, signature: &mut Signature);
 }
@@ -24,6 +25,7 @@ impl<B: Parse<Value = B>> Input for B {
             _ => B::parse(&Fields::whole(ctx.request)?.into(), ctx.minor()).map_err(refusal),
         }
     }
+
     fn describe(minor: Minor, signature: &mut Signature) {
         signature.request = Some(Content::json(B::schema(minor)));
     }
@@ -36,6 +38,7 @@ impl<I: Input> Input for Deferred<I> {
     fn read(ctx: &Ctx<'_>, refusal: Refusal) -> Result<Deferred<I>, Fault> {
         Ok(Deferred(I::read(ctx, refusal)))
     }
+
     fn describe(minor: Minor, signature: &mut Signature) {
         I::describe(minor, signature);
     }
@@ -49,6 +52,7 @@ impl<Q: Parse<Value = Q>> Input for Query<Q> {
         let query = Q::parse(&ctx.request.queries().collect(), ctx.minor());
         query.map(Query).map_err(|invalid| refusal(Invalid { is_in_query: true, ..invalid }))
     }
+
     fn describe(minor: Minor, signature: &mut Signature) {
         signature.query = Some(Q::schema(minor));
     }

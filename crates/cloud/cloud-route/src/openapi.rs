@@ -23,6 +23,7 @@ pub fn document(service: &Service, root: &str, version: Option<Microversion>) ->
         let schema = json!({"type": "string", "enum": [format!("{} {version}", all.service)]});
         json!({"name": "OpenStack-API-Version", "in": "header", "required": true, "schema": schema})
     });
+
     let mut paths = Object::new();
     let mut spellings = BTreeMap::new();
     for route in service.routes {
@@ -30,6 +31,7 @@ pub fn document(service: &Service, root: &str, version: Option<Microversion>) ->
         if signatures.is_empty() && is_in_other_versions(service, route) {
             continue;
         }
+
         // OpenAPI takes paths that differ only in the names of their parameters for one.
         let shape: Vec<_> = route.path.split('/').map(|s| parameter(s).is_none().then_some(s)).collect();
         let path: &str = spellings.entry(shape).or_insert(route.path);
@@ -39,12 +41,14 @@ pub fn document(service: &Service, root: &str, version: Option<Microversion>) ->
             });
             json!({"parameters": parameters.chain(header.clone()).collect::<Json>()})
         });
+
         // Of two routes for the same request the router takes the first.
         let slot = &mut item[route.method.name().to_lowercase()];
         if slot.is_null() {
             *slot = operation(route, &signatures);
         }
     }
+
     let absent: Object = service.absent.iter().map(|(path, what)| ((*path).into(), json!(what))).collect();
     json!({
         "openapi": "3.1.0",
@@ -81,9 +85,11 @@ fn operation(route: &Route<Entry>, signatures: &[Signature]) -> Json {
         May::Everybody => operation["security"] = json!([]),
         May::Rule(rule, _) => operation["x-rule"] = rule.into(),
     }
+
     if let Some(query) = signatures.iter().find_map(|s| s.query.as_ref()) {
         operation["parameters"] = query_parameters(query);
     }
+
     let requests: Vec<_> = signatures.iter().filter_map(|s| s.request.as_ref()).collect();
     if !requests.is_empty() {
         let can_be_empty = |body: &&Content| body.schema["anyOf"][1]["type"] == "null";
@@ -93,6 +99,7 @@ fn operation(route: &Route<Entry>, signatures: &[Signature]) -> Json {
         let content = json!({"application/json": {"schema": {}}});
         operation["requestBody"] = json!({"description": "Free-form.", "content": content});
     }
+
     let mut responses = if is_typed { successes(signatures) } else { free_form() };
     for status in ["4XX", "501", "503"] {
         responses.insert(status.into(), json!({"$ref": "#/components/responses/Error"}));
@@ -120,6 +127,7 @@ fn successes(signatures: &[Signature]) -> Object {
     for (status, body) in signatures.iter().flat_map(|s| &s.responses) {
         by_status.entry(*status).or_default().push(body.as_ref());
     }
+
     let response = |(status, all): (u16, Vec<Option<&Content>>)| {
         let bodies: Vec<_> = all.iter().flatten().copied().collect();
         let response = match bodies.len() {
@@ -145,6 +153,7 @@ fn content(bodies: &[&Content]) -> Json {
             schemas.push(&body.schema);
         }
     }
+
     let media = |schemas: &[&Json]| match schemas {
         [schema] => json!({"schema": schema}),
         _ => json!({"schema": {"anyOf": schemas}}),
@@ -164,6 +173,7 @@ fn error(form: Form) -> Json {
     let code = json!({"type": "integer"});
     let identity = object(json!({"error": object(json!({"code": code, "message": text, "title": text}))}));
     let webob = object(json!({"message": text, "code": text, "title": text}));
+
     // All services but image word a 401 as identity does.
     let schema = match form {
         Form::Identity => identity,
@@ -186,10 +196,12 @@ fn error(form: Form) -> Json {
             json!({"anyOf": [object(json!({"errors": {"type": "array", "items": inner}})), identity]})
         }
     };
+
     let mut content = json!({"application/json": {"schema": schema}});
     if form == Form::Image {
         (content["text/html"], content["text/plain"]) = (json!({}), json!({}));
     }
+
     let retry_after =
         json!({"description": "Seconds to wait, if a later request may succeed.", "schema": text});
     json!({"description": "A refusal.", "headers": {"Retry-After": retry_after}, "content": content})

@@ -8,6 +8,7 @@ use http_core::Answer;
 pub trait Output {
     /// As a client of this microversion gets it.
     fn into_answer(self, minor: Minor) -> Answer;
+
     /// Adds it to a route's description.
     fn describe(minor: Minor, signature: &mut Signature);
 }
@@ -16,6 +17,7 @@ impl<const STATUS: u16, R: Render> Output for Response<STATUS, R> {
     fn into_answer(self, minor: Minor) -> Answer {
         Response::into_answer(self, minor)
     }
+
     fn describe(minor: Minor, signature: &mut Signature) {
         let schema = Some(R::schema(minor)).filter(|schema| schema["type"] != "null");
         signature.responses.push((STATUS, schema.map(Content::json)));
@@ -35,6 +37,7 @@ impl<A: Output, B: Output> Output for Either<A, B> {
             Either::Right(b) => b.into_answer(minor),
         }
     }
+
     fn describe(minor: Minor, signature: &mut Signature) {
         A::describe(minor, signature);
         B::describe(minor, signature);
@@ -46,5 +49,6 @@ impl Output for Answer {
     fn into_answer(self, _: Minor) -> Answer {
         self
     }
+
     fn describe(_: Minor, _: &mut Signature) {}
 }

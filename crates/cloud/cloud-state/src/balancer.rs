@@ -72,6 +72,7 @@ macro_rules! settings {
         }
     )*};
 }
+
 settings! {
     Balancer: balancers, Listener: listeners, Pool: pools, Member: members, Monitor: monitors, Policy: policies,
     Rule: rules,
@@ -80,9 +81,11 @@ settings! {
 impl<T: Settings> Row for Resource<T> {
     const PREFIX: &'static str = T::PREFIX;
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Self>) {
         for key in
             [By::All, By::Project(&self.project), By::Balancer(&self.balancer), By::Parent(&self.parent)]
@@ -100,6 +103,7 @@ pub enum By<'a> {
     Balancer(&'a str),
     Parent(&'a str),
 }
+
 impl<T> IndexKey<Resource<T>> for By<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -131,13 +135,16 @@ pub struct Placement {
 impl Row for Placement {
     const PREFIX: &'static str = "balancer/placements/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Placement>) {
         entries.add(PlacementsBy::Host(&self.host));
         entries.extend(self.ports.iter().map(|port| PlacementsBy::Port(port)));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Host(&self.host), self);
     }
@@ -149,6 +156,7 @@ pub enum PlacementsBy<'a> {
     Host(&'a str),
     Port(&'a str),
 }
+
 impl IndexKey<Placement> for PlacementsBy<'_> {}
 
 /// The availability zone that a balancer's user has named.
@@ -161,6 +169,7 @@ pub struct ChosenZone {
 impl Row for ChosenZone {
     const PREFIX: &'static str = "balancer/zones/";
     const SINCE: CloudLevel = CloudLevel::V4;
+
     fn key(&self) -> String {
         self.balancer.clone()
     }
@@ -185,6 +194,7 @@ pub struct Observed {
 impl Row for Observed {
     const PREFIX: &'static str = "balancer/observed/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -200,6 +210,7 @@ pub struct Quota {
 impl Row for Quota {
     const PREFIX: &'static str = "balancer/quotas/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.project.clone()
     }

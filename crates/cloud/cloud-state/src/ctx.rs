@@ -24,6 +24,7 @@ pub enum Halt {
     /// changes. After some time the answer is 503.
     Pending(TopicId),
 }
+
 impl From<Fault> for Halt {
     fn from(fault: Fault) -> Halt {
         Halt::Fault(fault)
@@ -75,26 +76,32 @@ impl Ctx<'_> {
         self.draws.set(n + 1);
         mac(&self.request.random, &[b"draw", &n.to_le_bytes()])
     }
+
     /// The same as a number.
     pub fn random_u64(&self) -> u64 {
         u64::from_le_bytes(self.random()[..8].try_into().unwrap_or_default())
     }
+
     /// A new id: 32 digits, as identity, projects and users have.
     pub fn new_id(&self) -> String {
         id_of(&self.random())
     }
+
     /// A new id with dashes, as all other services have them.
     pub fn new_uuid(&self) -> String {
         uuid_of(&self.random())
     }
+
     /// The minor version that the client wants; 0 where a service has no microversions.
     pub fn minor(&self) -> u16 {
         self.version.map_or(0, |version| version.1)
     }
+
     /// True when the client wants the rules of this minor version, or later ones.
     pub fn is_from(&self, minor: u16) -> bool {
         self.version.is_some_and(|v| v.1 >= minor)
     }
+
     /// The caller.
     ///
     /// # Panics
@@ -102,15 +109,18 @@ impl Ctx<'_> {
     pub fn caller(&self) -> &Caller {
         self.caller.as_ref().expect("a route with a rule has a caller")
     }
+
     /// A named part of the path.
     pub fn param(&self, name: &str) -> &str {
         self.params.get(name)
     }
+
     /// Result of some work, or a halt until it is done.
     pub fn work(&self, work: Work) -> Result<WorkResult, Halt> {
         let done = self.done.iter().find(|(w, _)| *w == work).map(|(_, d)| d.clone());
         done.ok_or(Halt::Work(work))
     }
+
     /// The domain that a domain's token confines its holder to.
     pub fn only_domain(&self) -> Option<&str> {
         match &self.caller.as_ref()?.token.scope {
@@ -135,16 +145,19 @@ impl Ctx<'_> {
         let query = if self.request.query.is_empty() { "" } else { "?" };
         format!("{}{path}{query}{}", self.request.host, self.request.query)
     }
+
     /// The URL of the page behind the item `last`.
     pub fn next_url(&self, last: &str) -> String {
         format!("{}{}", self.request.host, self.request.next_page(last))
     }
+
     /// `{"user": {..., "links": {"self": ...}}}`; `path` leads to the thing, from the service's root.
     pub fn member(&self, status: u16, name: &str, path: &str, value: Value) -> Answer {
         let mut body = serde_json::Map::new();
         body.insert(name.to_owned(), self.linked(path, value));
         Answer::json(status, &Value::Object(body))
     }
+
     /// With a link to itself.
     pub fn linked(&self, path: &str, mut value: Value) -> Value {
         value["links"] = json!({"self": format!("{}{path}", self.root)});

@@ -73,16 +73,19 @@ impl Generations {
         // With the topic, so that a move from one to another changes their sum too.
         self.shift(topic.id(), digest(&(topic, fields)));
     }
+
     fn shift(&mut self, topic: TopicId, by: u64) {
         match self.0.get(&topic).map_or(by, |sum| sum.wrapping_add(by)) {
             0 => self.0.remove(&topic),
             sum => self.0.insert(topic, sum),
         };
     }
+
     /// The generation of several topics together.
     pub fn of(&self, topics: &[TopicId]) -> u64 {
         topics.iter().filter_map(|topic| self.0.get(topic)).fold(0, |all, one| all.wrapping_add(*one))
     }
+
     /// Replaces the share of some records. Returns the topics that have changed.
     pub fn replace(&mut self, old: &Generations, mut new: Generations) -> Vec<TopicId> {
         old.0.iter().for_each(|(topic, sum)| new.shift(*topic, sum.wrapping_neg()));
@@ -106,6 +109,7 @@ impl<T> Memo<T> {
     pub fn get(&self, topic: TopicId, generation: impl Fn(&T) -> u64, make: impl FnOnce() -> T) -> Rc<T> {
         self.get_with_generation(topic, generation, make).1
     }
+
     /// The same, behind its generation.
     pub fn get_with_generation(
         &self,
@@ -116,11 +120,13 @@ impl<T> Memo<T> {
         if let Some(entry) = self.0.borrow().get(&topic).filter(|(at, value)| *at == generation(value)) {
             return entry.clone();
         }
+
         let value = Rc::new(make());
         let entry = (generation(&value), value);
         self.0.borrow_mut().insert(topic, entry.clone());
         entry
     }
+
     /// Frees the value of a topic that has changed: nobody may ask for it again.
     pub fn forget(&mut self, topic: TopicId) {
         self.0.get_mut().remove(&topic);
@@ -143,14 +149,17 @@ impl Changes {
     pub fn add(&mut self, batch: &Batch) {
         self.keys.extend(batch.changes.keys().cloned());
     }
+
     /// True when there is nothing to look at.
     pub fn is_empty(&self) -> bool {
         !self.is_all && self.ended_jobs.is_empty() && self.keys.is_empty()
     }
+
     /// The rest of the changed keys that begin so in the store.
     pub fn under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
         self.keys.range(prefix.to_owned()..).map_while(move |key| key.strip_prefix(prefix))
     }
+
     /// The keys of a table's changed records, removed ones included.
     pub fn of<R: Row>(&self) -> impl Iterator<Item = &str> {
         self.under(R::PREFIX)

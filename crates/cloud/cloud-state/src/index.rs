@@ -17,14 +17,17 @@ pub trait IndexKey<R>: Hash {}
 /// its fields.
 fn encoded(key: &impl Hash) -> Vec<u8> {
     struct Bytes(Vec<u8>);
+
     impl Hasher for Bytes {
         fn write(&mut self, bytes: &[u8]) {
             self.0.extend_from_slice(bytes);
         }
+
         fn finish(&self) -> u64 {
             unreachable!("only the bytes are used")
         }
     }
+
     let mut bytes = Bytes(Vec::with_capacity(96));
     key.hash(&mut bytes);
     bytes.0
@@ -55,6 +58,7 @@ impl Entry {
         self.rank = rank;
         self
     }
+
     /// Adds to the sums of the key.
     pub fn sum(&mut self, amounts: Amounts) -> &mut Entry {
         self.amounts = amounts;
@@ -75,10 +79,12 @@ impl<R> Entries<R> {
         index(row, &mut entries);
         entries.0
     }
+
     /// Puts the record under a key.
     pub fn add(&mut self, key: impl IndexKey<R>) -> &mut Entry {
         self.0.entry(encoded(&key)).or_default()
     }
+
     /// Puts it under each of these.
     pub fn extend<K: IndexKey<R>>(&mut self, keys: impl IntoIterator<Item = K>) {
         for key in keys {
@@ -105,10 +111,12 @@ impl Index {
     pub(crate) fn positions(&self, key: &impl Hash) -> Option<&Positions> {
         self.0.get(&encoded(key)[..]).map(|bucket| &bucket.positions)
     }
+
     pub(crate) fn totals(&self, key: &impl Hash) -> Totals {
         let bucket = self.0.get(&encoded(key)[..]);
         bucket.map_or_else(Totals::default, |b| Totals { count: b.positions.size(), amounts: b.amounts })
     }
+
     /// A record changes. Entries that stay the same cost nothing.
     pub(crate) fn update(&mut self, row: &Rc<str>, old: EntryMap, new: EntryMap) {
         for (key, entry) in old.iter().filter(|(key, entry)| new.get(*key) != Some(entry)) {
@@ -116,14 +124,17 @@ impl Index {
                 all.remove_mut(&(entry.rank, row.clone()));
             });
         }
+
         for (key, entry) in new.iter().filter(|(key, entry)| old.get(*key) != Some(entry)) {
             self.edit(key, entry.amounts, |all| all.insert_mut((entry.rank, row.clone())));
         }
     }
+
     fn edit(&mut self, key: &[u8], more: Amounts, edit: impl FnOnce(&mut Positions)) {
         let mut bucket = self.0.get(key).cloned().unwrap_or_default();
         edit(&mut bucket.positions);
         bucket.amounts = std::array::from_fn(|n| bucket.amounts[n].wrapping_add(more[n]));
+
         if bucket.positions.is_empty() {
             self.0.remove(key);
         } else {

@@ -17,16 +17,19 @@ pub enum Key {
     Number(u64),
     Text(String),
 }
+
 impl From<u64> for Key {
     fn from(n: u64) -> Key {
         Key::Number(n)
     }
 }
+
 impl From<&str> for Key {
     fn from(text: &str) -> Key {
         Key::Text(text.to_owned())
     }
 }
+
 impl From<&Option<String>> for Key {
     fn from(text: &Option<String>) -> Key {
         text.as_deref().map_or(Key::Nothing, Key::from)
@@ -48,8 +51,10 @@ impl From<&serde_json::Value> for Key {
 pub trait Listed {
     /// Names that a list can be sorted by.
     const SORT_KEYS: &'static [&'static str];
+
     /// Its id, which is the marker of a page.
     fn id(&self) -> &str;
+
     /// Its value under one of the names.
     fn sort_key(&self, name: &str) -> Key;
 }
@@ -64,6 +69,7 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
     if directions.len() > keys.len().max(1) {
         return Err(Fault::bad_request("There are more sort directions than sort keys."));
     }
+
     let mut order: Vec<(String, String)> = Vec::new();
     match request.query("sort").filter(|s| !s.is_empty()) {
         Some(_) if !keys.is_empty() || !directions.is_empty() => {
@@ -88,6 +94,7 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
             }
         }
     }
+
     let checked = order.into_iter().map(|(key, direction)| {
         let ascending = match direction.to_ascii_lowercase().as_str() {
             "asc" => true,
@@ -113,9 +120,11 @@ fn first<'a, T: Listed>(
 ) -> Vec<&'a T> {
     let ascending = order.first().is_some_and(|(_, ascending)| *ascending);
     order.push((CREATED.to_owned(), ascending));
+
     // A key counts once, so a long query costs no more than there are keys.
     let mut seen = BTreeSet::new();
     order.retain(|(name, _)| seen.insert(name.clone()));
+
     let keys = |row: &&T| order.iter().map(|(name, _)| row.sort_key(name)).chain([row.id().into()]).collect();
     let directions: Vec<bool> = order.iter().map(|(_, up)| *up).chain([ascending]).collect();
     first_by(keys, &directions, rows, marker.as_ref(), count)
@@ -135,6 +144,7 @@ pub fn first_by<T>(
             a.iter().zip(b).zip(ascending).map(|((a, b), up)| if *up { a.cmp(b) } else { b.cmp(a) });
         by_keys.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
     };
+
     let marker = marker.map(&keys);
     let keyed = items.map(|item| (keys(&item), item));
     let mut all: Vec<_> =
@@ -143,6 +153,7 @@ pub fn first_by<T>(
         all.select_nth_unstable_by(count, |a, b| compare(&a.0, &b.0));
         all.truncate(count);
     }
+
     all.sort_unstable_by(|a, b| compare(&a.0, &b.0));
     all.into_iter().map(|(_, item)| item).collect()
 }
@@ -174,6 +185,7 @@ impl<'a, T: Listed> Candidates<'a, T> {
             Candidates::Unordered(rows) => Box::new(rows.clone().into_iter()),
         }
     }
+
     /// The one with this id.
     pub fn get(&self, id: &str) -> Option<&'a T> {
         match self {
@@ -209,12 +221,14 @@ pub fn page<'a, T: Listed>(
     if paging.marker.is_some() && marker.is_none() {
         return Ok(None);
     }
+
     if let (Candidates::Ranked(rows), [(key, ascending)]) = (candidates, &order[..])
         && key == CREATED
     {
         let rest = rows.seek(marker.map(|m| (rank(m), m.id())), *ascending).filter(|row| matches(row));
         return Ok(Some(cut(rest.skip(offset), paging.limit)));
     }
+
     let count = offset.saturating_add(paging.limit).saturating_add(1);
     let sorted = first(order, candidates.iter().filter(|row| matches(row)), marker, count);
     Ok(Some(cut(sorted.into_iter().skip(offset), paging.limit)))
@@ -230,20 +244,26 @@ mod tests {
     #[derive(serde::Serialize, serde::Deserialize, Clone)]
     struct Widget(String, u64);
     impl IndexKey<Widget> for () {}
+
     impl Row for Widget {
         const PREFIX: &'static str = "test/thing/";
+
         fn key(&self) -> String {
             self.0.clone()
         }
+
         fn index(&self, entries: &mut Entries<Widget>) {
             entries.add(()).rank(self.1);
         }
     }
+
     impl Listed for Widget {
         const SORT_KEYS: &'static [&'static str] = &["created_at", "name"];
+
         fn id(&self) -> &str {
             &self.0
         }
+
         fn sort_key(&self, name: &str) -> Key {
             if name == "name" { self.0.as_str().into() } else { self.1.into() }
         }
@@ -253,6 +273,7 @@ mod tests {
     fn a_list_is_sorted_as_the_query_says() {
         let mut widgets = Table::default();
         [("a", 1), ("b", 3), ("c", 1)].into_iter().for_each(|(id, at)| widgets.put(Widget(id.into(), at)));
+
         let ids = |query: &str| {
             let r = Request::new(Method::Get, &format!("/x?{query}"));
             let both =
@@ -265,9 +286,11 @@ mod tests {
             assert_eq!(sought, sorted, "{query}");
             sought
         };
+
         let some = |s: &str| Ok(Some(s.to_owned()));
         assert_eq!(ids(""), some("bca"));
         assert_eq!(ids("marker=b&limit=1"), some("c"));
+
         assert_eq!(ids("sort_dir=asc&marker=a&offset=1"), some("b"));
         assert_eq!(ids("sort_key=name&sort_dir=asc"), some("abc"));
         assert_eq!(ids("sort=created_at:asc,name:desc"), some("cab"));
@@ -275,6 +298,7 @@ mod tests {
         assert_eq!(ids("sort_key=name&offset=2"), some("a"));
         assert_eq!(ids("sort=name:&marker=c&offset=1"), some("a"));
         assert_eq!(ids("marker=x"), Ok(None));
+
         for no in [
             "sort=x",
             "sort=name&sort_key=name",

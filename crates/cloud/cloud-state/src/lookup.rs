@@ -19,6 +19,7 @@ impl<K: Eq + Hash, V> Default for Lookup<K, V> {
         Lookup(HashTrieMap::new_with_degree(DEGREE))
     }
 }
+
 impl<K: Eq + Hash, V> Clone for Lookup<K, V> {
     fn clone(&self) -> Self {
         Lookup(self.0.clone())
@@ -32,9 +33,11 @@ impl<K: Eq + Hash, V> Lookup<K, V> {
     {
         self.0.get(key)
     }
+
     pub fn insert(&mut self, key: K, value: V) {
         self.0.insert_mut(key, value);
     }
+
     pub fn remove<Q: Eq + Hash + ?Sized>(&mut self, key: &Q)
     where
         K: Borrow<Q>,

@@ -59,6 +59,7 @@ impl Member {
 impl Row for Member {
     const PREFIX: &'static str = "members/member/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.name.clone()
     }
@@ -74,6 +75,7 @@ pub struct Retired {
 impl Row for Retired {
     const PREFIX: &'static str = "members/retired/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         format!("{:x}", self.node)
     }
@@ -88,6 +90,7 @@ pub struct SharedAddress {
 impl Row for SharedAddress {
     const PREFIX: &'static str = "members/address/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         "shared".to_owned()
     }
@@ -109,6 +112,7 @@ pub struct JobClient {
 impl Row for JobClient {
     const PREFIX: &'static str = "members/client/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.address.clone()
     }
@@ -117,6 +121,7 @@ impl Row for JobClient {
 impl Row for Incarnation {
     const PREFIX: &'static str = "members/incarnation/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         "current".to_owned()
     }
@@ -140,6 +145,7 @@ pub struct Replacement {
 impl Row for Replacement {
     const PREFIX: &'static str = "members/secret/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         "last".to_owned()
     }
@@ -168,15 +174,18 @@ impl Tables {
     pub fn shared_address(&self) -> Option<SocketAddr> {
         self.shared.iter().next().map(|shared| shared.address)
     }
+
     /// Which life of the cloud this is.
     pub fn incarnation(&self) -> Option<&Incarnation> {
         self.incarnation.iter().next()
     }
+
     /// Marks a member as leaving, unless the others would have no majority.
     pub fn begin_removal(&mut self, view: &View, name: &str) -> Result<(), Fault> {
         let member =
             self.members.get(name).ok_or_else(|| Fault::not_found(format!("There is no member {name}.")))?;
         self.members.put(Member { is_leaving: true, ..member.clone() });
+
         let stays = |name: &&String| self.members.get(name).is_some_and(|m| !m.is_leaving);
         let all = view.in_log.iter().filter(stays).count();
         let up = view.in_quorum.iter().filter(stays).count();
@@ -185,12 +194,15 @@ impl Tables {
                 "Without {name}, {up} of {all} members are up. That is no majority."
             )));
         }
+
         Ok(())
     }
+
     /// The last replacement of the secret.
     pub fn replacement(&self) -> Option<&Replacement> {
         self.replacement.iter().next()
     }
+
     /// True for the store of a former member.
     pub fn is_retired(&self, node: u64) -> bool {
         self.retired.get(&Retired { node }.key()).is_some()
@@ -218,18 +230,22 @@ impl View {
         let levels = [(own.name.clone(), CloudLevel::NEWEST.number())].into();
         View { in_log: vec![own.name.clone()], own, in_quorum, levels, uploads }
     }
+
     /// The newest format level that a member is known to read.
     pub fn level(&self, name: &str) -> u16 {
         self.levels.get(name).copied().unwrap_or(levels::FIRST)
     }
+
     /// A member reports that it still works on an upload.
     pub fn record_upload(&self, now: Utime, ticket: &str) {
         self.uploads.borrow_mut().insert(ticket.to_owned(), now);
     }
+
     /// True for an upload that was reported lately.
     pub fn is_uploading(&self, now: Utime, ticket: &str) -> bool {
         self.uploads.borrow().get(ticket).is_some_and(|heard| now.since(*heard) < UPLOAD_TIMEOUT)
     }
+
     /// Forgets the uploads that have ended.
     pub fn expire_uploads(&mut self, now: Utime) {
         self.uploads.get_mut().retain(|_, heard| now.since(*heard) < UPLOAD_TIMEOUT);

@@ -65,6 +65,7 @@ impl Gauge {
             let _ = writeln!(line, "{} {number}", if labels.is_empty() { "" } else { "}" });
             line
         };
+
         let head = format!("# HELP openstack_{name} {help}\n# TYPE openstack_{name} gauge\n");
         std::iter::once(head).chain(samples(snapshot).map(line))
     }

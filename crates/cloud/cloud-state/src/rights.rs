@@ -37,14 +37,17 @@ impl RoleOptions {
             ("resource", "admin_project_domain_name") => value.clone_into(&mut self.admin_domain),
             _ => return Err("this cloud has no such option".into()),
         }
+
         Ok(())
     }
+
     /// True for a token of the administrators' project.
     pub fn is_admin_project(&self, all: &Tables, caller: &Caller) -> bool {
         let name = |id: Option<&str>| all.projects.get(id?).map(|project| &project.name);
         name(caller.project()) == Some(&self.admin_project)
             && name(caller.scope_domain.as_deref()) == Some(&self.admin_domain)
     }
+
     /// Makes the `admin` of any other project or domain a member there. All rules and handlers ask
     /// [`Caller::has`], so none of them needs to know this option.
     pub fn confine(&self, all: &Tables, mut caller: Caller) -> Caller {
@@ -55,8 +58,10 @@ impl RoleOptions {
         {
             caller.role_names.extend(["member".to_owned(), "reader".to_owned()]);
         }
+
         caller
     }
+
     /// True if the caller's roles do not reach for a request to a service other than identity.
     pub fn bars(&self, caller: &Caller, is_change: bool) -> bool {
         if only_reads(caller) { is_change } else { self.are_scoped && !may_change(caller) }
@@ -105,6 +110,7 @@ impl Grant {
     pub fn allows(self, caller: &Caller, target: &Target) -> bool {
         let scope = &caller.token.scope;
         let is_system = *scope == Scope::System;
+
         // (Without a domain there is nothing that it could be equal to.)
         let all_in = |domain: &str| !target.domains.is_empty() && target.domains.iter().all(|d| d == domain);
         match self {

@@ -51,22 +51,27 @@ impl Secrets {
     pub fn version(&self) -> (usize, Stage) {
         (self.all.len(), self.stage)
     }
+
     /// The one that the cloud was made with. It tells clouds apart.
     pub fn first(&self) -> &[u8; 32] {
         &self.all[0]
     }
+
     /// The one in use.
     pub fn current(&self) -> &[u8; 32] {
         &self.all[self.all.len() - 1 - usize::from(self.stage == Stage::Learn)]
     }
+
     /// Those that make somebody a member.
     pub fn accepted(&self) -> &[[u8; 32]] {
         &self.all[self.all.len() - 1 - usize::from(self.stage != Stage::Done)..]
     }
+
     /// The oldest first.
     pub fn all(&self) -> &[[u8; 32]] {
         &self.all
     }
+
     /// At the start of a replacement.
     pub fn with(&self, new: [u8; 32]) -> Secrets {
         Secrets { all: [&self.all[..], &[new]].concat(), stage: Stage::Learn }
@@ -77,6 +82,7 @@ impl Secrets {
         let lines: String = self.all.iter().map(|secret| URL_SAFE_NO_PAD.encode(secret) + "\n").collect();
         lines + ["learn\n", "use\n", ""][self.stage as usize]
     }
+
     /// Reads [`Secrets::text`].
     pub fn parse(text: &str) -> Option<Secrets> {
         let words: Vec<&str> = text.split_whitespace().collect();
@@ -98,6 +104,7 @@ mod tests {
     fn each_stage_uses_what_the_stage_before_accepts() {
         let mut secrets = Secrets::from(&[1; 32]);
         assert_eq!(secrets.text(), "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE\n", "as in release 0.2");
+
         for new in [[2; 32], [3; 32]] {
             for stage in [Stage::Learn, Stage::Use, Stage::Done] {
                 let before = secrets.clone();
@@ -109,8 +116,10 @@ mod tests {
                 assert!(secrets.accepted().contains(before.current()));
                 assert_eq!(Secrets::parse(&secrets.text().replace('\n', "\r\n")).as_ref(), Some(&secrets));
             }
+
             assert_eq!((secrets.accepted(), secrets.first()), (&[new][..], &[1; 32]));
         }
+
         for text in ["", "use", "AQ", &(Secrets::from(&[1; 32]).text() + "learn")] {
             assert_eq!(Secrets::parse(text), None);
         }

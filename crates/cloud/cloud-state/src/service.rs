@@ -46,6 +46,7 @@ pub type Absent = (&'static str, &'static str);
 pub fn no_jobs(_: &State, _: Utime, _: &Changes) -> JobUpdate {
     JobUpdate::NONE
 }
+
 /// The same.
 pub fn none_finished(_: &mut State, _: Utime, _: &Job, _: &JobOutcome) {}
 
@@ -92,6 +93,7 @@ impl Content {
     pub fn json(schema: Value) -> Content {
         Content { media_type: "application/json", schema }
     }
+
     /// Any bytes.
     pub fn bytes() -> Content {
         let schema = serde_json::json!({"type": "string", "format": "binary"});

@@ -57,6 +57,7 @@ impl State {
     pub fn level(&self) -> CloudLevel {
         self.level
     }
+
     /// Refuses a feature whose records the format level in use cannot hold.
     pub fn check_level(&self, level: CloudLevel, feature: &str) -> Result<(), http_core::Fault> {
         if self.level >= level {
@@ -66,24 +67,29 @@ impl State {
             format!("The cloud needs format level {level} for {feature}: finalize the upgrade first.");
         Err(http_core::Fault::conflict(message).kind("HTTPConflict"))
     }
+
     /// The settings of TLS, if the cloud has it.
     pub fn tls(&self) -> Option<&compute::TlsSettings> {
         self.compute.tls.iter().next()
     }
+
     /// The CAs that clients shall trust, if the cloud has TLS.
     pub fn tls_roots(&self) -> Option<tls_core::api::Roots> {
         Some(self.tls()?.roots(self.compute.other_cas.iter().next()))
     }
+
     /// Backends, pools and Ceph's users.
     pub fn storage(&self) -> &crate::storage::Storage {
         self.volume.storage()
     }
+
     /// Raises the format level. All members and agents must read it.
     pub fn raise_level(&mut self, level: CloudLevel) {
         if level > self.level {
             (self.level, self.is_level_changed) = (level, true);
         }
     }
+
     /// Out of all keys of the store.
     pub fn take(vault: &Vault, keys: &mut Stored) -> State {
         State {
@@ -98,10 +104,12 @@ impl State {
             members: members::Tables::take(vault, keys),
         }
     }
+
     /// For tests: what is not as it should be, after any change.
     pub fn faults(&self) -> Vec<String> {
         self.volume.faults()
     }
+
     /// The share in the topics' generations of the records that a batch names; without a batch of all.
     pub fn generations(&self, batch: Option<&Batch>) -> Generations {
         let mut all = Generations::default();
@@ -113,6 +121,7 @@ impl State {
         self.compute.topics(batch, &mut all);
         all
     }
+
     /// For tests: how many records were read from this state and its copies.
     pub fn visits(&self) -> u64 {
         let State { identity, image, volume, network, balancer, compute, .. } = self;
@@ -123,6 +132,7 @@ impl State {
             + balancer.visits()
             + compute.visits()
     }
+
     /// True when no batch holds what was changed.
     pub fn is_changed(&self) -> bool {
         self.is_level_changed
@@ -134,6 +144,7 @@ impl State {
             || self.compute.is_changed()
             || self.members.is_changed()
     }
+
     /// Has the next records of a walk staged as they are, `remaining` at most. True if none is left.
     pub fn restage(&mut self, walk: &mut Walk, mut remaining: usize) -> bool {
         self.identity.restage(walk, &mut remaining);
@@ -145,11 +156,13 @@ impl State {
         self.members.restage(walk, &mut remaining);
         remaining > 0
     }
+
     /// Moves what was changed into a batch.
     pub fn stage(&mut self, vault: &Vault, batch: &mut Batch) {
         if std::mem::take(&mut self.is_level_changed) {
             replica::level::put(batch, self.level);
         }
+
         self.identity.stage(vault, self.level, batch);
         self.network.stage(vault, self.level, batch);
         self.balancer.stage(vault, self.level, batch);
@@ -158,11 +171,13 @@ impl State {
         self.compute.stage(vault, self.level, batch);
         self.members.stage(vault, self.level, batch);
     }
+
     /// Takes over what a committed batch says.
     pub fn commit(&mut self, vault: &Vault, batch: &Batch) {
         if let Some(number) = replica::level::of_batch(batch) {
             self.level = known_level(number);
         }
+
         self.identity.commit(vault, batch);
         self.network.commit(vault, batch);
         self.balancer.commit(vault, batch);

@@ -35,6 +35,7 @@ impl Account {
     pub fn own(user: &str) -> Account {
         Account { cluster: None, user: user.to_owned() }
     }
+
     /// The user as Ceph names it.
     pub fn entity(&self) -> String {
         format!("client.{}", self.user)
@@ -61,10 +62,12 @@ impl CephPool {
     fn own(user: &str, name: &str) -> CephPool {
         CephPool { account: Account::own(user), name: name.to_owned() }
     }
+
     /// True for the same pool of the same cluster, whatever the users are.
     pub fn is_same(&self, other: &CephPool) -> bool {
         self.account.cluster == other.account.cluster && self.name == other.name
     }
+
     /// An image in it.
     pub fn locate(&self, image: impl Into<String>) -> Location {
         Location { pool: self.clone(), image: image.into() }
@@ -213,16 +216,19 @@ impl Backend {
             owner,
         }
     }
+
     /// The pool in which its gateways find their targets.
     pub fn exports_pool(&self) -> Option<CephPool> {
         let gateways = self.gateways.as_ref()?;
         let account = Account { cluster: self.pool.account.cluster.clone(), user: gateways.user.clone() };
         Some(CephPool { account, name: gateways.pool.clone() })
     }
+
     /// Its service, as Cinder names it: `host@section`.
     pub fn service(&self) -> String {
         format!("{}@{}", Backend::MACHINE, self.name)
     }
+
     /// Its volumes' host, as Cinder names it: `host@section#pool`. That pool is not Ceph's.
     pub fn host(&self) -> String {
         format!("{}#{}", self.service(), self.volume_backend_name)
@@ -294,6 +300,7 @@ impl Default for Storage {
 impl Row for Storage {
     const PREFIX: &'static str = "volume/storage/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         "settings".to_owned()
     }
@@ -305,20 +312,24 @@ impl Storage {
         let volumes = self.backends.values().map(|backend| &backend.pool);
         [&self.disks.pool].into_iter().chain(volumes).chain([&self.backups, &self.images.pool])
     }
+
     /// The stored key of a user.
     pub fn key_of(&self, account: &Account) -> Option<&Credential> {
         self.keys.iter().find(|(of, _)| of == account).map(|(_, key)| key)
     }
+
     /// The backend that a host names: `loligo@fast`, with or without `#pool`.
     pub fn backend_at(&self, host: &str) -> Option<&Backend> {
         self.backends.values().find(|backend| backend.host() == host || backend.service() == host)
     }
+
     /// The way for a host to a pool's images. `None` if its own key and secret open them.
     pub fn source(&self, pool: &CephPool, secret_uuid: Option<&String>) -> Option<DiskSource> {
         let account = &pool.account;
         if *account == Account::own(HOST_USER) && secret_uuid.is_none() {
             return None;
         }
+
         let cluster = account
             .cluster
             .as_ref()

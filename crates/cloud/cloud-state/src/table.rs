@@ -31,8 +31,10 @@ pub trait Row: Serialize + DeserializeOwned + 'static {
     const SINCE: CloudLevel = CloudLevel::V1;
     /// The steps from version 1 to that of the type, in order.
     const MIGRATIONS: &'static [Migration] = &[];
+
     /// Its name in the table.
     fn key(&self) -> String;
+
     /// Names its index keys.
     fn index(&self, _: &mut Entries<Self>) {}
     /// Adds it to the topics that it matters to.
@@ -97,43 +99,53 @@ impl<R> Table<R> {
     fn rows<'a>(&self, records: records::Iter<'a>) -> Rows<'a, R> {
         Box::new(records.map(self.typed))
     }
+
     /// How many records were read from this table and its copies. Tests of cost count these, not time.
     pub fn visits(&self) -> u64 {
         self.records.visits.get()
     }
+
     /// A record.
     pub fn get(&self, key: &str) -> Option<&R> {
         self.records.get(key).map(self.typed)
     }
+
     /// All records, by their keys.
     pub fn iter(&self) -> impl Iterator<Item = &R> {
         self.starting("")
     }
+
     /// The records whose keys begin so.
     pub fn starting<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
         self.records.starting(prefix).map(self.typed)
     }
+
     /// The records under an index key, by their ranks and then by their keys.
     pub fn by(&self, key: impl IndexKey<R>) -> Rows<'_, R> {
         self.rows(self.records.at(self.records.index.positions(&key)))
     }
+
     /// The count and the sums of the records under an index key. It reads none of them.
     pub fn totals(&self, key: impl IndexKey<R>) -> Totals {
         self.records.index.totals(&key)
     }
+
     /// The records under any of these index keys.
     pub fn select<K: IndexKey<R>>(&self, keys: impl IntoIterator<Item = K>) -> Selection<'_, R> {
         let sets = keys.into_iter().filter_map(|key| self.records.index.positions(&key));
         Selection { table: self, sets: Some(sets.collect()) }
     }
+
     /// All records, each with rank 0.
     pub fn select_all(&self) -> Selection<'_, R> {
         Selection { table: self, sets: None }
     }
+
     /// How many.
     pub fn len(&self) -> usize {
         self.records.keys.size()
     }
+
     /// True without records.
     pub fn is_empty(&self) -> bool {
         self.records.keys.is_empty()
@@ -153,6 +165,7 @@ impl<'a, R> Selection<'a, R> {
     pub fn table(&self) -> &'a Table<R> {
         self.table
     }
+
     /// True if it has a record of this rank and key.
     pub fn contains(&self, rank: u64, key: &str) -> bool {
         match &self.sets {
@@ -160,6 +173,7 @@ impl<'a, R> Selection<'a, R> {
             Some(sets) => sets.iter().any(|set| set.contains(&(rank, key.into()))),
         }
     }
+
     /// The records behind a rank and key, or all. The cost is that of the records that are taken.
     pub fn seek(&self, after: Option<(u64, &str)>, ascending: bool) -> Rows<'a, R> {
         self.table.rows(self.table.records.seek(self.sets.as_deref(), after, ascending))
@@ -177,16 +191,19 @@ impl<R: Row> Table<R> {
     pub fn put(&mut self, row: R) {
         self.records.put(&Self::SCHEMA, &row.key(), Rc::new(row));
     }
+
     /// Removes a record; false when there is none.
     pub fn remove(&mut self, key: &str) -> bool {
         self.records.remove(&Self::SCHEMA, key)
     }
+
     /// Removes the records under an index key.
     pub fn remove_by(&mut self, key: impl IndexKey<R>) {
         for key in self.by(key).map(Row::key).collect::<Vec<_>>() {
             self.remove(&key);
         }
     }
+
     /// Removes those for which this is true. It reads the whole table.
     pub fn remove_all(&mut self, is: impl Fn(&R) -> bool) {
         let keys: Vec<String> = self.iter().filter(|r| is(r)).map(Row::key).collect();
@@ -204,10 +221,12 @@ impl<R: Row> Table<R> {
     pub fn is_changed(&self) -> bool {
         !self.records.changed.is_empty()
     }
+
     /// The keys of the records that were put or removed since the last batch.
     pub fn changed_keys(&self) -> impl Iterator<Item = &str> {
         self.records.changed.iter().map(|key| &**key)
     }
+
     /// Moves what was changed into a batch, in the form that `level` has.
     ///
     /// # Panics
@@ -215,6 +234,7 @@ impl<R: Row> Table<R> {
     pub fn stage(&mut self, vault: &Vault, level: CloudLevel, batch: &mut Batch) {
         self.records.stage(R::PREFIX, &|record| encode::<R>(downcast(record), level), vault, batch);
     }
+
     /// Takes over what a committed batch says.
     ///
     /// # Panics
@@ -223,12 +243,14 @@ impl<R: Row> Table<R> {
     pub fn commit(&mut self, vault: &Vault, batch: &Batch) {
         self.records.commit(&Self::SCHEMA, vault, batch);
     }
+
     /// Adds the records that a batch names to their topics; without a batch all.
     pub fn topics(&self, batch: Option<&Batch>, generations: &mut Generations) {
         for record in self.records.named_by(R::PREFIX, batch) {
             downcast::<R>(record).topics(generations);
         }
     }
+
     /// Takes the table out of all keys of the store. Panics as [`Table::commit`] does.
     pub fn take(vault: &Vault, keys: &mut Stored) -> Table<R> {
         let mut table = Table::default();
@@ -337,15 +359,19 @@ mod tests {
         id: String,
         color: String,
     }
+
     impl Row for Widget {
         const PREFIX: &'static str = "test/thing/";
+
         fn key(&self) -> String {
             self.id.clone()
         }
+
         fn index(&self, entries: &mut Entries<Widget>) {
             entries.add(Color(&self.color));
         }
     }
+
     #[derive(Hash)]
     struct Color<'a>(&'a str);
     impl IndexKey<Widget> for Color<'_> {}
@@ -353,6 +379,7 @@ mod tests {
     fn widget(id: &str, color: &str) -> Widget {
         Widget { id: id.into(), color: color.into() }
     }
+
     fn ids<'a>(rows: impl Iterator<Item = &'a Widget>) -> Vec<&'a str> {
         rows.map(|t| t.id.as_str()).collect()
     }
@@ -363,6 +390,7 @@ mod tests {
         let mut committed = Table::<Widget>::default();
         let mut next = committed.clone();
         next.put(widget("1", "red"));
+
         next.put(widget("2", "red"));
         next.put(widget("1", "blue"));
         assert!(committed.is_empty() && next.is_changed());
@@ -370,19 +398,24 @@ mod tests {
             (ids(next.by(Color("red"))), ids(next.by(Color("blue"))), ids(next.starting("2"))),
             (vec!["2"], vec!["1"], vec!["2"])
         );
+
         let mut batch = Batch::default();
         next.stage(&vault, CloudLevel::V1, &mut batch);
         assert!(
             !next.is_changed()
                 && !batch.changes["test/thing/1"].as_ref().unwrap().windows(4).any(|w| w == b"blue")
         );
+
         committed.commit(&vault, &batch);
         assert_eq!((ids(committed.iter()), ids(committed.by(Color("blue")))), (vec!["1", "2"], vec!["1"]));
+
         let mut stored: Stored = batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect();
         assert_eq!(ids(Table::take(&vault, &mut stored).by(Color("red"))), ["2"]);
+
         let mut batch = Batch::default();
         next.remove_all(|t| t.color == "red");
         assert!(!next.remove("9"));
+
         next.stage(&vault, CloudLevel::V1, &mut batch);
         committed.commit(&vault, &batch);
         assert_eq!((batch.changes.len(), ids(committed.by(Color("red"))).len(), committed.len()), (1, 0, 1));
@@ -394,14 +427,18 @@ mod tests {
         shelves: [u64; 2],
         weight: u64,
     }
+
     #[derive(Hash)]
     struct Shelf(u64);
     impl IndexKey<Parcel> for Shelf {}
+
     impl Row for Parcel {
         const PREFIX: &'static str = "test/parcel/";
+
         fn key(&self) -> String {
             self.id.clone()
         }
+
         fn index(&self, entries: &mut Entries<Parcel>) {
             for shelf in self.shelves {
                 entries.add(Shelf(shelf)).rank(self.weight).sum([self.weight, 1, 0]);
@@ -421,22 +458,26 @@ mod tests {
             } else {
                 table.put(Parcel { id: id.clone(), shelves: [a, b], weight });
             }
+
             let scan = |shelves: &[u64]| {
                 let mut all: Vec<_> =
                     table.iter().filter(|p| p.shelves.iter().any(|s| shelves.contains(s))).collect();
                 all.sort_by_key(|p| (p.weight, &p.id));
                 all
             };
+
             let on_a = scan(&[a]);
             let amounts = [on_a.iter().map(|p| p.weight).sum(), on_a.len() as u64, 0];
             assert_eq!(table.totals(Shelf(a)), Totals { count: on_a.len(), amounts });
             assert!(table.by(Shelf(a)).eq(on_a));
+
             let selection = table.select([Shelf(a), Shelf(b)]);
             let both = scan(&[a, b]);
             let at = (weight, id.as_str());
             assert!(
                 selection.seek(Some(at), true).eq(both.iter().copied().filter(|p| (p.weight, &*p.id) > at))
             );
+
             assert!(
                 selection
                     .seek(Some(at), false)
@@ -452,6 +493,7 @@ mod tests {
         id: String,
         colors: Vec<String>,
     }
+
     impl Row for Striped {
         const PREFIX: &'static str = Widget::PREFIX;
         const MIGRATIONS: &'static [Migration] = &[Migration {
@@ -459,10 +501,12 @@ mod tests {
             up: |v| *v = serde_json::json!({"id": v["id"], "colors": [v["color"]]}),
             down: |v| *v = serde_json::json!({"id": v["id"], "color": v["colors"][0]}),
         }];
+
         fn key(&self) -> String {
             self.id.clone()
         }
     }
+
     fn striped(colors: &[&str]) -> Striped {
         Striped { id: "1".into(), colors: colors.iter().map(|c| (*c).into()).collect() }
     }
@@ -473,6 +517,7 @@ mod tests {
         assert_eq!(encode(&widget("1", "red"), CloudLevel::V2), released);
         assert_eq!(decode(released), Ok(striped(&["red"])));
         assert_eq!(decode(&encode(&striped(&["red"]), CloudLevel::V1)), Ok(widget("1", "red")));
+
         let later = encode(&striped(&["red", "blue"]), CloudLevel::V2);
         assert_eq!(later, br#"v2 {"id":"1","colors":["red","blue"]}"#);
         assert_eq!(decode(&later), Ok(striped(&["red", "blue"])));

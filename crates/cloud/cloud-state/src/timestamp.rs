@@ -24,22 +24,27 @@ impl Timestamp {
     pub fn utime(self) -> Utime {
         Utime::from_nanos(self.0.saturating_mul(1000))
     }
+
     /// As a number.
     pub fn as_micros(self) -> u64 {
         self.0
     }
+
     /// `2026-01-02T03:04:05.000000`: volumes, servers.
     pub fn micros(self) -> String {
         time::plain(self.utime())
     }
+
     /// `2026-01-02T03:04:05Z`: images.
     pub fn seconds(self) -> String {
         format!("{}Z", self.micros().split('.').next().unwrap_or_default())
     }
+
     /// Without the fraction of its second. Filters compare a time as it is shown.
     pub fn whole_seconds(self) -> Timestamp {
         Timestamp(self.0 - self.0 % 1_000_000)
     }
+
     /// The time from then to now.
     pub fn since(self, then: Timestamp) -> Duration {
         Duration::from_micros(self.0.saturating_sub(then.0))

@@ -31,6 +31,7 @@ pub fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
         mac.update(&(part.len() as u64).to_le_bytes());
         mac.update(part);
     }
+
     mac.finalize().into_bytes().into()
 }
 
@@ -44,6 +45,7 @@ impl Vault {
                 UnboundKey::new(&AES_256_GCM_SIV, &*key).expect("the key has the cipher's length"),
             )
         };
+
         let others = secrets.all().iter().rev().filter(|secret| *secret != secrets.current());
         Vault { keys: [secrets.current()].into_iter().chain(others).map(key).collect() }
     }
@@ -84,6 +86,7 @@ mod tests {
         assert!(!sealed.windows(6).any(|w| w == b"secret"));
         assert_eq!(v.open("a/1", &sealed).unwrap().as_slice(), b"secret");
         assert!(v.open("a/2", &sealed).is_none() && Vault::new(&[2; 32]).open("a/1", &sealed).is_none());
+
         for n in 0..sealed.len() {
             assert!(v.open("a/1", &sealed[..n]).is_none());
         }

@@ -16,14 +16,17 @@ impl Password {
     pub fn new(text: &str) -> Password {
         Password(Zeroizing::new(text.to_owned()))
     }
+
     /// Its text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
 }
+
 impl fmt::Debug for Password {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")

@@ -22,10 +22,12 @@ fn versions_json(ctx: &Ctx<'_>) -> Value {
         "media-types": kinds,
     }]})
 }
+
 /// `GET /`.
 pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(300, &versions_json(ctx)))
 }
+
 /// `GET /v3/`.
 pub fn version(ctx: &Ctx<'_>, _: &State) -> Reply {
     if !ctx.request.path.ends_with('/') {
@@ -40,10 +42,12 @@ pub fn zones(_: &Ctx<'_>, state: &State) -> Result<Success<Zones>, Halt> {
     for backend in state.storage().backends.values() {
         *zones.entry(backend.zone()).or_default() |= backend.disabled.is_none();
     }
+
     let zone =
         |(name, available): (&str, bool)| Zone { name: name.to_owned(), state: ZoneState { available } };
     Ok(Success::new(Zones { zones: zones.into_iter().map(zone).collect() }))
 }
+
 /// `GET /v3/{project_id}/extensions`: those that clients look for.
 pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
     const ALL: &[(&str, &str, &str)] = &[
@@ -81,12 +85,14 @@ pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
             "Snapshots show project and progress.",
         ),
     ];
+
     let one = |(name, alias, description): &(&str, &str, &str)| {
         let updated = "2013-10-03T00:00:00+00:00";
         json!({"name": name, "alias": alias, "description": description, "updated": updated, "links": []})
     };
     Ok(Answer::json(200, &json!({"extensions": ALL.iter().map(one).collect::<Vec<_>>()})))
 }
+
 /// `GET /v3/{project_id}/resource_filters`.
 pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
     const ALL: &[(&str, &str)] = &[
@@ -103,6 +109,7 @@ pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
         ("pool", "name volume_type"),
         ("volume_type", "is_public extra_specs"),
     ];
+
     let wanted = ctx.request.query("resource").filter(|r| !r.is_empty());
     let all = ALL.iter().filter(|(resource, _)| wanted.as_deref().is_none_or(|w| w == *resource));
     let all = all

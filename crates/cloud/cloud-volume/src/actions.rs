@@ -30,14 +30,17 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let Some((name, value)) = all.iter().next().filter(|_| all.len() == 1) else {
         return Err(Fault::bad_request("The body must name one action").into());
     };
+
     let none = Map::new();
     let f = Fields(value.as_object().unwrap_or(&none));
+
     // (These would change or hide an attachment that the compute service has.)
     let touches_bonds = match name.as_str() {
         "os-unreserve" | "os-begin_detaching" | "os-roll_detaching" | "os-terminate_connection" => true,
         "os-attach" => v.status == Status::Attaching && !v.multiattach,
         _ => false,
     };
+
     if touches_bonds {
         state
             .volume
@@ -45,9 +48,11 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             .by(AttachmentsBy::Volume(&v.id))
             .try_for_each(|a| check_kept(ctx, state, a))?;
     }
+
     if !WHILE_MOVING.contains(&name.as_str()) {
         move_status::check_idle(state, &v.id)?;
     }
+
     match name.as_str() {
         "os-extend" => extend(ctx, state, v, f),
         "os-reserve" => {
@@ -117,13 +122,16 @@ fn done(ctx: &Ctx<'_>, state: &mut State, v: Volume) -> Reply {
     state.volume.save(Volume { updated: Some(ctx.now.into()), ..v });
     Ok(Answer::empty(202))
 }
+
 fn status(ctx: &Ctx<'_>, state: &mut State, v: Volume, status: Status) -> Reply {
     done(ctx, state, Volume { status, ..v })
 }
+
 fn need_status(v: &Volume, allowed: &[Status], what: &str) -> Result<(), Fault> {
     if allowed.contains(&v.status) {
         return Ok(());
     }
+
     let allowed: Vec<&str> = allowed.iter().map(|s| s.word()).collect();
     Err(Fault::bad_request(format!(
         "Invalid volume: Volume {} status must be {} to {what}, but current status is {}.",
@@ -136,10 +144,12 @@ fn need_status(v: &Volume, allowed: &[Status], what: &str) -> Result<(), Fault> 
 fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     let message = || Fault::bad_request("Invalid input for field/attribute new_size. It is no number.");
     let size = number(f, "new_size")?.ok_or_else(message)?;
+
     // (A server notices its disk's growth from 3.42 on.)
     let allowed: &[Status] =
         if ctx.is_from(42) { &[Status::Available, Status::InUse] } else { &[Status::Available] };
     need_status(&v, allowed, "extend")?;
+
     if size <= v.size {
         let message = format!(
             "New size for extend must be greater than current size. (current: {}, extended: {size}).",
@@ -147,6 +157,7 @@ fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         );
         return Err(invalid(message).into());
     }
+
     check_size(state, &v.project, size)?;
     check(state, &v.project, &v.volume_type_id, &[("gigabytes", size - v.size)])?;
     let status = Status::Extending;
@@ -172,10 +183,12 @@ fn change_bonds(
         );
         return Err(Fault::bad_request(message).into());
     }
+
     // (A volume that several servers have stays in use while one of them gives it up.)
     if v.multiattach && bonds.len() > 1 {
         return Ok(Answer::empty(202));
     }
+
     bonds.into_iter().for_each(|a| all.attachments.put(Attachment { status: to, ..a }));
     settle(all, ctx.now.into(), &v.id);
     Ok(Answer::empty(202))
@@ -196,9 +209,11 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
         created: ctx.now.into(),
     }
 }
+
 fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
     encryption::check_connectable(v)?;
     writers::check_settled(v)?;
+
     let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
     let a = a.cloned().unwrap_or_else(|| bond(ctx, v, String::new()));
     let mut grant = String::new();
@@ -209,10 +224,12 @@ fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields
         grant = exports::connect_bare(ctx, &mut state.volume, v, f.need_object("connector")?)?;
         exports::wait(&state.volume, &v.id)?;
     }
+
     let mut data = connection(ctx, state, v, &a, &grant)?;
     let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
     Ok(Answer::json(200, &json!({"connection_info": {"driver_volume_type": kind, "data": data}})))
 }
+
 /// Without a connector it ends the connections of all.
 fn terminate_connection(state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
     if state.volume.exports.get(&v.id).is_some() {
@@ -222,12 +239,15 @@ fn terminate_connection(state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
         }
         exports::wait(&state.volume, &v.id)?;
     }
+
     Ok(Answer::empty(202))
 }
+
 fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
     if v.status != Status::Attaching {
         check_free(state, &v)?;
     }
+
     let text = |name: &str| Ok::<_, Fault>(f.text(name, 0..=255)?.map(str::to_owned));
     let mut a = bond(ctx, &v, ctx.new_uuid());
     a.server = named_server(ctx, state, f.text("instance_uuid", 0..=255)?)?;
@@ -235,6 +255,7 @@ fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Rep
     if a.server.is_none() && a.host.is_none() {
         return Err(Fault::bad_request("Invalid request to attach volume to an invalid target").into());
     }
+
     a.mode = text("mode")?;
     if a.mode.as_deref().is_some_and(|m| !matches!(m, "rw" | "ro")) {
         return Err(Fault::bad_request("Invalid request to attach volume with an invalid mode.").into());
@@ -242,16 +263,19 @@ fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Rep
     if v.is_read_only() && a.mode.get_or_insert_with(|| "ro".into()) != "ro" {
         return Err(Fault::bad_request(format!("Invalid attaching mode 'rw' for volume {}.", v.id)).into());
     }
+
     a.is_kept = is_service(ctx, state);
     complete(&mut a, ctx.now.into());
     v.own_metadata.entry("readonly".into()).or_insert_with(|| "False".into());
     v.own_metadata.insert("attached_mode".into(), a.mode.clone().unwrap_or_default());
     state.volume.attachments.put(a);
+
     let id = v.id.clone();
     done(ctx, state, v)?;
     settle(&mut state.volume, ctx.now.into(), &id);
     Ok(Answer::empty(202))
 }
+
 fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
     let wanted = f.text("attachment_id", 0..=255)?;
     let bonds: Vec<Attachment> = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).cloned().collect();
@@ -268,12 +292,14 @@ fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply 
         }
         None => &bonds[0],
     };
+
     check_kept(ctx, state, a)?;
     exports::revoke(&mut state.volume, &v.id, &a.id);
     if bonds.len() == 1 {
         exports::revoke_connectors(&mut state.volume, &v.id);
     }
     exports::wait(&state.volume, &v.id)?;
+
     // As in Cinder, this ends an error. One of the cloud's own work has a reason, and stays.
     if v.status == Status::Error && v.why.is_none() {
         state.volume.save(Volume { status: Status::InUse, ..v.clone() });
@@ -293,6 +319,7 @@ fn image_metadata(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, name: &str, f
         }
         _ => return Ok(Answer::json(200, &json!({"metadata": v.image_metadata}))),
     }
+
     let answer = Answer::json(200, &json!({"metadata": v.image_metadata}));
     done(ctx, state, v)?;
     Ok(answer)
@@ -310,10 +337,12 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         );
         return Err(Fault::bad_request(message).into());
     }
+
     let raw = f.text("disk_format", 1..=255)?.is_none_or(|d| d == "raw");
     if !raw || f.text("container_format", 1..=255)?.is_some_and(|c| c != "bare") {
         return Err(Fault::absent("images of volumes in other formats than raw in bare").into());
     }
+
     let visibility = match f.text("visibility", 1..=255)?.filter(|_| ctx.is_from(1)) {
         None => image::Visibility::Shared,
         Some(value) => {
@@ -321,6 +350,7 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         }
     };
     let mut properties: Map<String, Value> = Map::new();
+
     // (What the image was that the volume began with: its checksum and name are not the new one's.)
     const OF_FILE: &[&str] = &[
         "image_id",
@@ -332,8 +362,10 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         "min_ram",
         "size",
     ];
+
     let kept = v.image_metadata.iter().filter(|(k, _)| !OF_FILE.contains(&k.as_str()));
     properties.extend(kept.map(|(k, value)| (k.clone(), json!(value))));
+
     let copied = image::Copied {
         of: image::Writer::Copy { volume: v.id.clone() },
         name: f.need_text("image_name", 1..=255)?.to_owned(),
@@ -343,6 +375,7 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         min_ram: v.image_metadata.get("min_ram").and_then(|mib| mib.parse().ok()).unwrap_or(0),
         properties,
     };
+
     let name = copied.name.clone();
     let protected = copied.protected;
     let image = image::begin_copy(ctx, state, copied)?;
@@ -355,12 +388,14 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
             "created_at": t.created.micros(), "updated_at": null, "deleted_at": null, "deleted": false,
         })
     });
+
     let body = json!({"os-volume_upload_image": {
         "id": v.id, "updated_at": v.updated.map(|t| t.micros()), "status": v.status,
         "display_description": v.description, "size": v.size, "volume_type": volume_type, "image_id": image.id,
         "container_format": "bare", "disk_format": "raw", "image_name": name, "protected": protected,
         "visibility": visibility,
     }});
+
     state.volume.save(v);
     Ok(Answer::json(202, &body))
 }
@@ -371,6 +406,7 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?.clone();
     let newest =
         state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
+
     if s.volume != v.id || s.status != CopyStatus::Available {
         return Err(Fault::bad_request(format!(
             "Invalid snapshot: {} is no available snapshot of volume {}",
@@ -378,12 +414,14 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         ))
         .into());
     }
+
     if newest.as_ref() != Some(&s.id) {
         return Err(invalid(format!("Volume {} can only be reverted to its newest snapshot", v.id)).into());
     }
     if s.size != v.size {
         return Err(invalid("The volume was extended since that snapshot").into());
     }
+
     let status = Status::Reverting;
     let since = ctx.now.into();
     done(ctx, state, Volume { status, task: Some(Task::Revert(s.id)), since, why: None, ..v })

@@ -33,6 +33,7 @@ fn rbd_connection(local: &LocalState, all: &Tables, v: &Volume) -> Result<Value,
         None => local.ceph.as_ref().map(|ceph| (&ceph.fsid, &ceph.monitors)),
     }
     .ok_or_else(|| Fault::busy("The Ceph cluster that has the volume was not reached yet."))?;
+
     let (hosts, ports): (Vec<&String>, Vec<String>) =
         monitors.iter().map(|(h, p)| (h, p.to_string())).unzip();
     Ok(json!({
@@ -51,12 +52,14 @@ pub fn connection(
     grant: &str,
 ) -> Result<Value, Fault> {
     let all = &state.volume;
+
     // With the secret, a reader could write, and a user could keep what a server has.
     let may_log_in = !rights::only_reads(ctx.caller()) && check_kept(ctx, state, a).is_ok();
     let mut info = match exports::connection(all, &v.id, grant, may_log_in) {
         Some(info) => info,
         None => rbd_connection(ctx.local, all, v)?,
     };
+
     let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
     let common = [
         ("volume_id", json!(v.id)),
@@ -82,6 +85,7 @@ pub fn check_free(state: &State, v: &Volume) -> Result<(), Fault> {
         }
         return writers::check_settled(v);
     }
+
     Err(Fault::bad_request(format!(
         "Invalid volume: Volume {} status must be available or in-use or downloading to reserve, but the current \
          status is {}.",
@@ -97,6 +101,7 @@ pub fn is_service(ctx: &Ctx<'_>, state: &State) -> bool {
     let caller = token.and_then(|t| state.identity.caller(&t, ctx.now));
     caller.is_some_and(|c| c.has("service") || c.has("admin"))
 }
+
 /// Refuses to end what the compute service still uses.
 pub fn check_kept(ctx: &Ctx<'_>, state: &State, a: &Attachment) -> Result<(), Fault> {
     if !a.is_kept || is_service(ctx, state) {
@@ -120,9 +125,11 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Attachment, Fault> {
     let found = state.volume.attachments.get(id).filter(|a| sees(ctx, &a.project));
     found.ok_or_else(|| lost("Volume attachment could not be found with filter: attachment_id =", id))
 }
+
 fn short_json(a: &Attachment) -> Value {
     json!({"id": a.id, "status": a.status, "instance": a.server, "volume_id": a.volume})
 }
+
 fn json(a: &Attachment, connection: Value) -> Value {
     // (Empty text, and the word null, stand for what is not there.)
     json!({"attachment": {
@@ -135,15 +142,18 @@ fn json(a: &Attachment, connection: Value) -> Value {
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Attachment>, Fault> {
     listable(ctx, &state.volume.attachments, AttachmentsBy::Project, AttachmentsBy::All)
 }
+
 /// `GET /v3/{project_id}/attachments`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "attachments", "Volume attachment", listed(ctx, state)?, short_json)
 }
+
 /// `GET /v3/{project_id}/attachments/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show = |a: &Attachment| json(a, json!({}))["attachment"].take();
     answer_list(ctx, state, "attachments", "Volume attachment", listed(ctx, state)?, show)
 }
+
 /// `GET /v3/{project_id}/attachments/{attachment_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let a = find(ctx, state)?;
@@ -170,11 +180,13 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?.clone();
     encryption::check_connectable(&v)?;
     let id = ctx.new_uuid();
+
     // The request has made it, and has waited for the gateways.
     if let Some(a) = state.volume.attachments.get(&id).cloned() {
         return created(ctx, state, &v, &a);
     }
     check_free(state, &v)?;
+
     let mut a = Attachment {
         id,
         volume: v.id.clone(),
@@ -188,23 +200,28 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         is_kept: is_service(ctx, state),
         created: ctx.now.into(),
     };
+
     if v.is_read_only() {
         a.mode = Some("ro".into());
     }
+
     if let Some(connector) = f.object("connector")?.filter(|c| !c.0.is_empty()) {
         connect(&mut a, connector)?;
         exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
     }
+
     state.volume.attachments.put(a.clone());
     settle(&mut state.volume, ctx.now.into(), &v.id);
     created(ctx, state, &v, &a)
 }
+
 /// The answer to the creation of an attachment. One that the gateways do not take is ended again, because its
 /// client never learns its id.
 fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Reply {
     if a.host.is_none() {
         return Ok(Answer::json(200, &json(a, json!({}))));
     }
+
     let fault = match exports::wait(&state.volume, &v.id) {
         Ok(()) => return Ok(Answer::json(200, &json(a, connection(ctx, state, v, a, &a.id)?))),
         Err(Halt::Fault(fault)) => fault,
@@ -213,17 +230,21 @@ fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Repl
         }
         Err(pending) => return Err(pending),
     };
+
     end(&mut state.volume, ctx.now.into(), &a.id);
     Ok(Form::Keyed.answer(&fault, ctx.request, ""))
 }
+
 /// `PUT /v3/{project_id}/attachments/{attachment_id}`: a host opens the volume.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
     crate::move_status::check_idle(state, &a.volume)?;
+
     let body = body(ctx, "attachment")?;
     let connector = Fields(&body).need_object("connector")?;
     connect(&mut a, connector)?;
+
     let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?.clone();
     encryption::check_connectable(&v)?;
     exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
@@ -232,6 +253,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     exports::wait(&state.volume, &v.id)?;
     Ok(Answer::json(200, &json(&a, connection(ctx, state, &v, &a, &a.id)?)))
 }
+
 /// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut a = find(ctx, state)?.clone();
@@ -242,12 +264,14 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if a.status == AttachmentStatus::Reserved {
         return Err(Fault::bad_request(format!("Invalid volume: attachment {} has no host yet", a.id)).into());
     }
+
     complete(&mut a, ctx.now.into());
     let volume = a.volume.clone();
     state.volume.attachments.put(a);
     settle(&mut state.volume, ctx.now.into(), &volume);
     Ok(Answer::empty(204))
 }
+
 pub fn complete(a: &mut Attachment, now: Timestamp) {
     (a.status, a.attached) = (AttachmentStatus::Attached, Some(now));
     a.mode.get_or_insert_with(|| "rw".into());
@@ -265,8 +289,10 @@ pub fn end(all: &mut Tables, now: Timestamp, id: &str) {
         v.own_metadata.remove("attached_mode");
         all.save(v);
     }
+
     settle(all, now, &a.volume);
 }
+
 /// `DELETE /v3/{project_id}/attachments/{attachment_id}`: answers with those that the volume still has.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = find(ctx, state)?.clone();
@@ -275,6 +301,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     exports::revoke(&mut state.volume, &a.volume, &a.id);
     exports::wait(&state.volume, &a.volume)?;
     end(&mut state.volume, ctx.now.into(), &a.id);
+
     let left: Vec<Value> =
         state.volume.attachments.by(AttachmentsBy::Volume(&a.volume)).map(short_json).collect();
     let mut body = Map::new();

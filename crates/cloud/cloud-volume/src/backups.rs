@@ -22,6 +22,7 @@ fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> +
 fn short_json(ctx: &Ctx<'_>, b: &Backup) -> Value {
     json!({"id": b.id, "name": b.name, "links": links(ctx, &b.project, "backups", &b.id)})
 }
+
 fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
     let mut body = json!({
         "id": b.id, "status": b.status, "size": b.size, "object_count": 0, "availability_zone": ZONE,
@@ -31,32 +32,40 @@ fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
         "has_dependent_backups": children(&state.volume, &b.id).next().is_some(), "snapshot_id": b.snapshot,
         "data_timestamp": b.created.micros(),
     });
+
     if ctx.is_from(18) && is_admin(ctx) {
         body["os-backup-project-attr:project_id"] = b.project.as_str().into();
     }
+
     if ctx.is_from(43) {
         body["metadata"] = json!(b.metadata);
     }
+
     if ctx.is_from(56) {
         body["user_id"] = b.user.as_str().into();
     }
+
     if ctx.is_from(64) {
         body["encryption_key_id"] = b.encryption.as_ref().map(|e| e.key.id.as_str()).into();
     }
+
     body
 }
 
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Backup>, Fault> {
     listable(ctx, &state.volume.backups, BackupsBy::Project, BackupsBy::All)
 }
+
 /// `GET /v3/{project_id}/backups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "backups", "Backup", listed(ctx, state)?, |b| short_json(ctx, b))
 }
+
 /// `GET /v3/{project_id}/backups/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "backups", "Backup", listed(ctx, state)?, |b| full_json(ctx, state, b))
 }
+
 /// `GET /v3/{project_id}/backups/{backup_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let backup = find::backup(ctx, state, ctx.param("backup_id"))?;
@@ -88,10 +97,12 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let incremental = flag(f, "incremental")?.unwrap_or(false);
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
     crate::move_status::check_idle(state, &v.id)?;
+
     let pool = &state.storage().backups.name;
     if let Some(other) = f.text("container", 0..=255)?.filter(|c| !c.is_empty() && c != pool) {
         return Err(invalid(format!("backups are in the container {pool}, and not in {other}")).into());
     }
+
     let snapshot = match f.text("snapshot_id", 1..=255)? {
         None => None,
         Some(id) => {
@@ -100,13 +111,16 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 let message = format!("Invalid snapshot: {id} is no available snapshot of volume {}", v.id);
                 return Err(Fault::bad_request(message).into());
             }
+
             snapshots::check_kept_by(&v)?;
             if incremental {
                 return Err(Fault::absent("incremental backups of snapshots").into());
             }
+
             Some(id.to_owned())
         }
     };
+
     let is_free = matches!(v.status, Status::Available) || force && v.status == Status::InUse;
     if snapshot.is_none() && !is_free {
         let message = format!(
@@ -116,6 +130,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
         return Err(Fault::bad_request(message).into());
     }
+
     check(state, &v.project, &v.volume_type_id, &[("backups", 1), ("backup_gigabytes", v.size)])?;
     let id = ctx.new_uuid();
     let mut parent = None;
@@ -131,6 +146,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         (parent, base) = (Some(before.id.clone()), before.base.clone());
     }
+
     let now = ctx.now.into();
     let backup = Backup {
         mark: format!("backup.{id}.snap.{}.{:02}", ctx.now.sec, ctx.now.nsec / 10_000_000),
@@ -158,6 +174,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         created: now,
         updated: None,
     };
+
     let answer = Answer::json(202, &json!({"backup": short_json(ctx, &backup)}));
     if backup.snapshot.is_none() {
         state.volume.save(Volume { status: Status::BackingUp, updated: Some(now), ..v });
@@ -171,6 +188,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !ctx.is_from(9) {
         return Err(Fault::not_found("The resource could not be found.").into());
     }
+
     let mut b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
     let body = body(ctx, "backup")?;
     let f = Fields(&body);
@@ -179,6 +197,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(metadata) = metadata(f, "metadata")?.filter(|_| ctx.is_from(43)) {
         b.metadata = metadata;
     }
+
     b.updated = Some(ctx.now.into());
     let answer = Answer::json(200, &json!({"backup": short_json(ctx, &b)}));
     state.volume.save(b);
@@ -196,6 +215,7 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
     if b.status == CopyStatus::Deleting && b.is_busy {
         return Ok(());
     }
+
     // (Later ones have only the differences to it.)
     if children(&state.volume, &b.id).next().is_some() {
         return Err(Fault::bad_request("Invalid backup: Incremental backups exist for this backup."));
@@ -203,6 +223,7 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
     if !matches!(b.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting) && !force {
         return Err(Fault::bad_request("Invalid backup: Backup status must be available or error"));
     }
+
     // The data go with the last record that names them.
     if state.volume.backups.totals(BackupsBy::Data(&b.base, &b.mark)).count > 1 {
         if is_source_in_use(&state.volume, &b.id) {
@@ -211,12 +232,14 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
         state.volume.drop_row::<Backup>(&b.id);
         return Ok(());
     }
+
     let now = ctx.now.into();
     release_volume(ctx, state, &b);
     let status = CopyStatus::Deleting;
     state.volume.save(Backup { status, is_busy: true, since: now, why: None, updated: Some(now), ..b });
     Ok(())
 }
+
 /// `DELETE /v3/{project_id}/backups/{backup_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let backup = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
@@ -233,6 +256,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         begin_delete(ctx, state, b, true)?;
         return Ok(Answer::empty(202));
     }
+
     let Some(to) = Fields(&all).object("os-reset_status")? else {
         return Err(Fault::absent("this action of backups").into());
     };
@@ -268,6 +292,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if b.status != CopyStatus::Available {
         return Err(Fault::bad_request("Invalid backup: Backup status must be available").into());
     }
+
     let v = match f.text("volume_id", 1..=255)? {
         None => {
             let name = f.text("name", 1..=255)?.map(str::to_owned);
@@ -288,6 +313,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     Fault::bad_request("Invalid volume: Volume to be restored to must be available").into()
                 );
             }
+
             if v.size < b.size {
                 let message = format!(
                     "Invalid volume: volume size {} is too small to restore backup of size {}.",
@@ -295,12 +321,14 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 );
                 return Err(Fault::bad_request(message).into());
             }
+
             writers::check_unused(state, id)?;
             check_keys(&state.volume, &b, &v)?;
             hold(&mut state.volume, &b.id);
             v
         }
     };
+
     let now = ctx.now.into();
     let task = Some(Task::Restore(b.id.clone()));
     let answer = json!({"backup_id": b.id, "volume_id": v.id, "volume_name": v.name});

@@ -31,26 +31,31 @@ pub fn service_id(backend: &str) -> String {
 pub fn is_admin(ctx: &Ctx<'_>) -> bool {
     ctx.caller().has("admin")
 }
+
 pub fn need_admin(ctx: &Ctx<'_>, what: &str) -> Result<(), Fault> {
     if is_admin(ctx) {
         return Ok(());
     }
     Err(Fault::forbidden(format!("Policy doesn't allow {what} to be performed.")))
 }
+
 /// The project that the token is for.
 pub fn project(ctx: &Ctx<'_>) -> Result<String, Fault> {
     let none = || Fault::forbidden("Volumes belong to projects; this token is for none.");
     ctx.caller().project().map(str::to_owned).ok_or_else(none)
 }
+
 /// Administrators see all, others what belongs to the project of their token.
 pub fn sees(ctx: &Ctx<'_>, project: &str) -> bool {
     is_admin(ctx) || ctx.caller().project() == Some(project)
 }
+
 /// The project whose things a list has. `None`: an administrator wants those of all.
 pub fn listed_project<'c>(ctx: &'c Ctx<'_>) -> Result<Option<&'c str>, Fault> {
     let is_all = is_admin(ctx) && ctx.request.switch("all_tenants")?;
     Ok((!is_all).then(|| ctx.caller().project().unwrap_or_default()))
 }
+
 /// The records of a table that a list may have, by the index keys of one project and of all.
 pub fn listable<'c, 's, R, K: IndexKey<R>>(
     ctx: &'c Ctx<'_>,
@@ -64,6 +69,7 @@ pub fn listable<'c, 's, R, K: IndexKey<R>>(
 pub fn lost(what: &str, id: &str) -> Fault {
     Fault::not_found(format!("{what} {id} could not be found."))
 }
+
 pub fn invalid(what: impl std::fmt::Display) -> Fault {
     Fault::bad_request(format!("Invalid input received: {what}"))
 }
@@ -77,6 +83,7 @@ pub fn refusal(Invalid { field, value, reason, .. }: Invalid) -> Fault {
         None => Fault::bad_request(reason),
     }
 }
+
 /// Refuses a zone that is none of these.
 pub fn check_zone<'a>(zone: Option<&str>, known: impl IntoIterator<Item = &'a str>) -> Result<(), Fault> {
     match zone.filter(|zone| !zone.is_empty() && known.into_iter().all(|known| known != *zone)) {
@@ -96,6 +103,7 @@ pub fn body(ctx: &Ctx<'_>, name: &str) -> Result<Map<String, Value>, Fault> {
         None => Err(Fault::bad_request(format!("'{name}' is a required property"))),
     }
 }
+
 /// The whole body.
 pub fn whole(ctx: &Ctx<'_>) -> Result<Map<String, Value>, Fault> {
     let kind = ctx.request.header("content-type").unwrap_or("application/json");
@@ -115,6 +123,7 @@ pub fn number(f: Fields<'_>, name: &str) -> Result<Option<u64>, Fault> {
     let message = || Fault::bad_request(format!("Invalid input for field/attribute {name}. Value: {value}."));
     number.filter(|n| (1..=i32::MAX as u64).contains(n)).ok_or_else(message).map(Some)
 }
+
 /// True and false, as Python's clients write them, too.
 pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
     let wrong = || Fault::bad_request(format!("Invalid input for field/attribute {name}: it is no boolean"));
@@ -125,6 +134,7 @@ pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
         Some(_) => Err(wrong()),
     }
 }
+
 /// A name or description; older clients put `display_` before it.
 pub fn display_text(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
     let old = format!("display_{name}");
@@ -134,22 +144,26 @@ pub fn display_text(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> 
     };
     Ok(text.map(|t| t.trim().to_owned()))
 }
+
 /// A name or description after an update: null clears it, and an absent field keeps it.
 pub fn updated_display_text(f: Fields<'_>, name: &str, old: Option<String>) -> Result<Option<String>, Fault> {
     let is_named = f.0.contains_key(name) || f.0.contains_key(&format!("display_{name}"));
     if is_named { display_text(f, name) } else { Ok(old) }
 }
+
 /// Metadata: text under names.
 pub fn metadata(f: Fields<'_>, name: &str) -> Result<Option<Metadata>, Fault> {
     let Some(all) = f.object(name)? else { return Ok(None) };
     checked(all.0).map(Some)
 }
+
 /// The same for an object that is nothing else.
 pub fn checked(all: &Map<String, Value>) -> Result<Metadata, Fault> {
     const COUNT_MAX: usize = 128;
     if all.len() > COUNT_MAX {
         return Err(invalid(format!("more than {COUNT_MAX} properties")));
     }
+
     let pair = |(key, value): (&String, &Value)| {
         let fits = |t: &str| t.chars().count() <= TEXT_MAX;
         let value = value.as_str().filter(|v| fits(v));
@@ -168,6 +182,7 @@ pub fn links_of(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Vec
         Link { rel: Relation::Bookmark, href: format!("{}/{project}/{collection}/{id}", ctx.root) },
     ]
 }
+
 /// The same as JSON.
 pub fn links(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Value {
     Vec::<Link>::render(links_of(ctx, project, collection, id), ctx.minor())
@@ -187,6 +202,7 @@ pub fn page<T: Filtered, V>(
     let Some(Cut { items, .. }) = list::page(ctx.request, all, &matches, marker, PAGE_MAX)? else {
         return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()));
     };
+
     let is_full = items.len() == Paging::of(ctx.request, PAGE_MAX)?.limit;
     let next = |last: &&T| vec![Link { rel: Relation::Next, href: ctx.next_url(last.id()) }];
     let links = items.last().filter(|_| is_full).map(next);
@@ -208,9 +224,11 @@ pub fn answer_list<T: Filtered>(
     if let Some(links) = links {
         body.insert(format!("{name}_links"), Vec::<Link>::render(links, ctx.minor()));
     }
+
     if ctx.is_from(45) && ctx.request.switch("with_count")? {
         let matches = filters::parse::<T>(ctx, &state.volume)?;
         body.insert("count".into(), all.iter().filter(|t| matches(t)).count().into());
     }
+
     Ok(Answer::json(200, &Value::Object(body)))
 }

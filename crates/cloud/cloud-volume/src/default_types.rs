@@ -41,6 +41,7 @@ pub fn set(
 ) -> Result<Success<DefaultTypeResponse>, Halt> {
     let project = project(ctx, state, "volume_extension:default_set_or_update")?.to_owned();
     state.check_level(CloudLevel::V2, "default types")?;
+
     let name = &body.default_type.volume_type;
     let unknown = |_| Fault::bad_request(format!("Volume type {name} could not be found."));
     let volume_type = volume_types::choose(ctx, state, Some(name), None).map_err(unknown)?.id.clone();

@@ -74,6 +74,7 @@ pub fn key_for(
         id: ctx.new_uuid(),
         passphrase: Credential(ctx.random().iter().map(|byte| format!("{byte:02x}")).collect()),
     };
+
     match (is_encrypted(all, volume_type)?, source) {
         (is_encrypted, None) => Ok(is_encrypted.then(new)),
         (is_encrypted, Some(key)) if is_encrypted == key.is_some() => Ok(key),
@@ -144,6 +145,7 @@ fn unused_type(ctx: &Ctx<'_>, state: &State) -> Result<String, Fault> {
             "Cannot change encryption specs. Volume type {id} is in use."
         )));
     }
+
     Ok(id)
 }
 
@@ -165,6 +167,7 @@ pub fn create(
         let message = format!("Volume type encryption for type {volume_type} already exists.");
         return Err(Fault::bad_request(message).into());
     }
+
     let spec = EncryptionSpec {
         id: ctx.new_uuid(),
         volume_type,
@@ -175,6 +178,7 @@ pub fn create(
         created: ctx.now.into(),
         updated: None,
     };
+
     let encryption = view(&spec);
     state.volume.encryption_specs.put(spec);
     Ok(Success::new(EncryptionCreated { encryption }))
@@ -195,6 +199,7 @@ pub fn update(
         updated: Some(ctx.now.into()),
         ..old
     };
+
     let encryption = settings(&spec);
     state.volume.encryption_specs.put(spec);
     Ok(Success::new(EncryptionUpdated { encryption }))

@@ -53,9 +53,11 @@ fn change(all: &mut Tables, volume: &str, edit: impl FnOnce(&mut BTreeMap<String
     if new == old {
         return;
     }
+
     if new.logins() != old.logins() {
         (new.is_applied, new.why) = (false, None);
     }
+
     save(all, new);
 }
 
@@ -83,6 +85,7 @@ fn give(
         }
         _ => {}
     }
+
     let seed = Credential(ctx.random().iter().map(|byte| format!("{byte:02x}")).collect());
     change(all, volume, |grants| drop(grants.insert(key.to_owned(), Grant { seed, read_only, holder })));
     Ok(())
@@ -134,6 +137,7 @@ pub fn connect_bare(
             format!("Invalid volume: It must be reserved before it is connected by iSCSI, but is {status}.");
         return Err(Fault::bad_request(message));
     }
+
     let key = connector_key(connector)?;
     give(ctx, all, &v.id, &key, v.is_read_only(), Holder::Client(initiator(connector)?))?;
     Ok(key)
@@ -172,12 +176,14 @@ pub fn follow(all: &mut Tables) {
     if all.exports.is_empty() {
         return;
     }
+
     let ended = all.attachments.changed_keys().filter(|id| all.attachments.get(id).is_none());
     let grants =
         ended.flat_map(|id| all.exports.by(ExportsBy::Grant(id)).map(|e| (e.volume.clone(), id.to_owned())));
     for (volume, attachment) in grants.collect::<Vec<_>>() {
         revoke(all, &volume, &attachment);
     }
+
     let changed = all.volumes.changed_keys().filter_map(|id| all.volumes.get(id));
     let free = changed
         .filter(|v| matches!(v.status, Status::Available | Status::AwaitingTransfer | Status::Deleting));
@@ -212,16 +218,19 @@ pub fn connection(all: &Tables, volume: &str, key: &str, with_secret: bool) -> O
         "driver_volume_type": "iscsi", "target_discovered": false, "target_portal": portals.first()?,
         "target_iqn": target, "target_lun": 0, "auth_method": "CHAP",
     });
+
     if count > 1 {
         info["target_portals"] = portals.into();
         info["target_iqns"] = vec![target; count].into();
         info["target_luns"] = vec![0; count].into();
     }
+
     // The hosts' secrets are for them alone.
     if with_secret && matches!(grant.holder, Holder::Client(_)) {
         let login = grant.login("");
         (info["auth_username"], info["auth_password"]) = (login.user.into(), login.secret.0.into());
     }
+
     Some(info)
 }
 
@@ -244,6 +253,7 @@ fn desired_job(all: &Tables, export: &Export) -> Option<VolumeJob> {
     let logins = export.logins();
     let v = all.volumes.get(&volume)?;
     let has_image = !matches!(v.task, Some(Task::Create(_)));
+
     let image = all.location(&volume)?;
     let pool = all.backend(&v.placement)?.exports_pool()?;
     (!export.is_applied && (has_image || logins.is_empty())).then_some(VolumeJob::Export {
@@ -268,15 +278,18 @@ pub fn finished(all: &mut Tables, volume: &str, done: &VolumeJob, outcome: &JobO
     else {
         return;
     };
+
     let why = if let JobOutcome::Failed { why, .. } = outcome { Some(why.clone()) } else { None };
     if why.is_some() && why == old.why {
         return;
     }
+
     // A server's user has no request to be told by, and finds the reason among the volume's messages.
     if let Some(v) = all.volumes.get(volume).filter(|v| v.task.is_none() && v.why != why).cloned()
         && (v.why.is_none() || v.why.as_deref().is_some_and(|why| why.starts_with(TROUBLE)))
     {
         all.save(Volume { why: why.as_ref().map(|why| format!("{TROUBLE}{why}")), ..v });
     }
+
     save(all, Export { is_applied: why.is_none(), why, ..old });
 }

@@ -50,12 +50,14 @@ pub enum Column<T> {
     /// The `migration_status` of that volume.
     Migration(fn(&T) -> &str),
 }
+
 use Column::{Bool, Host, Keyword, Map, Migration, Number, Service, Text, Time, Zone};
 
 /// A record whose lists have filters.
 pub trait Filtered: Listed + Sized + 'static {
     /// From this microversion on a member's unknown filter is refused. Before, it is ignored.
     const STRICT_FROM: u16 = 31;
+
     /// The column that a key of the query names.
     fn column(key: &str) -> Option<Column<Self>>;
 }
@@ -147,6 +149,7 @@ pub fn parse<T: Filtered>(ctx: &Ctx<'_>, all: &Tables) -> Result<impl Fn(&T) -> 
             None => {}
         }
     }
+
     Ok(move |record: &T| filters.iter().all(|f| f(record)))
 }
 
@@ -252,6 +255,7 @@ impl Filtered for Attachment {
 impl Filtered for Transfer {
     // Cinder refuses no filter here.
     const STRICT_FROM: u16 = u16::MAX;
+
     fn column(key: &str) -> Option<Column<Transfer>> {
         let column: Column<Transfer> = match key {
             "id" => Keyword(|t| Some(&t.id)),
@@ -267,6 +271,7 @@ impl Filtered for Transfer {
 
 impl Filtered for VolumeType {
     const STRICT_FROM: u16 = 52;
+
     fn column(key: &str) -> Option<Column<VolumeType>> {
         let column: Column<VolumeType> = match key {
             "id" => Keyword(|t| Some(&t.id)),
@@ -328,6 +333,7 @@ impl Filtered for GroupSnapshot {
 impl Filtered for GroupType {
     // Cinder refuses no filter here.
     const STRICT_FROM: u16 = u16::MAX;
+
     fn column(key: &str) -> Option<Column<GroupType>> {
         let column: Column<GroupType> = match key {
             "id" => Keyword(|t| Some(&t.id)),

@@ -12,14 +12,17 @@ impl Reader<'_> {
     fn skip_spaces(&mut self) {
         while self.0.next_if(|c| c.is_whitespace()).is_some() {}
     }
+
     /// Steps over this character, and says whether it was next.
     fn take(&mut self, wanted: char) -> bool {
         self.skip_spaces();
         self.0.next_if_eq(&wanted).is_some()
     }
+
     fn hex(&mut self, digits: usize) -> Option<u32> {
         (0..digits).try_fold(0, |n, _| Some(n * 16 + self.0.next()?.to_digit(16)?))
     }
+
     /// The character behind a backslash.
     fn escape(&mut self) -> Option<char> {
         let code = match self.0.next()? {
@@ -40,6 +43,7 @@ impl Reader<'_> {
         };
         char::from_u32(code)
     }
+
     /// A string, or a number or constant as its text.
     fn scalar(&mut self) -> Option<String> {
         self.skip_spaces();
@@ -48,6 +52,7 @@ impl Reader<'_> {
         else {
             return Some(text).filter(|text| !text.is_empty());
         };
+
         text.clear();
         loop {
             match self.0.next()? {
@@ -100,6 +105,7 @@ mod tests {
         ] {
             assert_eq!(dict(text), Some(vec![("k".into(), value.into())]), "{text}");
         }
+
         for no in ["", "k", "{'k'}", "{'k':'v' 'l':'w'}", "{'k':'v}", "{'k':{'a':'b'}}", r"{'k':'\ud83d'}"] {
             assert_eq!(dict(no), None, "{no}");
         }

@@ -57,6 +57,7 @@ fn owners<'s>(state: &'s State, pool: &CephPool) -> BTreeMap<String, &'s str> {
             }
         }
     }
+
     owners
 }
 
@@ -65,6 +66,7 @@ fn obstacle(state: &State, image: &FoundImage) -> Option<String> {
     let all = &state.volume;
     let name = image.name.strip_suffix(".new").unwrap_or(&image.name);
     let id = name.strip_prefix("volume-").unwrap_or(name);
+
     // A backend's pool may also be that of images, backups or servers' disks.
     let is_the_clouds = all.moves.iter().any(|m| m.image == name)
         || all.discards.get(name).is_some()
@@ -73,6 +75,7 @@ fn obstacle(state: &State, image: &FoundImage) -> Option<String> {
         || name.starts_with("volume-") && name.contains(".backup.")
         || state.image.images.get(name).is_some()
         || name.split_once("_disk").is_some_and(|(server, _)| state.compute.servers.get(server).is_some());
+
     match &image.problem {
         _ if is_the_clouds => Some("used by the cloud".to_owned()),
         Some(problem) => Some(problem.clone()),
@@ -107,10 +110,12 @@ impl Candidate<'_> {
         if let Some(image) = &self.image {
             body["source_reference"] = reference(image);
         }
+
         if is_detailed {
             (body["reason_not_safe"], body["cinder_id"]) = (reason.into(), self.id.into());
             body["extra_info"] = Value::Null;
         }
+
         body
     }
 }
@@ -122,6 +127,7 @@ fn page(ctx: &Ctx<'_>, name: &str, mut all: Vec<Candidate<'_>>) -> Reply {
         let key = query("sort_key").unwrap_or_else(|| "reference".to_owned());
         format!("{key}:{}", query("sort_dir").unwrap_or_else(|| "desc".to_owned()))
     });
+
     // The sort is stable, so the first key comes last.
     for part in sort.rsplit(',') {
         let (key, direction) = part.split_once(':').unwrap_or((part, "desc"));
@@ -130,18 +136,21 @@ fn page(ctx: &Ctx<'_>, name: &str, mut all: Vec<Candidate<'_>>) -> Reply {
             "size" => |a, b| a.gib.cmp(&b.gib),
             _ => return Err(Fault::bad_request(format!("Invalid sort keys passed: {key:.50}")).into()),
         };
+
         match direction.trim() {
             "asc" => all.sort_by(order),
             "desc" => all.sort_by(|a, b| order(b, a)),
             _ => return Err(Fault::bad_request(format!("Invalid sort dirs passed: {direction:.50}")).into()),
         }
     }
+
     let mut start = 0;
     if let Some(marker) = query("marker") {
         let reference = serde_json::from_str::<Value>(&marker).unwrap_or_default();
         let at = all.iter().position(|c| c.name == reference["source-name"].as_str().unwrap_or(&marker));
         start = at.ok_or_else(|| invalid(format!("marker not found: {marker:.255}")))? + 1;
     }
+
     let number = |key| {
         let wrong = |_| Fault::bad_request(format!("{key} param must be a positive integer"));
         query(key).map(|text| text.parse::<usize>().map_err(wrong)).transpose()
@@ -225,11 +234,13 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let name = reference(ctx, state, f, "volume_extension:volume_manage")?;
     let backend = backend_at(state, f.text("host", 0..=255)?)?;
     check_zone(f.text("availability_zone", 0..=255)?, [backend.zone()])?;
+
     let volume_type =
         volume_types::choose(ctx, state, f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()), None)?;
     if encryption::is_encrypted(&state.volume, volume_type)? {
         return Err(invalid("An image that was made elsewhere cannot get an encrypted type.").into());
     }
+
     let mut v = Volume {
         name: display_text(f, "name")?,
         description: display_text(f, "description")?,
@@ -241,16 +252,19 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         placement: Placement { backend: Some(backend.name.clone()), image: None },
         ..volumes::new(ctx)?
     };
+
     let image = find_image(ctx, &backend.pool.locate(name))?;
     let owner = owners(state, &backend.pool).get(name).map(|_| MANAGED.to_owned());
     if let Some(why) = owner.or_else(|| obstacle(state, &image)) {
         return Err(refuse(name, &why).into());
     }
     v.size = gib(image.bytes);
+
     // Its room is taken already.
     check_backend(ctx, state, backend, &v.volume_type_id, 0)?;
     check_size(state, &v.project, v.size)?;
     check(state, &v.project, &v.volume_type_id, &[("volumes", 1), ("gigabytes", v.size)])?;
+
     let answer = Answer::json(202, &json!({"volume": volumes::json(ctx, state, &v)}));
     state.volume.save(v);
     Ok(answer)
@@ -264,6 +278,7 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?;
     snapshots::check_volume(state, v, true)?;
     encryption::need_plain(v, "take in a snapshot, which may have another key")?;
+
     let at = state.volume.location(&v.id).ok_or_else(|| invalid("The volume has no backend."))?;
     let found = find_image(ctx, &at)?.snapshots.into_iter().find(|(other, _)| other == name);
     let size = match found {
@@ -272,6 +287,7 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Some(_) if is_internal_snapshot(name) => Err("used by the cloud"),
         Some((_, bytes)) => Ok(gib(bytes)),
     };
+
     let size = size.map_err(|why| refuse(name, why))?;
     let snapshot = Snapshot { size, found_as: Some(name.to_owned()), ..snapshots::new(ctx, v, f)? };
     snapshots::add(ctx, state, snapshot)
@@ -281,6 +297,7 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
     need_admin(ctx, "volume_extension:volume_unmanage")?;
     encryption::need_plain(v, "be unmanaged: its key would be lost")?;
+
     let all = &mut state.volume;
     let is_bound = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some()
         || all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some()
@@ -291,6 +308,7 @@ pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
                     attached, have snapshots, or be the source of a copy.";
         return Err(Fault::bad_request(message).into());
     }
+
     work::forget(all, &v.id);
     Ok(Answer::empty(202))
 }

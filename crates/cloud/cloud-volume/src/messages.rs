@@ -35,9 +35,11 @@ impl Message {
 impl Listed for Message {
     const SORT_KEYS: &'static [&'static str] =
         &["id", "resource_uuid", "resource_type", "event_id", "created_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "resource_type" => self.resource_type.into(),
@@ -73,6 +75,7 @@ fn visible(ctx: &Ctx<'_>, state: &State) -> Vec<Message> {
         .snapshots
         .by(SnapshotsBy::Failed)
         .map(|s| ("VOLUME_SNAPSHOT", "009", &s.id, &s.project, s.since, &s.why));
+
     let backups = all
         .backups
         .by(BackupsBy::Failed)
@@ -102,12 +105,14 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         |m| m.json(ctx),
     )
 }
+
 /// `GET /v3/{project_id}/messages/{message_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let id = ctx.param("message_id");
     let found = visible(ctx, state).into_iter().find(|m| m.id == id).ok_or_else(|| lost("Message", id))?;
     Ok(Answer::json(200, &json!({"message": found.json(ctx)})))
 }
+
 /// `DELETE /v3/{project_id}/messages/{message_id}`: the thing forgets the reason.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     show(ctx, state)?;
@@ -120,5 +125,6 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     } else if let Some(b) = all.backups.get(id).cloned() {
         all.save(Backup { why: None, ..b });
     }
+
     Ok(Answer::empty(204))
 }

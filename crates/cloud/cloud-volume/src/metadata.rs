@@ -12,6 +12,7 @@ enum MetadataOwner {
     Volume(Volume),
     Snapshot(Snapshot),
 }
+
 impl MetadataOwner {
     fn of(ctx: &Ctx<'_>, state: &State) -> Result<MetadataOwner, Fault> {
         match ctx.param("volume_id") {
@@ -19,12 +20,14 @@ impl MetadataOwner {
             id => Ok(MetadataOwner::Volume(find::volume(ctx, state, id)?.clone())),
         }
     }
+
     fn metadata(&mut self) -> &mut Metadata {
         match self {
             MetadataOwner::Volume(v) => &mut v.metadata,
             MetadataOwner::Snapshot(s) => &mut s.metadata,
         }
     }
+
     fn save(self, ctx: &Ctx<'_>, state: &mut State) {
         let now = Some(ctx.now.into());
         match self {
@@ -37,6 +40,7 @@ impl MetadataOwner {
 fn shown(metadata: &Metadata) -> Answer {
     Answer::json(200, &json!({"metadata": metadata}))
 }
+
 fn no_key(key: &str) -> Fault {
     lost("Metadata key", key)
 }
@@ -45,6 +49,7 @@ fn no_key(key: &str) -> Fault {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(shown(MetadataOwner::of(ctx, state)?.metadata()))
 }
+
 /// `POST .../metadata`: adds these to the others.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut owner = MetadataOwner::of(ctx, state)?;
@@ -53,6 +58,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     owner.save(ctx, state);
     Ok(answer)
 }
+
 /// `PUT .../metadata`: these and no others.
 pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut owner = MetadataOwner::of(ctx, state)?;
@@ -61,6 +67,7 @@ pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     owner.save(ctx, state);
     Ok(answer)
 }
+
 /// `GET .../metadata/{key}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let mut owner = MetadataOwner::of(ctx, state)?;
@@ -68,6 +75,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let value = owner.metadata().get(key).ok_or_else(|| no_key(key))?;
     Ok(Answer::json(200, &json!({"meta": {key: value}})))
 }
+
 /// `PUT .../metadata/{key}`.
 pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut owner = MetadataOwner::of(ctx, state)?;
@@ -76,11 +84,13 @@ pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if meta.len() != 1 || !meta.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
+
     let answer = Answer::json(200, &json!({"meta": meta}));
     owner.metadata().extend(meta);
     owner.save(ctx, state);
     Ok(answer)
 }
+
 /// `DELETE .../metadata/{key}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut owner = MetadataOwner::of(ctx, state)?;
@@ -88,6 +98,7 @@ pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if owner.metadata().remove(key).is_none() {
         return Err(no_key(key).into());
     }
+
     owner.save(ctx, state);
     Ok(Answer::empty(200))
 }

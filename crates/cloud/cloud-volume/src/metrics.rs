@@ -66,6 +66,7 @@ fn size(all: &Tables, v: &Volume) -> Sample {
     let attached =
         attachments.find(|a| matches!(a.status, AttachmentStatus::Attached | AttachmentStatus::Detaching));
     let server = attached.and_then(|a| a.server.as_deref()).unwrap_or_default();
+
     let name = v.name.as_deref().unwrap_or_default();
     let bootable = v.bootable.to_string();
     sample(

@@ -45,6 +45,7 @@ pub(crate) fn reset_result(state: &mut State, volume: &str, value: &str) -> Resu
             ));
         }
     }
+
     Ok(())
 }
 
@@ -132,6 +133,7 @@ fn end(state: &mut State, now: Timestamp, mut v: Volume, why: Option<String>) {
     if matches!(v.status, Status::Retyping | Status::Maintenance) {
         v.status = Status::Available;
     }
+
     all.save(Volume { why, updated: Some(now), ..v });
     settle(all, now, &id);
 }
@@ -152,6 +154,7 @@ pub(crate) fn set_type(state: &mut State, v: &mut Volume, volume_type: &str) {
     if multiattach != v.multiattach {
         sharing::changed(state, &v.id);
     }
+
     (v.volume_type_id, v.multiattach) = (volume_type.to_owned(), multiattach);
     for s in own_snapshots(&state.volume, v).cloned().collect::<Vec<_>>() {
         state.volume.save(Snapshot { volume_type_id: v.volume_type_id.clone(), ..s });
@@ -175,8 +178,10 @@ pub(crate) fn arrive(
     if let Some(volume_type) = volume_type {
         set_type(state, &mut v, volume_type);
     }
+
     let id = v.id.clone();
     end(state, now, v, None);
+
     // A host's desired state follows the generation of its record.
     let servers = state.compute.servers.by(ServersBy::Volume(&id));
     servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>().iter().for_each(|h| state.compute.touch(h));
@@ -190,6 +195,7 @@ fn complete(state: &mut State, now: Timestamp, m: Move) {
     if let Some((backend, old)) = v.placement.backend.clone().zip(state.volume.location(&v.id)) {
         state.volume.discards.put(Discard { backend, image: old.image });
     }
+
     let placement = Placement { backend: Some(m.backend), image: Some(m.image) };
     arrive(state, now, v, placement, m.volume_type.as_deref());
     renew_desired_state(state, &m.volume);
@@ -232,9 +238,11 @@ fn follow(state: &mut State, now: Timestamp, volume: &str) -> Option<Move> {
             server.is_some_and(|s| s.host.as_ref() == Some(host))
         }
     };
+
     if !fits {
         restart(state, now, m);
     }
+
     state.volume.moves.get(volume).cloned()
 }
 
@@ -257,6 +265,7 @@ pub fn handle_copy_report(
     if server_of(state, volume).is_none_or(|s| s.host.as_deref() != Some(host)) {
         return;
     }
+
     let image = target(&state.volume, &m).map(|at| at.to_string());
     let status =
         observed.copies.iter().find(|report| Some(&report.image) == image.as_ref()).map(|r| &r.status);
@@ -285,6 +294,7 @@ fn desired_job(all: &Tables, m: &Move) -> Option<VolumeJob> {
         MovePhase::Preparing { is_fake, .. } => is_fake,
         _ => return None,
     };
+
     let (owner, purpose) = match all.swaps.get(&m.volume) {
         Some(swap) => {
             (&swap.new_volume, CopyPurpose::Swap { replaces: all.location(&swap.new_volume)?.image })
@@ -294,10 +304,12 @@ fn desired_job(all: &Tables, m: &Move) -> Option<VolumeJob> {
             (&m.volume, CopyPurpose::Move { snapshots })
         }
     };
+
     let shared = match &m.volume_type {
         Some(volume_type) => all.types.get(volume_type)?.is_multiattach(),
         None => all.volumes.get(owner)?.multiattach,
     };
+
     let layout = all.storage().backends.get(&m.backend)?.layout;
     Some(VolumeJob::Copy {
         from: all.location(&m.volume)?,
@@ -325,9 +337,11 @@ pub(crate) fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &J
     let (jobs::JobSpec::Volume(done), Some(image)) = (&job.spec, job.key.strip_prefix(JOB_PREFIX)) else {
         return;
     };
+
     if matches!((done, outcome), (VolumeJob::Delete { .. }, JobOutcome::Done)) {
         state.volume.discards.remove(image);
     }
+
     let Some(volume) = state.volume.moves.iter().find(|m| m.image == image).map(|m| m.volume.clone()) else {
         return;
     };
@@ -336,6 +350,7 @@ pub(crate) fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &J
     else {
         return;
     };
+
     match (outcome, m.phase.clone()) {
         (JobOutcome::Failed { why, again }, _) => {
             if !again || m.failing_since.is_some_and(|since| now.since(since) > TIMEOUT) {

@@ -15,13 +15,16 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Qos, Fault> {
     let id = ctx.param("qos_id");
     state.volume.qos.get(id).ok_or_else(|| Fault::not_found(format!("No such QoS spec {id}.")))
 }
+
 fn qos_json(q: &Qos) -> Value {
     json!({"id": q.id, "name": q.name, "consumer": q.consumer, "specs": q.specs})
 }
+
 fn shown(ctx: &Ctx<'_>, q: &Qos) -> Reply {
     let links = links(ctx, &project(ctx)?, "qos-specs", &q.id);
     Ok(Answer::json(200, &json!({"qos_specs": qos_json(q), "links": links})))
 }
+
 fn consumer(f: Fields<'_>) -> Result<Option<String>, Fault> {
     match f.text("consumer", 1..=255)? {
         Some(c) if !CONSUMERS.contains(&c) => Err(invalid(format!("consumer must be one of {CONSUMERS:?}"))),
@@ -41,10 +44,12 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         qos_json,
     )
 }
+
 /// `GET /v3/{project_id}/qos-specs/{qos_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     shown(ctx, find(ctx, state)?)
 }
+
 /// `POST /v3/{project_id}/qos-specs`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     need_admin(ctx, "volume_extension:qos_specs_manage:create")?;
@@ -54,6 +59,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.volume.qos.iter().any(|q| q.name == name) {
         return Err(Fault::conflict(format!("QoS Specs {name} already exists.")).into());
     }
+
     let specs = checked(&f.unknown_fields(&["name", "consumer"]))?;
     let consumer = consumer(f)?.unwrap_or_else(|| "back-end".into());
     let qos = Qos { id: ctx.new_uuid(), name, consumer, specs };
@@ -61,6 +67,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.qos.put(qos);
     Ok(answer)
 }
+
 /// `PUT /v3/{project_id}/qos-specs/{qos_id}`: these with the others.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut qos = find(ctx, state)?.clone();
@@ -71,6 +78,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.qos.put(qos);
     Ok(Answer::json(200, &json!({"qos_specs": body})))
 }
+
 /// `PUT .../delete_keys`.
 pub fn delete_keys(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut qos = find(ctx, state)?.clone();
@@ -81,6 +89,7 @@ pub fn delete_keys(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             return Err(Fault::bad_request(format!("QoS spec {} has no spec with key {key}.", qos.id)).into());
         }
     }
+
     state.volume.qos.put(qos);
     Ok(Answer::empty(202))
 }
@@ -88,21 +97,25 @@ pub fn delete_keys(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 fn users<'s>(state: &'s State, qos: &str) -> Vec<&'s VolumeType> {
     state.volume.types.iter().filter(|t| t.qos.as_deref() == Some(qos)).collect()
 }
+
 fn part(state: &mut State, qos: &str) {
     let free = |t: &VolumeType| VolumeType { qos: None, ..t.clone() };
     let free: Vec<VolumeType> = users(state, qos).into_iter().map(free).collect();
     free.into_iter().for_each(|t| state.volume.types.put(t));
 }
+
 /// `DELETE /v3/{project_id}/qos-specs/{qos_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = find(ctx, state)?.id.clone();
     if ctx.request.boolean("force")? != Some(true) && !users(state, &id).is_empty() {
         return Err(Fault::bad_request(format!("QoS Specs {id} is still associated with entities.")).into());
     }
+
     part(state, &id);
     state.volume.qos.remove(&id);
     Ok(Answer::empty(202))
 }
+
 /// `GET .../associations`.
 pub fn associations(ctx: &Ctx<'_>, state: &State) -> Reply {
     let id = &find(ctx, state)?.id;
@@ -110,11 +123,13 @@ pub fn associations(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all: Vec<Value> = users(state, id).into_iter().map(one).collect();
     Ok(Answer::json(200, &json!({"qos_associations": all})))
 }
+
 fn find_volume_type(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
     let id = ctx.request.query("vol_type_id").unwrap_or_default();
     let found = state.volume.types.get(&id).cloned();
     found.ok_or_else(|| crate::common::lost("Volume type", &id))
 }
+
 /// `GET .../associate?vol_type_id=`: a `GET` that changes something, as stock has it.
 pub fn associate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = find(ctx, state)?.id.clone();
@@ -126,9 +141,11 @@ pub fn associate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         ))
         .into());
     }
+
     state.volume.types.put(VolumeType { qos: Some(id), ..volume_type });
     Ok(Answer::empty(202))
 }
+
 /// `GET .../disassociate?vol_type_id=`.
 pub fn disassociate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = find(ctx, state)?.id.clone();
@@ -138,6 +155,7 @@ pub fn disassociate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     Ok(Answer::empty(202))
 }
+
 /// `GET .../disassociate_all`.
 pub fn disassociate_all(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = find(ctx, state)?.id.clone();

@@ -27,6 +27,7 @@ const CLASS: &str = "class/default";
 fn limits<'s>(all: &'s Tables, project: &str) -> Option<&'s BTreeMap<String, i64>> {
     all.quotas.get(project).map(|q| &q.limits)
 }
+
 /// The limit of a project under a name.
 pub fn limit(all: &Tables, project: &str, name: &str) -> i64 {
     let own = limits(all, project).and_then(|l| l.get(name));
@@ -45,6 +46,7 @@ fn check_one(all: &Tables, project: &str, count: &str, quota: &str, n: u64) -> R
     if limit < 0 || used + n <= limit.unsigned_abs() {
         return Ok(());
     }
+
     let kind = count.split('/').next().unwrap_or_default();
     Err(over(match kind {
         "gigabytes" => format!(
@@ -80,18 +82,21 @@ pub fn check_type(
         check_one(all, project, &format!("{name}/{volume_type}"), &format!("{name}_{type_name}"), *n)
     })
 }
+
 /// Refuses what a project may not use any more of.
 pub fn check(state: &State, project: &str, volume_type: &str, more: &[(&str, u64)]) -> Result<(), Fault> {
     let all = &state.volume;
     more.iter().try_for_each(|(name, n)| check_one(all, project, name, name, *n))?;
     check_type(state, project, volume_type, more)
 }
+
 /// Refuses a volume that is larger than any may be.
 pub fn check_size(state: &State, project: &str, size: u64) -> Result<(), Fault> {
     let largest = limit(&state.volume, project, "per_volume_gigabytes");
     if largest < 0 || size <= largest.unsigned_abs() {
         return Ok(());
     }
+
     Err(over(format!(
         "VolumeSizeExceedsLimit: Requested volume size {size}G is larger than maximum allowed limit {largest}G."
     )))
@@ -107,6 +112,7 @@ fn names(all: &Tables) -> Vec<(String, String)> {
     names.push((GROUPS.0.to_owned(), GROUPS.0.to_owned()));
     names
 }
+
 fn limits_json(state: &State, project: &str) -> Map<String, Value> {
     let all = &state.volume;
     let pair = |(name, _): (String, String)| {
@@ -124,6 +130,7 @@ fn own<'c>(ctx: &'c Ctx<'_>) -> Result<&'c str, Fault> {
         Err(Fault::forbidden("Policy doesn't allow volume_extension:quotas:show to be performed."))
     }
 }
+
 /// `GET /v3/{project_id}/os-quota-sets/{target_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let project = own(ctx)?;
@@ -138,9 +145,11 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
             .collect(),
         _ => limits_json(state, project),
     };
+
     set.insert("id".into(), project.into());
     Ok(Answer::json(200, &json!({"quota_set": set})))
 }
+
 /// `GET /v3/{project_id}/os-quota-sets/{target_id}/defaults`.
 pub fn defaults(ctx: &Ctx<'_>, state: &State) -> Reply {
     let mut set = limits_json(state, CLASS);
@@ -154,6 +163,7 @@ fn change(ctx: &Ctx<'_>, state: &mut State, quota_key: &str, name: &str) -> Repl
     let known: Vec<String> = names(&state.volume).into_iter().map(|(n, _)| n).collect();
     let mut quota = state.volume.quotas.get(quota_key).cloned().unwrap_or_default();
     quota_key.clone_into(&mut quota.project);
+
     for (key, value) in
         body.iter().filter(|(k, _)| !matches!(k.as_str(), "tenant_id" | "force" | "id" | "skip_validation"))
     {
@@ -165,31 +175,38 @@ fn change(ctx: &Ctx<'_>, state: &mut State, quota_key: &str, name: &str) -> Repl
             ))
             .into());
         };
+
         // (A class may speak of types that are not there yet.)
         if !known.contains(key) && quota_key != CLASS {
             return Err(Fault::bad_request(format!("Bad key(s) in quota set: {key}")).into());
         }
+
         quota.limits.insert(key.clone(), limit);
     }
+
     const COUNT_MAX: usize = 1000;
     if quota.limits.len() > COUNT_MAX {
         return Err(Fault::bad_request("too many limits").into());
     }
+
     state.volume.quotas.put(quota);
     let mut body = Map::new();
     body.insert(name.to_owned(), limits_json(state, quota_key).into());
     Ok(Answer::json(200, &Value::Object(body)))
 }
+
 /// `PUT /v3/{project_id}/os-quota-sets/{target_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     change(ctx, state, ctx.param("target_id"), "quota_set")
 }
+
 /// `DELETE /v3/{project_id}/os-quota-sets/{target_id}`.
 pub fn reset(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     need_admin(ctx, "volume_extension:quotas:delete")?;
     state.volume.quotas.remove(ctx.param("target_id"));
     Ok(Answer::empty(200))
 }
+
 /// `GET /v3/{project_id}/os-quota-class-sets/{target_id}`.
 pub fn show_class(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:quota_classes:get")?;
@@ -197,6 +214,7 @@ pub fn show_class(ctx: &Ctx<'_>, state: &State) -> Reply {
     set.insert("id".into(), ctx.param("target_id").into());
     Ok(Answer::json(200, &json!({"quota_class_set": set})))
 }
+
 /// `PUT /v3/{project_id}/os-quota-class-sets/{target_id}`.
 pub fn update_class(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if ctx.param("target_id") != "default" {

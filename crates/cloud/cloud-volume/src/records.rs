@@ -34,6 +34,7 @@ pub fn export(ctx: &Ctx<'_>, state: &State) -> Result<Success<ExportResponse>, H
     if b.encryption.is_some() {
         return Err(refuse("It is encrypted, and its key does not leave this cloud."));
     }
+
     let record = json!({
         "id": b.id, "volume_id": b.volume, "project_id": b.project, "user_id": b.user, "status": b.status,
         "size": b.size, "display_name": b.name, "display_description": b.description,
@@ -42,6 +43,7 @@ pub fn export(ctx: &Ctx<'_>, state: &State) -> Result<Success<ExportResponse>, H
         "service_metadata": json!({"base": b.base}).to_string(),
         "driver_info": {"snapshot": b.mark, "image_metadata": b.image_metadata},
     });
+
     let backup_url = BASE64_STANDARD.encode(record.to_string());
     Ok(Success::new(ExportResponse {
         record: ExportedRecord { backup_service: DRIVER.to_owned(), backup_url },
@@ -63,6 +65,7 @@ fn locate(ctx: &Ctx<'_>, state: &State, record: &BackupRecord) -> Result<(String
         return Err(refuse(format!("Backups are in the container {}, and not in {other}.", pool.name)));
     }
     let named = record.service_metadata.as_deref().and_then(|text| serde_json::from_str::<Value>(text).ok());
+
     // Before Train all backups of a volume were in one image.
     let prefix = format!("volume-{}.backup.", record.volume_id);
     let base = named.as_ref().and_then(|json| json["base"].as_str());
@@ -70,6 +73,7 @@ fn locate(ctx: &Ctx<'_>, state: &State, record: &BackupRecord) -> Result<(String
     if !base.starts_with(&prefix) {
         return Err(refuse(format!("Image {base:.100} is no backup of volume {}.", record.volume_id)));
     }
+
     let mark = record.driver_info.as_ref().and_then(|info| info.snapshot.as_ref());
     let own = format!("backup.{}.snap.", record.id);
     let mut snapshots = inventory(ctx, pool, Some(&base))?.into_iter().flat_map(|image| image.snapshots);
@@ -86,20 +90,24 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportRecord) -> Result<Cr
     if ![DRIVER, DRIVER_MODULE].contains(&body.record.backup_service.as_str()) {
         return Err(refuse(format!("Only records of {DRIVER} can be imported.")));
     }
+
     let record = decode(ctx, &body.record.backup_url)?;
     if record.encryption_key_id.is_some() {
         return Err(refuse("It is encrypted, and this cloud does not have its key."));
     }
+
     let all = &state.volume;
     let project = project(ctx)?;
     if all.backups.get(&record.id).is_some() || all.gone.get(&record.id).is_some() {
         return Err(refuse("Backup already exists in database, or has just been deleted."));
     }
+
     let (base, mark, size) = locate(ctx, state, &record)?;
     if all.backups.by(BackupsBy::Data(&base, &mark)).any(|other| other.is_busy || other.encryption.is_some())
     {
         return Err(refuse("Its data are those of a backup that is encrypted, or is being made or deleted."));
     }
+
     check(state, &project, "", &[("backups", 1), ("backup_gigabytes", size)])?;
     let now = Timestamp::from(ctx.now);
     let backup = BackupSummary {
@@ -107,6 +115,7 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportRecord) -> Result<Cr
         name: record.display_name.clone(),
         links: links_of(ctx, &project, "backups", &record.id),
     };
+
     let row = Backup {
         id: record.id,
         volume: record.volume_id,

@@ -14,6 +14,7 @@ use levels::CloudLevel;
 fn check_volume(state: &State, v: &Volume) -> Result<(), Fault> {
     state.check_level(CloudLevel::V2, "reimaging")?;
     move_status::check_idle(state, &v.id)?;
+
     let all = &state.volume;
     let is_at_rest = matches!(v.status, Status::Available | Status::Reserved | Status::InUse | Status::Error);
     let why = if !is_at_rest || v.task.is_some() {
@@ -49,6 +50,7 @@ pub fn begin_reimage(state: &mut State, now: Timestamp, volume: &str, reimage: R
     if state.image.images.get(image).is_none_or(|image| image.status != cloud_state::image::Status::Active) {
         return Err(Fault::bad_request(format!("Invalid input received: Image {image} is not active.")));
     }
+
     state.volume.save(Volume {
         status: Status::Downloading,
         task: Some(Task::Reimage(reimage.origin)),
@@ -73,6 +75,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State, v: Volume, body: api::Reimage) -
         ))
         .into());
     }
+
     state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).try_for_each(|a| check_kept(ctx, state, a))?;
     let reimage = check_reimage(ctx, state, &v.id, &body.image_id)?;
     begin_reimage(state, ctx.now.into(), &v.id, reimage)?;

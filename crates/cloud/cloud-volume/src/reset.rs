@@ -21,6 +21,7 @@ fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
     if writes || is_settling {
         (v.task, v.since) = (Some(Task::Extend(v.size)), now);
     }
+
     state.volume.save(v.clone());
     if let Some(Task::Restore(backup)) = task {
         work::release_backup(&mut state.volume, &backup);
@@ -35,6 +36,7 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
     if fields.iter().all(|name| f.get(name).is_none()) {
         return Err(Fault::bad_request("Must specify 'status', 'attach_status' or 'migration_status'").into());
     }
+
     let now = Timestamp::from(ctx.now);
     if let Some(value) = f.text("status", 1..=255)? {
         let status = Status::parse(&value.to_lowercase());
@@ -43,29 +45,35 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
         if matches!(v.status, Status::ErrorManaging | Status::Downloading) {
             state.check_level(CloudLevel::V2, "this status")?;
         }
+
         if v.placement.backend.is_none() && v.status != Status::Error {
             return Err(
                 Fault::bad_request("Invalid volume: It has no backend, and can only be deleted.").into()
             );
         }
+
         if v.status == Status::Available {
             check_unused(state, &v.id)?;
         }
         end_task(state, &mut v, now);
     }
+
     if f.text("attach_status", 1..=255)? == Some("detached") {
         move_status::check_idle(state, &v.id)?;
         check_unused(state, &v.id)?;
         state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
     }
+
     let id = v.id.clone();
     let is_cancel = f.get("status").or(f.get("migration_status")).is_some();
     state.volume.save(Volume { updated: Some(now), ..v });
+
     let moving = move_status::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
     if let Some(moving) = moving {
         moves::cancel(state, now, &moving);
     } else if let Some(value) = f.text("migration_status", 1..=255)? {
         moves::reset_result(state, &id, &value.to_lowercase())?;
     }
+
     Ok(Answer::empty(202))
 }

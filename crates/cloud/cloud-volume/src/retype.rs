@@ -32,6 +32,7 @@ pub fn source<'s>(state: &'s State, v: &Volume, what: &str) -> Result<&'s Backen
 pub fn check_attachments(state: &State, v: &Volume, verb: &str) -> Result<(), Fault> {
     let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
     let Some(a) = attachments.next() else { return Ok(()) };
+
     // QEMU would write the copy in the clear.
     encryption::need_plain(v, &format!("{verb} while it is attached"))?;
     if attachments.next().is_some() {
@@ -40,17 +41,20 @@ pub fn check_attachments(state: &State, v: &Volume, verb: &str) -> Result<(), Fa
     let Some(s) = moves::server_of(state, &v.id) else {
         return Err(refuse(v, "is attached outside this cloud's servers. Detach it first."));
     };
+
     let is_cd = |disk: &String| s.hardware.drives.get(disk).is_some_and(|drive| drive.cdrom);
     if a.mode.as_deref() == Some("ro") || s.disks.iter().any(|d| d.volume() == Some(&v.id) && is_cd(&d.id)) {
         // libvirt would open the copy for writing.
         return Err(refuse(v, "is attached read-only, so its guest cannot copy it. Detach it first."));
     }
+
     if s.task.is_some() || a.status != AttachmentStatus::Attached {
         return Err(Fault::conflict(format!("Instance {} is busy. Try again afterwards.", s.id)));
     }
     if s.host.as_ref().and_then(|host| state.compute.hosts.get(host)).is_some_and(|host| !host.is_up()) {
         return Err(Fault::conflict(format!("The host of instance {} is down.", s.id)));
     }
+
     Ok(())
 }
 
@@ -64,6 +68,7 @@ fn check_snapshots(state: &State, v: &Volume) -> Result<(), Fault> {
             "has snapshots. To move it, delete them, or finalize the upgrade to format level 3.",
         ));
     }
+
     match snapshots().find(|s| s.is_busy) {
         Some(s) => {
             Err(refuse(v, &format!("can move when its snapshot {} is no longer {}.", s.id, s.status.word())))
@@ -83,20 +88,24 @@ fn go(
 ) -> Reply {
     let from = source(state, &v, "migrate")?;
     let now = Timestamp::from(ctx.now);
+
     // The gateways are the backend's, and have the image open.
     if state.volume.exports.get(&v.id).is_some() {
         return Err(refuse(&v, "has an iSCSI target. It can move when it is detached.").into());
     }
+
     if from.pool.is_same(&to.pool) {
         let placement = Placement { backend: Some(to.name.clone()), ..v.placement.clone() };
         moves::arrive(state, now, v, placement, volume_type.as_deref());
         return Ok(Answer::empty(202));
     }
+
     check_attachments(state, &v, "move")?;
     check_snapshots(state, &v)?;
     if is_source_in_use(&state.volume, &v.id) {
         return Err(refuse(&v, "is being copied. Move it afterwards.").into());
     }
+
     let m = Move {
         volume: v.id.clone(),
         project: v.project.clone(),
@@ -108,6 +117,7 @@ fn go(
         failures: 0,
         failing_since: None,
     };
+
     state.volume.save(Volume { status: meanwhile, since: now, why: None, updated: Some(now), ..v });
     moves::begin(state, m);
     Ok(Answer::empty(202))
@@ -120,12 +130,14 @@ fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault
     if v.group.is_some() {
         return Err(refuse(v, "is in a group. Remove it from there to retype it."));
     }
+
     if encryption::is_encrypted(&state.volume, new)? != v.encryption.is_some() {
         return Err(refuse(v, "cannot gain or lose its encryption by a retype."));
     }
     if new.is_multiattach() != v.multiattach && v.status != Status::Available {
         return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed."));
     }
+
     let snapshots = own_snapshots(&state.volume, v).filter(|s| s.volume_type_id != new.id);
     let (count, gib) = snapshots.fold((0, v.size), |(count, gib), s| (count + 1, gib + s.size));
     let more = [("volumes", 1), ("gigabytes", gib), ("snapshots", count)];
@@ -140,9 +152,11 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) ->
         Some("on-demand") => true,
         Some(_) => return Err(invalid("migration_policy must be 'never' or 'on-demand'.").into()),
     };
+
     let from = source(state, &v, "retype")?;
     let now = Timestamp::from(ctx.now);
     check_retype(state, &v, &new)?;
+
     if scheduler::check_specs(ctx.local, &state.volume, from, &new.specs).is_ok() {
         moves::set_type(state, &mut v, &new.id);
     } else {
@@ -154,9 +168,11 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) ->
             Ok(_) => "It needs another backend, and its migration_policy is 'never'.".to_owned(),
             Err(why) => why,
         };
+
         // Cinder schedules after its response, so clients expect 202, and look for a message.
         (v.why, v.since) = (Some(format!("The volume was not retyped to {}. {why}", new.name)), now);
     }
+
     state.volume.save(Volume { updated: Some(now), ..v });
     Ok(Answer::empty(202))
 }
@@ -183,6 +199,7 @@ pub fn check_backend(
         to,
         &scheduler::BackendRequest { specs: &specs, gib, near: None, zone: None },
     );
+
     fits.map_err(|_| {
         Fault::bad_request(match scheduler::check_specs(ctx.local, &state.volume, to, &specs) {
             Ok(()) => format!("Invalid host: {} has no room for {gib} GiB.", to.host()),
@@ -202,6 +219,7 @@ pub fn migrate(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Re
     if source(state, &v, "migrate")?.name == to.name {
         return Err(refuse(&v, "is there already: the destination host must be different.").into());
     }
+
     check_backend(ctx, state, &to, &v.volume_type_id, v.size)?;
     let meanwhile = if is_locked { Status::Maintenance } else { v.status };
     go(ctx, state, v, &to, None, meanwhile)

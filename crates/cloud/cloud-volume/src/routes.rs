@@ -28,15 +28,18 @@ pub fn with_project(path: &str) -> Option<String> {
 fn named(ctx: &Ctx<'_>, _: &State) -> Target {
     Target { project: Some(ctx.param("project_id").to_owned()), ..Target::default() }
 }
+
 fn none(_: &Ctx<'_>, _: &State) -> Target {
     Target::default()
 }
+
 const OWN: May = Rule("project", named);
 const ADMIN: May = Rule("admin", none);
 
 const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
     read(path, OWN, run)
 }
+
 const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
     change(method, path, OWN, run)
 }

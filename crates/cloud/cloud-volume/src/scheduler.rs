@@ -63,6 +63,7 @@ pub fn capabilities(local: &LocalState, all: &Tables, backend: &Backend) -> Valu
         Some(capacity) => json!((gib(bytes(capacity)) * 100.0).round() / 100.0),
         None => json!("unknown"),
     };
+
     let fsid = fsid(local, backend).unwrap_or_default();
     let pool = &backend.pool;
     json!({
@@ -88,6 +89,7 @@ pub fn satisfies(value: &Value, spec: &str) -> bool {
         Some(_) => Some(text.as_str().cmp(operand)),
         None => by_number.and_then(|(have, wanted)| have.partial_cmp(&wanted)),
     };
+
     match operator {
         "<or>" => words.step_by(2).any(|word| word == text),
         "<in>" => text.contains(operand),
@@ -130,6 +132,7 @@ pub fn check_specs(
     {
         return Err("No backend is in a zone of the volume's type.".to_owned());
     }
+
     let capabilities = capabilities(local, all, backend);
     for (key, spec) in specs {
         let name = match key.split_once(':') {
@@ -138,6 +141,7 @@ pub fn check_specs(
             // It is meant for a driver.
             Some(_) => continue,
         };
+
         let is_met = match (name, capabilities.get(name)) {
             // Each backend can do both.
             ("multiattach", _) => true,
@@ -149,6 +153,7 @@ pub fn check_specs(
             return Err("No backend has the capabilities that the volume's type asks for.".to_owned());
         }
     }
+
     Ok(())
 }
 
@@ -172,10 +177,12 @@ pub fn check(
     if backend.disabled.is_some() {
         return Err("The backends for the volume's type are disabled.".to_owned());
     }
+
     let is_full = virtual_free_gib(local, all, backend).is_some_and(|free| free < request.gib as f64);
     if is_full && !is_unconfigured(all) {
         return Err(format!("No backend for the volume's type has room for {} GiB.", request.gib));
     }
+
     Ok(())
 }
 
@@ -198,6 +205,7 @@ pub fn choose<'s>(
             fewer,
         )
     };
+
     let best = backends().filter(|b| check(local, all, b, request).is_ok()).max_by_key(|b| rank(b));
     best.ok_or_else(|| {
         let closest = backends().max_by_key(|b| check_specs(local, all, b, request.specs).is_ok());
@@ -224,6 +232,7 @@ mod tests {
             (json!("unknown"), "s!= known", "!= 1"),
             (json!("b"), "s> a", "s<= a"),
         ];
+
         for (value, met, unmet) in cases {
             assert!(satisfies(&value, met) && !satisfies(&value, unmet), "{value}");
         }

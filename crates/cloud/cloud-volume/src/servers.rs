@@ -97,6 +97,7 @@ pub fn reserve(
 ) -> Result<String, Fault> {
     let v = find::volume(ctx, state, volume)?.clone();
     check_free(state, &v)?;
+
     // The host's libvirt would wait for that cluster, and has few calls for all of the host's servers.
     let backend = state.volume.backend(&v.placement).filter(|backend| backend.pool.account.cluster.is_some());
     if backend.is_some_and(|backend| matches!(ctx.local.backends.get(&backend.name), Some(Health::Down(_)))) {
@@ -106,6 +107,7 @@ pub fn reserve(
     {
         return Err(Fault::bad_request(format!("Invalid volume: volume {} already attached", v.id)));
     }
+
     let a = bond(ctx, state, &v, server, device);
     exports::reserve(ctx, &mut state.volume, &v, &a)?;
     let id = a.id.clone();
@@ -113,6 +115,7 @@ pub fn reserve(
     settle(&mut state.volume, ctx.now.into(), &v.id);
     Ok(id)
 }
+
 /// Makes a volume for a server (`block_device_mapping_v2`), within the project's limits, and keeps it for it.
 pub fn create_for(
     ctx: &Ctx<'_>,
@@ -124,6 +127,7 @@ pub fn create_for(
     let v = volumes::add(ctx, state, spec)?;
     let a = bond(ctx, state, &v, server, device);
     exports::reserve(ctx, &mut state.volume, &v, &a)?;
+
     let disk = Disk {
         attachment: a.id.clone(),
         volume: v.id,
@@ -131,14 +135,17 @@ pub fn create_for(
         size: v.size,
         is_attached: false,
     };
+
     state.volume.attachments.put(a);
     Ok(disk)
 }
+
 /// Whether a volume can be opened yet.
 pub fn readiness(state: &State, volume: &str) -> Readiness {
     let Some(v) = state.volume.volumes.get(volume) else {
         return Readiness::Failed(format!("volume {volume} is gone"));
     };
+
     match (&v.task, v.status) {
         (Some(Task::Create(_) | Task::Restore(_) | Task::Reimage(_)), _) => Readiness::Waits(v.why.clone()),
         _ if v.is_settling() => Readiness::Waits(v.why.clone()),
@@ -172,11 +179,13 @@ fn change(
     let found = state.volume.attachments.get(attachment).cloned();
     let mut a = found.ok_or_else(|| lost("Volume attachment", attachment))?;
     f(&mut a);
+
     let volume = a.volume.clone();
     state.volume.attachments.put(a);
     settle(&mut state.volume, now, &volume);
     Ok(())
 }
+
 /// A host opens it.
 pub fn connect(state: &mut State, now: Timestamp, attachment: &str, host: &str) -> Result<(), Fault> {
     change(state, now, attachment, |a| {
@@ -187,20 +196,24 @@ pub fn connect(state: &mut State, now: Timestamp, attachment: &str, host: &str) 
         }
     })
 }
+
 /// The server has it.
 pub fn attached(state: &mut State, now: Timestamp, attachment: &str) -> Result<(), Fault> {
     change(state, now, attachment, |a| complete(a, now))
 }
+
 /// The server is asked to give it up.
 pub fn begin_detaching(state: &mut State, now: Timestamp, attachment: &str) -> Result<(), Fault> {
     change(state, now, attachment, |a| a.status = AttachmentStatus::Detaching)
 }
+
 /// The server does not have it (any more). `delete`: the volume goes with it (`delete_on_termination`).
 pub fn detach(state: &mut State, now: Timestamp, attachment: &str, delete: bool) {
     let volume = state.volume.attachments.get(attachment).map(|a| a.volume.clone());
     if let Some(volume) = &volume {
         moves::abandon_swap(state, now, volume);
     }
+
     end(&mut state.volume, now, attachment);
     let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).cloned());
     let volume = volume.filter(|v| v.group.is_none());

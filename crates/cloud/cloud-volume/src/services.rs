@@ -23,6 +23,7 @@ impl Service<'_> {
     fn zone(&self) -> &str {
         self.backend.map_or(ZONE, Backend::zone)
     }
+
     fn disabled(&self) -> Option<&String> {
         self.backend?.disabled.as_ref()
     }
@@ -47,6 +48,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let is_wanted = |s: &Service<'_>| {
         fits("binary", s.binary) && (fits("host", &s.host) || fits("host", Backend::MACHINE))
     };
+
     let show = |s: Service<'_>| {
         let state = if s.is_up { "up" } else { "down" };
         let mut body = json!({
@@ -54,6 +56,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             "status": if s.disabled().is_some() { "disabled" } else { "enabled" }, "state": state,
             "updated_at": Timestamp::from(ctx.now).micros(), "disabled_reason": s.disabled().filter(|r| !r.is_empty()),
         });
+
         if s.binary == VOLUME {
             body["replication_status"] = "disabled".into();
             body["active_backend_id"] = Value::Null;
@@ -62,6 +65,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
                 body["backend_state"] = state.into();
             }
         }
+
         if ctx.is_from(7) {
             body["cluster"] = Value::Null;
         }
@@ -83,6 +87,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         state.storage().backend_at(host).ok_or_else(unknown)?;
         return Err(Fault::absent("frozen backends").into());
     }
+
     let binary = f.text("binary", 1..=255)?.or(f.text("service", 1..=255)?).unwrap_or_default();
     let service = services(ctx, state).into_iter().find(|s| s.binary == binary && s.host == host);
     let unknown = || Fault::not_found(format!("Service {binary} could not be found on host {host}."));
@@ -93,6 +98,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "disable-log-reason" => Some(f.need_text("disabled_reason", 1..=255)?.trim().to_owned()),
         _ => return Err(Fault::absent("this action of services").into()),
     };
+
     let backend = backend.ok_or_else(|| Fault::absent("switching off another service than a backend"))?;
     state.check_level(Storage::SINCE, "switching a backend on or off")?;
     let status = if disabled.is_some() { "disabled" } else { "enabled" };
@@ -100,6 +106,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if what != "disable" {
         body["disabled_reason"] = json!(disabled);
     }
+
     let mut storage = state.storage().clone();
     storage.backends.insert(backend.name.clone(), Backend { disabled, ..backend.clone() });
     state.volume.settings.put(storage);
@@ -112,6 +119,7 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.volume;
     let mut backends: Vec<&Backend> =
         all.storage().backends.values().filter(|b| b.disabled.is_none()).collect();
+
     for (key, value) in ctx.request.queries() {
         match key.as_str() {
             "name" => backends.retain(|backend| backend.host() == value),
@@ -133,6 +141,7 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
             }),
         }
     }
+
     let is_detailed = ctx.request.switch("detail")?;
     let show = |backend: &Backend| {
         let mut pool = json!({"name": backend.host()});
@@ -173,6 +182,7 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:hosts")?;
     let all = &state.volume;
     let backend = named(ctx, state)?;
+
     const TOTAL: &str = "(total)";
     let mut uses: BTreeMap<&str, [u64; 4]> = [(TOTAL, [0; 4])].into();
     for v in all.volumes.by(VolumesBy::Backend(&backend.name)) {
@@ -183,6 +193,7 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
             }
         }
     }
+
     let resources = uses.into_iter().map(|(project, amounts)| {
         let [volumes, volume_gib, snapshots, snapshot_gib] = amounts.map(|n| n.to_string());
         json!({"resource": {

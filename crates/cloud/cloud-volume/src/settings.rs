@@ -75,19 +75,23 @@ fn update(state: &State, storage: &mut Storage, update: Update) -> Vec<String> {
         backend.disabled.get_or_insert_with(|| RETIRED.to_owned());
         true
     });
+
     for backend in update.backends {
         let disabled = storage.backends.get(&backend.name).and_then(|old| old.disabled.clone());
         let disabled = disabled.filter(|reason| reason != RETIRED);
         storage.backends.insert(backend.name.clone(), Backend { disabled, ..backend });
     }
+
     storage.images = update.images.unwrap_or_else(|| storage.images.clone());
     storage.disks = update.disks.unwrap_or_else(|| storage.disks.clone());
     storage.backups = update.backups.unwrap_or_else(|| storage.backups.clone());
+
     for (fsid, cluster) in update.clusters {
         let fence_user =
             cluster.fence_user.clone().or_else(|| storage.clusters.get(&fsid)?.fence_user.clone());
         storage.clusters.insert(fsid, Cluster { fence_user, ..cluster });
     }
+
     let keys: BTreeMap<Account, Credential> = storage.keys.drain(..).chain(update.keys).collect();
     storage.keys.extend(keys);
     storage.applied.extend(update.applied);
@@ -121,6 +125,7 @@ fn check_contents(state: &State, new: &Storage) -> Result<(), String> {
             return Err(format!("Backend {name} cannot {what}: {why}. Migrate or delete them first."));
         }
     }
+
     for v in state.volume.exports.iter().filter_map(|export| state.volume.volumes.get(&export.volume)) {
         let Some(backend) = state.volume.backend(&v.placement) else { continue };
         let pool = |storage: &Storage| Some(storage.backends.get(&backend.name)?.gateways.clone()?.pool);
@@ -132,21 +137,25 @@ fn check_contents(state: &State, new: &Storage) -> Result<(), String> {
             ));
         }
     }
+
     let stores = [
         ("images", &old.images.pool, &new.images.pool, state.image.images.len()),
         ("servers", &old.disks.pool, &new.disks.pool, state.compute.servers.totals(ServersBy::All).count),
         ("backups", &old.backups, &new.backups, state.volume.backups.len()),
     ];
+
     if let Some((contents, pool, ..)) =
         stores.iter().find(|(_, old, new, count)| *count > 0 && !old.is_same(new))
     {
         return Err(format!("The pool of {contents} stays {} while the cloud has {contents}.", pool.name));
     }
+
     for fence in state.compute.fences.iter() {
         if let Some(fsid) = fence.clusters.keys().find(|fsid| !new.clusters.contains_key(*fsid)) {
             return Err(format!("Cluster {fsid} needs a backend until host {} is let in again.", fence.host));
         }
     }
+
     Ok(())
 }
 
@@ -160,10 +169,12 @@ fn check_form(storage: &Storage) -> Result<(), String> {
             "Images and servers' disks are in the cloud's own cluster, that of --ceph-conf.".to_owned()
         );
     }
+
     let mut clusters = storage.pools().filter_map(|pool| pool.account.cluster.as_ref());
     if let Some(fsid) = clusters.find(|fsid| !storage.clusters.contains_key(*fsid)) {
         return Err(format!("The monitors of cluster {fsid} are unknown."));
     }
+
     let backends = storage.backends.values().map(|backend| (&backend.pool.account, &backend.secret_uuid));
     let for_hosts = storage.backends.values().map(|backend| &backend.pool).chain([&storage.disks.pool]);
     for pool in storage.backends.values().filter_map(Backend::exports_pool) {
@@ -176,11 +187,13 @@ fn check_form(storage: &Storage) -> Result<(), String> {
             ));
         }
     }
+
     let mut secrets = BTreeMap::new();
     for (account, uuid) in backends.chain([(&storage.disks.pool.account, &storage.disks.secret_uuid)]) {
         if (*account != Account::own(HOST_USER) || uuid.is_some()) && storage.key_of(account).is_none() {
             return Err(format!("Hosts need the key of {account}, and it is unknown."));
         }
+
         if let Some(uuid) = uuid
             && let Some(other) = secrets.insert(uuid, account).filter(|other| *other != account)
         {
@@ -189,6 +202,7 @@ fn check_form(storage: &Storage) -> Result<(), String> {
             ));
         }
     }
+
     Ok(())
 }
 
@@ -209,23 +223,28 @@ pub fn apply(state: &mut State, change: Change) -> Result<Vec<String>, Fault> {
             }
         }
     }
+
     prune(&mut storage);
     check_form(&storage).map_err(Fault::bad_request)?;
     if storage.backends.values().any(|backend| backend.zone.is_some()) {
         state.check_level(levels::CloudLevel::V3, "zones of volumes")?;
     }
+
     check_contents(state, &storage).map_err(Fault::conflict)?;
     if storage == *state.storage() {
         return Ok(warnings);
     }
+
     let is_removed =
         |backend: Option<&str>| !storage.backends.contains_key(backend.unwrap_or(DEFAULT_BACKEND));
     state
         .volume
         .gone
         .remove_all(|gone| gone.backup.is_none() && is_removed(gone.placement.backend.as_deref()));
+
     let is_forgotten = |fsid: &String| !storage.clusters.contains_key(fsid);
     state.members.job_clients.remove_all(|client| client.cluster.as_ref().is_some_and(is_forgotten));
+
     // Their disks may have other monitors, keys or modes now.
     for host in state.compute.hosts.iter().map(|host| host.name.clone()).collect::<Vec<_>>() {
         state.compute.touch(&host);

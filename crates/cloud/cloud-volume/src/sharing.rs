@@ -13,12 +13,14 @@ pub fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJob)> {
         .by(VolumesBy::Multiattach)
         .filter(|v| all.sharing.get(&v.id).is_none_or(|s| !s.is_applied));
     let to_lock = all.sharing.iter().filter_map(|s| all.volumes.get(&s.volume)).filter(|v| !v.multiattach);
+
     // A volume has one order at a time, and one in error may have no image.
     let is_ready = |v: &&Volume| {
         state.level() >= CloudLevel::V2
             && v.task.is_none()
             && !matches!(v.status, Status::Error | Status::ErrorRestoring | Status::Restoring)
     };
+
     let ready = to_share.chain(to_lock).filter(is_ready);
     ready.filter_map(|v| {
         Some((v.id.as_str(), VolumeJob::Share { volume: all.location(&v.id)?, shared: v.multiattach }))

@@ -19,17 +19,22 @@ fn json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
         "name": s.name, "description": s.description, "volume_id": s.volume, "status": s.status, "size": s.size,
         "metadata": s.metadata,
     });
+
     if ctx.is_from(14) {
         body["group_snapshot_id"] = s.group_snapshot.as_deref().into();
     }
+
     if ctx.is_from(41) {
         body["user_id"] = s.user.as_str().into();
     }
+
     if ctx.is_from(65) {
         body["consumes_quota"] = true.into();
     }
+
     body
 }
+
 fn full_json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
     let mut body = json(ctx, s);
     body["os-extended-snapshot-attributes:project_id"] = s.project.as_str().into();
@@ -40,14 +45,17 @@ fn full_json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Snapshot>, Fault> {
     listable(ctx, &state.volume.snapshots, SnapshotsBy::Project, SnapshotsBy::All)
 }
+
 /// `GET /v3/{project_id}/snapshots`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "snapshots", "Snapshot", listed(ctx, state)?, |s| json(ctx, s))
 }
+
 /// `GET /v3/{project_id}/snapshots/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "snapshots", "Snapshot", listed(ctx, state)?, |s| full_json(ctx, s))
 }
+
 /// `GET /v3/{project_id}/snapshots/{snapshot_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let snapshot = find::snapshot(ctx, state, ctx.param("snapshot_id"))?;
@@ -63,6 +71,7 @@ pub fn check_volume(state: &State, v: &Volume, force: bool) -> Result<(), Fault>
             v.status.word()
         )));
     }
+
     move_status::check_idle(state, &v.id)
 }
 
@@ -114,6 +123,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "snapshot")?;
     let f = Fields(&body);
     let v = find::volume(ctx, state, f.text("volume_id", 0..=255)?.unwrap_or("None"))?;
+
     // (From 3.66 on nobody has to say that he means it.)
     check_volume(state, v, flag(f, "force")?.unwrap_or(false) || ctx.is_from(66))?;
     let snapshot = new(ctx, v, f)?;
@@ -128,9 +138,11 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if body.is_empty() {
         return Err(Fault::bad_request("Invalid input for field/attribute snapshot: it is empty").into());
     }
+
     s.name = updated_display_text(f, "name", s.name)?;
     s.description = updated_display_text(f, "description", s.description)?;
     s.updated = Some(ctx.now.into());
+
     let answer = Answer::json(200, &json!({"snapshot": json(ctx, &s)}));
     state.volume.save(s);
     Ok(answer)
@@ -141,16 +153,19 @@ pub fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) 
     if s.status == CopyStatus::Deleting && s.is_busy {
         return Ok(());
     }
+
     let may = matches!(s.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting);
     if !(may && s.group_snapshot.is_none() || force) {
         let message = "Invalid snapshot: Snapshot status must be available or error or error_deleting and must not be part of a group.";
         return Err(Fault::bad_request(message));
     }
+
     let now = ctx.now.into();
     let status = CopyStatus::Deleting;
     state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });
     Ok(())
 }
+
 /// `DELETE /v3/{project_id}/snapshots/{snapshot_id}`. Volumes that were made of it stay whole.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let snapshot = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
@@ -163,6 +178,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
     let all = whole(ctx)?;
     let f = Fields(&all);
+
     if all.contains_key("os-force_delete") {
         need_admin(ctx, "volume_extension:snapshot_admin_actions:force_delete")?;
         begin_delete(ctx, state, s, true)?;
@@ -171,6 +187,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if all.contains_key("os-unmanage") {
         return unmanage(ctx, state, &s);
     }
+
     let reset = f.object("os-reset_status")?;
     let update = f.object("os-update_snapshot_status")?;
     let Some(to) = reset.or(update) else {
@@ -178,15 +195,18 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
+
     match reset {
         Some(_) => need_admin(ctx, "volume_extension:snapshot_admin_actions:reset_status")?,
         None if is_admin(ctx) => {}
         None => check_reported(&s, status)?,
     }
+
     s.status = status;
     if let Some(progress) = to.text("progress", 1..=10)? {
         progress.clone_into(&mut s.progress);
     }
+
     // (The administrator's word ends what was being done.)
     (s.is_busy, s.updated) = (false, Some(ctx.now.into()));
     state.volume.save(s);
@@ -203,6 +223,7 @@ fn check_reported(s: &Snapshot, status: CopyStatus) -> Result<(), Fault> {
     if follows && !s.is_busy {
         return Ok(());
     }
+
     Err(Fault::bad_request(format!(
         "Provided snapshot status {} not allowed for snapshot with status {}.",
         status.word(),
@@ -219,6 +240,7 @@ fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
                     be part of a group snapshot or the source of a copy.";
         return Err(Fault::bad_request(message).into());
     }
+
     state.volume.drop_row::<Snapshot>(&s.id);
     Ok(Answer::empty(202))
 }

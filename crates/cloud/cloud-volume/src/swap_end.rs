@@ -35,6 +35,7 @@ pub(crate) fn fail(state: &mut State, now: Timestamp, swap: &Swap, why: &str) {
     if let Some(v) = state.volume.volumes.get(&swap.volume).cloned() {
         state.volume.save(Volume { why: why.clone(), since: now, updated: Some(now), ..v });
     }
+
     forget(state, now, swap, why);
     end(&mut state.volume, now, &swap.attachment);
     set_bond(state, now, &swap.volume, AttachmentStatus::Attached);
@@ -57,23 +58,28 @@ pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
     let Some((mut server, [old, mut new], mut v, replaced)) = parts() else {
         return moves::fail(state, now, &m, "its server or the new volume is gone");
     };
+
     forget(state, now, swap, None);
     state.volume.discards.put(Discard { backend: m.backend, image: replaced.image });
     v.placement.image = Some(m.image);
+
     // QEMU copies only to an image of the same size, so a larger volume grows back afterwards.
     if v.size > m.size {
         (v.task, v.status, v.since) = (Some(Task::Extend(v.size)), Status::Extending, now);
         v.size = m.size;
     }
+
     state.volume.save(Volume { why: None, updated: Some(now), ..v });
     if let Some(v) = state.volume.volumes.get(&swap.volume).cloned() {
         state.volume.save(Volume { why: None, ..v });
     }
+
     end(&mut state.volume, now, &old.id);
     (new.host, new.device) = (old.host, old.device);
     complete(&mut new, now);
     state.volume.attachments.put(new);
     settle(&mut state.volume, now, &swap.new_volume);
+
     for disk in &mut server.disks {
         if let Source::Volume { volume, attachment, .. } = &mut disk.source
             && *volume == swap.volume
@@ -81,6 +87,7 @@ pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
             (*volume, *attachment, disk.grown) = (swap.new_volume.clone(), swap.attachment.clone(), None);
         }
     }
+
     state.compute.save(server);
     moves::renew_desired_state(state, &swap.new_volume);
 }

@@ -59,6 +59,7 @@ pub fn begin_swap(
     action: String,
 ) -> Result<String, Fault> {
     let old = find::volume(ctx, state, old)?.clone();
+
     // This id is in the body, so it gets 400.
     let new = find::volume(ctx, state, new).map_err(|fault| Fault::bad_request(fault.message))?.clone();
     check_request(state, server, &old, &new)?;
@@ -66,9 +67,11 @@ pub fn begin_swap(
     move_status::check_idle(state, &old.id)?;
     source(state, &old, "swap")?;
     check_attachments(state, &old, "swap")?;
+
     if state.volume.exports.get(&old.id).is_some() {
         return Err(refuse(&old, "is attached by iSCSI, so it cannot be swapped."));
     }
+
     let backend = source(state, &new, "swap")?.name.clone();
     check_new(state, &old, &new)?;
     let attachment = servers::reserve(ctx, state, &new.id, server, None)?;
@@ -76,6 +79,7 @@ pub fn begin_swap(
     set_bond(state, ctx.now.into(), &old.id, AttachmentStatus::Detaching);
     let swap = Swap { volume: old.id.clone(), new_volume: new.id, attachment: attachment.clone(), action };
     state.volume.swaps.put(swap);
+
     let m = Move {
         volume: old.id,
         project: old.project,

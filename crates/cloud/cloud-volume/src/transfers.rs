@@ -20,29 +20,34 @@ fn short_json(ctx: &Ctx<'_>, t: &Transfer) -> Map<String, Value> {
     });
     body.as_object().cloned().unwrap_or_default()
 }
+
 fn json(ctx: &Ctx<'_>, t: &Transfer) -> Value {
     let mut body = short_json(ctx, t);
     body.insert("created_at".into(), t.created.micros().into());
     if ctx.is_from(55) {
         body.insert("no_snapshots".into(), t.no_snapshots.into());
     }
+
     if ctx.is_from(57) {
         body.insert("destination_project_id".into(), Value::Null);
         body.insert("source_project_id".into(), t.from.as_str().into());
         body.insert("accepted".into(), false.into());
     }
+
     Value::Object(body)
 }
 
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Transfer>, Fault> {
     listable(ctx, &state.volume.transfers, TransfersBy::Project, TransfersBy::All)
 }
+
 /// `GET /v3/{project_id}/os-volume-transfer`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "transfers", "Transfer", listed(ctx, state)?, |t| {
         Value::Object(short_json(ctx, t))
     })
 }
+
 /// `GET /v3/{project_id}/os-volume-transfer/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "transfers", "Transfer", listed(ctx, state)?, |t| json(ctx, t))
@@ -53,10 +58,12 @@ fn any<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
     let id = ctx.param("transfer_id");
     state.volume.transfers.get(id).ok_or_else(|| lost("Transfer", id))
 }
+
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
     let found = any(ctx, state)?;
     if crate::common::sees(ctx, &found.from) { Ok(found) } else { Err(lost("Transfer", &found.id)) }
 }
+
 /// `GET /v3/{project_id}/os-volume-transfer/{transfer_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"transfer": json(ctx, find(ctx, state)?)})))
@@ -70,12 +77,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if v.status != Status::Available {
         return Err(Fault::bad_request("Invalid volume: status must be available").into());
     }
+
     let mut snapshots = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id));
     if v.group.is_some() || snapshots.any(|s| s.group_snapshot.is_some()) {
         return Err(
             Fault::bad_request("Invalid volume: It is part of a group, or of a group snapshot.").into()
         );
     }
+
     drop(snapshots);
     crate::move_status::check_idle(state, &v.id)?;
     let key: String = ctx.random().iter().map(|b| format!("{b:02x}")).take(KEY_LEN / 2).collect();
@@ -88,6 +97,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         no_snapshots: flag(f, "no_snapshots")?.unwrap_or(false) && ctx.is_from(55),
         created: ctx.now.into(),
     };
+
     let mut shown = json(ctx, &transfer);
     shown["auth_key"] = key.into();
     state.volume.transfers.put(transfer);
@@ -101,6 +111,7 @@ fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
         state.volume.save(Volume { status: Status::Available, updated: Some(ctx.now.into()), ..v });
     }
 }
+
 /// `DELETE /v3/{project_id}/os-volume-transfer/{transfer_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let t = find(ctx, state)?.clone();
@@ -118,6 +129,7 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let message = format!("Invalid auth key: Attempt to transfer {} with invalid auth key.", t.id);
         return Err(Fault::bad_request(message).into());
     }
+
     let project = project(ctx)?;
     let user = ctx.caller().token.user.clone();
     let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
@@ -126,14 +138,17 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         // (Its snapshots lie in the volume itself; they cannot belong to somebody else.)
         return Err(Fault::bad_request("Invalid volume: it has snapshots, which can only go with it").into());
     }
+
     if project != v.project {
         let size = v.size + snapshots.iter().map(|s| s.size).sum::<u64>();
         let more = [("volumes", 1), ("gigabytes", size), ("snapshots", snapshots.len() as u64)];
         check(state, &project, &v.volume_type_id, &more)?;
     }
+
     for s in snapshots {
         state.volume.save(Snapshot { project: project.clone(), user: user.clone(), ..s });
     }
+
     let volume = v.id.clone();
     state.volume.save(Volume { project, user, ..v });
     state.volume.transfers.remove(&t.id);

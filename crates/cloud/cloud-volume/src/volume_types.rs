@@ -26,6 +26,7 @@ fn json(ctx: &Ctx<'_>, volume_type: &VolumeType) -> Value {
     let admin = is_admin(ctx);
     let mut specs = volume_type.specs.clone();
     specs.retain(|key, _| admin || OPEN_SPECS.contains(&key.as_str()));
+
     let mut body = json!({
         "id": volume_type.id, "name": volume_type.name, "is_public": volume_type.is_public, "description": volume_type.description,
         "extra_specs": specs,
@@ -33,6 +34,7 @@ fn json(ctx: &Ctx<'_>, volume_type: &VolumeType) -> Value {
     if admin {
         body["qos_specs_id"] = json!(volume_type.qos);
     }
+
     body["os-volume-type-access:is_public"] = volume_type.is_public.into();
     body
 }
@@ -97,6 +99,7 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s VolumeType, Fault> {
     let found = if id == "default" { default(ctx, all) } else { all.types.get(id) };
     found.filter(|t| is_open(ctx, t)).ok_or_else(|| lost("Volume type", id))
 }
+
 /// The path's type, for an administrator.
 pub fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
     need_admin(ctx, "volume_extension:types_manage")?;
@@ -111,15 +114,18 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         Some(true) => t.is_public || t.projects.iter().any(|p| ctx.caller().project() == Some(p)),
         Some(false) => !t.is_public,
     };
+
     // A filter must not reveal specs that the caller may not see.
     let mut all: Vec<VolumeType> = state.volume.types.iter().filter(fits).cloned().collect();
     for t in &mut all {
         t.specs.retain(|key, _| is_admin(ctx) || OPEN_SPECS.contains(&key.as_str()));
     }
+
     answer_list(ctx, state, "volume_types", "Volume type", Candidates::Unordered(all.iter().collect()), |t| {
         json(ctx, t)
     })
 }
+
 /// `GET /v3/{project_id}/types/{type_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"volume_type": json(ctx, find(ctx, state)?)})))
@@ -131,6 +137,7 @@ fn free_name(state: &State, name: &str) -> Result<(), Fault> {
         None => Ok(()),
     }
 }
+
 /// `POST /v3/{project_id}/types`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     need_admin(ctx, "volume_extension:type_create")?;
@@ -138,6 +145,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let name = f.need_text("name", 1..=255)?.trim().to_owned();
     free_name(state, &name)?;
+
     let volume_type = VolumeType {
         id: ctx.new_uuid(),
         name,
@@ -148,6 +156,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         qos: None,
         created: ctx.now.into(),
     };
+
     let answer = Answer::json(
         200,
         &json!({"volume_type": {
@@ -155,9 +164,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             "description": volume_type.description, "os-volume-type-access:is_public": volume_type.is_public,
         }}),
     );
+
     state.volume.types.put(volume_type);
     Ok(answer)
 }
+
 /// `PUT /v3/{project_id}/types/{type_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut volume_type = find_own(ctx, state)?;
@@ -167,8 +178,10 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         free_name(state, name)?;
         name.clone_into(&mut volume_type.name);
     }
+
     volume_type.description = display_text(f, "description")?.or(volume_type.description);
     volume_type.is_public = flag(f, "is_public")?.unwrap_or(volume_type.is_public);
+
     let answer = Answer::json(
         200,
         &json!({"volume_type": {
@@ -176,9 +189,11 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             "description": volume_type.description,
         }}),
     );
+
     state.volume.types.put(volume_type);
     Ok(answer)
 }
+
 /// `DELETE /v3/{project_id}/types/{type_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let volume_type = find_own(ctx, state)?;
@@ -191,9 +206,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
         return Err(Fault::bad_request(message).into());
     }
+
     if volume_type.name == DEFAULT || all.default_types.iter().any(|d| d.volume_type == volume_type.id) {
         return Err(Fault::bad_request("The volume type that others default to cannot be deleted.").into());
     }
+
     all.encryption_specs.remove(&volume_type.id);
     all.types.remove(&volume_type.id);
     Ok(Answer::empty(202))
@@ -205,6 +222,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn specs(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"extra_specs": json(ctx, find(ctx, state)?)["extra_specs"]})))
 }
+
 /// `POST .../extra_specs`.
 pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut volume_type = find_own(ctx, state)?;
@@ -214,11 +232,13 @@ pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.volume.types.put(volume_type);
     Ok(answer)
 }
+
 fn no_spec(ctx: &Ctx<'_>) -> Fault {
     let id = ctx.param("type_id");
     let key = ctx.param("key");
     Fault::not_found(format!("Volume Type {id} has no extra specs with key {key}."))
 }
+
 /// `GET .../extra_specs/{key}`.
 pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
     let volume_type = find(ctx, state)?;
@@ -226,6 +246,7 @@ pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
     let value = json(ctx, volume_type)["extra_specs"].get(key).cloned().ok_or_else(|| no_spec(ctx))?;
     Ok(Answer::json(200, &json!({key: value})))
 }
+
 /// `PUT .../extra_specs/{key}`.
 pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut volume_type = find_own(ctx, state)?;
@@ -234,11 +255,13 @@ pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if specs.len() != 1 || !specs.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
+
     let answer = Answer::json(200, &json!(specs));
     volume_type.specs.extend(specs);
     state.volume.types.put(volume_type);
     Ok(answer)
 }
+
 /// `DELETE .../extra_specs/{key}`.
 pub fn remove_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut volume_type = find_own(ctx, state)?;
@@ -255,12 +278,14 @@ pub fn access(ctx: &Ctx<'_>, state: &State) -> Reply {
     if volume_type.is_public {
         return Err(Fault::not_found("Access list not available for public volume types.").into());
     }
+
     let one = |p: &String| json!({"volume_type_id": volume_type.id, "project_id": p});
     Ok(Answer::json(
         200,
         &json!({"volume_type_access": volume_type.projects.iter().map(one).collect::<Vec<_>>()}),
     ))
 }
+
 /// `POST /v3/{project_id}/types/{type_id}/action`.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut volume_type = find_own(ctx, state)?;
@@ -271,6 +296,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             Fault::conflict("Type access modification is not applicable to public volume type.").into()
         );
     }
+
     if let Some(who) = f.object("addProjectAccess")? {
         let project = who.need_text("project", 1..=255)?;
         if volume_type.projects.iter().any(|p| p == project) {
@@ -291,6 +317,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     } else {
         return Err(Fault::bad_request("There is no such action").into());
     }
+
     state.volume.types.put(volume_type);
     Ok(Answer::empty(202))
 }

@@ -38,6 +38,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
         all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(has).map(attached_json).collect();
     let mut metadata: Metadata = v.metadata.clone();
     metadata.extend(v.own_metadata.clone());
+
     let body = json!({
         "id": v.id, "status": v.status, "size": v.size, "availability_zone": all.zone(&v.placement),
         "created_at": v.created.micros(), "updated_at": v.updated.map(|t| t.micros()), "name": v.name,
@@ -46,12 +47,14 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
         "bootable": if v.bootable { "true" } else { "false" }, "encrypted": v.encryption.is_some(), "replication_status": null,
         "consistencygroup_id": null, "multiattach": v.multiattach, "attachments": attached,
     });
+
     let mut body = body.as_object().cloned().unwrap_or_default();
     let mut add = |is_there: bool, key: &str, value: Value| {
         if is_there {
             body.insert(key.to_owned(), value);
         }
     };
+
     let admin = is_admin(ctx);
     add(admin, "migration_status", move_status::migration_status(all, &v.id).into());
     add(ctx.is_from(13), "group_id", v.group.as_deref().into());
@@ -60,11 +63,13 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     add(ctx.is_from(48), "service_uuid", v.placement.backend.as_deref().map(service_id).into());
     add(ctx.is_from(61) && admin, "cluster_name", Value::Null);
     add(ctx.is_from(63), "volume_type_id", v.volume_type_id.as_str().into());
+
     let key = v.encryption.as_ref().map(|key| key.id.as_str());
     add(ctx.is_from(64) && key.is_some(), "encryption_key_id", key.into());
     add(ctx.is_from(65), "consumes_quota", true.into());
     body
 }
+
 /// As `GET` shows it.
 fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
     let mut body = json(ctx, state, v);
@@ -74,6 +79,7 @@ fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
             "os-vol-mig-status-attr:migstat".into(),
             move_status::migration_status(&state.volume, &v.id).into(),
         );
+
         let name_id = v.placement.image.as_deref().and_then(|image| image.strip_prefix("volume-"));
         body.insert("os-vol-mig-status-attr:name_id".into(), name_id.into());
         body.insert(
@@ -81,9 +87,11 @@ fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
             state.volume.backend(&v.placement).map(Backend::host).into(),
         );
     }
+
     if !v.image_metadata.is_empty() {
         body.insert("volume_image_metadata".into(), json!(v.image_metadata));
     }
+
     Value::Object(body)
 }
 
@@ -96,16 +104,19 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Volume>, Fault> {
     listable(ctx, &state.volume.volumes, VolumesBy::Project, VolumesBy::All)
 }
+
 /// `GET /v3/{project_id}/volumes`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show =
         |v: &Volume| json!({"id": v.id, "name": v.name, "links": links(ctx, &v.project, "volumes", &v.id)});
     answer_list(ctx, state, "volumes", "Volume", listed(ctx, state)?, show)
 }
+
 /// `GET /v3/{project_id}/volumes/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(ctx, state, "volumes", "Volume", listed(ctx, state)?, |v| full_json(ctx, state, v))
 }
+
 /// `GET /v3/{project_id}/volumes/summary`.
 pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
     let candidates = listed(ctx, state)?;
@@ -122,6 +133,7 @@ pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
         }
         body["metadata"] = metadata.into();
     }
+
     Ok(Answer::json(200, &json!({"volume-summary": body})))
 }
 
@@ -200,6 +212,7 @@ pub fn of_image(
     if size * GIB < disk.bytes {
         return Err(too_small(size, "image size", disk.bytes.div_ceil(GIB)));
     }
+
     let origin = match image::packing(state, id) {
         Some(format) => Origin::Packed { image: id.to_owned(), format },
         None => Origin::Image(id.to_owned()),
@@ -215,6 +228,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
     let mut near = None;
     let mut source_key = None;
     let size = |least: u64| spec.size.unwrap_or(least);
+
     if let Some(id) = &spec.snapshot {
         let s = find::snapshot(ctx, state, id)?;
         if s.status != CopyStatus::Available {
@@ -223,12 +237,14 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
                 s.status.word()
             )));
         }
+
         v.size = size(s.size);
         if v.size < s.size {
             return Err(too_small(v.size, "snapshot size", s.size));
         }
         let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
         snapshots::check_kept_by(of)?;
+
         // The image that has the snapshot now may be gone before the copy ends.
         move_status::check_idle(state, &of.id)?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
@@ -242,10 +258,12 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
         if !matches!(of.status, Status::Available | Status::InUse) {
             return Err(Fault::bad_request(format!("Invalid volume: Volume {id} is {}.", of.status.word())));
         }
+
         v.size = size(of.size);
         if v.size < of.size {
             return Err(too_small(v.size, "original volume size", of.size));
         }
+
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
         (volume_type, near) = (Some(of.volume_type_id.clone()), of.placement.backend.as_deref());
         (v.source, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
@@ -259,10 +277,12 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
         if of.status != CopyStatus::Available {
             return Err(Fault::bad_request(format!("Invalid backup: Backup {id} is {}.", of.status.word())));
         }
+
         v.size = size(of.size);
         if v.size < of.size {
             return Err(too_small(v.size, "backup size", of.size));
         }
+
         v.image_metadata = of.image_metadata.clone();
         v.bootable = !v.image_metadata.is_empty();
         volume_type = of.encryption.as_ref().map(|e| e.volume_type.clone());
@@ -271,11 +291,13 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
     } else {
         v.size = spec.size.ok_or_else(|| invalid("Volume size must be given"))?;
     }
+
     let volume_type = volume_types::choose(ctx, state, spec.volume_type.as_deref(), volume_type.as_deref())?;
     (v.volume_type_id, v.multiattach) = (volume_type.id.clone(), volume_type.is_multiattach());
     v.encryption = encryption::key_for(ctx, &state.volume, volume_type, source_key)?;
     check_size(state, &v.project, v.size)?;
     check(state, &v.project, &v.volume_type_id, &[("volumes", 1), ("gigabytes", v.size)])?;
+
     match scheduler::choose(
         ctx.local,
         &state.volume,
@@ -291,6 +313,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
         Err(why) if state.level() < CloudLevel::V2 => return Err(Fault::bad_request(why)),
         Err(why) => (v.placement.backend, v.status, v.task, v.why) = (None, Status::Error, None, Some(why)),
     }
+
     if let Some(Task::Restore(backup)) = &v.task {
         hold(&mut state.volume, backup);
     }
@@ -305,13 +328,16 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = |name: &str| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
     let zone = f.text("availability_zone", 0..=255)?.filter(|zone| !zone.is_empty());
     check_zone(zone, state.storage().backends.values().map(|backend| backend.zone()))?;
+
     if id("consistencygroup_id")?.is_some() {
         return Err(Fault::absent("consistency groups").into());
     }
+
     // (A type decides it today. Older clients send false.)
     if flag(f, "multiattach")?.unwrap_or(false) {
         return Err(invalid("multiattach is a property of the volume's type").into());
     }
+
     let spec = VolumeSpec {
         name: display_text(f, "name")?,
         description: display_text(f, "description")?,
@@ -327,12 +353,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         source: id("source_volid")?,
         backup: id("backup_id")?.filter(|_| ctx.is_from(47)),
     };
+
     let mut volume = add(ctx, state, spec)?;
     if let Some(group) = id("group_id")? {
         find::group(ctx, state, &group)?.check_member(&volume).map_err(invalid)?;
         volume.group = Some(group);
         state.volume.save(volume.clone());
     }
+
     // Cinder schedules after its response, so that shows no failure.
     volume.status = Status::Creating;
     Ok(Answer::json(202, &json!({"volume": json(ctx, state, &volume)})))
@@ -346,11 +374,13 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if body.is_empty() {
         return Err(Fault::bad_request("Invalid input for field/attribute volume: it is empty").into());
     }
+
     v.name = updated_display_text(f, "name", v.name)?;
     v.description = updated_display_text(f, "description", v.description)?;
     if let Some(metadata) = metadata(f, "metadata")? {
         v.metadata = metadata;
     }
+
     v.updated = Some(ctx.now.into());
     let answer = Answer::json(200, &json!({"volume": json(ctx, state, &v)}));
     state.volume.save(v);
@@ -375,12 +405,14 @@ pub fn begin_delete(
     if v.task == Some(Task::Delete) {
         return Ok(());
     }
+
     move_status::check_not_restoring(state, &v.id)?;
     let all = &state.volume;
     let is_moving = state.volume.moves.get(&v.id).is_some();
     let is_grouped =
         v.group.is_some() || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.group_snapshot.is_some());
     let has_status = is_deletable(v.status) && !is_moving && !is_grouped;
+
     let attached = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some();
     let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
     if attached || !(has_status || force) || snapshots && !cascade {
@@ -389,14 +421,17 @@ pub fn begin_delete(
                     have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";
         return Err(Fault::bad_request(message));
     }
+
     moves::abandon(state, &v.id);
     let all = &mut state.volume;
+
     // An image that has not become the volume's is still its maker's.
     let is_unmanaged = matches!(v.task, Some(Task::Manage(_))) || v.status == Status::ErrorManaging;
     if v.placement.backend.is_none() || is_unmanaged {
         work::forget(all, &v.id);
         return Ok(());
     }
+
     let v = Volume {
         status: Status::Deleting,
         task: Some(Task::Delete),
@@ -405,10 +440,12 @@ pub fn begin_delete(
         updated: Some(now),
         ..v.clone()
     };
+
     all.transfers.remove_by(TransfersBy::Volume(&v.id));
     all.save(v);
     Ok(())
 }
+
 /// `DELETE /v3/{project_id}/volumes/{volume_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let volume = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
@@ -417,6 +454,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if force {
         crate::common::need_admin(ctx, "volume:force_delete")?;
     }
+
     begin_delete(ctx.now.into(), state, &volume, cascade, force)?;
     Ok(Answer::empty(202))
 }

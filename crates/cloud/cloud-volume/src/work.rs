@@ -85,9 +85,11 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
         Task::Delete => VolumeJob::Delete { volume },
     })
 }
+
 fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
     let volume = all.location(&s.volume)?;
     let snapshot = s.id.clone();
+
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
     let is_refilled = all
@@ -107,6 +109,7 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
         _ => (!is_source_in_use(all, &s.id)).then_some(VolumeJob::Unsnapshot { volume, snapshot }),
     }
 }
+
 fn of_backup(all: &Tables, b: &Backup) -> Option<VolumeJob> {
     match b.status {
         _ if !b.is_busy => None,
@@ -139,11 +142,13 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     if !changes.is_all && changes.under("volume/").next().is_none() {
         return JobUpdate::NONE;
     }
+
     let all = &state.volume;
     let now = Timestamp::from(now);
     let job = |kind: &str, id: &str, spec: Option<VolumeJob>| {
         Some(Job { key: format!("{kind}/{id}"), spec: jobs::JobSpec::Volume(spec?) })
     };
+
     let volumes =
         all.volumes.by(VolumesBy::Busy).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
     let volumes =
@@ -151,6 +156,7 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     let volumes =
         volumes.chain(exports::desired_jobs(all).filter_map(|(id, spec)| job("export", id, Some(spec))));
     let volumes = volumes.chain(all.restores.iter().filter_map(|r| job("restore", &r.id, r.job())));
+
     let snapshots =
         all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
@@ -165,6 +171,7 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     let jobs::JobSpec::Volume(spec) = &job.spec else { return };
     moves::finished(state, now.into(), job, outcome);
+
     let level = state.level();
     let all = &mut state.volume;
     let now = Timestamp::from(now);
@@ -172,6 +179,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     if let (VolumeJob::Share { shared, .. }, JobOutcome::Done) = (spec, outcome) {
         return sharing::finished(all, id, *shared);
     }
+
     let end = |since: Timestamp| match outcome {
         JobOutcome::Failed { why, again } if *again && now.since(since) <= JOB_TIMEOUT => {
             End::Waits(why.clone())
@@ -179,6 +187,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         JobOutcome::Failed { why, .. } => End::Failed(why.clone()),
         _ => End::Done,
     };
+
     // (A record that wants something else by now does not hear of this.)
     match kind {
         "volume" => {
@@ -273,12 +282,15 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
                 }
                 _ => {}
             }
+
             (v.status, v.task, v.why, v.updated) = (Status::Available, None, None, Some(now));
         }
     }
+
     let id = v.id.clone();
     let is_over = v.task.is_none();
     all.save(v);
+
     if is_over {
         settle(all, now, &id);
         if let Task::Restore(backup) = &task {
@@ -311,8 +323,10 @@ fn copy_ended(status: CopyStatus, why: &mut Option<String>, end: End) -> Option<
             return Some(if is_new { (CopyStatus::Error, false) } else { (status, true) });
         }
     }
+
     Some((CopyStatus::Available, false))
 }
+
 fn snapshot_ended(all: &mut Tables, now: Timestamp, mut s: Snapshot, end: End) {
     let before = (s.why.clone(), s.is_busy);
     let Some((status, is_busy)) = copy_ended(s.status, &mut s.why, end) else {
@@ -321,12 +335,15 @@ fn snapshot_ended(all: &mut Tables, now: Timestamp, mut s: Snapshot, end: End) {
     if (s.why.clone(), is_busy) == before {
         return;
     }
+
     if !is_busy {
         (s.updated, s.found_as) = (Some(now), None);
         s.progress = if status == CopyStatus::Available { "100%".into() } else { s.progress };
     }
+
     all.save(Snapshot { status, is_busy, ..s });
 }
+
 fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {
     let before = (b.why.clone(), b.is_busy);
     let was_new = b.status == CopyStatus::Creating;
@@ -339,11 +356,13 @@ fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {
     if (b.why.clone(), is_busy) == before {
         return;
     }
+
     if !is_busy {
         b.updated = Some(now);
         if was_new && b.snapshot.is_none() {
             free(all, now, &b.volume, Status::BackingUp, None);
         }
     }
+
     all.save(Backup { status, is_busy, ..b });
 }

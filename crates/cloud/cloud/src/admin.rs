@@ -86,11 +86,13 @@ pub fn call<T: DeserializeOwned>(dir: &Path, operation: &Operation) -> anyhow::R
     let socket = UnixStream::connect(dir.join(SOCKET));
     let mut socket = socket.with_context(|| format!("no member of a cloud answers in {}", dir.display()))?;
     socket.write_all(format!("{}\0", json!({"prefix": PREFIX, "operation": operation})).as_bytes())?;
+
     let mut answer = String::new();
     socket
         .read_exact(&mut [0; 4])
         .and_then(|()| socket.read_to_string(&mut answer))
         .context("the member has stopped")?;
+
     let result: Result<T, String> =
         serde_json::from_str(&answer).context("does the member run this program?")?;
     result.map_err(anyhow::Error::msg)
@@ -162,7 +164,9 @@ impl Admin {
                 {
                     TcpListener::bind(address).with_context(|| format!("cannot listen at {address}"))?;
                 }
+
                 let members = self.command(Command::ShareAddress(address)).await?;
+
                 // Whoever reads the clients' files next finds the new address.
                 bootstrap::follow(&self.dir, &bootstrap::url(address.unwrap_or(self.listen)))?;
                 Ok(members)
@@ -217,6 +221,7 @@ impl Admin {
         let info = raft_group.info();
         let view = machine.view();
         let membership = machine.membership();
+
         let role = |m: &Member| role(&self.shell.requests, &m.name);
         let line = |m: &Member| (m.name.clone(), role(m).to_owned(), m.api, Some(m.peer));
         let mut members: Vec<_> = membership.members.iter().map(line).collect();
@@ -224,6 +229,7 @@ impl Admin {
             let own = Member::new(&view.own.name, self.listen, self.listen);
             members.push((own.name.clone(), role(&own).to_owned(), own.api, None));
         }
+
         Status { members, shared_address: membership.shared_address, has_majority: info.leader.is_some() }
     }
 
@@ -240,6 +246,7 @@ impl Admin {
         if let Some(own) = recorded.filter(|_| api.is_none() && peer.is_none()) {
             return Ok(own.clone());
         }
+
         let is_alone = members.iter().all(|m| m.name == name || m.node.is_none() && m.peer == towards);
         ensure!(is_alone, "this member's addresses can change only while it is the only one");
         let mut api = api.unwrap_or(self.listen);
@@ -249,6 +256,7 @@ impl Admin {
             socket.connect(towards).with_context(|| format!("no route leads to {towards}"))?;
             api.set_ip(socket.local_addr()?.ip().to_canonical());
         }
+
         let peer = peer.map_or_else(|| default_peer(api), Ok)?;
         self.peers.listen(peer)?;
         Ok(Member::new(name, api, peer))
@@ -275,6 +283,7 @@ impl Admin {
             let keys = keys.inspect_err(|_| drop(fs::remove_file(&path)));
             Ok(json!((&path, keys.with_context(|| format!("cannot write {}", path.display()))?)))
         });
+
         let written = written.await?;
         spawn_local(async move {
             sleep(FETCH_TIMEOUT).await;

@@ -103,6 +103,7 @@ fn list(dir: &Path, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         return Ok(say::line(&serde_json::to_string_pretty(&all)?)?);
     }
+
     let row = |b: &Summary| {
         let capability = |name: &str| b.capabilities[name].to_string().trim_matches('"').to_owned();
         let reason = b.reason.iter().filter(|reason| !reason.is_empty());
@@ -113,6 +114,7 @@ fn list(dir: &Path, as_json: bool) -> anyhow::Result<()> {
         let free = capability("free_capacity_gb");
         [b.name.clone(), chosen_by, cluster, b.pool.clone(), b.user.clone(), allocated, free, state]
     };
+
     let head =
         ["NAME", "VOLUME_BACKEND_NAME", "CLUSTER", "POOL", "USER", "ALLOCATED_GIB", "FREE_GIB", "STATE"];
     let rows: Vec<[String; 8]> = [head.map(str::to_owned)].into_iter().chain(all.iter().map(row)).collect();
@@ -122,6 +124,7 @@ fn list(dir: &Path, as_json: bool) -> anyhow::Result<()> {
             row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
         say::line(cells.join("  ").trim_end())?;
     }
+
     Ok(())
 }
 
@@ -140,6 +143,7 @@ fn add(Add { name, pool, user, ceph_conf, keyring, set, dir }: Add) -> anyhow::R
             pair.split_once('=').with_context(|| format!("--set {pair}: expected KEY=VALUE"))?;
         values.insert(key.trim().to_owned(), value.trim().to_owned());
     }
+
     let flags = [
         ("rbd_pool", Some(pool)),
         ("rbd_user", user),
@@ -154,15 +158,18 @@ fn add(Add { name, pool, user, ceph_conf, keyring, set, dir }: Add) -> anyhow::R
 fn apply(file: &Path, dir: Option<&Path>, is_deployed: bool) -> anyhow::Result<()> {
     let owner = if is_deployed { Owner::Deploy } else { Owner::Command };
     let ini::Parsed { mut definitions, warnings, rest } = ini::read(file, owner)?;
+
     // In that file an unknown key is an error.
     ensure!(!is_deployed || warnings.is_empty(), "{}", warnings.join("; "));
     warn(warnings);
     warn(rest.iter().flat_map(|(section, values)| values.keys().map(|key| ini::meaningless(section, key))));
+
     if is_deployed {
         definitions.retires = vec![Owner::Deploy];
     } else {
         ensure!(!definitions.parts().is_empty(), "{} says nothing about storage", file.display());
     }
+
     match dir {
         Some(dir) => define(dir, definitions),
         None => Ok(say::line(&serde_json::to_string_pretty(&definitions)?)?),

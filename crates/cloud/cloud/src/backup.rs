@@ -26,6 +26,7 @@ pub fn write(
     let mut digest = Sha256::new_with_prefix(MAGIC);
     let mut keys = 0;
     to.write_all(MAGIC)?;
+
     let mut size = (MAGIC.len() + DIGEST_BYTES) as u64;
     let mut field = |bytes: &[u8]| {
         // Nobody shall rely on a file that `read` refuses.
@@ -37,12 +38,14 @@ pub fn write(
             to.write_all(part)
         })
     };
+
     field(&serde_json::to_vec(files)?)?;
     for_each(&mut |key, value| {
         keys += 1;
         field(key.as_bytes())?;
         field(value)
     })?;
+
     to.write_all(&digest.finalize())?;
     to.flush()?;
     Ok(keys)
@@ -72,17 +75,20 @@ fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
     let mut all = Vec::new();
     from.by_ref().take(MAGIC.len() as u64).read_to_end(&mut all)?;
     ensure!(all == MAGIC, "it is no backup of a cloud that this program reads");
+
     // A pipe has no size to ask for.
     from.take(BYTES_MAX).read_to_end(&mut all)?;
     check_size(all.len() as u64)?;
     let digest = all.split_off(all.len().saturating_sub(DIGEST_BYTES).max(MAGIC.len()));
     ensure!(Sha256::digest(&all)[..] == digest[..], "it is cut short or damaged");
+
     let mut rest = Bytes::from(all).split_off(MAGIC.len());
     let files = serde_json::from_slice(&field(&mut rest)?)?;
     let mut keys = Stored::new();
     while !rest.is_empty() {
         keys.insert(String::from_utf8(field(&mut rest)?.into())?, field(&mut rest)?);
     }
+
     Ok((files, keys))
 }
 
@@ -107,10 +113,12 @@ mod tests {
         let mut bytes = Vec::new();
         let written = write(&mut bytes, &files, |sink| Ok(keys.iter().try_for_each(|(k, v)| sink(k, v))?));
         assert_eq!(written.unwrap(), 2);
+
         let format_1 = b"loligo cloud backup 1\n\x1d\0\0\0{\"secret\":\"s\",\"options\":null}\
             \x03\0\0\0a/1\x03\0\0\0one\x01\0\0\0b\0\0\0\0";
         assert_eq!(bytes, [&format_1[..], &Sha256::digest(format_1)].concat());
         assert!(read(&bytes[..]).unwrap() == (files, keys));
+
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1;

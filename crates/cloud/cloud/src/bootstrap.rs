@@ -42,6 +42,7 @@ pub fn secret(dir: &Path) -> anyhow::Result<Secrets> {
         );
         write_secret(&path, &format!("{}\n", URL_SAFE_NO_PAD.encode(random())))?;
     }
+
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     Secrets::parse(&text).with_context(|| format!("{} holds no secret", path.display()))
 }
@@ -54,17 +55,20 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
     if !path.exists() {
         return Ok((options, Definitions::default()));
     }
+
     let ini::Parsed { definitions: storage, warnings, rest } = ini::read(&path, Owner::CloudConf)?;
     let is_about_cpu =
         |warning: &String| ini::cpu_keys().any(|key| *warning == ini::meaningless("libvirt", key));
     for warning in warnings.iter().filter(|warning| !is_about_cpu(warning)) {
         tracing::warn!("{}: {warning}", path.display());
     }
+
     // Earlier releases start with any value of these keys, so a wrong one only gets a warning.
     match cpu_choice(&ConfFile::from_bytes(&fs::read(&path)?)?) {
         Ok(choice) => options.cpu = choice,
         Err(e) => tracing::warn!("{}: [libvirt] {e}: the CPU model stays as it is", path.display()),
     }
+
     for (section, values) in &rest {
         for (key, value) in values {
             let number: Result<u32, _> = value.parse();
@@ -111,9 +115,11 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
             }
         }
     }
+
     if let Some(provider) = &options.openid {
         crate::openid::check(provider).with_context(|| format!("{}: [openid]", path.display()))?;
     }
+
     Ok((options, storage))
 }
 
@@ -174,6 +180,7 @@ pub fn begin(dir: &Path, secret: &Secrets, options: &Options, url: &str, tls: bo
     if folder::has_store(dir) {
         return Ok(());
     }
+
     let password = new_login(dir, url, options.password_hash_rounds)?;
     let first = BootstrapOptions { now: System::now(), random: random(), password, region: REGION.into() };
     let cas = tls.then(|| tls::authority::create(tls::now())).transpose()?;
@@ -196,11 +203,13 @@ pub fn follow(dir: &Path, url: &str) -> anyhow::Result<()> {
             Some((head, _)) => format!("{head}{before}{url}\n"),
             None => format!("{l}\n"),
         };
+
         let new: String = text.lines().map(line).collect();
         if new != text {
             write_secret(&path, &new)?;
         }
     }
+
     Ok(())
 }
 
@@ -216,6 +225,7 @@ mod tests {
         let key = secret(dir).unwrap();
         let options = Options { password_hash_rounds: 4, ..Options::default() };
         begin(dir, &key, &options, "http://127.0.0.1:1/identity/v3", false).unwrap();
+
         let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
         let rc = read("openrc");
         let yaml = read("clouds.yaml");
@@ -223,6 +233,7 @@ mod tests {
         follow(dir, "http://127.0.0.1:2/identity/v3").unwrap();
         assert_eq!(read("openrc"), rc.replace(":1/", ":2/"));
         assert_eq!(read("clouds.yaml"), yaml.replace(":1/", ":2/"));
+
         for name in ["openrc", "clouds.yaml", "secret"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o777, 0o600, "{name}");
         }
@@ -240,19 +251,23 @@ mod tests {
         let o =
             with("[token]\nexpiration = 60\n[security_compliance]\nlockout_failure_attempts = 3\n").unwrap();
         assert_eq!((o.expiration, o.passwords.lockout_failure_attempts), (60, Some(3)));
+
         let o = with("[security_compliance]\npassword_regex = ^(?=.*\\d)(?=.*[#;]).{7,}$\n").unwrap();
         assert_eq!(["abcdef#1", "abcdefg1"].map(|p| o.passwords.check_strength(p).is_ok()), [true, false]);
         assert!(with("[token]\nexpiration = soon\n").is_err() && with("[token]\nprovider = uuid\n").is_err());
         assert!(with("[identity]\npassword_hash_rounds = 31\n").is_err());
+
         let o = with("[DEFAULT]\nglobal_physnet_mtu = 9000\n[ml2]\npath_mtu = 1600\n").unwrap();
         assert_eq!((o.mtu.global_physnet_mtu, o.mtu.path_mtu), (9000, Some(1600)));
         assert!(with("[DEFAULT]\nglobal_physnet_mtu = 90000\n").is_err());
+
         let cpu = |keys: &str| with(&format!("[libvirt]\n{keys}")).unwrap().cpu.map(|cpu| cpu.to_string());
         let custom = "cpu_mode = custom\ncpu_models = EPYC, Haswell\ncpu_model_extra_flags = -mpx, pcid\n";
         assert_eq!(cpu(custom).unwrap(), "EPYC or Haswell with -mpx,+pcid");
         assert_eq!(cpu("rbd_user = nova\ncpu_mode = \"custom\"\ncpu_model = EPYC\n").unwrap(), "EPYC");
         assert_eq!([cpu("cpu_mode = host-passthrough\n"), cpu("cpu_mode =\n")], [None, None]);
         assert_eq!(with("[api]\nrate_limit_per_user = 0\n").unwrap().rate_limit_per_user, 0);
+
         let o = with("\u{feff}[host_failure]\r\nenabled = False\r\ntimeout = 90").unwrap();
         assert_eq!(o.host_failure, HostFailure { enabled: false, timeout: Duration::from_secs(90) });
         assert!(

@@ -89,23 +89,28 @@ impl Ceph {
         let (clients, silent, generation) = Default::default();
         Ok(Ceph { dir, conf, requests, thread: RadosThread::start()?, clients, silent, generation })
     }
+
     /// Reads the committed settings.
     pub fn storage<T>(&self, read: impl FnOnce(&Storage) -> T) -> T {
         read(self.requests.raft_group.machine().state().storage())
     }
+
     /// A user's login, by the committed settings.
     pub fn login(&self, account: &Account) -> Result<Login, Fail> {
         self.storage(|storage| Login::of(storage, account))
     }
+
     /// New work gets new clients.
     pub fn replace_clients(&self) {
         self.generation.set(self.generation.get() + 1);
     }
+
     /// Ends the clients of all other users.
     pub fn retain(&self, is_needed: impl Fn(&Account) -> bool) {
         self.clients.borrow_mut().retain(|account, _| is_needed(account));
         self.silent.borrow_mut().retain(|account, _| is_needed(account));
     }
+
     /// With a reason, a user's work fails at once from now on. Without one it is done again.
     pub fn set_silent(&self, account: &Account, why: Option<Fail>) {
         match why {
@@ -113,6 +118,7 @@ impl Ceph {
             None => self.silent.borrow_mut().remove(account),
         };
     }
+
     /// Refuses work for a user whose cluster is silent.
     pub fn check_silent(&self, account: &Account) -> Result<(), Fail> {
         self.silent.borrow().get(account).cloned().map_or(Ok(()), Err)
@@ -122,11 +128,13 @@ impl Ceph {
     pub fn has_own_cluster(&self) -> bool {
         self.conf.is_some()
     }
+
     /// A user's configuration for the cloud's own cluster.
     pub fn own_conf(&self, user: &str) -> Result<Conf, Fail> {
         let Some(path) = &self.conf else {
             return Err(Fail::later("no Ceph cluster is configured (--ceph-conf)"));
         };
+
         let describe = |e: &dyn std::fmt::Display| {
             Fail::later(format!("the Ceph cluster of {} as client.{user}: {e}", path.display()))
         };
@@ -134,10 +142,12 @@ impl Ceph {
         conf.read_file(Some(&path.display().to_string())).map_err(|e| describe(&e))?;
         Ok(conf)
     }
+
     /// A user's key in this member's keyrings for the cloud's own cluster.
     pub fn own_key(&self, user: &str) -> Option<Credential> {
         key_of(&self.own_conf(user).ok()?).ok()
     }
+
     /// Logs in, without a part in the cloud's work. The inner error is the cluster's answer.
     pub async fn connect(
         &self,
@@ -149,14 +159,17 @@ impl Ceph {
             None => self.own_conf(user)?,
             Some(_) => Conf::new(&format!("client.{user}"), "ceph").map_err(|e| describe(&e))?,
         };
+
         let key = login.key.iter().map(|key| ("key", key.0.clone()));
         let timeout = login.timeout.map(|timeout| ("client_mount_timeout", timeout.as_secs().to_string()));
         let options = login.options.iter().flatten().map(|(name, value)| (name.as_str(), value.clone()));
         for (name, value) in options.chain(key).chain(timeout) {
             conf.set(name, &value).map_err(|e| describe(&e))?;
         }
+
         Ok(self.thread.connect(conf).await)
     }
+
     async fn connect_as(&self, account: &Account, login: &Login) -> Result<Connection, Fail> {
         use rados::ConnectError::{Conf, Denied};
         let is_own = account.cluster.is_none();
@@ -180,12 +193,14 @@ impl Ceph {
         let mut slot = slot.lock().await;
         let login = self.login(account)?;
         let generation = self.generation.get();
+
         // A client that works follows its monitors by itself.
         let has_moved = |c: &Client| c.login.options != login.options && self.check_silent(account).is_err();
         let has_key = |c: &Client| login.key.is_none() || c.login.key == login.key;
         let is_current = |c: &&Rc<Client>| {
             c.generation == generation && has_key(c) && !has_moved(c) && !c.is_outdated.get()
         };
+
         // A host that took us for dead has shut us out. A new client has a new address.
         let is_let_in =
             async |local: Local| Ok(!local.addrs().0.iter().any(|a| local.map().is_blocklisted(a)));
@@ -194,6 +209,7 @@ impl Ceph {
         {
             return Ok(client.clone());
         }
+
         let connection = self.connect_as(account, &login).await?;
         let identify = async |local: Local| {
             let address = local.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
@@ -205,6 +221,7 @@ impl Ceph {
                 "the monitors of cluster {wanted} belong to cluster {fsid} now"
             )));
         }
+
         // A key that only moves from the keyring into the settings must not end the client's transfers.
         let login = Login { key: login.key.clone().or_else(|| self.own_key(&account.user)), ..login };
         let predecessor = self.succeed(account, &connection, &address).await?;
@@ -255,6 +272,7 @@ impl Ceph {
             );
             last = None;
         }
+
         std::fs::write(&path, own).map_err(|e| Fail::later(format!("{}: {e}", path.display())))?;
         Ok(last)
     }
@@ -268,6 +286,7 @@ impl Ceph {
             _ => unreachable!("other work needs no cluster"),
         };
         self.check_silent(&pool.account)?;
+
         let read = async {
             let client = self.client(&pool.account).await?;
             match only {
@@ -277,6 +296,7 @@ impl Ceph {
                 None => self.run_in([&client], [pool], |[pool]| disks::manage::names(pool)).await,
             }
         };
+
         let late = |_| Fail::later("the Ceph cluster has not answered in time");
         tokio::time::timeout(TIMEOUT, read).await.map_err(late)?
     }
@@ -300,6 +320,7 @@ impl Ceph {
             for (local, (pool, _)) in locals.iter().zip(&pools) {
                 opened.push(disks::pool(local, &pool.name).await?);
             }
+
             match work(std::array::from_fn(|n| opened[n].clone())).await {
                 Err(fail) if fail.is_denied => {
                     let uses = opened.iter().zip(&pools).map(|(open, (pool, writes))| (open, pool, *writes));

@@ -41,10 +41,12 @@ impl Certificates {
             let own = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
             addresses = own.filter(|own| !own.is_link_local()).map(|own| own.ip()).collect();
         }
+
         let localhost = addresses.iter().any(IpAddr::is_loopback).then(|| "localhost".to_owned());
         let membership = cloud.membership();
         let recorded = membership.members.iter().find(|m| m.name == cloud.view().own.name).map(|m| m.api);
         addresses.extend(recorded.into_iter().chain(membership.shared_address).map(|address| address.ip()));
+
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let names = [INTERNAL_NAME.to_owned(), host, runtime::short_host()].into_iter().chain(localhost);
         let names =
@@ -58,6 +60,7 @@ impl Certificates {
             return Ok(());
         };
         self.acceptor.refuse_plain(settings.mode == Mode::Required);
+
         let names = self.names(cloud, settings);
         let is_current = |served: &Served| {
             let is_fresh = (now - served.since).abs() < authority::RENEW_AFTER;
@@ -66,17 +69,20 @@ impl Certificates {
         if self.served.borrow().as_ref().is_some_and(is_current) {
             return Ok(());
         }
+
         let list: Vec<String> = names.iter().cloned().collect();
         let operators = settings.certificate.as_ref();
         self.acceptor
             .serve(&authority::issue(&settings.cas.api, &list, now)?, operators.map(|c| &c.identity))?;
         tracing::info!("TLS is {:?}; this member's certificate names {}", settings.mode, list.join(", "));
+
         if let Some(ending) = operators.filter(|c| c.validity.not_after - now < WARN_BEFORE) {
             let day = pem::expiry(&ending.validity);
             tracing::warn!(
                 "your certificate is valid only until {day}: renew it by `loligo tls certificate`"
             );
         }
+
         self.served.replace(Some(Served {
             settings: settings.clone(),
             roots: roots.clone(),

@@ -224,6 +224,7 @@ fn list(dir: &Path) -> anyhow::Result<()> {
         let peer = peer.map_or("-".to_owned(), |peer| peer.to_string());
         say::line(&format!("{name:width$}  {role:8}  {api:21}  {peer}"))?;
     }
+
     if let Some(address) = status.shared_address {
         say::line(&format!("shared address: {address}"))?;
     }
@@ -239,6 +240,7 @@ fn add(Add { name, address, peer, out, own_address, own_peer, folder }: Add) -> 
         &out,
         &serde_json::to_string_pretty(&JoinFile { member: MemberFile { name, members }, files })?,
     )?;
+
     Ok(say::line(&format!(
         "{} holds the cloud's secret. Copy it to the new member by ssh, run `loligo cloud join` with it, and \
          delete both copies",
@@ -256,6 +258,7 @@ fn remove(dir: &Path, name: String) -> anyhow::Result<()> {
         );
         std::thread::sleep(Duration::from_millis(50));
     }
+
     Ok(say::line(&format!("{name} is no member any more"))?)
 }
 
@@ -270,6 +273,7 @@ fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
 fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
     let cannot = || format!("cannot write {}", file.display());
     ensure!(!file.exists() || file.is_file(), "{} is no regular file", file.display());
+
     let unfinished = runtime::secret::unfinished(file);
     let _ = fs::remove_file(&unfinished);
     let mut to =
@@ -280,6 +284,7 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
         std::io::copy(&mut from, &mut to).and_then(|_| to.sync_all()).with_context(cannot)?;
         Ok(keys)
     });
+
     let keys = copied.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
     fs::rename(&unfinished, file).with_context(cannot)?;
     File::open(std::path::absolute(file)?.with_file_name("."))?.sync_all()?;
@@ -298,6 +303,7 @@ fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
         shown = pending;
         std::thread::sleep(Duration::from_millis(100));
     }
+
     Ok(say::line(
         "the secret is replaced. Run `loligo deploy apply` or `loligo up` now: the steward needs the new key \
          for its backups of the records",
@@ -330,11 +336,13 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
     let found = replica::level::of_state(&keys);
     let newest = Cloud::NEWEST_LEVEL;
     ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
+
     let before = members::forget_members(&files.secret()?, &mut keys);
     let is_fencing = members::reincarnate(&files.secret()?, &mut keys, random()).is_some();
     if new_password {
         reset_admin(dir, &files.secret()?, &mut keys)?;
     }
+
     files.make_folder(dir, None, &keys)?;
     say::line(&format!("{} records are restored. Start `loligo cloud --dir {}`", keys.len(), dir.display()))?;
     for member in before.members {
@@ -343,10 +351,12 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
             member.name, member.api
         ))?;
     }
+
     print_fencing(is_fencing)?;
     if let Some(address) = before.shared_address {
         say::line(&format!("to take the shared address again: loligo cloud address set {address}"))?;
     }
+
     Ok(())
 }
 
@@ -356,6 +366,7 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
         Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
         Held::State => {}
     }
+
     let file = MemberFile::load(dir)?;
     let secret = CommonFiles::read(dir)?.secret()?;
     let db = store::open(dir, &file.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
@@ -366,15 +377,18 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
             !opened.is_retired,
             "the cloud has gone on without this member, so its state is outdated (--force)"
         );
+
         let answers =
             |m: &&Member| m.name != file.name && TcpStream::connect_timeout(&m.peer, CONNECT_TIMEOUT).is_ok();
         if let Some(other) = file.members.iter().find(answers) {
             bail!("{} answers at {}: stop it for good first (or --force)", other.name, other.peer);
         }
     }
+
     let forced = quorum::force_members(&opened.loaded, &file.name, &BTreeSet::new(), System::random_u64())?;
     let incarnation = members::reincarnate(&secret, &mut opened.keys, random());
     let is_fencing = incarnation.is_some();
+
     // A lone member may take the storage back from a restored copy.
     ensure!(forced.is_some() || force && is_fencing, "{} is the only member already", file.name);
     let mut batch = incarnation.unwrap_or_default();
@@ -383,14 +397,17 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
         let nodes: Vec<u64> = nodes.map(|node| node.0).collect();
         batch.changes.extend(members::retire(&secret, &opened.keys, &file.name, &nodes).changes);
     }
+
     store::amend(&db, &batch, forced.as_ref().map(|forced| &forced.meta))?;
     folder::unmark_superseded(dir)?;
     say::line(&format!("{} is the only member now", file.name))?;
+
     if let Some(forced) = forced {
         MemberFile { name: file.name.clone(), members: file.own().cloned().into_iter().collect() }
             .save(dir)?;
         let removed: Vec<String> = forced.removed.into_values().collect();
         say::line(&format!("{} must join anew, with empty folders", removed.join(" and ")))?;
     }
+
     Ok(print_fencing(is_fencing)?)
 }

@@ -82,6 +82,7 @@ fn server(state: &State, s: &ServerRecord) -> Server {
         pool: at.pool.name,
         image: at.image,
     });
+
     let project = state.identity.projects.get(&s.project).map_or(&s.project, |project| &project.name).clone();
     Server { id: s.id.clone(), name: s.name.clone(), project, host: s.host.clone(), disks: disks.collect() }
 }
@@ -136,6 +137,7 @@ impl Clusters {
         let wanted = self.ceph.storage(accounts);
         let mut known = self.known.borrow_mut();
         known.retain(|cluster, _| wanted.contains_key(cluster));
+
         for cluster in wanted.into_keys() {
             known.entry(cluster.clone()).or_insert_with(|| {
                 let monitors = Monitors { ceph: self.ceph.clone(), cluster: cluster.clone() };
@@ -143,6 +145,7 @@ impl Clusters {
                 Cluster { fsid: cluster, observer: Observer::start(Rc::new(monitors)), impact }
             });
         }
+
         known.values().cloned().collect()
     }
 }

@@ -30,9 +30,11 @@ impl Api for InProcess {
     fn call(&self, request: Request, file: Option<Body>) -> LocalFuture<'_, Answer> {
         Box::pin(async move { (self.handler)(request, file).await.answer })
     }
+
     fn revision(&self) -> u64 {
         self.shell().map_or(0, |shell| shell.requests.raft_group.machine().commits())
     }
+
     fn object_store(&self) -> Option<ObjectStore> {
         let shell = self.shell()?;
         let machine = shell.requests.raft_group.machine();
@@ -52,6 +54,7 @@ impl Backend for InProcess {
     fn clusters(&self) -> Vec<Cluster> {
         self.shell().map(|shell| shell.clusters.all()).unwrap_or_default()
     }
+
     fn members(&self) -> Members {
         let Some(shell) = self.shell() else { return Members::default() };
         let member = |name: &str, addresses| Member {
@@ -59,6 +62,7 @@ impl Backend for InProcess {
             role: role(&shell.requests, name),
             addresses,
         };
+
         let machine = shell.requests.raft_group.machine();
         let membership = machine.membership();
         let all = match &membership.members[..] {
@@ -67,9 +71,11 @@ impl Backend for InProcess {
         };
         Members { all, shared_address: membership.shared_address }
     }
+
     fn server(&self, id: &str) -> Option<Server> {
         self.shell()?.clusters.servers.get(id)
     }
+
     fn audit_log(&self, bytes: u64) -> LocalFuture<'static, io::Result<String>> {
         let tail = self.shell().map(|shell| shell.audit.tail(bytes));
         Box::pin(async { tail.ok_or_else(|| io::Error::other("the member stops"))?.await })

@@ -37,12 +37,14 @@ impl Downloads {
         if own >= OF_PROJECT_MAX || self.0.borrow().len() >= RUNNING_MAX {
             return None;
         }
+
         self.0.borrow_mut().push(project.to_owned());
         let result = download.await;
         let mut running = self.0.borrow_mut();
         if let Some(at) = running.iter().position(|other| other == project) {
             running.swap_remove(at);
         }
+
         Some(result)
     }
 }
@@ -53,6 +55,7 @@ async fn request(options: &ImageOptions, url: &Url) -> io::Result<http::download
         Some(Host::Ipv6(address)) => address.to_string(),
         _ => url.host_str().unwrap_or_default().to_owned(),
     };
+
     let resolved = timeout(IDLE_TIMEOUT, lookup_host((host.as_str(), port))).await??;
     let allowed: Vec<SocketAddr> = resolved.filter(|at| options.may_connect(at.ip())).collect();
     let mut tcp = Err(io::Error::other("its address is neither public nor allowed"));
@@ -64,6 +67,7 @@ async fn request(options: &ImageOptions, url: &Url) -> io::Result<http::download
             break;
         }
     }
+
     let stream: Box<dyn tls::Stream> = match url.scheme() {
         "https" => timeout(IDLE_TIMEOUT, tls::connect_foreign(tcp?, &host, &options.ca_file)).await??,
         _ => Box::new(tcp?),
@@ -90,6 +94,7 @@ async fn open(options: &ImageOptions, uri: &str) -> Result<Body, String> {
             (status, _) => return Err(format!("{host} answers with status {status}.")),
         };
     }
+
     Err(format!("The source redirects more than {REDIRECTS_MAX} times."))
 }
 
@@ -103,6 +108,7 @@ pub async fn download(
     let mut body = open(options, &uri).await.map_err(Fail::never)?;
     let store = leader.ceph().storage(|s| s.images.clone());
     let (to, pieces) = mpsc::channel(QUEUE);
+
     let claim = Claim { format: &format, is_enforced: options.require_image_format_match };
     let order = store.order;
     let stored = leader.run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));

@@ -71,8 +71,10 @@ impl Fencing {
             if response.members.len() > 1 {
                 return Err(Fail::later(why));
             }
+
             tracing::warn!("{why}");
         }
+
         // An OSD serves this client only when it has the same map, also if another client has changed that.
         let catch_up = async |local: Local| {
             local.await_map(None).await;
@@ -82,6 +84,7 @@ impl Fencing {
         if !response.stale_clients.is_empty() {
             request(Command::ForgetJobClients(response.stale_clients)).await?;
         }
+
         Ok(())
     }
 }
@@ -104,12 +107,14 @@ impl Leadership {
         let recorded = self.fencing.recorded.borrow_mut().entry(account.clone()).or_default().clone();
         let mut recorded = recorded.lock().await;
         self.check()?;
+
         let wanted = Some((self.epoch, client.address.clone()));
         if *recorded != wanted {
             self.fencing.fence(account, &client).await?;
             self.check()?;
             *recorded = wanted;
         }
+
         Ok(client)
     }
 

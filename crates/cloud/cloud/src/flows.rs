@@ -31,6 +31,7 @@ fn with_members(shell: &Shell, request: &Request, answer: Answer) -> Answer {
     if !request.path.starts_with("/compute/agents/") || answer.status >= 400 {
         return answer;
     }
+
     let membership = shell.membership.borrow();
     let serving = membership.members.iter().filter(|m| m.node.is_some() && !m.is_leaving);
     let shared = membership.shared_address.filter(|shared| !shared.ip().is_unspecified());
@@ -55,10 +56,12 @@ async fn with_incarnation(shell: &Shell, request: &Request, answer: Answer) -> A
     if !is_agents && request.path != "/compute/" {
         return answer;
     }
+
     // Only such a response can command an agent.
     if is_agents && answer.status == 200 {
         shell.ownership.checked().await;
     }
+
     match shell.ownership.incarnation() {
         Some(incarnation) => answer.with(INCARNATION_HEADER, incarnation.to_string()),
         None => answer,
@@ -83,6 +86,7 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
                     never = report(&shell, &ticket) => match never {},
                 }
             });
+
             match stored.await {
                 Ok(Ok(())) => answer.into(),
                 Ok(Err(fault)) => refuse(&fault, &head),
@@ -135,6 +139,7 @@ async fn report_end(shell: &Shell, ticket: &str, end: &Result<Content, String>) 
         }
         sleep(REPORT_RETRY_DELAY).await;
     }
+
     Verdict::Unknown
 }
 
@@ -173,10 +178,12 @@ async fn store(
         Err(fault) => return Err(give_up(shell, ticket, body, fault).await),
     };
     transfer.start().await;
+
     let leftover = match leftover(shell, image.clone(), ticket).await {
         Ok(leftover) => leftover,
         Err(fault) => return Err(give_up(shell, ticket, body, fault).await),
     };
+
     let length = body.length();
     let (to, pieces) = mpsc::channel(QUEUE);
     let (filled, is_filled) = oneshot::channel::<Result<Content, Fail>>();
@@ -186,27 +193,32 @@ async fn store(
         // (A cloud that stops says nothing, although the commit may be made.)
         does_stay.await.unwrap_or(true)
     };
+
     let ownership = shell.ownership.clone();
     let stored = spawn_local(async move {
         let order = ownership.ceph.storage(|storage| storage.images.order);
         let work = move |images| files::store(images, image, order, leftover, length, pieces, committed);
         ownership.run_in_images(work).await
     });
+
     let passed = pass(&mut body, claim, &Stop::default(), to).await;
     let filled = is_filled.await;
     if let (Ok(Some(finding)), Ok(Ok(content))) = (&passed, &filled) {
         let verdict = report_end(shell, ticket, &Ok(finding.applied_to(content.clone()))).await;
         let _ = stays.send(verdict != Verdict::Void);
+
         // (For a file that counts, only the closing of its image is left.)
         if verdict != Verdict::Taken {
             let _ = stored.await;
         }
+
         return match verdict {
             Verdict::Taken => Ok(()),
             Verdict::Void => Err(Fault::new(410, "The image was deleted, or its upload was given up.")),
             Verdict::Unknown => Err(Fault::busy("The cloud had no majority. Look at the image's status.")),
         };
     }
+
     let _ = stays.send(false);
     let fault = match (passed, filled, stored.await) {
         (Err(fault), ..) => fault,

@@ -100,9 +100,11 @@ impl MemberFile {
             None => Ok(MemberFile { name: MemberId::FIRST_NAME.to_owned(), members: Vec::new() }),
         }
     }
+
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
         write_secret(&dir.join(MEMBER), &serde_json::to_string_pretty(self)?)
     }
+
     /// This member's record.
     pub fn own(&self) -> Option<&Member> {
         self.members.iter().find(|m| m.name == self.name)
@@ -122,6 +124,7 @@ impl CommonFiles {
             read_optional(&dir.join(SECRET))?.with_context(|| format!("{} has no cloud", dir.display()))?;
         Ok(CommonFiles { secret, options: read_optional(&dir.join(OPTIONS))? })
     }
+
     pub fn secret(&self) -> anyhow::Result<Secrets> {
         Secrets::parse(&self.secret).context("the cloud's secret is damaged")
     }
@@ -135,20 +138,24 @@ impl CommonFiles {
             "{} has a store already: move that folder away, or name another",
             dir.display()
         );
+
         let is_same = |old: &str| Secrets::parse(old).is_some_and(|old| old.first() == secret.first());
         let is_other = read_optional(&dir.join(SECRET))?.is_some_and(|old| !is_same(&old));
         ensure!(!is_other, "{} has the secret of another cloud: name another folder", dir.display());
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         unmark_superseded(dir)?;
+
         match joins {
             Some(file) => file.save(dir)?,
             None if dir.join(MEMBER).exists() => fs::remove_file(dir.join(MEMBER))?,
             None => {}
         }
+
         write_secret(&dir.join(SECRET), &self.secret)?;
         if let Some(options) = &self.options {
             write_secret(&dir.join(OPTIONS), options)?;
         }
+
         store::create(dir, keys, new_node(), joins.is_none())
     }
 }
@@ -162,6 +169,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         assert_eq!(member_folder(dir.into()), dir);
+
         fs::write(dir.join("cloud.json"), "{}").unwrap();
         assert_eq!(member_folder(dir.into()), dir.join("cloud"));
         fs::write(dir.join(SECRET), "").unwrap();

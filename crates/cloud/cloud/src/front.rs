@@ -49,6 +49,7 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     if request.path == RECORDS_PATH && request.method == Method::Get {
         return records(&shell, request).await.into();
     }
+
     let raft_group = &shell.requests.raft_group;
     let entry = AuditEntry::begin(System::now(), &request, raft_group.machine().state());
     let mut pending = entry.map(|entry| Pending { log: &log, entry });
@@ -57,9 +58,11 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     if let Some(pending) = &mut pending {
         pending.entry.answered(System::now(), &reply.answer, raft_group.machine().state());
     }
+
     if is_of_tls {
         shell.refresh_tls();
     }
+
     reply
 }
 
@@ -70,6 +73,7 @@ async fn records(shell: &Shell, request: Request) -> Answer {
     if admission.status != 204 {
         return admission;
     }
+
     let sealed = async {
         let state = shell.requests.raft_group.snapshot().await?;
         let files = CommonFiles::read(&shell.dir)?;
@@ -84,6 +88,7 @@ async fn records(shell: &Shell, request: Request) -> Answer {
         })
         .await?
     };
+
     match sealed.await {
         Ok(bytes) => {
             let headers = vec![("content-type".into(), "application/octet-stream".into())];
@@ -111,6 +116,7 @@ async fn scrape(shell: &Shell, mut request: Request) -> Answer {
         let Some(token) = answer.header("x-subject-token") else { return answer };
         request.headers = vec![("x-auth-token".into(), token.to_owned())];
     }
+
     let mut answer = shell.requests.request(request).await;
     if answer.status == 200 {
         let snapshot = shell.requests.raft_group.machine().metrics();
@@ -121,8 +127,10 @@ async fn scrape(shell: &Shell, mut request: Request) -> Answer {
                 tokio::task::yield_now().await;
             }
         }
+
         answer.headers.push(("content-type".into(), "text/plain; version=0.0.4; charset=utf-8".into()));
         answer.body = page.into();
     }
+
     answer
 }

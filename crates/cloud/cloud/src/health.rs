@@ -54,6 +54,7 @@ impl Monitors {
             let parts = old.and_then(|a| a["addr"].as_str()?.rsplit_once(':'));
             for_qemu.extend(parts.and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?))));
         }
+
         Monitors { mon_host: entries.join(","), for_qemu }
     }
 
@@ -88,11 +89,13 @@ fn users(storage: &Storage) -> BTreeMap<Account, Backends> {
     for pool in [&storage.disks.pool, &storage.backups] {
         all.entry(pool.account.clone()).or_default();
     }
+
     for backend in storage.backends.values() {
         all.entry(backend.pool.account.clone())
             .or_default()
             .insert(backend.name.clone(), backend.pool.name.clone());
     }
+
     all
 }
 
@@ -114,6 +117,7 @@ async fn probe(
     let client = ceph.client(account).await?;
     let query = async move |local: Local| {
         let monitors = Monitors::fetch(&local).await?;
+
         // Where the user may not see it, only the room is unknown.
         let df = mon_command(&local, json!({"prefix": "df", "detail": "detail", "format": "json"}))
             .await
@@ -124,6 +128,7 @@ async fn probe(
             health
                 .push(found.map_or_else(|fail| Health::Down(fail.why), |at| Health::Up(capacity(&df, &at))));
         }
+
         Ok((local.map().fsid.to_string(), monitors, health))
     };
     client.connection.query(query).await
@@ -147,9 +152,11 @@ async fn watch_user(ceph: Rc<Ceph>, requests: Rc<Requests>, account: Account, ba
         let late =
             |_| Err(Fail::later(format!("the Ceph cluster does not answer within {} s", wait.as_secs())));
         let found = timeout(wait, probe(&ceph, &account, backends.clone())).await.unwrap_or_else(late);
+
         // Work for the cloud's own cluster waits for it, and goes on the moment it is back.
         let fails_fast = account.cluster.is_some() || limit.is_some();
         ceph.set_silent(&account, found.as_ref().err().filter(|_| fails_fast).cloned());
+
         let health = match found {
             Ok((fsid, monitors, health)) if account.cluster.is_none() => {
                 requests.event(CloudEvent::Ceph(Facts { fsid, monitors: monitors.for_qemu }));
@@ -161,6 +168,7 @@ async fn watch_user(ceph: Rc<Ceph>, requests: Rc<Requests>, account: Account, ba
             }
             Err(fail) => Err(fail),
         };
+
         let has_capacity =
             |health: &Health| health.capacity().is_some_and(|capacity| capacity.total_bytes > 0);
         let is_known = health.as_ref().is_ok_and(|all| all.iter().all(has_capacity));
@@ -174,6 +182,7 @@ async fn watch_user(ceph: Rc<Ceph>, requests: Rc<Requests>, account: Account, ba
             }
             requests.event(CloudEvent::Backend(name.clone(), health));
         }
+
         sleep(if is_known { INTERVAL } else { RETRY }).await;
     }
 }
@@ -204,6 +213,7 @@ pub async fn watch(ceph: Rc<Ceph>, requests: Rc<Requests>) -> Infallible {
             }));
             settings = Some(new);
         }
+
         sleep(SETTINGS_POLL).await;
     }
 }
@@ -231,6 +241,7 @@ mod tests {
             capacity(&json!({"pools": [{"name": "p", "stats": stats}]}), "p")
                 .map(|c| (c.total_bytes, c.free_bytes))
         };
+
         assert_eq!(
             [capacity_with(0), capacity_with(40), capacity_with(10)],
             [Some((100, 70)), Some((40, 10)), Some((30, 0))]

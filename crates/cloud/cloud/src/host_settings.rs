@@ -19,6 +19,7 @@ pub fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {
         let mut values = sections.flat_map(|(_, values)| values).filter(|(_, value)| !value.is_empty());
         values.find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
     };
+
     let [mode, models, flags] = CPU_KEYS.map(get);
     let values = [mode, models.or(get(OLD_MODELS_KEY)), flags];
     let is_set = values.iter().any(Option::is_some);
@@ -65,12 +66,15 @@ fn print(report: &CpuReport) -> anyhow::Result<()> {
     for (cpu, hosts) in &report.in_use {
         say::line(&format!("guests start with {cpu} on: {}", hosts.join(" ")))?;
     }
+
     if !report.unreported.is_empty() {
         say::line(&format!("no processor is reported by: {}", report.unreported.join(" ")))?;
     }
+
     for proposal in &report.proposals {
         say::line(&format!("the best model is {} for: {}", proposal.choice, proposal.hosts.join(" ")))?;
     }
+
     Ok(report.warnings.iter().try_for_each(|warning| say::line(&format!("warning: {warning}")))?)
 }
 
@@ -113,10 +117,12 @@ impl Reserve {
         let HostsReport::Reserved { reserved, is_overcommitted } = report else {
             bail!("the member answers {report:?}");
         };
+
         say::line(&format!("{name} keeps {} MiB and {} processors", reserved.memory_mib, reserved.cpus))?;
         if is_overcommitted {
             say::line(&format!("warning: the servers of {name} take more than is left: move some away"))?;
         }
+
         Ok(())
     }
 }

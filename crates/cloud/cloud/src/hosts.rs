@@ -19,6 +19,7 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
             Some(_) => report.context("the drain was interrupted; run it again")?,
             None => report?,
         };
+
         for (id, server) in &report.servers {
             if last.as_ref().and_then(|last| last.servers.get(id)) != Some(server) {
                 let progress = match &server.1 {
@@ -30,10 +31,12 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
                 say::line(&format!("{id} ({}): {progress}", server.0.escape_debug()))?;
             }
         }
+
         let [leaving, _] = report.balancers;
         if leaving > 0 && last.is_none() {
             say::line(&format!("load balancers that move away: {leaving}"))?;
         }
+
         if leaving == 0
             && !report.servers.values().any(|(_, progress)| matches!(progress, DrainProgress::Pending(_)))
         {
@@ -42,13 +45,16 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
         last = Some(report);
         std::thread::sleep(POLL_INTERVAL);
     };
+
     if report.routers > 0 {
         say::line(&format!("routers that stay on {host} until it is down: {}", report.routers))?;
     }
+
     let stuck =
         report.servers.iter().filter(|(_, (_, progress))| matches!(progress, DrainProgress::Stuck(_)));
     let stuck: Vec<&str> = stuck.map(|(id, _)| id.as_str()).collect();
     ensure!(stuck.is_empty(), "{host} is disabled, but these servers could not move: {}", stuck.join(", "));
+
     let [_, staying] = report.balancers;
     ensure!(staying == 0, "{host} is disabled, but no other host can take {staying} of its load balancers");
     Ok(say::line(&format!("{host} is disabled, and has no servers"))?)

@@ -44,6 +44,7 @@ pub async fn pass(
         Some(why) => Err(Fault::new(415, format!("The image's file is refused: {why}"))),
         None => Ok(()),
     };
+
     let format = claim.format.parse::<Format>().map_err(|e| e.to_string());
     let mut inspector = format.map(|format| Inspector::new(Some(format)));
     while let Some(piece) = body.next().await? {
@@ -55,11 +56,13 @@ pub async fn pass(
             return Ok(None);
         }
     }
+
     let size =
         inspector.and_then(|inspector| Ok(inspector.finish().map_err(|e| e.to_string())?.virtual_size));
     enforce(size.as_ref().err())?;
     if size.as_ref().is_ok_and(|size| *size > DISK_MAX) {
         return Err(Fault::new(413, format!("The image's disk has more than {} TiB.", DISK_MAX >> 40)));
     }
+
     Ok(to.send(None).await.ok().map(|()| Finding(size)))
 }

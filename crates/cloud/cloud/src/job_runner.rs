@@ -66,6 +66,7 @@ impl JobRunner {
             downloads: Downloads::default(),
         })
     }
+
     /// Runs an upload. Orders for its image wait meanwhile: it could make the file behind its deletion.
     pub async fn upload<T>(&self, image: &str, work: impl Future<Output = T>) -> T {
         self.uploads.borrow_mut().push(image.to_owned());
@@ -74,9 +75,11 @@ impl JobRunner {
         if let Some(at) = uploads.iter().position(|i| i == image) {
             uploads.swap_remove(at);
         }
+
         self.sweeper.wake();
         done
     }
+
     fn waits_for_upload(&self, job: &JobSpec) -> bool {
         use image::ImageJob::{Delete, Download, Watch};
         let JobSpec::Image(Delete { image } | Watch { image, .. } | Download { image, .. }) = job else {
@@ -84,15 +87,18 @@ impl JobRunner {
         };
         self.uploads.borrow().contains(image)
     }
+
     /// An upload that waits for its turn at another member has no file yet, but is reported.
     fn is_reported(&self, job: &JobSpec) -> bool {
         let JobSpec::Image(image::ImageJob::Watch { ticket, .. }) = job else { return false };
         self.requests.raft_group.machine().view().is_uploading(System::now(), ticket)
     }
+
     async fn run(&self, leadership: Option<Leadership>, job: JobSpec, stop: Stop) -> JobOutcome {
         let Some(leadership) = leadership.filter(|_| !self.waits_for_upload(&job)) else {
             return JobOutcome::Later(RETRY);
         };
+
         match self.execute(&leadership, job.clone(), stop).await {
             Ok(_) if self.is_reported(&job) => JobOutcome::Later(WATCH),
             // After failures the pauses would grow, and this one is a guest's downtime.
@@ -102,10 +108,12 @@ impl JobRunner {
             outcome => outcome.unwrap_or_else(failed),
         }
     }
+
     /// Looks into the trash, if this member leads.
     pub fn sweep_soon(&self) {
         self.sweeper.wake();
     }
+
     /// Begins or ends one. One that shall end is never cut off: it leaves what it does in order, and then
     /// tells that it has ended.
     pub fn turn(self: &Rc<JobRunner>, turn: JobTransition) {
@@ -180,6 +188,7 @@ impl JobRunner {
             }
             O::Disk { image, disk, needs_checksums: true } => (image, vms.locate(disk)),
         };
+
         let new = || Rc::new(Semaphore::new(COPIES));
         let turns = self.copies.borrow_mut().entry(pool.account.cluster.clone()).or_insert_with(new).clone();
         let _turn = turns.acquire().await;
@@ -189,6 +198,7 @@ impl JobRunner {
         let load = leader.run([&pool], |[disks]| files::load_disk(disks, names, stop, to));
         let store =
             leader.run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
+
         // Both end, whatever becomes of one. The reason of the first is the better one.
         let (loaded, stored) = tokio::join!(load, store);
         loaded.and(stored).map(JobOutcome::Stored)
@@ -241,6 +251,7 @@ fn fence_user(storage: &Storage, cluster: &ClusterId, lifts: bool) -> Result<Acc
     let Some(fsid) = cluster else {
         return Ok(if lifts { &storage.images.pool } else { &storage.disks.pool }.account.clone());
     };
+
     let named = storage.clusters.get(fsid).and_then(|cluster| cluster.fence_user.clone());
     let any =
         || storage.pools().map(|pool| &pool.account).find(|account| account.cluster == *cluster).cloned();
@@ -268,6 +279,7 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
             leader
                 .run_as(&account, async move |local| hosts::raise(local, &user, addresses, is_probed).await)
                 .await?;
+
             let pools: BTreeSet<CephPool> = leader.ceph().storage(|s| {
                 let all = s.backends.values().map(|backend| &backend.pool).chain([&s.disks.pool]);
                 all.filter(|pool| pool.account.cluster == cluster).cloned().collect()
@@ -276,6 +288,7 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
             for fail in join_all(barriers).await.into_iter().filter_map(Result::err) {
                 tracing::warn!("a pool's OSDs have not confirmed the fence: {}", fail.why);
             }
+
             Ok(())
         }
         Lift(_, addresses) => {
@@ -286,6 +299,7 @@ async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
 
 async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> Result<(), Fail> {
     use volume::VolumeJob as O;
+
     match job {
         O::Create { volume: Location { pool, image }, size, content, key, layout, shared } => {
             let source = match &content {
@@ -293,6 +307,7 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
                 Content::Snapshot(at, _) | Content::Volume(at) if !at.pool.is_same(&pool) => at.pool.clone(),
                 _ => pool.clone(),
             };
+
             let create = async move |pools: [_; 2]| {
                 let bytes = image_bytes(size, key.is_some());
                 volumes::create(&pools, &image, bytes, &content, key.as_ref(), layout, &stop).await?;

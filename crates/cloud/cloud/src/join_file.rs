@@ -25,6 +25,7 @@ impl JoinFile {
         ensure!(bytes.len() as u64 <= Self::BYTES_MAX, "it has more than {} bytes", Self::BYTES_MAX);
         let join: JoinFile = folder::parse_json(str::from_utf8(&bytes)?)?;
         ensure!(join.member.own().is_some(), "it lacks the member's own addresses");
+
         let mut names = BTreeSet::new();
         for member in &join.member.members {
             ensure!(names.insert(&member.name), "it names the member {:?} twice", member.name);
@@ -39,10 +40,13 @@ impl JoinFile {
 pub fn fuzz(data: &[u8]) {
     let Ok(join) = JoinFile::read(data) else { return };
     assert!(join.member.own().is_some() && join.files.secret().is_ok());
+
     let names = BTreeSet::from_iter(join.member.members.iter().map(|m| &m.name));
     assert_eq!(names.len(), join.member.members.len(), "a member has two records");
+
     let written = serde_json::to_vec_pretty(&join).expect("a join file is JSON");
     assert!(JoinFile::read(&written[..]).is_ok_and(|again| again == join), "it changes when it is written");
+
     let whole = data.trim_ascii_end();
     assert!(JoinFile::read(&whole[..whole.len() - 1]).is_err(), "it is accepted without its end");
 }
@@ -58,6 +62,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         let files = json!({"secret": "A".repeat(43), "options": options});
         json!({"member": {"name": "b", "members": members}, "files": files})
     };
+
     vec![
         file(None).to_string().into(),
         format!("\u{feff}{:#}\r\n", file(Some("[token]\nexpiration = 60\n"))).into(),
@@ -73,6 +78,7 @@ mod tests {
         let is_read = |text: &str| JoinFile::read(text.as_bytes()).is_ok();
         let samples = Vec::from_iter(samples().into_iter().map(|bytes| String::from_utf8(bytes).unwrap()));
         assert!(samples.iter().all(|text| is_read(text)));
+
         let text = &samples[0];
         assert!((0..text.len()).all(|end| !is_read(&text[..end])));
         assert!(!is_read(&text.replacen("AA", "A", 1)) && !is_read(&text.replacen("\"b\"", "\"c\"", 1)));

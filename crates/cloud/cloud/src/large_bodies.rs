@@ -53,6 +53,7 @@ pub async fn read(shell: &Shell, request: &Request, mut body: Body) -> Result<By
             }
             bytes.extend_from_slice(&piece);
         }
+
         Ok(Bytes::from(bytes))
     };
     let collected = timeout(limits.body_time, collect).await;

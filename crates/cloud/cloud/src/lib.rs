@@ -97,6 +97,7 @@ fn split(args: Vec<String>) -> anyhow::Result<(CloudFlags, Vec<String>)> {
     let mut dir = None;
     let mut listen = None;
     let mut rest = Vec::new();
+
     let mut ceph_conf = None;
     let mut tls = false;
     let mut args = args.into_iter();
@@ -115,6 +116,7 @@ fn split(args: Vec<String>) -> anyhow::Result<(CloudFlags, Vec<String>)> {
             _ => rest.push(arg),
         }
     }
+
     let Some(dir) = dir else { bail!("--dir is missing\n{}", PROGRAM.usage) };
     let parse =
         |text: String| text.parse().with_context(|| format!("--listen {text}: not an address with a port"));
@@ -131,6 +133,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         println!("{}", PROGRAM.usage);
         return Ok(());
     }
+
     let (mut own, rest) = split(args)?;
     let inner = folder::member_folder(own.dir.clone());
     ensure!(
@@ -139,8 +142,10 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         own.dir.display(),
         inner.display()
     );
+
     std::fs::create_dir_all(&own.dir).with_context(|| own.dir.display().to_string())?;
     own.dir = own.dir.canonicalize()?;
+
     let file = |name: &str| own.dir.join(name).display().to_string();
     let member = folder::MemberFile::load(&own.dir)?;
     let flags = [
@@ -152,6 +157,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         format!("--pid-file={}", file("cloud.pid")),
         format!("--admin-socket={}", file(admin::SOCKET)),
     ];
+
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
     runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(own, member, daemon))

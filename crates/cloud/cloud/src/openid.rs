@@ -47,6 +47,7 @@ async fn request(
     let mut headers = vec![("accept", "application/json")];
     headers.extend(authorization.map(|value| ("authorization", value)));
     headers.extend((!form.is_empty()).then_some(("content-type", "application/x-www-form-urlencoded")));
+
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
     let method = if form.is_empty() { "GET" } else { "POST" };
     let path = &parsed[Position::BeforePath..Position::AfterQuery];
@@ -75,6 +76,7 @@ pub async fn query(provider: &Provider, question: Question) -> anyhow::Result<Op
     let url = format!("{}/.well-known/openid-configuration", provider.issuer.trim_end_matches('/'));
     let metadata = request(provider, &url, None, &[]).await?.with_context(|| format!("{url} is refused"))?;
     ensure!(metadata["issuer"] == provider.issuer, "it calls itself {}", metadata["issuer"]);
+
     let endpoint = |name: &str| metadata[name].as_str().with_context(|| format!("it has no {name}"));
     let escape = |text: &[u8]| form_urlencoded::byte_serialize(text).collect::<String>();
     let login = [provider.client_id.as_bytes(), provider.client_secret.as_bytes()].map(escape).join(":");
@@ -90,6 +92,7 @@ pub async fn query(provider: &Provider, question: Question) -> anyhow::Result<Op
                 ("code_verifier", verifier.as_str()),
                 ("redirect_uri", &redirect_uri),
             ];
+
             let Some(tokens) = request(provider, endpoint("token_endpoint")?, Some(&basic), &form).await?
             else {
                 return Ok(None);
@@ -109,9 +112,11 @@ pub async fn query(provider: &Provider, question: Question) -> anyhow::Result<Op
                 );
                 return Ok(None);
             }
+
             (token, access.as_str().to_owned())
         }
     };
+
     let user =
         request(provider, endpoint("userinfo_endpoint")?, Some(&format!("Bearer {access}")), &[]).await?;
     Ok(user.map(|user| json!({"token": token, "user": user})))

@@ -88,16 +88,19 @@ impl Ownership {
                 Err(Errno::ENOENT) => return Ok(None),
                 text => text.at(&what)?,
             };
+
             let found: Option<OwnerRecord> = text
                 .as_ref()
                 .map(|text| serde_json::from_slice(text))
                 .transpose()
                 .map_err(|e| Fail::later(format!("{what}, is damaged: {e}")))?;
+
             let mut record = OwnerRecord::claim(found.as_ref(), &own, &claimed_by).map_err(|superseded| {
                 self.superseded.send_replace(Some(superseded.clone()));
                 Fail::later(superseded.to_string())
             })?;
             change(&mut record);
+
             let is_takeover = found.as_ref().is_some_and(|found| found.owner.id != own.id);
             if found.as_ref() != Some(&record) {
                 let pool = images.name.clone();
@@ -112,9 +115,11 @@ impl Ownership {
                     Swap::NoSpace => return Ok(found),
                 }
             }
+
             if is_takeover {
                 tracing::warn!("this cloud has taken the storage over; the former members are shut out");
             }
+
             self.registered.borrow_mut().retain(|client| record.has_client(client));
             self.confirmed.replace(Some(record.owner.clone()));
             return Ok(Some(record));
@@ -135,9 +140,11 @@ impl Ownership {
         if self.registered.borrow().contains(&entry) {
             return Ok(client);
         }
+
         let turn = self.registration.lock().await;
         let Some(record) = self.update(|record| record.add_client(&entry)).await? else { return Ok(client) };
         drop(turn);
+
         let stale = record.stale_clients(&entry);
         let addresses: Vec<String> = stale.iter().map(|client| client.address.clone()).collect();
         client.connection.run(async move |local| Ok(blocklist(local, addresses).await)).await?.map_err(
@@ -146,12 +153,15 @@ impl Ownership {
                 Fail::later(format!("{account} cannot blocklist the cloud's former members ({e}); {why}"))
             },
         )?;
+
         if !stale.is_empty() {
             self.update(|record| record.forget(&stale)).await?;
         }
+
         if record.has_client(&entry) && !self.registered.borrow().contains(&entry) {
             self.registered.borrow_mut().push(entry);
         }
+
         Ok(client)
     }
 
@@ -205,6 +215,7 @@ impl Ownership {
         loop {
             let began = Instant::now();
             let mut why = "the Ceph cluster does not answer".to_owned();
+
             // A first failure proves no outage: a successor may just have blocklisted the client.
             let attempts = async {
                 let mut pause = Duration::from_millis(50);
@@ -218,9 +229,11 @@ impl Ownership {
             if began.elapsed() > TIMEOUT + PAUSED {
                 continue;
             }
+
             if is_down && !was_down {
                 tracing::warn!("cannot check whether this cloud still owns its storage: {why}");
             }
+
             was_down = is_down;
             let validity = if is_down { TIMEOUT + VALIDITY } else { VALIDITY };
             self.checked_until.send_replace(Instant::now() + validity);

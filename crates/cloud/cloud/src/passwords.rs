@@ -78,8 +78,10 @@ impl Workers {
             };
             std::thread::Builder::new().name(format!("password-{n}")).spawn(thread)?;
         }
+
         Ok(Workers { sender })
     }
+
     /// Some work. The machine bounds how much of it there is.
     pub fn submit(&self, number: u64, work: Work) {
         let _ = self.sender.send((number, work));
@@ -113,6 +115,7 @@ mod tests {
         for n in 0..4 {
             workers.submit(n, Work::Hash { password: Password::new("p"), rounds: 4, salt: [n as u8; 16] });
         }
+
         let mut numbers: Vec<u64> = (0..4).map(|_| rx.blocking_recv().unwrap().0).collect();
         numbers.sort_unstable();
         assert_eq!(numbers, [0, 1, 2, 3]);

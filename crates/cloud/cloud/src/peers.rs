@@ -48,6 +48,7 @@ impl Peers {
         let messenger = Messenger::new(MessengerConfig::new(EntityName::mon(0), 0), Rc::new(dispatcher));
         messenger.set_policy(EntityType::MON, Policy::stateless_registered_server());
         raft_group.set_messenger(messenger.clone());
+
         let members = file.members.clone();
         let peers =
             Peers { dir, raft_group, messenger, key, bound: Cell::new(None), known: RefCell::new(file) };
@@ -79,6 +80,7 @@ impl Peers {
         let file = MemberFile { name: before.name.clone(), members: members.to_vec() };
         let Some(own) = file.own() else { return Ok(()) };
         self.listen(own.peer)?;
+
         let names = before.members.iter().map(|m| m.name.clone());
         let gone: Vec<String> = names.filter(|name| members.iter().all(|m| m.name != *name)).collect();
         self.raft_group
@@ -87,6 +89,7 @@ impl Peers {
             file.save(&self.dir)?;
             self.known.replace(file);
         }
+
         Ok(())
     }
 }

@@ -58,6 +58,7 @@ impl RadosThread {
     pub async fn connect(&self, conf: Conf) -> Result<Connection, ConnectError> {
         let number = self.last.get() + 1;
         self.last.set(number);
+
         let connection = Connection { jobs: self.jobs.clone(), number };
         let (mut to, result) = oneshot::channel();
         let _ = self.jobs.send(Box::new(move || {

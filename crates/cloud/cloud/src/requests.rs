@@ -48,6 +48,7 @@ impl Requests {
         let (waiting, last, is_cut_off, woken) = Default::default();
         Requests { raft_group, waiting, last, is_cut_off, last_run: Cell::new(Instant::now()), woken }
     }
+
     /// Notes that this member runs.
     pub fn note_run(&self) {
         let now = Instant::now();
@@ -55,6 +56,7 @@ impl Requests {
             self.woken.set(Some(now));
         }
     }
+
     /// The client of a request that waited through a hang has turned to another member, so long ago that the
     /// answer may be forgotten. To run it could make its change twice.
     fn may_be_stale(&self) -> bool {
@@ -62,9 +64,11 @@ impl Requests {
         self.woken.get().is_some_and(|at| at.elapsed() < BACKLOG)
             && self.raft_group.machine().view().in_log.len() > 1
     }
+
     pub fn event(&self, event: CloudEvent) {
         self.raft_group.event(Event::Own(event));
     }
+
     /// Asks the machine.
     pub async fn request(&self, request: Request) -> Answer {
         let no_majority =
@@ -75,26 +79,31 @@ impl Requests {
         if self.may_be_stale() {
             return unavailable("This member of the cloud has hung. Ask again.");
         }
+
         let number = self.last.get() + 1;
         self.last.set(number);
         let (to, answer) = oneshot::channel();
         self.waiting.borrow_mut().insert(number, to);
+
         let _entry = Entry(self, number);
         self.event(CloudEvent::Request(number, request));
         answer.await.unwrap_or_else(|_| no_majority())
     }
+
     /// Asks the leader.
     pub async fn command(&self, command: &Command) -> Result<Response, Fault> {
         let mut random = [0; 32];
         System::random(&mut random);
         Response::of(&self.request(command.request(random)).await)
     }
+
     /// The machine has answered.
     pub fn answer(&self, number: u64, answer: Answer) {
         if let Some(to) = self.waiting.borrow_mut().remove(&number) {
             let _ = to.send(answer);
         }
     }
+
     /// A member that is cut off refuses all requests at once, so that clients and agents turn to another.
     pub fn set_cut_off(&self, is_cut_off: bool) {
         self.is_cut_off.set(is_cut_off);

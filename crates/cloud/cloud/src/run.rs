@@ -212,6 +212,7 @@ async fn drain(own: &Server, shared: Option<&Server>) {
             server.drain().await;
         }
     };
+
     if tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(own.drain(), shared) }).await.is_err() {
         tracing::warn!("requests that are still open after {DRAIN_TIMEOUT:?} are broken off");
     }

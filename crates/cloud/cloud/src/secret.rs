@@ -17,17 +17,20 @@ async fn store(shell: &Shell, peers: &Peers, stored: &mut Secrets) -> anyhow::Re
         let machine = shell.requests.raft_group.machine();
         (machine.local().secrets.clone(), machine.view().own.name.clone())
     };
+
     if secrets != *stored {
         write_secret(&shell.dir.join(SECRET), &secrets.text())?;
         peers.use_secrets(&secrets)?;
         tracing::info!("the new secret is stored, at the stage {:?}", secrets.stage);
         *stored = secrets;
     }
+
     let last = shell.membership.borrow().replacement.clone();
     if last.is_some_and(|last| last.secrets == *stored && !last.ready.contains(&name)) {
         let command = Command::ConfirmSecrets(name, stored.version());
         shell.requests.command(&command).await.map_err(|fault| anyhow!(fault.message))?;
     }
+
     Ok(())
 }
 

@@ -37,6 +37,7 @@ pub fn virtual_ip(own: SocketAddr, shared: SocketAddr) -> anyhow::Result<Option<
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     // `Server::serve` lengthens it.
     const BACKLOG: u32 = 1024;
+
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
     rustix::net::sockopt::set_ip_freebind(&socket, true)?;
@@ -82,13 +83,16 @@ impl Holder {
         if self.server.is_none() && !is_covered {
             self.server = Some(serve(listen(address)?)?);
         }
+
         if self.ip.is_none() {
             let ip = spawn_blocking(move || virtual_ip(own, address)).await??;
             self.ip = ip.map(|ip| HeldIp { ip: Arc::new(ip), since: Instant::now(), announced: None });
         }
+
         if let Some(ip) = self.ip.as_ref().map(|held| held.ip.clone()) {
             spawn_blocking(move || ip.renew()).await?.context("that needs CAP_NET_ADMIN")?;
         }
+
         if let Some(held) = &mut self.ip
             && (held.since.elapsed() < ANNOUNCE_OFTEN
                 || held.announced.is_none_or(|at| at.elapsed() > ANNOUNCE))
@@ -96,6 +100,7 @@ impl Holder {
             held.ip.announce()?;
             held.announced = Some(Instant::now());
         }
+
         Ok(())
     }
 }
@@ -125,8 +130,10 @@ pub async fn hold(
                 }
                 holder.failure = failure;
             }
+
             sleep(POLL).await;
         }
+
         drop(holder);
         sleep(POLL).await;
     }

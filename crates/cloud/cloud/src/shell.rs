@@ -73,16 +73,19 @@ impl Shell {
             led_last,
         }
     }
+
     /// The clusters below.
     pub fn ceph(&self) -> Rc<Ceph> {
         self.ownership.ceph.clone()
     }
+
     /// The listeners follow the committed settings of TLS.
     pub fn refresh_tls(&self) {
         if let Err(e) = self.certificates.refresh(&self.requests.raft_group.machine(), tls::now()) {
             tracing::error!("TLS: {e:#}");
         }
     }
+
     /// Time passes.
     pub fn tick(&self) {
         let mut random = [0; 32];
@@ -92,6 +95,7 @@ impl Shell {
         // Plots have their history before anybody looks.
         self.clusters.all();
     }
+
     /// Refuses requests while this member is cut off from the others. Never ends.
     pub async fn watch_leader(&self) {
         let mut leader = self.leader.subscribe();
@@ -113,9 +117,11 @@ impl Host<Cloud> for Shell {
     fn now(&self) -> Utime {
         System::now()
     }
+
     // (Clients come by HTTP; no session of the machine is one of theirs.)
     fn send(&self, _: SessionId, _: Message) {}
     fn close(&self, _: SessionId) {}
+
     fn carry_out(&self, effect: CloudEffect) {
         match effect {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
@@ -145,10 +151,12 @@ impl Host<Cloud> for Shell {
             CloudEffect::Membership(membership) => drop(self.membership.send_replace(membership)),
         }
     }
+
     fn quorum_changed(&self, info: &QuorumInfo) {
         if self.leader.send_replace(info.leader.clone()) != info.leader {
             tracing::info!("the leader is {}", info.leader.as_deref().unwrap_or("nobody"));
         }
+
         if info.leads {
             self.led_last.set(true);
             self.job_runner.sweep_soon();

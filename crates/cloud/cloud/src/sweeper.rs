@@ -29,6 +29,7 @@ impl Sweeper {
     /// Something may have come into the trash.
     pub fn wake(self: &Rc<Sweeper>) {
         let this = self.clone();
+
         // The machine may be at work now, and cannot be read.
         spawn_local(async move {
             let clusters: BTreeSet<ClusterId> =
@@ -52,6 +53,7 @@ impl Sweeper {
                 Ok(()) => litter.notified().await,
                 Err(_) => drop(timeout(RETRY, litter.notified()).await),
             }
+
             let is_in_cluster = |pool: &&CephPool| pool.account.cluster == cluster;
             let pools: Vec<CephPool> =
                 self.fencing.ceph.storage(|s| s.pools().filter(is_in_cluster).cloned().collect());
@@ -62,6 +64,7 @@ impl Sweeper {
                 before = Ok(());
                 continue;
             };
+
             let began = Instant::now();
             let mut swept = Ok(());
             for CephPool { account, name } in pools {
@@ -69,12 +72,14 @@ impl Sweeper {
                 swept =
                     swept.and(async { leadership.client(&account).await?.connection.run(sweep).await }.await);
             }
+
             if let Err(fail) = &swept
                 && swept != before
             {
                 tracing::warn!("the trash was not emptied: {}", fail.why);
             }
             before = swept;
+
             // A trash full of parents must not keep the cluster busy.
             sleep(began.elapsed().min(RETRY)).await;
         }

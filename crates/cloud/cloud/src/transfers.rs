@@ -59,12 +59,14 @@ impl Transfers {
     pub fn admit(&self, project: String) -> Result<Transfer, Fault> {
         let mut projects = self.projects.borrow_mut();
         projects.retain(|_, project| Rc::strong_count(project) > 1);
+
         let new = || Rc::new(Project { own: semaphore(1), running: semaphore(RUNNING_MAX) });
         let project = projects.entry(project).or_insert_with(new);
         if Rc::strong_count(project) > ADMITTED_MAX {
             let message = format!("This project has {ADMITTED_MAX} transfers of images that run or wait.");
             return Err(Fault::new(429, message).with("retry-after", "5"));
         }
+
         let all_own = self.own.clone();
         let shared = self.shared.clone();
         Ok(Transfer { project: project.clone(), all_own, shared, permits: Vec::new() })
@@ -107,9 +109,11 @@ mod tests {
                     transfer
                 }));
             }
+
             client.poll();
             client
         }
+
         /// The number of those that run.
         fn poll(&mut self) -> usize {
             self.waiting.retain_mut(|w| match w.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
@@ -129,11 +133,13 @@ mod tests {
         let mut stalled: Vec<_> = (1..PROJECTS_MAX).map(|n| Client::new(&all, &n.to_string(), 20)).collect();
         assert_eq!(stalled[0].poll(), RUNNING_MAX);
         assert_eq!(stalled.iter_mut().map(Client::poll).sum::<usize>(), stalled.len() + SHARED);
+
         let mut late = Client::new(&all, "late", 20);
         for _ in 0..20 {
             assert_eq!(late.poll(), 1);
             late.running.clear();
         }
+
         let _last = Client::new(&all, "last", 1);
         let mut beyond = Client::new(&all, "beyond", 1);
         assert_eq!(beyond.poll(), 0, "memory is bounded");
@@ -147,6 +153,7 @@ mod tests {
         let greedy = Client::new(&all, "greedy", ADMITTED_MAX);
         assert_eq!(all.admit("greedy".into()).err().map(|f| f.status), Some(429));
         assert_eq!(Client::new(&all, "other", 1).poll(), 1);
+
         drop(greedy);
         assert_eq!(Client::new(&all, "greedy", 20).poll(), RUNNING_MAX);
         assert_eq!(all.projects.borrow().len(), 1);

@@ -17,10 +17,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         from.read_exact_at(&mut bytes, need.offset).expect("the image can be read");
         bytes
     };
+
     let mut upload = Inspector::new(Some(format.parse()?));
     for offset in (0..length).step_by(1 << 20) {
         upload.feed(&read(Need { offset, length: 1 << 20 }))?;
     }
+
     let image = upload.finish()?;
     let write = |at, bytes: &[u8]| to.write_all_at(bytes, at).expect("the disk can be written");
     to.set_len(convert(image.format, length, |need| read(need).into(), write)?)?;

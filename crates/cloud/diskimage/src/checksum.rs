@@ -15,6 +15,7 @@ impl Checksum {
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
+
     /// The digest of all bytes.
     pub fn finish(self) -> [u8; 16] {
         self.0.finalize().into()

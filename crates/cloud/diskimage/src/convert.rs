@@ -24,6 +24,7 @@ pub fn convert(
             Step::Extent(extent) => extent,
             Step::End(size) => return Ok(size),
         };
+
         match extent.source {
             Source::Zeroes => {}
             Source::File(offset) => {

@@ -16,6 +16,7 @@ pub struct Extent {
     /// Where its bytes come from.
     pub source: Source,
 }
+
 impl Extent {
     /// Most bytes of an extent with data. None crosses a multiple of this, the size of RBD's objects.
     pub const DATA_MAX: u64 = 4 << 20;
@@ -76,9 +77,11 @@ impl Packed {
             }
             Codec::Zstd => unpack_zstd(packed, &mut out),
         };
+
         if length.is_none_or(|length| length < self.extent_length) {
             return Err(Refusal::Damaged);
         }
+
         out.truncate(self.extent_length);
         Ok(out)
     }
@@ -97,16 +100,20 @@ fn unpack_zstd(mut packed: &[u8], out: &mut [u8]) -> Option<usize> {
     let mut length = 0;
     while length < out.len() {
         let remaining = out.len() - length;
+
         // (A decoder that is used again takes memory for the window that the frame claims to have.)
         let mut frame = FrameDecoder::new();
         frame.reset(&mut packed).ok()?;
+
         // One byte more than there is room for: otherwise a last block without bytes would be left.
         let ended = frame.decode_blocks(&mut packed, BlockDecodingStrategy::UptoBytes(remaining + 1)).ok()?;
         if !ended || frame.can_collect() > remaining {
             return None;
         }
+
         length += frame.read(&mut out[length..]).ok()?;
     }
+
     Some(length)
 }
 
@@ -133,6 +140,7 @@ mod tests {
         let all = cluster();
         let raw = compress_to_vec(&all, 6);
         let zlib = compress_to_vec_zlib(&all, 6);
+
         let frames =
             [zstd(&all[..9000], CompressionLevel::Fastest), zstd(&all[9000..], CompressionLevel::Fastest)];
         let behind = |bytes: &[u8]| [bytes, &[0x5a; 300]].concat();

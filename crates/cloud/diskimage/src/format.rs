@@ -37,6 +37,7 @@ pub enum Format {
     /// A compressed CD of Knoppix.
     Cloop,
 }
+
 use Format::{Bochs, Cloop, Gpt, Iso, Luks, Parallels, Qcow2, Qed, Raw, Vdi, Vhd, Vhdx, Vmdk};
 
 const ALL: &[Format] = &[Raw, Gpt, Iso, Luks, Qcow2, Vmdk, Vhd, Vhdx, Vdi, Qed, Parallels, Bochs, Cloop];
@@ -90,6 +91,7 @@ impl Format {
         if is_vmdk_text(head) {
             found.push(Vmdk);
         }
+
         match found[..] {
             [] => Ok(Raw),
             [one] => Ok(one),
@@ -131,6 +133,7 @@ pub struct NoSuchFormat;
 
 impl FromStr for Format {
     type Err = NoSuchFormat;
+
     fn from_str(name: &str) -> Result<Format, NoSuchFormat> {
         ALL.iter().copied().find(|f| f.name() == name).ok_or(NoSuchFormat)
     }

@@ -32,6 +32,7 @@ impl Sparse {
                 sectors.insert(number, sector);
             }
         }
+
         Sparse { format, length: file.len() as u64, sectors }
     }
 
@@ -54,6 +55,7 @@ impl Sparse {
                     .copy_from_slice(&sector[(from - at) as usize..(to - at) as usize]);
             }
         }
+
         out.into()
     }
 
@@ -65,6 +67,7 @@ impl Sparse {
             out.extend_from_slice(&(*number as u32).to_le_bytes());
             out.extend_from_slice(sector);
         }
+
         out
     }
 
@@ -81,6 +84,7 @@ impl Sparse {
                 sectors.insert(u32::from_le_bytes(*number).into(), sector);
             }
         }
+
         Sparse { format: FORMATS[usize::from(byte(0)) % FORMATS.len()], length, sectors }
     }
 }
@@ -99,6 +103,7 @@ pub fn fuzz_image(data: &[u8]) -> Vec<u64> {
         Ok(kinds) => *kinds,
         Err(refused) => reason(refused),
     }];
+
     if file.length <= UPLOAD_MAX {
         let step = data.len() % 3000 + 1;
         let mut upload = Inspector::new(Some(file.format));
@@ -112,6 +117,7 @@ pub fn fuzz_image(data: &[u8]) -> Vec<u64> {
             Err(refused) => coverage.push(reason(&refused)),
         }
     }
+
     coverage
 }
 
@@ -143,6 +149,7 @@ fn read(file: &Sparse, reader: &mut Reader) -> Result<u64, Refused> {
             }
         };
         assert!(extent.at == at && extent.length > 0, "{extent:?} does not follow {at}");
+
         at += extent.length;
         count += 1;
         kinds |= match extent.source {
@@ -162,5 +169,6 @@ fn read(file: &Sparse, reader: &mut Reader) -> Result<u64, Refused> {
             }
         };
     }
+
     Ok(kinds | u64::from(count.ilog2()) << 8)
 }

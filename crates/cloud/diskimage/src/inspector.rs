@@ -59,9 +59,11 @@ impl Inspector {
             self.kept.extend_from_slice(keep);
             self.bytes_seen += before + keep.len() as u64;
             bytes = rest;
+
             if self.kept.len() < need.length {
                 break;
             }
+
             self.put_kept();
             match self.judge() {
                 Ok(_) | Err(Stop::Length) => {}
@@ -70,6 +72,7 @@ impl Inspector {
                 Err(Stop::Refused(refused)) => self.refused = Some(refused),
             }
         }
+
         self.bytes_seen += bytes.len() as u64;
         self.refused.clone().map_or(Ok(()), Err)
     }
@@ -79,6 +82,7 @@ impl Inspector {
         if let Some(refused) = self.refused {
             return Err(refused);
         }
+
         self.put_kept();
         self.file.put(self.bytes_seen - self.tail.len() as u64, std::mem::take(&mut self.tail).into());
         self.file.length = Some(self.bytes_seen);
@@ -100,6 +104,7 @@ impl Inspector {
         if !format.can_look_like(found) {
             return Err(Refusal::Mismatch { declared: format, found }.into());
         }
+
         let virtual_size = formats::open(format, &mut self.file)?.size();
         Ok(Image { format, virtual_size })
     }

@@ -26,6 +26,7 @@ pub(crate) enum Stop {
     /// The file is refused.
     Refused(Refused),
 }
+
 impl From<Refusal> for Stop {
     fn from(reason: Refusal) -> Stop {
         Stop::Refused(reason.into())
@@ -80,6 +81,7 @@ impl Pieces {
         let has = |(from, bytes): &(u64, Bytes)| *from <= offset && end <= from + bytes.len() as u64;
         let position = self.held.iter().position(has).ok_or(Stop::Need(Need { offset, length }))?;
         self.held[..=position].rotate_right(1);
+
         let (from, bytes) = &self.held[0];
         let skip = (offset - from) as usize;
         Ok(&bytes[skip..skip + length])
@@ -114,6 +116,7 @@ mod tests {
             file.put(i * 100, Bytes::from(vec![i as u8; 100]));
             assert_eq!(file.field::<4>(0).unwrap(), [0; 4]);
         }
+
         assert_eq!(file.get(2900, 100).unwrap(), [29; 100]);
         assert!(matches!(file.get(100, 100), Err(Stop::Need(Need { offset: 100, length: 100 }))));
         assert!(matches!(file.get(9_999, 2), Err(Stop::Refused(_))));

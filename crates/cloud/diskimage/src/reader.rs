@@ -73,10 +73,12 @@ impl Reader {
                 Err(Stop::Length) => return Err(Refusal::CutOff.into()),
                 Err(Stop::Refused(refused)) => return Err(refused),
             };
+
             // Whatever is known can be read while a table is on its way.
             if let Some(last) = self.last.take() {
                 return Ok(Step::Extent(last));
             }
+
             return Ok(stop.map_or(Step::End(self.at), |need| Step::Need(self.whole_pieces(need))));
         }
     }
@@ -99,6 +101,7 @@ impl Reader {
         if left == 0 {
             return Ok(None);
         }
+
         let Run { mut length, mut source, mut uses } = layout.run(self.at, &mut self.file)?;
         length = length.min(left);
         let file_length = self.file.length()?;
@@ -114,10 +117,12 @@ impl Reader {
                 packed.length = packed.length.min(behind.ok_or(Refusal::CutOff)? as usize);
             }
         }
+
         self.used += uses;
         if self.used > file_length {
             return Err(Refusal::UsedTwice.into());
         }
+
         let extent = Extent { at: self.at, length, source };
         self.at += length;
         Ok(Some(extent))
@@ -138,6 +143,7 @@ impl Reader {
                 return None;
             }
         }
+
         self.last.replace(next)
     }
 }

@@ -97,8 +97,10 @@ mod tests {
             Refused::from(mismatch).to_string(),
             "Image disk_format qcow2 does not match stream data raw"
         );
+
         let both = Refusal::Polyglot(vec![Format::Qcow2, Format::Gpt]);
         assert_eq!(Refused::from(both).to_string(), "Multiple formats detected: qcow2,gpt");
+
         let two = Refused(vec![Refusal::BackingFile, Refusal::Encrypted]);
         assert_eq!(
             two.to_string(),

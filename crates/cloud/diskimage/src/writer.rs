@@ -51,6 +51,7 @@ impl Writer {
         let clusters = |r: Range<u64>| r.start / CLUSTER..r.end.min(size).div_ceil(CLUSTER);
         let mut ranges: Vec<Range<u64>> = data.into_iter().map(clusters).filter(|r| !r.is_empty()).collect();
         ranges.sort_unstable_by_key(|r| r.start);
+
         let mut runs: Vec<(Range<u64>, u64)> = Vec::new();
         let mut count = 0;
         for range in ranges {
@@ -59,6 +60,7 @@ impl Writer {
             if fresh.is_empty() {
                 continue;
             }
+
             let from = count;
             let length = fresh.end - fresh.start;
             match runs.last_mut() {
@@ -67,10 +69,12 @@ impl Writer {
             }
             count += length;
         }
+
         let mut spans: Vec<u64> =
             runs.iter().flat_map(|(run, _)| run.start / ENTRIES..=(run.end - 1) / ENTRIES).collect();
         spans.dedup();
         let tables = size.div_ceil(CLUSTER * ENTRIES).div_ceil(ENTRIES) + spans.len() as u64;
+
         // The counts are counted, too: more of them may need one more block.
         let mut blocks = 1;
         let mut list = 1;
@@ -78,6 +82,7 @@ impl Writer {
             blocks += 1;
             list = blocks.div_ceil(ENTRIES);
         }
+
         let first = 1 + list + blocks;
         let data = first + tables;
         let second = data - spans.len() as u64;
@@ -99,6 +104,7 @@ impl Writer {
             let counts = (from..from + COUNTS).flat_map(|n| u16::from(n < self.end).to_be_bytes());
             return counts.collect();
         }
+
         let mut entries = vec![0; ENTRIES as usize];
         if number < self.blocks {
             let from = self.blocks + (number - 1) * ENTRIES;
@@ -122,6 +128,7 @@ impl Writer {
                 }
             }
         }
+
         entries.iter().flat_map(|entry| entry.to_be_bytes()).collect()
     }
 
@@ -148,6 +155,7 @@ impl Writer {
             number(104),
         ]
         .concat();
+
         header.resize(CLUSTER as usize, 0);
         header
     }
@@ -162,6 +170,7 @@ impl Iterator for Writer {
         if number < self.data {
             return Some(Part::Bytes(self.table(number)));
         }
+
         let run = (number - self.data) as usize;
         let end = self.runs.last().map_or(0, |(run, _)| run.end * CLUSTER);
         match self.runs.get(run) {
@@ -194,6 +203,7 @@ mod tests {
             assert_eq!(full(size).length(), length(full(size)), "{size}");
             assert_eq!(Writer::new(size, []).length(), length(Writer::new(size, [])), "{size}");
         }
+
         // 2 GiB less a little: here the blocks of counts need one more block.
         for clusters in 32_740..32_780 {
             let writer = full(clusters * CLUSTER);

@@ -81,6 +81,7 @@ impl Counters {
             readable: false,
         }
     }
+
     /// The committed counters.
     pub fn iter(&self) -> impl Iterator<Item = (&str, u64)> {
         self.table.iter().map(|(name, n)| (name.as_str(), *n))
@@ -92,6 +93,7 @@ impl Counters {
 
     fn request(&mut self, id: SessionId, msg: Message, out: &mut Out) {
         let Some(caller) = self.sessions.get(&id).map(|s| s.caller) else { return };
+
         // A change waits until the one before it is committed: then it is counted from what that one made.
         if !self.can_serve() || (msg.header.kind == Add::KIND && self.proposals.is_in_flight()) {
             if self.deferred.push(Request(id, msg)).is_err() {
@@ -103,6 +105,7 @@ impl Counters {
             let sum = Sum(Some(self.table.get(&read.counter).copied().unwrap_or(0)));
             return out.push(Effect::Send(id, message(&sum).with_tid(msg.header.tid)));
         }
+
         // (Whoever sends what does not decode is cut off.)
         let Ok(add) = msg.decode::<Add>() else { return out.push(Effect::Close(id)) };
         if !self.quorum.leads {
@@ -111,6 +114,7 @@ impl Counters {
             }
             return out.push(Effect::Forward(id, caller, msg));
         }
+
         let request_id = RequestId { client: caller.0, kind: Add::KIND, tid: msg.header.tid };
         if let Some(answer) = self.answers.answer(&request_id) {
             return out.push(Effect::Send(id, answer.message(request_id.tid)));
@@ -119,11 +123,13 @@ impl Counters {
             w.session = id;
             return;
         }
+
         let mut next = PendingTable::new(&self.table, &mut self.pending);
         let sum = next.get(&add.counter).copied().unwrap_or(0).checked_add(add.by);
         if let Some(n) = sum {
             next.set(add.counter, n);
         }
+
         let answer = message(&Sum(sum)).with_tid(request_id.tid);
         self.proposals.wait(Waiting { session: id, request_id, answer });
     }
@@ -140,6 +146,7 @@ impl Counters {
         if self.proposals.is_in_flight() || self.proposals.waiting_for_next().is_empty() {
             return;
         }
+
         let mut batch = Batch::default();
         PendingTable::new(&self.table, &mut self.pending).encode_pending(&mut batch);
         let answered = self.proposals.waiting_for_next().iter();
@@ -177,6 +184,7 @@ impl Counters {
         if before.leads && !self.quorum.leads {
             self.give_up(out);
         }
+
         if before.leader != self.quorum.leader {
             self.leader_lost(out);
         }
@@ -227,6 +235,7 @@ impl Machine for Counters {
             Event::Announced { .. } | Event::Members(_) | Event::MemberRefused { .. } => {}
             Event::Own(nothing) => match nothing {},
         }
+
         self.flush(&mut out);
         out
     }

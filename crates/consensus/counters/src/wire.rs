@@ -52,6 +52,7 @@ impl Encode for Add {
         });
     }
 }
+
 impl Decode for Add {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("add", 1)?;
@@ -64,6 +65,7 @@ impl Encode for Read {
         e.versioned(1, 1, |e| e.put(&self.counter));
     }
 }
+
 impl Decode for Read {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("read", 1)?;
@@ -76,6 +78,7 @@ impl Encode for Sum {
         e.versioned(1, 1, |e| e.put(&self.0));
     }
 }
+
 impl Decode for Sum {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("sum", 1)?;
@@ -88,6 +91,7 @@ impl Encode for Caller {
         e.u64(self.0);
     }
 }
+
 impl Decode for Caller {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Caller(d.u64()?))

@@ -25,11 +25,13 @@ fn leader() -> Member<Counters> {
         may_found: true,
         quorum: Config::new(1, 1),
     };
+
     let names = BTreeSet::from(["a".to_owned()]);
     let loaded = Loaded { meta: joiner_meta(US), entries: vec![], applied: 0 };
     let machine = Counters::load(BTreeMap::new(), names.clone());
     let mut m = Member::new(cfg, machine, &loaded, now(0)).unwrap();
     m.expect(names);
+
     let mut inputs = vec![Input::Start];
     for ms in (0..20_000).step_by(100) {
         inputs.push(Input::Tick);
@@ -43,6 +45,7 @@ fn leader() -> Member<Counters> {
             }
         }
     }
+
     assert!(m.info().leads, "one that is alone leads after a while");
     m
 }
@@ -61,10 +64,12 @@ fn who_has_not_said_who_it_is_is_not_heard() {
     let add = message(&Add { counter: "x".into(), by: 1 }).with_tid(1);
     let forward = message(&Forward { token: 1, client: Caller(7), msg: add });
     assert!(hangs_up(&m.handle(now(20_000), Input::Heard(1, forward.clone())), 1));
+
     // Nor one of another ensemble, or with our own identity.
     let stranger = Hello { fsid: Fsid::from_random([7; 16]), name: "b".into(), node: 6, ..Hello::default() };
     assert!(hangs_up(&m.handle(now(20_000), Input::Heard(2, message(&stranger))), 2));
     assert!(hangs_up(&m.handle(now(20_000), Input::Heard(3, hello(US.0))), 3));
+
     let proposes = |m: &mut Member<Counters>, session| {
         let outputs = m.handle(now(20_000), Input::Heard(session, forward.clone()));
         outputs.iter().any(|o| matches!(o, Output::Write(_)))
@@ -91,11 +96,13 @@ fn damaged_messages_end_a_session_at_most() {
         message(&Standing { out: true }),
         read,
     ];
+
     let mut m = leader();
     let mut ended = 0;
     let mut session = 10;
     for turn in 0..20_000_usize {
         let mut msg = whole[turn % whole.len()].clone();
+
         // One byte is another one, or the end is missing.
         let position = turn.wrapping_mul(0x9e37_79b9) >> 3;
         for part in [&mut msg.front, &mut msg.data] {
@@ -107,11 +114,13 @@ fn damaged_messages_end_a_session_at_most() {
             }
             *part = bytes.into();
         }
+
         m.handle(now(20_000), Input::Heard(session, hello(6)));
         if hangs_up(&m.handle(now(20_000), Input::Heard(session, msg)), session) {
             (ended, session) = (ended + 1, session + 1);
         }
     }
+
     assert!(ended > 1000, "{ended}");
     assert_eq!(m.machine().iter().count(), 0, "nothing was added");
     assert!(m.info().leads);

@@ -31,6 +31,7 @@ fn run(seed: u64, forgets_answers: bool, verbose: bool) -> Result<Done, String> 
     let members = [1, 3, 3, 3, 5][seed as usize % 5];
     let mut w = World::new(seed, members, 4);
     (w.forgets_answers, w.verbose) = (forgets_answers, verbose);
+
     let end = w.rng.range(15 * SEC, 25 * SEC);
     w.run(end);
     w.heal();
@@ -57,8 +58,10 @@ fn every_addition_is_made_once() {
             Err(e) => broken.push(format!("COUNTERS_SEED={seed}: {e}")),
         }
     }
+
     println!("{seeds} seeds: {total:?}");
     assert!(broken.is_empty(), "{} of {seeds} seeds are broken:\n{}", broken.len(), broken.join("\n"));
+
     // The run must have exercised what it is about.
     assert!(total.answers > 300 * seeds && total.repeated > 5 * seeds && total.restored > seeds, "{total:?}");
 }

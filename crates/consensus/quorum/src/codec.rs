@@ -96,8 +96,10 @@ impl Encode for Echo {
         e.u64(self.stamp);
     }
 }
+
 impl Decode for Echo {
     const MIN_SIZE: usize = 16;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Echo { nonce: d.u64()?, stamp: d.u64()? })
     }
@@ -112,6 +114,7 @@ impl Encode for Envelope {
             e.u64(self.nonce);
             e.u64(self.stamp);
             e.u64(self.lease_us);
+
             e.bool(self.leads);
             e.put(&self.echo);
             e.u64(self.visible);
@@ -119,6 +122,7 @@ impl Encode for Envelope {
             for id in &self.quorum {
                 e.u64(*id);
             }
+
             e.bool(self.raft.is_some());
             if let Some(m) = &self.raft {
                 put_message(e, m);
@@ -126,6 +130,7 @@ impl Encode for Envelope {
         });
     }
 }
+
 impl Decode for Envelope {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("quorum envelope", 1)?;
@@ -135,6 +140,7 @@ impl Decode for Envelope {
         let nonce = d.u64()?;
         let stamp = d.u64()?;
         let lease_us = d.u64()?;
+
         let leads = d.bool()?;
         let echo = d.get()?;
         let visible = number(&mut d, "visible index")?;
@@ -142,10 +148,12 @@ impl Decode for Envelope {
         if n > MEMBERS_MAX {
             return Err(DencError::Invalid { what: "quorum size", value: n as u64 });
         }
+
         let mut quorum = Vec::with_capacity(n);
         for _ in 0..n {
             quorum.push(node_id(&mut d)?);
         }
+
         let raft = match d.bool()? {
             true => Some(get_message(&mut d, from, to)?),
             false => None,
@@ -184,6 +192,7 @@ fn put_message(e: &mut Encoder, m: &eraftpb::Message) {
         e.u64(m.log_term);
         e.u64(m.index);
         e.u64(m.commit);
+
         e.u64(m.commit_term);
         e.bool(m.reject);
         e.u64(m.reject_hint);
@@ -191,6 +200,7 @@ fn put_message(e: &mut Encoder, m: &eraftpb::Message) {
         for entry in m.get_entries() {
             put_entry(e, entry);
         }
+
         let snapshot = m.has_snapshot().then(|| m.get_snapshot());
         e.bool(snapshot.is_some());
         if let Some(s) = snapshot {
@@ -210,10 +220,12 @@ fn get_message(d: &mut Decoder<'_>, from: NodeId, to: NodeId) -> Result<eraftpb:
     let Some((_, kind)) = KINDS.iter().find(|(k, _)| *k == kind) else {
         return Err(DencError::Invalid { what: "raft message kind", value: u64::from(kind) });
     };
+
     let mut m = eraftpb::Message::default();
     m.set_msg_type(*kind);
     m.from = from.0;
     m.to = to.0;
+
     m.term = number(&mut d, "term")?;
     m.log_term = number(&mut d, "log term")?;
     m.index = number(&mut d, "index")?;
@@ -221,31 +233,38 @@ fn get_message(d: &mut Decoder<'_>, from: NodeId, to: NodeId) -> Result<eraftpb:
     m.commit_term = number(&mut d, "commit term")?;
     m.reject = d.bool()?;
     m.reject_hint = number(&mut d, "reject hint")?;
+
     let n = d.count("entries", ENTRY_MIN)?;
     if n > ENTRIES_MAX {
         return Err(DencError::Invalid { what: "entries in one message", value: n as u64 });
     }
+
     let mut entries = Vec::with_capacity(n);
     for _ in 0..n {
         entries.push(get_entry(&mut d)?);
     }
+
     m.set_entries(entries.into());
     if d.bool()? {
         let mut s = eraftpb::Snapshot::default();
         let meta = s.mut_metadata();
         meta.index = number(&mut d, "snapshot index")?;
         meta.term = number(&mut d, "snapshot term")?;
+
         let voters = get_ids(&mut d)?;
         let learners = get_ids(&mut d)?;
         check_members(&voters, &learners)?;
         meta.mut_conf_state().voters = voters;
         meta.mut_conf_state().learners = learners;
         s.data = d.blob()?;
+
         if s.data.len() > SNAPSHOT_BYTES_MAX {
             return Err(DencError::Invalid { what: "snapshot bytes", value: s.data.len() as u64 });
         }
+
         m.set_snapshot(s);
     }
+
     Ok(m)
 }
 
@@ -282,6 +301,7 @@ pub(crate) fn get_entry(d: &mut Decoder<'_>) -> Result<eraftpb::Entry, DencError
     if payload.len() > ENTRY_BYTES_MAX {
         return Err(DencError::Invalid { what: "entry bytes", value: payload.len() as u64 });
     }
+
     match kind {
         0 => entry.data = payload,
         1 => {
@@ -291,6 +311,7 @@ pub(crate) fn get_entry(d: &mut Decoder<'_>) -> Result<eraftpb::Entry, DencError
         }
         _ => return Err(DencError::Invalid { what: "entry kind", value: u64::from(kind) }),
     }
+
     Ok(entry)
 }
 
@@ -339,6 +360,7 @@ impl Encode for Change {
         });
     }
 }
+
 impl Decode for Change {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("membership change", 1)?;
@@ -365,10 +387,12 @@ fn get_ids(d: &mut Decoder<'_>) -> Result<Vec<u64>, DencError> {
     if n > MEMBERS_MAX {
         return Err(DencError::Invalid { what: "number of members", value: n as u64 });
     }
+
     let mut ids = Vec::with_capacity(n);
     for _ in 0..n {
         ids.push(node_id(d)?);
     }
+
     Ok(ids)
 }
 
@@ -405,16 +429,19 @@ impl Encode for Conf {
         });
     }
 }
+
 impl Decode for Conf {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("quorum members", 1)?;
         let index = number(&mut d, "members index")?;
         let voters = get_ids(&mut d)?;
         let learners = get_ids(&mut d)?;
+
         // A member that was never let in has none.
         if !(voters.is_empty() && learners.is_empty()) {
             check_members(&voters, &learners)?;
         }
+
         Ok(Conf { index, voters, learners, names: get_names(&mut d)? })
     }
 }
@@ -432,10 +459,12 @@ pub(crate) fn get_names(d: &mut Decoder<'_>) -> Result<BTreeMap<u64, String>, De
     if n > MEMBERS_MAX {
         return Err(DencError::Invalid { what: "number of names", value: n as u64 });
     }
+
     let mut names = BTreeMap::new();
     for _ in 0..n {
         names.insert(node_id(d)?, name(d)?);
     }
+
     Ok(names)
 }
 
@@ -453,6 +482,7 @@ impl Encode for SnapshotBody {
         });
     }
 }
+
 impl Decode for SnapshotBody {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("quorum snapshot", 2)?;
@@ -499,6 +529,7 @@ mod tests {
         } else {
             e.data = Bytes::from_static(b"batch");
         }
+
         e
     }
 
@@ -510,6 +541,7 @@ mod tests {
         if kind == MessageType::MsgAppend {
             m.set_entries(vec![entry(8, false), entry(9, true)].into());
         }
+
         if kind == MessageType::MsgSnapshot {
             let mut s = eraftpb::Snapshot::default();
             s.mut_metadata().index = 7;
@@ -519,6 +551,7 @@ mod tests {
             s.data = Bytes::from_static(b"state");
             m.set_snapshot(s);
         }
+
         Envelope {
             from: NodeId(1),
             to: NodeId(2),
@@ -544,6 +577,7 @@ mod tests {
                 assert!(decode_envelope(&bytes.slice(..n)).is_err(), "{kind:?} cut at {n}");
             }
         }
+
         let quiet =
             Envelope { raft: None, echo: None, quorum: vec![], ..envelope(MessageType::MsgHeartbeat) };
         assert_eq!(decode_envelope(&to_bytes(&quiet)).unwrap(), quiet);
@@ -576,6 +610,7 @@ mod tests {
                 assert!(denc::from_bytes_exact::<Change>(&b.slice(..n)).is_err());
             }
         }
+
         let conf = Conf {
             index: 4,
             voters: vec![1, 2],
@@ -583,8 +618,10 @@ mod tests {
             names: [(1, "a".to_owned()), (2, "b".to_owned()), (3, "c".to_owned())].into(),
         };
         assert_eq!(denc::from_bytes_exact::<Conf>(&to_bytes(&conf)).unwrap(), conf);
+
         let twice = Conf { learners: vec![2], ..conf.clone() };
         assert!(denc::from_bytes_exact::<Conf>(&to_bytes(&twice)).is_err());
+
         let nobody = Conf { voters: vec![], ..conf };
         assert!(denc::from_bytes_exact::<Conf>(&to_bytes(&nobody)).is_err());
     }
@@ -595,6 +632,7 @@ mod tests {
         e.data = Bytes::from_static(b"protobuf");
         let mut enc = Encoder::new(Features::ALL);
         put_entry(&mut enc, &e);
+
         let bytes = enc.finish();
         let back = get_entry(&mut Decoder::new(&bytes)).unwrap();
         assert!(back.data.is_empty());

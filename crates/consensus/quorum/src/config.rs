@@ -19,6 +19,7 @@ impl Moment {
     pub fn plus(self, d: Duration) -> Moment {
         Moment(self.0.saturating_add(u64::try_from(d.as_micros()).unwrap_or(u64::MAX)))
     }
+
     /// Time since `earlier`; zero when that is later.
     pub fn since(self, earlier: Moment) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
@@ -40,6 +41,7 @@ impl fmt::Debug for NodeId {
         write!(f, "n{:x}", self.0)
     }
 }
+
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:x}", self.0)
@@ -95,19 +97,23 @@ impl Timing {
     pub fn with_election(election: Duration) -> Timing {
         Timing { election, heartbeat: election / 5, lease: election * 4 / 5, ..Timing::default() }
     }
+
     /// How long a member that heard the leader refuses to help another into office.
     pub(crate) fn promise(&self) -> Duration {
         self.election
     }
+
     /// How long a lease's giver assumes that it lasts: longer than its holder does, for clocks that run at
     /// other speeds.
     pub(crate) fn lease_margin(&self) -> Duration {
         self.lease + self.lease / 16
     }
+
     /// The lease as it is compared with a peer's.
     pub(crate) fn lease_us(&self) -> u64 {
         u64::try_from(self.lease.as_micros()).unwrap_or(u64::MAX)
     }
+
     /// Are the relations kept that leases rest on?
     pub fn check(&self) -> Result<(), TimingError> {
         if self.heartbeat.is_zero() || self.lease.is_zero() || self.snapshot_retry.is_zero() {
@@ -119,6 +125,7 @@ impl Timing {
         if self.lease * 10 > self.election * 9 {
             return Err(TimingError::LeaseTooLong);
         }
+
         Ok(())
     }
 }
@@ -214,6 +221,7 @@ macro_rules! planted {
         hit
     }};
 }
+
 pub(crate) use planted;
 
 #[cfg(test)]

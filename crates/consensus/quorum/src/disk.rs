@@ -87,6 +87,7 @@ impl Encode for Meta {
         });
     }
 }
+
 impl Decode for Meta {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("quorum meta", 1)?;
@@ -94,6 +95,7 @@ impl Decode for Meta {
         if m.id == 0 {
             return Err(DencError::Invalid { what: "member id", value: 0 });
         }
+
         m.hard_state.term = d.u64()?;
         m.hard_state.vote = d.u64()?;
         m.hard_state.commit = d.u64()?;
@@ -112,6 +114,7 @@ pub fn bootstrap_meta(own: NodeId, members: &[(NodeId, String)]) -> Bytes {
     assert!(!members.is_empty() && members.len() <= crate::codec::MEMBERS_MAX, "a seed has members");
     let mut voters: Vec<u64> = members.iter().map(|(id, _)| id.0).collect();
     voters.sort_unstable();
+
     let names = members.iter().map(|(id, name)| (id.0, name.clone())).collect();
     let mut meta = Meta {
         id: own.0,
@@ -119,6 +122,7 @@ pub fn bootstrap_meta(own: NodeId, members: &[(NodeId, String)]) -> Bytes {
         conf: Conf { index: 1, voters, learners: vec![], names },
         ..Meta::default()
     };
+
     meta.hard_state.term = 1;
     meta.hard_state.commit = 1;
     denc::to_bytes(&meta, Features::ALL)
@@ -144,24 +148,30 @@ pub(crate) fn open(loaded: &Loaded) -> Result<(u64, MemLog, bool), LoadError> {
         let mut d = Decoder::new(b);
         let e = get_entry(&mut d)?;
         d.expect_end("log entry")?;
+
         if e.index != index + 1 {
             return Err(LoadError::Gap { expected: index + 1, found: e.index });
         }
         if e.term < term {
             return Err(LoadError::Terms { index: e.index });
         }
+
         (index, term) = (e.index, e.term);
         entries.push(e);
     }
+
     if loaded.applied < meta.start.index || loaded.applied > index {
         return Err(LoadError::Applied { applied: loaded.applied, first: meta.start.index + 1, last: index });
     }
+
     let mut hs = meta.hard_state;
     hs.commit = hs.commit.max(loaded.applied).min(index);
+
     // (The term of our entries is never above the stored term: both are written together.)
     if hs.term < term {
         return Err(LoadError::Terms { index });
     }
+
     let took_part = hs.term > 1;
     Ok((meta.id, MemLog::new(hs, meta.conf, meta.start, entries), took_part))
 }
@@ -178,6 +188,7 @@ mod tests {
         put_entry(&mut enc, &e);
         enc.finish()
     }
+
     fn meta(term: u64) -> Bytes {
         let bytes = bootstrap_meta(NodeId(5), &[(NodeId(5), "a".into()), (NodeId(6), "b".into())]);
         let mut m: Meta = denc::from_bytes_exact(&bytes).unwrap();
@@ -191,6 +202,7 @@ mod tests {
             open(&Loaded { meta: meta(4), entries, applied }).map(|(id, log, _)| (id, log.last()))
         };
         assert_eq!(load(vec![], 1), Ok((5, 1)));
+
         assert_eq!(load(vec![entry(2, 2), entry(3, 4)], 2), Ok((5, 3)));
         assert_eq!(load(vec![entry(3, 2)], 1), Err(LoadError::Gap { expected: 2, found: 3 }));
         assert_eq!(load(vec![entry(2, 3), entry(3, 2)], 1), Err(LoadError::Terms { index: 3 }));

@@ -45,6 +45,7 @@ pub fn force_members(
         return Ok(None);
     }
     kept.insert(id, own.to_owned());
+
     // Several survivors must arrive at the same identities without talking. A lone one draws its own, so that
     // two copies of its store never become the same member.
     let seed = match kept.len() {
@@ -53,11 +54,13 @@ pub fn force_members(
     };
     let renamed = |old: u64| Rng::stream(seed, old).next_u64() | 1;
     let names: BTreeMap<u64, String> = kept.into_iter().map(|(old, name)| (renamed(old), name)).collect();
+
     // Changes of members that wait in the log are of the old group: this index passes over them.
     let conf = Conf { index: log.last(), voters: names.keys().copied().collect(), learners: vec![], names };
     let mut hard_state = log.hard_state.clone();
     hard_state.term += TERM_JUMP;
     hard_state.vote = 0;
+
     let meta = Meta { id: renamed(id), hard_state, start: log.start(), conf };
     let removed = removed.into_iter().map(|(id, name)| (NodeId(id), name)).collect();
     Ok(Some(ForcedMembers { meta: denc::to_bytes(&meta, Features::ALL), removed }))

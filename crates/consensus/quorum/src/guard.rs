@@ -100,6 +100,7 @@ impl LocalState<'_> {
         if m.has_snapshot() != (m.get_msg_type() == MessageType::MsgSnapshot) {
             return bad("a snapshot outside of its message");
         }
+
         match m.get_msg_type() {
             MessageType::MsgAppend => self.append(m),
             MessageType::MsgHeartbeat if m.commit > self.last => {
@@ -123,10 +124,12 @@ impl LocalState<'_> {
     fn append(&self, m: &Message) -> Result<(), Fault> {
         let from = NodeId(m.from);
         let bad = |what| Err(Fault::Impossible { from, what });
+
         // (The library takes term zero as that of any index which it does not have.)
         if (m.index == 0) != (m.log_term == 0) {
             return bad("a place without a term");
         }
+
         let mut index = m.index;
         let mut term = m.log_term;
         for e in m.get_entries() {
@@ -137,11 +140,13 @@ impl LocalState<'_> {
                 return bad("entries with falling terms");
             }
             (index, term) = (e.index, e.term);
+
             // (An entry that is not in the log any more was applied; the library does not look at it either.)
             if e.index <= self.committed && self.known_term(e.index).is_some_and(|t| t != e.term) {
                 return Err(Fault::Diverged { from, index: e.index });
             }
         }
+
         Ok(())
     }
 
@@ -154,6 +159,7 @@ impl LocalState<'_> {
                 what: "entries acknowledged that never were",
             });
         }
+
         Ok(())
     }
 }
@@ -169,9 +175,11 @@ mod tests {
         (m.from, m.to, m.term, m.index, m.log_term) = (2, 1, 5, 2, 3);
         m
     }
+
     fn entry(index: u64, term: u64) -> Entry {
         Entry { index, term, ..Entry::default() }
     }
+
     fn check(m: &Message) -> Result<(), Fault> {
         let mut log = MemLog::default();
         log.append(&[entry(1, 1), entry(2, 3), entry(3, 3)]);
@@ -183,15 +191,18 @@ mod tests {
         let mut m = msg(MessageType::MsgAppend);
         m.set_entries(vec![entry(3, 4), entry(4, 5)].into());
         assert_eq!(check(&m), Ok(()));
+
         m.set_entries(vec![entry(4, 5)].into());
         assert!(matches!(check(&m), Err(Fault::Impossible { .. })), "gap");
         m.set_entries(vec![entry(3, 6)].into());
         assert!(matches!(check(&m), Err(Fault::Impossible { .. })), "term of the future");
+
         m.set_entries(vec![entry(3, 2)].into());
         assert!(matches!(check(&m), Err(Fault::Impossible { .. })), "term falls");
         (m.index, m.log_term) = (9, 0);
         m.set_entries(vec![entry(10, 5)].into());
         assert!(matches!(check(&m), Err(Fault::Impossible { .. })), "behind our end, and no term to tell");
+
         (m.index, m.log_term) = (1, 1);
         m.set_entries(vec![entry(2, 2)].into());
         assert_eq!(check(&m), Err(Fault::Diverged { from: NodeId(2), index: 2 }));

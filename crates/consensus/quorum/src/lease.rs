@@ -55,6 +55,7 @@ impl LeaderLeases {
         let mut old: BTreeMap<u64, Moment> =
             voters.iter().filter(|v| **v != me).map(|v| (*v, now.plus(timing.lease_margin()))).collect();
         old.insert(UNKNOWN_HOLDER, quiet_since.plus(timing.lease_margin()));
+
         let mut l = LeaderLeases {
             me,
             timing,
@@ -87,6 +88,7 @@ impl LeaderLeases {
         if !stale {
             self.requests.insert(from, Request { echo: request, received: now });
         }
+
         if let Some(stamp) = promise {
             let at = self.heard.entry(from).or_default();
             *at = (*at).max(stamp.min(now));
@@ -164,24 +166,29 @@ impl FollowerLease {
             self.stamp = Some(stamp);
         }
     }
+
     /// Our leader gave us a lease from `from` on.
     pub fn given(&mut self, from: Moment, now: Moment, lease: Duration) {
         if from <= now {
             self.until = self.until.max(from.plus(lease));
         }
     }
+
     /// The leader of `term`, if we followed it then.
     pub fn leader_in(&self, term: u64) -> Option<u64> {
         (self.term == term && self.leader != 0).then_some(self.leader)
     }
+
     /// The stamp to return to `leader`.
     pub fn promise_to(&self, leader: u64, term: u64) -> Option<Echo> {
         if self.is_of(leader, term) { self.stamp } else { None }
     }
+
     /// Is there a lease of this leader in this term?
     pub fn holds(&self, leader: u64, term: u64, now: Moment) -> bool {
         self.is_of(leader, term) && now < self.until
     }
+
     fn is_of(&self, leader: u64, term: u64) -> bool {
         leader != 0 && (self.leader, self.term) == (leader, term)
     }
@@ -194,9 +201,11 @@ mod tests {
     fn ms(n: u64) -> Moment {
         Moment(n * 1000)
     }
+
     fn request(stamp: u64) -> Echo {
         Echo { nonce: 1, stamp }
     }
+
     fn leases() -> LeaderLeases {
         LeaderLeases::new(1, Timing::default(), ms(10_000), &[1, 2, 3], ms(0))
     }
@@ -206,6 +215,7 @@ mod tests {
         let mut l = leases();
         let voters = [1, 2, 3];
         assert!(!l.covered(&voters, ms(10_000)));
+
         l.spoke(2, request(1), Some(ms(10_050)), ms(10_100));
         assert!(l.covered(&voters, ms(10_100)));
         assert!(l.covered(&voters, ms(10_849)));
@@ -217,9 +227,11 @@ mod tests {
     fn a_predecessors_leases_hold_until_they_run_out_or_their_holder_speaks() {
         let mut l = leases();
         assert_eq!(l.holders().collect::<Vec<_>>(), [2, 3]);
+
         let mut after = leases();
         after.predecessor(2);
         assert_eq!(after.holders().collect::<Vec<_>>(), [3]);
+
         l.spoke(2, request(1), None, ms(10_001));
         assert_eq!(l.holders().collect::<Vec<_>>(), [3]);
         l.expire(ms(10_849));
@@ -241,9 +253,11 @@ mod tests {
         let mut l = leases();
         let t = Timing::default();
         assert_eq!(l.give(2, ms(10_000)), None, "nobody asked");
+
         l.spoke(2, request(77), None, ms(10_100));
         assert_eq!(l.give(2, ms(10_200)), Some(request(77)));
         assert!(l.holders().any(|h| h == 2));
+
         // The follower's clock says anything; it asked before we received.
         let mut f = FollowerLease::default();
         f.heard(1, 5, request(0));
@@ -252,6 +266,7 @@ mod tests {
         assert!(!f.holds(1, 5, ms(70_800)));
         assert!(!f.holds(1, 6, ms(70_400)), "another term");
         assert!(!f.holds(2, 5, ms(70_400)), "another leader");
+
         f.heard(2, 6, request(0));
         assert!(!f.holds(2, 6, ms(70_400)), "a new leader gives its own");
         l.expire(ms(10_949));

@@ -44,15 +44,19 @@ impl MemLog {
         let bytes = entries.iter().map(entry_len).sum();
         MemLog { hard_state, conf, start, entries: entries.into(), bytes, ..MemLog::default() }
     }
+
     pub fn start(&self) -> Point {
         self.start
     }
+
     pub fn last(&self) -> u64 {
         self.start.index + self.entries.len() as u64
     }
+
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
+
     pub fn term_of(&self, index: u64) -> Option<u64> {
         if index == self.start.index {
             return Some(self.start.term);
@@ -65,10 +69,12 @@ impl MemLog {
     pub fn append(&mut self, new: &[Entry]) {
         let Some(first) = new.first() else { return };
         assert!(first.index > self.start.index && first.index <= self.last() + 1, "a gap in the log");
+
         while self.last() >= first.index {
             let gone = self.entries.pop_back().expect("last() counts it");
             self.bytes -= entry_len(&gone);
         }
+
         for e in new {
             self.bytes += entry_len(e);
             self.entries.push_back(e.clone());
@@ -107,14 +113,17 @@ impl MemLog {
     pub fn take_snapshot_missing(&self) -> bool {
         self.snapshot_missing.take()
     }
+
     /// Raft asked for a snapshot since the last call.
     pub fn take_snapshot_requested(&self) -> bool {
         self.snapshot_requested.take()
     }
+
     /// Takes the offer back; true when there was one.
     pub fn drop_snapshot(&mut self) -> bool {
         self.snapshot.take().is_some()
     }
+
     /// Keeps an offer for those who need the state. `data` includes the names.
     pub fn offer_snapshot(&mut self, at: Point, data: Bytes) {
         let mut s = Snapshot::default();
@@ -124,6 +133,7 @@ impl MemLog {
         s.data = data;
         self.snapshot = Some(s);
     }
+
     pub fn conf_state(&self) -> ConfState {
         let mut cs = ConfState::default();
         cs.voters.clone_from(&self.conf.voters);
@@ -152,6 +162,7 @@ impl Storage for MemLog {
         if low <= self.start.index {
             return Err(compacted());
         }
+
         let max = max_size.into().unwrap_or(u64::MAX);
         let mut out = Vec::new();
         let mut size = 0u64;
@@ -163,6 +174,7 @@ impl Storage for MemLog {
             }
             out.push(e.clone());
         }
+
         Ok(out)
     }
 
@@ -210,6 +222,7 @@ mod tests {
         log.conf.voters = vec![7];
         log.offer_snapshot(Point { index: 2, term: 1 }, Bytes::new());
         assert!(log.snapshot(0, 7).is_ok() && !log.take_snapshot_missing());
+
         (log.conf.index, log.conf.learners) = (3, vec![8]);
         assert!(log.snapshot(0, 8).is_err());
         assert!(log.take_snapshot_missing());
@@ -224,6 +237,7 @@ mod tests {
         log.append(&[entry(1, 1), entry(2, 1), entry(3, 1)]);
         log.append(&[entry(3, 2), entry(4, 2)]);
         assert_eq!((log.last(), log.term_of(3)), (4, Some(2)));
+
         log.compact(3);
         assert_eq!(log.start(), Point { index: 3, term: 2 });
         assert_eq!((log.term(3).ok(), log.term(2).ok(), log.term(5).ok()), (Some(2), None, None));
@@ -231,6 +245,7 @@ mod tests {
         assert!(log.entries(3, 5, None, GetEntriesContext::empty(false)).is_err());
         assert_eq!(log.bytes(), entry_len(&entry(4, 2)));
         log.append(&[entry(5, 2), entry(6, 2)]);
+
         let one = entry_len(&entry(6, 2));
         assert_eq!((log.cut_for(0), log.cut_for(one), log.cut_for(2 * one + 1)), (6, 5, 4));
         assert_eq!(log.cut_for(u64::MAX), 3);

@@ -131,12 +131,14 @@ impl Quorum {
         let durable_term = log.hard_state.term;
         let raw = RawNode::new(&raft_config(id, &cfg, loaded.applied), log, &logger)
             .map_err(|_| LoadError::Refused)?;
+
         let mut rng = Rng::new(cfg.seed ^ id);
         let alone = raw.store().conf.voters == [id];
         let election_at = match alone {
             true => now,
             false => now.plus(cfg.timing.election + rng.up_to(cfg.timing.election)),
         };
+
         let promise_until = match took_part && !alone && !planted!(cfg, ForgetsPromise) {
             true => now.plus(cfg.timing.promise()),
             false => Moment::default(),
@@ -185,15 +187,18 @@ impl Quorum {
         if self.broken {
             return Vec::new();
         }
+
         // After a long stop (a debugger, a suspended host) messages of the leader may wait unread: hear them
         // first.
         let stopped = now.since(self.now) > self.cfg.timing.election / 2;
         self.now = self.now.max(now);
+
         if stopped && !self.alone() {
             let soon =
                 self.now.plus(self.cfg.timing.election / 4 + self.rng.up_to(self.cfg.timing.election / 2));
             self.election_at = self.election_at.max(soon);
         }
+
         self.timers();
         match event {
             Event::Tick => {}
@@ -211,6 +216,7 @@ impl Quorum {
             Event::Add { id, name } => self.want_member(id, name),
             Event::Remove { name } => self.want_gone(name),
         }
+
         self.settle();
         std::mem::take(&mut self.effects)
     }
@@ -220,6 +226,7 @@ impl Quorum {
         if self.broken {
             return Moment(u64::MAX);
         }
+
         match &self.leading {
             Some(l) if self.handed > self.visible => {
                 l.leases.next_expiry().map_or(l.next_tick, |at| at.min(l.next_tick))
@@ -235,6 +242,7 @@ impl Quorum {
         if self.broken || !self.is_voter(self.id) {
             return false;
         }
+
         match &self.leading {
             Some(l) => l.ready && self.covered(l, now),
             None => {
@@ -250,15 +258,19 @@ impl Quorum {
     pub(crate) fn conf(&self) -> &crate::codec::Conf {
         &self.raw.store().conf
     }
+
     pub(crate) fn is_voter(&self, id: u64) -> bool {
         self.conf().voters.contains(&id)
     }
+
     fn alone(&self) -> bool {
         self.conf().voters == [self.id]
     }
+
     fn covered(&self, l: &Leading, now: Moment) -> bool {
         planted!(self.cfg, LeaseWithoutQuorum) || l.leases.covered(&self.conf().voters, now)
     }
+
     pub(crate) fn leader_id(&self) -> Option<NodeId> {
         match (&self.leading, self.raw.raft.leader_id) {
             (_, 0) => None,
@@ -302,14 +314,17 @@ impl Quorum {
         if data.len() > ENTRY_BYTES_MAX {
             return self.effects.push(refuse(Refusal::TooLarge));
         }
+
         let entry = Entry { data, ..Entry::default() };
         let mut m = Message::default();
         m.set_msg_type(MessageType::MsgPropose);
         m.from = self.id;
         m.set_entries(vec![entry].into());
+
         if self.raw.raft.step(m).is_err() {
             return self.effects.push(refuse(Refusal::Busy));
         }
+
         let raft = &self.raw.raft;
         self.tags.insert(raft.raft_log.last_index(), (raft.term, tag));
     }
@@ -322,13 +337,16 @@ impl Quorum {
         if env.from != from {
             return self.fault(Fault::WrongSender { from, claimed: env.from });
         }
+
         if env.to.0 != self.id {
             return self.fault(Fault::NotForUs { from, to: env.to });
         }
+
         let ours_us = self.cfg.timing.lease_us();
         if env.lease_us != ours_us {
             return self.fault(Fault::Timing { from, theirs_us: env.lease_us, ours_us });
         }
+
         if let Some(m) = env.raft.clone() {
             if let Err(f) = self.admit(&m) {
                 let leader = self.raw.raft.leader_id;
@@ -339,11 +357,13 @@ impl Quorum {
             if self.must_ignore(&m) {
                 return;
             }
+
             if self.must_fetch(&m) {
                 self.fetch(m);
                 return self.hear(&env);
             }
             let vote = self.raw.raft.vote;
+
             // (Errors: an answer of somebody who left. Nothing to do.)
             let _ = self.raw.step(m);
             let raft = &self.raw.raft;
@@ -352,6 +372,7 @@ impl Quorum {
                 self.election_at = self.now.plus(t + self.rng.up_to(t));
             }
         }
+
         self.hear(&env);
     }
 
@@ -361,6 +382,7 @@ impl Quorum {
         if env.term != raft.term {
             return;
         }
+
         let from = env.from.0;
         let stamp = Echo { nonce: env.nonce, stamp: env.stamp };
         let ours = env.echo.filter(|e| e.nonce == self.cfg.boot_nonce).map(|e| Moment(e.stamp));
@@ -368,6 +390,7 @@ impl Quorum {
             if raft.state == StateRole::Leader || raft.leader_id != from {
                 return;
             }
+
             let term = raft.term;
             self.visible = self.visible.max(env.visible);
             self.following.heard(from, term, stamp);
@@ -375,6 +398,7 @@ impl Quorum {
             if let Some(at) = ours {
                 self.following.given(at, self.now, self.cfg.timing.lease);
             }
+
             self.hear_leader_until();
         } else if let Some(l) = self.leading.as_mut().filter(|l| l.term == env.term) {
             l.leases.spoke(from, stamp, ours, self.now);
@@ -388,6 +412,7 @@ impl Quorum {
             committed: raft.raft_log.committed,
             last: raft.raft_log.last_index(),
         };
+
         // (To the library, term zero means that a message comes from this member itself.)
         let from = NodeId(m.from);
         if m.term == 0 {
@@ -396,17 +421,21 @@ impl Quorum {
         if m.term - m.term.min(raft.term) > TERM_JUMP_MAX {
             return Err(Fault::Impossible { from, what: "a term that no election led to" });
         }
+
         // The library answers or drops a message of another term without looking further.
         if m.term >= raft.term {
             local.check(m)?;
         }
+
         if m.term == raft.term && raft.state == StateRole::Leader {
             local.check_as_leader(m)?;
         }
+
         if m.get_msg_type() == MessageType::MsgSnapshot {
             denc::from_bytes_exact::<SnapshotBody>(&m.get_snapshot().data)
                 .map_err(|source| Fault::Undecodable { from: NodeId(m.from), source })?;
         }
+
         Ok(())
     }
 
@@ -421,6 +450,7 @@ impl Quorum {
         if self.now < self.promise_until {
             return true;
         }
+
         self.raw.raft.election_elapsed = usize::MAX / 2;
         false
     }
@@ -440,6 +470,7 @@ impl Quorum {
                 self.installed(index);
             }
         }
+
         for m in release {
             self.send(m);
         }
@@ -471,11 +502,13 @@ impl Quorum {
                 break;
             }
         }
+
         self.forget_fetched();
         self.announce();
         if std::mem::take(&mut self.nudge) {
             self.send_nudges();
         }
+
         if self.raw.store().take_snapshot_missing() {
             self.request_snapshot();
         }
@@ -488,6 +521,7 @@ impl Quorum {
             let must = rd.must_sync();
             let mut messages = rd.take_messages();
             messages.extend(rd.take_persisted_messages());
+
             let entries = rd.take_entries();
             let committed = rd.take_committed_entries();
             let snapshot = rd.snapshot().clone();
@@ -495,12 +529,14 @@ impl Quorum {
             if let Some(hs) = rd.hs() {
                 store.hard_state = hs.clone();
             }
+
             let installed = match snapshot.is_empty() {
                 true => None,
                 false => Some(self.take_snapshot(snapshot)),
             };
             self.raw.mut_store().append(&entries);
             self.raw.advance_append_async(rd);
+
             if must {
                 self.persist(&entries, installed);
             } else {
@@ -509,11 +545,13 @@ impl Quorum {
                     None => self.raw.on_persist_ready(self.last_number),
                 }
             }
+
             // (The leader's lists come first: its messages may already carry leases.)
             self.lead();
             for m in messages {
                 self.gate(m);
             }
+
             let last = committed.last().map(|e| e.index);
             for e in committed {
                 self.handed = e.index;
@@ -522,6 +560,7 @@ impl Quorum {
                 }
                 self.delivered.push_back(e);
             }
+
             if let Some(index) = last {
                 self.raw.advance_apply_to(index);
             }
@@ -533,6 +572,7 @@ impl Quorum {
         if !has_encoding(&m) {
             return;
         }
+
         let beat = m.get_msg_type() == MessageType::MsgHeartbeatResponse;
         let free = self.raw.raft.state == StateRole::Leader || beat;
         let prevote = matches!(
@@ -558,6 +598,7 @@ impl Quorum {
             learners: sorted(&cs.learners),
             names: body.names,
         };
+
         self.raw.mut_store().install(Point { index: meta.index, term: meta.term }, conf);
         self.delivered.clear();
         self.members_changed = self.now;
@@ -583,6 +624,7 @@ impl Quorum {
                 (e.index, enc.finish())
             })
             .collect();
+
         let p = Persist {
             token: self.last_token + 1,
             snapshot: installed,
@@ -632,8 +674,10 @@ impl Quorum {
                     self.effects.push(Effect::Orphaned { tags });
                 }
             }
+
             return;
         }
+
         if self.leading.as_ref().is_none_or(|l| l.term != raft.term) {
             let term = raft.term;
             let first = raft.raft_log.last_index();
@@ -643,14 +687,17 @@ impl Quorum {
             if let Some(before) = self.following.leader_in(term - 1) {
                 leases.predecessor(before);
             }
+
             let always_alone = self.alone() && conf.index <= 1;
             if always_alone || planted!(self.cfg, IgnoresOldLeases) {
                 leases.no_predecessors();
             }
+
             let next_tick = self.now.plus(self.cfg.timing.heartbeat);
             self.leading =
                 Some(Leading { term, first, ready: false, leases, next_tick, snapshots: BTreeMap::new() });
         }
+
         let Some(l) = &mut self.leading else { return };
         l.leases.expire(self.now);
         let mut up_to = self.handed;
@@ -659,6 +706,7 @@ impl Quorum {
                 up_to = up_to.min(self.raw.raft.prs().get(holder).map_or(0, |p| p.matched));
             }
         }
+
         if up_to > self.visible {
             self.visible = up_to;
             self.nudge = true;
@@ -672,6 +720,7 @@ impl Quorum {
             let e = self.delivered.pop_front().expect("just seen");
             assert_eq!(e.index, self.applied + 1, "entries are given out without gaps");
             self.applied = e.index;
+
             let payload = match e.get_entry_type() {
                 EntryType::EntryNormal if e.data.is_empty() => Payload::Empty,
                 EntryType::EntryNormal => Payload::Data(e.data),
@@ -680,6 +729,7 @@ impl Quorum {
             let tag = self.tags.remove(&e.index).filter(|(term, _)| *term == e.term).map(|(_, tag)| tag);
             self.effects.push(Effect::Committed(Commit { index: e.index, term: e.term, payload, tag }));
         }
+
         if let Some(l) = &mut self.leading
             && self.applied >= l.first
         {
@@ -694,6 +744,7 @@ impl Quorum {
             Some(_) => Announced::Follower(term, None),
             None => Announced::Follower(term, self.leader_id()),
         };
+
         if self.announced != Some(is) {
             self.announced = Some(is);
             self.effects.push(match is {
@@ -701,6 +752,7 @@ impl Quorum {
                 Announced::Follower(term, leader) => Effect::BecameFollower { term, leader },
             });
         }
+
         let view = (self.epoch(), self.active_voters());
         if view != self.stable {
             self.stable = view;
@@ -730,6 +782,7 @@ impl Quorum {
         if self.raw.raft.term > self.durable_term {
             return;
         }
+
         let conf = self.conf();
         let peers: Vec<u64> =
             conf.voters.iter().chain(&conf.learners).copied().filter(|p| *p != self.id).collect();
@@ -745,6 +798,7 @@ impl Quorum {
             true => self.give_lease(to),
             false => self.following.promise_to(to, term),
         };
+
         let quorum = if leads { self.active_voters() } else { Vec::new() };
         let env = Envelope {
             from: NodeId(self.id),
@@ -772,9 +826,11 @@ impl Quorum {
             && !raft.has_pending_conf()
             && raft.prs().get(to).is_some_and(|p| p.matched >= self.visible)
             && self.covered(l, self.now);
+
         if !may {
             return None;
         }
+
         self.leading.as_mut()?.leases.give(to, self.now)
     }
 
@@ -785,11 +841,13 @@ impl Quorum {
         let limits = &self.cfg.limits;
         let durable = durable.min(self.applied).min(store.last());
         self.durable = self.durable.max(durable);
+
         let target = match store.bytes() > limits.keep_bytes {
             true => store.cut_for(limits.keep_bytes / 2).min(durable),
             false if durable.saturating_sub(start) > 2 * limits.keep_entries => durable - limits.keep_entries,
             false => start,
         };
+
         let target = match self.offered.needs_behind {
             Some(index) if store.bytes() <= limits.hold_bytes => target.min(index),
             _ => target,

@@ -35,20 +35,24 @@ impl Quorum {
         if self.leading.is_none() {
             return self.refuse_member(name, Refusal::NotLeader);
         }
+
         let conf = self.conf();
         let known = conf.names.get(&id.0);
         if known == Some(&name) {
             return;
         }
+
         let bad_name = name.is_empty() || name.len() > NAME_BYTES_MAX;
         let full = conf.names.len() >= MEMBERS_MAX || self.wants.0.len() >= MEMBERS_MAX;
         if bad_name || id.0 == 0 || known.is_some() || full {
             return self.refuse_member(name, Refusal::BadMember);
         }
+
         let holder = conf.names.iter().find(|(_, n)| **n == name).map(|(id, _)| *id);
         if holder.is_some_and(|h| self.seems_alive(h)) {
             return self.refuse_member(name, Refusal::NameInUse);
         }
+
         self.wants.0.insert(name, Some(id));
     }
 
@@ -72,6 +76,7 @@ impl Quorum {
         if !ready || self.raw.raft.has_pending_conf() {
             return;
         }
+
         if let Some(change) = self.next_change() {
             self.propose_change(&change);
         }
@@ -97,8 +102,10 @@ impl Quorum {
                 // (The wish to add stays, and is looked at again when this is done.)
                 (_, Some(h)) => return Some(Change::Remove { id: NodeId(h) }),
             }
+
             self.wants.0.remove(&name);
         }
+
         self.learner_to_promote()
     }
 
@@ -122,6 +129,7 @@ impl Quorum {
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChangeV2);
         entry.context = to_bytes(change);
+
         // The library reads this form when it is proposed (never again, and never a peer's).
         entry.data = Bytes::from(library_form(change));
         let mut m = Message::default();
@@ -137,6 +145,7 @@ impl Quorum {
         let change: Change = denc::from_bytes_exact(context).expect("it was decoded when it came in");
         let mut conf = self.conf().clone();
         conf.index = index;
+
         let possible = match &change {
             Change::AddLearner { id, name } => {
                 conf.names.len() < MEMBERS_MAX
@@ -146,6 +155,7 @@ impl Quorum {
             Change::Promote { id } => conf.learners.contains(&id.0),
             Change::Remove { id } => conf.names.contains_key(&id.0) && conf.voters != [id.0],
         };
+
         if possible && let Ok(cs) = self.raw.apply_conf_change(&conf_change(&change)) {
             conf.voters = sorted(&cs.voters);
             conf.learners = sorted(&cs.learners);
@@ -159,10 +169,12 @@ impl Quorum {
                 Change::Promote { .. } => {}
             }
         }
+
         self.members_changed = self.now;
         let gone = !conf.voters.contains(&self.id);
         self.raw.mut_store().conf = conf;
         self.persist_meta(None);
+
         if gone && self.raw.raft.state == StateRole::Leader {
             // The library does not expect to lead a group that it is not in. Our committed entries were sent,
             // and the others elect.
@@ -188,6 +200,7 @@ impl Quorum {
             _ if leader.is_some() => MonState::Peon,
             _ => MonState::Electing,
         };
+
         QuorumView {
             state,
             election_epoch: self.epoch(),
@@ -209,9 +222,11 @@ fn conf_change(change: &Change) -> ConfChangeV2 {
         Change::Promote { id } => (ConfChangeType::AddNode, id),
         Change::Remove { id } => (ConfChangeType::RemoveNode, id),
     };
+
     let mut single = ConfChangeSingle::default();
     single.set_change_type(kind);
     single.node_id = id.0;
+
     let mut cc = ConfChangeV2::default();
     cc.set_changes(vec![single].into());
     cc

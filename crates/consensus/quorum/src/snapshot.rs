@@ -37,6 +37,7 @@ impl Quorum {
         let sending: Vec<u64> =
             prs.filter(|(_, p)| p.state == ProgressState::Snapshot).map(|(id, _)| *id).collect();
         l.snapshots.retain(|id, _| sending.contains(id));
+
         let mut late = Vec::new();
         for id in &sending {
             let since = *l.snapshots.entry(*id).or_insert(self.now);
@@ -45,9 +46,11 @@ impl Quorum {
                 late.push(*id);
             }
         }
+
         for id in late {
             self.raw.report_snapshot(id, SnapshotStatus::Failure);
         }
+
         if self.raw.store().take_snapshot_requested() || !sending.is_empty() {
             self.offered.needed = self.now;
         } else if self.now.since(self.offered.needed) >= self.cfg.timing.snapshot_retry {
@@ -62,6 +65,7 @@ impl Quorum {
         if self.offered.requested || self.durable < at_least {
             return;
         }
+
         self.drop_snapshot();
         self.offered = Offered { requested: true, needed: self.now, needs_behind: Some(self.durable) };
         self.effects.push(Effect::NeedSnapshot { at_least });
@@ -74,6 +78,7 @@ impl Quorum {
         let term = store.term_of(index).filter(|_| fits);
         let needs_behind = term.map(|_| index);
         self.offered = Offered { requested: false, needed: self.now, needs_behind };
+
         let Some(term) = term else { return self.effects.push(Effect::DropSnapshot) };
         let body = SnapshotBody { names: store.conf.names.clone(), offer };
         self.raw.mut_store().offer_snapshot(Point { index, term }, to_bytes(&body));
@@ -117,6 +122,7 @@ impl Quorum {
             Ok(()) => drop(self.raw.step(message)),
             Err(f) => self.fault(f),
         }
+
         if self.raw.snap().is_none_or(|s| s.get_metadata().index != index) {
             self.effects.push(Effect::DropFetched);
         }

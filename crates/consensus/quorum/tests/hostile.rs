@@ -70,6 +70,7 @@ impl Cluster {
             let data = Bytes::from(vec![7u8; rng.below(50) as usize]);
             self.give(at, Event::Propose { tag: self.now, data });
         }
+
         while let Some((from, to, data)) = self.queue.pop_front() {
             if rng.below(20) > 0
                 && let Some(at) = self.members.iter().position(|m| m.id() == to)
@@ -99,6 +100,7 @@ fn twist(rng: &mut Rng, env: &mut Envelope) {
             (env.visible, env.stamp) = (odd(rng, env.visible), odd(rng, env.stamp));
             return;
         };
+
         match rng.below(12) {
             0 => m.term = odd(rng, m.term),
             1 => m.index = odd(rng, m.index),
@@ -118,6 +120,7 @@ fn twist(rng: &mut Rng, env: &mut Envelope) {
                         }
                     }
                 }
+
                 m.set_entries(entries.into());
             }
             8 if m.has_snapshot() => {
@@ -141,35 +144,42 @@ fn no_message_of_a_peer_makes_a_member_panic() {
     let mut sent = 0;
     let mut refused = 0;
     let seeds = std::env::var("QUORUM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
+
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let mut c = Cluster::new(seed);
         for _ in 0..60 {
             c.round(&mut rng);
         }
+
         let captured = c.captured.clone();
         for n in 0..400 {
             let (from, to, data) = &captured[rng.below(captured.len() as u64) as usize];
             let mut env = decode_envelope(data).unwrap();
             twist(&mut rng, &mut env);
+
             let at = c.members.iter().position(|m| m.id() == *to).unwrap();
             let before = c.members[at].view().applied;
             c.now += rng.below(400_000);
+
             let effects =
                 c.members[at].handle(Moment(c.now), Event::Message { from: *from, data: bytes_of(&env) });
             sent += 1;
             refused += u64::from(effects.iter().any(|e| matches!(e, Effect::Fault(_))));
+
             for e in effects {
                 if let Effect::Persist(p) = e {
                     c.give(at, Event::Persisted(p.token));
                 }
             }
+
             assert!(c.members[at].view().applied >= before);
             if n % 10 == 0 {
                 c.round(&mut rng);
             }
         }
     }
+
     println!("{sent} messages, {refused} refused");
     assert!(refused > sent / 100);
 }
@@ -182,6 +192,7 @@ fn bytes_that_are_no_message_are_a_fault_and_no_more() {
         Moment(0),
     )
     .unwrap();
+
     let mut rng = Rng::new(5);
     for len in 0..300 {
         let data: Vec<u8> = (0..len).map(|_| rng.next_u64() as u8).collect();

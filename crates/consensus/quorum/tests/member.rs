@@ -22,6 +22,7 @@ fn member(id: u64, of: u64, now_ms: u64) -> Quorum {
 fn at(ms: u64) -> Moment {
     Moment(ms * MS)
 }
+
 fn sends(effects: &[Effect]) -> Vec<(NodeId, Bytes)> {
     effects
         .iter()
@@ -31,6 +32,7 @@ fn sends(effects: &[Effect]) -> Vec<(NodeId, Bytes)> {
         })
         .collect()
 }
+
 fn persists(effects: &[Effect]) -> Vec<Persist> {
     effects
         .iter()
@@ -40,6 +42,7 @@ fn persists(effects: &[Effect]) -> Vec<Persist> {
         })
         .collect()
 }
+
 fn to(id: u64, effects: &[Effect]) -> Event {
     let sent = sends(effects);
     let (_, data) = sent.iter().find(|(to, _)| to.0 == id).expect("a message for it");
@@ -54,6 +57,7 @@ impl Cluster {
     fn of(members: Vec<Quorum>) -> Cluster {
         Cluster(members, None)
     }
+
     fn drive(&mut self, now: Moment, who: usize, event: Event) -> Vec<Effect> {
         let mut queue = VecDeque::from([(who, event)]);
         let mut all = Vec::new();
@@ -78,13 +82,16 @@ impl Cluster {
                     }
                     _ => {}
                 }
+
                 if who == 0 {
                     all.push(e);
                 }
             }
         }
+
         all
     }
+
     /// Time passes in steps of 50 ms; what the first member did.
     fn pass(&mut self, from_ms: u64, to_ms: u64) -> Vec<Effect> {
         let mut all = Vec::new();
@@ -93,8 +100,10 @@ impl Cluster {
                 all.extend(self.drive(at(ms), who, Event::Tick));
             }
         }
+
         all
     }
+
     fn leader(&self) -> usize {
         self.0.iter().position(|m| m.view().state == MonState::Leader).expect("a leader")
     }
@@ -124,31 +133,39 @@ fn a_lone_member_leads_at_once_and_commits_with_one_transaction_and_no_message()
 fn a_vote_leaves_after_it_is_durable_and_a_restarted_voter_waits() {
     let mut a = member(1, 3, 0);
     let mut b = member(2, 3, 0);
+
     // Nobody leads: after two seconds of silence one asks whether it would be elected, which promises
     // nothing.
     let requests = (0..22).map(|n| a.handle(at(n * 100), Event::Tick)).find(|e| !sends(e).is_empty());
     let requests = requests.expect("it asks");
     assert!(persists(&requests).is_empty());
+
     let answer = b.handle(at(10), to(2, &requests));
     assert!(persists(&answer).is_empty());
+
     // It would: now it stands. Its own vote for itself must be durable before it asks for others.
     let stands = a.handle(at(2101), to(1, &answer));
     let [p] = &persists(&stands)[..] else { panic!("{stands:?}") };
     assert!(sends(&stands).is_empty());
+
     let vote_requests = a.handle(at(2110), Event::Persisted(p.token));
     assert_eq!(sends(&vote_requests).len(), 2);
+
     // The same for the voter.
     let votes = b.handle(at(20), to(2, &vote_requests));
     let [p] = &persists(&votes)[..] else { panic!("{votes:?}") };
     assert!(sends(&votes).is_empty(), "{votes:?}");
+
     let voted = b.handle(at(30), Event::Persisted(p.token));
     assert_eq!(sends(&voted).len(), 1);
+
     // A voter that restarts may have promised something that it forgot.
     let loaded = Loaded { meta: p.meta.clone(), entries: vec![], applied: 1 };
     let mut b = Quorum::new(Config::new(99, 7), &loaded, at(50_000)).unwrap();
     b.handle(at(50_000), Event::Tick);
     assert!(sends(&b.handle(at(50_900), to(2, &requests))).is_empty());
     assert!(sends(&b.handle(at(50_900), to(2, &vote_requests))).is_empty());
+
     assert_eq!(
         sends(&b.handle(at(51_000), to(2, &vote_requests))).len(),
         1,
@@ -185,16 +202,20 @@ fn a_newcomer_is_let_in_gets_the_state_and_votes() {
     assert_eq!(c.0[1].view().state, MonState::Probing);
     c.drive(at(100), 0, Event::Add { id: NodeId(5), name: "m5".into() });
     c.pass(100, 2000);
+
     let view = c.0[1].view();
     assert_eq!((view.state, view.members.len(), view.quorum.len()), (MonState::Peon, 2, 2), "{view:?}");
     assert!(c.0[1].readable(at(1950)));
+
     // Under a living member's name nobody else gets in; under a free one nobody is let in twice.
     let e = c.drive(at(2000), 0, Event::Add { id: NodeId(6), name: "m5".into() });
     assert!(e.contains(&Effect::MemberRefused { name: "m5".into(), why: Refusal::NameInUse }), "{e:?}");
+
     // And out again; the last one stays.
     c.drive(at(2000), 0, Event::Remove { name: "m5".into() });
     c.pass(2000, 3000);
     assert_eq!(c.0[0].members().len(), 1);
+
     let e = c.drive(at(3000), 0, Event::Remove { name: "m1".into() });
     assert!(e.contains(&Effect::MemberRefused { name: "m1".into(), why: Refusal::LastVoter }), "{e:?}");
 }
@@ -203,6 +224,7 @@ fn a_newcomer_is_let_in_gets_the_state_and_votes() {
 fn a_message_for_another_identity_is_not_taken() {
     let mut c = Cluster::of(vec![member(1, 3, 0), member(2, 3, 0), member(3, 3, 0)]);
     c.pass(0, 4000);
+
     let leader = c.leader();
     let e = c.0[leader].handle(at(4200), Event::Tick);
     let (to, data) = sends(&e)[0].clone();
@@ -210,6 +232,7 @@ fn a_message_for_another_identity_is_not_taken() {
     let from = c.0[leader].id();
     let e = stranger.handle(at(1), Event::Message { from, data: data.clone() });
     assert!(e.contains(&Effect::Fault(Fault::NotForUs { from, to })), "{e:?}");
+
     let liar = NodeId(77);
     let e = stranger.handle(at(2), Event::Message { from: liar, data });
     assert!(e.contains(&Effect::Fault(Fault::WrongSender { from: liar, claimed: from })), "{e:?}");
@@ -220,6 +243,7 @@ fn a_log_is_cut_behind_what_is_applied_but_not_all_of_it() {
     let loaded = Loaded { meta: bootstrap_meta(NodeId(1), &ids(1)), entries: vec![], applied: 1 };
     let mut cfg = Config::new(1, 1);
     cfg.limits.keep_entries = 10;
+
     let mut c = Cluster::of(vec![Quorum::new(cfg, &loaded, at(0)).unwrap()]);
     c.pass(0, 50);
     let mut deleted = 0;
@@ -230,6 +254,7 @@ fn a_log_is_cut_behind_what_is_applied_but_not_all_of_it() {
             }
         }
     }
+
     let view = c.0[0].view();
     let kept = view.last_index + 1 - view.first_index;
     assert!((10..=21).contains(&kept), "{kept} entries kept");
@@ -242,25 +267,31 @@ fn the_log_waits_for_who_fetches_a_state_but_not_without_bounds() {
         let loaded = Loaded { meta: bootstrap_meta(NodeId(1), &ids(1)), entries: vec![], applied: 1 };
         let mut cfg = Config::new(1, 1);
         (cfg.limits.keep_entries, cfg.limits.hold_bytes) = (10, hold_bytes);
+
         let mut c = Cluster::of(vec![Quorum::new(cfg, &loaded, at(0)).unwrap()]);
         c.1 = Some(Vec::new());
         c.pass(0, 100);
+
         let loaded = Loaded { meta: joiner_meta(NodeId(5)), entries: vec![], applied: 0 };
         c.0.push(Quorum::new(Config::new(5, 5), &loaded, at(100)).unwrap());
         let mut effects = c.drive(at(100), 0, Event::Add { id: NodeId(5), name: "m5".into() });
         effects.extend(c.pass(100, 1000));
+
         let write = |c: &mut Cluster, n| {
             c.drive(at(1000), 0, Event::Propose { tag: n, data: Bytes::from_static(b"x") })
         };
         effects.extend((0..100).flat_map(|n| write(&mut c, n)));
+
         for second in 1..4 {
             for (who, index) in c.1.replace(Vec::new()).into_iter().flatten() {
                 effects.extend(c.drive(at(second * 1000), who, Event::Fetched(index)));
             }
             effects.extend(c.pass(second * 1000, second * 1000 + 1000));
         }
+
         let requests = effects.iter().filter(|e| matches!(e, Effect::NeedSnapshot { .. })).count();
         assert_eq!((requests, c.0[1].view().applied), (states, c.0[0].view().applied));
+
         // Nobody needs it any more, and the view is closed after a while.
         let later = c.pass(4000, 16_000);
         assert_eq!(later.iter().filter(|e| matches!(e, Effect::DropSnapshot)).count(), 1);
@@ -271,6 +302,7 @@ fn the_log_waits_for_who_fetches_a_state_but_not_without_bounds() {
 fn a_member_with_another_lease_is_not_listened_to() {
     let mut c = Cluster::of(vec![member(1, 3, 0), member(2, 3, 0), member(3, 3, 0)]);
     c.pass(0, 4000);
+
     let leader = c.leader();
     let from = c.0[leader].id();
     let beat = c.0[leader].handle(at(4200), Event::Tick);
@@ -278,6 +310,7 @@ fn a_member_with_another_lease_is_not_listened_to() {
     let loaded = Loaded { meta: bootstrap_meta(to, &ids(3)), entries: vec![], applied: 1 };
     let mut cfg = Config::new(4, 4);
     cfg.timing = quorum::Timing::with_election(std::time::Duration::from_millis(500));
+
     let mut odd = Quorum::new(cfg, &loaded, at(0)).unwrap();
     let e = odd.handle(at(1), Event::Message { from, data });
     assert!(
@@ -300,6 +333,7 @@ fn store_with_tail(id: u64, tail: &[&'static str]) -> Loaded {
         });
         entries.push(e.finish());
     }
+
     Loaded { meta: bootstrap_meta(NodeId(id), &ids(3)), entries, applied: 1 }
 }
 
@@ -325,9 +359,11 @@ fn committed_data(effects: &[Effect]) -> Vec<Bytes> {
 fn a_forced_lone_survivor_commits_its_whole_log_and_admits_a_new_member() {
     let store = force(&store_with_tail(1, &["x", "y"]), 1, &["m1"], 99).unwrap();
     assert!(force(&store, 1, &["m1"], 100).is_none(), "a second time removes nobody");
+
     let joiner = Loaded { meta: joiner_meta(NodeId(8)), entries: vec![], applied: 0 };
     let mut c = Cluster::of(vec![start(&store, 1), start(&joiner, 2)]);
     assert_eq!(committed_data(&c.pass(0, 3000)), ["x", "y"]);
+
     c.drive(at(3000), 0, Event::Add { id: NodeId(8), name: "m2".into() });
     c.pass(3000, 6000);
     assert!(c.0[1].votes());
@@ -349,6 +385,7 @@ fn removed_members_that_return_neither_lead_a_forced_survivor_nor_get_its_vote()
     let [one, other] = [1, 2].map(|random| force(&old, 1, &["m1"], random).unwrap());
     let mut survivor = start(&one, 1);
     assert_ne!(survivor.id(), start(&other, 1).id(), "two copies of one store");
+
     let mut returned = Cluster::of(vec![member(2, 3, 0), member(3, 3, 0)]);
     let mut effects = returned.pass(0, 5000);
     let leader = returned.leader();
@@ -356,6 +393,7 @@ fn removed_members_that_return_neither_lead_a_forced_survivor_nor_get_its_vote()
     effects.extend(returned.drive(at(5000), 0, Event::Propose { tag: 1, data: Bytes::from_static(b"z") }));
     let for_survivor: Vec<Bytes> = sends(&effects).into_iter().filter(|s| s.0.0 == 1).map(|s| s.1).collect();
     assert!(!for_survivor.is_empty());
+
     for data in for_survivor {
         let from = quorum::decode_envelope(&data).unwrap().from;
         let answer = survivor.handle(at(5000), Event::Message { from, data });

@@ -50,6 +50,7 @@ fn run(seed: u64, planted: Planted, verbose: bool) -> Result<Outcome, String> {
         w.run(faults_end);
         w.heal();
         let before = w.checks.writes;
+
         // Elections, a snapshot's retry and a newcomer's way in all fit in this.
         let limit = w.t + 30 * SEC;
         let mut why = Some("nothing ran".to_owned());
@@ -58,6 +59,7 @@ fn run(seed: u64, planted: Planted, verbose: bool) -> Result<Outcome, String> {
             w.run(next);
             why = w.unwell(before);
         }
+
         w.checks.end();
         match (w.checks.failure.take(), why) {
             (Some(f), _) => Err(f),
@@ -111,6 +113,7 @@ fn many_seeds_keep_one_history_and_come_back_to_life() {
             .collect();
         workers.into_iter().flat_map(|w| w.join().expect("panics are caught")).collect()
     });
+
     for (seed, r) in results {
         match r {
             Ok(o) => {
@@ -123,15 +126,18 @@ fn many_seeds_keep_one_history_and_come_back_to_life() {
             Err(e) => broken.push((seed, e)),
         }
     }
+
     broken.sort();
     for (seed, e) in broken.iter().take(20) {
         println!("QUORUM_SEED={seed}: {e}");
     }
+
     println!(
         "{seeds} seeds: {} writes committed, {} acknowledged, {} reads ({} by followers), {} snapshots installed",
         total.digest.0, total.digest.3, total.digest.2, total.follower_reads, total.installs
     );
     assert!(broken.is_empty(), "{} of {seeds} seeds are broken", broken.len());
+
     // The run must have exercised what it is about.
     assert!(total.follower_reads > 50 * seeds && total.installs > seeds / 10);
 }
@@ -201,9 +207,11 @@ fn outage_ms(seed: u64, harm: fn(&mut World, usize)) -> u64 {
     let mut w = World::new(seed, 3, Planted::None, false);
     w.no_faults = true;
     w.run(6 * SEC);
+
     let leader = w.nodes.iter().position(|n| n.leads).expect("somebody leads after five seconds");
     let start = w.t;
     harm(&mut w, leader);
+
     let mut writes = w.checks.writes;
     let mut last = w.t;
     let mut longest = 0;
@@ -215,6 +223,7 @@ fn outage_ms(seed: u64, harm: fn(&mut World, usize)) -> u64 {
             (writes, last) = (w.checks.writes, w.t);
         }
     }
+
     assert_eq!(w.checks.failure, None, "seed {seed}");
     assert!(w.t - last < 2 * SEC, "seed {seed}: writes stopped for good");
     longest / 1000
@@ -236,6 +245,7 @@ fn writes_go_on_within_five_seconds_when_the_leader_is_lost() {
             w.start_later(l, SEC);
         }),
     ];
+
     for (name, harm) in harms {
         let mut all: Vec<u64> = (0..40).map(|seed| outage_ms(seed, harm)).collect();
         all.sort_unstable();

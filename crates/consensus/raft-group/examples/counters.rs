@@ -56,19 +56,23 @@ impl Host<Counters> for Program {
     fn now(&self) -> Utime {
         System::now()
     }
+
     fn send(&self, client: SessionId, msg: Message) {
         let unread = self.clients.borrow().get(&client).is_some_and(|c| c.try_send(msg).is_err());
         if unread {
             self.close(client);
         }
     }
+
     fn close(&self, client: SessionId) {
         // (Its task ends with the sender.)
         self.clients.borrow_mut().remove(&client);
     }
+
     fn carry_out(&self, effect: Nothing) {
         match effect {}
     }
+
     fn quorum_changed(&self, info: &QuorumInfo) {
         let before = self.leader.replace(info.leader.clone());
         if let Some(leader) = info.leader.as_ref().filter(|_| before != info.leader) {
@@ -112,6 +116,7 @@ async fn client(program: Rc<Program>, stream: UnixStream) -> anyhow::Result<()> 
     let mut from = BufReader::new(from.take(LINE_MAX));
     let mut line = String::new();
     from.read_line(&mut line).await?;
+
     let number: u32 =
         line.trim().strip_prefix("client ").context("a client says who it is first")?.parse()?;
     let id = program.next.replace(program.next.get() + 1);
@@ -119,6 +124,7 @@ async fn client(program: Rc<Program>, stream: UnixStream) -> anyhow::Result<()> 
     program.clients.borrow_mut().insert(id, answers);
     tokio::task::spawn_local(answer(out, to));
     program.raft_group.event(Event::Opened(id, Caller(u64::from(user) << 32 | u64::from(number))));
+
     loop {
         line.clear();
         from.get_mut().set_limit(LINE_MAX);
@@ -128,6 +134,7 @@ async fn client(program: Rc<Program>, stream: UnixStream) -> anyhow::Result<()> 
             _ => break,
         }
     }
+
     program.close(id);
     program.raft_group.event(Event::Closed(id));
     Ok(())
@@ -219,6 +226,7 @@ pub fn main() -> anyhow::Result<()> {
         [name, dir, file, key, "--founds"] => (name, dir, file, key, true),
         _ => bail!("usage: counters NAME DIR MEMBERS KEY [--founds]"),
     };
+
     let key = CryptoKey::from_base64(key)?;
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let member = serve(name.to_owned(), dir.into(), file.into(), key, founds);

@@ -86,6 +86,7 @@ impl Fence {
             self.write_marker(level).with_context(what)?;
             self.level = level;
         }
+
         Ok(())
     }
 
@@ -101,6 +102,7 @@ impl Fence {
             fs::hard_link(&first, &later)?;
             folder.sync_all()?;
         }
+
         let new = self.dir.join("marker.new");
         let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
         file.write_all(&marker(level))?;

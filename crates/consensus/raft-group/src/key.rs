@@ -39,6 +39,7 @@ impl ServerAuth for AnyOf {
             self.1 += 1;
         }
     }
+
     fn handle_more(&mut self, payload: Bytes) -> ServerStep {
         self.0[self.1].handle_more(payload)
     }
@@ -59,10 +60,12 @@ impl MemberKey {
         let config = AuthConfig { modes: vec![MODE_SECURE], ..AuthConfig::default() };
         MemberKey { secrets: Rc::new(vec![Rc::new(Secret(key))].into()), env, config: Rc::new(config) }
     }
+
     /// New sessions are dialed with `key`. Those of others may have one of `accepted`, too.
     pub fn replace(&self, key: CryptoKey, accepted: Vec<CryptoKey>) {
         self.secrets.replace([key].into_iter().chain(accepted).map(Secret).map(Rc::new).collect());
     }
+
     /// The side that dials.
     pub fn client_auth(&self) -> Option<Box<dyn ClientAuth>> {
         match ServiceClientAuth::mon_peer(&self.secrets.borrow()[0].0, self.env.clone(), &[MODE_SECURE]) {
@@ -73,6 +76,7 @@ impl MemberKey {
             }
         }
     }
+
     /// The side that is dialed.
     pub fn server_auth(&self) -> Box<dyn ServerAuth> {
         let attempt = |secret: &Rc<Secret>| {
@@ -94,18 +98,23 @@ impl<M: Machine> Dispatcher for MembersOnly<M> {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         Some(self.key.server_auth())
     }
+
     fn client_auth(&self, _: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.key.client_auth()
     }
+
     fn on_connect(&self, conn: &Connection) {
         self.raft_group.connected(conn);
     }
+
     fn on_accept(&self, conn: &Connection) {
         self.raft_group.accepted(conn);
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _: MsgHold) {
         self.raft_group.heard(conn, msg);
     }
+
     fn on_reset(&self, conn: &Connection) {
         self.raft_group.reset(conn);
     }

@@ -48,12 +48,16 @@ const LOG_BYTES: u64 = 16 << 20;
 pub trait Host<M: Machine> {
     /// The wall clock.
     fn now(&self) -> Utime;
+
     /// Sends to a client.
     fn send(&self, client: SessionId, msg: Message);
+
     /// Ends a client's session, if it is still there; the machine knows.
     fn close(&self, client: SessionId);
+
     /// The machine wants this.
     fn carry_out(&self, effect: M::Effect);
+
     /// The quorum changed, or this member's part in it.
     fn quorum_changed(&self, _info: &QuorumInfo) {}
     /// Everything that had happened is done. Events may be given here, too, and are handled before the call
@@ -119,30 +123,37 @@ impl<M: Machine> RaftGroup<M> {
             broken: RefCell::default(),
         })
     }
+
     /// Tells who carries out what the machine wants. Until then nothing is handled.
     pub fn set_host(&self, host: Weak<dyn Host<M>>) {
         let _ = self.host.set(host);
     }
+
     fn host(&self) -> Option<Rc<dyn Host<M>>> {
         self.host.get()?.upgrade()
     }
+
     /// The machine, as of now.
     pub fn machine(&self) -> Ref<'_, M> {
         Ref::map(self.member.borrow(), Member::machine)
     }
+
     /// The machine, for what is no event. The replicated state is not to be changed so.
     pub fn machine_mut(&self) -> RefMut<'_, M> {
         RefMut::map(self.member.borrow_mut(), Member::machine_mut)
     }
+
     /// Tells where this member listens, when that was not known before.
     pub fn set_addrs(&self, addrs: AddrVec) {
         self.member.borrow_mut().set_addrs(addrs);
         self.links.set_hello(self.member.borrow().hello());
     }
+
     /// Tells which messenger members are dialed with.
     pub fn set_messenger(&self, m: Messenger) {
         self.links.set_messenger(m);
     }
+
     /// These are the members, or should be. Until there is a leader, whoever else was found is kept.
     pub fn set_members(&self, members: Vec<(String, AddrVec)>) {
         let serves = self.member.borrow().info().leader.is_some();
@@ -151,6 +162,7 @@ impl<M: Machine> RaftGroup<M> {
             self.push(Input::Lost(name));
         }
     }
+
     /// Dials these members, and no longer those that are `gone`. Others that were found stay: the list of a
     /// member that lags may lack the leader.
     pub fn change_members(&self, members: Vec<(String, AddrVec)>, gone: &[String]) {
@@ -158,14 +170,17 @@ impl<M: Machine> RaftGroup<M> {
             self.push(Input::Lost(name));
         }
     }
+
     /// The quorum, as the machine was told.
     pub fn info(&self) -> Ref<'_, QuorumInfo> {
         Ref::map(self.member.borrow(), Member::info)
     }
+
     /// True while this member leads, and no other can have been elected.
     pub fn holds_lease(&self) -> bool {
         self.member.borrow().holds_lease(self.steady())
     }
+
     /// The stored state, with at least all that the machine has applied by now.
     pub async fn snapshot(&self) -> anyhow::Result<Snapshot> {
         let applied = self.applied.get();
@@ -173,26 +188,32 @@ impl<M: Machine> RaftGroup<M> {
         let db = self.writer.borrow().as_ref().map(Writer::db).context("the store is closed")?;
         Ok(Snapshot(db.begin_read()?))
     }
+
     /// Somebody may be there who knows the members.
     pub fn also_dial(&self, addrs: AddrVec) {
         self.links.dial(format!("@{addrs}"), addrs);
     }
+
     /// All is ready: this member begins to take part.
     pub fn start(&self) {
         self.push(Input::Start);
     }
+
     /// Something happened that the machine must know of: to its clients, or an event of its own.
     pub fn event(&self, event: Event<M::Client, M::Event>) {
         self.push(Input::Machine(event));
     }
+
     /// The store and the file system that it is on.
     pub fn store_state(&self, data: &Path) -> StoreState {
         self.writer.borrow().as_ref().map_or_else(StoreState::default, |w| w.state(data))
     }
+
     /// The entries of the log that the store was given since the start, and their bytes. It counts on.
     pub fn logged(&self) -> Average {
         self.writer.borrow().as_ref().map(|w| w.logged.clone()).unwrap_or_default()
     }
+
     /// Lets the store finish; this member is of no use any more.
     pub fn close(&self) {
         self.view.borrow_mut().take();
@@ -202,9 +223,11 @@ impl<M: Machine> RaftGroup<M> {
     fn now(&self, host: &dyn Host<M>) -> Now {
         Now { wall: host.now(), steady: self.steady() }
     }
+
     fn steady(&self) -> Moment {
         Moment(self.started.elapsed().as_micros() as u64)
     }
+
     fn deadline(&self) -> Instant {
         self.started + Duration::from_micros(self.member.borrow().deadline(self.steady()).0)
     }
@@ -214,12 +237,14 @@ impl<M: Machine> RaftGroup<M> {
         if !self.turns.enter(input) {
             return;
         }
+
         while let Some(input) = self.turns.next() {
             let outputs = self.member.borrow_mut().handle(self.now(&*host), input);
             for o in outputs {
                 self.carry_out(&*host, o);
             }
         }
+
         host.settled();
         let at = self.deadline();
         if self.armed.get().is_some_and(|armed| at < armed) {
@@ -263,10 +288,12 @@ impl<M: Machine> RaftGroup<M> {
             Output::Broken(why) => self.broken(why),
         }
     }
+
     fn broken(&self, why: String) {
         self.broken.borrow_mut().get_or_insert(why);
         self.wake.notify_one();
     }
+
     fn open_view(&self, number: u64) {
         let Some(db) = self.writer.borrow().as_ref().map(Writer::db) else { return };
         match View::open(db, number, self.viewed.clone()) {
@@ -282,10 +309,12 @@ impl<M: Machine> RaftGroup<M> {
             self.push(Input::Reached(name));
         }
     }
+
     /// A holder of the members' key opened a session.
     pub fn accepted(&self, conn: &Connection) {
         self.links.accepted(conn);
     }
+
     /// A message came. Gives it back when its session is none that [`RaftGroup::accepted`] was told of.
     pub fn heard(&self, conn: &Connection, msg: Message) -> Option<Message> {
         if msg.header.kind == Retired::KIND
@@ -297,9 +326,11 @@ impl<M: Machine> RaftGroup<M> {
         if !self.links.is_heard(conn) {
             return Some(msg);
         }
+
         self.push(Input::Heard(conn.id(), msg));
         None
     }
+
     /// A session ended by itself. False when it was none between members.
     pub fn reset(&self, conn: &Connection) -> bool {
         match self.links.reset(conn) {
@@ -308,6 +339,7 @@ impl<M: Machine> RaftGroup<M> {
             Ended::Nothing => {}
             Ended::Other => return false,
         }
+
         true
     }
 
@@ -319,6 +351,7 @@ impl<M: Machine> RaftGroup<M> {
         let Some((mut reports, mut views)) = reports.zip(views) else {
             return anyhow!("this member runs already");
         };
+
         let mut links = interval(links::TICK);
         links.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -355,6 +388,7 @@ impl<M: Machine> RaftGroup<M> {
                     }
                 }
             }
+
             if let Some(why) = &*self.broken.borrow() {
                 return anyhow!("this member takes no part any more: {why}");
             }
@@ -370,14 +404,17 @@ impl<M: Machine> RaftGroup<M> {
         self.member.borrow_mut().set_info(info.clone());
         self.event(Event::Quorum(info));
     }
+
     /// The messages that wait for a member that cannot be reached.
     pub fn waiting_for(&self, name: &str) -> Vec<Message> {
         self.links.waiting_for(name)
     }
+
     /// As if it had been sent.
     pub fn forget_waiting(&self) {
         self.links.forget_waiting();
     }
+
     /// True when nothing is left to be handled.
     pub fn is_settled(&self) -> bool {
         self.turns.is_idle()

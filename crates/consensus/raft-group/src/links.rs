@@ -73,10 +73,12 @@ impl Links {
             next_piece: Cell::new(1),
         }
     }
+
     /// Tells which messenger to dial with.
     pub fn set_messenger(&self, m: Messenger) {
         let _ = self.messenger.set(m);
     }
+
     /// Says this first on each session from now on, and at once on those that are ready.
     pub fn set_hello(&self, hello: Hello) {
         if *self.hello.borrow() == hello {
@@ -85,6 +87,7 @@ impl Links {
         self.send_all(&message(&hello));
         *self.hello.borrow_mut() = hello;
     }
+
     /// Dials these from now on, by name; others stay when `keep` says so. Answers whose sessions ended by
     /// that.
     pub fn set_members(
@@ -107,13 +110,17 @@ impl Links {
                 c.mark_down();
                 ended.extend(l.ready.then(|| name.clone()));
             }
+
             stays
         });
+
         for (name, addrs) in desired {
             add_link(&mut links, name, addrs);
         }
+
         ended
     }
+
     /// Dials a member, if nobody of this name is dialed.
     pub fn dial(&self, name: String, addrs: AddrVec) {
         let mut links = self.dialed.borrow_mut();
@@ -121,6 +128,7 @@ impl Links {
             add_link(&mut links, name, addrs);
         }
     }
+
     /// Dials and gives up what is silent. Answers whose sessions ended by that.
     pub fn tick(&self, now: Utime) -> Vec<String> {
         let Some(m) = self.messenger.get() else { return vec![] };
@@ -139,13 +147,16 @@ impl Links {
                     c.keepalive();
                 }
             }
+
             if l.conn.is_none() && at >= l.retry_at {
                 l.dialed_at = at;
                 l.conn = Some(m.connect_with(EntityType::MON, &l.addrs, Policy::lossy_client()));
             }
         }
+
         ended
     }
+
     /// Sends the next piece of what is large; true while there are more.
     pub fn send_pieces(&self) -> bool {
         let mut more = false;
@@ -155,6 +166,7 @@ impl Links {
             }
             more |= !l.pieces.is_empty();
         }
+
         more
     }
 
@@ -163,6 +175,7 @@ impl Links {
         let links = self.dialed.borrow();
         links.iter().find(|(_, l)| l.conn.as_ref() == Some(conn)).map(|(n, _)| n.clone())
     }
+
     /// A session that we dialed is ready: says hello, sends what waited. Answers the member's name.
     pub fn connected(&self, conn: &Connection) -> Option<String> {
         let name = self.name_of(conn)?;
@@ -171,31 +184,38 @@ impl Links {
         l.ready = true;
         conn.send(message(&*self.hello.borrow()));
         conn.keepalive();
+
         for m in l.waiting.drain(..) {
             conn.send(m);
         }
+
         Some(name)
     }
+
     /// A member dialed us.
     pub fn accepted(&self, conn: &Connection) {
         self.heard.borrow_mut().insert(conn.id(), conn.clone());
     }
+
     /// True for a session that a member dialed.
     pub fn is_heard(&self, conn: &Connection) -> bool {
         self.heard.borrow().contains_key(&conn.id())
     }
+
     /// Sends back on a session that a member dialed.
     pub fn reply(&self, id: u64, msg: Message) {
         if let Some(c) = self.heard.borrow().get(&id) {
             c.send(msg);
         }
     }
+
     /// Ends a session that a member dialed.
     pub fn hang_up(&self, id: u64) {
         if let Some(c) = self.heard.borrow_mut().remove(&id) {
             c.mark_down();
         }
     }
+
     /// A session ended by itself.
     pub fn reset(&self, conn: &Connection) -> Ended {
         if self.heard.borrow_mut().remove(&conn.id()).is_some() {
@@ -208,6 +228,7 @@ impl Links {
             false => Ended::Nothing,
         }
     }
+
     /// Sends an envelope of the quorum's machine; lost without a session.
     pub fn send_envelope(&self, name: &str, data: Bytes) {
         let mut links = self.dialed.borrow_mut();
@@ -216,8 +237,10 @@ impl Links {
         if data.len() <= 2 * PIECE_BYTES {
             return c.send(message(&QuorumBytes(data)));
         }
+
         let id = self.next_piece.replace(self.next_piece.get() + 1);
         let total = data.len() as u64;
+
         // A newer one takes the place of what is on its way.
         l.pieces.clear();
         for offset in (0..data.len()).step_by(PIECE_BYTES) {
@@ -225,6 +248,7 @@ impl Links {
             l.pieces.push_back(message(&Piece { id, offset: offset as u64, total, data: piece }));
         }
     }
+
     /// Sends to a member; lost without a session.
     pub fn send(&self, name: &str, msg: Message) {
         let links = self.dialed.borrow();
@@ -232,6 +256,7 @@ impl Links {
             c.send(msg);
         }
     }
+
     /// Sends to a member; waits for a session.
     pub fn send_or_wait(&self, name: &str, msg: Message) {
         let mut links = self.dialed.borrow_mut();
@@ -242,17 +267,20 @@ impl Links {
             _ => tracing::warn!("more than {WAITING_MAX} messages wait for {name}: one is dropped"),
         }
     }
+
     /// The messages that wait for a member.
     #[cfg(feature = "testing")]
     pub fn waiting_for(&self, name: &str) -> Vec<Message> {
         self.dialed.borrow().get(name).map(|l| l.waiting.iter().cloned().collect()).unwrap_or_default()
     }
+
     /// Drops the messages that wait for a session.
     pub fn forget_waiting(&self) {
         for l in self.dialed.borrow_mut().values_mut() {
             l.waiting.clear();
         }
     }
+
     /// Sends to everyone whom we can speak to.
     pub fn send_all(&self, msg: &Message) {
         for l in self.dialed.borrow().values().filter(|l| l.ready) {
@@ -277,6 +305,7 @@ fn add_link(links: &mut BTreeMap<String, Link>, name: String, addrs: AddrVec) {
     if links.len() >= LINKS_MAX {
         return tracing::warn!("more than {LINKS_MAX} members: {name} is not dialed");
     }
+
     let at = Instant::now();
     let link = Link {
         addrs,

@@ -89,17 +89,20 @@ pub fn create(
     let dir = file.parent().unwrap_or(data).to_owned();
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
     fs::set_permissions(&dir, fs::Permissions::from_mode(0o700))?;
+
     // Written under another name first: a crash half way leaves no store that looks whole.
     let tmp = file.with_extension("new");
     let _ = fs::remove_file(&tmp);
     let db = open_at(&tmp, true)?;
     fs::set_permissions(&tmp, fs::Permissions::from_mode(0o600))?;
+
     let t = db.begin_write()?;
     {
         let mut table = t.open_table(KV)?;
         for (k, v) in keys {
             table.insert(k.as_str(), v.as_ref())?;
         }
+
         let mut meta = t.open_table(META)?;
         meta.insert(META_KEY, quorum::joiner_meta(id).as_ref())?;
         meta.insert(APPLIED_KEY, 0u64.to_le_bytes().as_slice())?;
@@ -108,6 +111,7 @@ pub fn create(
         }
         t.open_table(LOG)?;
     }
+
     t.commit()?;
     drop(db);
     fs::rename(&tmp, &file)?;
@@ -170,12 +174,14 @@ pub fn open(data: &Path, name: &str, new_id: NodeId, newest: u16) -> anyhow::Res
         t.open_table(LOG)?;
         found(&t, &quorum::bootstrap_meta(new_id, &[(new_id, name.to_owned())]))?;
     }
+
     fence.raise(state_level(&t)?)?;
     if t.delete_table(STAGED)? || is_old {
         t.commit()?;
     } else {
         t.abort()?;
     }
+
     Ok(Store { db, fence })
 }
 
@@ -232,6 +238,7 @@ pub(crate) fn sum(
         let (k, v) = entry?;
         sum.add(k.value(), v.value());
     }
+
     Ok(Some(sum))
 }
 
@@ -243,11 +250,13 @@ pub fn read_all(store: &Store) -> anyhow::Result<Opened> {
     for entry in t.open_table(LOG)?.iter()? {
         entries.push(Bytes::copy_from_slice(entry?.1.value()));
     }
+
     let loaded = Loaded {
         meta: record(&t, META_KEY)?.context("the store has no record of the quorum")?,
         entries,
         applied: applied(&t)?.context("the store has no applied index")?,
     };
+
     let may_bootstrap = record(&t, BOOTSTRAP_KEY)?.is_some();
     let is_retired = record(&t, RETIRED_KEY)?.is_some();
     Ok(Opened { keys, loaded, may_bootstrap, is_retired })
@@ -263,6 +272,7 @@ pub fn amend(store: &Store, batch: &Batch, meta: Option<&Bytes>) -> anyhow::Resu
         table.insert(META_KEY, meta.as_ref())?;
         table.remove(RETIRED_KEY)?;
     }
+
     Ok(t.commit()?)
 }
 
@@ -304,12 +314,15 @@ fn persist(t: &WriteTransaction, p: &Persist) -> anyhow::Result<()> {
         meta.insert(APPLIED_KEY, index.to_le_bytes().as_slice())?;
         meta.remove(BOOTSTRAP_KEY)?;
     }
+
     if let Some(from) = p.delete_from {
         log.retain_in(from.., |_, _| false)?;
     }
+
     for (index, entry) in &p.put {
         log.insert(index, entry.as_ref())?;
     }
+
     if let Some(to) = p.delete_to {
         log.retain_in(..=to, |_, _| false)?;
     }
@@ -327,6 +340,7 @@ fn change_keys(t: &WriteTransaction, batch: &Batch) -> anyhow::Result<()> {
             }
         }
     }
+
     Ok(())
 }
 
@@ -340,10 +354,12 @@ fn stage(t: &WriteTransaction, s: &Stage) -> anyhow::Result<()> {
     if s.first {
         t.delete_table(STAGED)?;
     }
+
     let mut table = t.open_table(STAGED)?;
     for (k, v) in &s.records {
         table.insert(k.as_str(), v.as_ref())?;
     }
+
     Ok(())
 }
 
@@ -372,6 +388,7 @@ fn write(db: &Database, fence: &mut Fence, jobs: &[Write]) -> anyhow::Result<()>
             Write::Retire => drop(t.open_table(META)?.insert(RETIRED_KEY, [1u8].as_slice())?),
         }
     }
+
     fence.raise(state_level(&t)?)?;
     t.commit()?;
     Ok(())
@@ -390,6 +407,7 @@ fn report(db: &Database, job: &Write, tell: &impl Fn(Written)) -> anyhow::Result
         Write::Stage(s) => tell(Written::Staged(s.transfer, if s.last { sum_staged(db)? } else { None })),
         Write::DropStaged | Write::Found(_) | Write::GiveUpFounding | Write::Retire => {}
     }
+
     Ok(())
 }
 
@@ -407,16 +425,20 @@ impl Speed {
     fn new() -> Speed {
         Speed { start: Instant::now(), since_us: AtomicU64::new(0), slowest_us: AtomicU64::new(0) }
     }
+
     fn now_us(&self) -> u64 {
         self.start.elapsed().as_micros() as u64 | 1
     }
+
     fn begin(&self) {
         self.since_us.store(self.now_us(), Relaxed);
     }
+
     fn end(&self) {
         let since = self.since_us.swap(0, Relaxed);
         self.slowest_us.fetch_max(self.now_us().saturating_sub(since), Relaxed);
     }
+
     /// The longest write since this was asked last; one that goes on counts with what it has taken so far.
     fn take_slowest_us(&self) -> u64 {
         let ended = self.slowest_us.swap(0, Relaxed);
@@ -434,6 +456,7 @@ fn store_usage(data: &Path) -> StoreState {
         s.total_bytes = fs.f_blocks.saturating_mul(fs.f_frsize);
         s.avail_bytes = fs.f_bavail.saturating_mul(fs.f_frsize);
     }
+
     let file = Fence::read(data, u16::MAX).ok().and_then(|fence| fs::metadata(fence.database()).ok());
     s.store_bytes = file.map_or(0, |m| m.len());
     s
@@ -459,6 +482,7 @@ impl Writer {
         let (done, out) = async_mpsc::unbounded_channel();
         let speed = Arc::new(Speed::new());
         let measured = speed.clone();
+
         let db = Arc::new(db);
         let written = db.clone();
         let thread =
@@ -469,6 +493,7 @@ impl Writer {
                     measured.begin();
                     let result = write(&written, &mut fence, &jobs);
                     measured.end();
+
                     // (Nobody hears it when the member has ended.)
                     let tell = |w| drop(done.send(Ok(w)));
                     let reported =
@@ -481,19 +506,23 @@ impl Writer {
             })?;
         Ok((Writer { speed, logged: Average::default(), db, tx: Some(tx), thread: Some(thread) }, out))
     }
+
     /// The store and its file system, as of now.
     pub fn state(&self, data: &Path) -> StoreState {
         StoreState { slowest_write_us: self.speed.take_slowest_us(), ..store_usage(data) }
     }
+
     /// The database, for who reads beside the thread.
     pub(crate) fn db(&self) -> Arc<Database> {
         self.db.clone()
     }
+
     /// Hands a job over.
     pub fn write(&self, job: Write) {
         if let Write::Persist(p) = &job {
             p.put.iter().for_each(|(_, entry)| self.logged.add(entry.len() as u64));
         }
+
         if let Some(tx) = &self.tx {
             // The thread is gone only after it reported an error, which ends the member.
             let _ = tx.send(job);
@@ -517,6 +546,7 @@ mod tests {
     fn keys(list: &[(&str, &str)]) -> BTreeMap<String, Bytes> {
         list.iter().map(|(k, v)| ((*k).to_owned(), Bytes::copy_from_slice(v.as_bytes()))).collect()
     }
+
     fn persist_of(token: u64, put: &[(u64, &'static str)]) -> Persist {
         Persist {
             token,
@@ -543,17 +573,21 @@ mod tests {
         let open = || open(d.path(), "a", NodeId(5), 2).unwrap();
         let mut db = open();
         put(&mut db, &[stage_of(&[("a", "1")], true), stage_of(&[("b", "2")], false)]).unwrap();
+
         let mut both = Sum::default();
         both.add("a", b"1");
         both.add("b", b"2");
         assert_eq!(sum_staged(&db.db).unwrap(), Some(both));
+
         drop(db);
         let mut db = open();
         assert_eq!(read_all(&db).unwrap().keys, keys(&[("old", "x")]));
+
         // There is nothing now that could take the old one's place.
         let takes_over = Write::Persist(Persist { snapshot: Some(9), ..persist_of(4, &[]) });
         assert!(put(&mut db, &[takes_over]).is_err());
         assert_eq!(read_all(&db).unwrap().keys, keys(&[("old", "x")]));
+
         // A first piece takes the place of all that came before.
         put(&mut db, &[stage_of(&[("c", "3")], true), stage_of(&[("a", "1")], true)]).unwrap();
         put(&mut db, &[stage_of(&[("b", "2")], false)]).unwrap();
@@ -571,6 +605,7 @@ mod tests {
         t.open_table(KV).unwrap().insert("a/b", b"c".as_slice()).unwrap();
         t.commit().unwrap();
         drop(db);
+
         for id in [7, 8] {
             let opened = read_all(&open(d.path(), "a", NodeId(id), 2).unwrap()).unwrap();
             assert_eq!(opened.keys, keys(&[("a/b", "c")]));
@@ -585,9 +620,11 @@ mod tests {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[("k", "v")]), NodeId(5), true).unwrap();
         assert!(create(d.path(), &keys(&[]), NodeId(6), true).is_err());
+
         let mut db = open(d.path(), "a", NodeId(9), 2).unwrap();
         let opened = read_all(&db).unwrap();
         assert_eq!((opened.loaded.applied, opened.may_bootstrap), (0, true));
+
         put(&mut db, &[Write::Found(quorum::bootstrap_meta(NodeId(5), &[(NodeId(5), "a".into())]))]).unwrap();
         let opened = read_all(&db).unwrap();
         assert_eq!((opened.loaded.applied, opened.may_bootstrap), (1, false));
@@ -602,6 +639,7 @@ mod tests {
         while s.now_us() < 3000 {
             std::hint::spin_loop();
         }
+
         assert!(s.take_slowest_us() >= 2000);
         s.end();
         assert!(s.take_slowest_us() >= 2000);
@@ -612,6 +650,7 @@ mod tests {
     fn entries_of_the_log_are_counted_with_their_bytes() {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[]), NodeId(5), true).unwrap();
+
         let (writer, mut reports) = Writer::start(open(d.path(), "a", NodeId(5), 2).unwrap()).unwrap();
         writer.write(Write::Persist(persist_of(1, &[(2, "two"), (3, "three")])));
         writer.write(Write::Persist(persist_of(2, &[])));
@@ -627,16 +666,19 @@ mod tests {
         assert_eq!(inspect(d.path(), 2), Held::Nothing);
         create(d.path(), &keys(&[("k", "v")]), NodeId(5), true).unwrap();
         assert_eq!(inspect(d.path(), 2), Held::Blank);
+
         let mut db = open(d.path(), "a", NodeId(9), 2).unwrap();
         assert_eq!(inspect(d.path(), 2), Held::InUse);
         put(&mut db, &[Write::Found(quorum::bootstrap_meta(NodeId(5), &[(NodeId(5), "a".into())]))]).unwrap();
         drop(db);
         assert_eq!(inspect(d.path(), 2), Held::State);
+
         let first = set_aside(d.path()).unwrap();
         assert_eq!(inspect(d.path(), 2), Held::Nothing);
         create(d.path(), &keys(&[]), NodeId(6), false).unwrap();
         fs::write(first_file(d.path()), b"no database").unwrap();
         assert_eq!(inspect(d.path(), 2), Held::State, "what cannot be read may be what someone needs");
+
         let second = set_aside(d.path()).unwrap();
         assert!(first != second && first.exists() && second.exists());
     }
@@ -678,6 +720,7 @@ mod tests {
     fn entry_with_level(number: u16) -> Bytes {
         let mut batch = Batch::default();
         batch.put(level::KEY, replica::encoded(&number));
+
         let mut e = denc::Encoder::new(denc::Features::ALL);
         e.versioned(1, 1, |e| {
             e.u64(1);
@@ -696,11 +739,13 @@ mod tests {
         for jobs in [founds, vec![stage_of(&[LEVEL_2], true), snapshot], vec![logs]] {
             let d = tempfile::tempdir().unwrap();
             create(d.path(), &keys(&[LEVEL_2]), NodeId(5), true).unwrap();
+
             // What a raise leaves that was cut short.
             fs::write(d.path().join("store.db/state.redb"), "outdated").unwrap();
             let mut db = open(d.path(), "a", NodeId(5), 2).unwrap();
             put(&mut db, &jobs).unwrap();
             drop(db);
+
             let before = files(d.path());
             let refusal = format!("{:#}", open(d.path(), "a", NodeId(5), 1).err().unwrap());
             assert!(refusal.contains("format level 2 is in use"), "{refusal}");
@@ -716,6 +761,7 @@ mod tests {
     fn a_new_member_takes_the_level_of_the_quorum_that_it_joins_unless_it_cannot_read_it() {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[LEVEL_2]), NodeId(5), false).unwrap();
+
         let mut db = open(d.path(), "a", NodeId(5), 2).unwrap();
         let snapshot = || Write::Persist(Persist { snapshot: Some(9), ..persist_of(1, &[]) });
         put(&mut db, &[stage_of(&[("k", "v")], true), snapshot()]).unwrap();

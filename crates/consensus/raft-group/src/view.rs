@@ -49,6 +49,7 @@ impl View {
             })?;
         Ok(View { wants: Some(wants), closed, thread: Some(thread) })
     }
+
     /// Wants a piece for a member.
     pub fn want(&self, member: String, want: PartRequest) {
         if let Some(tx) = &self.wants {
@@ -77,6 +78,7 @@ fn read(
     let t = db.begin_read()?;
     let table = t.open_table(KV)?;
     let index = store::applied(&t)?.context("the store has no applied index")?;
+
     // (Checked by the receiver against its own disk: this is what is on ours.)
     let Some(sum) = store::sum(&table, closed)? else { return Ok(()) };
     let _ = out.send(Ok(ViewRead::Open(number, index, sum)));
@@ -91,6 +93,7 @@ fn read(
         }
         let _ = out.send(Ok(ViewRead::Part(member, packer.finish())));
     }
+
     Ok(())
 }
 

@@ -43,6 +43,7 @@ impl RaftGroup {
         e.tell()?;
         Ok(e)
     }
+
     /// Starts a member, which listens where the kernel lets it, and tells the others.
     fn start(&mut self, name: &'static str) -> anyhow::Result<()> {
         let mut command = Command::new(std::env::current_exe()?);
@@ -50,6 +51,7 @@ impl RaftGroup {
         if name == NAMES[0] {
             command.arg("--founds");
         }
+
         let mut child = command.stdout(Stdio::piped()).spawn()?;
         let mut lines = BufReader::new(child.stdout.take().context("its output")?).lines();
         let first = lines.next().with_context(|| format!("{name} does not start"))??;
@@ -62,12 +64,15 @@ impl RaftGroup {
                 }
             }
         });
+
         self.running.insert(name, (child, addr));
         self.tell()
     }
+
     fn members(&self) -> PathBuf {
         self.dir.join("members")
     }
+
     /// Says to all where each is.
     fn tell(&self) -> anyhow::Result<()> {
         // (Nobody listens at port 1.)
@@ -77,6 +82,7 @@ impl RaftGroup {
         fs::write(&new, text)?;
         Ok(fs::rename(new, self.members())?)
     }
+
     /// The member that leads now.
     fn leader(&self) -> anyhow::Result<&'static str> {
         wait_until("nobody leads", || {
@@ -84,6 +90,7 @@ impl RaftGroup {
             NAMES.into_iter().find(|n| *n == announced)
         })
     }
+
     /// SIGKILL.
     fn kill(&mut self, name: &'static str) -> anyhow::Result<()> {
         let (child, _) = self.running.get_mut(name).context("it runs")?;
@@ -92,6 +99,7 @@ impl RaftGroup {
         if let Ok(mut leader) = self.leader.lock() {
             leader.take_if(|l| *l == name);
         }
+
         Ok(())
     }
 }
@@ -128,11 +136,13 @@ impl Session {
         writeln!(s.0.get_mut(), "client {client}")?;
         Ok(s)
     }
+
     fn request(&mut self, id: u64, what: &str) -> anyhow::Result<u64> {
         let (verb, rest) = what.split_once(' ').context("a verb and more")?;
         writeln!(self.0.get_mut(), "{verb} {id} {rest}")?;
         let mut line = String::new();
         self.0.read_line(&mut line)?;
+
         let (answered, sum) = line.trim().split_once(' ').context("no answer")?;
         ensure!(answered.parse() == Ok(id), "an answer to {answered}, not to {id}");
         Ok(sum.parse()?)
@@ -156,6 +166,7 @@ fn add(dir: &Path, client: u32, stop: &AtomicBool, acknowledged: &AtomicU64) -> 
         let sum = request(dir, &NAMES, client, id, "add all 1")?;
         ensure!(sum > last, "the sum went from {last} to {sum}");
         last = sum;
+
         // An id stands for one request: another one under it is answered with the first one's answer, and not
         // carried out.
         let again = request(dir, &NAMES, client, id, "add twice 1")?;
@@ -165,6 +176,7 @@ fn add(dir: &Path, client: u32, stop: &AtomicBool, acknowledged: &AtomicU64) -> 
             return Ok(id);
         }
     }
+
     unreachable!("ids do not end")
 }
 
@@ -174,11 +186,13 @@ fn main() -> anyhow::Result<()> {
     if std::env::var_os(ROLE).is_some() {
         return program::main();
     }
+
     let dir = tempfile::tempdir()?;
     let mut raft_group = RaftGroup::new(dir.path())?;
     for name in NAMES {
         raft_group.start(name)?;
     }
+
     let stop = AtomicBool::new(false);
     let acknowledged = AtomicU64::new(0);
     let more = |n: u64| {
@@ -205,8 +219,10 @@ fn main() -> anyhow::Result<()> {
                 raft_group.start(leader)?;
                 more(20)?;
             }
+
             anyhow::Ok(())
         })();
+
         stop.store(true, Relaxed);
         let mut total = 0;
         for c in clients {
@@ -214,6 +230,7 @@ fn main() -> anyhow::Result<()> {
         }
         killed.map(|()| total)
     })?;
+
     let check = |when: &str| {
         for name in NAMES {
             let sums = ["read all", "read twice"].map(|what| request(dir.path(), &[name], 99, 1, what));
@@ -225,14 +242,18 @@ fn main() -> anyhow::Result<()> {
             );
             ensure!((all, twice) == (total, 0));
         }
+
         Ok(())
     };
+
     check("in the end")?;
     for name in NAMES {
         raft_group.kill(name)?;
     }
+
     for name in NAMES {
         raft_group.start(name)?;
     }
+
     check("after all were killed")
 }

@@ -60,6 +60,7 @@ impl Answer {
             data: msg.data.clone(),
         }
     }
+
     /// The answer again, to transaction `tid`.
     pub fn message(&self, tid: u64) -> Message {
         let header = MsgHeader {
@@ -72,6 +73,7 @@ impl Answer {
         };
         Message { header, front: self.front.clone(), data: self.data.clone(), ..Message::default() }
     }
+
     fn len(&self) -> usize {
         self.front.len() + self.data.len()
     }
@@ -97,6 +99,7 @@ impl Encode for Record {
         });
     }
 }
+
 impl Decode for Record {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("answered request", 1)?;
@@ -127,8 +130,10 @@ impl Answers {
                 log.insert(n, r);
             }
         }
+
         log
     }
+
     fn insert(&mut self, n: u64, r: Record) {
         self.remove(n);
         self.bytes += r.answer.len();
@@ -136,6 +141,7 @@ impl Answers {
         self.of_client.entry(r.request_id.client).or_default().insert(n);
         self.answers.insert(r.request_id, (n, r.answer));
     }
+
     fn remove(&mut self, n: u64) {
         let Some((request_id, bytes)) = self.order.remove(&n) else { return };
         self.bytes -= bytes;
@@ -145,10 +151,12 @@ impl Answers {
                 self.of_client.remove(&request_id.client);
             }
         }
+
         if self.answers.get(&request_id).is_some_and(|(m, _)| *m == n) {
             self.answers.remove(&request_id);
         }
     }
+
     /// Numbers of the answers that make room for new ones.
     fn surplus(&self, records: &[Record]) -> BTreeSet<u64> {
         let mut gone = BTreeSet::new();
@@ -156,11 +164,13 @@ impl Answers {
         for r in records {
             *new.entry(r.request_id.client).or_default() += 1;
         }
+
         for (client, new) in new {
             let old = self.of_client.get(&client);
             let over = (old.map_or(0, BTreeSet::len) + new).saturating_sub(KEPT_OF_ONE);
             gone.extend(old.into_iter().flatten().take(over));
         }
+
         let freed: usize = gone.iter().filter_map(|n| self.order.get(n)).map(|(_, bytes)| bytes).sum();
         let mut count = self.order.len() - gone.len() + records.len();
         let mut bytes = self.bytes - freed + records.iter().map(|r| r.answer.len()).sum::<usize>();
@@ -173,12 +183,15 @@ impl Answers {
                 bytes -= size;
             }
         }
+
         gone
     }
+
     /// The answer that was given.
     pub fn answer(&self, request_id: &RequestId) -> Option<&Answer> {
         self.answers.get(request_id).map(|(_, answer)| answer)
     }
+
     /// Puts answers into the batch that holds the changes that they speak of.
     pub fn remember(&self, new: impl IntoIterator<Item = (RequestId, Answer)>, batch: &mut Batch) {
         let is_kept = |r: &Record| {
@@ -189,11 +202,13 @@ impl Answers {
         for n in self.surplus(&new) {
             batch.delete(num_key(PREFIX, n));
         }
+
         let next = self.order.last_key_value().map_or(1, |(n, _)| n + 1);
         for (n, r) in (next..).zip(&new) {
             batch.put(num_key(PREFIX, n), encoded(r));
         }
     }
+
     /// Takes over a committed batch.
     pub fn commit(&mut self, batch: &Batch) {
         for (k, v) in batch.changes.range(PREFIX.to_owned()..) {
@@ -214,12 +229,15 @@ mod tests {
     fn request_of(client: u64, tid: u64) -> RequestId {
         RequestId { client, kind: 50, tid }
     }
+
     fn request_id(tid: u64) -> RequestId {
         request_of(4100, tid)
     }
+
     fn answer(text: &'static [u8]) -> Answer {
         Answer { kind: 51, version: 1, compat: 1, front: Bytes::from_static(text), data: Bytes::new() }
     }
+
     fn store(kv: &mut Stored, b: &Batch) {
         for (k, v) in &b.changes {
             match v {
@@ -228,6 +246,7 @@ mod tests {
             }
         }
     }
+
     fn give(log: &mut Answers, kv: &mut Stored, request_id: &[RequestId], answer: &Answer) {
         let mut b = Batch::default();
         log.remember(request_id.iter().map(|a| (*a, answer.clone())), &mut b);
@@ -242,6 +261,7 @@ mod tests {
         let mut b = Batch::default();
         log.remember([(request_id(1), answer(b"ok"))], &mut b);
         assert!(log.answer(&request_id(1)).is_none());
+
         store(&mut kv, &b);
         log.commit(&b);
         assert_eq!(log.answer(&request_id(1)), Some(&answer(b"ok")));
@@ -257,9 +277,11 @@ mod tests {
             give(&mut log, &mut kv, &[request_id(tid)], &answer(b"ok"));
         }
         assert_eq!(log.answer(&request_of(7, 1)), Some(&answer(b"once")));
+
         let last = 3 * KEPT as u64;
         assert!(log.answer(&request_id(last - KEPT_OF_ONE as u64)).is_none());
         assert!(log.answer(&request_id(last - KEPT_OF_ONE as u64 + 1)).is_some());
+
         let again = Answers::take(&mut kv.clone());
         assert_eq!((again.order, again.of_client), (log.order, log.of_client));
     }
@@ -273,19 +295,23 @@ mod tests {
         }
         assert_eq!((log.order.len(), log.answers.len(), log.bytes), (KEPT, KEPT, 2 * KEPT));
         assert!(log.answer(&request_of(5, 1)).is_none() && log.answer(&request_of(6, 1)).is_some());
+
         for client in 1..=300 {
             give(&mut log, &mut kv, &[request_of(client, 2)], &answer(&[0; ANSWER_BYTES_MAX]));
             assert!(log.bytes <= BYTES_MAX);
         }
         assert_eq!(log.order.len(), BYTES_MAX / ANSWER_BYTES_MAX);
+
         // Many at once, by one client and by many.
         let many: Vec<RequestId> = (1..=1000).map(request_id).collect();
         give(&mut log, &mut kv, &many, &answer(b"ok"));
         give(&mut log, &mut kv, &[request_id(1001)], &answer(b"ok"));
         assert_eq!(log.of_client[&4100].len(), KEPT_OF_ONE);
+
         // The same again: the new answer is the one.
         give(&mut log, &mut kv, &[request_id(1001)], &answer(b"other"));
         assert_eq!(log.answer(&request_id(1001)), Some(&answer(b"other")));
+
         let sizes: usize = log.order.values().map(|(_, bytes)| bytes).sum();
         assert_eq!((log.bytes, log.of_client.values().map(BTreeSet::len).sum()), (sizes, log.order.len()));
     }

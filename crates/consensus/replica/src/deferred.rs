@@ -39,6 +39,7 @@ impl<E: Waits> Deferred<E> {
         if e.request_bytes().is_some() && full {
             return Err(e);
         }
+
         self.bytes += bytes;
         self.events.push_back(e);
         Ok(())
@@ -83,6 +84,7 @@ mod tests {
         Request(usize),
         Own,
     }
+
     impl Waits for Event {
         fn request_bytes(&self) -> Option<usize> {
             match self {
@@ -100,14 +102,17 @@ mod tests {
         }
         assert!(d.push(Event::Request(1)).is_err(), "too many bytes");
         assert!(d.push(Event::Own).is_ok(), "the machine's own find room");
+
         let first = d.pop().unwrap();
         assert!(d.push(Event::Request(10 << 20)).is_ok());
         assert!(d.push(Event::Request(1)).is_err());
+
         d.put_back(first);
         assert_eq!((d.len(), d.bytes), (12, 110 << 20));
         d.retain(|e| matches!(e, Event::Own));
         assert_eq!((d.len(), d.bytes), (1, 0));
         while d.pop().is_some() {}
+
         for _ in 0..COUNT_MAX {
             assert!(d.push(Event::Request(0)).is_ok());
         }

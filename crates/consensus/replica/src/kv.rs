@@ -23,14 +23,17 @@ impl Batch {
     pub fn put(&mut self, key: impl Into<String>, value: impl Into<Bytes>) {
         self.changes.insert(key.into(), Some(value.into()));
     }
+
     /// Removes `key`.
     pub fn delete(&mut self, key: impl Into<String>) {
         self.changes.insert(key.into(), None);
     }
+
     /// True without changes.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
+
     /// Bytes of keys and values.
     pub fn len_bytes(&self) -> usize {
         self.changes.iter().map(|(k, v)| k.len() + v.as_ref().map_or(0, Bytes::len)).sum()
@@ -48,6 +51,7 @@ impl Encode for Batch {
         });
     }
 }
+
 impl Decode for Batch {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("batch", 1)?;
@@ -57,6 +61,7 @@ impl Decode for Batch {
             let k: String = d.get()?;
             changes.insert(k, d.get()?);
         }
+
         Ok(Batch { changes })
     }
 }
@@ -78,6 +83,7 @@ impl Proposal {
         e.put(&self.batch);
         e.finish()
     }
+
     /// From an entry of the members' log; values get bytes of their own, so that the entry is not kept alive.
     pub fn from_bytes(bytes: &Bytes) -> Result<Proposal, DencError> {
         let mut d = Decoder::new(bytes);
@@ -87,6 +93,7 @@ impl Proposal {
         for v in batch.changes.values_mut().flatten() {
             *v = Bytes::copy_from_slice(v);
         }
+
         Ok(Proposal { version, batch })
     }
 }
@@ -124,10 +131,12 @@ mod tests {
         let mut b = Batch::default();
         b.put("a/1", &b"x"[..]);
         b.delete("a/2");
+
         let mut e = Encoder::new(denc::Features::ALL);
         e.put(&b);
         let bytes = e.finish();
         assert_eq!(Decoder::new(&bytes).get::<Batch>().unwrap(), b);
+
         for n in 0..bytes.len() {
             let cut = bytes.slice(..n);
             assert!(Decoder::new(&cut).get::<Batch>().is_err());

@@ -71,6 +71,7 @@ impl MemoryStore {
             Write::GiveUpFounding => self.may_found = false,
             Write::Retire => self.is_retired = true,
         }
+
         Vec::new()
     }
 
@@ -80,13 +81,16 @@ impl MemoryStore {
             (self.applied, self.may_found) = (index, false);
             self.entries.clear();
         }
+
         if let Some(from) = p.delete_from {
             self.entries.retain(|i, _| *i < from);
         }
+
         self.entries.extend(p.put.iter().cloned());
         if let Some(to) = p.delete_to {
             self.entries.retain(|i, _| *i > to);
         }
+
         self.meta = p.meta.clone();
     }
 

@@ -21,40 +21,49 @@ impl<A> Proposals<A> {
         let version = crate::kv::version(keys);
         Proposals { version, in_flight: None, behind_it: Vec::new(), behind_next: Vec::new() }
     }
+
     /// True while one is in flight: [`Proposals::propose`] has to wait.
     pub fn is_in_flight(&self) -> bool {
         self.in_flight.is_some()
     }
+
     /// This waits for what is staged now.
     pub fn wait(&mut self, a: A) {
         self.behind_next.push(a);
     }
+
     /// All that waits, for the one in flight first.
     pub fn waiting(&mut self) -> impl Iterator<Item = &mut A> {
         self.behind_it.iter_mut().chain(&mut self.behind_next)
     }
+
     /// All that waits for the next proposal.
     pub fn waiting_for_next(&self) -> &[A] {
         &self.behind_next
     }
+
     /// How many wait for the proposal in flight.
     pub fn waiting_in_flight(&self) -> usize {
         self.behind_it.len()
     }
+
     /// Nothing is left to propose: all that waited for it.
     pub fn take_next(&mut self) -> Vec<A> {
         std::mem::take(&mut self.behind_next)
     }
+
     /// The proposal in flight will never be committed, because of itself: all that waited for it. The others
     /// wait on.
     pub fn refused(&mut self) -> Vec<A> {
         self.in_flight = None;
         std::mem::take(&mut self.behind_it)
     }
+
     /// True for the version of the proposal in flight.
     pub fn is(&self, version: u64) -> bool {
         self.in_flight == Some(version)
     }
+
     /// Makes the next proposal of what was staged.
     ///
     /// # Panics
@@ -67,6 +76,7 @@ impl<A> Proposals<A> {
         self.behind_it = std::mem::take(&mut self.behind_next);
         Proposal { version, batch }
     }
+
     /// A proposal was committed. Answers what waited for it: nothing, when it was another leader's.
     ///
     /// # Panics
@@ -78,6 +88,7 @@ impl<A> Proposals<A> {
             .take_if(|v| *v == p.version)
             .map_or_else(Vec::new, |_| std::mem::take(&mut self.behind_it))
     }
+
     /// This member leads no more, or its proposal was refused: all that waited, and waits in vain. (A
     /// proposal in flight may still be committed.)
     pub fn give_up(&mut self) -> Vec<A> {
@@ -99,11 +110,14 @@ mod tests {
         let one = p.propose(Batch::default());
         p.wait("second");
         assert_eq!((one.version, p.committed(&one)), (1, vec!["first"]));
+
         let keys = one.batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect();
         assert_eq!(Proposals::<()>::load(&keys).version, 1);
+
         let two = p.propose(Batch::default());
         p.wait("third");
         assert_eq!((two.version, p.give_up()), (2, vec!["second", "third"]));
+
         // Another leader took it over.
         assert!(p.committed(&two).is_empty() && !p.is_in_flight());
     }

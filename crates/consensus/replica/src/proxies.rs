@@ -51,6 +51,7 @@ impl<C: Identity> Proxies<C> {
             self.of.remove(&id);
             ended = Some(id);
         }
+
         let id = self.next;
         self.next += 1;
         self.by_key.insert(key, id);
@@ -101,22 +102,26 @@ mod tests {
     /// A name and its rights.
     #[derive(Clone, Debug, PartialEq)]
     struct Somebody(String, String);
+
     impl Encode for Somebody {
         fn encode(&self, e: &mut Encoder) {
             e.put(&self.0);
             e.put(&self.1);
         }
     }
+
     impl Decode for Somebody {
         fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
             Ok(Somebody(d.get()?, d.get()?))
         }
     }
+
     impl Identity for Somebody {
         fn is_same(&self, other: &Self) -> bool {
             self == other
         }
     }
+
     fn client(name: &str, rights: &str) -> Somebody {
         Somebody(name.to_owned(), rights.to_owned())
     }
@@ -128,6 +133,7 @@ mod tests {
         let first = p.find(A, 5, &admin);
         assert_eq!((first.opened, &first.ended), (true, &None));
         assert_eq!(p.find(A, 5, &admin), Found { id: first.id, opened: false, ended: None });
+
         let other = p.find(B, 5, &client("x", "read"));
         assert!(other.opened && other.id != first.id);
         assert_eq!((p.whose(first.id), p.whose(other.id)), (Some((A, 5)), Some((B, 5))));
@@ -155,6 +161,7 @@ mod tests {
         let other = p.find(B, 0, &admin).id;
         assert_eq!(p.member_gone(A), [one, two]);
         assert_eq!((p.whose(one), p.whose(other)), (None, Some((B, 0))));
+
         let again = p.find(A, 0, &admin);
         assert!(again.opened && again.id != one, "a number of ours is never used twice");
         assert_eq!(p.end(again.id), Some((A, 0)));

@@ -22,26 +22,32 @@ impl<V: Encode + Decode + Clone + PartialEq> Table<V> {
         let committed = records.filter_map(|(k, b)| Some((k, Decoder::new(&b).get::<V>().ok()?))).collect();
         Table { prefix, committed }
     }
+
     /// A committed record.
     pub fn get(&self, key: &str) -> Option<&V> {
         self.committed.get(key)
     }
+
     /// All committed records.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&String, &V)> {
         self.committed.iter()
     }
+
     /// All committed records.
     pub fn records(&self) -> &BTreeMap<String, V> {
         &self.committed
     }
+
     /// Number of committed records.
     pub fn len(&self) -> usize {
         self.committed.len()
     }
+
     /// True without committed records.
     pub fn is_empty(&self) -> bool {
         self.committed.is_empty()
     }
+
     /// Takes over what a committed batch says about this table; true when anything did.
     pub fn commit(&mut self, batch: &Batch) -> bool {
         let mut any = false;
@@ -53,6 +59,7 @@ impl<V: Encode + Decode + Clone + PartialEq> Table<V> {
                 None => self.committed.remove(name),
             };
         }
+
         any
     }
 }
@@ -87,6 +94,7 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
     pub fn new(table: &'a Table<V>, pending: &'a mut PendingChanges<V>) -> PendingTable<'a, V> {
         PendingTable { table, pending }
     }
+
     /// One record.
     pub fn get(&self, name: &str) -> Option<&V> {
         match self.pending.0.get(name) {
@@ -94,6 +102,7 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
             None => self.table.committed.get(name),
         }
     }
+
     /// Names that begin with `prefix`: first the committed ones, then the new ones.
     pub fn names<'b>(&'b self, prefix: &'b str) -> impl Iterator<Item = &'b str> + 'b {
         let old = self.table.committed.range(prefix.to_owned()..).map(|(k, _)| k.as_str());
@@ -103,11 +112,13 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
         let new = new.take_while(move |(k, _)| k.starts_with(prefix)).filter(|(_, v)| v.is_some());
         old.chain(new.map(|(k, _)| k.as_str()))
     }
+
     /// A copy of all records.
     pub fn all(&self) -> BTreeMap<String, V> {
         let names: Vec<&str> = self.names("").collect();
         names.into_iter().filter_map(|n| Some((n.to_owned(), self.get(n)?.clone()))).collect()
     }
+
     /// Stages a record; nothing happens when it is that already.
     pub fn set(&mut self, name: impl Into<String>, v: V) {
         let name = name.into();
@@ -115,16 +126,19 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
             self.pending.0.insert(name, Some(v));
         }
     }
+
     /// Stages a removal.
     pub fn remove(&mut self, name: &str) {
         if self.get(name).is_some() {
             self.pending.0.insert(name.to_owned(), None);
         }
     }
+
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
         !self.pending.is_empty()
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_pending(&mut self, batch: &mut Batch) {
         for (k, v) in std::mem::take(&mut self.pending.0) {
@@ -161,13 +175,16 @@ mod tests {
             assert!(!pending_table.is_dirty() && t.commit(&b));
             b
         };
+
         let b = commit(&mut t, |next| {
             next.set("a", "1".to_owned());
             assert_eq!((next.table.get("a"), next.get("a").map(String::as_str)), (None, Some("1")));
         });
         assert_eq!(t.get("a").map(String::as_str), Some("1"));
+
         let mut stored = b.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect();
         assert_eq!(Table::<String>::take("t/", &mut stored).records(), t.records());
+
         commit(&mut t, |next| {
             next.remove("a");
             assert!(next.get("a").is_none() && next.table.get("a").is_some());

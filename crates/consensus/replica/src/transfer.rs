@@ -93,6 +93,7 @@ impl Packer {
     pub fn new(of: PartRequest, capacity: usize) -> Packer {
         Packer { part: Part { of, ..Part::default() }, capacity: capacity.max(1) }
     }
+
     /// Adds the next record of the view, from the key of [`PartRequest::from`] on. False when the piece is full.
     pub fn add(&mut self, key: &str, value: &[u8]) -> bool {
         let cursor = |at: usize| Some(StateCursor { key: key.to_owned(), at: at as u64 });
@@ -100,17 +101,21 @@ impl Packer {
             self.part.next = cursor(0);
             return false;
         }
+
         let from = &self.part.of.from;
         let is_rest = self.part.records.is_empty() && from.key == key;
         let begin = if is_rest { value.len().min(usize::try_from(from.at).unwrap_or(usize::MAX)) } else { 0 };
         let end = value.len().min(begin.saturating_add(self.capacity));
         self.capacity = self.capacity.saturating_sub(end - begin + key.len() + RECORD_BYTES);
         self.part.records.push((key.to_owned(), Bytes::copy_from_slice(&value[begin..end])));
+
         if end < value.len() {
             self.part.next = cursor(end);
         }
+
         end == value.len()
     }
+
     /// The piece.
     pub fn finish(self) -> Part {
         self.part
@@ -162,20 +167,24 @@ impl Incoming {
             unwritten: 0,
         }
     }
+
     /// The wish for the next piece, if it is time for it.
     pub fn want(&mut self) -> Option<PartRequest> {
         let from = self.next.as_ref().filter(|_| !self.requested && self.unwritten < UNWRITTEN_MAX)?;
         self.requested = true;
         Some(PartRequest { transfer: self.offer.transfer, from: from.clone() })
     }
+
     /// A wish or its answer may be lost.
     pub fn request_again(&mut self) {
         self.requested = false;
     }
+
     /// A piece is on the disk.
     pub fn written(&mut self) {
         self.unwritten = self.unwritten.saturating_sub(1);
     }
+
     /// A piece came. Gives what it brings; nothing when it is not the one that is due. An error says what no
     /// correct member sends.
     pub fn take(&mut self, part: Part) -> Result<Option<Stage>, &'static str> {
@@ -183,10 +192,12 @@ impl Incoming {
         if transfer != self.offer.transfer || self.next.as_ref() != Some(&from) {
             return Ok(None);
         }
+
         let rest_of_one = u64::from(from.at > 0);
         self.came.keys += (records.len() as u64).saturating_sub(rest_of_one);
         let bytes: usize = records.iter().map(|(_, v)| v.len()).sum();
         self.came.bytes += bytes as u64;
+
         if bytes > PART_BYTES {
             return Err("piece of a state that is too large");
         }
@@ -196,6 +207,7 @@ impl Incoming {
         if next.as_ref().is_some_and(|n| *n <= from) {
             return Err("piece of a state that leads back");
         }
+
         if from.at > 0 {
             let Some((_, value)) = records.first_mut().filter(|(k, _)| *k == from.key) else {
                 return Err("piece of a state without the rest of a value");
@@ -204,11 +216,13 @@ impl Incoming {
             whole.extend_from_slice(value);
             *value = whole.into();
         }
+
         if let Some(next) = next.as_ref().filter(|n| n.at > 0) {
             let cut = records.pop().filter(|(k, v)| *k == next.key && v.len() as u64 == next.at);
             let Some((_, value)) = cut else { return Err("piece of a state with a gap in a value") };
             self.cut = value.into();
         }
+
         (self.requested, self.unwritten) = (false, self.unwritten + 1);
         let last = next.is_none();
         self.next = next;
@@ -226,6 +240,7 @@ impl Encode for Offer {
         });
     }
 }
+
 impl Decode for Offer {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("offer of a state", 1)?;
@@ -240,6 +255,7 @@ impl Encode for StateCursor {
         e.u64(self.at);
     }
 }
+
 impl Decode for StateCursor {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(StateCursor { key: d.get()?, at: d.u64()? })
@@ -254,6 +270,7 @@ impl Encode for PartRequest {
         });
     }
 }
+
 impl Decode for PartRequest {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("wanted piece of a state", 1)?;
@@ -274,6 +291,7 @@ impl Encode for Part {
         });
     }
 }
+
 impl Decode for Part {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("piece of a state", 1)?;
@@ -283,6 +301,7 @@ impl Decode for Part {
         for _ in 0..n {
             records.push((d.get()?, d.get()?));
         }
+
         Ok(Part { of, records, next: d.get()? })
     }
 }
@@ -299,20 +318,24 @@ mod tests {
         state.iter().for_each(|(k, v)| sum.add(k, v));
         sum
     }
+
     /// Keys with values of all lengths round the size of a piece.
     fn state(of: u8) -> State {
         (0..40_usize)
             .map(|n| (format!("k/{n:02}"), vec![of.wrapping_add(n as u8); n * 7 % 90].into()))
             .collect()
     }
+
     fn answer(state: &State, want: PartRequest, capacity: usize) -> Part {
         let mut p = Packer::new(want.clone(), capacity);
         let _ = state.range(want.from.key..).all(|(k, v)| p.add(k, v));
         p.finish()
     }
+
     fn incoming(state: &State, transfer: u64) -> Incoming {
         Incoming::new(NodeId(1), 3, Offer { transfer, sum: sum(state) })
     }
+
     /// The receiver's store.
     fn store(staged: &mut State, s: Stage) -> bool {
         if s.first {
@@ -335,6 +358,7 @@ mod tests {
                     last = store(&mut staged, i.take(answer(&s, want, capacity)).unwrap().unwrap());
                     i.written();
                 }
+
                 assert_eq!((&staged, i.want()), (&s, None), "pieces of {capacity} bytes");
                 assert_eq!(sum(&staged), i.offer.sum);
             }
@@ -346,6 +370,7 @@ mod tests {
         let s = state(1);
         let other = state(9);
         let mut i = incoming(&s, 7);
+
         let mut staged = State::new();
         let mut before: Vec<Part> = Vec::new();
         let mut last = false;
@@ -354,17 +379,21 @@ mod tests {
             for old in &before {
                 assert_eq!(i.take(old.clone()), Ok(None));
             }
+
             let strange = PartRequest { transfer: 8, ..want.clone() };
             assert_eq!(i.take(answer(&other, strange, 50)), Ok(None));
+
             // A lost wish is repeated, and both answers come.
             i.request_again();
             assert_eq!(i.want().as_ref(), Some(&want));
+
             let part = answer(&s, want, 50);
             last = store(&mut staged, i.take(part.clone()).unwrap().unwrap());
             assert_eq!(i.take(part.clone()), Ok(None));
             i.written();
             before.push(part);
         }
+
         assert_eq!(staged, s);
     }
 
@@ -376,6 +405,7 @@ mod tests {
             let want = i.want().unwrap();
             i.take(answer(&s, want, 50)).unwrap().unwrap();
         }
+
         assert_eq!(i.want(), None);
         i.written();
         assert!(i.want().is_some());
@@ -385,6 +415,7 @@ mod tests {
     fn a_sender_that_says_anything_is_found_out_and_nothing_grows_beyond_the_offer() {
         let s = state(1);
         let cursor = |key: &str, at| Some(StateCursor { key: key.to_owned(), at });
+
         // The second piece begins within a value.
         let begun = || {
             let mut i = incoming(&s, 7);
@@ -396,6 +427,7 @@ mod tests {
             }
             (i, answer(&s, want, 50))
         };
+
         let (_, good) = begun();
         let big = Bytes::from(vec![0; 10_000]);
         let many: Vec<_> = (0..50).map(|n| (format!("x{n}"), Bytes::new())).collect();
@@ -422,6 +454,7 @@ mod tests {
             records.iter().for_each(|(k, v)| s.add(k, v.as_bytes()));
             s
         };
+
         let all = [
             of(&[]),
             of(&[("a", "bc")]),
@@ -429,6 +462,7 @@ mod tests {
             of(&[("a", ""), ("b", "c")]),
             of(&[("a", "bd")]),
         ];
+
         for (n, sum) in all.iter().enumerate() {
             assert!(!all[..n].contains(sum), "{n}");
         }

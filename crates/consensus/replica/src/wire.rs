@@ -146,6 +146,7 @@ impl Encode for Hello {
         });
     }
 }
+
 impl Decode for Hello {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("member hello", 2)?;
@@ -165,6 +166,7 @@ fn put_message(e: &mut Encoder, m: &Message) {
     e.u64(h.tid);
     e.u16(h.kind);
     e.u16(h.priority);
+
     e.u16(h.version);
     e.u16(h.compat);
     e.u16(h.data_off);
@@ -173,6 +175,7 @@ fn put_message(e: &mut Encoder, m: &Message) {
     e.put(&m.middle);
     e.put(&m.data);
 }
+
 fn get_message(d: &mut Decoder<'_>) -> Result<Message, DencError> {
     let header = MsgHeader {
         tid: d.u64()?,
@@ -183,6 +186,7 @@ fn get_message(d: &mut Decoder<'_>) -> Result<Message, DencError> {
         data_off: d.u16()?,
         seq: 0,
     };
+
     let src: EntityName = d.get()?;
     Ok(Message { header, src, front: d.get()?, middle: d.get()?, data: d.get()?, data_crc: None })
 }
@@ -196,6 +200,7 @@ impl<C: Encode> Encode for Forward<C> {
         });
     }
 }
+
 impl<C: Decode> Decode for Forward<C> {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("forwarded message", 1)?;
@@ -214,6 +219,7 @@ impl Encode for Route {
         });
     }
 }
+
 impl Decode for Route {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("routed message", 1)?;
@@ -228,6 +234,7 @@ impl Encode for Gone {
         e.versioned(1, 1, |e| e.u64(self.token));
     }
 }
+
 impl Decode for Gone {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("session gone", 1)?;
@@ -240,6 +247,7 @@ impl Encode for Standing {
         e.versioned(1, 1, |e| e.bool(self.out));
     }
 }
+
 impl Decode for Standing {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("standing", 1)?;
@@ -252,6 +260,7 @@ impl Encode for Retired {
         e.versioned(1, 1, |e| e.u64(self.node));
     }
 }
+
 impl Decode for Retired {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("member retired", 1)?;
@@ -278,6 +287,7 @@ impl Encode for Join {
         });
     }
 }
+
 impl Decode for Join {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("member join", 1)?;
@@ -304,6 +314,7 @@ macro_rules! member_messages {
         }
     )*};
 }
+
 member_messages! {
     Hello = 0x4100, "member_hello";
     Route = 0x4103, "member_route";
@@ -320,9 +331,11 @@ impl<C: Encode + Decode> Payload for Forward<C> {
     const NAME: &'static str = "member_forward";
     const VERSION: u16 = 1;
     const COMPAT: u16 = 1;
+
     fn encode_parts(&self, f: Features) -> (Bytes, Bytes, Bytes) {
         (denc::to_bytes(self, f), Bytes::new(), Bytes::new())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         denc::from_bytes_exact(&msg.front)
     }
@@ -333,9 +346,11 @@ impl Payload for QuorumBytes {
     const NAME: &'static str = "member_quorum";
     const VERSION: u16 = 1;
     const COMPAT: u16 = 1;
+
     fn encode_parts(&self, _: Features) -> (Bytes, Bytes, Bytes) {
         (Bytes::new(), Bytes::new(), self.0.clone())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         Ok(QuorumBytes(msg.data.clone()))
     }
@@ -346,9 +361,11 @@ impl Payload for Piece {
     const NAME: &'static str = "member_piece";
     const VERSION: u16 = 1;
     const COMPAT: u16 = 1;
+
     fn encode_parts(&self, f: Features) -> (Bytes, Bytes, Bytes) {
         (denc::to_bytes(self, f), Bytes::new(), self.data.clone())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
         let (_, mut d) = d.open("piece", 1)?;
@@ -366,10 +383,12 @@ pub fn fuzz<C: Encode + Decode + core::fmt::Debug>(m: &Message) {
     let _ = m.decode::<Piece>();
     let _ = m.decode::<PartRequest>();
     let _ = m.decode::<Part>();
+
     if let Ok(f) = m.decode::<Forward<C>>() {
         let again = Message::new(&f, Features::ALL).decode::<Forward<C>>().expect("what was encoded decodes");
         assert_eq!((again.token, &again.msg), (f.token, &f.msg));
     }
+
     if let Ok(r) = m.decode::<Route>() {
         let again = Message::new(&r, Features::ALL).decode::<Route>().expect("what was encoded decodes");
         assert_eq!(again, r);
@@ -398,12 +417,14 @@ mod tests {
             data: Bytes::from_static(b"data"),
             ..Message::default()
         };
+
         whole_or_nothing(&Forward { token: 3, client: "somebody".to_owned(), msg: msg.clone() });
         whole_or_nothing(&Route { token: 3, msg: Some(msg) });
         whole_or_nothing(&Gone { token: 3 });
         whole_or_nothing(&Standing { out: true });
         whole_or_nothing(&Hello { name: "a".into(), node: 9, ..Hello::default() });
         whole_or_nothing(&Join { name: "a".into(), node: 9, addrs: AddrVec::default() });
+
         let want = PartRequest { transfer: 4, from: StateCursor { key: "a/b".into(), at: 5 } };
         whole_or_nothing(&want);
         let next = Some(StateCursor { key: "c".into(), at: 6 });

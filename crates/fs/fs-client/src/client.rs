@@ -24,6 +24,7 @@ pub trait Mount: 'static {
 
     /// That way.
     fn rados(&self) -> &Self::Rados;
+
     /// Hands a call to the [`crate::Session`], and waits for its end.
     fn call(&self, call: Call) -> impl Future<Output = Result<Reply, Errno>>;
 }
@@ -103,6 +104,7 @@ impl<M: Mount> Client<M> {
                 Err(Errno::ESTALE) => {}
                 result => return result,
             }
+
             // No cap of ours pins an inode in the cache of the MDS.
             for ino in [request.path.ino, request.path2.ino].into_iter().filter(|ino| *ino != Ino::NONE) {
                 let found =
@@ -110,6 +112,7 @@ impl<M: Mount> Client<M> {
                 found.map_err(|e| if e == Errno::ESTALE { Errno::ENOENT } else { e })?;
             }
         }
+
         Err(Errno::ESTALE)
     }
 
@@ -174,8 +177,10 @@ impl<M: Mount> Client<M> {
             offset_hash: cursor.frag.first(),
             ..ReaddirArgs::default()
         });
+
         let path2 = FilePath::new(Ino::NONE, cursor.after.clone());
         let listing = self.send(MClientRequest { path2, ..request(op, dir.path.clone()) }).await?.listing;
+
         // The directory may have been split or merged meanwhile.
         let frag = listing.dir_stat.frag;
         *cursor = match (listing.flags.contains(ListingFlags::FRAG_END), listing.entries.last()) {
@@ -216,6 +221,7 @@ impl<M: Mount> Client<M> {
         if !xattrs.is_empty() {
             request.data = Bytes::copy_from_slice(xattrs.as_bytes());
         }
+
         let path = request.path.clone();
         match self.send(request).await?.target {
             Some(stat) => Ok(Node::new(stat, path)),

@@ -37,6 +37,7 @@ fn snap_context(realms: &[RealmInfo]) -> SnapContext {
         snaps.extend(realm.snaps.iter().chain(&realm.prior_parent_snaps).filter(|id| **id >= since));
         since = since.max(realm.parent_since);
     }
+
     let seq = realms.iter().map(|realm| realm.seq).max().unwrap_or_default();
     SnapContext { seq, snaps: snaps.into_iter().rev().collect() }
 }
@@ -59,17 +60,20 @@ impl<M: Mount> Client<M> {
         if stat.inline_version != INLINE_NONE {
             return Err(Errno::EOPNOTSUPP);
         }
+
         let extent = stat.layout.locate(offset);
         let length = extent.len.min(max).min(stat.size.saturating_sub(offset));
         if length == 0 {
             return Ok((0, Bytes::new()));
         }
+
         let mut op = OsdOp::read(extent.offset, length);
         if stat.truncate_seq > 1 {
             // The MDS may not have cut the object yet.
             let truncate_size = stat.layout.object_len(extent.object, stat.truncate_size);
             op.set_extent(Extent { truncate_size, truncate_seq: stat.truncate_seq, ..op.extent() });
         }
+
         let pool = self.pool(&stat.layout).at(stat.snap);
         let name = stat.ino.object(extent.object);
         match pool.operate(name, rados_core::Op::read().with(op)).await {
@@ -85,6 +89,7 @@ impl<M: Mount> Client<M> {
         if file.stat.size > max {
             return Err(Errno::EFBIG);
         }
+
         let mut all = Vec::new();
         while (all.len() as u64) < file.stat.size {
             let (covered, stored) = self.read_extent(file, all.len() as u64, max).await?;
@@ -92,6 +97,7 @@ impl<M: Mount> Client<M> {
             all.extend_from_slice(&stored);
             all.resize(end, 0);
         }
+
         Ok(all)
     }
 
@@ -102,6 +108,7 @@ impl<M: Mount> Client<M> {
         if reply.target.is_none() {
             reply = self.send(request(Op::Getattr(Caps::PIN), node.path.clone())).await?;
         }
+
         let realms = decode_snap_trace(&reply.snap_trace).map_err(|_| Errno::EIO)?;
         Ok(NewFile { node: node.clone(), size, when_full, snap_context: snap_context(&realms) })
     }
@@ -111,6 +118,7 @@ impl<M: Mount> Client<M> {
         if offset.saturating_add(bytes.len() as u64) > file.size {
             return Err(Errno::EFBIG);
         }
+
         let stat = &file.node.stat;
         let mut pool = self.pool(&stat.layout);
         pool.snapc.clone_from(&file.snap_context);
@@ -118,12 +126,14 @@ impl<M: Mount> Client<M> {
             WhenFull::Fail => OsdFlags::FULL_TRY,
             WhenFull::Force => OsdFlags::FULL_FORCE,
         };
+
         while !bytes.is_empty() {
             let extent = stat.layout.locate(offset);
             let part = bytes.split_to(bytes.len().min(extent.len as usize));
             offset += part.len() as u64;
             pool.write(stat.ino.object(extent.object), extent.offset, part).await?;
         }
+
         Ok(())
     }
 }

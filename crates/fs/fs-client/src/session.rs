@@ -96,6 +96,7 @@ impl Session {
         metadata.set("entity_id", entity_id.to_owned());
         metadata.set("hostname", hostname.to_owned());
         metadata.set("root", "/");
+
         Session {
             metadata,
             timeout,
@@ -168,6 +169,7 @@ impl Session {
             self.renewed = now;
             self.renew();
         }
+
         let timeout = self.timeout;
         self.fail(Errno::ETIMEDOUT, |call| call.attempts == 0 && now.since(call.since) >= timeout);
     }
@@ -196,6 +198,7 @@ impl Session {
         if self.peer.take().is_some() {
             self.effects.push(Effect::Disconnect);
         }
+
         (self.state, self.push_seq) = (state, 0);
         for call in self.calls.values_mut() {
             (call.is_sent, call.early) = (false, None);
@@ -215,6 +218,7 @@ impl Session {
         if self.is_removed || matches!(self.state, State::Closing | State::Lost) {
             return self.fail(if self.is_removed { Errno::ENXIO } else { Errno::ESHUTDOWN }, |_| true);
         }
+
         let Some(map) = &self.map else { return };
         let is_supported = map.in_ranks.len() <= 1 && !map.inline_data_enabled;
         let epoch = map.epoch;
@@ -222,6 +226,7 @@ impl Session {
         if !is_supported {
             self.fail(Errno::EOPNOTSUPP, |_| true);
         }
+
         let Some((gid, addrs, rank_state)) = holder else { return };
         match (self.state, rank_state) {
             (State::Closed, state::ACTIVE) if !self.calls.is_empty() => {
@@ -276,6 +281,7 @@ impl Session {
                         issue_seq: m.seq,
                     }]);
                 }
+
                 self.count_push();
             }
             kinds::CLIENT_LEASE => {
@@ -288,6 +294,7 @@ impl Session {
             kinds::CLIENT_SNAP | kinds::CLIENT_QUOTA => self.count_push(),
             _ => {}
         }
+
         Ok(())
     }
 

@@ -66,9 +66,11 @@ impl fmt::Display for Caps {
         if !self.intersects(Caps::ANY | Caps::FILE) {
             return f.write_char('-');
         }
+
         if self.contains(Caps::PIN) {
             f.write_char('p')?;
         }
+
         for (letter, lock) in [('A', Caps::AUTH), ('L', Caps::LINK), ('X', Caps::XATTR), ('F', Caps::FILE)] {
             let bits = (self.0 & lock.0) >> lock.0.trailing_zeros();
             if bits != 0 {
@@ -78,9 +80,11 @@ impl fmt::Display for Caps {
                 f.write_char(letter)?;
             }
         }
+
         Ok(())
     }
 }
+
 impl fmt::Debug for Caps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

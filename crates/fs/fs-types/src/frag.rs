@@ -31,34 +31,42 @@ impl Frag {
         let bits = bits.min(HASH_BITS);
         Frag(bits << HASH_BITS | hash & HASH_MASK & !(HASH_MASK >> bits))
     }
+
     /// Length of the prefix.
     pub fn bits(self) -> u32 {
         (self.0 >> HASH_BITS).min(HASH_BITS)
     }
+
     /// Its first hash.
     pub fn first(self) -> u32 {
         self.0 & HASH_MASK
     }
+
     /// Its last hash.
     pub fn last(self) -> u32 {
         self.first() | HASH_MASK >> self.bits()
     }
+
     /// True when it holds names with this hash.
     pub fn contains(self, hash: u32) -> bool {
         Frag::new(hash, self.bits()) == self
     }
+
     /// True when `other` is this fragment or a part of it.
     pub fn covers(self, other: Frag) -> bool {
         other.bits() >= self.bits() && self.contains(other.first())
     }
+
     /// True when no fragment comes before it.
     pub fn is_leftmost(self) -> bool {
         self.first() == 0
     }
+
     /// True when no fragment comes after it.
     pub fn is_rightmost(self) -> bool {
         self.last() == HASH_MASK
     }
+
     /// Its parts after a split by `by` more bits, in order.
     pub fn split(self, by: u32) -> impl DoubleEndedIterator<Item = Frag> {
         let bits = self.bits().saturating_add(by).min(HASH_BITS);
@@ -72,6 +80,7 @@ impl Ord for Frag {
         self.0.rotate_left(8).cmp(&other.0.rotate_left(8))
     }
 }
+
 impl PartialOrd for Frag {
     fn partial_cmp(&self, other: &Frag) -> Option<Ordering> {
         Some(self.cmp(other))
@@ -85,6 +94,7 @@ impl fmt::Display for Frag {
         f.write_str("*")
     }
 }
+
 impl fmt::Debug for Frag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -179,6 +189,7 @@ impl FragTree {
                 Ok(at) => node = Frag::new(frag.first(), node.bits() + self.splits[at].1),
             }
         }
+
         self.splits.retain(|s| !frag.covers(s.0));
     }
 
@@ -195,12 +206,14 @@ impl Encode for FragTree {
 
 impl Decode for FragTree {
     const MIN_SIZE: usize = 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let mut splits: Vec<(Frag, u32)> = d.get()?;
         splits.retain(|s| s.1 != 0);
         if let Some((_, by)) = splits.iter().find(|(frag, by)| !Self::is_valid_split(*frag, *by)) {
             return Err(DencError::Invalid { what: "fragtree_t split", value: (*by).into() });
         }
+
         splits.sort_unstable();
         splits.dedup_by_key(|s| s.0);
         Ok(FragTree { splits })

@@ -54,6 +54,7 @@ fn layout(bytes: &Bytes) -> Result<Bytes, DencError> {
         assert_eq!(layout.file_offset(extent.object, extent.offset), n);
         std::hint::black_box((layout.object_count(n), layout.object_len(n, !n), layout.file_offset(n, n)));
     }
+
     recode::<Layout>(bytes)
 }
 
@@ -68,6 +69,7 @@ fn journal_entries(bytes: &Bytes) -> Result<Bytes, DencError> {
     let mut e = denc::Encoder::new(Features::ALL);
     let start = d.u64()?;
     e.u64(start);
+
     loop {
         let position = start.wrapping_add(d.position() as u64 - 8);
         let Some(entry) = read_entry(&mut d, position)? else { return Ok(e.finish()) };
@@ -150,6 +152,7 @@ pub fn recode_message(msg: &Message) -> Option<Result<Message, DencError>> {
     fn recode<P: Payload>(msg: &Message) -> Result<Message, DencError> {
         msg.decode::<P>().map(|payload| Message::new(&payload, Features::ALL))
     }
+
     fn reply(msg: &Message) -> Result<Message, DencError> {
         let mut reply: MClientReply = msg.decode()?;
         if !reply.trace.is_empty() {
@@ -157,6 +160,7 @@ pub fn recode_message(msg: &Message) -> Option<Result<Message, DencError>> {
         }
         Ok(Message::new(&reply, Features::ALL))
     }
+
     Some(match msg.header.kind {
         MClientSession::KIND => recode::<MClientSession>(msg),
         MClientReconnect::KIND => recode::<MClientReconnect>(msg),

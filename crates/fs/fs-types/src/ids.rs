@@ -71,6 +71,7 @@ impl fmt::Display for Ino {
         write!(f, "{:#x}", self.0)
     }
 }
+
 impl fmt::Debug for Ino {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -100,6 +101,7 @@ impl fmt::Display for ClientId {
         write!(f, "client.{}", self.0)
     }
 }
+
 impl fmt::Debug for ClientId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -52,18 +52,22 @@ impl ClientRanges {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
     /// All writers.
     pub fn iter(&self) -> impl Iterator<Item = (ClientId, ClientRange)> + '_ {
         self.0.iter().copied()
     }
+
     /// The range of one.
     pub fn get(&self, client: ClientId) -> Option<ClientRange> {
         self.0.binary_search_by_key(&client, |r| r.0).ok().map(|at| self.0[at].1)
     }
+
     /// The end of the longest range: no byte was written beyond it and the size.
     pub fn max_size(&self) -> u64 {
         self.0.iter().map(|r| r.1.last).max().unwrap_or(0)
     }
+
     /// Adds or replaces a writer's range.
     pub fn set(&mut self, client: ClientId, range: ClientRange) {
         match self.0.binary_search_by_key(&client, |r| r.0) {
@@ -71,6 +75,7 @@ impl ClientRanges {
             Err(at) => self.0 = [&self.0[..at], &[(client, range)], &self.0[at..]].concat().into(),
         }
     }
+
     /// Removes a writer.
     pub fn remove(&mut self, client: ClientId) {
         self.0 = self.iter().filter(|r| r.0 != client).collect();
@@ -196,6 +201,7 @@ impl Usual for InodeRare {
             last_scrub_stamp: Utime::ZERO,
             newer: NewerFields::NONE,
         };
+
         &USUAL
     }
 }
@@ -222,6 +228,7 @@ impl Encode for Inode {
             e.put(&self.ctime);
             e.put(&self.mode);
             e.u32(self.uid);
+
             e.u32(self.gid);
             e.u32(self.nlink);
             e.bool(false); // anchored
@@ -229,6 +236,7 @@ impl Encode for Inode {
             e.put(&self.layout);
             e.u64(self.size);
             e.u32(self.truncate_seq);
+
             e.u64(self.truncate_size);
             e.u64(rare.truncate_from);
             e.u32(rare.truncate_pending);
@@ -236,6 +244,7 @@ impl Encode for Inode {
             e.put(&self.atime);
             e.u32(self.time_warp_seq);
             e.put(&*self.client_ranges.0);
+
             e.put(&self.dirstat);
             e.put(&self.rstat);
             e.put(&self.accounted_rstat);
@@ -243,6 +252,7 @@ impl Encode for Inode {
             e.u64(rare.file_data_version);
             e.u64(self.xattr_version);
             e.u64(self.backtrace_version);
+
             e.put(&rare.old_pools);
             e.u64(self.max_size_ever);
             e.u64(rare.inline_version);
@@ -250,6 +260,7 @@ impl Encode for Inode {
             e.put(&rare.quota);
             e.put(&rare.stray_prior_path);
             e.u64(rare.last_scrub_version);
+
             e.put(&rare.last_scrub_stamp);
             e.put(&self.btime);
             e.u64(self.change_attr);
@@ -263,8 +274,10 @@ impl Encode for Inode {
 
 impl Decode for Inode {
     const MIN_SIZE: usize = 300;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let mut rare = InodeRare::usual().clone();
+
         // An inode keeps its encoding until it changes, so old file systems have old versions.
         let (inode, newer) = NewerFields::decode(d, "inode_t", (6, 17), |v, d| {
             let ino = d.get()?;
@@ -274,6 +287,7 @@ impl Decode for Inode {
             let uid = d.u32()?;
             let gid = d.u32()?;
             let nlink = d.u32()?;
+
             let _anchored = d.bool()?;
             let dir_hash = d.u64()? as u8;
             let layout = d.get()?;
@@ -281,6 +295,7 @@ impl Decode for Inode {
             let truncate_seq = d.u32()?;
             let truncate_size = d.u64()?;
             (rare.truncate_from, rare.truncate_pending) = d.get()?;
+
             let mtime = d.get()?;
             let atime = d.get()?;
             let time_warp_seq = d.u32()?;
@@ -290,30 +305,38 @@ impl Decode for Inode {
             let accounted_rstat = d.get()?;
             let version = d.u64()?;
             rare.file_data_version = d.u64()?;
+
             let (xattr_version, backtrace_version) = d.get()?;
             if v >= 7 {
                 rare.old_pools = d.get()?;
             }
+
             let max_size_ever = if v >= 8 { d.u64()? } else { 0 };
             if v >= 9 {
                 (rare.inline_version, rare.inline_data) = (d.u64()?, copied(d)?);
             }
+
             if v >= 11 {
                 rare.quota = d.get()?;
             }
+
             if v >= 12 {
                 rare.stray_prior_path = copied(d)?;
             }
+
             if v >= 13 {
                 (rare.last_scrub_version, rare.last_scrub_stamp) = d.get()?;
             }
+
             let (btime, change_attr) = if v >= 14 { d.get()? } else { (Utime::ZERO, 0) };
             if v >= 15 {
                 rare.export_pin = d.i32()?;
             }
+
             if v >= 16 {
                 (rare.random_pin_bits, rare.distributed_pin) = d.get()?;
             }
+
             rare.fscrypt = v >= 17 && d.bool()?;
             Ok(Inode {
                 ino,
@@ -385,6 +408,7 @@ impl Usual for RecordRare {
             oldest_snap: SnapId::HEAD,
             damage_flags: 0,
         };
+
         &USUAL
     }
 }
@@ -408,12 +432,14 @@ impl InodeRecord {
         fn tree<T>(len: usize) -> usize {
             if len == 0 { 0 } else { (2 * len).max(11) * (size_of::<SnapId>() + size_of::<T>()) }
         }
+
         let rare = &*self.rare;
         let realm = rare.realm.as_ref().map_or(0, |realm| {
             size_of::<Realm>()
                 + tree::<SnapInfo>(realm.snaps.len())
                 + tree::<()>(realm.past_parent_snaps.len())
         });
+
         self.inode.heap_size()
             + self.rare.boxed_size()
             + rare.symlink.len()
@@ -436,6 +462,7 @@ impl InodeRecord {
         if inode.mode.is_symlink() {
             rare.symlink = copied(d)?;
         }
+
         rare.frag_tree = d.get()?;
         let xattrs = d.get()?;
         rare.decode_realm(d)?;
@@ -443,9 +470,11 @@ impl InodeRecord {
         if !d.is_empty() {
             rare.oldest_snap = d.get()?;
         }
+
         if !d.is_empty() {
             rare.damage_flags = d.u32()?;
         }
+
         Ok(InodeRecord { inode, xattrs, rare: rare.into() })
     }
 }
@@ -458,6 +487,7 @@ impl Encode for InodeRecord {
             if self.inode.mode.is_symlink() {
                 e.put(&rare.symlink);
             }
+
             e.put(&rare.frag_tree);
             e.put(&self.xattrs);
             rare.encode_realm(e);
@@ -470,6 +500,7 @@ impl Encode for InodeRecord {
 
 impl Decode for InodeRecord {
     const MIN_SIZE: usize = Inode::MIN_SIZE;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         InodeRecord::decode_bare(&mut open(d, "InodeStore", 4, 6)?.1)
     }

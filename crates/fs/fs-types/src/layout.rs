@@ -130,6 +130,7 @@ impl Layout {
         let stripe_count = d.u32()?;
         let object_size = d.u32()?;
         d.skip(12)?;
+
         Ok(match (stripe_unit, stripe_count, object_size, d.i32()?) {
             (0, 0, 0, 0) => Layout::NONE,
             (.., pool) => {
@@ -153,11 +154,13 @@ impl Encode for Layout {
 
 impl Decode for Layout {
     const MIN_SIZE: usize = 28;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         // The fixed form begins with the low byte of the stripe unit, which is zero.
         if d.peek_rest().first() == Some(&0) {
             return Layout::decode_legacy(d);
         }
+
         let (_, mut d) = open(d, "file_layout_t", 2, 2)?;
         Ok(Layout {
             stripe_unit: d.u32()?,

@@ -40,25 +40,31 @@ impl Mode {
     pub const fn new(file_type: FileType, permissions: u32) -> Mode {
         Mode((file_type.code() as u32 & 0xf) << 12 | permissions & 0o7777)
     }
+
     pub const fn file_type(self) -> FileType {
         FileType::from_code((self.0 >> 12 & 0xf) as u8)
     }
+
     /// Its low 12 bits.
     pub const fn permissions(self) -> u32 {
         self.0 & 0o7777
     }
+
     /// The same type with other permissions.
     pub const fn with_permissions(self, permissions: u32) -> Mode {
         Mode::new(self.file_type(), permissions)
     }
+
     /// True for a directory.
     pub const fn is_dir(self) -> bool {
         matches!(self.file_type(), FileType::Dir)
     }
+
     /// True for a regular file.
     pub const fn is_file(self) -> bool {
         matches!(self.file_type(), FileType::File)
     }
+
     /// True for a symbolic link.
     pub const fn is_symlink(self) -> bool {
         matches!(self.file_type(), FileType::Symlink)

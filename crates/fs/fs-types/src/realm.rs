@@ -112,6 +112,7 @@ impl Encode for Realm {
 
 impl Decode for Realm {
     const MIN_SIZE: usize = 54;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         // Snapshots' names share their buffer, which should not be that of a whole directory.
         let own = Bytes::copy_from_slice(d.get::<types::raw::RawStruct>()?.bytes());

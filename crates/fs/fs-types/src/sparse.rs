@@ -44,6 +44,7 @@ impl<T: Usual> From<T> for Sparse<T> {
 
 impl<T: Usual> Deref for Sparse<T> {
     type Target = T;
+
     #[inline]
     fn deref(&self) -> &T {
         self.0.as_deref().unwrap_or(T::usual())
@@ -61,6 +62,7 @@ impl<T: Usual> PartialEq for Sparse<T> {
         **self == **other
     }
 }
+
 impl<T: Usual + Eq> Eq for Sparse<T> {}
 
 impl<T: fmt::Debug> fmt::Debug for Sparse<T> {

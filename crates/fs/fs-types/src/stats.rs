@@ -135,6 +135,7 @@ impl Encode for NestStat {
 
 impl Decode for NestStat {
     const MIN_SIZE: usize = 62;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = open(d, "nest_info_t", 2, 3)?;
         let version = d.u64()?;

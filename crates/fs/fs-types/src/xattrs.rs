@@ -64,12 +64,14 @@ impl<'a> FromIterator<(&'a [u8], &'a [u8])> for Xattrs {
     fn from_iter<I: IntoIterator<Item = (&'a [u8], &'a [u8])>>(pairs: I) -> Self {
         let mut sorted = BTreeMap::new();
         sorted.extend(pairs);
+
         let mut e = Encoder::new(denc::Features::ALL);
         e.count(sorted.len());
         for (name, value) in &sorted {
             e.blob(name);
             e.blob(value);
         }
+
         Xattrs((!sorted.is_empty()).then(|| e.as_slice().into()))
     }
 }
@@ -89,6 +91,7 @@ impl Encode for Xattrs {
 
 impl Decode for Xattrs {
     const MIN_SIZE: usize = 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let start = d.position();
         let mut previous = None;
@@ -99,6 +102,7 @@ impl Decode for Xattrs {
             sorted &= previous < name;
             previous = name;
         }
+
         let xattrs = Xattrs(previous.map(|_| d.consumed_since(start).into()));
         Ok(if sorted { xattrs } else { xattrs.iter().collect() })
     }

@@ -49,6 +49,7 @@ impl<M: Mount> Volume<M> {
         if members.get("compat_version").and_then(Value::as_u64) > Some(VERSION) {
             return fail(Errno::EINVAL, format!("{BASE}/{file} needs a newer manager"));
         }
+
         // `volumes` is the name from before 16.2.
         let entries = match members.shift_remove(list).or_else(|| members.shift_remove("volumes")) {
             Some(Value::Object(entries)) => entries,
@@ -63,9 +64,11 @@ impl<M: Mount> Volume<M> {
         if is_users && record.entries.is_empty() {
             return self.remove_file(base, &record.file).await;
         }
+
         if is_users {
             all["dirty"] = record.entries.values().any(|entry| entry["dirty"] == true).into();
         }
+
         all[record.list] = Value::Object(record.entries.clone());
         all["compat_version"] = if is_users { VERSION } else { 1 }.into();
         all["version"] = VERSION.into();
@@ -90,6 +93,7 @@ impl<M: Mount> Volume<M> {
         {
             return fail(Errno::EINVAL, format!("capabilities cannot name '{odd}'"));
         }
+
         Ok(Target { path, pool, namespace })
     }
 
@@ -104,6 +108,7 @@ impl<M: Mount> Volume<M> {
             Err((Errno::ENOENT, _)) => return Ok(None),
             output => output?,
         };
+
         let user = &output[0];
         let caps = serde_json::from_value(user["caps"].clone()).ok();
         match user["key"].as_str().zip(caps) {
@@ -168,6 +173,7 @@ impl<M: Mount> Volume<M> {
     pub(crate) async fn deauthorize(&self, subvolume: &Subvolume, request: &CommandRequest) -> Result<()> {
         let user = command::need(request, "auth_id")?;
         names::check("auth ID", &user)?;
+
         let _guard = self.locks.lock([Key::User(user.clone())]).await;
         let (base, mut of_user, mut of_subvolume) = self.load_records(subvolume, &user).await?;
         if of_user.members.is_empty() {
@@ -176,6 +182,7 @@ impl<M: Mount> Volume<M> {
         if of_user.entries.shift_remove(&key_of(subvolume)).is_none() {
             return Ok(());
         }
+
         // The rights go first. So a crash leaves no rights without their record.
         let entity = format!("client.{user}");
         if let Some((_, mut caps)) = self.user(&entity).await? {
@@ -186,6 +193,7 @@ impl<M: Mount> Volume<M> {
             };
             mon_command(self.rados(), command).await?;
         }
+
         of_subvolume.entries.shift_remove(&user);
         self.store_record(&base, &of_subvolume, WhenFull::Force).await?;
         self.store_record(&base, &of_user, WhenFull::Force).await
@@ -203,6 +211,7 @@ impl<M: Mount> Volume<M> {
         // Without the lock: its holder may be waiting for the very client.
         let subvolume = allowing(self.read(id).await?, id, "evict")?;
         let user = command::need(request, "auth_id")?;
+
         // An empty name would match every user.
         names::check("auth ID", &user)?;
         let filters = [format!("auth_name={user}"), format!("client_metadata.root={}", subvolume.path())];

@@ -39,10 +39,12 @@ impl Attrs {
         let Ok(permissions) = u32::from_str_radix(mode.trim().trim_start_matches("0o"), 8) else {
             return fail(Errno::EINVAL, format!("Invalid mode '{mode}'"));
         };
+
         let id = |name: &str| {
             let invalid = |_| (Errno::EINVAL, format!("invalid {}", name.to_uppercase()));
             request.str(name).map(|text| text.parse().map_err(invalid)).transpose()
         };
+
         let size = |text: String| {
             let size = text.parse().ok().filter(|size| *size >= 0);
             size.ok_or_else(|| (Errno::EINVAL, format!("invalid size specified: '{text}'")))
@@ -102,6 +104,7 @@ impl<M: Mount> Volume<M> {
             set("ceph.dir.layout", text).await.during("setxattr")?;
             namespace = namespace.or_else(|| namespace_of(&layout));
         }
+
         if let Some(pool) = &attrs.pool {
             // The MDS looks for the pool in a map as new as ours.
             self.rados().await_map(None).await;
@@ -120,12 +123,15 @@ impl<M: Mount> Volume<M> {
                 );
             }
         }
+
         if let Some(namespace) = namespace {
             set("ceph.dir.layout.pool_namespace", namespace).await.during("setxattr")?;
         }
+
         if let Some(quota) = attrs.quota {
             set(MAX_BYTES, quota.to_string()).await.during("setxattr")?;
         }
+
         let args = SetattrArgs {
             mode: Mode(attrs.permissions & 0o7777),
             uid: attrs.uid.unwrap_or(dir.stat.uid),
@@ -166,16 +172,19 @@ impl<M: Mount> Volume<M> {
             Err(_) if text == "inf" || text == "infinite" => 0,
             Err(_) => return fail(Errno::EINVAL, format!("invalid size option '{text}'")),
         };
+
         let stat = self.fs.stat(dir).await.during("stat")?.stat;
         let used = stat.rstat.rbytes;
         if size > 0 && size < used && request.flag("no_shrink") {
             let why = format!("The new size '{size}' would be lesser than the current used size '{used}'");
             return fail(Errno::EINVAL, format!("Can't resize the {kind}. {why}"));
         }
+
         if size != stat.quota.max_bytes {
             let set = self.fs.setxattr(dir, MAX_BYTES, size.to_string()).await.during("setxattr");
             set.map_err(|(errno, why)| (errno, format!("Cannot set new size for the {kind}. '{why}'")))?;
         }
+
         Ok(json!([{"bytes_used": used}, {"bytes_quota": size}, {"bytes_pcent": percent(used, size)}]))
     }
 
@@ -194,6 +203,7 @@ impl<M: Mount> Volume<M> {
             }
             _ => ("", None),
         };
+
         let value = value.ok_or_else(|| (Errno::EINVAL, format!("pin value wrong type: {setting}")))?;
         self.fs.setxattr(dir, name, value).await.during("setxattr")?;
         Ok(json!({}))
@@ -208,6 +218,7 @@ impl<M: Mount> Volume<M> {
                 quota_left = quota_left.min(stat.quota.max_bytes.saturating_sub(stat.rstat.rbytes));
             }
         }
+
         Ok(quota_left)
     }
 }

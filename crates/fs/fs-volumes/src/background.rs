@@ -33,6 +33,7 @@ impl<M: Mount> Volume<M> {
         if self.jobs.is_scanning.replace(true) {
             return;
         }
+
         let volume = self.clone();
         self.rados().spawn(async move {
             while volume.jobs.should_scan.replace(false) {
@@ -66,12 +67,14 @@ impl<M: Mount> Volume<M> {
                 .take(clones)
                 .for_each(|entry| self.start(Kind::Clone, entry));
         }
+
         if let Some(trash) = self.find_dir(TRASH).await? {
             let entries = self.names(&trash, quota_left(Kind::Purge, PURGES_AT_ONCE), |entry, _| {
                 is_new(Kind::Purge, entry)
             });
             entries.await?.into_iter().for_each(|entry| self.start(Kind::Purge, entry));
         }
+
         Ok(())
     }
 
@@ -89,6 +92,7 @@ impl<M: Mount> Volume<M> {
                 volume.wake();
                 volume.rest(what, failure).await;
             }
+
             volume.jobs.all.borrow_mut().remove(&(kind, entry));
             volume.wake();
         });

@@ -42,9 +42,11 @@ pub(crate) fn status(clone: &Subvolume) -> Value {
     if clone.state != State::Complete {
         status["source"] = section(SOURCE, &["volume", "subvolume", "snapshot", "group"]);
     }
+
     if matches!(clone.state, State::Failed | State::Canceled) && clone.meta.section(CLONE_FAILURE).is_some() {
         status["failure"] = section(CLONE_FAILURE, &["errno", "error_msg"]);
     }
+
     json!({"status": status})
 }
 
@@ -108,6 +110,7 @@ impl<M: Mount> Volume<M> {
             set_failure(&mut clone, &(Errno::EINTR, INTERRUPTED.to_owned()));
             self.store(&clone, WhenFull::Force).await?;
         }
+
         for (entry, _) in
             self.clone_index().await?.into_iter().filter(|(_, link)| link_target(link) == id.path())
         {
@@ -117,6 +120,7 @@ impl<M: Mount> Volume<M> {
             let _copy = self.locks.lock([Key::Copy(id.path())]).await;
             self.detach(&entry, id).await?;
         }
+
         Ok(())
     }
 
@@ -147,13 +151,16 @@ impl<M: Mount> Volume<M> {
         let Some(id) = SubvolumeId::of_path(link_target(&link)) else {
             return self.remove_file(&index, entry).await;
         };
+
         let delay = self.settings.get().snapshot_clone_delay;
         self.rados().sleep(delay.saturating_sub(self.rados().now().since(link.stat.ctime))).await;
         let _copy = self.locks.lock([Key::Copy(id.path())]).await;
+
         // After a cancel, the name may be another clone's by now.
         if self.find(&index, entry).await?.is_none() {
             return Ok(());
         }
+
         if let Some(clone) = self.change_clone(&id, |clone| clone.set_state(State::InProgress)).await? {
             let event = |part, outcome| {
                 let message = format!("Cloning {} in {}", id.path(), self.name);
@@ -164,12 +171,14 @@ impl<M: Mount> Volume<M> {
                 Err((errno, _)) if is_transient(*errno) && *errno != Errno::ENXIO => return copied,
                 _ => event(1.0, Some(copied.clone().map_err(|(_, why)| why))),
             }
+
             self.change_clone(&id, |clone| match &copied {
                 Ok(()) => clone.set_state(State::Complete),
                 Err(failure) => set_failure(clone, failure),
             })
             .await?;
         }
+
         self.detach(entry, &id).await
     }
 
@@ -184,6 +193,7 @@ impl<M: Mount> Volume<M> {
             return Ok(None);
         };
         change(&mut clone);
+
         // In a full pool the job is tried again, so the clone waits for space and does not fail.
         self.store(&clone, WhenFull::Fail).await?;
         Ok(Some(clone))
@@ -198,6 +208,7 @@ impl<M: Mount> Volume<M> {
         };
         let target = clone.data()?;
         let quota = source.stat.quota;
+
         // A snapshot's statistics are an estimate.
         let total = source.stat.rstat.rbytes.max(1) as u64;
         let percent = Cell::new(0);
@@ -207,6 +218,7 @@ impl<M: Mount> Volume<M> {
                 report(now as f64 / 100.0);
             }
         };
+
         report(0.0);
         let quota_left = Cell::new(self.quota_left(&clone.id.group).await?);
         let copy = TreeCopy {
@@ -216,16 +228,19 @@ impl<M: Mount> Volume<M> {
             quota_left,
             state: CopyState::default(),
         };
+
         match copy.run(source, target.clone()).await {
             Err(Errno::EINTR) => return fail(Errno::EINTR, INTERRUPTED),
             Err(Errno::EDQUOT) => return fail(Errno::EDQUOT, "Disk quota exceeded"),
             copied => copied.during("copy")?,
         }
+
         for (name, limit) in [(MAX_BYTES, quota.max_bytes), ("ceph.quota.max_files", quota.max_files)] {
             if limit > 0 {
                 self.fs.setxattr(target, name, limit.to_string()).await.during("setxattr")?;
             }
         }
+
         Ok(())
     }
 
@@ -242,6 +257,7 @@ impl<M: Mount> Volume<M> {
             {
                 self.store(&source, WhenFull::Force).await?;
             }
+
             // A clone that failed keeps its source, for `clone status`.
             if let Some(mut clone) =
                 self.load_if_present(id).await?.filter(|clone| clone.state == State::Complete)
@@ -250,6 +266,7 @@ impl<M: Mount> Volume<M> {
                 self.store(&clone, WhenFull::Force).await?;
             }
         }
+
         match self.find_dir(CLONE_INDEX).await? {
             Some(index) => self.remove_file(&index, entry).await,
             None => Ok(()),

@@ -81,9 +81,11 @@ impl<M: Mount> Volume<M> {
             Some(("subvolumegroup", verb)) => self.run_on_group(verb, request, mon_addrs).await,
             _ => self.run_on_subvolume(words, request, mon_addrs).await,
         };
+
         if LEAVE_WORK.contains(&words) {
             self.wake();
         }
+
         match answer {
             Err((Errno::ENOENT, _)) if words.ends_with(" rm") && request.flag("force") => nothing(()),
             Err((Errno::EAGAIN, why)) if words == "subvolume rm" && !request.flag("force") => {
@@ -103,6 +105,7 @@ impl<M: Mount> Volume<M> {
                 None => 0.into(),
             };
         }
+
         Ok(info)
     }
 
@@ -112,16 +115,19 @@ impl<M: Mount> Volume<M> {
             "exist" => return existence("subvolumegroup", &self.list_groups(1).await?),
             _ => {}
         }
+
         let group = GroupId::new(Some(need(request, "group_name")?))?;
         if group.0.is_none() {
             return fail(Errno::EINVAL, "subvolume group name '' is invalid");
         }
+
         let _guard = self.locks.lock([Key::Path(group.path())]).await;
         match verb {
             "create" => return self.create_group(&group, Attrs::of(request)?).await.and_then(nothing),
             "rm" => return self.remove_group(&group).await.and_then(nothing),
             _ => {}
         }
+
         let dir = self.open_group(&group).await?;
         match verb {
             "getpath" => line(group.path()),
@@ -174,10 +180,12 @@ impl<M: Mount> Volume<M> {
         if let Some(verb) = operation.strip_prefix("user-metadata-") {
             return line(self.metadata(subvolume, USER_METADATA, verb, request).await?);
         }
+
         if let Some(verb) = operation.strip_prefix("snap-metadata-") {
             self.open_snapshot(subvolume.snapshot_dir()?, &snapshot()?).await?;
             return line(self.metadata(subvolume, &metadata_section(&snapshot()?), verb, request).await?);
         }
+
         match operation {
             "getpath" => line(subvolume.path()),
             "info" => indented(self.subvolume_info(&subvolume, mon_addrs).await?),

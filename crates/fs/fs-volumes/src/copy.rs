@@ -83,6 +83,7 @@ impl<M: Mount> TreeCopy<'_, M> {
             stream::iter(page).for_each_concurrent(NAMES_AT_ONCE, copy).await;
             self.check()?;
         }
+
         self.copy_attrs(source, target).await
     }
 
@@ -108,13 +109,16 @@ impl<M: Mount> TreeCopy<'_, M> {
                 }
             }
         };
+
         if source.is_dir() {
             self.state.dirs.borrow_mut().push((source, target));
             return Ok(());
         }
+
         if source.stat.mode.is_file() && source.stat.size > 0 {
             self.copy_data(&source, &target).await?;
         }
+
         self.copy_attrs(&source, &target).await
     }
 
@@ -152,6 +156,7 @@ impl<M: Mount> TreeCopy<'_, M> {
         if self.quota_left.get() < 0 {
             return Err(Errno::EDQUOT);
         }
+
         let file = self.fs.allocate(target, size, WhenFull::Fail).await?;
         let _turn = if size > SMALL_FILE { Some(self.state.large_file.lock().await) } else { None };
         let starts =
@@ -179,6 +184,7 @@ impl<M: Mount> TreeCopy<'_, M> {
             offset += covered;
             self.advance(covered);
         }
+
         Ok(())
     }
 }

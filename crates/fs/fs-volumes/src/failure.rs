@@ -18,6 +18,7 @@ pub(crate) fn is_transient(errno: Errno) -> bool {
 pub(crate) trait FsResult<T>: Sized {
     /// Names the operation that failed, as libcephfs's Python does: `error in rmdir /volumes/g`.
     fn during(self, operation: impl AsRef<str>) -> Result<T>;
+
     /// Takes one errno for an answer, not a failure.
     fn allow(self, errno: Errno) -> Result<Option<T>, Errno>;
 }

@@ -71,6 +71,7 @@ impl UserCaps {
                 self.edit(service, |all| drop(all.iter().position(|g| *g == grant).map(|at| all.remove(at))));
             }
         }
+
         if self.0.len() == 1 && self.grants("mon") == ["allow r"] {
             self.0.clear();
         }
@@ -96,6 +97,7 @@ mod tests {
         for (path, level) in [("/a", "r"), ("/b", "rw"), ("/a", "rw"), ("/a", "rw")] {
             caps.allow(&target(path), level);
         }
+
         let both = ["allow rw path=/b,allow rw path=/a", "allow rw pool=p,allow rw pool=p"];
         assert_eq!(caps.arguments(), ["mds", both[0], "mon", "allow r", "osd", both[1]]);
         caps.deny(&target("/b"));

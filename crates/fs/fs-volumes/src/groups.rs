@@ -40,6 +40,7 @@ impl<M: Mount> Volume<M> {
         if let Some(dir) = self.find_dir(&group.path()).await? {
             return self.apply(&dir, &attrs, group, Owner::Group).await;
         }
+
         names::check_new("subvolume group", group.name())?;
         let base = self.ensure_dir(BASE, 0o755).await?;
         let dir = self.ensure_child(&base, group.name(), attrs.permissions).await?;
@@ -48,6 +49,7 @@ impl<M: Mount> Volume<M> {
             // The first error is the one to tell. A repeated command mends a group that stays.
             let _ = self.fs.rmdir(&base, group.name().as_bytes()).await;
         }
+
         applied
     }
 

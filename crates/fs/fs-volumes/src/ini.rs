@@ -14,6 +14,7 @@ impl Ini {
     pub fn parse(text: &str) -> Option<Ini> {
         let mut sections: BTreeMap<String, Section> = BTreeMap::new();
         let mut section = None;
+
         // The last key, with its indentation: deeper lines continue its value.
         let mut last: Option<(String, usize)> = None;
         for line in text.trim_start_matches('\u{feff}').split('\n') {
@@ -22,6 +23,7 @@ impl Ini {
             if content.starts_with(['#', ';']) {
                 continue;
             }
+
             if let Some((key, _)) = last.as_ref().filter(|(_, depth)| indent > *depth || content.is_empty()) {
                 sections.get_mut(section?)?.get_mut(key)?.extend(["\n", content]);
             } else if let Some((name, _)) = content.strip_prefix('[').and_then(|rest| rest.rsplit_once(']')) {
@@ -38,10 +40,12 @@ impl Ini {
                 last = Some((key, indent));
             }
         }
+
         sections.retain(|_, section| !section.is_empty());
         for value in sections.values_mut().flat_map(Section::values_mut) {
             *value = value.trim_end().replace("%%", "%");
         }
+
         Some(Ini(sections))
     }
 
@@ -84,6 +88,7 @@ impl fmt::Display for Ini {
             }
             writeln!(f)?;
         }
+
         Ok(())
     }
 }
@@ -99,6 +104,7 @@ mod tests {
         assert_eq!(ini.get("GLOBAL", "PATH"), Some(""));
         assert_eq!(ini.get("clone snaps", "a/b"), Some("5% = x\n\nmore"));
         assert_eq!(ini.to_string(), text);
+
         let edited = "\u{feff}# note\r\n[GLOBAL]\r\nPath:\r\n; note\r\nversion=2";
         assert_eq!(Ini::parse(edited).unwrap().section("GLOBAL"), ini.section("GLOBAL"));
     }
@@ -118,6 +124,7 @@ mod tests {
             ini.is_representable()
         };
         assert!(with("csi.storage.k8s.io/pv/name", "x\n[GLOBAL]\npath = /"));
+
         for (key, value) in
             [("a\n[GLOBAL]\npath", "/"), ("a=b", ""), ("#a", ""), ("", ""), ("[a", "]"), ("a", "b\n#c")]
         {

@@ -27,6 +27,7 @@ pub(crate) fn check(kind: &str, name: &str) -> Result<()> {
     if matches!(name, "" | "." | ".." | ".snap") || name.contains(|c: char| c == '/' || c.is_control()) {
         return fail(Errno::EINVAL, format!("{kind} name '{}' is invalid", name.escape_debug()));
     }
+
     Ok(())
 }
 
@@ -108,9 +109,11 @@ mod tests {
             assert!(SubvolumeId::new(None, name.into()).is_err(), "{name:?}");
             assert!(GroupId::new(Some(name.into())).is_err(), "{name:?}");
         }
+
         for path in ["/volumes/_deleting/a", "/volumes/g/a/b", "/volumes/../a", "/volumesg/a", "/volumes/g"] {
             assert_eq!(SubvolumeId::of_path(path), None, "{path}");
         }
+
         let id = SubvolumeId::new(None, "a b".into()).unwrap();
         assert_eq!(SubvolumeId::of_path("/volumes/_nogroup/a b"), Some(id));
         assert!(check_new("subvolume", "a, allow *").is_err());

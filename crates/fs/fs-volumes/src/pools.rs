@@ -32,6 +32,7 @@ pub async fn create_volume(rados: &impl Rados, name: &str) -> Answer {
     let metadata = format!("cephfs.{name}.meta");
     let data = format!("cephfs.{name}.data");
     rados.await_map(None).await;
+
     let before = rados.map();
     let created = async {
         mon_command(rados, json!({"prefix": "osd pool create", "pool": metadata})).await?;
@@ -39,6 +40,7 @@ pub async fn create_volume(rados: &impl Rados, name: &str) -> Answer {
         mon_command(rados, json!({"prefix": "fs new", "fs_name": name, "metadata": metadata, "data": data}))
             .await
     };
+
     if let Err(failure) = created.await {
         for pool in [&data, &metadata].into_iter().filter(|pool| before.pool_by_name(pool).is_none()) {
             // The monitors may forbid that. The first error is the one to tell.
@@ -46,6 +48,7 @@ pub async fn create_volume(rados: &impl Rados, name: &str) -> Answer {
         }
         return Err(failure);
     }
+
     command::done("Volume created successfully (no MDS daemons created)")
 }
 

@@ -37,6 +37,7 @@ impl<M: Mount> Volume<M> {
         if !subvolume.is_v2() {
             return Ok(root);
         }
+
         let is_uuid = |name: &[u8]| uuid::Uuid::try_parse_ascii(name).is_ok();
         let entries = self.fs.list(&root).await.during("readdir")?;
         let data = entries.iter().find(|(name, node)| node.is_dir() && is_uuid(name));
@@ -52,10 +53,12 @@ impl<M: Mount> Volume<M> {
         if self.snapshots(&dir).await?.iter().any(|own| own == name) {
             return Ok(());
         }
+
         // A namesake that was removed by hand has left its metadata.
         if subvolume.meta.remove_section(&metadata_section(name)) {
             self.store(&subvolume, WhenFull::Fail).await?;
         }
+
         // Old subvolumes lack the mark.
         self.mark_subvolume(&dir).await?;
         let made = self.fs.make_snapshot(&dir, name.as_bytes()).await;
@@ -77,6 +80,7 @@ impl<M: Mount> Volume<M> {
             };
             clones.push((id.clone(), link.and_then(|link| SubvolumeId::of_path(link_target(&link)))));
         }
+
         Ok(clones)
     }
 
@@ -85,16 +89,19 @@ impl<M: Mount> Volume<M> {
         if clones.iter().any(|(_, clone)| clone.is_some()) {
             return fail(Errno::EAGAIN, format!("snapshot '{name}' has pending clones"));
         }
+
         let removed = self.remove_snapshot_of(subvolume.snapshot_dir()?, name).await;
         if removed.as_ref().is_err_and(|(errno, _)| *errno != Errno::ENOENT) {
             return removed;
         }
+
         // The rest is also done for a command that is repeated after a crash.
         let before = subvolume.meta.clone();
         subvolume.meta.remove_section(&metadata_section(name));
         for (orphan, _) in &clones {
             subvolume.meta.remove(CLONE_SNAPS, orphan);
         }
+
         if subvolume.meta != before {
             self.store(&subvolume, WhenFull::Force).await?;
         }
@@ -114,6 +121,7 @@ impl<M: Mount> Volume<M> {
         if name.starts_with('_') {
             return fail(Errno::EINVAL, format!("snapshot name '{name}' is invalid"));
         }
+
         let stat = self.snapshot_data(subvolume, name).await?.stat;
         let clones = self.pending_clones(subvolume, name).await?;
         let describe = |clone: &SubvolumeId| match &clone.group.0 {
@@ -122,17 +130,21 @@ impl<M: Mount> Volume<M> {
         };
         let pending: Vec<Value> =
             clones.iter().filter_map(|(_, clone)| clone.as_ref()).map(describe).collect();
+
         let mut info = json!({
             "created_at": format!("{}.{:06}", timestamp(stat.snap_btime), stat.snap_btime.nsec / 1000),
             "data_pool": self.pool_name(&stat.layout).await?,
             "has_pending_clones": if pending.is_empty() { "no" } else { "yes" },
         });
+
         if clones.len() > pending.len() {
             info["orphan_clones_count"] = (clones.len() - pending.len()).into();
         }
+
         if !pending.is_empty() {
             info["pending_clones"] = pending.into();
         }
+
         Ok(info)
     }
 }

@@ -113,6 +113,7 @@ impl Subvolume {
             let text = format!("operation '{operation}' is not allowed on subvolume '{name}' of type {kind}");
             return fail(Errno::EOPNOTSUPP, text);
         }
+
         match (self.state, operation) {
             (State::Retained, "rm" | "rm-force" | "info" | "clone-source") => Ok(()),
             (State::Retained, "snap-rm" | "snap-ls" | "snap-info" | "snap-protect" | "snap-unprotect") => {
@@ -167,24 +168,29 @@ impl<M: Mount> Volume<M> {
             None => parse(self.read_file(&base, META).await?).filter(|meta| is_genuine(meta, id)),
         };
         let is_legacy = own.is_none();
+
         let is_unrecorded = own.is_none() && legacy.is_none();
         let mut meta = own.or_else(|| parse(legacy)).unwrap_or_default();
         if is_unrecorded {
             meta.set(GLOBAL, "version", "1");
             describe_data(&mut meta, id.path(), State::Complete);
         }
+
         let Some(state) = State::of(&meta) else {
             return fail(Errno::EINVAL, "error accessing subvolume metadata");
         };
+
         let version = meta.get(GLOBAL, "version").unwrap_or_default();
         if !matches!(version, "1" | "2") {
             return fail(Errno::EINVAL, format!("subvolume class v{version} does not exist"));
         }
+
         let mut subvolume =
             Subvolume { id: id.clone(), group_dir, base, meta, state, is_legacy, is_unrecorded, data: None };
         if state != State::Retained {
             subvolume.data = self.find_dir(subvolume.path()).await?;
         }
+
         Ok(Some(subvolume))
     }
 
@@ -200,6 +206,7 @@ impl<M: Mount> Volume<M> {
         } else if subvolume.is_unrecorded {
             self.store(&subvolume, WhenFull::Force).await?;
         }
+
         Ok(Some(subvolume))
     }
 
@@ -213,11 +220,13 @@ impl<M: Mount> Volume<M> {
         if !subvolume.meta.is_representable() {
             return fail(Errno::EINVAL, "the subvolume's metadata cannot hold this name or value");
         }
+
         let text = subvolume.meta.to_string();
         if subvolume.is_legacy {
             let dir = self.ensure_dir(LEGACY, 0o700).await?;
             return self.write_file(&dir, &legacy_file(&subvolume.id), text, when_full).await;
         }
+
         self.write_file(&subvolume.base, META, text, when_full).await
     }
 

@@ -32,6 +32,7 @@ impl<M: Mount> Volume<M> {
     pub(crate) async fn create_subvolume(&self, id: &SubvolumeId, request: &CommandRequest) -> Result<()> {
         let mut attrs = Attrs::of(request)?;
         attrs.namespace = request.flag("namespace_isolated").then(|| format!("fsvolumens_{}", id.name));
+
         let staging = self.new_uuid();
         let _guard = self.locks.lock([Key::Trash(staging.clone()), Key::Path(id.path())]).await;
         match self.load(id).await? {
@@ -59,9 +60,11 @@ impl<M: Mount> Volume<M> {
             Some(_) => {}
             None => names::check_new("subvolume", &plan.id.name)?,
         }
+
         if self.quota_left(&plan.id.group).await? <= 0 {
             return fail(Errno::EINVAL, "exception in subvolume metadata: Disk quota exceeded");
         }
+
         Ok(())
     }
 
@@ -135,6 +138,7 @@ impl<M: Mount> Volume<M> {
                 format!("subvolume '{name}' does not support snapshot retention on delete"),
             );
         }
+
         let has_snapshots = match subvolume.snapshot_dir() {
             Ok(dir) => !self.snapshots(dir).await?.is_empty(),
             Err(_) => false,
@@ -142,12 +146,14 @@ impl<M: Mount> Volume<M> {
         if has_snapshots && !retain_snapshots {
             return fail(Errno::ENOTEMPTY, format!("subvolume '{name}' has snapshots"));
         }
+
         if subvolume.state.is_cloning() {
             return fail(
                 Errno::EAGAIN,
                 format!("{name} clone in-progress -- please cancel the clone and retry"),
             );
         }
+
         if !has_snapshots && !self.has_pending_purges(&subvolume).await? {
             self.move_to_trash(&subvolume.group_dir, name).await?;
         } else if subvolume.state != State::Retained {
@@ -161,6 +167,7 @@ impl<M: Mount> Volume<M> {
             self.store(&subvolume, WhenFull::Force).await?;
             self.discard_data(&subvolume, &data_name).await?;
         }
+
         self.remove_records(&id).await
     }
 
@@ -180,6 +187,7 @@ impl<M: Mount> Volume<M> {
         {
             self.move_to_trash(&subvolume.group_dir, &subvolume.id.name).await?;
         }
+
         Ok(())
     }
 
@@ -191,6 +199,7 @@ impl<M: Mount> Volume<M> {
             info["path"] = subvolume.path().into();
             info["pool_namespace"] = namespace_of(&data.stat.layout).unwrap_or_default().into();
         }
+
         let features = ["snapshot-clone", "snapshot-autoprotect", "snapshot-retention"];
         info["features"] = features[..if subvolume.is_v2() { 3 } else { 2 }].into();
         info["type"] = subvolume.kind().into();
@@ -212,6 +221,7 @@ impl<M: Mount> Volume<M> {
                 meta.section(section).cloned().unwrap_or_default()
             )));
         }
+
         let key = command::need(request, "key_name")?;
         let no_key = || (Errno::ENOENT, format!("key '{key}' does not exist."));
         match verb {
@@ -225,6 +235,7 @@ impl<M: Mount> Volume<M> {
             }
             _ => meta.remove(section, &key).then_some(()).ok_or_else(no_key)?,
         }
+
         let when_full = if verb == "set" { WhenFull::Fail } else { WhenFull::Force };
         self.store(&subvolume, when_full).await.map(|()| String::new())
     }

@@ -28,6 +28,7 @@ impl<M: Mount> Volume<M> {
                 purged => purged?,
             }
         }
+
         self.remove_tree(&trash, entry).await.during(format!("purge of {TRASH}/{entry}"))
     }
 
@@ -46,6 +47,7 @@ impl<M: Mount> Volume<M> {
         self.remove_tree(&own_trash, name)
             .await
             .during(format!("purge of {}/{OWN_TRASH}/{name}", id.path()))?;
+
         let _guard = self.locks.lock([Key::Path(id.path())]).await;
         match self.load(id).await? {
             Some(subvolume) => self.remove_if_spent(&subvolume).await,
@@ -62,6 +64,7 @@ impl<M: Mount> Volume<M> {
         if !root.is_dir() {
             return self.fs.unlink(parent, name.as_bytes()).await;
         }
+
         // Each directory with its parent, its name, and how far it is emptied.
         let mut stack = vec![(parent.clone(), Bytes::from(name.to_owned()), root, Cursor::default())];
         while let Some((parent, name, dir, mut cursor)) = stack.pop() {
@@ -72,6 +75,7 @@ impl<M: Mount> Volume<M> {
             let Some(page) = self.fs.list_page(&dir, &mut cursor).await.allow(Errno::ENOENT)? else {
                 continue;
             };
+
             let (dirs, files): (Vec<_>, Vec<_>) = page.into_iter().partition(|(_, node)| node.is_dir());
             let unlink = async |(name, _): (Bytes, Node)| {
                 self.fs.unlink(&dir, &name).await.allow(Errno::ENOENT).map(drop)
@@ -80,6 +84,7 @@ impl<M: Mount> Volume<M> {
             stack.push((parent, name, dir.clone(), cursor));
             stack.extend(dirs.into_iter().map(|(name, child)| (dir.clone(), name, child, Cursor::default())));
         }
+
         Ok(())
     }
 }

@@ -80,10 +80,12 @@ impl<M: Mount> Volume<M> {
         if let Some(dir) = self.find_dir(path).await? {
             return Ok(dir);
         }
+
         let mut dir = self.fs.resolve("/").await.during("stat: /")?;
         for (depth, name) in path.split('/').skip(1).enumerate() {
             dir = self.ensure_child(&dir, name, if depth == 0 { 0o755 } else { permissions }).await?;
         }
+
         Ok(dir)
     }
 
@@ -105,6 +107,7 @@ impl<M: Mount> Volume<M> {
             let texts = page.iter().filter_map(|(name, node)| Some((str::from_utf8(name).ok()?, node)));
             names.extend(texts.filter(|(name, node)| keep(name, node)).map(|(name, _)| name.to_owned()));
         }
+
         names.truncate(max);
         Ok(names)
     }
@@ -129,6 +132,7 @@ impl<M: Mount> Volume<M> {
         if text.len() as u64 > FILE_MAX {
             return fail(Errno::EFBIG, format!("{name} would have more than {FILE_MAX} bytes"));
         }
+
         let temporary = format!("{name}.tmp");
         let temporary = temporary.as_bytes();
         let no_xattrs = Xattrs::default();
@@ -145,11 +149,13 @@ impl<M: Mount> Volume<M> {
             self.fs.write(&file, 0, text.into()).await?;
             self.fs.rename((dir, temporary), (dir, name.as_bytes())).await
         };
+
         let written = written.await;
         if matches!(written, Err(Errno::ENOSPC | Errno::EDQUOT)) {
             // The first error is the one to tell. The next write replaces a file that stays.
             let _ = self.fs.unlink(dir, temporary).await;
         }
+
         written.during(format!("write {name}"))
     }
 

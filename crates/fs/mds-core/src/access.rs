@@ -75,6 +75,7 @@ impl Access {
             return false;
         }
         let Some(uid) = grant.uid else { return true };
+
         // Only the groups that the grant lists count, whatever the client claims.
         let is_member = |gid| grant.gids.contains(&gid) && caller.is_in(gid);
         let owns = inode.uid == uid;
@@ -83,6 +84,7 @@ impl Access {
             (false, true) => 3,
             (false, false) => 0,
         };
+
         let needed = u32::from(self.read) << 2 | u32::from(self.write) << 1;
         caller.uid == uid
             && (grant.gids.is_empty() || grant.gids.iter().any(|gid| caller.is_in(*gid)))
@@ -164,6 +166,7 @@ impl State {
         if !self.grants(client).any(|grant| grant.root_squash) {
             return Vec::new();
         }
+
         let writers = self.grants(client).filter(|grant| Access::WRITE.fits_flags(grant));
         let mut auths: Vec<CapAuth> = writers
             .map(|grant| CapAuth {

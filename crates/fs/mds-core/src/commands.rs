@@ -41,6 +41,7 @@ impl Running {
                 if let Some(value) = query(rank, request) {
                     return Some(value.and_then(|value| as_json(request, &value)));
                 }
+
                 self.stage = match request.prefix.as_str() {
                     // A client that will not come back should not hold up a recovery.
                     "client evict" | "session evict" => match evict(rank, request, now, out) {
@@ -139,6 +140,7 @@ fn repair(store: &mut Store, request: &CommandRequest) -> Result<Option<Value>, 
         }
         other => return Err((Errno::EINVAL, format!("unknown command '{other}'"))),
     }
+
     Ok(Some(json!({"return_code": 0})))
 }
 
@@ -157,5 +159,6 @@ fn resolve(store: &mut Store, path: &str) -> Result<Option<Ino>, Refusal> {
             Err(Miss::Damaged) => return Err((Errno::EIO, format!("{path} is damaged: see `damage ls`"))),
         };
     }
+
     Ok(Some(ino))
 }

@@ -96,6 +96,7 @@ impl<'a> Context<'a> {
             }
             None => self.footprint.accesses.push(Access { ino, claim, written }),
         }
+
         self.show(Subject::Inode(ino));
     }
 
@@ -106,6 +107,7 @@ impl<'a> Context<'a> {
         if mask.contains(Caps::FILE_SHARED) {
             self.show(Subject::Listing(ino));
         }
+
         if mask.contains(Caps::FILE_WREXTEND) {
             self.state.store.propagate_stats();
         }
@@ -155,9 +157,11 @@ impl<'a> Context<'a> {
             if is_about_size {
                 state.recover_size(ino);
             }
+
             let is_busy = (is_about_size && state.probes.contains_key(&ino))
                 || (written.intersects(Caps::FILE)
                     && state.store.node(ino).is_some_and(|node| node.is_truncating()));
+
             // When a replay first ran, it had what it needed. Caps that its author got since are for later
             // changes.
             let is_held = !self.replay
@@ -168,9 +172,11 @@ impl<'a> Context<'a> {
                     .any(|(holder, cap)| cap.held.intersects(claim.forbids(holder == client)));
             blocked = blocked.or((is_busy || is_held).then_some(ino));
         }
+
         for (dir, name) in &self.footprint.names {
             blocked = blocked.or(state.revoke_leases(*dir, name, client).then_some(*dir));
         }
+
         blocked.map_or(Ok(()), |ino| Err(Blocked::Caps(ino).into()))
     }
 
@@ -193,6 +199,7 @@ impl<'a> Context<'a> {
         if self.replay {
             txn.set_replayed();
         }
+
         txn
     }
 

@@ -25,6 +25,7 @@ impl State {
         let Some(connection) = self.connections.get(&id).filter(|connection| !connection.is_closing) else {
             return;
         };
+
         let client = connection.client();
         let waiting = connection.inbox.len() + self.recovery.replays.len();
         let waiting_bytes = connection.inbox_bytes;
@@ -35,6 +36,7 @@ impl State {
         } else {
             self.recover(id, client, &mut message)
         };
+
         let complaint = match outcome {
             Err(error) => format!("a malformed {}: {error}", kinds::name(message.header.kind)),
             Ok(_) if waiting >= INBOX_MAX || waiting_bytes >= INBOX_BYTES_MAX => {
@@ -73,12 +75,14 @@ impl State {
                 let mut request = message.decode::<MClientRequest>()?;
                 let tid = message.header.tid;
                 let is_replay = request.flags.contains(RequestFlags::REPLAY);
+
                 // They are about the caps as the last daemon numbered them.
                 request.releases.clear();
                 if !is_replay && self.completed(client, tid).is_none() {
                     *message = Message::new(&request, denc::Features::ALL).with_tid(tid);
                     return Ok(Outcome::Later);
                 }
+
                 self.charge_inbox(id, message);
                 self.recovery.replays.push_back(self.new_request(client, message, request, is_replay));
             }
@@ -92,6 +96,7 @@ impl State {
             kinds::CLIENT_METRICS => {}
             _ => return Ok(Outcome::Later),
         }
+
         Ok(Outcome::Handled)
     }
 
@@ -116,12 +121,14 @@ impl State {
                         .into_iter()
                         .for_each(|ino| self.refresh_cap(ino, client));
                 }
+
                 return match session {
                     Some(session) => Ok(self.session_message(client, &session)),
                     None => self.serve_session(id, client, tid, message),
                 };
             }
         }
+
         Ok(Outcome::Handled)
     }
 
@@ -132,6 +139,7 @@ impl State {
             SessionOp::RequestFlushMdlog => self.store.flush(),
             _ => {}
         }
+
         Outcome::Handled
     }
 
@@ -158,6 +166,7 @@ impl State {
             kinds::CLIENT_RECLAIM => self.reclaim(client, &message.decode()?),
             _ => {}
         }
+
         Ok(Outcome::Handled)
     }
 }

@@ -94,6 +94,7 @@ impl FileLocks {
         if self.waiters.remove(&(lock.client, tid)).is_some_and(|waiter| waiter.interrupted) {
             return Outcome::Interrupted;
         }
+
         let holder = self.conflicts(file, lock).next().map(|held| held.client);
         match holder {
             Some(_) if wait && file.1 == Family::Posix && self.deadlocks(file, lock) => Outcome::Deadlock,
@@ -143,6 +144,7 @@ impl FileLocks {
                 }
             }
         }
+
         files
     }
 
@@ -157,12 +159,14 @@ impl FileLocks {
             if !visited.insert(holder) {
                 continue;
             }
+
             for (_, waiter) in self.waiters.range((holder.0, 0)..=(holder.0, u64::MAX)) {
                 if waiter.file.1 == Family::Posix && !waiter.interrupted && waiter.lock.owner() == holder {
                     holders.extend(self.conflicts(waiter.file, waiter.lock).map(Lock::owner));
                 }
             }
         }
+
         false
     }
 
@@ -181,9 +185,11 @@ impl FileLocks {
                 (new.start, new.last) = (new.start.min(old.start), new.last.max(old.last));
                 continue;
             }
+
             if old.start < start {
                 added.push(Lock { last: old.last.min(start - 1), ..*old });
             }
+
             if old.last > last {
                 added.push(Lock { start: old.start.max(last + 1), ..*old });
             }
@@ -250,6 +256,7 @@ mod tests {
                     model[me][bytes].fill(Some(new.exclusive));
                 }
             }
+
             let runs = model[me].chunk_by(|a, b| a == b).filter(|run| run[0].is_some()).count();
             assert_eq!(locks.clients.get(&new.client).map_or(0, |c| c.ranges), runs);
         }
@@ -261,11 +268,13 @@ mod tests {
         for client in 0..9 {
             assert_eq!(locks.lock(FILE, lock(client, client, client, true), 1, true), Outcome::Granted);
         }
+
         for client in 0..8 {
             let next = lock(client, client + 1, client + 1, true);
             assert!(matches!(locks.lock(FILE, next, 2, true), Outcome::HeldBy(_)));
         }
         assert_eq!(locks.lock(FILE, lock(8, 0, 0, true), 2, true), Outcome::Deadlock);
+
         locks.interrupt(FILE, lock(3, 4, 4, true));
         assert!(matches!(locks.lock(FILE, lock(8, 0, 0, true), 2, true), Outcome::HeldBy(_)));
         assert_eq!(locks.lock(FILE, lock(3, 4, 4, true), 2, true), Outcome::Interrupted);

@@ -56,6 +56,7 @@ impl State {
         let mut metrics = Vec::new();
         self.client_health(now, &mut metrics);
         self.request_health(now, &mut metrics);
+
         let stats = self.store.stats();
         let limits = &self.settings.store;
         if stats.cache_bytes / 3 * 2 > limits.cache_bytes {
@@ -66,11 +67,13 @@ impl State {
             let text = format!("MDS cache is too large ({used} MiB/{limit} MiB); clients hold {caps} caps");
             metrics.push(warning(CACHE_OVERSIZED, text));
         }
+
         let damaged = self.store.damage().count();
         if damaged > 0 {
             let text = format!("Metadata damage detected in {damaged} places: see `damage ls`");
             metrics.push(MdsHealthMetric { severity: 0, ..warning(DAMAGE, text) });
         }
+
         metrics
     }
 
@@ -145,6 +148,7 @@ impl State {
     fn request_health(&self, now: Utime, metrics: &mut Vec<MdsHealthMetric>) {
         let limit = self.settings.complaint_time;
         let seconds = self.settings.complaint_time.as_secs();
+
         // A wait for a file lock may last as long as its holder likes.
         let waiting =
             self.requests.waiting.values().filter(|r| !matches!(r.blocked, Some(Blocked::FileLock(..))));
@@ -158,12 +162,14 @@ impl State {
                 "{count} slow requests are blocked > {seconds} secs; the oldest, {op} of {client}, is {cause}"
             );
             metrics.push(warning(SLOW_REQUEST, text));
+
             if oldest.blocked == Some(Blocked::Journal) {
                 let segments = self.store.stats().segments;
                 let max = self.settings.store.max_segments;
                 metrics.push(warning(TRIM, format!("Behind on trimming ({segments}/{max})")));
             }
         }
+
         if self.store.durable() < self.store.last_seq() && now.since(self.journal_progress) > limit {
             metrics.push(warning(
                 SLOW_METADATA_IO,

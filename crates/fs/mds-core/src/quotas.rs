@@ -37,6 +37,7 @@ impl State {
             rsubdirs: usage.rsubdirs,
             quota: inode.rare.quota,
         };
+
         for client in self.caps.holders(dir).collect::<Vec<_>>() {
             self.namespace.pushed_usage.insert(dir, (usage.rbytes, usage.entries()));
             if new_limits { self.send(client, &push) } else { self.send_now(client, &push) }

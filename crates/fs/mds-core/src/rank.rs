@@ -59,12 +59,14 @@ impl Rank {
         let last_snap =
             data_pools.iter().filter_map(|pool| osdmap.pool(*pool)).map(|pool| pool.snap_seq).max();
         let config = Config { metadata_pool, data_pools, limits: settings.store };
+
         let phase = state_in(&mdsmap, global_id);
         let store = match phase {
             state::CREATING => Store::create(config, now, last_snap.unwrap_or_default()),
             state::STANDBY_REPLAY => Store::follow(config),
             _ => Store::open(config),
         };
+
         let mut rank = Rank {
             state: State { phase, ..State::new(store, mdsmap, osdmap, settings, now) },
             global_id,
@@ -84,6 +86,7 @@ impl Rank {
         if self.has_failed {
             return;
         }
+
         self.state.now = now;
         let ends_batch = matches!(event, RankEvent::Flush | RankEvent::Tick);
         match event {
@@ -106,6 +109,7 @@ impl Rank {
             RankEvent::Flush => {}
             RankEvent::Tick => self.tick(),
         }
+
         self.settle();
         for _ in 0..if ends_batch { STEPS_MAX } else { 0 } {
             self.step();
@@ -113,6 +117,7 @@ impl Rank {
                 break;
             }
         }
+
         out.append(&mut self.state.effects);
     }
 
@@ -123,6 +128,7 @@ impl Rank {
         state.store.set_data_pools(data_pools(&map));
         state.waiters.wake_all(Blocked::MdsMap(Epoch(0))..=Blocked::MdsMap(map.epoch));
         state.mdsmap = map;
+
         // A daemon that the monitors have dropped is about to end.
         if phase != before && phase != state::NULL {
             // The daemon forgets what was wanted in the last state.
@@ -133,6 +139,7 @@ impl Rank {
                 state::ACTIVE | state::STOPPING if before < state::ACTIVE => state.activate(),
                 _ => {}
             }
+
             state
                 .connections
                 .keys()
@@ -140,11 +147,13 @@ impl Rank {
                 .collect::<Vec<_>>()
                 .into_iter()
                 .for_each(|id| state.retry_inbox(id));
+
             if phase == state::STOPPING {
                 let inos: Vec<_> = state.caps.inodes().collect();
                 inos.into_iter().for_each(|ino| state.evaluate(ino, None));
             }
         }
+
         state.apply_required_features();
     }
 
@@ -156,13 +165,16 @@ impl Rank {
             state.caps.restart_timeouts(now);
             (state.recovery.since, self.last_sweep) = (now, now);
         }
+
         self.last_tick = now;
         if state.store.durable() == state.store.last_seq() {
             state.journal_progress = now;
         }
+
         for dir in state.leases.expire(now) {
             state.waiters.wake(Blocked::Caps(dir));
         }
+
         state.waiters.wake(Blocked::Recall);
         state.enforce_reconnect_timeout();
         if state.is_serving() && now.since(self.last_sweep) >= SWEEP_INTERVAL {
@@ -172,6 +184,7 @@ impl Rank {
             state.close_lingering();
             state.recall();
         }
+
         state.store.tick(now);
     }
 
@@ -204,6 +217,7 @@ impl Rank {
                 return has_worked;
             }
         }
+
         false
     }
 
@@ -256,6 +270,7 @@ impl Rank {
         if state.phase == state::ACTIVE || !self.is_open {
             return false;
         }
+
         let replays = state.recovery.replays.len();
         let next = match state.phase {
             state::CREATING | state::STARTING => {
@@ -288,10 +303,12 @@ impl Rank {
             state::STOPPING if self.is_draining && !state.store.is_trimming() => state::STOPPED,
             _ => return false,
         };
+
         let is_new = std::mem::replace(&mut self.want_state, next) != next;
         if is_new {
             state.effects.push(RankEffect::WantState(next));
         }
+
         is_new
     }
 

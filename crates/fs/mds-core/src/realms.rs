@@ -100,6 +100,7 @@ impl RealmChange {
         if let Some((dir, _)) = store.node(self.ino).and_then(|node| node.parent()) {
             self.inherit(store, dir, first);
         }
+
         if !is_global(&self.realm) {
             self.realm.seq = store.newest_snap();
         }
@@ -159,6 +160,7 @@ impl RealmChange {
                 return None;
             }
         }
+
         Some(change)
     }
 
@@ -169,8 +171,10 @@ impl RealmChange {
         if !global && (entry.remote || store.realm_of(from) == store.realm_of(to)) {
             return None;
         }
+
         let mut change = RealmChange::begin(store, entry.ino);
         change.leave_name(store, from, entry);
+
         let has_snapshots =
             !change.realm.past_parent_snaps.is_empty() || !store.snap_context(to).snaps.is_empty();
         let newest = store.newest_snap();
@@ -190,6 +194,7 @@ impl RealmChange {
         } else {
             change.leave_parent(store);
         }
+
         change
     }
 
@@ -201,6 +206,7 @@ impl RealmChange {
             let unused = SnapId(txn.newest_snap().0 + 1);
             realm.seq = txn.destroy_snapshot(unused);
         }
+
         txn.set_realm(self.ino, Some(realm));
     }
 }
@@ -223,10 +229,12 @@ fn realm_chain(store: &Store, mut ino: Ino) -> Vec<RealmInfo> {
         });
         ino = parent.unwrap_or(Ino::NONE);
     }
+
     if ino == Ino::GLOBAL_REALM {
         let snaps = live.keys().rev().copied().collect();
         chain.push(RealmInfo { ino, seq: store.newest_snap(), snaps, ..RealmInfo::default() });
     }
+
     chain
 }
 
@@ -267,6 +275,7 @@ impl State {
             if own.is_some_and(is_global) {
                 continue;
             }
+
             let nested = nested.or(own.map(|_| ino));
             for client in self.caps.holders(ino) {
                 let split = splits.entry(client).or_default();
@@ -275,8 +284,10 @@ impl State {
                     None => split.inodes.push(ino),
                 }
             }
+
             pending.extend(self.store.cached_children(ino).map(|child| (child, nested)));
         }
+
         for (client, split) in splits {
             if Some(client) != informed || split.inodes != [top] || !split.realms.is_empty() {
                 self.send_split(client, realm, split);
@@ -289,6 +300,7 @@ impl State {
         let Some(first) = chain.first_mut() else { return };
         // Clients keep an inode in a realm that was created later, against races between several ranks.
         first.created = self.store.newest_snap();
+
         let trace = encode_snap_trace(&chain);
         let mut split_realms: Vec<Ino> = split.realms.into_iter().collect();
         let no_inodes = split.inodes.is_empty().then_some(&[][..]);
@@ -319,6 +331,7 @@ impl State {
         for ino in self.caps.of(client).filter(|ino| self.store.node(*ino).is_some()) {
             splits.entry(self.store.realm_of(ino)).or_default().inodes.push(ino);
         }
+
         for (realm, split) in splits {
             self.send_split(client, realm, split);
         }

@@ -43,6 +43,7 @@ impl State {
             Some(session) if session.status == Status::Open => Some("it has lost its connection".into()),
             _ => Some("it has no session".into()),
         };
+
         if let Some(reason) = refusal {
             self.log(Level::INFO, format!("refused the reconnect of {client}: {reason}"));
             // First, or the end of its session would close the connection.
@@ -52,6 +53,7 @@ impl State {
             }
             return;
         }
+
         self.bind(id);
         for cap in message.caps.iter().filter(|cap| !cap.ino.is_private()) {
             let wanted = cap.wanted & Caps::ANY;
@@ -66,12 +68,14 @@ impl State {
                 let caps = Caps::PIN;
                 self.send_now(client, &MClientCaps { op, ino, cap_id, seq, caps, ..MClientCaps::default() });
             }
+
             self.reconnect_locks(client, cap);
             let hint = self.recovery.unloaded.entry(cap.ino).or_default();
             if cap.path_base != Ino::NONE && !cap.path.is_empty() && !cap.path.contains(&b'/') {
                 *hint = Some((cap.path_base, cap.path.clone()));
             }
         }
+
         if !message.more
             && let Some(session) = self.sessions.get_mut(client)
         {
@@ -104,6 +108,7 @@ impl State {
             let Some(request) = self.recovery.replays.pop_front() else { return true };
             self.start_request(request);
         }
+
         false
     }
 
@@ -112,6 +117,7 @@ impl State {
         // The barrier is not stored. The newest map has every eviction so far.
         self.barrier = self.barrier.max(self.osdmap.epoch);
         self.sessions.restart_timeouts(self.now);
+
         // Linux repeats flushes for bits that it has given back. Nobody may get those before they are
         // applied.
         for connection in self.connections.values() {
@@ -130,6 +136,7 @@ impl State {
                 }
             }
         }
+
         // Writers first: they may be waiting for a grant.
         let inos = self.recovery.unloaded.keys().copied();
         let (writing, idle): (Vec<Ino>, Vec<Ino>) = inos.partition(|ino| {
@@ -145,6 +152,7 @@ impl State {
         if !self.is_serving() || self.recovery.is_done {
             return;
         }
+
         for _ in 0..SLICE {
             if self.recovery.loads >= LOADS_MAX {
                 return;
@@ -153,6 +161,7 @@ impl State {
             self.recovery.loads += 1;
             self.rejoin(ino);
         }
+
         if self.recovery.queue.is_empty() && self.recovery.loads == 0 {
             self.recovery.is_done = true;
             for client in std::mem::take(&mut self.recovery.outdated) {
@@ -176,6 +185,7 @@ impl State {
                     .for_each(|client| self.withdraw(ino, client));
             }
         }
+
         self.recovery.loads -= 1;
     }
 
@@ -183,6 +193,7 @@ impl State {
         let Some(hint) = self.recovery.unloaded.get(&ino).filter(|_| self.store.node(ino).is_none()) else {
             return Ok(true);
         };
+
         if let Some((dir, name)) = hint.clone() {
             let is_dir = |state: &State| state.store.node(dir).is_some_and(|node| node.inode().mode.is_dir());
             let found = match self.store.load_inode(dir) {
@@ -194,6 +205,7 @@ impl State {
             }
             self.recovery.unloaded.insert(ino, None);
         }
+
         self.store.load_inode(ino)
     }
 
@@ -202,6 +214,7 @@ impl State {
         if !self.recovery.unloaded.contains_key(&ino) || self.store.node(ino).is_none() {
             return;
         }
+
         self.recovery.unloaded.remove(&ino);
         self.store.pin(ino);
         let mut refused = Vec::new();
@@ -215,6 +228,7 @@ impl State {
                 refused.push(client);
             }
         }
+
         refused.into_iter().for_each(|client| self.withdraw(ino, client));
     }
 
@@ -228,6 +242,7 @@ impl State {
                 client,
                 &MClientCaps { op: CapOp::Export, ino, cap_id, peer, ..MClientCaps::default() },
             );
+
             self.locks.unlock_all(client, ino);
             self.wake_lock_waiters(ino);
             self.remove_cap(ino, client, false);

@@ -62,12 +62,14 @@ impl State {
             let reason = format!("it has {} requests of {} bytes waiting", own.numbers.len(), own.bytes);
             return self.evict(client, &reason, self.settings.blocklist_on_timeout);
         }
+
         self.counters.requests += 1;
         let releases = std::mem::take(&mut request.message.releases);
         releases.iter().for_each(|release| self.release_with_request(client, release));
         if !request.is_replay {
             self.store.trim_requests(client, request.message.oldest_client_tid);
         }
+
         self.requests.last_number += 1;
         let number = self.requests.last_number;
         if !request.is_replay && self.is_throttled(client, &request.message.op) {
@@ -76,6 +78,7 @@ impl State {
         } else {
             self.run(number, request);
         }
+
         for release in releases {
             self.waiters.wake(Blocked::Caps(release.ino));
             self.evaluate(release.ino, Some(client));
@@ -98,6 +101,7 @@ impl State {
                 self.requests.index.remove(&request.client);
             }
         }
+
         Some(request)
     }
 
@@ -120,6 +124,7 @@ impl State {
     /// Answers a request that was done before. The reply has no trace, since the namespace has moved on.
     fn answer_again(&mut self, number: u64, mut request: Request, created: Ino) {
         let client = request.client;
+
         // A client that missed the first reply has kept its shared bits, and the old fields with them.
         let inos = [request.message.path.ino, request.message.path2.ino];
         let is_unanswered = !request.is_replay;
@@ -133,6 +138,7 @@ impl State {
             self.adopt(ino);
             self.refresh_cap(ino, client);
         }
+
         let mut reply = self.bare_reply(&request.message, None);
         reply.extra = self.created_extra(&request, created);
         self.counters.replies += 1;
@@ -150,9 +156,11 @@ impl State {
         if let Some(created) = self.completed(request.client, request.tid) {
             return self.answer_again(number, request, created);
         }
+
         let op = &request.message.op;
         let adds_to_journal = op.is_write() && !matches!(op, Op::SetFileLock(_));
         let is_held_back = adds_to_journal && self.store.is_congested();
+
         let mut cx = Context::new(self, request.client, request.tid, request.is_replay);
         let outcome =
             if is_held_back { Err(Blocked::Journal.into()) } else { ops::handle(&mut cx, &request.message) };
@@ -170,8 +178,10 @@ impl State {
                 return self.keep_waiting(number, request);
             }
         };
+
         cx.state.drop_claims(number, &request.claimed);
         finish(&mut cx, &request, &reply);
+
         // Only now, so that the reply has its caps before a revocation of them follows.
         let accessed =
             cx.footprint.accesses.iter().filter(|a| !a.written.is_empty() || Some(a.ino) == reply.target);
@@ -192,12 +202,14 @@ impl State {
                 request.pinned.push(access.ino);
             }
         }
+
         let mut changed = Vec::new();
         // A wait for a lock can be long, and its holder needs caps to get done.
         if matches!(blocked, Blocked::Caps(_) | Blocked::FileLock(..)) {
             changed = std::mem::take(&mut request.claimed);
             self.drop_claims(number, &changed);
         }
+
         if matches!(blocked, Blocked::Caps(_)) {
             for access in footprint.accesses.iter().filter(|access| !access.claim.others.is_empty()) {
                 self.claims.entry(access.ino).or_default().push((number, request.client, access.claim));
@@ -205,6 +217,7 @@ impl State {
             }
             changed.retain(|ino| !request.claimed.contains(ino));
         }
+
         for ino in changed.iter().chain(&request.claimed) {
             self.evaluate(*ino, None);
         }
@@ -252,11 +265,13 @@ impl State {
         for ino in written.chain(created) {
             self.undurable.record(Subject::Inode(ino), seq, Some(author));
         }
+
         for (dir, name) in &footprint.names {
             self.undurable.record(Subject::name(*dir, name), seq, Some(author));
             self.undurable.record(Subject::Listing(*dir), seq, Some(author));
             self.activity.record(*dir, author, self.now);
         }
+
         if let Some(dir) =
             created.filter(|ino| self.store.node(*ino).is_some_and(|node| node.inode().mode.is_dir()))
         {
@@ -273,22 +288,27 @@ fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
     if cx.footprint.has_committed {
         cx.state.record_changes(client, &cx.footprint);
     }
+
     let mut message = cx.state.bare_reply(&request.message, reply.error);
     if request.is_replay {
         // The client has had its answer. libcephfs aborts on a second trace.
         return cx.state.send_receipt(client, &message, tid);
     }
+
     if cx.footprint.has_committed {
         refresh_author(cx, reply);
     }
+
     cx.fill_trace(reply, &mut message);
     let created = cx.footprint.created.map(|(ino, _)| cx.state.created_extra(request, ino));
     message.extra = created.unwrap_or_else(|| reply.extra.clone());
+
     let state = &mut *cx.state;
     let footprint = &cx.footprint;
     if !footprint.has_committed {
         return state.send_after(footprint.needed, client, &message, tid);
     }
+
     // A replay could not repeat the id of a snapshot, nor a number that was not set aside.
     let is_repeatable = !matches!(request.message.op, Op::Mksnap | Op::Rmsnap | Op::RenameSnap)
         && footprint.created.is_none_or(|(_, may_reply_early)| may_reply_early);

@@ -131,6 +131,7 @@ impl Settings {
         let number = || any_number().ok().filter(|n| *n > 0).ok_or_else(|| refusal("a positive number"));
         let count = || number().map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         let flag = || value.parse::<bool>().map_err(|_| refusal("true or false"));
+
         let seconds = || {
             let duration = value.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
             duration.ok_or_else(|| refusal("a number of seconds"))
@@ -160,6 +161,7 @@ impl Settings {
             "mds_snap_min_uid" => self.snap_min_uid = any_number()?,
             _ => return Err(format!("the MDS has no option {name}")),
         }
+
         Ok(())
     }
 }

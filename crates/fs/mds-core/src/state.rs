@@ -222,6 +222,7 @@ impl State {
         let seq = seq.max(self.floor);
         connection.is_closing |= matches!(outgoing, Outgoing::Close);
         connection.outbox.push_back((seq, outgoing));
+
         if seq > self.store.durable() {
             self.store.flush();
             self.backlog.insert(id);
@@ -243,6 +244,7 @@ impl State {
                 }
             }
         }
+
         !connection.outbox.is_empty()
     }
 

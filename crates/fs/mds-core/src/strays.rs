@@ -37,10 +37,12 @@ impl State {
         if self.store.is_congested() {
             return;
         }
+
         for ino in std::mem::take(&mut self.namespace.strays) {
             self.store.unpin(ino);
             self.purge_if_unused(ino);
         }
+
         for (ino, (dir, name)) in std::mem::take(&mut self.namespace.surviving_names) {
             self.reintegrate(ino, dir, &name);
         }
@@ -52,6 +54,7 @@ impl State {
             // Whoever has it calls `stray_found` at the end.
             return;
         }
+
         if !is_in_snapshot(&self.store, node) {
             self.store.purge(ino);
         } else if node.inode().mode.is_file() {

@@ -29,16 +29,20 @@ impl Context<'_> {
     #[inline(always)]
     pub fn stat(&mut self, ino: Ino, snap: SnapId) -> Option<InodeStat> {
         self.show(Subject::Inode(ino));
+
         // A client judges a quota by the usage in the last reply.
         if self.state.store.node(ino).is_some_and(|node| node.inode().rare.quota.is_set()) {
             self.state.store.propagate_stats();
         }
+
         let version = self.state.store.version(ino, snap)?;
         let mut stat = InodeStat::new(version.record, version.inode, snap);
+
         // Clients take the fields of an odd version even if they know that version. What we send is always
         // the newest, also where a change did not raise the version.
         stat.version |= 1;
         (stat.xattrs, stat.xattr_version) = (Some(version.xattrs.clone()), version.inode.xattr_version);
+
         if snap != SnapId::HEAD {
             stat.cap.caps = self.state.snapshot_caps(ino, stat.mode);
             if let Some(info) = self.state.store.snap_table().snaps.get(&snap) {
@@ -50,6 +54,7 @@ impl Context<'_> {
                 stat.snap_metadata = info.metadata.clone();
             }
         }
+
         Some(stat)
     }
 
@@ -60,10 +65,12 @@ impl Context<'_> {
         if snap != SnapId::HEAD {
             return self.stat(ino, snap);
         }
+
         let own_realm = self.state.store.realm_of(ino);
         let gets_cap = own_realm == realm && (may_add || self.state.caps.get(ino, self.client).is_some());
         let cap = if gets_cap { self.state.issue_in_reply(ino, self.client) } else { None };
         let mut stat = self.stat(ino, snap)?;
+
         // Also without a cap in the reply, Linux takes this for one that it has.
         stat.max_size = self.state.range(ino, self.client);
         if let Some(Cap { id, seq, wanted, granted, .. }) = cap {
@@ -73,6 +80,7 @@ impl Context<'_> {
                 self.show(Subject::Listing(ino));
             }
         }
+
         Some(stat)
     }
 
@@ -87,6 +95,7 @@ impl Context<'_> {
         if self.state.caps.on(dir).any(|(_, cap)| cap.revoking().contains(Caps::FILE_SHARED)) {
             return Err(Blocked::Caps(dir));
         }
+
         self.state.add_cap(dir, self.client);
         let caps = self.granted(dir) | Caps::FILE_SHARED;
         self.state.caps.issue((dir, self.client), caps, 0, true, self.state.now);
@@ -142,18 +151,21 @@ impl Context<'_> {
         if let Some((dir, name)) = &reply.dentry {
             self.show(Subject::name(*dir, name));
             let before = self.granted(*dir);
+
             // The client holds on to the directory during its request, and so knows the realm of that cap.
             let known_realm = if before.is_empty() { realm } else { self.state.store.realm_of(*dir) };
             let Some(mut stat) = self.stat_with_cap(*dir, snap, known_realm, true) else { return };
             if before.contains(Caps::XATTR_SHARED) && snap == SnapId::HEAD {
                 (stat.xattrs, stat.xattr_version) = (None, 0);
             }
+
             let is_split = !stat.frag_tree.splits().is_empty();
             let frag = if is_split {
                 stat.frag_tree.leaf(self.state.store.name_hash(*dir, name))
             } else {
                 Frag::ROOT
             };
+
             let entry = reply.target.and_then(|_| self.state.store.peek(*dir, name, snap));
             let lease = entry
                 .map(|entry| self.lease(*dir, name, &entry, self.is_lease_useful(*dir, snap)))
@@ -161,6 +173,7 @@ impl Context<'_> {
             let dir_stat = DirStat { frag, auth: AUTH_OF_PARENT };
             trace.dentry = Some(DentryTrace { dir: stat, dir_stat, name: name.clone(), lease });
         }
+
         trace.target = reply.target.and_then(|ino| self.stat_with_cap(ino, snap, realm, true));
         message.set_trace(&trace, self.features);
         message.snap_trace = self.state.snap_trace(realm);

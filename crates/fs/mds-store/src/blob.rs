@@ -35,6 +35,7 @@ impl<'a> BlobWriter<'a> {
             let lump = self.lump(*parent, key.hash);
             self.add(lump, *parent, key);
         }
+
         let lump = self.lump(dir, hash);
         &mut self.blob.lumps[lump].1
     }
@@ -70,6 +71,7 @@ impl<'a> BlobWriter<'a> {
         let first = dentry.first;
         let last = dentry.last;
         let alternate_name = dentry.alternate_name();
+
         let name = Bytes::copy_from_slice(&key.name);
         let version = lump.fnode.version;
         let dirty = dentry.dirty == self.seq;
@@ -79,12 +81,15 @@ impl<'a> BlobWriter<'a> {
                 if std::mem::replace(&mut node.journaled, self.seq) == self.seq {
                     return;
                 }
+
                 let mut state = if dirty { FullBitState::DIRTY } else { FullBitState::NONE };
                 if node.dirty_backtrace == self.seq {
                     state |= FullBitState::DIRTY_PARENT | FullBitState::DIRTY_POOL;
                 }
+
                 let record = node.record.clone();
                 let version = node.inode().version;
+
                 // Most lumps have one, and a vector's least size is four.
                 if lump.full.is_empty() {
                     lump.full.reserve_exact(1);

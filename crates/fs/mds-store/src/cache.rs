@@ -200,6 +200,7 @@ impl Cache {
             directory.add_fragment(node.record.rare.frag_tree.leaf(hash));
             self.counts.fragments += 1;
         }
+
         (directory.fragment_mut(hash).expect("it was just added"), &mut self.counts)
     }
 
@@ -227,6 +228,7 @@ impl Cache {
         } else {
             self.counts.owned_bytes -= dentry.heap_size();
         }
+
         (dentry.first, dentry.used) = (first, used);
         dentry.set_alternate_name(alternate_name);
         self.counts.owned_bytes += dentry.heap_size();
@@ -247,6 +249,7 @@ impl Cache {
         if dir != Ino::NONE {
             self.set_name(dir, key, first, Link::Primary(ino, file_type), alternate_name);
         }
+
         let node = Node::new(record, dir, key, first);
         node.used.set(self.clock.get());
         if key.last == SnapId::HEAD {
@@ -258,6 +261,7 @@ impl Cache {
         } else {
             self.snapped.insert((ino, key.last), node);
         }
+
         self.refresh(ino, key.last);
     }
 
@@ -284,6 +288,7 @@ impl Cache {
         let node = if head { self.nodes.get_mut(ino) } else { self.snapped.get_mut(&(ino, last)) };
         let Some(node) = node else { return };
         let record = &mut node.record;
+
         // Stock subtracts later changes from a directory's old versions. FUSE answers a negative size with
         // EIO.
         if record.rare.old_inodes.values().any(|old| old.inode.rstat.rbytes < 0) {
@@ -292,17 +297,20 @@ impl Cache {
                 old.inode.rstat = NestStat { rbytes: accounted.rbytes.max(0), ..accounted };
             }
         }
+
         record.shrink();
         self.layouts.share(&mut record.inode.layout);
         if !record.xattrs.is_empty() {
             self.xattrs.share(&mut record.xattrs);
         }
+
         // Shared xattrs count each time: which of them stay shared is not known.
         let old_xattrs = record.rare.old_inodes.values().filter(|old| old.xattrs != record.xattrs);
         let xattrs = record.xattrs.heap_size() + old_xattrs.map(|old| old.xattrs.heap_size()).sum::<usize>();
         let bytes = u32::try_from(NODE_BYTES + (record.heap_size() + xattrs) as u64).unwrap_or(u32::MAX);
         self.counts.owned_bytes = self.counts.owned_bytes + u64::from(bytes) - u64::from(node.bytes);
         node.bytes = bytes;
+
         if head {
             let inode = &node.record.inode;
             let writable = !inode.client_ranges.is_empty();
@@ -325,11 +333,13 @@ impl Cache {
             let node = if head { self.nodes.remove(ino) } else { self.snapped.remove(&(ino, last)) };
             let Some(node) = node else { continue };
             self.counts.owned_bytes -= u64::from(node.bytes);
+
             if head {
                 self.dirty_backtraces.remove(&(node.dirty_backtrace, ino));
                 self.writers.remove(&ino);
                 self.unaccounted.remove(&ino);
             }
+
             if let Some(directory) = node.directory {
                 doomed.extend(self.forget_directory(ino, *directory));
             }
@@ -350,6 +360,7 @@ impl Cache {
         for fragment in &mut directory.fragments {
             self.forget_fragment(ino, fragment);
         }
+
         let mut inodes = Vec::new();
         for (_, dentry) in directory.iter() {
             self.counts.remove_dentry(dentry);
@@ -357,6 +368,7 @@ impl Cache {
                 inodes.push((ino, dentry.last));
             }
         }
+
         inodes
     }
 
@@ -395,6 +407,7 @@ impl Cache {
             since.map(|since| self.dirty_fragments.remove(&(since, at)));
             self.dirty_fragments.insert((seq, at));
         }
+
         let fragment = self.fragment_mut(dir, hash);
         fragment.since = Some(since.map_or(seq, |since| since.min(seq)));
         fragment.dirty = fragment.dirty.max(seq);
@@ -407,6 +420,7 @@ impl Cache {
         let key = dentry.key(key.hash);
         let was_clean = std::mem::replace(&mut dentry.dirty, seq) == Seq::NONE;
         self.counts.dirty_dentries += u64::from(was_clean);
+
         let fragment = self.dirty_fragment(dir, key.hash, seq);
         fragment.unwritten.insert(key);
         fragment
@@ -440,6 +454,7 @@ impl Cache {
         let Some(directory) = self.nodes.get_mut(dir).and_then(|node| node.directory.as_mut()) else {
             return;
         };
+
         for key in keys {
             let Some(dentry) = directory.get_mut(key) else { continue };
             if dentry.dirty == Seq::NONE || dentry.dirty > seq {
@@ -491,6 +506,7 @@ impl Cache {
                 None => {}
             }
         }
+
         path
     }
 }

@@ -57,6 +57,7 @@ impl Store {
         if self.tables.must_save_sessions() {
             self.save_sessions();
         }
+
         if self.checkpoint.boundary.is_none()
             && let Some(boundary) = self.choose_boundary()
         {
@@ -64,6 +65,7 @@ impl Store {
             self.repeat_unfinished(boundary);
             self.save_tables();
         }
+
         if let Some(boundary) = self.checkpoint.boundary
             && self.write_before(boundary)
             && self.checkpoint.writes == 0
@@ -73,6 +75,7 @@ impl Store {
             journal.segments.drain(..journal.segments.partition_point(|segment| segment.seq < boundary));
             journal.log.expire(journal.segments[0].pos);
         }
+
         let logs_stored = self.journal.log.is_header_current() && self.purge.log.is_header_current();
         if logs_stored
             && self.checkpoint.wanted.take_if(|wanted| *wanted <= self.journal.segments[0].seq).is_some()
@@ -88,6 +91,7 @@ impl Store {
         if crowded && self.journal.segments.len() == 1 {
             self.start_segment();
         }
+
         let segments = &self.journal.segments;
         let boundary = if crowded {
             self.segment()
@@ -120,6 +124,7 @@ impl Store {
                     txn.blob.truncate_start.push(*ino);
                 }
             }
+
             txn.commit();
         }
     }
@@ -138,6 +143,7 @@ impl Store {
                 return true;
             }
         }
+
         false
     }
 
@@ -155,6 +161,7 @@ impl Store {
         self.cache.cached_mut(at.ino).unstored = false;
         let unwritten = self.cache.take_unwritten(at);
         self.checkpoint.names += unwritten.len();
+
         let mut unwritten = unwritten.into_iter().peekable();
         loop {
             let mut keys = Vec::new();
@@ -171,19 +178,24 @@ impl Store {
                     }
                     None => _ = removed.insert(stored_key),
                 }
+
                 keys.push(key);
             }
+
             let mut op = Op::write().create(false);
             let header = unwritten.peek().is_none();
             if header {
                 op = op.omap_set_header(encoded(&self.cache.fragment_mut(at.ino, at.frag.first()).fnode));
             }
+
             if !set.is_empty() {
                 op = op.omap_set(&set);
             }
+
             if !removed.is_empty() {
                 op = op.omap_remove(&removed);
             }
+
             let commit = Commit::Fragment { at, keys, header, seq: self.io.last };
             self.write(commit, self.metadata_object(at.object()), op);
             if header {
@@ -213,12 +225,14 @@ impl Store {
         node.unstored = false;
         let queued = (node.dirty_backtrace, ino);
         self.cache.dirty_backtraces.remove(&queued);
+
         let pool = self.backtrace_pool(ino);
         let inode = self.cache.cached(ino).inode();
         let ancestors = self.cache.ancestors(ino).take(ANCESTORS_MAX).filter_map(|node| {
             let (dir, name) = node.parent()?;
             Some(Backpointer { dir, name: Bytes::copy_from_slice(name), version: node.inode().version })
         });
+
         let old_pools = inode.rare.old_pools.iter().copied().filter(|old| *old != pool).collect();
         let backtrace = Backtrace { ino, ancestors: ancestors.collect(), pool, old_pools };
         let op = Op::write().create(false).set_xattr(Backtrace::XATTR.as_bytes(), &encoded(&backtrace));
@@ -228,6 +242,7 @@ impl Store {
             Object::new(pool, ino.object(0)),
             with_layout,
         );
+
         for old in backtrace.old_pools {
             self.cache.cached_mut(ino).holds += 1;
             self.write(Commit::OldBacktrace(ino), Object::new(old, ino.object(0)), op.clone());
@@ -238,12 +253,14 @@ impl Store {
         for ino in std::mem::take(&mut self.cache.dirty_bases) {
             self.write_record(ino.base_object(), &BaseInode(self.cache.cached(ino).record.clone()));
         }
+
         let tables = &mut self.tables;
         let inos = (tables.saved.inos != tables.inos.version).then(|| tables.inos.clone());
         let snaps = (tables.saved.snaps != tables.snaps.version).then(|| tables.snaps.clone());
         (tables.saved.inos, tables.saved.snaps) = (tables.inos.version, tables.snaps.version);
         inos.inspect(|table| self.write_record(InoTable::OBJECT, table));
         snaps.inspect(|table| self.write_record(SnapTable::OBJECT, table));
+
         if self.tables.saved.sessions != self.tables.sessions_version
             || !self.tables.dirty_sessions.is_empty()
         {
@@ -262,6 +279,7 @@ impl Store {
                 None => _ = removed.insert(client.to_string().into()),
             }
         }
+
         (tables.saved.sessions, tables.unsaved_requests) = (tables.sessions_version, 0);
         let header = encoded(&SessionMapHeader { version: tables.sessions_version });
         let op = Op::write().omap_set_header(header).omap_set(&set).omap_remove(&removed);
@@ -272,6 +290,7 @@ impl Store {
         // With ENOENT, somebody has deleted the data pool.
         let refusal = result.err().filter(|errno| *errno != Errno::ENOENT);
         self.checkpoint.writes -= 1;
+
         match commit {
             Commit::Fragment { at, keys, header, seq } => {
                 result?;
@@ -294,6 +313,7 @@ impl Store {
             }
             Commit::Record => result?,
         }
+
         Ok(())
     }
 
@@ -302,6 +322,7 @@ impl Store {
         if self.node(ino).is_none() {
             return false;
         }
+
         self.report_refusal(DamageKind::Backtrace, ino, errno);
         let limit = REFUSED_BACKTRACES_MAX.min(self.config.limits.cache_bytes / 4 / FILE_BYTES);
         let refused = &mut self.checkpoint.refused_backtraces;
@@ -309,11 +330,13 @@ impl Store {
             return false;
         }
         refused.insert(ino);
+
         // A new event marks it, for a successor and so that the old one can expire. During a checkpoint, a
         // new segment would call for the next one.
         if self.checkpoint.boundary.is_none() {
             self.roll_segment();
         }
+
         self.cache.dirty_backtrace(ino, self.io.last.next());
         let mut txn = Txn::new(self, "repeat", self.now);
         txn.context.push(ino);
@@ -325,6 +348,7 @@ impl Store {
         if self.checkpoint.writes > 0 {
             return;
         }
+
         for ino in std::mem::take(&mut self.checkpoint.refused_backtraces) {
             if self.node(ino).is_some_and(|node| node.dirty_backtrace != Seq::NONE) {
                 self.checkpoint.refused_backtraces.insert(ino);

@@ -29,10 +29,12 @@ fn directory(ino: Ino, permissions: u32, now: Utime) -> InodeRecord {
         backtrace_version: 1,
         ..Inode::default()
     };
+
     let mut record = InodeRecord { inode, ..InodeRecord::default() };
     if ino.is_base() {
         record.rare.realm = Some(Box::new(Realm { seq: SnapId(1), ..Realm::default() }));
     }
+
     record
 }
 
@@ -50,6 +52,7 @@ impl Store {
             &JournalPointer { front: Ino::JOURNAL, back: Ino::NONE },
         );
         store.save_sessions();
+
         // The first checkpoint stores the rest.
         store.start_segment();
         store.trim_journal();
@@ -77,6 +80,7 @@ impl Store {
         self.cache.insert_base(root);
         self.cache.insert_base(directory(Ino::MDS_DIR, 0o500, now));
         self.cache.dirty_bases.extend([Ino::ROOT, Ino::MDS_DIR]);
+
         let strays = (0..Ino::STRAY_DIRS).map(Ino::stray_dir);
         for (index, ino) in strays.clone().enumerate() {
             let name = format!("stray{index}");
@@ -85,15 +89,18 @@ impl Store {
             self.cache.insert(Ino::MDS_DIR, &key, FIRST_SNAP, directory(ino, 0o500, now), b"");
             self.cache.dirty_name(Ino::MDS_DIR, &key, first_event);
         }
+
         for ino in strays.chain([Ino::ROOT, Ino::MDS_DIR]) {
             self.cache.set_complete(DirFrag { ino, frag: Frag::ROOT });
             self.cache.dirty_fragment(ino, 0, first_event).fnode.version = 1;
             self.cache.dirty_backtrace(ino, first_event);
         }
+
         let (fragstat, rstat) = self.sums(Ino::MDS_DIR, Frag::ROOT);
         let fnode = &mut self.cache.fragment_mut(Ino::MDS_DIR, 0).fnode;
         (fnode.fragstat, fnode.accounted_fragstat, fnode.rstat, fnode.accounted_rstat) =
             (fragstat, fragstat, rstat, rstat);
+
         let inode = &mut self.cache.cached_mut(Ino::MDS_DIR).record.inode;
         inode.rstat.add_delta(&rstat, &NestStat::default());
         (inode.dirstat, inode.accounted_rstat) = (fragstat, inode.rstat);

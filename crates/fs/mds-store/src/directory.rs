@@ -197,6 +197,7 @@ impl Directory {
                 let first = SnapId(0);
                 let link = Link::Null;
                 let dirty = Seq::NONE;
+
                 // Nearly every hash has one name.
                 bucket.reserve_exact(1);
                 bucket.insert(
@@ -265,6 +266,7 @@ impl Directory {
             old_names: 0,
             stored: false,
         };
+
         self.fragments.reserve_exact(1);
         self.fragments.insert(self.fragments.partition_point(|other| other.frag < frag), fragment);
     }

@@ -30,6 +30,7 @@ impl Cache {
         let uses = self.clock.get() - std::mem::replace(&mut self.hand.1, self.clock.get());
         let mut visits = (std::mem::take(&mut self.spare_visits) + uses * VISITS_PER_USE)
             .min(2 * self.nodes.count() as u64);
+
         // So much stays whatever its size: the cache shrinks by at most half in one round.
         let recent = RECENT.max(self.counts.dentries / 2);
         let used_before = self.clock.get().saturating_sub(recent);
@@ -39,6 +40,7 @@ impl Cache {
             self.hand.0 = Ino(ino.0.wrapping_add(1));
             visits -= 1;
             self.evict_names(ino, used_before);
+
             let node = self.cached(ino);
             if node.journaled < journaled_before && self.may_evict(node, used_before) {
                 let dir = node.parent;
@@ -56,6 +58,7 @@ impl Cache {
                 && directory.loading.is_empty()
                 && fragments.iter().all(|f| f.dirty == Seq::NONE && f.is_settled() && f.listed < used_before)
         };
+
         node.pins == 0
             && node.holds == 0
             && node.used.get() < used_before
@@ -81,12 +84,14 @@ impl Cache {
             }
             _ => true,
         };
+
         let victims: Vec<(Key, Link)> = directory
             .iter()
             .filter(|(_, dentry)| unused(dentry) && dentry.used < used_before)
             .filter(|(hash, dentry)| may_leave(directory, *hash, dentry, used_before))
             .map(|(hash, dentry)| (dentry.key(hash), dentry.link))
             .collect();
+
         for (key, link) in victims {
             match link {
                 Link::Null => self.remove_name(dir, &key),
@@ -97,9 +102,11 @@ impl Cache {
                 Link::Remote(..) | Link::Damaged => self.evict_name(dir, &key),
             }
         }
+
         let Some(directory) = self.nodes.get_mut(dir).and_then(|node| node.directory.as_mut()) else {
             return;
         };
+
         if directory.is_empty() {
             for fragment in directory.fragments.iter_mut().filter(|fragment| !fragment.is_complete()) {
                 self.counts.set_evicted(fragment, None);

@@ -43,6 +43,7 @@ impl Job {
             let &(pool, index) = self.others.iter().nth_back(other as usize)?;
             return Some((Object::new(pool, self.ino.object(index)), index, Op::write().remove()));
         }
+
         let index = self.objects.end - 1 - self.sent;
         let op = match self.kind {
             JobKind::Cut { truncate_seq, size } => {
@@ -58,6 +59,7 @@ impl Job {
             }
             JobKind::Purge { .. } => Op::write().remove(),
         };
+
         let locator =
             ObjectLocator { nspace: self.layout.namespace.clone(), ..ObjectLocator::pool(self.layout.pool) };
         Some((Object { locator, name: self.ino.object(index).into() }, index, op))
@@ -79,6 +81,7 @@ impl Store {
         if self.jobs.truncations.insert(ino, segment).is_some() || self.phase != Phase::Active {
             return;
         }
+
         let inode = self.cache.cached(ino).inode();
         let layout = (*inode.layout).clone();
         let size = inode.truncate_size;
@@ -115,6 +118,7 @@ impl Store {
             job.in_flight += 1;
             self.purge.in_flight += usize::from(matches!(job.kind, JobKind::Purge { .. }));
         }
+
         if job.in_flight == 0 {
             self.jobs.finished.push(id);
         }
@@ -124,6 +128,7 @@ impl Store {
         let Some(job) = self.jobs.running.get_mut(&id) else { return };
         job.in_flight -= 1;
         self.purge.in_flight -= usize::from(matches!(job.kind, JobKind::Purge { .. }));
+
         let result = answer.and_then(|answer| {
             if let JobKind::Probe { size, mtime } = &mut job.kind {
                 let (len, written) = op::stat(&answer.output(0))?;
@@ -133,12 +138,14 @@ impl Store {
             }
             Ok(())
         });
+
         // EFBIG: the cut lies beyond the largest object that OSDs store, so there is nothing behind it.
         if let Some(errno) = result.err().filter(|errno| !matches!(*errno, Errno::ENOENT | Errno::EFBIG)) {
             let ino = job.ino;
             job.is_refused = true;
             self.report_refusal(DamageKind::Data, ino, errno);
         }
+
         self.run_job(id);
     }
 
@@ -149,6 +156,7 @@ impl Store {
                 self.jobs.refused.push(job);
                 continue;
             }
+
             let ino = job.ino;
             self.damage.repaired(DamageKind::Data, DirFrag { ino, frag: Frag::ROOT });
             match job.kind {
@@ -171,6 +179,7 @@ impl Store {
     fn finish_truncation(&mut self, ino: Ino) {
         let Some(segment) = self.jobs.truncations.remove(&ino) else { return };
         let mut txn = self.begin("truncate finish", self.now);
+
         // In place: a snapshot that was taken meanwhile sees the same file.
         let rare = &mut txn.touch_in_place(ino).record.inode.rare;
         (rare.truncate_from, rare.truncate_pending) = (0, 0);

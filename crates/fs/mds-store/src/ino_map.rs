@@ -148,6 +148,7 @@ impl<T> InoMap<T> {
             Some(self.index.get(group).map_or(&VACANT, |group| &group.slots[at]))
         });
         let entries = entries.map(Option::<&u32>::copied);
+
         let mut free = self.free.iter().rev().copied();
         let slots = entries.into_iter().flatten().filter_map(|slot| match slot {
             VACANT => free.next(),
@@ -214,6 +215,7 @@ impl<T> InoMap<T> {
                     self.slots.len() as u32 - 1
                 });
             }
+
             *slot
         });
         self.hint(ino).set((ino, slot));
@@ -245,6 +247,7 @@ impl<T> InoMap<T> {
         if group.len == 0 {
             self.index.remove(key);
         }
+
         self.hint(ino).set((ino, VACANT));
         self.free.push(slot);
         self.slots[slot as usize].take().map(|(_, value)| value)
@@ -272,11 +275,13 @@ mod tests {
                 1 => assert_eq!(map.get_or_default(ino), model.entry(ino).or_default()),
                 _ => assert_eq!(map.remove(ino), model.remove(&ino)),
             }
+
             map.suggest(ino, last_slot);
             map.prefetch((0..40).map(|n| Ino(ino.0.wrapping_add(n))), |_| 0);
             assert_eq!((map.get(ino), map.count()), (model.get(&ino), model.len()));
             assert!(map.keys_from(ino).take(20).eq(model.range(ino..).take(20).map(|(ino, _)| *ino)));
         }
+
         model.keys().for_each(|ino| _ = map.remove(*ino));
         assert_eq!(map.bytes(), 0);
     }

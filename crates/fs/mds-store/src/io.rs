@@ -108,6 +108,7 @@ impl Io {
         self.last_id += 1;
         let id = AskId(self.last_id);
         self.pending.insert(id, (purpose, request.object.name.clone()));
+
         if seq <= self.durable {
             self.outputs.push_back(Output::Rados(id, request));
         } else {

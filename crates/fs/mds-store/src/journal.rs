@@ -63,6 +63,7 @@ impl Store {
         if let Some(session) = self.tables.session_mut(client) {
             session.record.auth_name = auth_name;
         }
+
         seq
     }
 
@@ -119,17 +120,20 @@ impl Store {
     pub(crate) fn start_segment(&mut self) {
         let seq = self.io.last.next();
         self.journal.segments.push_back(Segment { seq, pos: self.journal.log.write_pos, events: 0 });
+
         let roots: Vec<DirFrag> = [Ino::ROOT, Ino::MDS_DIR]
             .into_iter()
             .flat_map(|ino| {
                 self.cache.cached(ino).frag_tree().leaves().map(move |frag| DirFrag { ino, frag })
             })
             .collect();
+
         let mut blob = MetaBlob::default();
         let mut writer = BlobWriter::new(&mut self.cache, &mut blob, seq, seq);
         for root in &roots {
             writer.fragment(root.ino, root.frag.first());
         }
+
         self.submit(&Event::SubtreeMap(SubtreeMap {
             stamp: self.now,
             blob,
@@ -156,6 +160,7 @@ impl Store {
         if self.io.waits_for_journal() || log.write_pos - log.safe_pos >= BATCH_BYTES {
             log.flush();
         }
+
         log.step(&mut self.io);
         let congested = self.is_congested();
         if std::mem::replace(&mut self.journal.was_congested, congested) && !congested {

@@ -50,12 +50,14 @@ impl Store {
         if self.loads.damaged.contains(&at) {
             return Miss::Damaged;
         }
+
         let index_key = (at, scope.clone());
         if let Some(wait) =
             self.loads.index.get(&(at, Scope::Whole)).or_else(|| self.loads.index.get(&index_key))
         {
             return Miss::Wait(*wait);
         }
+
         let wait = self.new_wait();
         let op = Op::read().omap_get_header();
         let op = match &scope {
@@ -67,6 +69,7 @@ impl Store {
             }
         };
         self.io.send(Purpose::Load(wait), request(self.metadata_object(at.object()), op));
+
         let load = Load { at, scope, header: Bytes::new(), values: Vec::new() };
         self.cache.directory_mut(at.ino).loading.push(load.hashes());
         self.loads.index.insert(index_key, wait);
@@ -88,6 +91,7 @@ impl Store {
             load.values.extend(values);
             Ok(more)
         });
+
         if let (Ok(true), Some((last, _))) = (more, load.values.last()) {
             let op = Op::read().omap_get_header().omap_get(last, b"", self.config.limits.keys_per_read);
             self.io.send(Purpose::Load(wait), request(self.metadata_object(at.object()), op));
@@ -97,8 +101,10 @@ impl Store {
         if let Some(errno) = more.err().filter(|errno| ![Errno::ENOENT, Errno::EIO].contains(errno)) {
             return Err(errno);
         }
+
         self.loads.index.remove(&(at, load.scope.clone()));
         self.loads.expected_bytes.remove(&wait);
+
         // Meanwhile the directory may have been purged, or the fragment split.
         if self.node(at.ino).is_some() {
             let loading = &mut self.cache.directory_mut(at.ino).loading;
@@ -110,6 +116,7 @@ impl Store {
                 self.take_load(load, more.map(drop));
             }
         }
+
         self.end_wait(wait);
         Ok(())
     }
@@ -122,6 +129,7 @@ impl Store {
         let known = self.cache.fragment(at).is_some();
         let fragment = self.cache.fragment_mut(at.ino, at.frag.first());
         fragment.stored = true;
+
         if !known {
             fragment.fnode = fnode;
             if !fragment.is_settled() {
@@ -142,13 +150,16 @@ impl Store {
                 return self.report(DamageKind::Fragment, at, b"");
             }
         }
+
         // In the order of listings, which then pass through memory in a row.
         values.sort_by_cached_key(|(key, _)| {
             parse_dentry_key(key).map(|(name, _)| self.name_hash(at.ino, name))
         });
+
         for (key, value) in values {
             self.take_value(at, &key, &value);
         }
+
         match scope {
             Scope::Header => {}
             Scope::Name(hash, name) => {
@@ -180,10 +191,12 @@ impl Store {
         else {
             return self.report(DamageKind::Dentry, at, stored_key);
         };
+
         let key = Key { hash, name: name.into(), last };
         if self.cache.dentry(dir, &key).is_some() {
             return;
         }
+
         let dentry = denc::from_bytes::<Dentry>(value).ok();
         match dentry.filter(|dentry| dentry.first <= last && dentry.first < SnapId::HEAD) {
             Some(Dentry { first, linkage: Linkage::Remote(ino, file_type), alternate_name }) => {

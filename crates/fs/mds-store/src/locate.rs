@@ -33,16 +33,19 @@ impl Store {
         if let Some(search) = self.searches.running.get(&ino) {
             return Err(search.wait);
         }
+
         let wait = self.new_wait();
         let mut pools = vec![self.config.metadata_pool];
         pools.extend((!is_dir).then(|| self.default_pool()));
         self.searches.running.insert(ino, Search { wait, pools, reads: 0, parent_and_name: None });
+
         // Another search may wait for a directory, so that goes first.
         if is_dir {
             self.searches.queue.push_front(ino);
         } else {
             self.searches.queue.push_back(ino);
         }
+
         Err(wait)
     }
 
@@ -85,6 +88,7 @@ impl Store {
             }
             None => _ = search.pools.pop(),
         }
+
         self.searches.queue.push_front(ino);
     }
 
@@ -105,6 +109,7 @@ impl Store {
             return self.end_search(ino);
         }
         let (dir, name) = self.searches.running.get(&ino)?.parent_and_name.clone()?;
+
         // Damaged backtraces can form a circle, in which each search would wait for the next.
         let running = &self.searches.running;
         let above =
@@ -112,12 +117,14 @@ impl Store {
         if above.take(running.len() + 1).any(|dir| dir == ino) {
             return self.end_search(ino);
         }
+
         let found = self.search(dir, true).map_err(Miss::Wait);
         match found.and_then(|_| self.lookup_name(dir, &name, SnapId::HEAD)) {
             Err(Miss::Wait(wait)) => self.searches.blocked.entry(wait).or_default().push(ino),
             // It may have moved since the backtrace was read.
             Ok(_) | Err(Miss::Damaged) => self.searches.queue.push_front(ino),
         }
+
         None
     }
 

@@ -53,6 +53,7 @@ impl Log {
             layout,
             stream_format: StreamFormat::Resilient,
         };
+
         Log {
             id,
             ino,
@@ -91,11 +92,13 @@ impl Log {
         if header.magic != MAGIC || !positions.is_sorted() || layout.pool != self.header.layout.pool {
             return Err(Failure::Damaged(format!("the header of {name} is damaged: {header:?}")));
         }
+
         if header.stream_format != StreamFormat::Resilient || !layout.is_valid() || layout.stripe_count != 1 {
             return Err(Failure::Unsupported(format!(
                 "{name} is striped, or has the format of Ceph before 0.81"
             )));
         }
+
         (self.expire, self.trimmed_pos) = ((header.expire_pos, 0), header.trimmed_pos);
         (self.header, self.header_wanted) = (header, false);
         Ok(())
@@ -111,6 +114,7 @@ impl Log {
                 "{name} ends at {end} in {object}, its header says {write_pos}"
             )));
         }
+
         (self.write_pos, self.safe_pos, self.flush_to) = (end, end, end);
         Ok(())
     }
@@ -157,6 +161,7 @@ impl Log {
         if !self.writing && self.safe_pos < self.flush_to {
             self.write_entries(io);
         }
+
         if self.header_wanted && !self.writing_header && self.expire.1 <= self.safe_pos {
             (self.header_wanted, self.writing_header) = (false, true);
             let trimmed_pos = self.trimmed_pos;
@@ -169,9 +174,11 @@ impl Log {
                 write_pos,
                 ..self.header.clone()
             };
+
             let op = Op::write().write_full(denc::to_bytes(&header, Features::ALL));
             self.send(io, LogWrite::Header(header), 0, op);
         }
+
         let oldest = self.trimmed_pos / self.object_size();
         if !self.trimming && oldest < self.header.expire_pos / self.object_size() {
             self.trimming = true;
@@ -184,6 +191,7 @@ impl Log {
             self.sending = std::mem::replace(&mut self.appended, Encoder::new(Features::ALL)).finish();
         }
         self.writing = true;
+
         let index = self.safe_pos / self.object_size();
         let offset = self.safe_pos % self.object_size();
         let remaining = self.object_size() - offset;
@@ -191,6 +199,7 @@ impl Log {
         if len == remaining && self.cleared <= index {
             return self.send(io, LogWrite::Clear(index + 1), index + 1, Op::write().remove());
         }
+
         let bytes = self.sending.split_to(len as usize);
         let op = match (offset, std::mem::take(&mut self.torn)) {
             (0, _) => Op::write().write_full(bytes),

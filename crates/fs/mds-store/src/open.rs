@@ -108,10 +108,12 @@ impl Store {
                 self.cache.insert_base(record);
             }
         }
+
         self.replay.reads -= 1;
         if self.replay.reads == 0 {
             self.replay.reader.request(&self.journal.log, &mut self.io, u64::MAX);
         }
+
         Ok(())
     }
 
@@ -123,6 +125,7 @@ impl Store {
         for ino in [Ino::ROOT, Ino::MDS_DIR] {
             self.read(Opening::Base(ino), ino.base_object());
         }
+
         self.replay.reads += 5;
     }
 
@@ -132,11 +135,13 @@ impl Store {
                 "the table of sessions has the format of Ceph before 9.0".into(),
             ));
         }
+
         // A later page may be newer. The events since the first one's version bring both to the same state.
         if self.tables.sessions.is_empty() {
             let header: SessionMapHeader = decoded("the table of sessions", &answer.output(0))?;
             (self.tables.sessions_version, self.tables.saved.sessions) = (header.version, header.version);
         }
+
         let page = op::omap_pairs(&answer.output(1));
         let (sessions, more) =
             page.map_err(|_| Failure::Damaged("the table of sessions cannot be listed".into()))?;
@@ -146,10 +151,12 @@ impl Store {
                 .sessions
                 .insert(ClientId::of(record.inst.name), Session { record, ..Session::default() });
         }
+
         if let Some(last) = sessions.keys().next_back().filter(|_| more) {
             self.replay.reads += 1;
             self.read_sessions(last);
         }
+
         Ok(())
     }
 
@@ -180,10 +187,12 @@ impl Store {
                 None => break,
             }
         }
+
         if more {
             self.replay.reader.request(&self.journal.log, &mut self.io, u64::MAX);
             return Ok(());
         }
+
         // A torn entry is dropped. A follower reads it again, since a new writer puts another one there.
         let end = self.replay.reader.pos;
         self.replay.reader = Reader::at(end);
@@ -192,12 +201,14 @@ impl Store {
             *self = Store::start(self.config.clone(), self.replay.following, self.io.successor());
             return Ok(());
         }
+
         self.follow_expiry();
         match (self.replay.last_pass, self.replay.following) {
             (true, _) => return self.journal_replayed(end),
             (false, true) => self.phase = Phase::Following,
             (false, false) => self.start_pass(),
         }
+
         Ok(())
     }
 
@@ -206,6 +217,7 @@ impl Store {
         if self.journal.segments.is_empty() {
             (self.io.last, self.io.durable) = (Seq(end), Seq(end));
         }
+
         let snaps = self.snap_table();
         if snaps.snaps.keys().next().is_some_and(|oldest| *oldest < snaps.realms_v2_since) {
             let advice = "remove them, or scrub / and ~mdsdir with `force,recursive,repair` on Ceph's MDS";
@@ -214,6 +226,7 @@ impl Store {
         if self.tables.inos.state.free.len() < FREE_INOS_MIN {
             return Err(Failure::Damaged("the table of inode numbers has hardly any left".into()));
         }
+
         self.phase = Phase::OpeningPurgeQueue;
         self.read(Opening::Header(LogId::PurgeQueue), Ino::PURGE_QUEUE.object(0));
         Ok(())
@@ -229,11 +242,13 @@ impl Store {
                 Err(Failure::Damaged("the purge queue lacks an object".into()))
             };
         }
+
         while reader.next().map_err(|e| Failure::undecodable("the purge queue", e))?.is_some() {}
         if more {
             reader.request(&self.purge.log, &mut self.io, u64::MAX);
             return Ok(());
         }
+
         self.purge_queue_ends_at(self.purge.reader.pos)
     }
 
@@ -256,9 +271,11 @@ impl Store {
                 }
             }
         }
+
         if let Some(at) = self.loads.damaged.first().filter(|_| misses.contains(&Some(Miss::Damaged))) {
             return Err(Failure::Damaged(format!("the object {} cannot be read", at.object())));
         }
+
         if misses.iter().all(Option::is_none) {
             self.phase = Phase::Active;
             self.start_segment();
@@ -269,6 +286,7 @@ impl Store {
             self.propagate_stats();
             self.output(Output::Opened);
         }
+
         Ok(())
     }
 }

@@ -25,12 +25,14 @@ impl Store {
         };
         let action = if node.inode().mode.is_dir() { PurgeAction::PurgeDir } else { PurgeAction::PurgeFile };
         let item = self.purge_item(ino, action);
+
         // Many files live for a moment, and never get an object.
         if node.unstored && item.size == 0 {
             self.purge.accepted.push((ino, action));
         } else {
             self.enqueue(&item);
         }
+
         // Nothing of it may be written any more, or its objects would come back.
         self.cache.clear_directory(ino);
         self.cache.backtrace_stored(ino, Seq(u64::MAX));
@@ -60,6 +62,7 @@ impl Store {
         if inode.mode.is_dir() {
             return PurgeItem { frag_tree: node.frag_tree().clone(), ..item };
         }
+
         // A truncation leaves empty objects behind.
         let size = inode.size.max(inode.max_size_ever).max(inode.client_ranges.max_size());
         PurgeItem {
@@ -124,6 +127,7 @@ impl Store {
         purge.log.written(write);
         let durable = purge.queued.partition_point(|(end, ..)| *end <= purge.log.safe_pos);
         purge.accepted.extend(purge.queued.drain(..durable).map(|(_, ino, action)| (ino, action)));
+
         let durable = purge.requeued.partition_point(|(end, _)| *end <= purge.log.safe_pos);
         for (_, pos) in purge.requeued.drain(..durable) {
             purge.running.remove(&pos);
@@ -142,12 +146,14 @@ impl Store {
                     txn.destroy(ino);
                 }
             }
+
             for &(ino, _) in accepted {
                 if txn.node(ino).is_some() {
                     let inode = txn.inode_mut(ino);
                     (inode.size, inode.max_size_ever, inode.client_ranges) = (0, 0, ClientRanges::default());
                 }
             }
+
             txn.commit();
         }
     }
@@ -162,6 +168,7 @@ impl Store {
             };
             self.start_purge(pos, denc::from_bytes(&entry).map_err(undecodable)?);
         }
+
         Ok(())
     }
 
@@ -188,6 +195,7 @@ impl Store {
             }
             _ => return,
         }
+
         self.purge.running.insert(pos);
         let kind = JobKind::Purge { pos, item: Box::new(item) };
         self.start_job(Job { snap_context, others, ..Job::new(kind, ino, layout, objects) });

@@ -73,6 +73,7 @@ impl Store {
                             .into_iter()
                             .for_each(|d| d.used = used);
                     }
+
                     return Ok(entry);
                 }
                 None if directory.fragment(hash).is_some_and(|fragment| fragment.has_all(hash)) => {
@@ -81,6 +82,7 @@ impl Store {
                 None => {}
             }
         }
+
         let at = self.cache.leaf(dir, hash);
         let whole = snap != SnapId::HEAD || self.is_worth_loading(at);
         Err(self.load(at, if whole { Scope::Whole } else { Scope::Name(hash, name.into()) }))
@@ -140,6 +142,7 @@ impl Store {
     pub fn is_empty(&mut self, dir: Ino) -> Result<bool, Miss> {
         let mut empty = true;
         let mut miss = None;
+
         // The headers decide, since stock's MDS may have left the directory's own count behind.
         for frag in self.cache.cached(dir).frag_tree().leaves().collect::<Vec<_>>() {
             match self.load_header(DirFrag { ino: dir, frag }) {
@@ -150,6 +153,7 @@ impl Store {
                 return Ok(false);
             }
         }
+
         miss.map_or_else(|| Ok(self.entries(dir, Frag::ROOT, SnapId::HEAD, 0).next().is_none()), Err)
     }
 

@@ -33,17 +33,21 @@ impl Store {
             Event::SubtreeMap(_) | Event::ResetJournal(_) => Seq(pos),
             _ => self.io.last.next(),
         };
+
         if seq.0 >= 1 << 62 || seq <= self.io.last {
             return Err(Failure::Damaged(format!("the journal's event at {pos} has the number {}", seq.0)));
         }
+
         if matches!(event, Event::SubtreeMap(_) | Event::ResetJournal(_)) {
             self.journal.segments.push_back(Segment { seq, pos, events: 0 });
         }
+
         // As in stock, events before the first segment have expired.
         let Some(segment) = self.journal.segments.back_mut() else { return Ok(()) };
         segment.events += 1;
         self.replay.events += 1;
         (self.io.last, self.io.durable) = (seq, seq);
+
         match event {
             Event::SubtreeMap(map) if has_whole_tree(&map) => self.replay_blob(map.blob, seq)?,
             Event::Update(update) if !update.had_peers && update.client_map.is_empty() => {
@@ -74,6 +78,7 @@ impl Store {
                 )));
             }
         }
+
         Ok(())
     }
 
@@ -88,11 +93,13 @@ impl Store {
             self.cache.refresh(ino, SnapId::HEAD);
             self.cache.dirty_bases.insert(ino);
         }
+
         // An inode that loses its name may get another one later in the event.
         let mut unlinked = Vec::new();
         for (at, lump) in blob.lumps {
             self.replay_lump(at, lump, seq, &mut unlinked)?;
         }
+
         for (ino, last) in unlinked {
             let link = self
                 .cache
@@ -102,9 +109,11 @@ impl Store {
                 self.cache.remove(ino, last);
             }
         }
+
         self.replay
             .agreed
             .extend(blob.table_tids.iter().filter(|(table, _)| *table == SNAP_TABLE).map(|t| t.1));
+
         let segment = self.segment();
         self.jobs.truncations.retain(|ino, _| !blob.truncate_finish.contains_key(ino));
         self.jobs.truncations.extend(blob.truncate_start.into_iter().map(|ino| (ino, segment)));
@@ -125,11 +134,13 @@ impl Store {
             None if dir.is_private() && !dir.is_stray_dir() => return Err(several_ranks()),
             _ => return Err(damaged(&format!("changes the unknown directory {dir}"))),
         };
+
         let hash_kind = node.inode().dir_hash;
         if !node.frag_tree().is_leaf(at.frag) {
             node.record.rare.frag_tree.force_leaf(at.frag);
             self.cache.follow_frag_tree(dir);
         }
+
         let fragment = self.cache.fragment_mut(dir, at.frag.first());
         fragment.fnode = lump.fnode;
         let at = DirFrag { ino: dir, frag: fragment.frag };
@@ -138,12 +149,15 @@ impl Store {
         } else {
             self.cache.unsettled.insert(at);
         }
+
         if lump.state.intersects(LumpState::DIRTY | LumpState::NEW) {
             self.cache.dirty_fragment(dir, at.frag.first(), seq);
         }
+
         if lump.state.contains(LumpState::COMPLETE) {
             self.cache.set_complete(at);
         }
+
         let key = |name: &[u8], last: SnapId| {
             let hash = fs_types::name_hash(hash_kind, name);
             let key = (at.frag.contains(hash) && last <= SnapId::HEAD).then(|| Key {
@@ -153,6 +167,7 @@ impl Store {
             });
             key.ok_or_else(|| damaged(&format!("has a name that does not belong into {}", at.object())))
         };
+
         for bit in lump.full {
             let key = key(&bit.name, bit.last)?;
             let ino = bit.record.inode.ino;
@@ -161,12 +176,15 @@ impl Store {
             if ino == Ino::NONE || ino.is_base() || moves && self.is_ancestor(ino, dir) {
                 return Err(damaged(&format!("puts the inode {ino} into {dir}")));
             }
+
             if bit.last != SnapId::HEAD {
                 self.replay.left_behind.insert(ino, (bit.first, bit.last));
             }
+
             let before = self.replay_inode(dir, &key, bit, seq);
             self.name_replayed(dir, &key, before, dirty.then_some(seq), unlinked);
         }
+
         for bit in lump.remote {
             if bit.last != SnapId::HEAD {
                 self.replay.left_behind.insert(bit.ino, (bit.first, bit.last));
@@ -176,11 +194,13 @@ impl Store {
             let before = self.cache.set_name(dir, &key, bit.first, link, &bit.alternate_name);
             self.name_replayed(dir, &key, before, bit.dirty.then_some(seq), unlinked);
         }
+
         for bit in lump.null {
             let key = key(&bit.name, bit.last)?;
             let before = self.cache.set_name(dir, &key, bit.first, Link::Null, b"");
             self.name_replayed(dir, &key, before, bit.dirty.then_some(seq), unlinked);
         }
+
         Ok(())
     }
 
@@ -208,12 +228,14 @@ impl Store {
         let link = Link::Primary(ino, record.inode.mode.file_type());
         let before = cache.set_name(dir, key, first, link, &alternate_name);
         let key = &cache.dentry(dir, key).map_or_else(|| key.clone(), |dentry| dentry.key(key.hash));
+
         match cache.embedded_mut(ino, last) {
             Some(node) => {
                 let old_dir = node.parent;
                 let old_key = node.key(last);
                 (node.record, node.parent, node.name, node.hash) = (record, dir, key.name.clone(), key.hash);
                 node.set_first(first);
+
                 let left = cache.dentry(old_dir, &old_key).filter(|_| (old_dir, &old_key) != (dir, key));
                 if left.is_some_and(|dentry| matches!(dentry.link, Link::Primary(linked, _) if linked == ino))
                 {
@@ -223,6 +245,7 @@ impl Store {
             }
             None => cache.insert(dir, key, first, record, &alternate_name),
         }
+
         if last == SnapId::HEAD {
             cache.cached_mut(ino).journaled = seq;
             cache.follow_frag_tree(ino);
@@ -230,6 +253,7 @@ impl Store {
                 cache.dirty_backtrace(ino, seq);
             }
         }
+
         if before == link { Link::Null } else { before }
     }
 
@@ -239,6 +263,7 @@ impl Store {
         let expire_pos = self.journal.log.header.expire_pos;
         let expired = segments.partition_point(|segment| segment.pos <= expire_pos).saturating_sub(1);
         segments.drain(..expired);
+
         let Some(boundary) = segments.front().map(|segment| segment.seq) else { return };
         let cache = &mut self.cache;
         let stored = Seq(boundary.0 - 1);
@@ -253,6 +278,7 @@ impl Store {
                 cache.dirty_fragment(at.ino, at.frag.first(), dirty);
             }
         }
+
         while let Some(&(_, ino)) = cache.dirty_backtraces.first().filter(|(seq, _)| *seq < boundary) {
             cache.backtrace_stored(ino, stored);
         }

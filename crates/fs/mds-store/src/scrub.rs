@@ -65,6 +65,7 @@ impl Store {
         if self.scrub_status().is_none() {
             self.scrub.inodes_checked = 0;
         }
+
         if self.node(ino).is_some() {
             self.check_inode(ino, repair);
             self.start_walk(WalkKind::Scrub { recursive, repair }, [ino]);
@@ -105,6 +106,7 @@ impl Store {
                 self.cache.evict_name(ino, &key);
             }
         }
+
         true
     }
 
@@ -138,6 +140,7 @@ impl Store {
 
     pub(crate) fn step_walks(&mut self) {
         let mut walks = std::mem::take(&mut self.scrub.walks);
+
         // Sweeps run one after the other, since a schedule may remove hundreds of snapshots at once.
         let mut swept = false;
         for walk in &mut walks {
@@ -145,6 +148,7 @@ impl Store {
                 self.step_walk(walk);
             }
         }
+
         walks.retain(|walk| !walk.stack.is_empty());
         self.scrub.walks = walks;
         self.read_backtraces();
@@ -160,19 +164,23 @@ impl Store {
                 walk.stack.pop();
                 continue;
             }
+
             let at = self.cache.leaf(dir, hash);
             let loaded = self.load_fragment(dir, hash);
             if let Err(Miss::Wait(_)) = loaded {
                 return;
             }
+
             walk.stack.pop();
             if !at.frag.is_rightmost() {
                 walk.stack.push((dir, at.frag.last() + 1));
             }
+
             names += 1;
             if loaded.is_ok() {
                 names += self.visit(walk, at);
             }
+
             if at.frag.is_rightmost() {
                 if let WalkKind::Scrub { repair, .. } = walk.kind {
                     self.check_directory(dir, repair);
@@ -192,10 +200,12 @@ impl Store {
             WalkKind::Sweep { since } => {
                 self.propagate_stats();
                 self.drop_stale_versions(at);
+
                 // The load may have dropped them already. An idle file system has no checkpoint to wait for.
                 if self.cache.fragment(at).is_some_and(|fragment| fragment.since.is_some()) {
                     self.write_fragment(at);
                 }
+
                 for &ino in &inodes {
                     if self.cache.cached(ino).inode().rstat.rctime >= since {
                         self.push_directory(walk, ino);
@@ -214,6 +224,7 @@ impl Store {
                 }
             }
         }
+
         inodes.len() as u64
     }
 
@@ -227,6 +238,7 @@ impl Store {
         if !repair {
             return self.report(DamageKind::Statistics, at, b"");
         }
+
         let mut txn = self.begin("repair_dirfrag", self.now);
         txn.resync(at.ino, at.frag.first());
         let fnode = &mut txn.store.cache.fragment_mut(at.ino, at.frag.first()).fnode;
@@ -246,6 +258,7 @@ impl Store {
             fragstat.add_delta(&fragment.fnode.accounted_fragstat, &FragStat::default());
             rstat.add_delta(&fragment.fnode.accounted_rstat, &NestStat::default());
         }
+
         let at = DirFrag { ino: dir, frag: Frag::ROOT };
         if same_sums((&node.inode().dirstat, &node.inode().rstat), (&fragstat, &rstat)) {
             return;
@@ -253,6 +266,7 @@ impl Store {
         if !repair {
             return self.report(DamageKind::Statistics, at, b"");
         }
+
         let mut txn = self.begin("repair_inode", self.now);
         let inode = txn.inode_mut(dir);
         set_sums((&mut inode.dirstat, &mut inode.rstat), (&fragstat, &rstat));
@@ -289,9 +303,11 @@ impl Store {
     pub(crate) fn backtrace_scrubbed(&mut self, ino: Ino, answer: Result<Answer, Errno>) {
         let Some((version, repair)) = self.scrub.reading.remove(&ino) else { return };
         self.cache.release(ino);
+
         let Some(node) = self.node(ino).filter(|node| node.inode().backtrace_version == version) else {
             return;
         };
+
         let backtrace = answer.and_then(|answer| answer.decoded::<Backtrace>(0)).unwrap_or_default();
         let at = DirFrag { ino, frag: Frag::ROOT };
         if backtrace.ancestors.first().map(|step| (step.dir, &step.name[..])) == node.parent() {

@@ -98,6 +98,7 @@ impl Store {
                 return (seq.max(self.newest_snap()), snaps);
             }
         }
+
         (seq, snaps)
     }
 
@@ -108,6 +109,7 @@ impl Store {
             let removed = removed.get(&PoolId((*pool).into())).into_iter().flatten();
             removed.filter(|id| ids.contains(id)).for_each(|id| purged.entry(*pool).or_default().push(*id));
         }
+
         if !purged.is_empty() {
             self.roll_segment();
             self.submit_snap_step(TableOp::ServerUpdate, 0, denc::to_bytes(&purged, Features::ALL));
@@ -142,6 +144,7 @@ impl Store {
         if self.tables.snaps.pending.contains_key(&tid) {
             self.submit_snap_step(TableOp::Commit, tid, Bytes::new());
         }
+
         let table = SNAP_TABLE.into();
         self.submit(&Event::TableClient(TableClient { stamp: self.now, table, op: TableOp::Ack, tid }));
         if let Some((dir, taken)) = removed {
@@ -154,10 +157,12 @@ impl Store {
         for tid in std::mem::take(&mut self.replay.agreed) {
             self.commit_snap_change(tid);
         }
+
         while let Some((&tid, _)) = self.tables.snaps.pending.first_key_value() {
             self.submit_snap_step(TableOp::Rollback, tid, Bytes::new());
         }
         self.restore_old_versions();
+
         // The replay has brought back the old versions that a sweep had dropped.
         if self.snap_table().last_destroyed >= self.snap_table().realms_v2_since {
             for at in self.cache.dirty_fragments.iter().map(|(_, at)| *at).collect::<Vec<_>>() {
@@ -182,11 +187,13 @@ impl Store {
             if !lacks_version && node.oldest_snap() <= first {
                 continue;
             }
+
             let unlinked = u32::from(node.is_stray());
             let mut txn = self.begin("restore_old_version", self.now);
             if lacks_version {
                 txn.store.cache.cached_mut(ino).first = missing;
             }
+
             let rare = &mut *txn.touch(ino).record.rare;
             rare.oldest_snap = rare.oldest_snap.min(first);
             if let Some(mut old) = rare.old_inodes.last_entry().filter(|_| lacks_version) {
@@ -220,6 +227,7 @@ impl Store {
                 }
             }
         }
+
         for (key, link) in &stale {
             match *link {
                 Link::Primary(ino, _) if key.last == SnapId::HEAD => {
@@ -235,8 +243,10 @@ impl Store {
                     }
                 }
             }
+
             self.cache.dirty_name(at.ino, key, self.io.last);
         }
+
         self.cache.fragment_mut(at.ino, at.frag.first()).old_names = old_names;
     }
 }
@@ -294,6 +304,7 @@ impl Txn<'_> {
             self.copy_inode(ino, follows);
             return Some((&mut self.touch_in_place(ino).record).into());
         }
+
         if let Some((last, _)) = node.old_inode(snap) {
             let versions = &mut self.touch_in_place(ino).record.rare.old_inodes;
             let earlier = versions.get(&last).filter(|old| old.first <= follows).cloned();
@@ -302,6 +313,7 @@ impl Txn<'_> {
             old.first = old.first.max(after);
             return Some(Edit { inode: &mut old.inode, xattrs: &mut old.xattrs });
         }
+
         let (last, node) = self.cache.snapped_at(ino, snap)?;
         self.names.insert((node.parent, node.key(last)));
         self.copy_into_name(ino, last, follows);
@@ -317,11 +329,13 @@ impl Txn<'_> {
         if !node.is_multiversion() {
             return self.copy_into_name(ino, SnapId::HEAD, follows);
         }
+
         let snaps = self.realm_snaps(ino).1;
         let node = self.store.cache.cached_mut(ino);
         let first = std::mem::replace(&mut node.first, SnapId(follows.0.saturating_add(1)));
         let record = &mut node.record;
         record.rare.old_inodes.retain(|last, old| any_in(&snaps, old.first, *last));
+
         if any_in(&snaps, first, follows) {
             let old = OldInode { first, inode: frozen(&record.inode), xattrs: record.xattrs.clone() };
             record.rare.old_inodes.insert(follows, old);
@@ -339,12 +353,14 @@ impl Txn<'_> {
         let Some(dentry) = self.cache.dentry(dir, &key).filter(|dentry| dentry.first <= follows) else {
             return;
         };
+
         let first = dentry.first;
         let link = dentry.link;
         let alternate_name = dentry.alternate_name();
         let copy = any_in(&self.realm_snaps(dir).1, first, follows)
             .then(|| InodeRecord { inode: frozen(node.inode()), ..node.record.clone() });
         self.store.cache.set_name(dir, &key, after, link, &alternate_name);
+
         let Some(node) = self.store.cache.embedded_mut(ino, last) else { return };
         node.first = after;
         if let Some(copy) = copy {
@@ -362,6 +378,7 @@ impl Txn<'_> {
             return;
         };
         let (Link::Primary(ino, file_type) | Link::Remote(ino, file_type)) = dentry.link else { return };
+
         let first = dentry.first;
         let alternate_name = dentry.alternate_name();
         if any_in(&self.realm_snaps(dir).1, first, follows) {

@@ -48,11 +48,13 @@ impl Store {
             if self.node(at.ino).is_none_or(|dir| dir.is_stray()) || fragment.len() <= self.split_size() {
                 continue;
             }
+
             // A rollback goes back to the old object, so there must be one.
             let has_object = fragment.stored || fragment.dirty == Seq::NONE;
             if !has_object && fragment.since.is_some() && self.checkpoint.writes == 0 {
                 self.write_fragment(at);
             }
+
             match self.load_fragment(at.ino, at.frag.first()) {
                 Ok(_) if has_object => self.split(at),
                 Ok(_) | Err(Miss::Wait(_)) => {
@@ -78,6 +80,7 @@ impl Store {
                 rstat.add_delta(&self.cache.cached(ino).inode().accounted_rstat, &NestStat::default());
             }
         }
+
         (fragstat, rstat)
     }
 
@@ -85,15 +88,18 @@ impl Store {
         let dir = at.ino;
         let names: Vec<(Key, Link)> =
             self.cache.names(dir, at.frag).map(|(hash, d)| (d.key(hash), d.link)).collect();
+
         // What cannot be read cannot be moved. It stays for a repair tool.
         if names.iter().any(|(_, link)| *link == Link::Damaged) {
             return;
         }
+
         let now = self.now;
         let bits = SPLIT_BITS as i32;
         let mut txn = self.begin("split", now);
         txn.settle(at);
         txn.headers.remove(&at);
+
         let old = txn.store.cache.fragment_mut(dir, at.frag.first()).fnode;
         for (key, link) in names {
             if link == Link::Null {
@@ -102,6 +108,7 @@ impl Store {
                 txn.names.insert((dir, key));
             }
         }
+
         txn.touch(dir).record.rare.frag_tree.split(at.frag, SPLIT_BITS);
         txn.store.cache.follow_frag_tree(dir);
         let parts: Vec<DirFrag> = at.frag.split(SPLIT_BITS).map(|frag| DirFrag { ino: dir, frag }).collect();
@@ -110,6 +117,7 @@ impl Store {
             let fragstat = FragStat { files, subdirs, ..old.fragstat };
             let rstat =
                 NestStat { version: old.rstat.version, rctime: old.rstat.rctime.max(sums.rctime), ..sums };
+
             let old_names =
                 txn.cache.names(dir, part.frag).filter(|(_, d)| d.last != SnapId::HEAD).count() as u64;
             let fragment = txn.store.cache.fragment_mut(dir, part.frag.first());
@@ -118,6 +126,7 @@ impl Store {
             fragment.old_names = old_names;
             txn.add_fragment(*part);
         }
+
         let rollback = denc::to_bytes(&FragmentRollback { fnode: old }, Features::ALL);
         txn.commit_as(&mut |blob| {
             let old_frags = vec![at.frag];
@@ -128,6 +137,7 @@ impl Store {
                 ..step(FragmentOp::Prepare, at, bits, blob)
             })
         });
+
         self.submit_step(FragmentOp::Commit, at, bits);
         let segment = self.segment();
         self.remove_replaced(
@@ -155,6 +165,7 @@ impl Store {
             self.io.send_when_durable(Purpose::Replaced(base), request(object, op));
             refragment.removals += 1;
         }
+
         if refragment.removals == 0 {
             self.submit_step(FragmentOp::Finish, base, refragment.bits);
         } else {
@@ -185,6 +196,7 @@ impl Store {
                     tree.split(base, bits.max(0) as u32);
                     self.cache.follow_frag_tree(ino);
                 }
+
                 let rollback = Some(Bytes::copy_from_slice(&rollback));
                 self.splits
                     .unfinished
@@ -201,6 +213,7 @@ impl Store {
             }
             _ => _ = self.splits.unfinished.remove(&at),
         }
+
         self.replay_blob(blob, seq)
     }
 
@@ -236,6 +249,7 @@ impl Store {
             txn.store.cache.fragment_mut(base.ino, frag.first()).fnode = Fnode { version, ..fnode };
             txn.settle(txn.cache.leaf(base.ino, frag.first()));
         }
+
         txn.touch(base.ino);
         txn.commit_as(&mut |blob| {
             let old_frags = refragment.old_frags.clone();

@@ -355,6 +355,7 @@ impl Store {
         if !name.is_empty() || ino == Ino::ROOT {
             path.extend(b"/".iter().chain(name));
         }
+
         if let Some(damage) =
             self.damage.add(Damage { id: 0, kind, ino, frag, name: name.into(), path, errno })
         {

@@ -45,6 +45,7 @@ impl Store {
         if result == Err(EBLOCKLISTED) {
             return Err(Failure::Fenced);
         }
+
         match purpose {
             Purpose::Opening(what) => match answer {
                 Ok(answer) => self.opening_read(what, answer)?,
@@ -74,6 +75,7 @@ impl Store {
             Purpose::Job(id, index) => self.job_answered(id, index, answer),
             Purpose::Scrub(ino) => self.backtrace_scrubbed(ino, answer),
         }
+
         Ok(())
     }
 
@@ -126,6 +128,7 @@ impl Store {
         self.now = now;
         self.cache.age(self.cache_target());
         self.searches.missing.clear();
+
         let phase = self.phase;
         match phase {
             Phase::Following if self.is_due(FOLLOW_INTERVAL) => self.start_pass(),
@@ -134,6 +137,7 @@ impl Store {
                 self.propagate_stats();
                 self.flush();
                 self.purge.log.flush();
+
                 if self.is_due(HEADER_INTERVAL) {
                     self.journal.log.refresh_header(None);
                     self.purge.log.refresh_header(Some(self.purged_up_to()));

@@ -60,6 +60,7 @@ pub(crate) fn lowest(numbers: &IntervalSet, count: u64, except: Ino) -> Interval
         taken.insert_range(start, len.min(missing));
         missing -= len.min(missing);
     }
+
     taken.remove(except.0);
     taken
 }
@@ -98,12 +99,14 @@ impl Tables {
             self.inos.state.free.remove(blob.allocated_ino.0);
             self.inos.state.free.subtract(&blob.preallocated_inos);
         }
+
         if advance(&mut self.sessions_version, blob.sessionmap_version)
             && let Some(session) = self.session_mut(ClientId::of(blob.client_name))
         {
             session.record.preallocated.remove(blob.used_preallocated_ino.0);
             session.record.preallocated.union_with(&blob.preallocated_inos);
         }
+
         let created =
             if blob.allocated_ino == Ino::NONE { blob.used_preallocated_ino } else { blob.allocated_ino };
         for (id, oldest) in &blob.client_requests {
@@ -112,6 +115,7 @@ impl Tables {
                 trim_requests(session, *oldest);
             }
         }
+
         for (id, oldest) in &blob.client_flushes {
             if let Some(session) = self.sender(id) {
                 session.completed_flushes.insert(id.tid);
@@ -131,6 +135,7 @@ impl Tables {
                 self.sessions.remove(&client);
             }
         }
+
         self.free_inos(&event.inos_to_free, event.inotable_version);
     }
 
@@ -168,6 +173,7 @@ impl Tables {
         if event.version <= table.version {
             return Ok(());
         }
+
         if event.version - 1 != table.version {
             let stored = table.version;
             let next = event.version;
@@ -175,6 +181,7 @@ impl Tables {
                 "the table of snapshots has version {stored}, the journal goes on with {next}"
             )));
         }
+
         table.version = event.version;
         let undecodable = |e| Failure::undecodable("a change of the table of snapshots", e);
         match event.op {
@@ -197,12 +204,14 @@ impl Tables {
             }
             _ => {}
         }
+
         if matches!(event.op, TableOp::Commit | TableOp::Rollback) {
             table.pending.remove(&event.tid);
             table.state.pending_update.remove(&event.tid);
             table.state.pending_destroy.remove(&event.tid);
             table.state.pending_noop.remove(&event.tid);
         }
+
         Ok(())
     }
 }

@@ -98,6 +98,7 @@ impl Rados {
     /// Runs a store until it asks for nothing more, without a tick. Returns its notices.
     pub fn settle(&mut self, store: &mut Store, now: Utime) -> Vec<Output> {
         let mut notices = Vec::new();
+
         // A step may call for one more, as when the store opens.
         let mut idle_steps = 0;
         while idle_steps < 2 {
@@ -110,11 +111,13 @@ impl Rados {
                     notice => notices.push(notice),
                 }
             }
+
             while let Some((id, answer)) = self.complete_next() {
                 idle_steps = 0;
                 store.answer(id, answer);
             }
         }
+
         notices
     }
 
@@ -142,12 +145,14 @@ impl Rados {
         if let Some(errno) = self.refusing.get(&address.0) {
             return Answer { result: errno.negated(), ..Answer::default() };
         }
+
         let mut object = self.objects.remove(&address);
         let replies = request.ops.into_iter().map(|op| {
             let data =
                 if writes { write(&mut object, &op).map(|()| Bytes::new()) } else { read(&object, &op) }?;
             Ok(OpReply { op: op.with_data(data), rval: 0 })
         });
+
         let answer = match replies.collect::<Result<_, Errno>>() {
             Ok(ops) => Answer { ops, ..Answer::default() },
             Err(errno) => Answer { result: errno.negated(), ..Answer::default() },
@@ -156,6 +161,7 @@ impl Rados {
             object.mtime = request.mtime.unwrap_or(object.mtime);
             self.objects.insert(address, object);
         }
+
         answer
     }
 }
@@ -194,6 +200,7 @@ fn write(slot: &mut Option<StoredObject>, op: &OsdOp) -> Result<(), Errno> {
         OpCode::OMAP_CLEAR | OpCode::OMAP_RM_KEYS if slot.is_none() => return Err(Errno::ENOENT),
         _ => {}
     }
+
     let object = slot.get_or_insert_default();
     match op.code {
         OpCode::CREATE => {}
@@ -215,5 +222,6 @@ fn write(slot: &mut Option<StoredObject>, op: &OsdOp) -> Result<(), Errno> {
         OpCode::OMAP_CLEAR => (object.header, object.omap) = Default::default(),
         _ => return Err(Errno::EOPNOTSUPP),
     }
+
     Ok(())
 }

@@ -84,22 +84,26 @@ impl Store {
         if self.cache.unsettled.is_empty() && self.cache.unaccounted.is_empty() {
             return;
         }
+
         let mut txn = self.begin("propagate_stats", self.now);
         while let Some(ino) = txn.store.cache.unaccounted.pop_first() {
             txn.touch(ino);
             txn.account(ino);
         }
+
         // Directories are mostly younger than those above them.
         while let Some(at) = txn.store.cache.unsettled.pop_last() {
             txn.settle(at);
             txn.account(at.ino);
         }
+
         txn.commit();
     }
 }
 
 impl Deref for Txn<'_> {
     type Target = Store;
+
     fn deref(&self) -> &Store {
         self.store
     }
@@ -155,6 +159,7 @@ impl<'a> Txn<'a> {
         let Store { tables, cache, io, config, .. } = &mut *self.store;
         let blob = &mut self.blob;
         let session = tables.sessions.get_mut(&client);
+
         // A number that a cached inode has is in a table only after damage. It is passed over.
         let unused = |ino: &Ino| cache.node(*ino).is_none();
         let preallocated = session.as_ref().and_then(|session| {
@@ -165,10 +170,12 @@ impl<'a> Txn<'a> {
                 |ino| Some(ino).filter(|i| numbers.contains(i.0) && unused(i)),
             )
         });
+
         let free = &mut tables.inos.state.free;
         while let Some(ino) = free.first().filter(|ino| !unused(&Ino(*ino))) {
             free.remove(ino);
         }
+
         let ino = preallocated.or(free.first().map(Ino)).expect("the table has numbers for centuries");
         let mut ino_steps = 0;
         let mut session_steps = 0;
@@ -177,6 +184,7 @@ impl<'a> Txn<'a> {
         } else {
             (blob.allocated_ino, ino_steps) = (ino, 1);
         }
+
         let mut may_reply_early = false;
         if let Some(session) = session {
             let (refilled, lowest_new) = session.refill;
@@ -190,6 +198,7 @@ impl<'a> Txn<'a> {
                 (ino_steps, session_steps) = (ino_steps + 1, session_steps + 1);
             }
         }
+
         let raised = |version: u64, steps: u64| if steps == 0 { 0 } else { version.wrapping_add(steps) };
         blob.inotable_version = raised(tables.inos.version, ino_steps);
         blob.sessionmap_version = raised(tables.sessions_version, session_steps);
@@ -205,15 +214,18 @@ impl<'a> Txn<'a> {
         let default_pool = self.default_pool();
         (inode.truncate_seq, inode.truncate_size) = (1, u64::MAX);
         (inode.rstat, inode.accounted_rstat) = (NestStat::default(), NestStat::default());
+
         if is_dir {
             (inode.dir_hash, inode.rstat.rsubdirs) = (hash::STR_HASH_RJENKINS, 1);
         } else if !inode.layout.is_set() {
             inode.layout = Arc::new(Layout::in_pool(default_pool));
         }
+
         let mut record = InodeRecord { inode, xattrs, ..InodeRecord::default() };
         if !symlink.is_empty() {
             record.rare.symlink = Bytes::copy_from_slice(&symlink);
         }
+
         let key = self.key(dir, name);
         let first = self.next_snap();
         self.count_name(dir, &key, record.inode.mode.file_type(), 1, &NestStat::default());
@@ -221,6 +233,7 @@ impl<'a> Txn<'a> {
         self.store.cache.cached_mut(ino).unstored = true;
         self.inodes.insert(ino, default_pool);
         self.moved.push(ino);
+
         if is_dir {
             self.add_fragment(DirFrag { ino, frag: Frag::ROOT });
         }
@@ -253,6 +266,7 @@ impl<'a> Txn<'a> {
         let stray = self.cache.cached(entry.ino);
         let stray_dir = stray.parent;
         let stray_name = stray.name.clone();
+
         // No time is earlier, so the directory keeps its own.
         let stamp = std::mem::replace(&mut self.stamp, Utime::ZERO);
         self.remove_name(dir, name);
@@ -352,6 +366,7 @@ impl<'a> Txn<'a> {
             Some(Link::Remote(_, file_type)) => (file_type, NestStat::default()),
             _ => unreachable!("the name exists"),
         };
+
         self.copy_name(dir, &key);
         self.count_name(dir, &key, file_type, -1, &rstat);
         let first = self.next_snap();
@@ -363,6 +378,7 @@ impl<'a> Txn<'a> {
         let node = self.cache.cached(ino);
         let dir = node.parent;
         let key = node.key(SnapId::HEAD);
+
         let first = self.next_snap();
         let file_type = node.inode().mode.file_type();
         let rstat = node.inode().accounted_rstat;
@@ -381,19 +397,23 @@ impl<'a> Txn<'a> {
             let inode = self.inode_mut(dir);
             (inode.mtime, inode.ctime, inode.change_attr) = (stamp, stamp, inode.change_attr.wrapping_add(1));
         }
+
         let at = self.resync(dir, key.hash);
         let fnode = &mut self.store.cache.fragment_mut(dir, key.hash).fnode;
         let count =
             if file_type == FileType::Dir { &mut fnode.fragstat.subdirs } else { &mut fnode.fragstat.files };
         *count = count.wrapping_add(sign);
+
         let none = NestStat::default();
         let (added, removed) = if sign > 0 { (below, &none) } else { (&none, below) };
         fnode.rstat.add_delta(added, removed);
+
         if timed {
             fnode.fragstat.mtime = fnode.fragstat.mtime.max(stamp);
             fnode.fragstat.change_attr = fnode.fragstat.change_attr.wrapping_add(1);
             fnode.rstat.rctime = fnode.rstat.rctime.max(stamp);
         }
+
         self.store.cache.unsettled.insert(at);
         self.relinked.push(at);
         self.names.insert((dir, key.clone()));
@@ -411,10 +431,12 @@ impl<'a> Txn<'a> {
             fnode.fragstat.version = dirstat;
             fnode.accounted_fragstat = fnode.fragstat;
         }
+
         if fnode.accounted_rstat.version != rstat {
             fnode.rstat.version = rstat;
             fnode.accounted_rstat = fnode.rstat;
         }
+
         DirFrag { ino: dir, frag: fragment.frag }
     }
 
@@ -426,6 +448,7 @@ impl<'a> Txn<'a> {
         let before = *fnode;
         (fnode.accounted_fragstat, fnode.accounted_rstat) = (fnode.fragstat, fnode.rstat);
         self.headers.entry(at).or_default();
+
         let inode = self.inode_mut(at.ino);
         inode.dirstat.add_delta(&before.fragstat, &before.accounted_fragstat);
         inode.rstat.add_delta(&before.rstat, &before.accounted_rstat);
@@ -443,6 +466,7 @@ impl<'a> Txn<'a> {
         if !inode.mode.is_dir() {
             (inode.rstat.rbytes, inode.rstat.rfiles) = (inode.size as i64, 1);
         }
+
         inode.rstat.rctime = inode.rstat.rctime.max(inode.ctime);
         let current = inode.rstat;
         let accounted = std::mem::replace(&mut inode.accounted_rstat, inode.rstat);
@@ -500,12 +524,14 @@ impl<'a> Txn<'a> {
         for ino in files.chain(new_dirs).copied().collect::<Vec<_>>() {
             self.account(ino);
         }
+
         for at in std::mem::take(&mut self.relinked) {
             self.store.consider_split(at);
             if !at.ino.is_stray_dir() && self.cache.unsettled.contains(&at) {
                 self.settle(at);
             }
         }
+
         let dirs = self.inodes.keys().filter(|ino| self.cache.cached(**ino).inode().mode.is_dir());
         for ino in dirs.copied().collect::<Vec<_>>() {
             self.account(ino);
@@ -531,18 +557,21 @@ impl<'a> Txn<'a> {
                 fnode.version = fnode.version.max(version);
                 self.names.insert((dir, key));
             }
+
             let inode = &mut cache.cached_mut(ino).record.inode;
             inode.version = version;
             let new_pool = !inode.mode.is_dir() && inode.layout.pool != pool_before;
             if new_pool && let Err(at) = inode.rare.old_pools.binary_search(&pool_before) {
                 inode.rare.old_pools.insert(at, pool_before);
             }
+
             if new_pool || self.moved.contains(&ino) {
                 inode.backtrace_version = version;
                 cache.dirty_backtrace(ino, seq);
             }
             cache.refresh(ino, SnapId::HEAD);
         }
+
         for (dir, key) in &self.names {
             let fnode = &mut cache.dirty_name(*dir, key, seq).fnode;
             fnode.version = fnode.version.wrapping_add(1);
@@ -552,10 +581,12 @@ impl<'a> Txn<'a> {
                 cache.refresh(ino, key.last);
             }
         }
+
         for at in self.headers.keys() {
             let fnode = &mut cache.dirty_fragment(at.ino, at.frag.first(), seq).fnode;
             fnode.version = fnode.version.wrapping_add(1);
         }
+
         bases
     }
 }

@@ -28,6 +28,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     let (args, own) = options::split_flags(args)?;
     let Some(mut start) = PROGRAM.start(args)? else { return Ok(()) };
     let name = &start.config.identity().id;
+
     // `ceph tell mds.0` means a rank.
     let is_name = name.starts_with(|c: char| !c.is_ascii_digit());
     ensure!(is_name, "the name of an MDS must not be empty or begin with a digit: {name:?}");

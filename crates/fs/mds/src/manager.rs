@@ -57,6 +57,7 @@ impl Reporter {
     pub fn report(&mut self, messenger: &Messenger, config: &Config, counters: &[Counter]) {
         let daemon_name = config.identity().id.clone();
         self.due = System::mono() + RETRY;
+
         let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed()) else {
             let Some(addrs) = &self.addrs else { return };
             let connection = messenger.connect(EntityType::MGR, addrs);
@@ -70,11 +71,13 @@ impl Reporter {
         };
         let Some(configuration) = &self.configuration else { return };
         self.due = System::mono() + Duration::from_secs(configuration.stats_period_secs.clamp(1, 300).into());
+
         // A counter that is declared stays in the reports of its session.
         let is_wanted = self.has_declared || configuration.stats_threshold <= PRIORITY.into();
         let counters = if is_wanted { counters } else { &[] };
         let mut packed = Encoder::new(Features::ALL);
         packed.versioned(1, 1, |e| counters.iter().for_each(|counter| e.u64(counter.value)));
+
         let new = if std::mem::replace(&mut self.has_declared, is_wanted) { &[] } else { counters };
         let report = MMgrReport {
             daemon_name,
@@ -91,6 +94,7 @@ fn declared(counter: &Counter) -> PerfCounterType {
     const GAUGE: u8 = 2;
     const COUNTER: u8 = 10;
     const NO_UNIT: u8 = 1;
+
     PerfCounterType {
         path: counter.path.to_owned(),
         description: counter.about.to_owned(),

@@ -33,6 +33,7 @@ pub fn split_flags(args: Vec<String>) -> anyhow::Result<(Vec<String>, Flags)> {
             continue;
         };
         ensure!(is_read(option.name), "{flag} has no effect in loligo: leave it out");
+
         let value = match value {
             Some(value) => value.to_owned(),
             None if option.kind == "bool" => {
@@ -42,6 +43,7 @@ pub fn split_flags(args: Vec<String>) -> anyhow::Result<(Vec<String>, Flags)> {
         };
         own.push((option.name.to_owned(), value));
     }
+
     Ok((rest, own))
 }
 
@@ -51,6 +53,7 @@ pub fn configure(config: &mut Config, flags: &Flags) -> anyhow::Result<()> {
     for (name, value) in flags {
         config.set(Source::CmdLine, name, value)?;
     }
+
     match read(config).1.pop() {
         Some((_, why)) => bail!(why),
         None => Ok(()),
@@ -109,6 +112,7 @@ mod tests {
             let message = parse(line).unwrap_err().to_string();
             assert!(message.contains(error), "{line}: {message}");
         }
+
         let mut config = parse("-f").unwrap().1;
         config.load_text("[mds]\nmds bal interval = 5\nmds beacon grace = 20\n").unwrap();
         assert_eq!(set_in_vain(&config), ["mds_bal_interval"]);

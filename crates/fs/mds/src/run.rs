@@ -32,6 +32,7 @@ pub async fn serve(mut program: runtime::Daemon) -> anyhow::Result<()> {
         let exit = event_loop(&shell, &mut open, &process).await;
         shell.close();
         drop(commands);
+
         match exit {
             Exit::Respawn(why) => tracing::warn!("{name} starts anew: {why}"),
             Exit::Failed(why) => bail!("{name} ends: {why}"),
@@ -42,6 +43,7 @@ pub async fn serve(mut program: runtime::Daemon) -> anyhow::Result<()> {
                 return Ok(());
             }
         }
+
         drop(shell);
         tokio::time::sleep_until(started + RESPAWN_INTERVAL_MIN).await;
         shell = Shell::start(&process)?;
@@ -54,6 +56,7 @@ async fn event_loop(shell: &Shell, open: &mut Open, process: &Process) -> Exit {
         if let Some(exit) = shell.exit.take() {
             return exit;
         }
+
         tokio::select! {
             () = shell.turn_end.notified() => shell.flush(),
             () = &mut tick => tick.as_mut().reset(Instant::now() + if shell.tick() { TICK } else { HUNT }),
@@ -74,6 +77,7 @@ fn perf_counters(counters: &[Counter]) -> PerfCounters {
             false => perf.gauge(group, name, counter.about).set(counter.value),
         }
     }
+
     perf
 }
 
@@ -88,9 +92,11 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) -> Vec<CommandGuard> 
         weak.upgrade().inspect(|shell| shell.follow_options());
         refused.pop().map_or(Ok(()), |(_, why)| Err((-Errno::EINVAL.negated(), why)))
     });
+
     let weak = Rc::downgrade(shell);
     let perf = move || perf_counters(&weak.upgrade().map(|shell| shell.counters()).unwrap_or_default());
     process.register_common(Rc::new(perf), ConfigObserver { on_change, is_live: options::is_live });
+
     let lend = |(signature, help): &(&str, &str)| {
         let weak = Rc::downgrade(shell);
         process.admin.lend(signature, help, move |json| {
@@ -101,6 +107,7 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) -> Vec<CommandGuard> 
                 // (The caller may have gone.)
                 shell.command(request, move |answer| drop(to.send(answer)));
             }
+
             async {
                 for_socket(
                     from.await.unwrap_or_else(|_| command::fail(Errno::ESHUTDOWN, "the daemon has ended")),

@@ -150,6 +150,7 @@ impl Shell {
             self.cluster.hold();
             self.turn_end.notify_one();
         }
+
         self.idle.borrow_mut().event();
         let mut effects = self.effects.take();
         self.daemon.borrow_mut().handle(System::now(), event, &mut effects);
@@ -162,8 +163,10 @@ impl Shell {
         if !self.needs_flush.get() {
             return;
         }
+
         self.event(Event::Flush);
         self.needs_flush.set(false);
+
         // Clients first: they go on by an unsafe reply while the journal is written.
         self.server.flush();
         self.cluster.flush();
@@ -174,22 +177,27 @@ impl Shell {
         if self.link.tick() == LinkEvent::Closed {
             self.event(Event::MonClosed);
         }
+
         let state = self.daemon.borrow().state();
         if state == state::BOOT && self.link.is_denied() && !self.link.is_ready() {
             self.exit.replace(Some(Exit::Failed("the monitors refuse its key: see `ceph auth get`".into())));
         }
+
         self.event(Event::Tick);
         if !self.daemon.borrow().is_paused() {
             self.holds.take();
         }
+
         // Stock's manager ends the session of a daemon that is not in the map.
         if state != state::BOOT && self.reporter.borrow().is_due() {
             self.reporter.borrow_mut().report(&self.cluster, &self.process.config.borrow(), &self.counters());
         }
+
         let second = System::mono().as_secs();
         if self.idle_ticked.replace(second) != second {
             self.idle.borrow_mut().tick();
         }
+
         self.link.is_ready()
     }
 
@@ -261,12 +269,14 @@ impl Shell {
             // No mount is behind it, so nothing need be kept when it breaks.
             connection.mark_disposable();
         }
+
         let to = connection.clone();
         let tid = msg.header.tid;
         let send = move |reply: MCommandReply| to.send(Message::new(&reply, to.features()).with_tid(tid));
         if !peer_of(connection).is_some_and(|peer| peer.rights.is_allow_all()) {
             return send(command_reply(command::fail(Errno::EACCES, "permission denied")));
         }
+
         let words = msg.decode::<MCommand>().map(|m| m.cmd).unwrap_or_default();
         let is_daemons =
             |prefix: &str| COMMANDS.iter().any(|(known, _)| command::signature::prefix(known) == prefix);
@@ -288,6 +298,7 @@ impl Shell {
                 self.monitor.replace(Some(connection.clone()));
                 let what =
                     ["config", "mgrmap", "monmap"].map(|what| (what.to_owned(), SubItem::default())).into();
+
                 // Before the daemon boots, so that it has its central options when it gets a rank.
                 self.link.send(Message::new(
                     &MMonSubscribe { what, hostname: runtime::short_host() },
@@ -299,6 +310,7 @@ impl Shell {
             LinkEvent::Nothing => {}
             LinkEvent::Pass => return false,
         }
+
         true
     }
 
@@ -310,6 +322,7 @@ impl Shell {
         if self.link_event(connection, self.link.on_message(connection, &msg)) {
             return Ok(());
         }
+
         match (connection.peer_type(), msg.header.kind) {
             (EntityType::MGR, kinds::MGR_CONFIGURE) => self.reporter.borrow_mut().configure(&msg)?,
             (EntityType::MON, kinds::MGR_MAP) => {
@@ -326,6 +339,7 @@ impl Shell {
             (EntityType::MON, _) => self.event(Event::Mon(msg)),
             _ => {}
         }
+
         Ok(())
     }
 }
@@ -372,9 +386,11 @@ impl Dispatcher for ServerSide {
         let secrets = shell.link.tickets().clone();
         Some(Box::new(ServiceServerAuth::new(EntityType::MDS, secrets, Rc::new(System), shell.auth.clone())))
     }
+
     fn client_auth(&self, _: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         None
     }
+
     fn on_accept(&self, connection: &Connection) {
         let (Some(shell), Some(peer)) = (self.0.borrow().upgrade(), peer_of(connection)) else {
             return connection.mark_down();
@@ -382,21 +398,25 @@ impl Dispatcher for ServerSide {
         shell.clients.borrow_mut().insert(connection.id(), connection.clone());
         shell.event(Event::ClientOpened(connection.id(), Box::new(peer)));
     }
+
     fn on_message(&self, connection: &Connection, msg: Message, hold: MsgHold) {
         let Some(shell) = self.0.borrow().upgrade() else { return };
         if msg.header.kind == kinds::COMMAND {
             return shell.tell(connection, &msg);
         }
+
         shell.event(Event::Client(connection.id(), msg));
         if shell.daemon.borrow().is_paused() {
             shell.holds.borrow_mut().push(hold);
         }
     }
+
     /// The client has begun anew on the same address, and messages may be lost: that is another connection.
     fn on_remote_reset(&self, connection: &Connection) {
         self.on_reset(connection);
         self.on_accept(connection);
     }
+
     fn on_reset(&self, connection: &Connection) {
         let Some(shell) = self.0.borrow().upgrade() else { return };
         shell.clients.borrow_mut().remove(&connection.id());
@@ -412,20 +432,24 @@ impl Dispatcher for ClusterSide {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.0.borrow().upgrade()?.link.client_auth(peer)
     }
+
     fn on_connect(&self, connection: &Connection) {
         if let Some(shell) = self.0.borrow().upgrade() {
             shell.link_event(connection, shell.link.on_connect(connection));
         }
     }
+
     fn on_message(&self, connection: &Connection, msg: Message, _: MsgHold) {
         let (Some(shell), kind) = (self.0.borrow().upgrade(), msg.header.kind) else { return };
         if let Err(e) = shell.cluster_message(connection, msg) {
             tracing::warn!("{} from {connection:?} cannot be understood: {e}", kinds::name(kind));
         }
     }
+
     fn on_reset(&self, connection: &Connection) {
         let Some(shell) = self.0.borrow().upgrade() else { return };
         if let Some(session) = connection.user::<SessionId>() {

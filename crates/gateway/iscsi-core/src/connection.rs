@@ -83,6 +83,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
         let Some(Identity { initiator, target, .. }) = self.handshake.identity() else {
             return self.peer.to_string();
         };
+
         let user =
             self.authenticated.as_ref().map_or(String::new(), |(proof, _)| format!(" as {}", proof.user));
         let target = target.as_ref().map_or("discovery", |iqn| iqn.as_str());
@@ -139,9 +140,11 @@ impl<R: Host, T: Transport> Connection<R, T> {
                 self.authenticated = Some((proof, login));
             }
         }
+
         let agreement = self.handshake.agreement();
         let (header, text) = self.handshake.reply(handle);
         outbox.push(header, text, Digests::default());
+
         match agreement {
             // If it is refused, this reply goes with the session.
             Some(agreement) => self.admit(agreement, std::mem::take(outbox)).await.map(Some),
@@ -168,6 +171,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
             let session = Session::new(agreement, Access::Discovery, Directory::default(), outbox);
             return Ok(Admitted::Discovery(Box::new(session), proof));
         };
+
         let access = if login.read_only { Access::ReadOnly } else { Access::ReadWrite };
         let directory = Directory {
             targets: identity.target.iter().cloned().collect(),
@@ -175,11 +179,13 @@ impl<R: Host, T: Transport> Connection<R, T> {
         };
         let session = Session::new(agreement, access, directory, outbox);
         let (served, nexus) = unit.admit(identity, login, session).await?;
+
         // The initiator repeats what an earlier session left unanswered. None of that may land afterwards.
         if within(self.node.rados().sleep(LOGIN_TIMEOUT), served.settle()).await.is_none() {
             served.with(|target| target.leave(nexus));
             return Err(Refusal::Unavailable("earlier I/O of the export has not ended".into()));
         }
+
         Ok(Admitted::Normal(served, nexus))
     }
 
@@ -203,10 +209,12 @@ impl<R: Host, T: Transport> Connection<R, T> {
                 (ended.unwrap_or(Err(Closed::Timeout)), *session)
             }
         };
+
         // A removed login gets no more bytes, not even of what it has read.
         if ended.as_ref().is_ok_and(|end| *end != End::Revoked) {
             self.send_last(&mut session.outbox).await;
         }
+
         ended.map_or_else(|closed| closed, Closed::from)
     }
 
@@ -225,6 +233,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
                 if let Some(end) = session.end() {
                     return Ok(Some(Poll::Ready(end)));
                 }
+
                 // Asked before the write: only then has `receive` made room in the buffer.
                 let may_read = session.wants_input() && !is_congested;
                 let unsent = session.outbox.len();
@@ -233,9 +242,11 @@ impl<R: Host, T: Transport> Connection<R, T> {
                 if has_read || session.outbox.len() < unsent {
                     return Ok(None);
                 }
+
                 member.waker = Some(cx.waker().clone());
                 io::Result::Ok(Some(Poll::Pending))
             });
+
             if let Some(poll) = step? {
                 return poll.map(Ok);
             }
@@ -247,6 +258,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
             if let Some(end) = session.end() {
                 return Ok(end);
             }
+
             flush(&mut self.transport, &mut session.outbox).await?;
             match session.decode(&mut self.input) {
                 Some(pdu) if pdu.header.opcode() == opcode::TEXT => {

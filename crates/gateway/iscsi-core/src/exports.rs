@@ -76,6 +76,7 @@ impl<R: Rados> Exports<R> {
             id: id.map_err(|e| ExportError::Image(name.to_owned(), e))?,
             name: name.to_owned(),
         };
+
         let export_key = key::export(iqn);
         let image_key = key::image(&image);
         let export = Export { iqn: iqn.clone(), image, serial: serial.to_owned(), logins: [].into() };
@@ -87,6 +88,7 @@ impl<R: Rados> Exports<R> {
             if let Some(other) = self.store.value(image_key.clone()).await?.filter(|o| o != iqn.as_str()) {
                 return Err(ExportError::ImageExported(String::from_utf8_lossy(&other).into_owned()));
             }
+
             let change = Change::new()
                 .expect(&export_key, b"")
                 .expect(&image_key, b"")
@@ -102,6 +104,7 @@ impl<R: Rados> Exports<R> {
     /// gateway has the image open.
     pub async fn remove(&self, iqn: &Iqn) -> Result<bool, ExportError> {
         let mut existed = false;
+
         // The record goes last: until then, a repeated call still finds the owner.
         while self.revoke(iqn, |_| true).await?.is_some() {
             existed = true;
@@ -112,10 +115,12 @@ impl<R: Rados> Exports<R> {
                 .remove(key::image(&export.value.image))
                 .remove(key::owner(iqn))
                 .remove(key::reservations(iqn));
+
             if export.value.logins.is_empty() && self.store.commit(change).await? {
                 break;
             }
         }
+
         Ok(existed)
     }
 
@@ -132,6 +137,7 @@ impl<R: Rados> Exports<R> {
                 None if export.value.logins.len() > MAX_LOGINS => return Err(ExportError::TooManyLogins),
                 None => {}
             }
+
             let change = Change::new()
                 .expect(&key::export(iqn), &export.bytes)
                 .set(key::export(iqn), encode(&export.value))
@@ -161,6 +167,7 @@ impl<R: Rados> Exports<R> {
             let ended = export.value.logins.values().filter(|login| ends(login));
             let users: Vec<String> = ended.map(|login| login.chap.user().to_owned()).collect();
             export.value.logins.retain(|_, login| !ends(login));
+
             let change = Change::new()
                 .expect(&key::export(iqn), &export.bytes)
                 .set(key::export(iqn), encode(&export.value));
@@ -169,6 +176,7 @@ impl<R: Rados> Exports<R> {
                 break users.len();
             }
         };
+
         // A gateway that becomes the owner from now on has read the new logins: its claim is guarded by them.
         let Some(owner) = self.owner(iqn).await? else { return Ok(Some(removed)) };
         for _ in 0..MAX_BUSY_REPLIES {
@@ -181,6 +189,7 @@ impl<R: Rados> Exports<R> {
             }
             return Ok(Some(removed));
         }
+
         Err(ExportError::Busy(owner.portal))
     }
 

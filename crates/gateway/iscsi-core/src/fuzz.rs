@@ -39,6 +39,7 @@ pub fn login(bytes: &[u8]) {
         if let Err(refusal) = step {
             return drop(handshake.refusal(&refusal));
         }
+
         if handshake.agreement().is_some() {
             return assert!(is_verified, "a login succeeds without CHAP");
         }
@@ -59,6 +60,7 @@ pub fn login_samples() -> Vec<Vec<u8>> {
         request(0x44, "HeaderDigest=CRC32C,None\0MaxBurstLength=0x1000\0First"),
         request(0x87, "BurstLength=512\0ImmediateData=No\0MaxRecvDataSegmentLength=512\0X-a=b\0"),
     ];
+
     let first = [
         request(0x81, "InitiatorName=iqn.a\0TargetName=iqn.b\0AuthMethod=CHAP,None\0"),
         request(0x00, "InitiatorName=iqn.a\0SessionType=Discovery\0AuthMethod=CHAP\0"),
@@ -77,6 +79,7 @@ pub fn session(bytes: &[u8]) {
     let session = Session::new(agreement, Access::ReadWrite, Directory::default(), Outbox::default());
     let nexus = target.join("i".into(), sample_login(), session).expect("it is the first");
     target.receive(nexus, &mut BytesMut::from(bytes));
+
     while let Some((id, io)) = target.poll_io() {
         let completion = match io {
             Io::Read { length, .. } => Completion::Data(vec![0; length as usize].into()),
@@ -85,6 +88,7 @@ pub fn session(bytes: &[u8]) {
         };
         target.complete(id, completion);
     }
+
     let mut output = target.leave(nexus).outbox.drain();
     while !output.is_empty() {
         let frame = pdu::decode(&mut output, Digests::default(), 512);
@@ -99,10 +103,12 @@ pub fn session_samples() -> Vec<Vec<u8>> {
         let header = Header::new(opcode::COMMAND, FINAL | flags, number).with(field::CMD_SN, number);
         header.with(field::EXPECTED_LENGTH, 2048).with_bytes(32, &[operation, 0, 0, 0, 0, 0, 0, 0, 4])
     };
+
     let data = |flags, transfer_tag, data_sn, offset| {
         let header = Header::new(opcode::DATA_OUT, flags, 0).with(field::TRANSFER_TAG, transfer_tag);
         (header.with(field::DATA_SN, data_sn).with(field::OFFSET, offset), block())
     };
+
     let immediate = |opcode: u8, flags: u8| Header::new(0x40 | opcode, FINAL | flags, 9);
     let write = [
         (command(0x20, 0, 0x2a), block()),
@@ -110,11 +116,13 @@ pub fn session_samples() -> Vec<Vec<u8>> {
         data(FINAL, 0, 1, 1024),
         data(FINAL, 1, 0, 1536),
     ];
+
     let rest = [
         (command(0x40, 1, 0x28), Bytes::new()),
         (immediate(opcode::NOP_OUT, 0), block()),
         (immediate(opcode::TEXT, 0).with(field::TRANSFER_TAG, NO_TAG), "SendTargets=All\0".into()),
     ];
+
     let ends = [immediate(opcode::MANAGE, 1), immediate(opcode::MANAGE, 7), immediate(opcode::LOGOUT, 0)];
     ends.map(|end| stream(write.iter().chain(&rest).cloned().chain([(end, Bytes::new())]))).into()
 }

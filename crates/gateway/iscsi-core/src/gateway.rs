@@ -60,6 +60,7 @@ impl<R: Host> Gateway<R> {
         let pool = &node.store.pool;
         let mailbox = peers::mailbox(&me);
         pool.operate(mailbox.clone(), Op::write().create(false).with_flags(OsdFlags::FULL_TRY)).await?;
+
         let watched = pool.watch(mailbox, Duration::ZERO).await?;
         let gateway = Rc::new(Gateway {
             units: Units::new(node.clone()),
@@ -69,11 +70,13 @@ impl<R: Host> Gateway<R> {
             logins: RefCell::default(),
             last_handle: Cell::new(0),
         });
+
         gateway.node.rados().spawn(gateway.clone().listen(watched));
         if let Err(e) = gateway.register().await {
             gateway.stop().await;
             return Err(e);
         }
+
         gateway.node.rados().spawn(heartbeat(gateway.node.clone()));
         Ok(gateway)
     }
@@ -89,6 +92,7 @@ impl<R: Host> Gateway<R> {
             tracing::info!("the last gateway at {} did not stop in order, and is fenced", me.portal);
             peers::fence(store, &earlier.value).await?;
         }
+
         Ok(())
     }
 
@@ -111,6 +115,7 @@ impl<R: Host> Gateway<R> {
             Some(Err(e)) => tracing::warn!("the gateway stays registered: {e}"),
             None => tracing::warn!("the gateway stays registered: the cluster does not answer"),
         }
+
         self.node.rados().forget(self.watch.get());
     }
 
@@ -119,15 +124,18 @@ impl<R: Host> Gateway<R> {
         if !self.begin_login(peer.ip()) {
             return tracing::debug!("{peer} is dropped: too many connections or logins");
         }
+
         self.connections.set(self.connections.get() + 1);
         self.last_handle.set(self.last_handle.get().checked_add(1).unwrap_or(1));
         let mut connection = Connection::new(self.node.clone(), self.units.clone(), transport, peer);
         let login = connection.login(self.last_handle.get()).await;
+
         // Nothing else limits the discovery sessions of one peer.
         let is_discovery = matches!(login, Ok(Admitted::Discovery(..)));
         if !is_discovery {
             self.end_login(peer.ip());
         }
+
         match login {
             Ok(admitted) => {
                 tracing::info!("login of {}", connection.title());
@@ -140,9 +148,11 @@ impl<R: Host> Gateway<R> {
             Err(Closed::Refused(why)) => tracing::warn!("login of {} is refused: {why}", connection.title()),
             Err(why) => tracing::debug!("login of {} ends: {why}", connection.title()),
         }
+
         if is_discovery {
             self.end_login(peer.ip());
         }
+
         self.connections.set(self.connections.get() - 1);
     }
 
@@ -154,6 +164,7 @@ impl<R: Host> Gateway<R> {
         if has_capacity {
             *logins.entry(peer).or_default() += 1;
         }
+
         has_capacity
     }
 
@@ -170,6 +181,7 @@ impl<R: Host> Gateway<R> {
             while let Some(WatchEvent::Notified { notify, payload, .. }) = watched.next().await {
                 self.node.rados().spawn(self.clone().reply(notify, watched.id, payload));
             }
+
             watched = loop {
                 if self.node.is_over() {
                     return;
@@ -196,6 +208,7 @@ impl<R: Host> Gateway<R> {
                 reply = BUSY;
             }
         }
+
         // If this fails, the notifier takes us for dead, and fences us.
         let _ = self.node.store.pool.notify_ack(peers::mailbox(&self.node.me), notify, watch, reply).await;
     }

@@ -141,6 +141,7 @@ fn find<'a>(pairs: &[(&str, &'a str)], key: &str) -> Option<&'a str> {
 fn identify(header: &Header, pairs: &[(&str, &str)]) -> Result<Identity, Refusal> {
     let initiator = find(pairs, "InitiatorName").ok_or(Refusal::Missing("InitiatorName"))?;
     check_name(initiator).map_err(|_| Refusal::Protocol("the initiator's name is not valid"))?;
+
     let target = match find(pairs, "SessionType") {
         None | Some("Normal") => {
             let name = find(pairs, "TargetName").ok_or(Refusal::Missing("TargetName"))?;
@@ -179,10 +180,12 @@ impl Handshake {
         if self.text.len() + pdu.data.len() > MAX_TEXT {
             return Err(Refusal::Protocol("a login request has too much text"));
         }
+
         self.text.extend_from_slice(&pdu.data);
         if pdu.header.has(CONTINUE) {
             return Ok(Step::Reply);
         }
+
         let text = std::mem::take(&mut self.text);
         let pairs = text::parse(&text).ok_or(Refusal::Protocol("a login request has malformed text"))?;
         let mut step = Step::Reply;
@@ -194,6 +197,7 @@ impl Handshake {
             }
             self.identity = Some(identity);
         }
+
         if self.stage == SECURITY {
             step = self.authenticate(&pairs)?.map_or(step, Step::Verify);
         }
@@ -207,6 +211,7 @@ impl Handshake {
         if self.pdus == 1 {
             self.stat_sn = header.get(field::EXP_STAT_SN);
         }
+
         let stage = header.flags() >> 2 & 3;
         let next = header.flags() & 3;
         if header.opcode() != opcode::LOGIN {
@@ -264,6 +269,7 @@ impl Handshake {
             Chap::AwaitLookup(_) => return Err(NO_LOGIN),
             Chap::Done => {}
         }
+
         Ok(None)
     }
 
@@ -273,6 +279,7 @@ impl Handshake {
         if id.is_none() && bytes.is_none() {
             return Ok(None);
         }
+
         let id = id.and_then(text::number).and_then(|id| u8::try_from(id).ok());
         let bytes = bytes.and_then(text::binary).filter(|b| (1..=chap::MAX_CHALLENGE).contains(&b.len()));
         match (id, bytes) {
@@ -289,13 +296,16 @@ impl Handshake {
                 self.parameters.answer(key, value, &mut self.reply);
             }
         }
+
         if self.stage == OPERATIONAL && !std::mem::replace(&mut self.has_declared, true) {
             text::put(&mut self.reply, "MaxRecvDataSegmentLength", MAX_SEGMENT);
         }
+
         // The rest is room for the target's CHAP response.
         if self.reply.len() > MAX_TEXT - 512 {
             return Err(Refusal::Protocol("a login request has too many keys"));
         }
+
         Ok(())
     }
 
@@ -308,6 +318,7 @@ impl Handshake {
             text::put(&mut self.reply, "CHAP_N", credentials.user());
             text::put(&mut self.reply, "CHAP_R", text::hex(&challenge.response(credentials)));
         }
+
         self.chap = Chap::Done;
         Ok(())
     }
@@ -342,6 +353,7 @@ impl Handshake {
         if let Refusal::Redirect(portal) = refusal {
             text::put(&mut text, "TargetAddress", format_args!("{portal},{PORTAL_GROUP}"));
         }
+
         (
             self.response(self.header.flags() & 0x0c).with_bytes(36, &refusal.status().to_be_bytes()),
             text.into(),
@@ -352,6 +364,7 @@ impl Handshake {
         let cmd_sn = self.header.get(field::CMD_SN);
         let stat_sn = self.stat_sn;
         self.stat_sn = stat_sn.wrapping_add(1);
+
         Header::new(opcode::LOGIN_RESPONSE, flags, self.header.tag())
             .with_bytes(8, &self.header.bytes::<6>(8))
             .with(field::STAT_SN, stat_sn)

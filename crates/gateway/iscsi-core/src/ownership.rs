@@ -80,11 +80,13 @@ impl<R: Host> Units<R> {
     pub async fn close_all(&self) {
         let units: Vec<_> = self.by_name.borrow().values().cloned().collect();
         units.iter().filter_map(|unit| unit.served()).for_each(|served| served.with(|t| t.close_all()));
+
         let close = |unit: Rc<Unit<R>>| async move {
             let _alone = unit.gate.enter_alone().await;
             unit.let_go(true).await;
             Ok(())
         };
+
         // (It cannot fail.)
         let _ = rbd_core::sync::each(32, units, close).await;
     }
@@ -92,6 +94,7 @@ impl<R: Host> Units<R> {
 
 impl<R: Host> Deref for Handle<R> {
     type Target = Unit<R>;
+
     fn deref(&self) -> &Unit<R> {
         &self.unit
     }
@@ -103,6 +106,7 @@ impl<R: Host> Drop for Handle<R> {
         if self.handles.get() > 0 {
             return;
         }
+
         let units = self.units.clone();
         let unit = self.unit.clone();
         self.node.rados().spawn(async move {
@@ -166,10 +170,12 @@ impl<R: Host> Unit<R> {
                 self.is_claimed.set(true);
                 return Ok(Some(entry));
             }
+
             if self.served().is_some() {
                 // It was taken from us, so we were fenced, even if the blocklist has been cleared since.
                 self.node.end();
             }
+
             self.check_running()?;
             if let Some(owner) = owner.filter(|owner| !peers::is_fenced(self.node.rados(), owner)) {
                 if !self.was_just_silent(&owner) {
@@ -181,12 +187,14 @@ impl<R: Host> Unit<R> {
                     self.silent.set(Some((owner, self.node.rados().now())));
                     continue;
                 }
+
                 if login.is_none() {
                     return Ok(None);
                 }
                 tracing::warn!("{}: its owner at {} does not answer, and is fenced", self.iqn, owner.portal);
                 peers::fence(store, &owner).await.map_err(failed("fencing the owner"))?;
             }
+
             let change = Change::new()
                 .expect(&key::export(&self.iqn), &entry.export.bytes)
                 .expect(&key::owner(&self.iqn), entry.owner.as_ref().map_or(&[], |owner| &owner.bytes))
@@ -212,6 +220,7 @@ impl<R: Host> Unit<R> {
                 e => unavailable(&self.node, "opening the image", e),
             })?,
         };
+
         self.served.replace(Some(served.clone()));
         self.check_running()?;
         let nexus = served.with(|target| target.join(identity.port(), login, session))?;
@@ -226,6 +235,7 @@ impl<R: Host> Unit<R> {
             served.with(|target| target.revoke(entry.as_ref().map(|entry| &entry.export.value)));
             served.settle().await;
         }
+
         self.let_go(true).await;
         Ok(())
     }
@@ -235,9 +245,11 @@ impl<R: Host> Unit<R> {
         if self.served().is_some_and(|served| served.with(|target| target.has_sessions())) {
             return;
         }
+
         if let Some(served) = self.served.take() {
             served.close().await;
         }
+
         if (in_any_case || self.handles.get() == 0) && self.is_claimed.replace(false) {
             let owner = key::owner(&self.iqn);
             let change = Change::new().expect(&owner, &self.node.me_stored).remove(owner);

@@ -63,37 +63,48 @@ impl Header {
         (header.0[0], header.0[1]) = (opcode, flags);
         header.with(field::TAG, tag)
     }
+
     pub fn opcode(&self) -> u8 {
         self.0[0] & 0x3f
     }
+
     pub fn is_immediate(&self) -> bool {
         self.0[0] & 0x40 != 0
     }
+
     pub fn flags(&self) -> u8 {
         self.0[1]
     }
+
     pub fn has(&self, flag: u8) -> bool {
         self.flags() & flag != 0
     }
+
     pub fn bytes<const N: usize>(&self, at: usize) -> [u8; N] {
         std::array::from_fn(|i| self.0[at + i])
     }
+
     pub fn get(&self, field: usize) -> u32 {
         u32::from_be_bytes(self.bytes(field))
     }
+
     pub fn tag(&self) -> u32 {
         self.get(field::TAG)
     }
+
     pub fn lun(&self) -> u64 {
         u64::from_be_bytes(self.bytes(8))
     }
+
     pub fn with_bytes(mut self, at: usize, bytes: &[u8]) -> Header {
         self.0[at..at + bytes.len()].copy_from_slice(bytes);
         self
     }
+
     pub fn with(self, field: usize, value: u32) -> Header {
         self.with_bytes(field, &value.to_be_bytes())
     }
+
     pub fn with_lun(self, lun: u64) -> Header {
         self.with_bytes(8, &lun.to_be_bytes())
     }
@@ -149,6 +160,7 @@ pub fn decode(buffer: &mut BytesMut, digests: Digests, max_data: usize) -> Resul
     let Some(header) = buffer.first_chunk().copied().map(Header) else {
         return Ok(Frame::Missing(HEADER - buffer.len()));
     };
+
     let head = HEADER + 4 * usize::from(header.0[4]) + digest_length(digests.header);
     if buffer.len() < head {
         return Ok(Frame::Missing(head - buffer.len()));
@@ -156,16 +168,19 @@ pub fn decode(buffer: &mut BytesMut, digests: Digests, max_data: usize) -> Resul
     if digests.header && !matches_digest(&buffer[..head]) {
         return Err(FrameError::HeaderDigest);
     }
+
     let length = (header.get(4) & 0xff_ffff) as usize;
     if length > max_data {
         return Err(FrameError::TooLong { length, max: max_data });
     }
+
     let has_digest = digests.data && length > 0;
     let trailer = padding(length) + digest_length(has_digest);
     let end = head + length + trailer;
     if buffer.len() < end {
         return Ok(Frame::Missing(end - buffer.len()));
     }
+
     let is_damaged = has_digest && !matches_digest(&buffer[head..end]);
     buffer.advance(head);
     let data = if length == 0 { Bytes::new() } else { buffer.split_to(length).freeze() };
@@ -199,9 +214,11 @@ impl Outbox {
         if digests.header {
             self.copy(&crc32c::crc32c(&header.0).to_le_bytes());
         }
+
         if data.is_empty() {
             return;
         }
+
         let padding = &[0; 3][..padding(data.len())];
         let digest = digests.data.then(|| crc32c::crc32c_append(crc32c::crc32c(&data), padding));
         if data.len() <= COPY_LIMIT {
@@ -210,6 +227,7 @@ impl Outbox {
             self.length += data.len();
             self.chunks.extend([self.tail.split().freeze(), data]);
         }
+
         self.copy(padding);
         if let Some(digest) = digest {
             self.copy(&digest.to_le_bytes());
@@ -249,6 +267,7 @@ impl Outbox {
             count -= chunk.len();
             self.chunks.pop_front();
         }
+
         self.tail.advance(count);
     }
 
@@ -323,9 +342,11 @@ mod tests {
             (0..3).for_each(|tag| outbox.push(Header::new(opcode::DATA_IN, 0, tag), data.clone(), BOTH));
             outbox
         };
+
         let mut outbox = filled();
         let mut written = Vec::new();
         assert_eq!(outbox.chunks[1].as_ptr(), data.as_ptr());
+
         while !outbox.is_empty() {
             let mut slices = [IoSlice::new(&[]); 2];
             let count = outbox.slices(&mut slices);
@@ -333,6 +354,7 @@ mod tests {
             outbox.advance(bytes.len());
             written.extend(bytes);
         }
+
         assert_eq!(written, filled().drain());
     }
 }

@@ -49,6 +49,7 @@ pub(crate) async fn notify<R: Rados>(
         if is_fenced(rados, gateway) {
             break;
         }
+
         let (result, replies) = store.pool.notify(mailbox(gateway), payload.clone(), SILENCE).await;
         let reply = replies.replies.iter().find(|((client, _), _)| *client == gateway.client);
         match (reply, result) {
@@ -60,6 +61,7 @@ pub(crate) async fn notify<R: Rados>(
             (None, Ok(())) => rados.sleep(RETRY).await,
         }
     }
+
     Ok(Reply::Silent)
 }
 
@@ -79,9 +81,11 @@ pub(crate) async fn unregister<R: Rados>(store: &Store<R>, gateway: &Instance) -
         Ok(_) | Err(Errno::ENOENT) => {}
         Err(e) => return Err(e),
     }
+
     let key = key::gateway(gateway.portal);
     if let Some(listed) = store.get::<Instance>(key.clone()).await?.filter(|g| g.value == *gateway) {
         store.commit(Change::new().expect(&key, &listed.bytes).remove(key)).await?;
     }
+
     Ok(())
 }

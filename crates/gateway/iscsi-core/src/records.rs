@@ -59,6 +59,7 @@ impl Iqn {
 
 impl FromStr for Iqn {
     type Err = Invalid;
+
     fn from_str(text: &str) -> Result<Iqn, Invalid> {
         let name = text.to_ascii_lowercase();
         let rest = ["iqn.", "eui.", "naa."].iter().find_map(|kind| name.strip_prefix(kind));
@@ -94,10 +95,12 @@ impl Credentials {
         }
         Ok(Credentials { user: user.to_owned(), secret: secret.to_owned() })
     }
+
     /// The user's name.
     pub fn user(&self) -> &str {
         &self.user
     }
+
     pub fn secret(&self) -> &str {
         &self.secret
     }
@@ -186,8 +189,10 @@ impl Encode for Credentials {
         e.put(&self.secret);
     }
 }
+
 impl Decode for Credentials {
     const MIN_SIZE: usize = 8;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let user = d.string()?;
         let secret = d.string()?;
@@ -205,8 +210,10 @@ impl Encode for Login {
         });
     }
 }
+
 impl Decode for Login {
     const MIN_SIZE: usize = 17;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("iSCSI login", 1)?;
         Ok(Login { chap: d.get()?, mutual: d.get()?, initiator: d.get()?, read_only: d.bool()? })
@@ -226,8 +233,10 @@ impl Encode for Export {
         });
     }
 }
+
 impl Decode for Export {
     const MIN_SIZE: usize = 38;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("iSCSI export", 1)?;
         let iqn = parsed(&mut d, "iSCSI name")?;
@@ -248,8 +257,10 @@ impl Encode for Instance {
         });
     }
 }
+
 impl Decode for Instance {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("iSCSI gateway", 1)?;
         Ok(Instance { portal: parsed(&mut d, "portal")?, client: d.u64()?, addr: d.get()? })

@@ -65,6 +65,7 @@ async fn break_fenced_lock<R: Host>(image: &Image<R>) -> Result<(), Errno> {
     if !image.pool().rados.map().is_blocklisted(&info.addr) {
         return Ok(());
     }
+
     match image.pool().break_lock(rbd_core::names::header(image.id()), rbd_core::header::LOCK, &holder).await
     {
         Err(Errno::ENOENT) => Ok(()),
@@ -81,6 +82,7 @@ impl<R: Host> Served<R> {
         let pool = pool.in_namespace(export.image.namespace.clone());
         let image = Image::open_id(&pool, &export.image.id, &Open::default()).await?;
         let updates = image.updates();
+
         let disk = async {
             break_fenced_lock(&image).await?;
             image.refresh().await?;
@@ -92,6 +94,7 @@ impl<R: Host> Served<R> {
             };
             Disk::new(config, &entry.reservations).map_err(|_| Errno::EBADMSG)
         };
+
         let disk = match disk.await {
             Ok(disk) => disk,
             Err(e) => return image.close().await.and(Err(e)),
@@ -107,6 +110,7 @@ impl<R: Host> Served<R> {
             is_starting: Cell::new(false),
             flights: Flights::default(),
         });
+
         pool.rados.spawn(Served::follow_size(Rc::downgrade(&served), image.size(), image, updates));
         Ok(served)
     }
@@ -120,6 +124,7 @@ impl<R: Host> Served<R> {
                 Ok(()) => seen = updates,
                 Err(_) => served.node.rados().sleep(REFRESH_RETRY).await,
             }
+
             if image.size() != size {
                 size = image.size();
                 tracing::info!("{}: the image has {size} bytes now", served.iqn);
@@ -139,6 +144,7 @@ impl<R: Host> Served<R> {
             }
             result
         };
+
         self.start_queued();
         result
     }
@@ -152,6 +158,7 @@ impl<R: Host> Served<R> {
         if self.is_starting.replace(true) {
             return;
         }
+
         let was_congested = self.is_congested();
         while self.active.get() < MAX_ACTIVE {
             let Some(Queued { id, io, flight }) = self.queue.borrow_mut().pop_front() else { break };
@@ -159,15 +166,18 @@ impl<R: Host> Served<R> {
             let weight = weight(&io);
             self.queued.set(self.queued.get() - weight);
             self.active.set(self.active.get() + weight);
+
             let done = move |result| served.completed(id, flight, weight, result);
             match io {
                 Io::Store(reservations) => self.store(reservations, done),
                 io => image_io::start(&self.image, io, done),
             }
         }
+
         if was_congested && !self.is_congested() {
             self.target.borrow_mut().wake_all();
         }
+
         self.is_starting.set(false);
     }
 

@@ -209,6 +209,7 @@ impl Session {
         if self.charged + self.outbox.len() >= BUDGET {
             return None;
         }
+
         let tag = self.waiting.pop_front()?;
         let task = self.tasks.get_mut(&tag).expect("a waiting task exists");
         let header = task.header;
@@ -216,12 +217,14 @@ impl Session {
         let charge = task.expected().min(scsi::MAX_TRANSFER).max(scsi::footprint(&cdb)) as usize;
         task.charge = Some(charge);
         self.charged += charge;
+
         let attribute = match header.flags() & 7 {
             2 => Attribute::Ordered,
             3 => Attribute::HeadOfQueue,
             4 => Attribute::Aca,
             _ => Attribute::Simple,
         };
+
         let data_out = if header.has(WRITES) { task.expected() } else { 0 };
         Some(Request::Submit { tag, lun: header.lun(), cdb, attribute, data_out })
     }
@@ -242,10 +245,12 @@ impl Session {
             (opcode::LOGIN, _) => return self.fail(header, "a second login"),
             _ => return self.reject(header, reject::NOT_SUPPORTED),
         };
+
         if pdu.is_damaged {
             self.reject(header, reject::DATA_DIGEST);
             return self.close(End::Protocol("a request does not match its data digest"));
         }
+
         if !header.is_immediate() {
             let window = self.max_cmd_sn.wrapping_sub(self.exp_cmd_sn).wrapping_add(1);
             match header.get(field::CMD_SN).wrapping_sub(self.exp_cmd_sn) {
@@ -254,10 +259,12 @@ impl Session {
                 0 => self.exp_cmd_sn = self.exp_cmd_sn.wrapping_add(1),
                 _ => return self.fail(header, "a command number is missing"),
             }
+
             if header.opcode() != opcode::COMMAND {
                 self.widen_window();
             }
         }
+
         handle(self, pdu);
     }
 
@@ -270,15 +277,18 @@ impl Session {
         if tag == NO_TAG || self.tasks.contains_key(&tag) {
             return self.fail(header, "a command's tag is reserved or in use");
         }
+
         let may_have_data = header.has(WRITES) && self.parameters.immediate_data;
         let allowed = header.get(field::EXPECTED_LENGTH).min(self.parameters.first_burst);
         if data.len() > if may_have_data { allowed as usize } else { 0 } {
             return self.fail(header, "a command has more immediate data than is allowed");
         }
+
         let immediate = || self.tasks.values().filter(|task| task.header.is_immediate()).count();
         if header.is_immediate() && immediate() >= MAX_IMMEDIATE {
             return self.reject(header, reject::TOO_MANY_IMMEDIATE);
         }
+
         self.tasks.insert(tag, Task { header, immediate_data: data, charge: None, transfer: None, r2ts: 0 });
         self.waiting.push_back(tag);
     }
@@ -289,9 +299,11 @@ impl Session {
         if pdu.is_damaged {
             self.reject(header, reject::DATA_DIGEST);
         }
+
         if header.get(field::TRANSFER_TAG) == NO_TAG {
             return self.fail(header, "unsolicited data");
         }
+
         // Data may still be on its way when its command is aborted.
         let Some(task) = self.tasks.get_mut(&tag) else { return };
         let is_solicited = |t: &mut Box<Transfer>| t.transfer_tag == header.get(field::TRANSFER_TAG);
@@ -300,10 +312,12 @@ impl Session {
             || header.get(field::DATA_SN) != transfer.data_sn
             || header.get(field::OFFSET) as usize != transfer.data.len()
             || transfer.data.len() + pdu.data.len() > transfer.burst_end;
+
         if !transfer.has_failed {
             transfer.data.extend_from_slice(&pdu.data);
             transfer.data_sn = transfer.data_sn.wrapping_add(1);
         }
+
         if !header.has(FINAL) {
             task.transfer = Some(transfer);
         } else if let Some(response) = transfer.response {
@@ -325,6 +339,7 @@ impl Session {
         const WARM_RESET: u8 = 6;
         const COLD_RESET: u8 = 7;
         const REASSIGN: u8 = 8;
+
         let tag = header.tag();
         let code = header.flags() & 0x7f;
         let victim = header.get(field::REFERENCED_TAG);
@@ -346,14 +361,17 @@ impl Session {
             REASSIGN => Err(managed::NO_REASSIGNMENT),
             _ => Err(managed::NOT_SUPPORTED),
         };
+
         let function = match function {
             Ok(function) => function,
             Err(response) => return self.status(opcode::MANAGE_RESPONSE, tag, response),
         };
+
         // The disk does not know a task that waits for the budget, nor one whose response is held back.
         let is_local = |task: &Task| {
             task.charge.is_none() || task.transfer.as_ref().is_some_and(|t| t.response.is_some())
         };
+
         let affected = self.tasks.iter().filter(|(t, _)| code != ABORT_TASK || **t == victim);
         let local: Vec<u32> = affected.filter(|(_, task)| is_local(task)).map(|(t, _)| *t).collect();
         local.into_iter().for_each(|tag| self.aborted(tag));
@@ -361,6 +379,7 @@ impl Session {
         if code == COLD_RESET {
             self.cold_reset = Some(tag);
         }
+
         self.requests.push_back(Request::Manage(tag, function));
     }
 
@@ -377,9 +396,11 @@ impl Session {
         if header.get(field::TRANSFER_TAG) == NO_TAG {
             (self.text_in, self.text_out) = Default::default();
         }
+
         if self.text_in.len() + data.len() > MAX_TEXT {
             return self.fail(header, "a text request is too long");
         }
+
         self.text_in.extend_from_slice(&data);
         if !header.has(CONTINUE) && !self.text_in.is_empty() {
             let request = std::mem::take(&mut self.text_in);
@@ -393,8 +414,10 @@ impl Session {
                     _ => text::put(&mut reply, key, "NotUnderstood"),
                 }
             }
+
             self.text_out = reply.into();
         }
+
         let part = self.text_out.split_to(self.text_out.len().min(self.parameters.max_segment as usize));
         let (flags, transfer_tag) = match (self.text_out.is_empty(), header.has(FINAL)) {
             (true, true) => (FINAL, NO_TAG),
@@ -413,6 +436,7 @@ impl Session {
                 Err(_) => return text::put(reply, "SendTargets", "Reject"),
             },
         };
+
         for target in self.directory.targets.iter().filter(|t| only.as_ref().is_none_or(|only| only == *t)) {
             text::put(reply, "TargetName", target);
             for portal in &self.directory.portals {
@@ -425,12 +449,14 @@ impl Session {
         const CLOSED: u8 = 0;
         const NO_CONNECTION: u8 = 1;
         const NO_RECOVERY: u8 = 2;
+
         let response = match header.flags() & 0x7f {
             0 => CLOSED,
             1 if header.bytes(20) == self.connection_id => CLOSED,
             1 => NO_CONNECTION,
             _ => NO_RECOVERY,
         };
+
         self.status(opcode::LOGOUT_RESPONSE, header.tag(), response);
         if response == CLOSED {
             self.close(End::Logout);
@@ -447,6 +473,7 @@ impl Session {
         if immediate.len() >= length {
             return self.requests.push_back(Request::Received(tag, immediate.slice(..length)));
         }
+
         let mut data = BytesMut::with_capacity(length);
         data.extend_from_slice(&immediate);
         self.solicit(tag, data, length);
@@ -457,6 +484,7 @@ impl Session {
         let Some(task) = self.tasks.get_mut(&tag) else { return };
         let transfer_tag = self.next_transfer_tag;
         self.next_transfer_tag = (transfer_tag + 1) % NO_TAG;
+
         let burst_end = length.min(data.len() + self.parameters.max_burst as usize);
         let r2t = Header::new(opcode::R2T, FINAL, tag)
             .with_lun(task.header.lun())
@@ -465,6 +493,7 @@ impl Session {
             .with(field::DATA_SN, task.r2ts)
             .with(field::OFFSET, data.len() as u32)
             .with(field::DESIRED_LENGTH, (burst_end - data.len()) as u32);
+
         task.r2ts += 1;
         let transfer =
             Transfer { data, length, transfer_tag, burst_end, data_sn: 0, has_failed: false, response: None };
@@ -480,6 +509,7 @@ impl Session {
             return;
         }
         let Some(task) = self.finish(tag) else { return };
+
         let Response { status, sense, mut data, length, .. } = response;
         let takes_data = task.header.has(READS) && !task.header.has(WRITES);
         let expected = if data.is_empty() || takes_data { task.expected() } else { 0 };
@@ -487,11 +517,13 @@ impl Session {
             // A copy, since the budget counts only what is sent.
             data = Bytes::copy_from_slice(&data[..expected as usize]);
         }
+
         let (residual_flag, residual) = match length.cmp(&expected) {
             std::cmp::Ordering::Less => (UNDERFLOW, expected - length),
             std::cmp::Ordering::Equal => (0, 0),
             std::cmp::Ordering::Greater => (OVERFLOW, length - expected),
         };
+
         let status_in_data = status == Status::Good && !data.is_empty();
         let data_pdus = self.data_in(tag, data, status_in_data.then_some((residual_flag, residual)));
         if !status_in_data {
@@ -517,6 +549,7 @@ impl Session {
                 .with(field::TRANSFER_TAG, NO_TAG)
                 .with(field::DATA_SN, data_sn)
                 .with(field::OFFSET, offset);
+
             match residual.filter(|_| data.is_empty()) {
                 Some((flag, residual)) => {
                     let last = header.with_bytes(1, &[FINAL | HAS_STATUS | flag]);
@@ -524,8 +557,10 @@ impl Session {
                 }
                 None => self.send(header, part),
             }
+
             (offset, data_sn) = (offset + length, data_sn + 1);
         }
+
         data_sn
     }
 

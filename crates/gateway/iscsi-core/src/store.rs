@@ -25,22 +25,28 @@ pub(crate) mod key {
     pub fn export(iqn: &Iqn) -> String {
         format!("{EXPORTS}{iqn}")
     }
+
     pub fn owner(iqn: &Iqn) -> String {
         format!("owner {iqn}")
     }
+
     pub fn reservations(iqn: &Iqn) -> String {
         format!("reservations {iqn}")
     }
+
     pub fn image(image: &ImageRef) -> String {
         format!("image {} {} {}", image.pool.0, image.id, image.namespace)
     }
+
     /// The prefix of the index keys of a CHAP user. Names have no spaces.
     pub fn users(user: &str) -> String {
         format!("user {user} ")
     }
+
     pub fn user(user: &str, iqn: &Iqn) -> String {
         format!("{}{iqn}", users(user))
     }
+
     pub fn gateway(portal: SocketAddr) -> String {
         format!("{GATEWAYS}{portal}")
     }
@@ -78,13 +84,16 @@ impl Change {
     pub fn new() -> Change {
         Change(Op::write().create(false))
     }
+
     /// Requires a key's value. An absent key is empty.
     pub fn expect(self, key: &str, value: &[u8]) -> Change {
         Change(self.0.cmp_omap(key.as_bytes(), Cmp::Eq, value))
     }
+
     pub fn set(self, key: String, value: Bytes) -> Change {
         Change(self.0.omap_set(&Pairs::from([(key.into(), value)])))
     }
+
     pub fn remove(self, key: String) -> Change {
         Change(self.0.omap_remove(&key_set([key])))
     }

@@ -61,6 +61,7 @@ impl Target {
         {
             return Err(Refusal::TooManySessions);
         }
+
         self.close(End::Reinstated, |member| member.port == port);
         let nexus = self.disk.login(Initiator { port: port.clone(), read_only: login.read_only });
         self.members.insert(nexus, Member { session, waker: None, port, login, is_detached: false });
@@ -98,6 +99,7 @@ impl Target {
             member.wake();
             self.disk.logout(*nexus);
         }
+
         self.drain();
     }
 
@@ -141,6 +143,7 @@ impl Target {
             Request::ReceiveFailed(tag) => self.disk.receive_failed(task(tag)),
             Request::Manage(tag, function) => self.disk.manage(task(tag), function),
         }
+
         true
     }
 
@@ -154,6 +157,7 @@ impl Target {
                     Some(task.nexus)
                 }
             };
+
             match (output, nexus.and_then(|nexus| self.members.get_mut(&nexus))) {
                 (Output::Io(id, io), _) => self.io.push_back((id, io)),
                 (_, None) => {}
@@ -162,6 +166,7 @@ impl Target {
                 (Output::Aborted(task), Some(member)) => member.session.aborted(task.tag),
                 (Output::Managed(task), Some(member)) => member.session.managed(task.tag),
             }
+
             let Some((nexus, member)) = nexus.and_then(|n| Some((n, self.members.get_mut(&n)?))) else {
                 continue;
             };
@@ -169,9 +174,11 @@ impl Target {
             if end.is_some() || !member.session.outbox.is_empty() {
                 member.wake();
             }
+
             if end == Some(End::ColdReset) {
                 self.close(End::ColdReset, |_| true);
             }
+
             while self.forward(nexus) {}
         }
     }

@@ -22,6 +22,7 @@ pub fn parse(text: &[u8]) -> Option<Vec<(&str, &str)>> {
             return None;
         }
     }
+
     Some(pairs)
 }
 
@@ -47,6 +48,7 @@ pub fn binary(value: &str) -> Option<Vec<u8>> {
     if let Some(encoded) = without_prefix(value, "0b") {
         return STANDARD_NO_PAD.decode(encoded.trim_end_matches('=')).ok();
     }
+
     let digit = |c: char| c.to_digit(16).map(|d| d as u8);
     let digits: Vec<u8> = without_prefix(value, "0x")?.chars().map(digit).collect::<Option<_>>()?;
     // An odd number of digits has a leading zero left out.

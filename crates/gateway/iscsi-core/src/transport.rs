@@ -13,6 +13,7 @@ const MAX_SLICES: usize = 128;
 pub trait Transport {
     /// Reads into the buffer's spare capacity, which is never empty. 0 is the stream's end.
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut BytesMut) -> Poll<io::Result<usize>>;
+
     /// Writes some of the bytes.
     fn poll_write(&mut self, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>>;
 }
@@ -43,6 +44,7 @@ pub(crate) fn poll_flush(
             written => outbox.advance(written),
         }
     }
+
     Poll::Ready(Ok(()))
 }
 

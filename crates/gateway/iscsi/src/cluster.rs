@@ -10,10 +10,12 @@ impl Cluster {
         for useless in conf.read_optional_file(self.conf.as_deref())? {
             runtime::say::aside(&useless);
         }
+
         conf.read_env()?;
         if let Some(keyring) = &self.keyring {
             conf.set("keyring", keyring)?;
         }
+
         Ok(conf)
     }
 

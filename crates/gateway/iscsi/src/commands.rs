@@ -63,6 +63,7 @@ async fn add_export(
         _ => bail!("{image}: an image is named POOL/IMAGE or POOL/NAMESPACE/IMAGE"),
     };
     let pool = Pool::open(rados, pool).await.with_context(|| format!("pool {pool}"))?;
+
     // A repeated command finds the serial number of the first.
     let serial = serial.or(exports.get(iqn).await?.map(|export| export.serial));
     let serial =
@@ -83,6 +84,7 @@ fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
             "read_only": login.read_only,
         })
     };
+
     json!({
         "iqn": export.iqn.as_str(),
         "image": path.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/"),
@@ -101,6 +103,7 @@ fn export_lines(export: &Value) -> String {
         let access = if login["read_only"] == true { "read-only" } else { "read-write" };
         lines += &format!("  login {user}  {access}  mutual {mutual}  initiator {initiator}\n");
     }
+
     lines
 }
 
@@ -124,6 +127,7 @@ async fn add_login(cluster: &Cluster, add: AddLogin) -> anyhow::Result<()> {
         }
         Ok(Credentials::new(user, &secret)?)
     };
+
     let chap = credentials("secret", &add.user, add.secret_file.as_deref())?;
     let mutual =
         add.mutual_user.map(|user| credentials("mutual secret", &user, add.mutual_secret_file.as_deref()));

@@ -41,6 +41,7 @@ impl Transport for Socket {
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut BytesMut) -> Poll<io::Result<usize>> {
         pin!(self.0.read_buf(buffer)).poll(cx)
     }
+
     fn poll_write(&mut self, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write_vectored(cx, slices)
     }
@@ -52,6 +53,7 @@ pub async fn run(cluster: &Cluster, args: &Serve) -> anyhow::Result<()> {
     conf.set("rados_osd_op_timeout", "0")?;
     let mut service = Service::start(&conf.config(), args.log_file.as_deref(), args.pid_file.as_deref())?;
     daemon::abort_on_panic();
+
     let listener = TcpListener::bind(args.listen).await;
     let listener = Rc::new(listener.with_context(|| format!("cannot listen on {}", args.listen))?);
     let portal = args.portal.unwrap_or(listener.local_addr()?);
@@ -59,6 +61,7 @@ pub async fn run(cluster: &Cluster, args: &Serve) -> anyhow::Result<()> {
         !portal.ip().is_unspecified() && portal.port() != 0,
         "initiators cannot be sent to {portal}: name their address of this gateway by --portal"
     );
+
     let mut stop = pin!(service.stopped());
     loop {
         let (rados, gateway) = tokio::select! {
@@ -66,6 +69,7 @@ pub async fn run(cluster: &Cluster, args: &Serve) -> anyhow::Result<()> {
             () = &mut stop => return Ok(()),
         };
         tracing::info!("the gateway serves at {portal}");
+
         let accepting = spawn_local(accept(listener.clone(), gateway.clone()));
         let is_fenced = tokio::select! {
             () = gateway.until_fenced() => true,
@@ -75,6 +79,7 @@ pub async fn run(cluster: &Cluster, args: &Serve) -> anyhow::Result<()> {
         if is_fenced {
             tracing::warn!("the gateway was fenced: it drops its sessions, and joins the cluster anew");
         }
+
         gateway.stop().await;
         rados.close_admin();
         if !is_fenced {

@@ -70,6 +70,7 @@ async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
     if named.len() > GRANTS_MAX {
         return Err(Error::new(Code::MalformedACLError, format!("An ACL may have {GRANTS_MAX} grants.")));
     }
+
     let mut grants = Vec::new();
     for (kind, name, permission) in named {
         let id = match kind.to_ascii_lowercase().as_str() {
@@ -92,6 +93,7 @@ async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
             }
             _ => return Err(Error::invalid(format!("The grantee {name:?} is not known."))),
         };
+
         let name = match store.user(&id).await {
             Err(s3_store::Error::NoSuchUser) => {
                 return Err(Error::invalid(format!("The user {id:?} does not exist.")));
@@ -100,6 +102,7 @@ async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
         };
         grants.push(to_user(&Owner { id, name }, permission));
     }
+
     // Groups first, as RADOS Gateway lists them.
     grants.sort_by_key(|grant| grant.name.is_some());
     Ok(Some(grants))
@@ -122,6 +125,7 @@ pub async fn from_headers(
         (Some(_), true) => return Err(Error::bad_request("A request has a canned ACL or grants, not both.")),
         (None, true) => {}
     }
+
     let mut named = Vec::new();
     for permission in PERMISSIONS {
         let list =
@@ -131,6 +135,7 @@ pub async fn from_headers(
             named.push((kind.trim(), name.trim().trim_matches('"'), permission));
         }
     }
+
     Box::pin(resolve(store, named)).await.map(Some)
 }
 
@@ -138,6 +143,7 @@ pub async fn from_xml(store: &Store, policy: &Element, owner: &Owner) -> Result<
     if policy.child("Owner").and_then(|named| named.trimmed_text("ID")).is_some_and(|id| id != id_of(owner)) {
         return Err(Error::denied("An ACL cannot name another owner."));
     }
+
     let mut named = Vec::new();
     for grant in policy.all("AccessControlList").flat_map(|list| list.all("Grant")) {
         let grantee = grant.need("Grantee")?;
@@ -147,6 +153,7 @@ pub async fn from_xml(store: &Store, policy: &Element, owner: &Owner) -> Result<
         let (kind, name) = name.ok_or_else(|| Error::malformed("Grantee lacks ID, EmailAddress or URI."))?;
         named.push((kind, name, grant.need("Permission")?.text.trim()));
     }
+
     resolve(store, named).await
 }
 

@@ -156,6 +156,7 @@ impl Call {
         } else if self.head.header(expected).is_some_and(|owner| owner != bucket.owner) {
             return Err(Error::denied("The bucket has another owner than expected."));
         }
+
         Guarded::new(bucket)
     }
 
@@ -170,6 +171,7 @@ impl Call {
         if key.is_empty() || !self.target.policy.guards_changes_by_tags() {
             return Ok(None);
         }
+
         match self.store.get(self.bucket(), key, id).await {
             Ok(object) => Ok(Some(object.version)),
             Err(s3_store::Error::NoSuchKey | s3_store::Error::NoSuchVersion) => Ok(Some(Version::default())),
@@ -234,6 +236,7 @@ impl Call {
             Some(upload) => upload.tags.clone(),
             None => self.request_tags().unwrap_or_default(),
         };
+
         let lock =
             |element, name| self.document.trimmed_text(element).map(str::to_owned).or_else(|| header(name));
         let tag =
@@ -316,6 +319,7 @@ impl Call {
         if !self.who.may_try(action) {
             return false;
         }
+
         // An owner can always mend a policy that shuts it out.
         if let Some(verdict) = self
             .evaluate_policy(subject, action)
@@ -323,8 +327,10 @@ impl Call {
         {
             return verdict;
         }
+
         let ignores_public = bucket.public_access.as_ref().is_some_and(|block| block.ignores_acls);
         let attributes = subject.version.map(|version| &version.attributes);
+
         // What an anonymous client has written belongs to the bucket's owner.
         let owns_object = attributes
             .is_some_and(|a| if a.owner.id.is_empty() { owns_bucket } else { user == Some(&a.owner.id) });
@@ -335,6 +341,7 @@ impl Call {
             return matches!(right, Right::Object(permission)
                 if !is_enforced && acl::allows(grants, Some(""), permission, ignores_public));
         }
+
         match right {
             _ if bucket.ownership.as_deref() == Some(ENFORCED) => owns_bucket,
             Right::Owner => owns_bucket,
@@ -392,6 +399,7 @@ impl Call {
             }
             Err(e) => return Err(e.into()),
         };
+
         self.check(Subject { key: "", prefix: Some(key), ..subject }, "ListBucket", Right::Bucket("READ"))?;
         Err(absent)
     }

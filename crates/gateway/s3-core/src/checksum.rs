@@ -107,6 +107,7 @@ pub fn combine(wanted: &Checksum, parts: &[Part]) -> Option<Checksum> {
         Some(part.checksum.as_ref().filter(|sum| sum.algorithm == wanted.algorithm)?.digest.clone())
     };
     let digests = parts.iter().map(digest).collect::<Option<Vec<_>>>()?;
+
     let algorithm = Algorithm::named(&wanted.algorithm).ok()?;
     let digest = match algorithm.1 {
         Kind::Crc(crc, width) if !wanted.is_composite => {
@@ -179,6 +180,7 @@ impl Digester {
             }
             _ => {}
         }
+
         let Some((Algorithm(name, _), hasher)) = self.chosen else { return Ok((md5, None)) };
         let checksum = Checksum { algorithm: name.to_owned(), is_composite: false, digest: hasher.finish() };
         let header = header_name(name);

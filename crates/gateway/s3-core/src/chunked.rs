@@ -68,12 +68,14 @@ impl Decoder {
                 self.state = if left == 0 { State::DataEnd } else { State::Data(left) };
                 return Ok(Some(data));
             }
+
             match input.get_u8() {
                 b'\n' => self.end_line()?,
                 _ if self.line.len() >= LINE_MAX => return Err(bad("a line is too long")),
                 byte => self.line.push(byte),
             }
         }
+
         Ok(None)
     }
 
@@ -113,6 +115,7 @@ impl Decoder {
         if !matches!(self.state, State::Trailer) {
             return Err(Error::incomplete());
         }
+
         self.end_line()?;
         let signature = self.trailers.pop_if(|(name, _)| name == "x-amz-trailer-signature");
         let Some(chain) = self.chain.as_mut().filter(|_| !self.trailers.is_empty()) else { return Ok(()) };
@@ -137,6 +140,7 @@ mod tests {
             time: "20130524T000000Z".into(),
             is_presigned: false,
         };
+
         let mut decoder = Decoder::new(Some(Chain::new(&claim, claim.verify(SECRET).unwrap().unwrap())));
         let mut length = 0;
         for mut input in body.as_bytes().chunks(piece).map(Bytes::copy_from_slice) {
@@ -144,6 +148,7 @@ mod tests {
                 length += data.len();
             }
         }
+
         decoder.finish().map(|()| length).map_err(|e| e.code.name())
     }
 
@@ -157,6 +162,7 @@ mod tests {
             "a".repeat(65_536),
             "a".repeat(1024)
         );
+
         assert_eq!([7, 100_000].map(|piece| decode(&body, piece)), [Ok(66_560); 2]);
         assert_eq!(decode(&body.replacen("aaaa", "aaab", 1), 1000), Err("SignatureDoesNotMatch"));
         assert_eq!(decode(&body.replace(last, ""), 1000), Err("IncompleteBody"));

@@ -43,12 +43,14 @@ pub fn parse_iso(text: &str) -> Option<u64> {
     if date.len() != 8 || clock.len() != 6 || fraction.len() > 9 {
         return None;
     }
+
     let small = |digits: &str, at: usize| Some(number(digits, at..at + 2)? as u8);
     let date = Date::from_calendar_date(
         number(&date, 0..4)?.into(),
         Month::try_from(small(&date, 4)?).ok()?,
         small(&date, 6)?,
     );
+
     let local = date.ok()?.with_hms(small(&clock, 0)?, small(&clock, 2)?, small(&clock, 4)?).ok()?;
     let offset = match zone.as_str() {
         "" | "Z" => 0,
@@ -74,11 +76,13 @@ mod tests {
         {
             assert_eq!(parse_iso(text), Some(time), "{text}");
         }
+
         for text in
             ["", "2013-13-24", "2013-05-24T24:00:00Z", "1969-01-01", "2013-05-24T00:00:00Zx", "é0130524"]
         {
             assert_eq!(parse_iso(text), None, "{text}");
         }
+
         assert_eq!(parse_iso("2140-01-01T00:00:00.5Z").map(iso).unwrap(), "2140-01-01T00:00:00.500Z");
         assert_eq!([parse_http(&http(time)), parse_http("Fri, 24 May 2013 00:00:00 +0000")], [Some(time); 2]);
     }

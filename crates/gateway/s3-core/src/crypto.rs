@@ -122,6 +122,7 @@ impl DataKey {
                 ));
             }
         }
+
         let key = random(io, 32);
         let is_customers = customers.is_some();
         let sealed_key = customers.as_ref().unwrap_or(master).seal_bytes(io, "data", &key).into();
@@ -141,6 +142,7 @@ impl DataKey {
             let needs = if is_customers { "needs its" } else { "has no" };
             return Err(Error::bad_request(format!("The object {needs} key of SSE-C.")));
         }
+
         let Some(encryption) = encryption else { return Ok(None) };
         match customers.as_ref().unwrap_or(master).open_bytes("data", &encryption.sealed_key) {
             Some(key) => Ok(Some(DataKey { key, is_customers })),

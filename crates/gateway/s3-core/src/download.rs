@@ -49,6 +49,7 @@ impl Download {
             if key.is_none() || wanted.is_empty() {
                 return wanted.start.min(stored_length)..wanted.end.min(stored_length);
             }
+
             let first_block = wanted.start / BLOCK;
             let end = wanted.end.div_ceil(BLOCK);
             let stored =
@@ -63,6 +64,7 @@ impl Download {
             });
             stored
         };
+
         let mut input = Bytes::new();
         let mut blobs = Vec::new();
         let mut start = 0;
@@ -82,6 +84,7 @@ impl Download {
                 }
             }
         }
+
         let reader = store.reader(bucket, name, &object.version, blobs);
         Download { length: range.end - range.start, reader, input, key, spans, first: None, permit: None }
     }
@@ -109,6 +112,7 @@ impl Download {
         let (Some(key), Some(span)) = (&self.key, self.spans.front_mut()) else {
             return Ok(self.reader.next().await?);
         };
+
         let length = span.stored.min(BLOCK + TAG) as usize;
         let mut block = BytesMut::with_capacity(length);
         while block.len() < length {
@@ -117,6 +121,7 @@ impl Download {
             }
             block.extend_from_slice(&self.input.split_to(self.input.len().min(length - block.len())));
         }
+
         let mut plain =
             span.cipher.get_or_insert_with(|| key.cipher(&span.salt, span.first_block)).open(block)?;
         plain.truncate(span.wanted.end.min(BLOCK) as usize);
@@ -125,6 +130,7 @@ impl Download {
         if span.stored == 0 {
             self.spans.pop_front();
         }
+
         Ok(Some(plain))
     }
 }

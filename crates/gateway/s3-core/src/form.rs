@@ -71,6 +71,7 @@ impl Form {
             length: 0,
             allowed: 0..=FIELDS_BYTES_MAX as u64,
         };
+
         let mut fields = Fields::new();
         form.text_until(&boundary).await?;
         while fields.len() < FIELDS_MAX {
@@ -82,6 +83,7 @@ impl Form {
             let name = parameter(disposition, "name")
                 .ok_or_else(|| malformed("a field has no name"))?
                 .to_ascii_lowercase();
+
             if name == "file" {
                 (form.end, form.is_at_end, form.length, form.allowed) =
                     (boundary.into_bytes(), false, 0, 0..=u64::MAX);
@@ -91,8 +93,10 @@ impl Form {
             } else if fields.iter().any(|(known, _)| *known == name) {
                 return Err(Error::invalid(format!("The field {name} is there twice.")));
             }
+
             fields.push((name, form.text_until(&boundary).await?));
         }
+
         Err(malformed("too many fields"))
     }
 
@@ -112,6 +116,7 @@ impl Form {
                 .buffer
                 .split_to(found.unwrap_or(self.buffer.len().saturating_sub(self.end.len())))
                 .freeze();
+
             if found.is_some() {
                 self.buffer.advance(self.end.len());
                 self.is_at_end = true;
@@ -119,6 +124,7 @@ impl Form {
                 self.buffer
                     .extend_from_slice(&self.body.next().await?.ok_or_else(|| malformed("it ends early"))?);
             }
+
             self.length += piece.len() as u64;
             if self.length > *self.allowed.end() {
                 return Err(Error::new(
@@ -129,6 +135,7 @@ impl Form {
                 return Ok(Some(piece));
             }
         }
+
         Ok(None)
     }
 }
@@ -143,6 +150,7 @@ impl Body for Form {
                     format!("The form needs {} bytes.", self.allowed.start()),
                 ));
             }
+
             // What follows the file means nothing, but an unread body would cost the connection.
             let mut left = FIELDS_BYTES_MAX;
             while piece.is_none()
@@ -151,6 +159,7 @@ impl Body for Form {
             {
                 left = left.saturating_sub(rest.len().max(1));
             }
+
             Ok(piece)
         })
     }
@@ -160,6 +169,7 @@ impl Body for Form {
 pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeInclusive<u64>> {
     let bad = |what: &str| Error::new(Code::InvalidPolicyDocument, format!("The form's policy {what}."));
     let policy = STANDARD.decode(policy.replace(['\r', '\n'], "")).map_err(|_| bad("is not base64"))?;
+
     // A policy may escape a dollar, which JSON does not know.
     let policy: Value = serde_json::from_slice(&policy)
         .or_else(|_| serde_json::from_str(&String::from_utf8_lossy(&policy).replace("\\$", "$")))
@@ -167,6 +177,7 @@ pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeIncl
     let expiration =
         policy["expiration"].as_str().filter(|text| text.contains('T')).and_then(clock::parse_iso);
     let expiration = expiration.ok_or_else(|| bad("has no valid expiration"))?;
+
     let conditions = policy["conditions"].as_array();
     let mut named = Vec::new();
     let mut lengths = 0..=u64::MAX;
@@ -190,14 +201,17 @@ pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeIncl
                 (None, Some(name)) if operator == "eq" || operator == "starts-with" => (name, &condition[2]),
                 _ => return Err(bad(&format!("has the unknown condition {condition}"))),
             };
+
         let name = name.to_ascii_lowercase();
         let wanted = wanted.as_str().ok_or_else(|| bad("compares with no text"))?;
         let found = fields.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value);
         if !(found == wanted || (operator == "starts-with" && found.starts_with(wanted))) {
             return Err(Error::denied(format!("The form does not meet its policy's condition {condition}.")));
         }
+
         named.push(name);
     }
+
     let is_free = |name: &str| {
         FREE.contains(&name) || name.starts_with("x-ignore-") || name.starts_with("x-amz-checksum-")
     };

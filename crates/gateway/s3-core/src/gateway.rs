@@ -338,6 +338,7 @@ impl Gateway {
         {
             call.bucket_name = format!("{}:{}", tenant_of(&user), call.bucket_name);
         }
+
         Ok(())
     }
 
@@ -362,6 +363,7 @@ impl Gateway {
                     max_buckets: BUCKETS_DEFAULT,
                     ..User::default()
                 };
+
                 let add = async |update: &mut Update<'_>| {
                     let user = update.get(&key).await?.unwrap_or_else(|| new.clone());
                     update.put(&key, &user);
@@ -437,6 +439,7 @@ impl Gateway {
         if let Some(user) = vouched {
             return self.sign_in(call, trace, self.store.user(user).await?, false);
         }
+
         let refusal = || Error::new(Code::Unauthorized, "Swift needs a token of the cloud in X-Auth-Token.");
         let token = call.head.header("x-auth-token").ok_or_else(refusal)?;
         let member = match self.keystone.known_holder(token, self.store.now()) {
@@ -447,9 +450,11 @@ impl Gateway {
                 self.keystone.holder(&link, token, self.store.now()).await?
             }
         };
+
         if account.strip_prefix("AUTH_") != Some(&member.project) {
             return Err(Error::denied("The token is of another project than the account."));
         }
+
         self.sign_in_member(call, trace, &member).await
     }
 
@@ -457,6 +462,7 @@ impl Gateway {
     async fn read_form(&self, call: &mut Call, trace: &mut Trace) -> Result<()> {
         trace.permit = Some(self.admit(Client::at(call.head.client))?);
         inputs::check_form_request(&call.head)?;
+
         let body =
             std::mem::replace(&mut call.payload, Payload::plain(Box::new(Bytes::new()), None, Rc::default()));
         let (mut file, mut fields, file_name) =
@@ -466,14 +472,17 @@ impl Gateway {
             .find(|(name, _)| name == "key")
             .ok_or_else(|| Error::invalid("The form needs the field key."))?;
         check_key(key)?;
+
         *key = key.replacen("${filename}", &file_name, 1);
         check_key(key)?;
         call.key.clone_from(key);
         fields.retain(|(name, _)| name != "bucket");
         fields.push(("bucket".to_owned(), call.bucket_name.clone()));
+
         let as_header = |(name, value): &(String, String)| {
             (if name == "acl" { "x-amz-acl" } else { name }.to_owned(), value.clone())
         };
+
         let headers = &mut call.head.request.headers;
         headers.retain(|(name, _)| ["origin", "referer", "user-agent"].contains(&name.as_str()));
         headers.extend(fields.iter().map(as_header));
@@ -481,6 +490,7 @@ impl Gateway {
             self.verify(call, trace, &Claim::of_form(&call.head, &policy)?).await?;
             file.allowed = form::check_policy(&policy, &fields, self.store.now())?;
         }
+
         if let Some(xml) = call.head.header("tagging") {
             call.document = Element::parse(xml.as_bytes())?;
             inputs::check_document(&call.document, "Tagging")?;

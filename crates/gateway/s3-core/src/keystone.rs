@@ -167,6 +167,7 @@ impl Keystone {
                 signature: &claim.signature,
                 scope: claim.scope.as_deref(),
             };
+
             match self.transport.check_signature(link, signed).await {
                 Ok(user) => {
                     return Member::of(user)
@@ -178,6 +179,7 @@ impl Keystone {
                 Err(CloudError::Unavailable(reason)) => return Err(unavailable(reason)),
             }
         }
+
         Err(mismatch())
     }
 

@@ -44,6 +44,7 @@ impl Metrics {
                 }
             }
         };
+
         let one = |value: u64| vec![("", String::new(), value as f64)];
         family("requests_total", "counter", "Requests that were answered.", &|sums| {
             sums.statuses
@@ -51,12 +52,14 @@ impl Metrics {
                 .map(|(status, count)| ("", format!(",status=\"{status}\""), *count as f64))
                 .collect()
         });
+
         family("received_bytes_total", "counter", "Bytes in the bodies of requests.", &|sums| {
             one(sums.traffic.received)
         });
         family("sent_bytes_total", "counter", "Bytes that responses have announced.", &|sums| {
             one(sums.traffic.sent)
         });
+
         family("request_seconds", "histogram", "Time until a response begins.", &|sums| {
             let bounds =
                 BOUNDS.iter().map(|micros| (*micros as f64 / 1e6).to_string()).chain(["+Inf".to_owned()]);

@@ -65,6 +65,7 @@ impl Request {
 pub trait Body {
     /// The next piece; `None` at the end.
     fn next(&mut self) -> LocalFuture<'_, Result<Option<Bytes>>>;
+
     /// A header that has come behind the last piece.
     fn trailer(&self, _name: &str) -> Option<&str> {
         None
@@ -85,6 +86,7 @@ pub(crate) struct Head {
 
 impl Deref for Head {
     type Target = Request;
+
     fn deref(&self) -> &Request {
         &self.request
     }
@@ -119,6 +121,7 @@ impl Head {
             let name = name.to_ascii_lowercase();
             let is_header =
                 name.starts_with("x-amz-") || (is_upload && CONTENT_HEADERS.contains(&name.as_str()));
+
             // SDKs add a checksum of their own choice when they sign, and have no bytes for it yet.
             let is_placeholder =
                 name == "x-amz-sdk-checksum-algorithm" || checksum::is_of_no_bytes(&name, value);
@@ -151,6 +154,7 @@ pub(crate) fn parse_query(query: &str) -> Result<Vec<(String, String)>> {
     if pairs.clone().count() > PARAMETERS_MAX {
         return Err(Error::invalid(format!("A query may have {PARAMETERS_MAX} parameters.")));
     }
+
     let parse = |pair: &str| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         Ok((decode(&name.replace('+', " "))?, decode(&value.replace('+', " "))?))

@@ -110,17 +110,21 @@ fn texts_4(head: &Head, signed: &str, payload: &str, time: &str, scope: &str) ->
     {
         return Err(Error::denied(format!("The header {name} is not signed.")));
     }
+
     let headers = header_lines(
         head,
         |name| names.contains(name),
         |value| Vec::from_iter(value.split_ascii_whitespace()).join(" "),
     );
+
     let signed_parameters = head.parameters.iter().filter(|(name, _)| name != "X-Amz-Signature");
     let mut query: Vec<_> = signed_parameters.map(|(name, value)| (encode(name), encode(value))).collect();
     query.sort();
+
     let query = Vec::from_iter(query.iter().map(|(name, value)| format!("{name}={value}"))).join("&");
     let mut paths = vec![encode_path(&decode(&head.path)?), head.path.clone()];
     paths.dedup();
+
     let canonical = |path| format!("{}\n{path}\n{query}\n{headers}\n{signed}\n{payload}", head.method);
     Ok(paths
         .iter()
@@ -135,6 +139,7 @@ fn texts_2(head: &Head, date: &str, hosted: Option<&str>) -> Vec<String> {
         |name: &str| name.starts_with("response-") || SUBRESOURCES.split(' ').any(|known| known == name);
     let mut signed: Vec<_> = head.parameters.iter().filter(|(name, _)| is_signed(name)).collect();
     signed.sort();
+
     let pair = |(name, value): &&(String, String)| {
         if value.is_empty() { name.clone() } else { format!("{name}={value}") }
     };
@@ -144,6 +149,7 @@ fn texts_2(head: &Head, date: &str, hosted: Option<&str>) -> Vec<String> {
         format!("?{}", Vec::from_iter(signed.iter().map(pair)).join("&"))
     };
     let path = hosted.map_or(head.path.clone(), |bucket| format!("/{bucket}{}", head.path));
+
     // Some clients sign a bucket's path with a slash that they do not send.
     let with_slash = (path.matches('/').count() == 1 && path.len() > 1).then(|| format!("{path}/"));
     let text = |path| format!("{}\n{md5}\n{media_type}\n{date}\n{headers}{path}{query}", head.method);
@@ -161,6 +167,7 @@ impl Claim {
         if time.get(..8) != scope.get(..8) {
             return Err(malformed("The credential is of another day than the request."));
         }
+
         let payload =
             head.header(CONTENT_SHA256).unwrap_or(if is_presigned { UNSIGNED } else { EMPTY_SHA256 });
         let texts = texts_4(head, signed, payload, time, &scope)?;
@@ -196,6 +203,7 @@ impl Claim {
                 else {
                     return Err(malformed("It needs Credential, SignedHeaders and Signature."));
                 };
+
                 check_skew(time, now)?;
                 Claim::version_4(
                     head,
@@ -231,6 +239,7 @@ impl Claim {
         } else if head.parameter("X-Amz-Algorithm").is_none() {
             return Ok(None);
         }
+
         let names = ["Algorithm", "Credential", "SignedHeaders", "Signature", "Date", "Expires"];
         let fields = names.map(|name| head.parameter(&format!("X-Amz-{name}")));
         let [Some(VERSION_4), Some(credential), Some(signed), Some(signature), Some(time), Some(expires)] =
@@ -239,11 +248,13 @@ impl Claim {
             let message = format!("A URL needs X-Amz-{}, of {VERSION_4}.", names.join(", X-Amz-"));
             return Err(Error::new(Code::AuthorizationQueryParametersError, message));
         };
+
         let expires = expires.parse::<u64>().ok().filter(|seconds| *seconds <= EXPIRES_MAX);
         let expires = expires
             .ok_or_else(|| Error::denied(format!("X-Amz-Expires is at most {EXPIRES_MAX} seconds.")))?;
         let is_valid = |start: &u64| *start <= now + SKEW_MAX_MS && now < start + expires * 1000;
         clock::parse_iso(time).filter(is_valid).ok_or_else(expired)?;
+
         let claim = Claim::version_4(head, [credential, signed, signature], time, true)?;
         head.hoist();
         Ok(Some(claim))
@@ -259,6 +270,7 @@ impl Claim {
         if head.header("x-amz-algorithm").is_none() {
             return Ok(Claim::version_2(need("awsaccesskeyid")?, need("signature")?, texts, true));
         }
+
         let (access, scope) = split_credential(need("x-amz-credential")?)?;
         Ok(Claim { scope: Some(scope), ..Claim::version_2(&access, need("x-amz-signature")?, texts, true) })
     }
@@ -289,6 +301,7 @@ pub fn sign(request: Request, access: &str, secret: &str, now: u64) -> Result<Re
     let head = Head::new(request.with("x-amz-date", &time).with(CONTENT_SHA256, UNSIGNED))?;
     let names: BTreeSet<&str> = head.headers.iter().map(|(name, _)| name.as_str()).collect();
     let signed = Vec::from_iter(names).join(";");
+
     let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
     let text = texts_4(&head, &signed, UNSIGNED, &time, &scope)?.remove(0);
     let signature = hex(mac(&SigningKey::derive(secret, &scope).0, &text).as_ref());

@@ -35,6 +35,7 @@ pub fn translate(head: &mut Head) -> Result<()> {
             (*name, *value) = ("content-md5".to_owned(), STANDARD.encode(md5.to_be_bytes()));
         }
     }
+
     Ok(())
 }
 
@@ -46,6 +47,7 @@ fn to_swift_headers(mut response: Response) -> Response {
             *value = value.trim_matches('"').to_owned();
         }
     }
+
     response
 }
 
@@ -61,6 +63,7 @@ fn update_metadata(head: &Head, kind: &str, metadata: &mut BTreeMap<String, Stri
             _ => {}
         }
     }
+
     let fits =
         metadata.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() <= METADATA_BYTES_MAX;
     if fits { Ok(()) } else { Err(Error::invalid(format!("Metadata may have {METADATA_BYTES_MAX} bytes."))) }
@@ -163,6 +166,7 @@ pub async fn put_container(call: &mut Call) -> Result<Response> {
         Err(error) if error.code.status() != 409 => return Err(error),
         _ => {}
     }
+
     call.target = call.open_bucket(&call.bucket_name, "").await?;
     call.check(call.subject(), "PutBucketTagging", Right::Owner)?;
     post_container(call).await.map(|_| Response::empty(202))

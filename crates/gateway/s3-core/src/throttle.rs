@@ -76,6 +76,7 @@ impl Throttle {
             accounts.all.retain(|_, account| account.active > 0 || now.abs_diff(account.at) < 1000);
             accounts.cleaned = now;
         }
+
         let account = accounts.all.entry(client.clone()).or_default();
         (account.debt, account.at) =
             (account.debt.saturating_sub(now.saturating_sub(account.at).saturating_mul(rate)), now);
@@ -84,6 +85,7 @@ impl Throttle {
                 format!("A client may send {rate} requests a second, and {} at a time.", rates.concurrent);
             return Err(Error::new(Code::SlowDown, message).with("retry-after", 1));
         }
+
         (account.debt, account.active) = (account.debt + 1000, account.active + 1);
         Ok(Permit(self.clone(), client))
     }
@@ -108,10 +110,12 @@ mod tests {
         let admit = |name: &str, now| throttle.admit(Client::User(name.into()), rates, now);
         assert_eq!((0..20).filter(|_| admit("a", 0).is_ok()).count(), 10);
         assert_eq!((0..20).filter(|_| admit("a", 500).is_ok()).count(), 5);
+
         let held = [admit("b", 0), admit("b", 0), admit("b", 0)];
         assert_eq!(held.each_ref().map(Result::is_ok), [true, true, false]);
         drop(held);
         assert!(admit("b", 0).is_ok());
+
         let anonymous =
             |address: &str| throttle.admit(Client::at(address.parse().unwrap()), rates, 0).is_ok();
         assert_eq!(["fd00::1", "fd00::2", "fd01::1"].map(anonymous), [true, false, true]);

@@ -25,6 +25,7 @@ impl Element {
         let text = str::from_utf8(document).map_err(|_| Error::malformed("The XML is not UTF-8."))?;
         let mut reader = Reader::from_str(text.trim_start_matches('\u{feff}'));
         reader.config_mut().expand_empty_elements = true;
+
         let mut open = vec![Element::default()];
         let mut count = 0;
         let bad = |e: quick_xml::Error| Error::malformed(format!("The XML is not well formed: {e}."));
@@ -117,6 +118,7 @@ impl Write for Escaped<'_> {
             }
             text = &text[at + 1..];
         }
+
         self.0.push_str(text);
         Ok(())
     }
@@ -201,6 +203,7 @@ mod tests {
         ] {
             assert_eq!(Element::parse(text.as_bytes()).unwrap_err().code.name(), "MalformedXML");
         }
+
         assert!(
             Element::parse(b"\xef\xbb\xbf<?xml version='1.0'?>\r\n<s3:a xmlns:s3='x'/>")
                 .is_ok_and(|a| a.name == "a")

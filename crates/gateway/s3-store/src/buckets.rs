@@ -22,6 +22,7 @@ pub(crate) async fn link(update: &mut Update<'_>, bucket: &Bucket) -> Result<i64
     if update.get::<Bucket>(&key::bucket(&bucket.name)).await?.is_some() {
         return Err(Error::BucketExists);
     }
+
     let count = update.get(&key::count(&bucket.owner)).await?.unwrap_or(0) + 1;
     update.put(&key::count(&bucket.owner), &count);
     update.put(&key::owned(&bucket.owner, &bucket.name), &bucket.created);
@@ -34,6 +35,7 @@ pub(crate) async fn unlink(update: &mut Update<'_>, bucket: &Bucket) -> Result<(
         Some(count) if count > 1 => update.put(&key::count(&bucket.owner), &(count - 1)),
         _ => update.remove(&key::count(&bucket.owner)),
     }
+
     update.remove(&key::owned(&bucket.owner, &bucket.name));
     update.remove(&key::bucket(&bucket.name));
     Ok(())
@@ -81,6 +83,7 @@ impl Store {
             if self.chain(bucket).await?.iter().any(|(_, header)| header.counters.objects > 0) {
                 return Err(Error::BucketNotEmpty);
             }
+
             let announce = async |update: &mut Update<'_>| {
                 let mut bucket = current(update, bucket).await?;
                 let deletion = *bucket.deletion.get_or_insert_with(|| self.io.draw());
@@ -91,6 +94,7 @@ impl Store {
             if !self.has(Bug::NoSeal) && !self.seal_all(bucket, deletion).await? {
                 continue;
             }
+
             let tombstone = Tombstone { id: bucket.id, deleted: self.now(), is_drained: false };
             let remove = async |update: &mut Update<'_>| {
                 let bucket = current(update, bucket).await?;
@@ -100,6 +104,7 @@ impl Store {
                 }
                 Ok::<_, Error>(bucket.deletion == Some(deletion))
             };
+
             if self.registry.update(remove).await? {
                 self.bury_soon(tombstone);
                 return Ok(());
@@ -116,10 +121,12 @@ impl Store {
             } else if layout.seal == Some(deletion) {
                 continue;
             }
+
             // Another deletion's seal may go only once that can no longer succeed.
             if layout.seal.is_some() && self.reload(bucket).await?.deletion != Some(deletion) {
                 return Ok(false);
             }
+
             match self
                 .reshape(bucket, shard, Layout { seal: Some(deletion), ..layout }, Require::NoObjects)
                 .await
@@ -128,6 +135,7 @@ impl Store {
                 sealed => is_sealed &= sealed?,
             }
         }
+
         Ok(is_sealed)
     }
 

@@ -79,6 +79,7 @@ impl Store {
         for pool in pools {
             self.read_pool(PoolId(pool), &mut check, progress).await?;
         }
+
         // Until a round finds no further bucket: one may be renamed or deleted between two pages.
         let mut done = BTreeSet::new();
         let mut is_complete = false;
@@ -101,6 +102,7 @@ impl Store {
                 }
             }
         }
+
         let Check { mut report, blobs, shards } = check;
         for name in shards {
             if unless_absent(self.submit(Object::new(self.pool, name.clone()), Op::read().stat()).await)?
@@ -111,10 +113,12 @@ impl Store {
                     .push(format!("{} is part of no bucket's index", String::from_utf8_lossy(&name)));
             }
         }
+
         report.is_repaired = repairs && report.damage.is_empty();
         for ((pool, id), state) in blobs {
             self.check_leftovers(&Blob { pool, id, ..Blob::default() }, state, &mut report).await?;
         }
+
         Ok(report)
     }
 
@@ -137,11 +141,13 @@ impl Store {
                 self.submit(Object::pg(pool, cursor.hash), op.with_flags(OsdFlags::IGNORE_OVERLAY)).await?;
             let listed;
             (cursor, listed) = op::listing(&answer.output(0))?;
+
             let is_fixed = |name: &Bytes| [registry::OBJECT, SCHEDULE].iter().any(|fixed| name == fixed);
             let names = listed.into_iter().map(|object| object.name).filter(|name| !is_fixed(name));
             let (shards, others): (Vec<Bytes>, Vec<Bytes>) =
                 names.partition(|name| name.starts_with(b"index."));
             check.shards.extend(shards.into_iter().filter(|_| pool == self.pool));
+
             let chunks =
                 others.into_iter().filter_map(|name| Some((parse_chunk(&name)?, Object::new(pool, name))));
             let reads =
@@ -155,8 +161,10 @@ impl Store {
                 state.holders.extend(holders.into_iter().filter(|_| number == 0));
                 check.report.chunks += 1;
             }
+
             progress(&check.report);
         }
+
         Ok(())
     }
 
@@ -174,6 +182,7 @@ impl Store {
                 .flatten()
                 .for_each(|id| _ = check.shards.remove(shard_name(bucket.id, id).as_bytes()));
         }
+
         let mut walk = Walk { has_whole_names: true, ..Walk::over(&table::ALL, Detail::Holds) };
         while let Some(items) = walk.step(self, bucket, self.tuning.page_rows).await? {
             for (item, row) in items.iter().filter_map(|item| Some((item, item.row.as_ref()?))) {
@@ -195,8 +204,10 @@ impl Store {
                     }
                 }
             }
+
             progress(&check.report);
         }
+
         Ok(())
     }
 
@@ -209,9 +220,11 @@ impl Store {
             is_held |= number == 0 && holders.contains(&part.holder);
             chunks.insert(number, length);
         }
+
         if is_held && has_chunks(&part.blob, &chunks) {
             return Ok(false);
         }
+
         let prefix = Bytes::from(format!("{}\0", item.name()?));
         let mut walk = Walk { prefix, has_whole_names: true, ..Walk::over(&table::ALL, Detail::Values) };
         let now = walk.step(self, bucket, self.tuning.page_rows).await?.unwrap_or_default();
@@ -224,6 +237,7 @@ impl Store {
         if state.holders.is_empty() && state.chunks.range(state.named..).next().is_none() {
             return Ok(());
         }
+
         let holders = self.chunk(blob.object(0)).await?.map(|(_, holders)| holders).unwrap_or_default();
         for holder in state.holders.intersection(&holders) {
             report.orphans.push(format!("{}: holder {holder:x}", name(0)));
@@ -231,10 +245,12 @@ impl Store {
                 unless_absent(self.submit(blob.object(0), call(Op::write(), "release", holder)).await)?;
             }
         }
+
         // A copy that is newer than the reading of the pools may hold it.
         if state.named == 0 && !holders.is_subset(&state.holders) {
             return Ok(());
         }
+
         for number in state.chunks.into_keys().filter(|number| *number >= state.named.max(1)) {
             if self.chunk(blob.object(number)).await?.is_some() {
                 report.orphans.push(name(number));
@@ -243,6 +259,7 @@ impl Store {
                 }
             }
         }
+
         Ok(())
     }
 }

@@ -37,6 +37,7 @@ impl Store {
                 .first_entry()
                 .filter(|e| e.key().0 <= self.seconds())
                 .map(|e| e.remove_entry());
+
             let Some(((_, bucket, _), (first, last))) = next else {
                 self.pause(1).await;
                 continue;
@@ -68,11 +69,13 @@ impl Store {
                     items[at + 1..].iter().take_while(|next| next.position.starts_with(&item.position));
                 Ok(self.work_on(bucket, item, readers.filter(is_live).count() > 0, age))
             });
+
             stream::iter(tasks).try_for_each_concurrent(AT_ONCE, |task| task).await?;
             if walk.position.as_ref().zip(last.as_ref()).is_some_and(|(position, last)| position > last) {
                 break;
             }
         }
+
         Ok(())
     }
 
@@ -90,6 +93,7 @@ impl Store {
             self.collect_soon(bucket, 0, &transaction.commit.name);
             return Ok(());
         }
+
         self.release_all(row).await?;
         transaction.push(Change::Forget([&[TASKS][..], &item.position].concat().into()));
         transaction.commit().await.map(drop)
@@ -105,6 +109,7 @@ impl Store {
         if blob.length == 0 {
             return Ok(());
         }
+
         let was_there =
             unless_absent(self.submit(blob.object(0), call(Op::write(), "release", holder)).await)?.is_some();
         if blob.chunks() == 1
@@ -112,6 +117,7 @@ impl Store {
         {
             return Ok(());
         }
+
         let remove = async |chunk| {
             unless_absent(self.submit(blob.object(chunk), Op::write().remove()).await).map(drop)
         };

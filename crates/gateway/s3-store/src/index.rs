@@ -123,9 +123,11 @@ impl Store {
         if routes.len() >= ROUTES_MAX {
             routes.clear();
         }
+
         let between = (bucket.id, layout.high.clone())..=(bucket.id, position.clone());
         let outdated: Vec<_> = routes.range(between).map(|(key, _)| key.clone()).collect();
         outdated.iter().for_each(|key| _ = routes.remove(key));
+
         let learned = [(layout.high, layout.next)].into_iter().chain(further);
         routes.extend(learned.map(|(low, shard)| ((bucket.id, low), shard)));
         Ok(())
@@ -163,6 +165,7 @@ impl Store {
                 _ => self.remove_from_directory(bucket, &low, shard).await,
             };
         };
+
         match (refusal, layout.seal) {
             _ if layout.is_retired => self.settle(bucket, shard).await,
             _ if *position >= layout.high => self.pass(bucket, position, layout).await,
@@ -204,12 +207,14 @@ impl Store {
                 }
                 continue;
             };
+
             let next = header.layout.next;
             let is_last = header.layout.high == END;
             chain.push((shard, header));
             if is_last {
                 return Ok(chain);
             }
+
             shard = next;
         }
     }

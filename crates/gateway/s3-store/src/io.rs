@@ -17,13 +17,18 @@ pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 pub trait Io {
     /// Sends a request for as long as it takes.
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>);
+
     /// Whether a pool takes no more data.
     fn is_full(&self, pool: PoolId) -> bool;
+
     fn time(&self) -> Utime;
+
     /// A number that nobody can guess.
     fn draw(&self) -> u64;
+
     /// Lets time pass.
     fn pause(&self, time: Duration) -> LocalFuture<'_, ()>;
+
     /// Runs a task beside the others.
     fn start(&self, task: LocalFuture<'static, ()>);
 }
@@ -32,19 +37,24 @@ impl<H: Host> Io for H {
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
         self.ask_then(request, then);
     }
+
     fn is_full(&self, id: PoolId) -> bool {
         let map = self.map();
         map.has_flag(osdmap::flag::FULL) || map.pool(id).is_some_and(|pool| pool.has_flag(pool::flag::FULL))
     }
+
     fn time(&self) -> Utime {
         self.now()
     }
+
     fn draw(&self) -> u64 {
         self.random()
     }
+
     fn pause(&self, time: Duration) -> LocalFuture<'_, ()> {
         Box::pin(self.sleep(time))
     }
+
     fn start(&self, task: LocalFuture<'static, ()>) {
         self.spawn(task);
     }

@@ -105,6 +105,7 @@ impl Lease {
                 Err(errno) => return Err(errno.into()),
             }
         }
+
         Ok(())
     }
 }
@@ -114,6 +115,7 @@ impl Drop for Lease {
         let Some(stamp) = self.stamp else { return };
         let store = self.store.clone();
         let bucket = self.bucket.clone();
+
         let id = self.id;
         let name = std::mem::take(&mut self.name);
         let writes = std::mem::take(&mut self.writes);

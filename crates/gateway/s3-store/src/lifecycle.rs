@@ -61,6 +61,7 @@ fn verdict(
         }
         None => expiration(bucket, name, version).is_some_and(|(time, _)| time <= now),
     };
+
     let id = (newer.is_some() || version.is_marker).then(|| version.version_id());
     let owner = version.attributes.owner.clone();
     is_due.then(|| Deletion { condition, owner, ..Deletion::of(id) })
@@ -77,6 +78,7 @@ impl Store {
         if !bucket.lifecycle.iter().any(|rule| rule.is_enabled) {
             return Ok(());
         }
+
         let max = self.tuning.page_rows as usize;
         let mut marker = (String::new(), None);
         let mut newer = None;
@@ -95,9 +97,11 @@ impl Store {
                         Err(e) => return Err(e),
                     }
                 }
+
                 newer = Some((version.modified, newer.map_or(0, |(_, count)| count + 1)));
                 marker = (name, Some(version.position()));
             }
+
             if !page.is_truncated {
                 return self.expire_uploads(&bucket).await;
             }
@@ -122,6 +126,7 @@ impl Store {
                 }
                 marker = (name, Some(upload.upload_id()));
             }
+
             if !page.is_truncated {
                 return Ok(());
             }

@@ -109,6 +109,7 @@ impl Walk {
         let Some(from) = from.filter(|from| from.starts_with(&self.prefix) && *from < END) else {
             return Ok(None);
         };
+
         let scan = |table: &u8| Scan {
             prefix: concat(&[&[*table], &self.prefix]),
             // A version that a listing has not reached may have become the current one.
@@ -118,18 +119,21 @@ impl Walk {
             detail: self.detail,
             ends_with_name: self.has_whole_names,
         };
+
         let (_, reply) = store.read(bucket, from.clone(), self.tables.iter().map(scan).collect()).await?;
         let mut items = Vec::new();
         let mut end = reply.high;
         if store.has(Bug::ListingStops) {
             end = END;
         }
+
         for found in reply.found {
             items.extend(found.rows.into_iter().map(|(key, row)| Item::new(&key, row)));
             if let Some(last) = items.last().filter(|_| found.is_cut) {
                 end = end.min(last.behind(last.table == CURRENT || self.has_whole_names));
             }
         }
+
         items.retain(|item| item.position <= end && (item.position > from || item.row.is_none()));
         if self.tables.len() > 1 {
             items.sort_by(|a, b| a.position.cmp(&b.position));
@@ -157,6 +161,7 @@ impl Store {
             None if suffix.is_empty() => concat(&[marker.as_bytes(), b"\x01"]),
             None => key(0, marker.as_bytes(), suffix).slice(1..),
         };
+
         let [prefix, delimiter] = [prefix, delimiter].map(|text| Bytes::copy_from_slice(text.as_bytes()));
         let mut walk =
             Walk { prefix, delimiter, position: Some(position), ..Walk::over(tables, Detail::Values) };
@@ -171,6 +176,7 @@ impl Store {
                 entries.push(Entry { name, item: record, is_latest: is_first || item.table == CURRENT });
             }
         }
+
         let is_truncated = entries.len() > max && max > 0;
         entries.truncate(max);
         Ok(Listing { entries, is_truncated })

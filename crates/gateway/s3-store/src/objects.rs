@@ -103,6 +103,7 @@ impl History {
             ];
             probes.extend(sequence.map(|at| Probe(transaction.key(VERSIONS, &[!at]), 1, detail)));
             probes.extend(more.iter().map(|Probe(prefix, max, detail)| Probe(prefix.clone(), *max, *detail)));
+
             let mut found = transaction.read(probes).await?;
             let current = stored(found.next())?;
             let others = stored(found.next())?;
@@ -112,6 +113,7 @@ impl History {
                 sequence = null;
                 continue;
             }
+
             let older = stored(sequence.and_then(|_| found.next()))?;
             let named =
                 current.iter().chain(&older).find(|s| Some(s.version.version_id()) == wanted).cloned();
@@ -192,6 +194,7 @@ fn add(transaction: &mut Transaction<'_>, version: &Version, content: Row) {
         value: encode(version),
         ..content
     };
+
     let key =
         if version.is_marker { index_version(transaction, version) } else { transaction.key(CURRENT, &[]) };
     transaction.push(Change::Put(key, row));
@@ -226,6 +229,7 @@ impl Store {
         {
             return Object::of(&row);
         }
+
         let (history, _) = History::read(&mut transaction, id, Detail::Payloads, Vec::new()).await?;
         match id {
             Some(_) => Object::of(&history.named.ok_or(Error::NoSuchVersion)?.row),
@@ -295,6 +299,7 @@ impl Store {
             {
                 return Err(Error::PreconditionFailed);
             }
+
             // The bucket may have got versions since its record was read.
             let has_versions =
                 bucket.versioning.is_some() || history.newest.iter().any(|s| !s.version.is_null);
@@ -314,6 +319,7 @@ impl Store {
                     {
                         return Err(Error::Locked);
                     }
+
                     remove(&mut transaction, stored);
                     if let Some(next) =
                         history.newest.get(1).filter(|next| is_latest && !next.version.is_marker)
@@ -323,9 +329,11 @@ impl Store {
                             transaction.push(Change::Remove(transaction.key(NULLS, &[])));
                         }
                     }
+
                     stored.version.clone()
                 }
             };
+
             if transaction.commit().await? {
                 return Ok(Some(result));
             }

@@ -45,6 +45,7 @@ impl Store {
                 usage => sum = sum.plus(usage?),
             }
         }
+
         Ok(sum)
     }
 
@@ -64,11 +65,13 @@ impl Store {
             Box::pin(self.charge(format!("{:x}", bucket.id), quota, added, counts, self.usage(bucket)))
                 .await?;
         }
+
         if owner.user_quota.is_enabled {
             let key = key::user(&owner.id);
             let count = self.usage_of(&owner.id);
             Box::pin(self.charge(key, &owner.user_quota, added, counts, count)).await?;
         }
+
         Ok(())
     }
 
@@ -88,17 +91,20 @@ impl Store {
             if counted.len() >= COUNTED_MAX {
                 counted.clear();
             }
+
             // Of requests that have counted together, the first sets the sum, and the others add to it.
             if counted.get(&key).is_none_or(|(until, _)| began >= *until) {
                 counted.insert(key.clone(), (until, usage));
             }
         }
+
         let mut counted = self.counted.borrow_mut();
         let (_, usage) = counted.entry(key).or_default();
         let sum = Some(usage.plus(added)).filter(|sum| sum.fits(quota)).ok_or(Error::QuotaExceeded)?;
         if counts {
             *usage = sum;
         }
+
         Ok(())
     }
 }

@@ -35,10 +35,12 @@ impl Reader {
                 self.store.transfer(blob.object(chunk), Op::read().read_at(offset, length)),
                 length,
             ));
+
             if range.start + length < range.end {
                 self.spans.push_front((blob, range.start + length..range.end));
             }
         }
+
         let Some((read, length)) = self.reads.pop_front() else { return Ok(None) };
         let bytes = unless_absent(read.pending.clone().await)?.ok_or(Error::DataGone)?.output(0);
         if bytes.len() as u64 == length { Ok(Some(bytes)) } else { Err(Error::Damaged("A chunk")) }
@@ -62,6 +64,7 @@ impl Store {
             let pin = self.clone().pin(bucket.clone(), name.to_owned(), version.id, Rc::downgrade(&alive));
             self.io.start(Box::pin(pin));
         }
+
         Reader { store: self.clone(), spans, reads: VecDeque::new(), _alive: alive }
     }
 
@@ -81,6 +84,7 @@ impl Store {
                 transaction.commit.adds = is_reading;
                 is_stored |= transaction.commit().await.is_ok();
             }
+
             if !is_reading {
                 return;
             }

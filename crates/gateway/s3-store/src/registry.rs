@@ -30,27 +30,34 @@ pub mod key {
     pub fn user(id: &str) -> String {
         format!("user {id}")
     }
+
     /// Of the id of the user with this access key.
     pub fn access(key: &str) -> String {
         format!("access {key}")
     }
+
     /// Of the id of the user with this address.
     pub fn email(address: &str) -> String {
         format!("email {}", address.to_lowercase())
     }
+
     /// Of a [`crate::records::Bucket`].
     pub fn bucket(name: &str) -> String {
         format!("bucket {name}")
     }
+
     /// Of the time at which a user's bucket was made.
     pub fn owned(user: &str, bucket: &str) -> String {
         format!("owned {user}\0{bucket}")
     }
+
     /// Of the number of a user's buckets.
     pub fn count(user: &str) -> String {
         format!("count {user}")
     }
+
     pub(crate) const TOMBSTONES: &str = "tombstone ";
+
     pub(crate) fn tombstone(bucket: u64) -> String {
         format!("{TOMBSTONES}{bucket:016x}")
     }
@@ -96,6 +103,7 @@ impl Registry {
         if is_idle {
             self.io.start(Box::pin(self.clone().refresh_for_waiters()));
         }
+
         unless_absent(pending.await)?.map(drop).ok_or(Error::Unprepared)
     }
 
@@ -122,6 +130,7 @@ impl Registry {
         if let Some(cached) = self.cache.borrow().get(key) {
             return Ok(cached.clone().and_then(|record| record.downcast().ok()));
         }
+
         let (bytes, version) = self.read(key).await?;
         let record = (!bytes.is_empty()).then(|| parse(&bytes).map(Rc::<T>::new)).transpose()?;
         if self.advance(version) {
@@ -131,6 +140,7 @@ impl Registry {
             }
             cache.insert(key.to_owned(), record.clone().map(|record| record as Rc<dyn Any>));
         }
+
         Ok(record)
     }
 
@@ -152,10 +162,12 @@ impl Registry {
                 all.push((rest.into_owned(), parse(&value)?));
                 after = key;
             }
+
             if !has_more {
                 break;
             }
         }
+
         Ok(all)
     }
 
@@ -208,6 +220,7 @@ impl Update<'_> {
         if self.written.is_empty() {
             return Ok(true);
         }
+
         let guard = |op: Op, (key, value): (&String, &Bytes)| op.cmp_omap(key.as_bytes(), Cmp::Eq, value);
         let guarded = self.read.iter().fold(Op::write().create(false), guard);
         let (removed, set): (Pairs, Pairs) = self

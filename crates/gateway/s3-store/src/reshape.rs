@@ -30,6 +30,7 @@ fn cuts(names: &[Bytes], written: &Bytes) -> Vec<Bytes> {
     if cuts.is_empty() {
         cuts.extend(names.iter().find(|name| Some(*name) > names.first()).cloned());
     }
+
     cuts.dedup();
     cuts.reverse();
     cuts
@@ -69,6 +70,7 @@ impl Store {
         if !self.splitting.borrow_mut().insert((bucket.id, shard)) {
             return;
         }
+
         let store = self.clone();
         let bucket = bucket.clone();
         self.io.start(Box::pin(async move {
@@ -93,14 +95,17 @@ impl Store {
         } else if !self.is_oversized(&counters) {
             return Ok(true);
         }
+
         let cuts = cuts(&self.names(bucket, shard).await?, written);
         if cuts.is_empty() {
             return Ok(false);
         }
+
         let split = Some(Split { target: self.io.draw().max(FIRST + 1), cuts });
         if self.reshape(bucket, shard, Layout { split, ..layout }, Require::Nothing).await? {
             self.settle(bucket, shard).await?;
         }
+
         Ok(true)
     }
 
@@ -117,6 +122,7 @@ impl Store {
             let rows = keys.iter().filter(|key| key.first().is_some_and(|first| table::ALL.contains(first)));
             names.extend(rows.filter_map(|key| Some(key.slice(1..key.iter().position(|byte| *byte == 0)?))));
         }
+
         names.sort_unstable();
         Ok(names)
     }
@@ -133,6 +139,7 @@ impl Store {
                 return Ok(());
             }
         }
+
         self.settle(bucket, shard).await
     }
 
@@ -177,6 +184,7 @@ impl Store {
             let empty = Layout { low: high.clone(), high, next, source: Some(shard), ..Layout::default() };
             return self.create_shard(bucket, id, &empty, deadline).await;
         };
+
         let done = if cuts.is_empty() {
             if target.source.is_some() {
                 self.add_to_directory(bucket, &target.low, id).await?;
@@ -208,6 +216,7 @@ impl Store {
             if table == table::VERSIONS && self.has(Bug::SplitDropsVersions) {
                 continue;
             }
+
             let mut after = concat(&[&[table], cut]);
             let mut is_cut = true;
             while is_cut {
@@ -224,10 +233,12 @@ impl Store {
                 else {
                     return Ok(false);
                 };
+
                 let rows: Vec<_> =
                     found.rows.into_iter().filter_map(|(key, row)| Some((key, row?))).collect();
                 let Some((last, _)) = rows.last() else { break };
                 (after, is_cut) = (last.clone(), found.is_cut);
+
                 // Forced: until the batch has moved, not even deletions could free space in it.
                 let op = Op::write().with_flags(OsdFlags::FULL_FORCE);
                 let op = call(op, "import", &Import { generation: target.1.generation, rows });
@@ -236,6 +247,7 @@ impl Store {
                 }
             }
         }
+
         self.reshape(bucket, target.0, Layout { low: cut.clone(), ..target.1 }, Require::Nothing).await
     }
 
@@ -245,6 +257,7 @@ impl Store {
         if shard == FIRST || !is_old || !is_settled(&layout) || layout.seal.is_some() {
             return Ok(());
         }
+
         match self.reshape(bucket, shard, Layout { is_retired: true, ..layout }, Require::NoRows).await {
             Ok(true) => self.settle(bucket, shard).await,
             Ok(false) | Err(crate::error::Error::Rados(Errno::ENOTEMPTY)) => Ok(()),

@@ -117,6 +117,7 @@ pub struct State {
 
 impl Deref for Store {
     type Target = State;
+
     fn deref(&self) -> &State {
         &self.0
     }

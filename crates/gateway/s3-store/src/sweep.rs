@@ -30,6 +30,7 @@ impl Store {
                 store.pause(1).await;
             }
         }));
+
         for is_sweep in [true, false] {
             let store = self.clone();
             let (job, period) =
@@ -55,10 +56,12 @@ impl Store {
             unless_absent(self.submit(object.clone(), Op::read().omap_get_by_keys(&key_set([job]))).await)?;
         let pairs = answer.map(|answer| op::pairs(&answer.output(0))).transpose()?;
         let last = pairs.and_then(|pairs| pairs.into_values().next()).unwrap_or_default();
+
         // A time far ahead was set by a wrong clock.
         if decode::<u64>(&last).is_ok_and(|last| last.abs_diff(self.seconds()) < period) {
             return Ok(false);
         }
+
         let op = Op::write().create(false).cmp_omap(job.as_bytes(), Cmp::Eq, &last);
         let now = Pairs::from([(job.into(), encode(&self.seconds()))]);
         Ok(unless_canceled(self.submit(object, op.omap_set(&now)).await)?)
@@ -102,6 +105,7 @@ impl Store {
                 self.retire(bucket, shard, layout).await?;
             }
         }
+
         Ok(())
     }
 
@@ -130,6 +134,7 @@ impl Store {
                 Ok(_) | Err(Error::NoSuchBucket) => return Ok(()),
                 Err(e) => return Err(e),
             }
+
             let mark = async |update: &mut Update<'_>| {
                 if let Some(tombstone) = update.get::<Tombstone>(&key).await? {
                     update.put(&key, &Tombstone { is_drained: true, ..tombstone });
@@ -138,6 +143,7 @@ impl Store {
             };
             self.registry.update(mark).await?;
         }
+
         let mut shards = Vec::new();
         let mut next = Some(FIRST);
         while let Some(shard) = next
@@ -146,10 +152,12 @@ impl Store {
             shards.push(shard);
             next = (layout.high != END).then_some(layout.next);
         }
+
         // From the end, so that the rest can always be found.
         for shard in shards.into_iter().rev() {
             unless_absent(self.submit_to_shard(&bucket, shard, Op::write().remove()).await)?;
         }
+
         let forget = async |update: &mut Update<'_>| {
             update.remove(&key);
             Ok(())
@@ -169,10 +177,12 @@ impl Store {
                     other => other?,
                 }
             }
+
             if !uploads.is_truncated {
                 break;
             }
         }
+
         self.sweep_index(bucket, age).await?;
         Ok(self
             .chain(bucket)

@@ -40,6 +40,7 @@ impl<'a> Transaction<'a> {
             ends_with_name: *max == u32::MAX,
             ..Scan::default()
         };
+
         let scans = probes.iter().map(scan).collect();
         let (_, reply) = self.store.read(self.bucket, self.commit.name.clone(), scans).await?;
         let mut all = Vec::new();
@@ -50,6 +51,7 @@ impl<'a> Transaction<'a> {
             }
             all.push(rows);
         }
+
         Ok(all.into_iter())
     }
 

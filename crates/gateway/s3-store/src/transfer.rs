@@ -88,6 +88,7 @@ impl Store {
                     Err(error) => return Err(error),
                 }
             }
+
             if !page.is_truncated {
                 return Ok(());
             }

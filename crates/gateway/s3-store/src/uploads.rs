@@ -38,6 +38,7 @@ impl Store {
         if self.io.is_full(self.pool) {
             return Err(Error::Full);
         }
+
         let upload = Upload { initiated: self.now(), id: self.io.draw(), initiator, attributes };
         let mut transaction = Transaction::new(self, bucket, name);
         let key = transaction.key(UPLOADS, &suffix(upload.upload_id())?);
@@ -77,15 +78,18 @@ impl Store {
     ) -> Result<Part> {
         let Content::Parts(parts) = &mut content.content else { panic!("a part is never inline") };
         parts[0].modified = self.now();
+
         let part = parts[0].clone();
         let [initiated, id] = suffix(id)?;
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
             let mut probes = vec![Probe(transaction.key(UPLOADS, &[initiated, id]), 1, Detail::Values)];
             probes.extend(content.lease_probe(&transaction));
+
             let found: Vec<Rows> = transaction.read(probes).await?.collect();
             upload(found.first())?;
             content.check_lease(found.get(1))?;
+
             let row = Row { id: self.io.draw(), bytes: part.size, value: encode(&part), ..content.row() };
             transaction.push(Change::Put(transaction.key(PARTS, &[initiated, id, part.number.into()]), row));
             transaction.commit.adds = true;
@@ -152,6 +156,7 @@ impl Store {
             {
                 return Ok(completed.clone());
             }
+
             let upload = upload(found.first())?;
             let rows = &found[1];
             let all = rows.iter().map(|(_, row)| decode(&row.value));
@@ -160,10 +165,12 @@ impl Store {
             let version = Version { id: upload.id, ..assemble(upload, &mut parts)? };
             let kept: BTreeSet<u32> = parts.iter().map(|part| part.number).collect();
             transaction.push(Change::Remove(transaction.key(UPLOADS, &id)));
+
             for ((key, _), part) in rows.iter().zip(&all) {
                 let change = if kept.contains(&part.number) { Change::Forget } else { Change::Remove };
                 transaction.push(change(key.clone()));
             }
+
             let mut version = self.stamped(bucket, Version { parts: parts.len() as u32, ..version });
             let content = UncommittedContent { content: Content::Parts(parts), lease: None };
             history.put(&mut transaction, &mut version, content.row(), condition)?;

@@ -72,6 +72,7 @@ impl Store {
             added
                 .iter()
                 .for_each(|(category, traffic)| sums.entry(category.clone()).or_default().add(traffic));
+
             transaction.push(Change::Put(key, Row { value: encode(&sums), ..Row::default() }));
             if transaction.commit().await? {
                 return Ok(());
@@ -96,6 +97,7 @@ impl Store {
                 }
             }
         }
+
         Ok(lines)
     }
 

@@ -150,6 +150,7 @@ impl Blob {
     pub(crate) fn chunks(&self) -> u64 {
         self.length.div_ceil(self.chunk.max(1))
     }
+
     pub(crate) fn object(&self, chunk: u64) -> rados_core::Object {
         rados_core::Object::new(
             PoolId(self.pool),
@@ -192,10 +193,12 @@ impl Version {
     pub fn version_id(&self) -> VersionId {
         if self.is_null { VersionId::Null } else { self.position() }
     }
+
     /// A name that keeps its place in a listing, also for a null version that is gone.
     pub fn position(&self) -> VersionId {
         VersionId::Id(self.sequence, self.id)
     }
+
     /// Whether its lock forbids to remove it.
     pub fn is_locked(&self, now: u64, bypasses_governance: bool) -> bool {
         let holds = |lock: &Retention| lock.until > now && (lock.is_compliance || !bypasses_governance);

@@ -164,12 +164,14 @@ impl Store {
             parts.iter().zip(0..).map(|(part, at)| Part { holder: holder(at), ..part.clone() }).collect();
         lease.parts.clone_from(&parts);
         lease.save().await?;
+
         let hold_all = async {
             for part in parts.iter().filter(|part| part.blob.length > 0 && !self.has(Bug::CopyHoldsNothing)) {
                 lease.write(part.blob.object(0), |op| call(op, "hold", &part.holder), HOLDS_AT_ONCE).await?;
             }
             lease.drain(0).await
         };
+
         match hold_all.await {
             Ok(()) => Ok(Some(UncommittedContent { content: Content::Parts(parts), lease: Some(lease) })),
             Err(Error::Rados(Errno::EMLINK)) => Ok(None),

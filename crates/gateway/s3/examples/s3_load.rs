@@ -35,6 +35,7 @@ impl Load {
             // In the first half, so that a whole page follows.
             _ => Request::new("GET", &format!("/{}?list-type=2&start-after={:016x}", self.bucket, name / 2)),
         };
+
         let length = if request.method == "PUT" { self.bytes } else { 0 };
         let request = request.with("host", &self.address).with("content-length", length);
         let now = SystemTime::UNIX_EPOCH.elapsed()?;
@@ -53,6 +54,7 @@ impl Load {
         let mut input = BufReader::new(socket.try_clone()?);
         let mut piece = vec![0; PIECE];
         runtime::System::random(&mut piece);
+
         let data = piece.clone();
         while let Some(at) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|at| *at < requests) {
             let mut left = if self.job == "put" { self.bytes as usize } else { 0 };
@@ -61,6 +63,7 @@ impl Load {
                 left -= PIECE;
                 socket.write_all(&data[..left.min(PIECE)])?;
             }
+
             let length = read_response(&mut input, &mut piece)?;
             let is_whole = match self.job.as_str() {
                 "get" => length == self.bytes,
@@ -69,6 +72,7 @@ impl Load {
             };
             ensure!(is_whole, "a response has {length} bytes");
         }
+
         Ok(())
     }
 }
@@ -81,9 +85,11 @@ fn read_response(input: &mut BufReader<TcpStream>, piece: &mut [u8]) -> anyhow::
     let status = line(input)?;
     let mut length = None;
     ensure!(status.contains(" 200 "), "the server answers {status}");
+
     while let Some((name, value)) = line(input)?.split_once(": ") {
         length = length.or(value.parse::<u64>().ok().filter(|_| name.eq_ignore_ascii_case("content-length")));
     }
+
     let mut total = 0;
     loop {
         let size = length.map_or_else(|| anyhow::Ok(u64::from_str_radix(&line(input)?, 16)?), Ok)?;
@@ -102,12 +108,14 @@ fn main() -> anyhow::Result<()> {
     let [address, job, bucket, bytes, clients, numbers, requests] =
         words.ok().context("see the head of s3_load.rs")?;
     let (first, end) = numbers.split_once("..").context("NUMBERS is FIRST..END")?;
+
     let keys = [std::env::var("AWS_ACCESS_KEY_ID")?, std::env::var("AWS_SECRET_ACCESS_KEY")?];
     let load =
         Load { address, job, bucket, bytes: bytes.parse()?, first: first.parse()?, end: end.parse()?, keys };
     let clients = clients.parse()?;
     let requests = requests.parse()?;
     let next = AtomicU64::new(0);
+
     let began = Instant::now();
     std::thread::scope(|scope| {
         let all: Vec<_> = (0..clients).map(|_: u32| scope.spawn(|| load.client(&next, requests))).collect();

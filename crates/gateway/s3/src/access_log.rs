@@ -27,6 +27,7 @@ impl AccessLog {
     pub fn start(path: &Path) -> anyhow::Result<Arc<AccessLog>> {
         let log = Arc::new(AccessLog { path: path.to_owned(), waiting: Mutex::default() });
         log.append("").with_context(|| format!("cannot write {}", path.display()))?;
+
         let writer = log.clone();
         std::thread::Builder::new().name("access-log".into()).spawn(move || {
             loop {
@@ -68,6 +69,7 @@ impl AccessLog {
         if dropped > 0 {
             tracing::warn!("the access log's disk is too slow: {dropped} lines are lost");
         }
+
         if !lines.is_empty()
             && let Err(e) = self.append(&lines)
         {

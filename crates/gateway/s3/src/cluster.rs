@@ -28,6 +28,7 @@ async fn claim_pool(rados: &Local, pool: &str, index: &str, creates: bool) -> an
     if creates && rados.map().pool_by_name(pool).is_none() {
         command(rados, json!({"prefix": "osd pool create", "pool": pool}), "").await?;
     }
+
     let of_application = |verb: &str| json!({"prefix": format!("osd pool application {verb}"), "pool": pool, "app": APPLICATION, "format": "json"});
     command(rados, of_application("enable"), "").await?;
     let owner = Pool::open(rados.clone(), index).await?.id.0.to_string();
@@ -35,6 +36,7 @@ async fn claim_pool(rados: &Local, pool: &str, index: &str, creates: bool) -> an
     if let Some(other) = marks[INDEX].as_str().filter(|other| *other != owner) {
         anyhow::bail!("the pool {pool} serves another S3 store, whose index pool has the id {other}");
     }
+
     let mut mark = of_application("set");
     (mark["key"], mark["value"]) = (INDEX.into(), owner.into());
     command(rados, mark, "").await?;
@@ -78,6 +80,7 @@ impl Cluster {
         for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
             value.iter().try_for_each(|value| conf.set(name, value))?;
         }
+
         // A write that had timed out could still land.
         conf.set("rados_osd_op_timeout", "0")?;
         Ok(conf)
@@ -99,6 +102,7 @@ impl Cluster {
             status.in_use >= needed,
             "S3 needs format level {needed}, and {status}: finalize the upgrade first"
         );
+
         let map = rados.map();
         let is_coded = map
             .pool_by_name(&self.index_pool)
@@ -109,12 +113,14 @@ impl Cluster {
             "the pool {} is erasure coded, and the index needs a replicated one",
             self.index_pool
         );
+
         claim_pool(&rados, &self.index_pool, &self.index_pool, true).await?;
         let store = open_store(&rados, &self.index_pool).await?;
         let create = async |update: &mut Update<'_>| {
             if let Some(config) = update.get::<Config>(key::CONFIG).await? {
                 return anyhow::Ok(config);
             }
+
             let name = data_pool.map_or_else(|| format!("{}.data", self.index_pool), str::to_owned);
             let classes = [(
                 STANDARD.to_owned(),
@@ -123,6 +129,7 @@ impl Cluster {
             .into();
             let mut new_key = vec![0; KEY_BYTES];
             runtime::System::random(&mut new_key);
+
             let master = store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?;
             let ca = tls::authority::create(tls::now())?;
             let ca =
@@ -132,6 +139,7 @@ impl Cluster {
             update.put(key::CONFIG, &config);
             Ok(config)
         };
+
         let config = store.registry.update(create).await?;
         if let Some(name) = data_pool {
             let is_standard =
@@ -141,6 +149,7 @@ impl Cluster {
                 "S3 has another data pool already: `loligo s3 add-class CLASS {name}` adds this one"
             );
         }
+
         if let Some(key) = &saved_key {
             ensure!(
                 Vault::new(key).fingerprint == config.master_key,
@@ -149,6 +158,7 @@ impl Cluster {
             );
             store_key(&rados, key).await?;
         }
+
         let mon = format!(r#"allow r, allow command "config-key get" with key prefix "{KEY_PREFIX}""#);
         let caps = ["mon", &mon, "osd", &format!("allow rwx tag {APPLICATION} *=*")];
         command(&rados, json!({"prefix": "auth get-or-create", "entity": GATEWAY_USER, "caps": caps}), "")
@@ -162,6 +172,7 @@ impl Session {
         let is_name = (1..=64).contains(&class.len())
             && class.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
         ensure!(is_name, "a storage class has capitals, digits and underscores, such as STANDARD_IA");
+
         let id = claim_pool(&self.rados, pool, &self.index_pool, false).await?;
         self.configure(|config| {
             ensure!(

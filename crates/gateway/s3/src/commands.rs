@@ -39,6 +39,7 @@ async fn check(session: &Session, repairs: bool, is_json: bool) -> anyhow::Resul
     let show = |text: &str| _ = is_terminal.then(|| eprint!("\r\x1b[K{text}"));
     let report = session.store.check(repairs, &|report| show(&counts(report))).await;
     show("");
+
     let report = report?;
     let damaged = report.damage.len();
     let orphans = report.orphans.len();
@@ -51,6 +52,7 @@ async fn check(session: &Session, repairs: bool, is_json: bool) -> anyhow::Resul
             .iter()
             .map(|line| ("damaged", line))
             .chain(report.orphans.iter().map(|line| (orphan, line)));
+
         findings
             .into_iter()
             .try_for_each(|(kind, line)| say::line(&format!("{kind}: {}", line.escape_debug())))?;
@@ -60,6 +62,7 @@ async fn check(session: &Session, repairs: bool, is_json: bool) -> anyhow::Resul
             report.pending
         ))?;
     }
+
     ensure!(damaged == 0, "data is missing; orphans are kept, since they may be part of it");
     ensure!(orphans == 0 || report.is_repaired, "`loligo s3 check --repair` removes the orphans");
     Ok(())

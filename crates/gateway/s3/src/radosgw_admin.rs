@@ -31,6 +31,7 @@ fn usage() -> String {
     let line = |(command, taken): &(&str, &str)| {
         format!("  {command:<14}{}\n", String::from_iter(taken.split_whitespace().map(option)))
     };
+
     format!(
         "usage: radosgw-admin COMMAND [--uid ID [--tenant NAME]] [OPTIONS]\n{}\
          The cluster: --conf FILE, --name NAME, --id ID, --keyring FILE, --index-pool POOL",
@@ -57,6 +58,7 @@ async fn run(words: Vec<String>) -> anyhow::Result<()> {
             option.split_once('=').map_or((option, None), |(name, value)| (name, Some(value.to_owned())));
         let name = name.trim_start_matches('-').replace('_', "-");
         let name = RENAMED.iter().find(|pair| pair.0 == name).map_or(name.as_str(), |pair| pair.1);
+
         let value = match attached {
             _ if ["h", "help"].contains(&name) => return Ok(say::line(&usage())?),
             Some(value) => value,
@@ -65,6 +67,7 @@ async fn run(words: Vec<String>) -> anyhow::Result<()> {
                 .unwrap_or_else(|| "true".to_owned()),
             None => words.next().with_context(|| format!("{word} needs a value"))?,
         };
+
         match name {
             "c" | "conf" => cluster.conf = Some(value),
             "n" | "name" => cluster.name = value,
@@ -76,11 +79,13 @@ async fn run(words: Vec<String>) -> anyhow::Result<()> {
             _ => parameters.push((name.to_owned(), value)),
         }
     }
+
     let command =
         command.join(" ").replace("buckets list", "bucket list").replace("metadata list user", "user list");
     if !COMMANDS.iter().any(|(name, _)| *name == command) {
         bail!("{command:?} is no command here\n{}", usage());
     }
+
     // A confirmation that a command does not need does no harm.
     let is_kept = |(name, _): &&(String, String)| name != "remove-all" || command == "usage trim";
     let parameters = Vec::from_iter(
@@ -90,5 +95,6 @@ async fn run(words: Vec<String>) -> anyhow::Result<()> {
     if !output.is_null() {
         say::line(&serde_json::to_string_pretty(&output)?)?;
     }
+
     Ok(())
 }

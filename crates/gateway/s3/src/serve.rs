@@ -65,6 +65,7 @@ impl Worker {
         if *plain || (listen.ip().is_loopback() && !tls && certificate.is_none()) {
             return Ok(());
         }
+
         let wildcards =
             domain.iter().filter(|name| name.parse::<IpAddr>().is_err()).map(|name| format!("*.{name}"));
         let address =
@@ -76,11 +77,13 @@ impl Worker {
             .chain(address)
             .chain([tls::INTERNAL_NAME.to_owned()])
             .collect();
+
         let read = |path: &std::path::PathBuf| {
             let checked = pem::read(path, None).and_then(|given| pem::check(&given, tls::now()));
             checked.map(|checked| checked.identity).with_context(|| path.display().to_string())
         };
         acceptor.refuse_plain(true);
+
         let own = authority::issue(&session.ca().await?, &names, tls::now())?;
         let operators = certificate.as_ref().map(read).transpose();
         acceptor.serve(&own, operators.as_ref().ok().and_then(Option::as_ref))?;
@@ -92,6 +95,7 @@ impl Worker {
         let acceptor = Acceptor::default();
         self.renew(&session, &acceptor).await?;
         session.store.start_background();
+
         let store = session.store.clone();
         let master = session.master.clone();
         let cloud = Box::new(Connections::default());
@@ -101,15 +105,18 @@ impl Worker {
             let gateway = serving.clone();
             Box::pin(async move { respond(&gateway, None, request(&head, &peer), Some(body)).await })
         });
+
         let server = Server::start(
             tokio::net::TcpListener::from_std(self.listener.try_clone()?)?,
             BOUNDS,
             responder,
             &acceptor,
         )?;
+
         if is_first {
             session.rados.open_admin();
         }
+
         let every = |period| interval_at(Instant::now() + period, period);
         let mut usage = every(USAGE_PERIOD);
         let mut renewal = every(Duration::from_secs(authority::RENEW_AFTER.unsigned_abs()));
@@ -124,12 +131,14 @@ impl Worker {
                 _ = renewal.tick() => {}
                 changed = self.signal.changed() => changed?,
             }
+
             if !*self.signal.borrow()
                 && let Err(e) = self.renew(&session, &acceptor).await
             {
                 tracing::error!("TLS: {e:#}");
             }
         }
+
         session.rados.close_admin();
         _ = timeout(DRAIN, server.drain()).await;
         _ = timeout(DRAIN, gateway.flush_usage()).await;
@@ -156,6 +165,7 @@ async fn serve_metrics(at: std::net::SocketAddr, shared: Shared) -> anyhow::Resu
             .then(|| Answer::text(200, "text/plain; version=0.0.4", shared.metrics()));
         Box::pin(async { text.unwrap_or(Answer::empty(404)).into() })
     });
+
     let limits = Limits { connections: 16, ..Limits::default() };
     Server::listen(at, "", limits, |_| false, handler, &Acceptor::default())
         .await
@@ -166,28 +176,34 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
     let conf = cluster.conf()?;
     let mut service = Service::start(&conf.config(), args.log_file.as_deref(), args.pid_file.as_deref())?;
     daemon::abort_on_panic();
+
     let listener =
         TcpListener::bind(args.listen).with_context(|| format!("cannot listen on {}", args.listen))?;
     listener.set_nonblocking(true)?;
+
     let shared = Shared::default();
     let access_log = args.access_log.as_deref().map(AccessLog::start).transpose()?;
     let _metrics = match args.metrics {
         Some(at) => Some(serve_metrics(at, shared.clone()).await?),
         None => None,
     };
+
     let settings = Settings {
         domains: args.domain.iter().map(|name| name.to_ascii_lowercase()).collect(),
         rates: Rates { user: args.user_rate, anonymous: args.anonymous_rate, concurrent: args.concurrent },
         access_log: access_log.clone().map(|log| Arc::new(move |line: &str| log.add(line)) as _),
     };
+
     let by_default =
         || std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2)).min(THREADS_MAX);
     let mut running = args.threads.map_or_else(by_default, usize::from);
     tracing::info!("the gateway listens on {} with {running} threads", listener.local_addr()?);
+
     let (tell, signal) = watch::channel(false);
     let (done, mut ends) = mpsc::unbounded_channel();
     let worker = Worker { cluster, args, settings, shared, listener: Arc::new(listener), signal };
     (0..running).try_for_each(|at| worker.clone().spawn(at == 0, done.clone()))?;
+
     // A thread that still waits for the cluster does not hear of a stop.
     let mut deadline = None;
     while running > 0 {
@@ -200,6 +216,7 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
             () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => break,
         }
     }
+
     access_log.inspect(|log| log.flush());
     tracing::info!("the gateway has stopped");
     Ok(())

@@ -74,6 +74,7 @@ impl Session {
             "",
         )
         .await;
+
         let key = parse_key(
             &text.context("no master key; `loligo s3 init --master-key FILE` brings a saved one back")?,
         )?;

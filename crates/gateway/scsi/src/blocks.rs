@@ -126,11 +126,13 @@ impl Work {
             return Ok(None);
         }
         let descriptors = list.get(8..).ok_or(Sense::PARAMETER_LIST_LENGTH)?;
+
         // A last descriptor that is cut short is ignored.
         let length = descriptors.len().min(number(&list[2..4]) as usize);
         if length / 16 > MAX_UNMAP_DESCRIPTORS {
             return Err(Sense::invalid_parameter(2));
         }
+
         let mut ranges = Vec::new();
         let mut total = 0;
         for (i, descriptor) in descriptors[..length].chunks_exact(16).enumerate() {
@@ -142,6 +144,7 @@ impl Work {
             }
             ranges.push(extent.bytes());
         }
+
         let ranges = merged(ranges);
         Ok((!ranges.is_empty()).then(|| Work { stage: Stage::Deallocate, ranges }))
     }
@@ -245,6 +248,7 @@ fn merged(mut ranges: Vec<Range<u64>>) -> Ranges {
             _ => merged.push(range),
         }
     }
+
     merged
 }
 
@@ -252,15 +256,18 @@ fn merged(mut ranges: Vec<Range<u64>>) -> Ranges {
 fn lba_status(window: Range<u64>, allocated: Vec<Range<u64>>, descriptors: usize) -> Vec<u8> {
     const MAPPED: u8 = 0;
     const DEALLOCATED: u8 = 1;
+
     let blocks = |bytes: Range<u64>| {
         bytes.start.max(window.start) / BLOCK_BYTES..bytes.end.min(window.end).div_ceil(BLOCK_BYTES)
     };
+
     let mut runs = Vec::new();
     let mut at = window.start / BLOCK_BYTES;
     for mapped in merged(allocated.into_iter().map(blocks).collect()) {
         runs.extend([(at..mapped.start, DEALLOCATED), (mapped.clone(), MAPPED)]);
         at = mapped.end;
     }
+
     runs.push((at..window.end / BLOCK_BYTES, DEALLOCATED));
     let mut data = vec![0; 8];
     for (run, status) in runs.into_iter().filter(|(run, _)| !run.is_empty()).take(descriptors) {
@@ -268,6 +275,7 @@ fn lba_status(window: Range<u64>, allocated: Vec<Range<u64>>, descriptors: usize
         data.extend(((run.end - run.start) as u32).to_be_bytes());
         data.extend([status, 0, 0, 0]);
     }
+
     let length = data.len() as u64 - 4;
     set(&mut data[..4], length);
     data

@@ -89,8 +89,10 @@ impl Cdb {
     pub fn decode(cdb: &[u8; 16], capacity: u64) -> Result<Cdb, Sense> {
         let opcode = Opcode::find(cdb)?;
         let size = opcode.size();
+
         // NACA, and the obsolete LINK.
         require(cdb[size - 1] & 0x05 == 0, size as u16 - 1)?;
+
         let flags = cdb[1];
         let long = size > 6;
         let mode_length = if long { &cdb[7..9] } else { &cdb[4..5] };
@@ -243,18 +245,21 @@ fn extent(cdb: &[u8; 16], size: usize) -> (Extent, u16) {
 fn transfer(op: BlockOp, cdb: &[u8; 16], size: usize, capacity: u64) -> Result<Cdb, Sense> {
     // There is no protection information.
     require(size == 6 || cdb[1] >> 5 == 0, 1)?;
+
     let (mut extent, count_at) = extent(cdb, size);
     if matches!(op, BlockOp::WriteSame { .. }) && extent.count == 0 {
         // Up to the end.
         extent.count = capacity.saturating_sub(extent.lba).max(1);
     }
     extent.check(capacity)?;
+
     let limit = match op {
         BlockOp::WriteSame { .. } => MAX_WRITE_SAME,
         BlockOp::CompareAndWrite => MAX_COMPARE_AND_WRITE,
         _ => u64::from(MAX_TRANSFER / BLOCK),
     };
     require(extent.count <= limit, count_at)?;
+
     let length = extent.count as u32 * BLOCK;
     let (access, allocation, data_out) = match op {
         BlockOp::Read => (Access::Read, length, 0),

@@ -122,6 +122,7 @@ impl Disk {
         self.task_sets.remove(&nexus);
         self.unit.logout(nexus);
         self.drains.retain(|drain| !matches!(drain.then, Drained::Managed(task) if task.nexus == nexus));
+
         self.outputs.retain(|output| match output {
             Output::Receive { task, .. } | Output::Aborted(task) | Output::Managed(task) => {
                 task.nexus != nexus
@@ -150,12 +151,14 @@ impl Disk {
                 Attribute::Simple => set.barriers == 0,
                 _ => true,
             };
+
             set.by_tag.insert(task.tag, id);
             set.barriers += usize::from(command.attribute != Attribute::Simple);
             let state = if enabled { State::Enabled } else { State::Dormant };
             self.entries.insert(id, Entry { command, state, data_out: 0 });
             self.runnable.extend(enabled.then_some(id));
         }
+
         self.run();
     }
 
@@ -199,6 +202,7 @@ impl Disk {
             State::Storing(plan) => self.stored(id, *plan, completion == Completion::Done),
             state => panic!("an I/O is completed once, but its command is {state:?}"),
         }
+
         self.run();
     }
 
@@ -211,6 +215,7 @@ impl Disk {
         if !self.task_sets.contains_key(&nexus) {
             return;
         }
+
         match function {
             Function::AbortTask(tag) => {
                 if let Some(id) = self.id_of(Task { nexus, tag }) {
@@ -225,6 +230,7 @@ impl Disk {
             }
             Function::AbortTaskSet | Function::Reset => self.abort_task_set(nexus, nexus),
         }
+
         self.drains.push(Drain { aborted: self.aborted.clone(), then: Drained::Managed(request) });
         self.run();
     }
@@ -301,6 +307,7 @@ impl Disk {
         let mut cdb = self.unit.decode(task.nexus, lun, &cdb)?;
         self.unit.permit(task.nexus, &cdb)?;
         self.entry(id).data_out = cdb.data_out;
+
         match cdb.accept(offered)? {
             0 => self.execute(id, cdb, Bytes::new()),
             length => {
@@ -329,9 +336,11 @@ impl Disk {
                 Locked::Reservations(change),
             ),
         };
+
         if granted {
             return self.start(id, cdb, locked);
         }
+
         self.entry(id).state = State::Locking(cdb, locked);
         Ok(())
     }
@@ -348,6 +357,7 @@ impl Disk {
                 self.issue(id, State::Storing(Box::new(plan)), io);
             }
         }
+
         Ok(())
     }
 
@@ -375,6 +385,7 @@ impl Disk {
                 self.abort_task_set(victim, nexus);
             }
         }
+
         if self.aborted.contains(&id) {
             self.remove(id);
         } else if !is_durable {
@@ -421,13 +432,16 @@ impl Disk {
     fn leave_task_set(&mut self, command: &Command) {
         let set = self.task_sets.get_mut(&command.task.nexus).expect("a command ends before its nexus");
         set.by_tag.remove(&command.task.tag);
+
         // Without a barrier, no command is dormant.
         if set.barriers == 0 {
             return;
         }
+
         set.barriers -= usize::from(command.attribute != Attribute::Simple);
         let mut ids: Vec<Id> = set.by_tag.values().copied().collect();
         ids.sort_unstable();
+
         for (position, id) in ids.into_iter().enumerate() {
             let entry = self.entries.get_mut(&id).expect("a command under way has an entry");
             let is_simple = entry.command.attribute == Attribute::Simple;
@@ -461,11 +475,13 @@ impl Disk {
         let entry = self.entry(id);
         let command = entry.command;
         let has_io = matches!(entry.state, State::Working(..) | State::Storing(_));
+
         if command.task.nexus == by {
             self.outputs.push_back(Output::Aborted(command.task));
         } else {
             self.respond_bare(command.task, Status::TaskAborted);
         }
+
         self.leave_task_set(&command);
         if has_io {
             self.aborted.insert(id);

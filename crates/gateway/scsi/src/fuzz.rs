@@ -95,6 +95,7 @@ pub fn fuzz_commands(mut input: &[u8]) -> Vec<u64> {
     while let Some((head, rest)) = input.split_first_chunk::<HEAD>() {
         let data;
         (data, input) = rest.split_at(rest.len().min(number(&head[18..]) as usize));
+
         let index = usize::from(head[0] & 3);
         let task = Task { nexus: nexuses[index], tag: u32::from(head[1] >> 2) };
         let attributes = [Attribute::Simple, Attribute::Ordered, Attribute::HeadOfQueue, Attribute::Aca];
@@ -112,15 +113,18 @@ pub fn fuzz_commands(mut input: &[u8]) -> Vec<u64> {
             }
             _ => rig.submit(task, attribute, 0, cdb, data),
         }
+
         rig.drain();
         if head[0] & 0x40 == 0 {
             rig.complete(head[0] & 0x80 != 0);
         }
     }
+
     while !rig.disk.is_idle() {
         rig.complete(false);
     }
     assert!(rig.tasks.keys().all(|&task| !rig.disk.has_task(task)), "every command ends");
+
     rig.responses.sort_unstable();
     rig.responses.dedup();
     rig.responses
@@ -148,6 +152,7 @@ pub fn command_samples() -> Vec<Vec<u8>> {
         (list[7], list[15]) = (key, action_key);
         step(nexus, &[0x5f, action, 5, 0, 0, 0, 0, 0, 24], &list)
     };
+
     let mut unmap = [0; 24];
     (unmap[1], unmap[3], unmap[19]) = (22, 16, 8);
     let control = [0, 0, 0, 0, 0x0a, 10, 0x24, 0x10, 0x08, 0x40, 0, 0, 0xff, 0xff, 0, 0];
@@ -158,6 +163,7 @@ pub fn command_samples() -> Vec<Vec<u8>> {
         step(0, &[0x15, 0x10, 0, 0, 16], &control),
         step(0, &[0x89, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1], &[7; 1024]),
     ];
+
     for row in OPCODES {
         // The last byte that counts is mostly that of a length.
         let mut cdb = row.usage();
@@ -169,6 +175,7 @@ pub fn command_samples() -> Vec<Vec<u8>> {
         }
         samples.push(step(0, &cdb, &[1; 512]));
     }
+
     samples
 }
 

@@ -39,6 +39,7 @@ pub(crate) fn inquiry(config: &Config, page: Option<u8>) -> Result<Vec<u8>, Sens
         _ => return Err(Sense::invalid_field(2)),
     };
     data[1] = page;
+
     let length = data.len() as u64 - 4;
     set(&mut data[2..4], length);
     Ok(data)
@@ -49,6 +50,7 @@ fn standard() -> Vec<u8> {
     let mut data = vec![0x00, 0, 0x06, 0x12, 91, 0x10, 0, 0x02];
     data.extend(b"LOLIGO  RBD             0001");
     data.resize(58, 0);
+
     // SAM-5, iSCSI, SPC-4 and SBC-3.
     data.extend([0x00a0_u16, 0x0960, 0x0460, 0x04c0].into_iter().flat_map(u16::to_be_bytes));
     data.resize(96, 0);
@@ -59,6 +61,7 @@ fn identification(config: &Config) -> Vec<u8> {
     // NAA 3 is the form that needs no company's number from the IEEE.
     let mut wwn = Sha256::digest(config.serial.as_bytes())[..8].to_vec();
     wwn[0] = 0x30 | wwn[0] & 0x0f;
+
     let designators = [
         ([0x01, 0x03], wwn),
         // Of the port: its number, its group and its name.
@@ -66,11 +69,13 @@ fn identification(config: &Config) -> Vec<u8> {
         ([0x51, 0x95], vec![0, 0, 0, PORT]),
         ([0x53, 0x98], padded(&config.target_port)),
     ];
+
     let mut data = vec![0; 4];
     for ([code_set, kind], designator) in designators {
         data.extend([code_set, kind, 0, designator.len() as u8]);
         data.extend(designator);
     }
+
     data
 }
 
@@ -79,6 +84,7 @@ fn block_limits(config: &Config) -> Vec<u8> {
     let unit = u64::from(config.allocation_unit / BLOCK).max(1);
     let mut data = vec![0; 64];
     set(&mut data[5..6], MAX_COMPARE_AND_WRITE);
+
     // Transfers are best in multiples of 4 KiB, which the OSDs store.
     set(&mut data[6..8], 8);
     set(&mut data[8..12], transfer);
@@ -86,6 +92,7 @@ fn block_limits(config: &Config) -> Vec<u8> {
     set(&mut data[20..24], MAX_UNMAP);
     set(&mut data[24..28], MAX_UNMAP_DESCRIPTORS as u64);
     set(&mut data[28..32], unit);
+
     // That granularity is aligned to block 0.
     data[32] = 0x80;
     set(&mut data[36..44], MAX_WRITE_SAME);
@@ -102,6 +109,7 @@ pub(crate) fn capacity(blocks: u64, long: bool) -> Vec<u8> {
         // LBPME and LBPRZ. A physical block is one logical block, as it is when QEMU or Linux open the image.
         data[14] = 0xc0;
     }
+
     data
 }
 

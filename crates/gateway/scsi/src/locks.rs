@@ -31,6 +31,7 @@ fn overlap(mut a: &[Range<u64>], mut b: &[Range<u64>]) -> bool {
             return true;
         }
     }
+
     false
 }
 
@@ -66,8 +67,10 @@ impl Locks {
                 }
                 self.0[at].granted = true;
             }
+
             at += 1;
         }
+
         granted
     }
 }

@@ -50,9 +50,11 @@ impl ModeSense {
             2 => Values::Default,
             _ => return Err(Sense::SAVING_NOT_SUPPORTED),
         };
+
         let page = cdb[2] & 0x3f;
         require(page == ALL_PAGES || PAGES.contains(&page), 2)?;
         require(cdb[3] == 0 || cdb[3] == 0xff, 3)?;
+
         let descriptor = match (cdb[1] & 0x08 != 0, long && cdb[1] & 0x10 != 0) {
             (true, _) => 0,
             (false, false) => 8,
@@ -89,6 +91,7 @@ impl Modes {
             EXCEPTIONS => page[2] = 0x08,
             _ => {}
         }
+
         page
     }
 
@@ -101,6 +104,7 @@ impl Modes {
             set(&mut descriptor[..request.descriptor / 2], capacity);
             set(&mut descriptor[request.descriptor - 3..], u64::from(BLOCK));
         }
+
         for code in PAGES.into_iter().filter(|&code| request.page == ALL_PAGES || request.page == code) {
             data.extend(match request.values {
                 Values::Current => self.page(code),
@@ -108,6 +112,7 @@ impl Modes {
                 Values::Default => Modes::default().page(code),
             });
         }
+
         // WP, and DPOFUA.
         let flags = u8::from(read_only || self.write_protect) << 7 | 0x10;
         let length = data.len() as u8;
@@ -126,6 +131,7 @@ impl Modes {
         } else {
             data[..4].copy_from_slice(&[length - 1, 0, flags, descriptor]);
         }
+
         data
     }
 
@@ -134,6 +140,7 @@ impl Modes {
         if list.is_empty() {
             return Ok(self);
         }
+
         let part = |at: usize, length: usize| list.get(at..at + length).ok_or(Sense::PARAMETER_LIST_LENGTH);
         let header = part(0, if long { 8 } else { 4 })?;
         let length_at = if long { 6 } else { 3 };
@@ -142,6 +149,7 @@ impl Modes {
             if descriptor.len() != if long && header[4] & 1 != 0 { 16 } else { 8 } {
                 return Err(Sense::invalid_parameter(length_at));
             }
+
             // It may only say what holds; no blocks stands for as many as now.
             let (blocks, size) = descriptor.split_at(descriptor.len() / 2);
             let mut current = blocks.to_vec();
@@ -150,6 +158,7 @@ impl Modes {
                 return Err(Sense::invalid_parameter(header.len()));
             }
         }
+
         let mut at = header.len() + descriptor.len();
         while at < list.len() {
             let code = list[at] & 0x7f;
@@ -157,20 +166,24 @@ impl Modes {
             if !PAGES.contains(&code) {
                 return Err(Sense::invalid_parameter(at));
             }
+
             let current = self.page(code);
             let mask = changeable(code);
             if length != current.len() {
                 return Err(Sense::invalid_parameter(at + 1));
             }
+
             let page = part(at, length)?;
             if let Some(i) = (2..length).find(|&i| (page[i] ^ current[i]) & !mask[i] != 0) {
                 return Err(Sense::invalid_parameter(at + i));
             }
+
             if code == CONTROL {
                 self = Modes { descriptor_sense: page[2] & D_SENSE != 0, write_protect: page[4] & SWP != 0 };
             }
             at += length;
         }
+
         Ok(self)
     }
 }

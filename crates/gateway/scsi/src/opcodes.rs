@@ -61,9 +61,11 @@ const X: u8 = 0xff;
 const fn blocks10(flags: u8) -> [u8; 8] {
     [flags, X, X, X, X, 0, X, X]
 }
+
 const fn blocks12(flags: u8) -> [u8; 10] {
     [flags, X, X, X, X, X, X, X, X, 0]
 }
+
 const fn blocks16(flags: u8) -> [u8; 14] {
     [flags, X, X, X, X, X, X, X, X, X, X, X, X, 0]
 }
@@ -176,6 +178,7 @@ pub(crate) fn report(options: u8, code: u8, service_action: u16) -> Result<Vec<u
         3 => {}
         _ => return Err(Sense::invalid_field(2)),
     }
+
     let ignores_action = options & 0x07 == 1;
     let matches = |row: &&Opcode| ignores_action || service_action == row.service_action.map_or(0, u16::from);
     let Some(row) = rows.iter().find(matches) else { return Ok(vec![0, 0x01, 0, 0]) };
@@ -190,6 +193,7 @@ fn report_all(timeouts: &[u8]) -> Vec<u8> {
         data.extend([row.code, 0, 0, row.service_action.unwrap_or(0), 0, flags, 0, row.size() as u8]);
         data.extend(timeouts);
     }
+
     let length = data.len() as u64 - 4;
     set(&mut data[..4], length);
     data

@@ -61,12 +61,15 @@ impl Type {
     fn new(scope_and_type: u8) -> Option<Type> {
         matches!(scope_and_type, 1 | 3 | 5..=8).then_some(Type(scope_and_type))
     }
+
     fn excludes_reads(self) -> bool {
         matches!(self.0, 3 | 6 | 8)
     }
+
     fn admits_registrants(self) -> bool {
         self.0 >= 5
     }
+
     fn all_registrants_hold(self) -> bool {
         self.0 >= 7
     }
@@ -105,10 +108,12 @@ impl Change {
         if list.len() != 24 {
             return Err(Sense::PARAMETER_LIST_LENGTH);
         }
+
         // SPEC_I_PT. ALL_TG_PT needs no work, as there is one target port.
         if list[20] & 0x08 != 0 {
             return Err(Sense::invalid_parameter(20));
         }
+
         let key = number(&list[..8]);
         let action_key = number(&list[8..16]);
         Ok(Change { action, scope_and_type, key, action_key, persist: list[20] & 0x01 != 0 })
@@ -167,6 +172,7 @@ impl Reservations {
         if !knows_key {
             return Err(Failure::Conflict);
         }
+
         let mut plan = Plan { next: self.clone(), attentions: Vec::new(), aborted: Vec::new() };
         match change.action {
             Action::Register { .. } => plan.register(port, change)?,
@@ -193,9 +199,11 @@ impl Reservations {
             }
             Action::Preempt { abort } => plan.preempt(port, change, abort)?,
         }
+
         if !matches!(change.action, Action::Reserve | Action::Release) {
             plan.next.generation = self.generation.wrapping_add(1);
         }
+
         Ok(plan)
     }
 
@@ -219,6 +227,7 @@ impl Reservations {
             // READ FULL STATUS
             _ => self.keys.iter().for_each(|(port, &key)| data.extend(self.full_status(port, key))),
         }
+
         let length = data.len() as u64 - 8;
         set(&mut data[..4], u64::from(self.generation));
         set(&mut data[4..8], length);
@@ -228,6 +237,7 @@ impl Reservations {
     fn full_status(&self, port: &str, key: u64) -> Vec<u8> {
         let mut name = padded(port);
         name.resize(name.len().max(20), 0);
+
         let mut descriptor = vec![0; 28];
         set(&mut descriptor[..8], key);
         if let Some(held) = self.reservation.as_ref().filter(|_| self.holds(port)) {
@@ -235,6 +245,7 @@ impl Reservations {
         }
         descriptor[19] = PORT;
         set(&mut descriptor[20..24], name.len() as u64 + 4);
+
         // The TransportID of an iSCSI initiator port.
         descriptor[24] = 0x45;
         set(&mut descriptor[26..28], name.len() as u64);
@@ -275,6 +286,7 @@ impl Plan {
                 Ok(())
             };
         }
+
         if next.keys.remove(port).is_some() {
             next.persist = change.persist;
             let last_holder = |r: &Reservation| {
@@ -284,11 +296,13 @@ impl Plan {
                 self.release(port);
             }
         }
+
         Ok(())
     }
 
     fn preempt(&mut self, port: &str, change: &Change, abort: bool) -> Result<(), Failure> {
         let victim = change.action_key;
+
         // The type of the reservation, if that is preempted too, and not only registrations.
         let taken = self.next.reservation.as_ref().and_then(|held| {
             let key = if held.kind.all_registrants_hold() { 0 } else { self.next.keys[&held.port] };
@@ -297,17 +311,20 @@ impl Plan {
         if taken.is_none() && victim == 0 {
             return Err(Sense::invalid_parameter(8).into());
         }
+
         let victims = self.next.keys.iter().filter(|(_, key)| victim == 0 || **key == victim);
         let mut victims: Vec<String> = victims.map(|(port, _)| port.clone()).collect();
         if victims.is_empty() {
             return Err(Failure::Conflict);
         }
+
         // The preempting port stays registered, even under the same key.
         victims.retain(|other| other != port);
         for other in &victims {
             self.next.keys.remove(other);
             self.attentions.push((other.clone(), Sense::REGISTRATIONS_PREEMPTED));
         }
+
         if let Some(old) = taken {
             let kind = change.kind()?;
             self.next.reservation = Some(Reservation { kind, port: port.into() });
@@ -315,9 +332,11 @@ impl Plan {
                 self.notify_others(port, Sense::RESERVATIONS_RELEASED);
             }
         }
+
         if abort {
             self.aborted = victims;
         }
+
         Ok(())
     }
 }

@@ -86,18 +86,21 @@ impl Sense {
             Detail::Parameter(byte) => (Some(pointer(0x80, byte)), None),
             Detail::Information(value) => (None, Some(u64::from(value))),
         };
+
         if descriptors {
             let mut data = vec![0x72, self.key, code, qualifier, 0, 0, 0, 0];
             if let Some(value) = information {
                 data.extend([0x00, 0x0a, 0x80, 0]);
                 data.extend(value.to_be_bytes());
             }
+
             if let Some([flags, high, low]) = pointer {
                 data.extend([0x02, 0x06, 0, 0, flags, high, low, 0]);
             }
             data[7] = data.len() as u8 - 8;
             return data;
         }
+
         let mut data = vec![0x70, 0, self.key, 0, 0, 0, 0, 10, 0, 0, 0, 0, code, qualifier, 0, 0, 0, 0];
         if let Some(value) = information {
             data[0] |= 0x80;

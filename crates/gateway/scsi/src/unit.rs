@@ -101,6 +101,7 @@ impl Unit {
         if lun != 0 {
             return Err(Sense::NO_SUCH_UNIT);
         }
+
         self.take_attention(nexus).map_or(decoded, Err)
     }
 
@@ -116,10 +117,12 @@ impl Unit {
             Access::Persistent => self.reserved_by.is_some(),
             _ => self.reserved_by.is_some_and(|holder| holder != nexus),
         };
+
         if reserved || !self.reservations.allows(&initiator.port, cdb.access) {
             return Err(Failure::Conflict);
         }
         let writes = cdb.writes();
+
         // By these, a reader could keep the writers out.
         let controls = matches!(
             cdb.request,
@@ -128,9 +131,11 @@ impl Unit {
         if initiator.read_only && (writes || controls) {
             return Err(Sense::WRITE_PROTECTED.into());
         }
+
         if self.modes.write_protect && writes {
             return Err(Sense::SOFTWARE_WRITE_PROTECTED.into());
         }
+
         Ok(())
     }
 
@@ -195,12 +200,14 @@ impl Unit {
             let admitted = self.reservations.admits(&self.peers[&nexus].initiator.port);
             return if admitted { Ok(()) } else { Err(Failure::Conflict) };
         }
+
         match (take, self.reserved_by) {
             (true, Some(holder)) if holder != nexus => return Err(Failure::Conflict),
             (true, _) => self.reserved_by = Some(nexus),
             (false, Some(holder)) if holder == nexus => self.reserved_by = None,
             (false, _) => {}
         }
+
         Ok(())
     }
 
@@ -223,6 +230,7 @@ impl Unit {
                 aborted.push(nexus);
             }
         }
+
         aborted
     }
 }

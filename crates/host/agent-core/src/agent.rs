@@ -73,6 +73,7 @@ enum Purpose {
     /// With the migration's id. A request to the target has the main lane.
     Migration(Uuid, String, Lane),
 }
+
 /// The effect of a power order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PowerAction {
@@ -135,6 +136,7 @@ impl Agent {
                         // (A new wish is tried at once.)
                         (server.backoff, server.device_backoffs) = (None, BTreeMap::new());
                     }
+
                     // The cloud may want a removal confirmed again: for a fence, or it has not listened.
                     server.last_report.take_if(|_| s.revision == u64::MAX);
                     let has = |id: &String| devices(&s).any(|(other, _)| other == id);
@@ -163,6 +165,7 @@ impl Agent {
                 }
             }
         }
+
         // (The cloud names a server until the host has said that it is gone.)
         self.servers.retain(|uuid, server| named.contains(uuid) || server.busy || server.busy_device);
         self.secrets.update(self.servers.values().flat_map(|server| secrets(&self.storage, &server.desired)));
@@ -184,6 +187,7 @@ impl Agent {
             Report::Event(_) => {}
             Report::Done(ticket, result) => self.done(now, ticket, result),
         }
+
         self.tick(now);
     }
 
@@ -196,6 +200,7 @@ impl Agent {
                 }
                 continue;
             }
+
             server.known.set(states.get(uuid).copied());
             server.is_unsure = false;
             if is_done(&server.desired, &server.known) {
@@ -257,6 +262,7 @@ impl Agent {
             Some(Purpose::Device(uuid, device, then)) => {
                 let Some(server) = self.servers.get_mut(&uuid) else { return };
                 server.busy_device = false;
+
                 // (The order changes the definition, too.)
                 server.known.defined = 0;
                 match result {
@@ -310,6 +316,7 @@ impl Agent {
         {
             source.response(now, response);
         }
+
         self.tick(now);
     }
 
@@ -323,6 +330,7 @@ impl Agent {
                     self.tickets.insert(self.last, Purpose::Migration(*uuid, id.clone(), lane));
                     self.last
                 };
+
                 match action {
                     Action::Command(lane, command) => self.commands.push_back((ticket(lane), command)),
                     Action::Request(step) => {
@@ -365,6 +373,7 @@ impl Agent {
             {
                 continue;
             }
+
             let device_backoffs = &server.device_backoffs;
             let skip = |device: &str| device_backoffs.get(device).is_some_and(|t| now < t.again);
             match next(&self.storage, &server.desired, &server.known, &skip) {
@@ -392,6 +401,7 @@ impl Agent {
                         }
                         _ => {}
                     }
+
                     all.push((Purpose::Power(*uuid, what, server.desired.revision), command));
                 }
                 Next::Device(..) if server.busy_device => {}
@@ -443,11 +453,13 @@ impl Agent {
                 }
                 _ => continue,
             };
+
             if server.last_report.as_ref() != Some(&observed) {
                 server.last_report = Some(observed.clone());
                 reports.push(observed);
             }
         }
+
         reports
     }
 
@@ -499,9 +511,11 @@ impl Known {
         if !state.is_some_and(State::is_active) {
             self.devices.clear();
         }
+
         if state.is_none() {
             self.defined = 0;
         }
+
         self.state = state;
     }
 }
@@ -519,12 +533,14 @@ impl ServerState {
             if self.migration.is_none() {
                 self.migration = Some(Migration::new(desired?));
             }
+
             let migration = self.migration.as_mut()?;
             let part = desired.filter(|part| part.id == migration.id);
             if part.is_some_and(|part| part.role == wire::Role::Target) {
                 // The source lets only a guest go that has its last start.
                 self.known.started = self.desired.start;
             }
+
             // A target is not ready before libvirt has the keys of the guest's disks, and they work.
             let lacks_logins = !self.desired.disk_sources().all(DiskSource::is_ready);
             let is_early = (lacks_secrets || lacks_logins) && matches!(migration.side, Side::Target(_));
@@ -536,6 +552,7 @@ impl ServerState {
             if part.is_some() || !migration.is_over() {
                 return None;
             }
+
             self.migration = None;
         }
     }
@@ -581,6 +598,7 @@ impl ServerState {
             // (In doubt a device has neither come nor gone.)
             None => *leaves,
         };
+
         ObservedServer {
             id: w.id.clone(),
             revision: w.revision,

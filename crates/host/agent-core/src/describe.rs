@@ -54,6 +54,7 @@ fn rbd_secret(storage: &Storage, rbd: &RbdSource) -> Needed {
     let fsid = rbd.cluster.as_ref().map_or("", |cluster| &cluster.fsid);
     let named = rbd.secret_uuid.as_deref().map(id);
     let uuid = named.unwrap_or_else(|| secret_uuid(storage, fsid, &rbd.user));
+
     // The cloud has checked the key. Ceph would refuse an empty one.
     let value = Hidden::new(STANDARD.decode(&rbd.key.0).unwrap_or_default());
     let usage = format!("client.{} secret {uuid}", rbd.user);
@@ -110,6 +111,7 @@ pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {
         options: d.options.clone(),
     }
 }
+
 /// A network card. Its tap is there already: the host's networks make it.
 pub fn interface(s: &Server, p: &Port) -> Interface {
     Interface {

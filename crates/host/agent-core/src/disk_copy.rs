@@ -59,6 +59,7 @@ impl Copy {
     fn done(&mut self, now: Duration, result: Result<Outcome, Fault>) {
         let step = self.pending.take();
         self.due = now + POLL;
+
         let state = match result {
             Ok(Outcome::Copy(state)) => state,
             other => {
@@ -69,6 +70,7 @@ impl Copy {
                 return;
             }
         };
+
         (self.tries, self.is_started) = (0, true);
         self.status = match state {
             CopyState::Copying => return,
@@ -107,11 +109,13 @@ impl Copies {
                 failure: None,
                 status: None,
             });
+
             if copy.phase != part.phase {
                 copy.due = Duration::ZERO;
             }
             (copy.to, copy.phase, copy.is_desired) = (to, part.phase, true);
         }
+
         self.0.retain(|_, copy| copy.is_desired || !copy.is_final());
         if !known.state.is_some_and(State::is_active) {
             self.0.values_mut().for_each(|copy| copy.is_interrupted |= copy.is_started);

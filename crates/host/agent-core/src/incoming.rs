@@ -83,6 +83,7 @@ impl Incoming {
         if self.is_pending {
             return None;
         }
+
         let aborted = || "the migration was aborted".to_owned();
         let gives_up = view.part?.phase == Phase::Aborting;
         match (&self.stage, view.known) {
@@ -96,6 +97,7 @@ impl Incoming {
             (Stage::Check, Some(_)) => self.stage = Stage::Ready,
             _ => {}
         }
+
         let mut respond = |response| Some(Action::Respond(self.waiter.take()?, response));
         let described = || domain(view.storage, view.server);
         let step = match &self.stage {
@@ -117,6 +119,7 @@ impl Incoming {
             },
             Stage::Discard(_) => MigrationStep::Discard,
         };
+
         self.is_pending = true;
         Some(Action::Command(Lane::Main, VirtCommand::Migrate(id(&view.server.id), step)))
     }

@@ -63,6 +63,7 @@ impl Isolation {
         if self.is_cut_off && now >= at_request.0 + CONTACT_MAX {
             return false;
         }
+
         self.is_cut_off = false;
         self.is_closed = false;
         self.state.clone_from(desired);
@@ -74,6 +75,7 @@ impl Isolation {
         if self.is_cut_off {
             return Vec::new();
         }
+
         let plan = &self.state.network;
         let others =
             plan.hosts.iter().copied().filter(|host| Some(*host) != plan.address && !host.is_loopback());

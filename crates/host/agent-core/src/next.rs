@@ -69,6 +69,7 @@ fn power(storage: &Storage, server: &Server, known: &Known) -> Option<VirtComman
             if known.ended_at == Some(server.revision) {
                 return None;
             }
+
             // The domain is defined anew before a start, since monitors, ports and disks may have changed.
             if !is_defined || known.defined != server.revision {
                 return Some(define());
@@ -76,6 +77,7 @@ fn power(storage: &Storage, server: &Server, known: &Known) -> Option<VirtComman
             if !server.disk_sources().all(DiskSource::is_ready) {
                 return None;
             }
+
             Some(if server.is_suspended { VirtCommand::Restore(uuid) } else { VirtCommand::Start(uuid) })
         }
 
@@ -92,6 +94,7 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
     if s.is_suspended || !k.state.is_some_and(State::is_active) {
         return None;
     }
+
     let uuid = id(&s.id);
     let plug = |id: &String, leaves: bool, device: &dyn Fn() -> Device| match (k.devices.get(id), leaves) {
         _ if skip(id) => None,
@@ -101,6 +104,7 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
             Some(Next::Device(id.clone(), Plugged::In, VirtCommand::Attach(uuid, Box::new(device()))))
         }
     };
+
     let ready = s.disks.iter().filter(|d| d.leaves || d.source.as_ref().is_none_or(DiskSource::is_ready));
     let disks = ready.filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
     let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(s, p))));

@@ -156,6 +156,7 @@ impl Outgoing {
         if self.is_pending {
             return self.poll_side(now, view);
         }
+
         let action = match &mut self.stage {
             Stage::Wait | Stage::Left | Stage::InDoubt | Stage::Stayed => return None,
             _ if now < self.due => return None,
@@ -176,6 +177,7 @@ impl Outgoing {
             }
             Stage::Interrupt => command(MigrationStep::Abort),
         };
+
         self.is_pending = true;
         Some(action)
     }
@@ -187,6 +189,7 @@ impl Outgoing {
         {
             return None;
         }
+
         let uuid = id(&view.server.id);
         let is_running = view.known.is_some_and(|known| known.state == Some(State::Running));
         let command = match view.part.filter(|part| part.phase == Phase::Running) {
@@ -199,6 +202,7 @@ impl Outgoing {
             Some(_) if is_copying => VirtCommand::Migrate(uuid, MigrationStep::Progress),
             Some(_) => return None,
         };
+
         self.is_side_pending = true;
         Some(Action::Command(Lane::Side, command))
     }
@@ -209,6 +213,7 @@ impl Outgoing {
         if !matches!(self.stage, Stage::Perform { .. }) || !self.is_pending {
             return;
         }
+
         self.due = now + POLL_INTERVAL;
         if let Ok(Outcome::Progress { total: total @ 1.., processed, remaining, rounds }) = result {
             let further = u32::try_from(rounds.saturating_sub(1)).unwrap_or(u32::MAX);
@@ -226,6 +231,7 @@ impl Outgoing {
             Ok(outcome) => format!("libvirt answers {outcome:?}"),
             Err(fault) => fault.to_string(),
         };
+
         match (&mut self.stage, result) {
             (Stage::Begin, Ok(Outcome::Begun { xml, cookie })) => self.enter(Stage::Offer { xml, cookie }),
             (Stage::Begin, result) => self.fail(why(result), Stage::Stayed),

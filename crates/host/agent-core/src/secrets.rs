@@ -46,13 +46,16 @@ impl Secrets {
                 old.get(&needed.secret.uuid).filter(|(old, _)| old.secret.value == needed.secret.value);
             self.needed.insert(needed.secret.uuid, (needed, same.map_or(Progress::Due, |(_, done)| *done)));
         }
+
         self.obsolete.extend(old.into_iter().filter(|(_, (old, _))| !old.is_named).map(|(uuid, _)| uuid));
         self.obsolete.retain(|uuid| !self.needed.contains_key(uuid));
     }
+
     /// libvirt may have forgotten them all.
     pub fn reconnected(&mut self) {
         self.needed.values_mut().for_each(|(_, progress)| *progress = Progress::Due);
     }
+
     /// The orders to give now, each with its secret.
     pub fn poll(&mut self, now: Duration) -> Vec<(Uuid, VirtCommand)> {
         let mut commands = Vec::new();
@@ -63,14 +66,17 @@ impl Secrets {
                 commands.push((*uuid, VirtCommand::Keep(needed.secret.clone())));
             }
         }
+
         for uuid in self.obsolete.clone() {
             if self.in_flight.insert(uuid) {
                 self.obsolete.remove(&uuid);
                 commands.push((uuid, VirtCommand::Forget(uuid)));
             }
         }
+
         commands
     }
+
     /// An order has ended.
     pub fn done(&mut self, now: Duration, uuid: Uuid, is_ok: bool) {
         self.in_flight.remove(&uuid);
@@ -78,10 +84,12 @@ impl Secrets {
             *progress = if is_ok { Progress::Kept } else { Progress::Failed(now + RETRY) };
         }
     }
+
     /// True while libvirt has not answered for a secret. After a refusal, the domain's order gets the reason.
     pub fn are_pending(&self) -> bool {
         self.needed.values().any(|(_, progress)| matches!(progress, Progress::Due | Progress::Sent))
     }
+
     /// The times of the next tries.
     pub fn retries(&self) -> impl Iterator<Item = Duration> {
         self.needed.values().filter_map(|(_, progress)| match progress {

@@ -41,14 +41,17 @@ impl CephAddresses {
             }
             _ => return Ok(()),
         };
+
         if self.committed.as_ref().is_some_and(|committed| addresses.is_subset(committed)) {
             return Ok(());
         }
+
         ensure!(self.is_fake || !addresses.is_empty(), "this host has no route to a Ceph monitor");
         let is_stored = self.cloud.post_ceph_addresses(&addresses).await;
         if is_stored.context("the host's Ceph addresses were not reported")? {
             self.committed = Some(addresses);
         }
+
         Ok(())
     }
 }

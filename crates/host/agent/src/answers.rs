@@ -51,6 +51,7 @@ async fn execute(
     const STOPPING: &str = "The host's agent stops.";
     let (waiter, result) = oneshot::channel();
     hypervisor.send((command, waiter)).await.map_err(|_| STOPPING)?;
+
     match result.await.map_err(|_| STOPPING)? {
         Ok(Outcome::Counters(counters)) => Ok(json!(counters)),
         Ok(Outcome::FileSystems(count)) => Ok(count.into()),
@@ -95,6 +96,7 @@ impl Answers {
                 }
                 self.tasks.spawn(async move { Reply { id, result: execute(hypervisor, command).await } });
             }
+
             false
         });
         self.ready = from_files(&self.folder, questions);
@@ -108,6 +110,7 @@ impl Answers {
             self.open.remove(&reply.id);
             return vec![reply];
         }
+
         std::mem::take(&mut self.ready)
     }
 }

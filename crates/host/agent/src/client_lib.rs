@@ -26,6 +26,7 @@ pub fn check(folder: &Path) -> anyhow::Result<PathBuf> {
                 ensure!(mode & needed != 0, "{} is closed to other users, such as QEMU's", path.display());
             }
         }
+
         Ok(folder)
     };
     checked().with_context(|| format!("guests cannot load the client library in {}", folder.display()))
@@ -53,17 +54,20 @@ mod tests {
         let dir = tempfile::tempdir_in("/tmp").unwrap();
         let folder = dir.path();
         let file = dir.path().join("library");
+
         let chmod = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
         let refusal = |folder: &Path| format!("{:#}", check(folder).unwrap_err());
         fs::write(&file, "").unwrap();
         chmod(folder, 0o755);
         chmod(&file, 0o644);
         assert!(refusal(&folder.join("missing")).contains("missing: No such file"));
+
         for name in SONAMES {
             assert!(refusal(folder).contains(&format!("{name}: No such file")));
             symlink("library", folder.join(name)).unwrap();
         }
         assert_eq!(check(&folder.join(".")).unwrap(), folder.canonicalize().unwrap());
+
         chmod(&file, 0o640);
         assert!(refusal(folder).contains("library is closed"));
         chmod(&file, 0o644);

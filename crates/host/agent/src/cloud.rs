@@ -115,6 +115,7 @@ impl Cloud {
         if urls == [failed] || self.link().current.0 != failed {
             return;
         }
+
         let probe = async |url: String| {
             let client = Link::client(&url)?;
             let answer = self.trust.secured(&client).request("GET", "/", &[], Bytes::new()).await?;
@@ -125,6 +126,7 @@ impl Cloud {
                 status => bail!("{url} answers {status}"),
             }
         };
+
         let probes = urls.into_iter().map(|url| Box::pin(probe(url)));
         let Ok(Ok((found, _))) = timeout(SEARCH_TIMEOUT, select_ok(probes)).await else { return };
         let mut link = self.link();
@@ -141,6 +143,7 @@ impl Cloud {
         if !members.is_empty() {
             return members.into_iter().map(str::to_owned).collect();
         }
+
         let authority = |url: &String| Some(url.split('/').nth(2)?.to_owned());
         link.given.iter().filter_map(authority).collect()
     }
@@ -168,16 +171,21 @@ impl Cloud {
         if !answer.as_ref().is_ok_and(|(_, answer)| answer.status < 500) {
             self.fail_over(&url).await;
         }
+
         let (sender, answer) = answer?;
+
         // Only a cloud that knows this host is believed.
         if let Some(sender) = sender.filter(|_| answer.status < 400) {
             self.link().superseded.learn(&sender);
         }
+
         if let Some(members) = answer.header(MEMBERS_HEADER) {
             self.link().learn(members);
         }
+
         Ok((answer.status, answer.body))
     }
+
     /// The body of a success. `None`: there is nothing new.
     fn body((status, body): (u16, Bytes)) -> anyhow::Result<Option<Bytes>> {
         match status {
@@ -187,12 +195,15 @@ impl Cloud {
             status => bail!("the cloud answers {status}: {:.300}", String::from_utf8_lossy(&body)),
         }
     }
+
     pub async fn get(&self, path: &str) -> anyhow::Result<Option<Bytes>> {
         Cloud::body(self.send("GET", path, Bytes::new()).await?)
     }
+
     pub async fn post(&self, path: &str, body: &Value) -> anyhow::Result<Option<Bytes>> {
         Cloud::body(self.send("POST", path, body.to_string().into()).await?)
     }
+
     /// As [`Cloud::post`], or `None` from a cloud that does not have this route.
     pub async fn sync(&self, request: &SyncRequest) -> anyhow::Result<Option<Option<Bytes>>> {
         match self.send("POST", "/sync", serde_json::to_vec(request)?.into()).await? {
@@ -200,6 +211,7 @@ impl Cloud {
             answer => Cloud::body(answer).map(Some),
         }
     }
+
     /// False if the cloud does not keep them: it is of release adac8ea, or at format level 1.
     pub async fn post_ceph_addresses(&self, addresses: &BTreeSet<IpAddr>) -> anyhow::Result<bool> {
         match self.send("POST", "/ceph-addresses", serde_json::to_vec(addresses)?.into()).await? {
@@ -207,6 +219,7 @@ impl Cloud {
             answer => Cloud::body(answer).map(|_| true),
         }
     }
+
     /// False if the server has a password already.
     pub async fn post_password(&self, posted: &PostedPassword) -> anyhow::Result<bool> {
         match self.send("POST", "/password", serde_json::to_vec(posted)?.into()).await? {
@@ -230,6 +243,7 @@ mod tests {
             let answer = Answer::json(200, &name.into()).with(INCARNATION_HEADER, incarnation.get());
             Box::pin(async move { answer.into() })
         });
+
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let plain = tls::Acceptor::default();
         let server =

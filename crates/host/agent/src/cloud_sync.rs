@@ -71,6 +71,7 @@ fn some_balancers(pending: &PendingReport, last: &mut String) -> BTreeMap<String
         some.insert(id.clone(), report.clone());
         last.clone_from(id);
     }
+
     some
 }
 
@@ -87,6 +88,7 @@ pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
         if why != logged {
             tracing::warn!("{why}");
         }
+
         sleep(pause).await;
         (pause, logged) = ((pause * 2).min(PAUSE_MAX), why);
     }
@@ -107,6 +109,7 @@ pub async fn listen(
     if let Err(e) = networks.start().await {
         tracing::warn!("the guests' filters are not watched: {e:#}");
     }
+
     for_ever(async move || {
         let contact = isolation.contact();
         let (desired, mut closed) = tokio::select! {
@@ -183,16 +186,20 @@ pub async fn report_loop(
         } else if !has_address {
             facts.address = cloud.own_address().await?.to_string();
         }
+
         if let Some(url) = pending.borrow().console_url.clone() {
             (facts.console_url, is_known) = (Some(url), false);
         }
+
         if let Some(features) = pending.borrow().cpu_features.clone() {
             (facts.cpu_features, is_known) = (features, false);
         }
+
         if !is_known {
             let endpoint = peers.listen(facts.address.parse()?);
             facts.migration = endpoint.inspect_err(|e| tracing::warn!("no guest can migrate: {e:#}")).ok();
         }
+
         let wiring = pending.borrow().wired.clone();
         let mut agent_report = AgentReport {
             sequence: None,
@@ -206,11 +213,13 @@ pub async fn report_loop(
                 .collect(),
             balancers: some_balancers(&pending.borrow(), &mut last_balancer),
         };
+
         // A large report leaves little of the body.
         if agent_report.balancers.values().any(|report| report.size() > BALANCER_BYTES_MAX) {
             agent_report.servers.truncate(1);
             agent_report.guest_cpus.clear();
         }
+
         // Before the news of their servers, which are no younger than these.
         let tpms = pending.borrow().tpms.clone();
         for (server, state) in tpms {
@@ -223,6 +232,7 @@ pub async fn report_loop(
                 pending.tpms.retain(|id, state| (id, &*state) != (&report.server, &report.state))
             });
         }
+
         agent_report.sequence = (agent_report != AgentReport::default()).then(|| sequence.advance());
         is_known = false;
         let sent = Instant::now();
@@ -231,9 +241,11 @@ pub async fn report_loop(
             .await
             .context("the news were not told")?;
         isolation.acknowledged(sent);
+
         if !sequence.acknowledge(&response.unwrap_or_default()) {
             return Ok(());
         }
+
         is_known = true;
         pending.send_modify(|pending| {
             pending.servers.retain(|_, observed| !agent_report.servers.contains(observed));

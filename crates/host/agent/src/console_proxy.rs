@@ -83,6 +83,7 @@ impl ConsoleProxy {
         let Ok(tls::Connection { stream, is_tls }) = self.tls.accept(tcp, permit.clone()).await else {
             return;
         };
+
         let service = service_fn(move |request: Request<Incoming>| {
             let this = self.clone();
             let permit = permit.clone();
@@ -97,6 +98,7 @@ impl ConsoleProxy {
                 Ok::<_, Infallible>(answer.unwrap_or_else(empty))
             }
         });
+
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).max_buf_size(BUFFER);
         drop(http.serve_connection(TokioIo::new(stream), service).with_upgrades().await);
@@ -110,6 +112,7 @@ impl ConsoleProxy {
             Err(_) if path == "/package.json" => br#"{"version": ""}"#.to_vec(),
             Err(_) => return Err(StatusCode::NOT_FOUND),
         };
+
         let kind = match file.extension().and_then(|e| e.to_str()) {
             Some("html") => "text/html; charset=utf-8",
             Some("js") => "text/javascript",
@@ -117,6 +120,7 @@ impl ConsoleProxy {
             Some("svg") => "image/svg+xml",
             _ => "application/octet-stream",
         };
+
         let mut answer = Response::new(Full::from(bytes));
         answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
         Ok(answer)
@@ -132,6 +136,7 @@ impl ConsoleProxy {
     async fn connect(&self, server: Uuid, is_serial: bool) -> Option<Box<dyn Stream>> {
         let (located, address) = oneshot::channel();
         self.locate.send((server, located)).await.ok()?;
+
         let console = address.await.ok()?;
         let stream = match is_serial {
             true => serial::connect(&console.pty?, &self.libvirt_lib),
@@ -147,15 +152,18 @@ impl ConsoleProxy {
         let token = query.find_map(|pair| pair.strip_prefix("token=")).ok_or(StatusCode::FORBIDDEN)?;
         let (server, is_serial) = self.server(token).await.ok_or(StatusCode::FORBIDDEN)?;
         let guest = self.connect(server, is_serial).await.ok_or(StatusCode::CONFLICT)?;
+
         let mut answer = empty(StatusCode::SWITCHING_PROTOCOLS);
         let headers = answer.headers_mut();
         headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
         headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
         headers.insert(header::SEC_WEBSOCKET_ACCEPT, accept);
+
         // Older releases of noVNC ask for this protocol, and hang up without it.
         if request.headers().contains_key(header::SEC_WEBSOCKET_PROTOCOL) {
             headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static("binary"));
         }
+
         let upgraded = hyper::upgrade::on(request);
         spawn_local(async move {
             if let Ok(browser) = upgraded.await {
@@ -232,6 +240,7 @@ mod tests {
         };
         let all = [console(1, "one"), console(2, "two")];
         assert_eq!(server_of(&all, "two", 9), Some((Uuid::from_u128(2), true)));
+
         for (token, now) in [("two", 10), ("tw", 0), ("", 0)] {
             assert_eq!(server_of(&all, token, now), None);
         }

@@ -64,6 +64,7 @@ impl ConsoleTls {
             tracing::info!("consoles are at {}, until {}", self.url, pem::expiry(&checked.validity));
             self.served = Some(given);
         }
+
         Ok(())
     }
 
@@ -83,10 +84,12 @@ impl ConsoleTls {
                 self.require_tls(&self.at.ip().to_string());
                 Duration::from_secs(authority::RENEW_AFTER.unsigned_abs())
             };
+
             if announced != self.url {
                 announced.clone_from(&self.url);
                 pending.send_modify(|pending| pending.console_url = Some(self.url.clone()));
             }
+
             // The consoles' CA is replaced together with the API's.
             drop(timeout(pause, ca.changed()).await);
             Ok(())

@@ -92,6 +92,7 @@ impl Flags {
             tag: "loligo".into(),
             ..Flags::default()
         };
+
         let mut args = args.into_iter();
         let mut rest = Vec::new();
         while let Some(arg) = args.next() {
@@ -140,10 +141,12 @@ impl Flags {
                 _ => rest.push(arg),
             }
         }
+
         let lacks = own.dir.as_os_str().is_empty() || own.cloud.is_empty() || own.host.is_empty();
         ensure!(!lacks, "--dir, --cloud and --host are needed\n{USAGE}");
         ensure!(!own.is_fake || own.client_lib.is_none(), "--client-lib: --fake runs no guests");
         ensure!(!own.is_fake || own.nat_bridge.is_none(), "--nat-bridge: --fake makes no networks");
+
         let has_size = own.fake_vcpus.is_some() || own.fake_memory_mib.is_some();
         ensure!(own.is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake");
         let has_chain = own.console_files.chain.is_some();
@@ -166,6 +169,7 @@ mod tests {
         assert_eq!((own.cloud.as_str(), own.host.as_str(), own.is_fake), ("http://c:1/compute", "n", true));
         assert_eq!((own.bridges["a"].as_str(), rest), ("b", vec!["-f".to_owned()]));
         assert!(split("--dir /d --host n").is_err());
+
         let networks = ["--tunnel-address 0.0.0.0", "--tunnel-address eth0", "--nat-bridge br0"];
         let others = ["--dir", "--virt-type xen", "--bridge a", "--screens 80", "--fake --client-lib /l"];
         let sizes = ["--fake-vcpus 8", "--fake --fake-vcpus 0", "--fake --fake-memory 512"];

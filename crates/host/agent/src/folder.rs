@@ -17,45 +17,56 @@ impl Folder {
     pub fn servers(&self) -> PathBuf {
         self.0.join("servers")
     }
+
     /// The copy of the guests' filters, for `nft -f`.
     pub fn filters(&self) -> PathBuf {
         self.0.join("filters.nft")
     }
+
     /// The addresses of the cloud's members.
     pub fn members(&self) -> PathBuf {
         self.0.join("members")
     }
+
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }
+
     /// The text of a server's console.
     pub fn console(&self, id: Uuid) -> PathBuf {
         self.server(id).join(agent_core::CONSOLE)
     }
+
     /// The end of that text on the host from which the running guest has come.
     pub fn earlier_console(&self, id: Uuid) -> PathBuf {
         self.server(id).join("earlier-console.log")
     }
+
     /// The note that a migrating guest may have run here.
     pub fn handover(&self, id: Uuid) -> PathBuf {
         self.server(id).join("handover")
     }
+
     /// The note that libvirt's file of the server's TPM is the newest there is.
     pub fn owns_tpm(&self, id: Uuid) -> PathBuf {
         self.server(id).join("owns-tpm")
     }
+
     /// The ring of a server's samples.
     pub fn usage(&self, id: Uuid) -> PathBuf {
         self.server(id).join("usage")
     }
+
     /// Makes a server's folder.
     pub fn add(&self, id: Uuid) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(self.server(id))
     }
+
     /// Removes a server's folder.
     pub fn remove(&self, id: Uuid) -> io::Result<()> {
         fs::remove_dir_all(self.server(id))
     }
+
     /// The servers that have a folder.
     pub fn all(&self) -> Vec<Uuid> {
         let entries = fs::read_dir(self.servers()).into_iter().flatten().flatten();

@@ -44,6 +44,7 @@ fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
     };
     let len = file.metadata()?.len();
     file.seek(SeekFrom::Start(len.saturating_sub(REPLY_BYTES as u64)))?;
+
     let mut bytes = Vec::new();
     file.take(REPLY_BYTES as u64).read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -109,20 +110,24 @@ mod tests {
         let id = Uuid::from_u128(1);
         folder.add(id).unwrap();
         std::fs::write(folder.console(id), "one\ntwo\nthree").unwrap();
+
         let of = |server, lines| {
             answer(&folder, &Question { id: 1, server, about: QuestionKind::Console(lines) }, 100)
         };
         assert_eq!(of(id.to_string(), Some(2)), Ok("two\nthree".into()));
         assert_eq!(of(id.to_string(), None), Ok("one\ntwo\nthree".into()));
         assert!(of(format!("../servers/{id}"), None).is_err());
+
         std::fs::write(folder.console(id), "one\ntwo\nthree\n").unwrap();
         assert_eq!(of(id.to_string(), Some(3)), Ok("two\nthree\n".into()));
         assert_eq!(of(id.to_string(), Some(0)), Ok("".into()));
+
         for byte in [0, b'"', b'a', 0xff] {
             std::fs::write(folder.console(id), [byte; 1000]).unwrap();
             let json = of(id.to_string(), None).unwrap().to_string();
             assert!((96..=102).contains(&json.len()), "{json}");
         }
+
         assert_eq!(memory_mib("MemFree: 1 kB\nMemTotal:       2048 kB\n"), Some(2));
     }
 }

@@ -31,6 +31,7 @@ pub fn sync_saved_memory(folder: &Path) -> std::io::Result<()> {
             file.sync_all()?;
         }
     }
+
     File::open(folder)?.sync_all()
 }
 
@@ -44,18 +45,21 @@ impl HypervisorDriver {
     pub fn libvirt(address: Address) -> HypervisorDriver {
         HypervisorDriver::Libvirt(Libvirt::start(address, timeouts()))
     }
+
     pub fn fake() -> HypervisorDriver {
         HypervisorDriver::Fake(
             Box::new(Fake::new(System::random_u64(), FaultProfile::GOOD, timeouts())),
             Instant::now(),
         )
     }
+
     pub fn submit(&mut self, ticket: Ticket, command: VirtCommand) {
         match self {
             HypervisorDriver::Libvirt(l) => l.submit(Duration::ZERO, ticket, command),
             HypervisorDriver::Fake(f, since) => f.submit(since.elapsed(), ticket, command),
         }
     }
+
     /// Waits for the next report. It can be dropped and called again.
     pub async fn next(&mut self) -> Report {
         match self {

@@ -22,6 +22,7 @@ pub fn uuid(tag: &str) -> Uuid {
 pub fn read(ceph_conf: &Path, tag: &str) -> anyhow::Result<Secret> {
     let conf = rados::Conf::new(USER, "ceph")?;
     conf.read_file(Some(&ceph_conf.display().to_string()))?;
+
     let key = conf.key()?.with_context(|| format!("{}: no keyring has {USER}", ceph_conf.display()))?;
     let value = Hidden::new(STANDARD.decode(key.to_base64())?);
     Ok(Secret {

@@ -21,6 +21,7 @@ async fn all(libvirt: &mut Libvirt, commands: impl IntoIterator<Item = VirtComma
         open += 1;
         libvirt.submit(Duration::ZERO, open, command);
     }
+
     while open > 0 {
         match libvirt.next().await {
             Report::Done(_, Ok(_) | Err(Fault::NoDomain(_))) => open -= 1,
@@ -29,6 +30,7 @@ async fn all(libvirt: &mut Libvirt, commands: impl IntoIterator<Item = VirtComma
             Report::Connected(_) | Report::Event(_) => {}
         }
     }
+
     Ok(())
 }
 
@@ -43,6 +45,7 @@ pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
     let mut libvirt = Libvirt::start(connect.parse()?, timeouts());
     let stops = servers.iter().map(|id| VirtCommand::Stop(*id, Stop::Guest(SHUTDOWN)));
     all(&mut libvirt, stops).await.context("cannot stop the servers")?;
+
     let removals =
         servers.iter().map(|id| VirtCommand::Remove(*id)).chain([VirtCommand::Forget(key::uuid(tag))]);
     all(&mut libvirt, removals).await.context("cannot remove the servers' domains")?;

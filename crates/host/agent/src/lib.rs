@@ -46,6 +46,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         println!("{}", PROGRAM.usage);
         return Ok(());
     }
+
     let (mut own, rest) = Flags::split(args)?;
     if let Some(folder) = &mut own.client_lib {
         *folder = client_lib::check(folder)?;
@@ -53,6 +54,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
             client_lib::check_apparmor(folder)?;
         }
     }
+
     std::fs::create_dir_all(&own.dir).with_context(|| own.dir.display().to_string())?;
     own.dir = own.dir.canonicalize()?;
     let file = |name: &str| own.dir.join(name).display().to_string();
@@ -63,6 +65,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         format!("--pid-file={}", file("agent.pid")),
         format!("--admin-socket={}", file("agent.asok")),
     ];
+
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
     runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(own, daemon))

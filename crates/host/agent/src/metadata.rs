@@ -61,6 +61,7 @@ impl MetadataService {
             Ok::<_, Infallible>(response)
         });
         let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
+
         // If something goes wrong, the guest asks again.
         let _ = timeout(CONNECTION, connection).await;
     }
@@ -79,6 +80,7 @@ impl MetadataService {
             self.post_password(port, password.ok_or(StatusCode::BAD_REQUEST)?).await?;
             return Ok(Document::text(""));
         }
+
         let mut seed: RandomSeed = [0; _];
         System::random(&mut seed);
         match self.with_server(port, |server| metadata::get(server, head.uri.path(), &seed))? {
@@ -99,6 +101,7 @@ impl MetadataService {
         if password.is_empty() {
             return Ok(());
         }
+
         let posted = PostedPassword { server, password };
         let refusal = match self.cloud.post_password(&posted).await {
             // The guest may read it before the cloud's next state arrives.
@@ -109,6 +112,7 @@ impl MetadataService {
                 StatusCode::SERVICE_UNAVAILABLE
             }
         };
+
         sleep(BACKOFF).await;
         Err(refusal)
     }

@@ -78,10 +78,12 @@ impl HostNetworks {
         self.peers.await_exports().await;
         self.metadata.update(&desired.servers);
         let mut plan = desired.network.clone();
+
         // No other host can reach this address. A tunnel would only open its UDP port to strangers.
         plan.address.take_if(|address| address.is_loopback());
         let balancers = std::mem::take(&mut plan.balancers);
         self.start().await?;
+
         let mut applied = Applied::default();
         if self.is_fake {
             balancers
@@ -93,6 +95,7 @@ impl HostNetworks {
             let (done, kernel) = spawn_blocking(move || (kernel.apply(&new), kernel)).await?;
             self.balancers.update(&plan, balancers, |network| kernel.has_refused(network));
             self.kernel = Some(kernel);
+
             // One broken network must not leave the guests of all others without answers.
             let served = self.services.update(&plan);
             applied = done?;
@@ -104,6 +107,7 @@ impl HostNetworks {
                 }
             }
         }
+
         let wired =
             plan.ports.into_iter().map(|p| p.id).filter(|id| !applied.faults.contains_key(id)).collect();
         Ok(Wiring { wired, is_whole: applied.is_whole(), faults: applied.faults })

@@ -37,11 +37,14 @@ impl Poll {
     /// Waits for another state than `version`, and answers questions. `None`: none has come so far.
     pub async fn next(&mut self, version: &str) -> anyhow::Result<Option<Desired>> {
         const UNREADABLE: &str = "the desired state cannot be read";
+
         // Replies are sent once: a body that the cloud refuses must not block all later ones.
         let request = self.mirror.request(version, self.answers.replies().await);
+
         // It is tried each time, because the cloud may have been upgraded or rolled back.
         let response = self.cloud.sync(&request).await?;
         self.is_legacy.send_replace(response.is_none());
+
         let Some(body) = response else {
             let Some(body) = self.cloud.get(&format!("/state?version={version}")).await? else {
                 return Ok(None);
@@ -52,6 +55,7 @@ impl Poll {
         let Some(body) = body else { return Ok(None) };
         let SyncResponse { update, questions } = serde_json::from_slice(&body).context(UNREADABLE)?;
         self.answers.take(questions);
+
         let Some(update) = update else { return Ok(None) };
         let has_local_changes = update.local.content.is_some();
         let state = self.mirror.apply(update).context("the cloud left out a part that this host lacks")?;
@@ -76,6 +80,7 @@ mod tests {
         let length = head.iter().find_map(|l| l.strip_prefix("content-length: ")?.parse().ok());
         let mut request = head[0].clone();
         (&mut stream).take(length.unwrap_or(0)).read_to_string(&mut request).unwrap();
+
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}", body.len());
         write!(stream.get_mut(), "{head}\r\n\r\n{body}").unwrap();

@@ -84,6 +84,7 @@ impl Shell {
         {
             domain.hardware.fit_cgroup_v2();
         }
+
         // A domain without its folder does not start, and the cloud hears libvirt's reason.
         if let VirtCommand::Define(domain) | VirtCommand::Migrate(_, MigrationStep::Prepare { domain, .. }) =
             &*command
@@ -91,6 +92,7 @@ impl Shell {
         {
             tracing::warn!("server {} has no folder: {e}", domain.uuid);
         }
+
         if let VirtCommand::Start(server)
         | VirtCommand::Restore(server)
         | VirtCommand::Migrate(server, MigrationStep::Prepare { .. }) = &*command
@@ -102,6 +104,7 @@ impl Shell {
                 client_lib::check(folder.as_ref())?;
             }
         }
+
         if let (VirtCommand::Start(server), HypervisorDriver::Fake(..)) = (&*command, &self.hypervisor) {
             self.folder.add(*server)?;
             std::fs::write(self.folder.console(*server), hypervisor::fake_console(*server))?;
@@ -115,21 +118,25 @@ impl Shell {
             if self.is_key_owed {
                 self.give_key();
             }
+
             if matches!(
                 (&command, &self.hypervisor),
                 (VirtCommand::Save(_) | VirtCommand::Restore(_), HypervisorDriver::Libvirt(_))
             ) {
                 self.saving.insert(ticket);
             }
+
             match self.prepare(ticket, &mut command) {
                 Ok(None) => self.hypervisor.submit(ticket, command),
                 Ok(Some(outcome)) => self.report(Report::Done(ticket, Ok(outcome))),
                 Err(e) => self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}"))))),
             }
         }
+
         while let Some((ticket, migration, request)) = self.agent.poll_peer_request() {
             self.peers.request(ticket, migration, request);
         }
+
         while let Some((number, response)) = self.agent.poll_peer_response() {
             self.peers.respond(number, response);
         }
@@ -145,6 +152,7 @@ impl Shell {
                     .submit(CPU_MODELS, VirtCommand::Processor { accelerated: self.storage.accelerated }),
             }
         }
+
         while let Some(server) = self.cpus.poll_guest() {
             if !is_fake {
                 self.last -= 1;
@@ -161,6 +169,7 @@ impl Shell {
             .iter()
             .filter_map(|observed| observed.id.parse().ok())
             .for_each(|id| self.tpms.refresh(now, id));
+
         let tpms = self.tpms.poll(now);
         if !servers.is_empty() || !tpms.is_empty() {
             self.pending.send_modify(|pending| {
@@ -185,10 +194,12 @@ impl Shell {
             (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
             self.agent.set_storage(self.storage.clone());
         }
+
         // No domain can be defined before the cloud has named the monitors. It sends all wishes again then.
         if self.storage.monitors.is_empty() {
             return;
         }
+
         // The cloud names a server until its domain is gone.
         let named: BTreeSet<Uuid> = desired.servers.iter().filter_map(|s| s.id.parse().ok()).collect();
         for id in self.folder.all().into_iter().filter(|id| !named.contains(id)) {
@@ -196,6 +207,7 @@ impl Shell {
                 tracing::warn!("the folder of server {id} stays: {e}");
             }
         }
+
         self.peers.update(&desired);
         self.agent.set_desired(self.began.elapsed(), desired);
     }
@@ -212,6 +224,7 @@ impl Shell {
                 tracing::warn!("{} may not outlast a power loss: {e}", self.saved_memory.display());
             }
         }
+
         self.cpus.report(&report);
         match &report {
             // A daemon that began anew has forgotten the key, and may have a new QEMU.
@@ -252,6 +265,7 @@ impl Shell {
             },
             Report::Event(_) => {}
         }
+
         self.agent.report(self.began.elapsed(), report);
     }
 
@@ -356,6 +370,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         shell.submit_commands();
         shell.query_cpus();
         shell.report_changes();
+
         let wake_at = shell.agent.wake_at(shell.began.elapsed());
         let wake_at = shell.began + shell.tpms.due().map_or(wake_at, |due| due.min(wake_at));
         tokio::select! {

@@ -18,6 +18,7 @@ pub fn connect(pty: &str, lib: &Path) -> io::Result<Box<dyn Stream>> {
     if rustix::fs::fstat(&terminal)?.st_uid != lib.join("qemu").metadata()?.uid() {
         return Err(refused());
     }
+
     let output = Receiver::from_owned_fd_unchecked(terminal.try_clone()?)?;
     Ok(Box::new(tokio::io::join(output, Sender::from_owned_fd_unchecked(terminal)?)))
 }

@@ -75,6 +75,7 @@ impl Tpms {
         let note = self.folder.owns_tpm(id);
         let Some(tpm) = self.all.get_mut(&id) else { return };
         tpm.due = now + PERIOD;
+
         let Some(bytes) = file.filter(|_| note.exists()).and_then(|file| read(&file)) else { return };
         if bytes.len() > BYTES_MAX {
             tpm.due = now + 600 * PERIOD;
@@ -82,6 +83,7 @@ impl Tpms {
                 "the TPM of server {id} holds over {BYTES_MAX} bytes: the cloud keeps an older state"
             );
         }
+
         let state = Credential(STANDARD.encode(&bytes));
         if tpm.stored.as_ref() != Some(&state) {
             tpm.due += PERIOD * u32::try_from(bytes.len() / BYTES_A_SECOND).unwrap_or(0);
@@ -112,6 +114,7 @@ impl Tpms {
             new.write_all(&STANDARD.decode(&state.0)?)?;
             new.sync_all()?;
         }
+
         Ok(())
     }
 
@@ -138,6 +141,7 @@ impl Tpms {
             }
             _ => {}
         }
+
         Ok(())
     }
 }

@@ -57,6 +57,7 @@ impl Trust {
             }
             _ => {}
         }
+
         let (is_cloud_plain, pinned) = Default::default();
         let token = token.to_owned();
         let proof_path = format!("/agents/{host}/ca-proof");
@@ -88,6 +89,7 @@ impl Trust {
                 ensure!(!self.needs_tls, "--cloud says https, but the cloud has no TLS");
             }
         }
+
         if self.ca.borrow().is_none() {
             let response = client.request(method, path, &headers, body.clone()).await;
             let response =
@@ -100,16 +102,19 @@ impl Trust {
                 _ => return Ok(response),
             }
         }
+
         let pins = self.ca.borrow().as_ref().map(Pins::to_string).unwrap_or_default();
         let headers = [&headers[..], &[(OFFER_HEADER, &pins)]].concat();
         let response = self.secured(client).request(method, path, &headers, body).await;
         let response = response.context("the cloud does not answer by TLS")?;
+
         if let Some(Ok(offered)) =
             response.header(OFFER_HEADER).filter(|offer| *offer != pins).map(str::parse)
         {
             // The response holds all the same, and the next one brings the offer again.
             self.keep(offered).unwrap_or_else(|e| tracing::error!("{e:#}"));
         }
+
         Ok(response)
     }
 
@@ -123,6 +128,7 @@ impl Trust {
             self.ca.send_replace(Some(pins));
             pinned.clear();
         }
+
         Ok(())
     }
 
@@ -137,6 +143,7 @@ impl Trust {
     async fn follow_offer(&self, client: &Client, response: &Answer) -> anyhow::Result<bool> {
         let offer = response.header(OFFER_HEADER);
         self.is_cloud_plain.store(offer.is_none() && response.status < 500 && !self.needs_tls, Relaxed);
+
         let Some(offer) = offer else { return Ok(false) };
         let ca: Fingerprint = offer.parse().map_err(|e| anyhow!("the cloud's offer of TLS: {e}"))?;
         let response =
@@ -148,9 +155,11 @@ impl Trust {
             token::is_proven(&self.token, &ca, &proof),
             "the CA {ca} is not taken: its server does not know this host's secret"
         );
+
         if self.ca.borrow().is_none() {
             self.keep(ca.into())?;
         }
+
         Ok(true)
     }
 }
@@ -186,6 +195,7 @@ mod tests {
                 let proof = tls.ca().map(|ca| token::proof(&token::hash(known), &ca));
                 Box::pin(async move { Answer::json(200, &serde_json::json!({"proof": proof})).into() })
             });
+
             let at = ([127, 0, 0, 1], 0).into();
             let server =
                 Server::listen(at, "", Limits::default(), |_| false, handler, &acceptor).await.unwrap();
@@ -223,6 +233,7 @@ mod tests {
             cloud.enable_tls();
             cloud.acceptor.refuse_plain(true);
             assert_eq!(cloud.requested_by(&trust).await, "https");
+
             let other = Mock::start(TOKEN).await;
             let restarted = Trust::open(dir, "h", TOKEN, false).unwrap();
             assert!(other.requested_by(&restarted).await.contains("by TLS"));
@@ -238,6 +249,7 @@ mod tests {
             let cloud = Mock::start(TOKEN).await;
             let trust = Trust::open(dir, "h", TOKEN, true).unwrap();
             assert!(cloud.requested_by(&trust).await.contains("has no TLS"));
+
             let trust = Trust::open(dir, "h", TOKEN, false).unwrap();
             stranger.enable_tls();
             assert!(stranger.requested_by(&trust).await.contains("is not taken"));
@@ -256,6 +268,7 @@ mod tests {
                 Trust::open(dir, "h", &token::new(TOKEN, Some(&cloud.enable_tls().into())), false).unwrap();
             assert!(plain.requested_by(&trust).await.contains("by TLS"));
             assert_eq!(cloud.requested_by(&trust).await, "https");
+
             std::fs::write(dir.join(FILE), "").unwrap();
             assert!(
                 Trust::open(dir, "h", TOKEN, false).is_err(),

@@ -51,6 +51,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let lib = dir.path().join("lib");
         std::fs::create_dir(&lib).unwrap();
+
         let _sockets = ["vnc", "../other"].map(|name| UnixListener::bind(lib.join(name)).unwrap());
         symlink("../other", lib.join("link")).unwrap();
         symlink("..", lib.join("up")).unwrap();

@@ -93,10 +93,12 @@ impl CpuChoice {
             true => Ok(word.to_owned()),
             false => Err(BadCpuChoice::Name(key, shortened(word))),
         };
+
         let mut choice = CpuChoice::default();
         for word in split_names(models_key, models)? {
             choice.models.push(name(models_key, word)?);
         }
+
         for word in split_names(flags_key, flags)? {
             let feature = name(flags_key, word.strip_prefix(['+', '-']).unwrap_or(word))?.to_lowercase();
             let is_on = !word.starts_with('-');
@@ -104,6 +106,7 @@ impl CpuChoice {
                 return Err(BadCpuChoice::Contradiction(feature));
             }
         }
+
         match (mode.trim().to_lowercase().as_str(), choice.models.is_empty()) {
             ("custom", true) => Err(BadCpuChoice::NoModel),
             ("host-model", false) => Err(BadCpuChoice::UnusedModel),
@@ -193,6 +196,7 @@ impl Processor {
         if choice.models.is_empty() {
             return Some(self.own_model(choice));
         }
+
         let is_off = |name: &String| choice.flags.get(name) == Some(&false);
         let (name, model) = choice.models.iter().find_map(|wanted| {
             let mut models = self.models.iter();
@@ -223,6 +227,7 @@ pub fn best_common(processors: &[&Processor]) -> Option<CpuChoice> {
         let is_whole = flags.keys().all(|name| WITHDRAWN.contains(&name.as_str()));
         is_whole.then(|| (rank, CpuChoice { models: vec![name.clone()], flags }))
     };
+
     let (_, mut best) =
         processors.first()?.models.iter().filter_map(candidate).max_by_key(|(rank, _)| *rank)?;
     let common = ADVISED.into_iter().filter(|name| processors.iter().all(|p| p.features.contains(*name)));
@@ -281,6 +286,7 @@ mod tests {
                 ("Icelake", 90, ice),
             ]
         };
+
         [
             processor("mpx md-clear hle rtm", &models("", "", "gfni")),
             processor("gfni md-clear ssbd", &models("mpx", "hle mpx rtm", "mpx")),
@@ -293,6 +299,7 @@ mod tests {
         assert_eq!(choice.to_string(), "Haswell or EPYC-Rome with -mpx,+pcid,+sse4.2");
         assert_eq!(CpuChoice::parse(choice.values().each_ref().map(String::as_str)), Ok(choice));
         assert_eq!(CpuChoice::parse(["", "", ""]), Ok(CpuChoice::default()));
+
         let many = "a,".repeat(NAMES_MAX + 1);
         for (values, cause) in [
             (["host-passthrough", "", ""], "not \"host-passthrough\""),

@@ -25,6 +25,7 @@ impl Tree {
             Tree::Joliet => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         }
     }
+
     /// A text field of a volume descriptor.
     fn field(self, text: &str, bytes: usize) -> Vec<u8> {
         let mut field = self.encode(&format!("{text:bytes$}"));
@@ -107,6 +108,7 @@ impl<'a> Layout<'a> {
         d.extend(b"CD001\x01\0");
         d.extend(tree.field("LINUX", 32));
         d.extend(tree.field(LABEL, 32));
+
         d.extend([0; 8]);
         d.extend(both32(self.sectors));
         d.extend(escapes);
@@ -114,6 +116,7 @@ impl<'a> Layout<'a> {
         d.extend([both16(1), both16(1), both16(SECTOR as u16)].concat());
         d.extend(both32(self.path_table(tree, false).len()));
         d.extend(&both32(self.start(tree))[..4]);
+
         d.extend([0; 4]);
         d.extend(&both32(self.start(tree) + 1)[4..]);
         d.extend([0; 4]);
@@ -121,6 +124,7 @@ impl<'a> Layout<'a> {
         for bytes in [128, 128, 128, 128, 37, 37, 37] {
             d.extend(tree.field("", bytes));
         }
+
         d.extend(b"0000000000000000\0".repeat(4));
         d.push(1);
         d
@@ -137,6 +141,7 @@ impl<'a> Layout<'a> {
             table.extend(name);
             table.resize(table.len().next_multiple_of(2), 0);
         }
+
         table
     }
 
@@ -149,6 +154,7 @@ impl<'a> Layout<'a> {
         };
         push(self.directory(tree, n), &[0], if n == 0 { ROCK_RIDGE } else { &[] });
         push(self.directory(tree, directory.parent), &[1], &[]);
+
         for (name, entry) in &directory.entries {
             let (extent, suffix) = match *entry {
                 Entry::Directory(n) => (self.directory(tree, n), ""),
@@ -158,6 +164,7 @@ impl<'a> Layout<'a> {
             let posix_name = [&[b'N', b'M', 5 + name.len() as u8, 1, 0], name.as_bytes()].concat();
             push(extent, &tree.encode(&format!("{name}{suffix}")), &posix_name);
         }
+
         records
     }
 }
@@ -176,6 +183,7 @@ fn both32(n: usize) -> Vec<u8> {
     let n = u32::try_from(n).expect("a config drive is small");
     [n.to_le_bytes(), n.to_be_bytes()].concat()
 }
+
 fn both16(n: u16) -> Vec<u8> {
     [n.to_le_bytes(), n.to_be_bytes()].concat()
 }
@@ -189,6 +197,7 @@ fn record(extent: Extent, id: &[u8], system_use: &[u8]) -> Vec<u8> {
     r.extend([if extent.is_directory { 2 } else { 0 }, 0, 0]);
     r.extend(both16(1));
     r.push(id.len() as u8);
+
     for part in [id, system_use] {
         r.extend(part);
         r.resize(r.len().next_multiple_of(2), 0);
@@ -206,16 +215,19 @@ pub fn image(files: &[(String, Vec<u8>)]) -> Vec<u8> {
     let trees = [Tree::Primary, Tree::Joliet];
     let mut sectors = Vec::from(trees.map(|tree| layout.descriptor(tree)));
     sectors.push(b"\xffCD001\x01".into());
+
     for tree in trees {
         sectors.extend([layout.path_table(tree, false), layout.path_table(tree, true)]);
         sectors.extend((0..layout.directories.len()).map(|n| layout.records(tree, n)));
     }
     assert!(sectors.iter().all(|s| s.len() <= SECTOR), "a directory is larger than a sector");
+
     let mut disk = vec![0; FIRST_DESCRIPTOR * SECTOR];
     for part in sectors.iter().chain(files.iter().map(|(_, content)| content)) {
         disk.extend(part);
         disk.resize(disk.len().next_multiple_of(SECTOR), 0);
     }
+
     disk
 }
 
@@ -233,6 +245,7 @@ mod tests {
         if record[25] & 2 == 0 {
             return files.push((path[1..].into(), content.into()));
         }
+
         while content[0] > 0 {
             let entry = content.split_off(..usize::from(content[0])).unwrap();
             let id = &entry[33..][..usize::from(entry[32])];
@@ -257,6 +270,7 @@ mod tests {
             ("a/c".to_owned(), b"x".to_vec()),
             ("z/2012-08-10/user-data".to_owned(), b"y".to_vec()),
         ];
+
         let disk = image(&files);
         for (tree, sector, escapes) in [(Tree::Primary, 16, &[0; 3]), (Tree::Joliet, 17, b"%/E")] {
             let descriptor = &disk[sector * SECTOR..];

@@ -219,6 +219,7 @@ impl CacheMode {
         (CacheMode::Directsync, "directsync"),
         (CacheMode::Unsafe, "unsafe"),
     ];
+
     /// libvirt's name for it.
     pub fn name(self) -> &'static str {
         CacheMode::ALL[self as usize].1

@@ -64,6 +64,7 @@ pub fn fuzz(mut data: &[u8]) {
         let (json, rest) = rest.split_at(length.min(rest.len()));
         data = rest;
         drop(serde_json::from_slice::<Hello>(json));
+
         if let Ok(Message::Connections(all)) = serde_json::from_slice(json) {
             for line in connections::addition("t", &[FUZZ_TAP.to_owned()], &all).lines() {
                 let (set, entries) = line.split_once(" { ").expect("a line has entries");

@@ -69,6 +69,7 @@ impl DiskSource {
             DiskSource::Iscsi(_) => &[],
         }
     }
+
     /// False while QEMU must not open the disk.
     pub fn is_ready(&self) -> bool {
         !matches!(self, DiskSource::Iscsi(iscsi) if !iscsi.is_ready)

@@ -120,10 +120,12 @@ impl Update {
                 part.content = old.remove(&part.generation);
             }
         }
+
         match &mut self.local.content {
             Some(local) => fill(&mut local.servers, old.local.content.into_iter().flat_map(|l| l.servers)),
             None => fill([&mut self.local], [old.local]),
         }
+
         fill([&mut self.peers], [old.peers]);
         fill(&mut self.networks, old.networks);
         fill(&mut self.groups, old.groups);
@@ -135,6 +137,7 @@ impl Update {
         fn contents<T: Clone>(parts: &[Part<T>]) -> Option<Vec<T>> {
             parts.iter().map(|part| part.content.clone()).collect()
         }
+
         let local = self.local.content.as_ref()?;
         Some(DesiredHostState {
             version: self.version.clone(),
@@ -206,6 +209,7 @@ mod tests {
         let mut mirror = Mirror::default();
         let generations = |mirror: &Mirror| mirror.request("", Vec::new()).generations;
         mirror.apply(update(&[10, 11], &[].into())).unwrap();
+
         let delta = update(&[11, 12], &generations(&mirror));
         assert_eq!(delta.groups.iter().filter(|g| g.content.is_some()).count(), 1);
         assert_eq!(mirror.apply(delta), update(&[11, 12], &[].into()).whole());

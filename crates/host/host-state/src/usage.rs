@@ -27,6 +27,7 @@ impl Sample {
         fn sum<'c>(all: impl IntoIterator<Item = &'c Figures>, name: &str) -> u64 {
             all.into_iter().filter_map(|figures| figures.get(name)).fold(0, |sum, n| sum.wrapping_add(*n))
         }
+
         let Counters { cpus, memory, disks, interfaces } = counters;
         let cpu = sum(cpus, "time").checked_div(cpus.len() as u64)?;
         let memory = memory.get("rss").or(memory.get("current")).map_or(0, |kib| kib.saturating_mul(1024));
@@ -61,10 +62,12 @@ pub fn points(ring: &[u8], now: u64, seconds: u64) -> Vec<Point> {
     let mut samples =
         Vec::from_iter(samples.filter(|sample| (now.saturating_sub(seconds)..=now).contains(&sample.0[0])));
     samples.sort_by_key(|sample| sample.0[0]);
+
     let grown = Vec::from_iter(
         samples.windows(2).filter_map(|two| Some((two[1].0[0], two[1].growth_since(two[0])?))),
     );
     let step = seconds.div_ceil(POINTS_MAX).max(1);
+
     let mean = |all: &[(u64, [u64; 7])]| {
         let sum = |n: usize| all.iter().fold(0u64, |sum, (_, growth)| sum.saturating_add(growth[n]));
         let mut point: Point = std::array::from_fn(|n| sum(n) / sum(0));
@@ -85,6 +88,7 @@ mod tests {
                 Sample([time, running * 500_000_000, 4096, running * 10, 0, 0, running]).stored();
             ring[at as usize..][..Sample::BYTES].copy_from_slice(&bytes);
         }
+
         ring
     }
 

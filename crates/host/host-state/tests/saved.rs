@@ -9,6 +9,7 @@ fn a_state_of_release_0_2_is_read_and_written_as_it_was() {
         serde_json::from_str(include_str!("../../../../tests/releases/0.2/desired-state.json")).unwrap();
     let desired: DesiredHostState = serde_json::from_value(saved.clone()).unwrap();
     assert_eq!(desired.servers[0].disks.len(), 2);
+
     // Hosts get no secrets of guests. That release's agent reads a state without them.
     let guest = saved["servers"][0]["guest"].as_object_mut().unwrap();
     assert!(guest.remove("admin_pass").is_some() && guest.remove("seed").is_some());
@@ -36,6 +37,7 @@ fn a_state_of_each_later_release_is_read_whole() {
         list.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split(' ').next());
     let later: Vec<&str> = numbers.skip(2).collect();
     assert!(!later.is_empty());
+
     for number in later {
         let text = std::fs::read_to_string(format!("{folder}/{number}/desired-state.json")).unwrap();
         let desired: DesiredHostState = serde_json::from_str(&text).unwrap();

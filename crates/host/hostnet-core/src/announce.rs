@@ -22,11 +22,13 @@ pub fn announcement(network: &Network) -> Option<Vec<u8>> {
         if all().any(|a| a.managed) { 0x80 } else { 0 } | if all().any(|a| a.other) { 0x40 } else { 0 };
     let mut m = vec![134, 0, 0, 0, 64, flags];
     m.extend(ROUTER_LIFETIME.to_be_bytes());
+
     m.extend([0; 8]);
     m.extend([1, 1]);
     m.extend(mac);
     m.extend([5, 1, 0, 0]);
     m.extend(network.mtu.to_be_bytes());
+
     for s in &announced {
         let IpNet::V6(net) = s.cidr else { continue };
         let auto = s.announce.as_ref().is_some_and(|a| a.auto);
@@ -36,6 +38,7 @@ pub fn announcement(network: &Network) -> Option<Vec<u8>> {
         m.extend([0; 4]);
         m.extend(net.network().octets());
     }
+
     let dns = announced.iter().flat_map(|s| &s.dns);
     let dns: Vec<Ipv6Addr> =
         dns.filter_map(|a| if let IpAddr::V6(a) = a { Some(*a) } else { None }).take(8).collect();
@@ -44,9 +47,11 @@ pub fn announcement(network: &Network) -> Option<Vec<u8>> {
         m.extend(u32::from(ROUTER_LIFETIME).to_be_bytes());
         dns.iter().for_each(|a| m.extend(a.octets()));
     }
+
     let from = mac::link_local(mac);
     let sum = checksum(from, ALL_NODES, &m);
     m[2..4].copy_from_slice(&sum.to_be_bytes());
+
     let mut packet = vec![0x60, 0, 0, 0];
     packet.extend(u16::try_from(m.len()).ok()?.to_be_bytes());
     packet.extend([ICMP, 255]);
@@ -65,6 +70,7 @@ fn checksum(from: Ipv6Addr, to: Ipv6Addr, message: &[u8]) -> u16 {
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
     }
+
     !(sum as u16)
 }
 
@@ -84,6 +90,7 @@ mod tests {
             dns: vec!["fd00::53".parse().unwrap()],
             host_routes: Vec::new(),
         };
+
         let mut network = Network {
             id: "n".into(),
             mtu: 1450,
@@ -93,9 +100,11 @@ mod tests {
             domain: None,
             names: Default::default(),
         };
+
         let packet = announcement(&network).unwrap();
         let m = &packet[40..];
         assert_eq!((packet[6], packet[7], usize::from(packet[5])), (ICMP, 255, m.len()));
+
         // (The sum over all, with the sum in it, is zero.)
         let from: [u8; 16] = packet[8..24].try_into().unwrap();
         assert_eq!(Ipv6Addr::from(from).to_string(), "fe80::f816:3eff:fe00:1");

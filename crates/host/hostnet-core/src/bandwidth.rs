@@ -36,6 +36,7 @@ fn direction(table: &mut Table, plan: &Plan, [name, at, device]: [&str; 3], of: 
         table.chain(format!("{name}-{tap}"), [statement(limit)]);
         jumps.push((tap.clone(), format!("{name}-{tap}")));
     }
+
     table.set(format!("limits-{name}"), Set::jumps(jumps));
     table.chain(format!("limit-{name}"), [hook(at, -280), format!("{device} vmap @limits-{name}")]);
 }

@@ -38,6 +38,7 @@ fn ports<'a>(old: &'a Plan, new: &'a Plan) -> BTreeSet<&'a String> {
     ids.extend(differing([&old.multi_queue, &new.multi_queue], |id| id, String::eq));
     let networks = changed_networks(old, new);
     let mut covered = BTreeSet::new();
+
     // A port with a second binding changes what the tunnel has for its MAC address.
     let remote = [old, new].into_iter().flat_map(|plan| &plan.networks).flat_map(|n| &n.remote);
     let remote: BTreeSet<&String> = remote.map(|r| &r.mac).collect();
@@ -48,6 +49,7 @@ fn ports<'a>(old: &'a Plan, new: &'a Plan) -> BTreeSet<&'a String> {
             ids.insert(&p.id);
         }
     }
+
     ids
 }
 
@@ -76,6 +78,7 @@ pub fn narrow(old: &Plan, new: &Plan) -> [Plan; 2] {
     let groups = groups(old, new);
     let [old_ports, new_ports] =
         [old, new].map(|plan| plan.ports.iter().filter(|p| ports.contains(&p.id)).collect::<Vec<_>>());
+
     let changed = [old, new].into_iter().flat_map(|plan| &plan.groups).filter(|g| groups.contains(&g.id));
     let named = changed.flat_map(|g| &g.rules).filter_map(|r| r.remote.as_ref());
     let named: BTreeSet<&String> =
@@ -89,6 +92,7 @@ pub fn narrow(old: &Plan, new: &Plan) -> [Plan; 2] {
                 members: Vec::new(),
             }),
         };
+
         Plan {
             address: plan.address,
             flooding: plan.flooding,

@@ -39,6 +39,7 @@ pub fn read(set: &str, listing: &Value) -> Vec<Connection> {
         let seconds = seconds.try_into().ok()?;
         Some(Connection { set: set.to_owned(), protocol, from: end(1)?, to: end(3)?, seconds })
     };
+
     let objects = listing["nftables"].as_array().into_iter().flatten();
     objects.filter_map(|object| object["set"]["elem"].as_array()).flatten().filter_map(one).collect()
 }
@@ -59,10 +60,12 @@ pub fn addition(tag: &str, taps: &[String], connections: &[Connection]) -> Strin
                 entries.entry(set).or_default().push(format!("{key} timeout {seconds}s"));
             }
         }
+
         for (set, all) in entries {
             text += &format!("add element bridge {} {set} {{ {} }}\n", family.table(tag), all.join(", "));
         }
     }
+
     text
 }
 
@@ -82,6 +85,7 @@ mod tests {
             added("known4-from-lot-a"),
             "add element bridge t-flows known4-from-lot-a { 6 . 10.0.0.1 . 40000 . 10.0.0.2 . 22 timeout 49s }\n"
         );
+
         for other in ["known4-from-lot-b", "known6-from-lot-a", "overflow-lot-a", "x {}; flush ruleset"] {
             assert_eq!(added(other), "", "{other}");
         }

@@ -59,17 +59,21 @@ impl TableDelta {
             if !gone.elements.is_empty() {
                 source.set(format!("{GONE}{name}"), Set::of(&set.key).with(gone.elements.keys()));
             }
+
             source.set(name, Set { elements: only(set, before), ..empty.clone() });
         }
+
         let is_new = |of: &Table, name: &String, lines: &Vec<String>| of.chains.get(name) != Some(lines);
         let flushed: Vec<_> = old.chains.iter().filter(|(name, lines)| is_new(new, name, lines)).collect();
         let filled = new.chains.iter().filter(|(name, lines)| is_new(old, name, lines));
         if filled.chain(flushed.iter().copied()).any(|(_, lines)| is_hooked(lines)) {
             return None;
         }
+
         for (name, lines) in &new.chains {
             source.chain(name, if is_new(old, name, lines) { lines.clone() } else { Vec::new() });
         }
+
         Some(TableDelta {
             source,
             new_sets: new.sets.keys().filter(|name| !old.sets.contains_key(*name)).cloned().collect(),
@@ -87,11 +91,13 @@ impl TableDelta {
                 .iter()
                 .for_each(|name| batch.add(kind, [(TABLE, table), (attribute, &netlink::text(name))]));
         };
+
         let of = |kind: u8| {
             let all =
                 netlink::messages(notifications).filter(move |m| m.is(kind) && m.get(TABLE) == Some(table));
             all.filter_map(|m| Some((m, m.name(SET_OR_CHAIN)?)))
         };
+
         for (m, name) in of(NEW_ELEMENT) {
             let Some((set, elements)) = name.strip_prefix(GONE).zip(m.get(ELEMENTS)) else { continue };
             batch.add(
@@ -99,6 +105,7 @@ impl TableDelta {
                 [(TABLE, table), (SET_OR_CHAIN, &netlink::text(set)), (ELEMENTS, elements)],
             );
         }
+
         named(batch, DELETE_RULE, SET_OR_CHAIN, &self.flushed);
         named(batch, NEW_CHAIN, CHAIN_NAME, &self.new_chains);
         for (m, _) in of(NEW_SET).filter(|(_, name)| self.new_sets.contains(*name)) {
@@ -108,9 +115,11 @@ impl TableDelta {
                 m.attributes().filter(|(kind, _)| OF_SET.contains(kind)).chain([(SET_ID, &id[..])]),
             );
         }
+
         for (m, _) in of(NEW_RULE) {
             batch.add(NEW_RULE, m.attributes().filter(|(kind, _)| OF_RULE.contains(kind)));
         }
+
         for (m, _) in of(NEW_ELEMENT).filter(|(_, name)| !name.starts_with(GONE)) {
             batch.add(NEW_ELEMENT, m.attributes());
         }

@@ -45,6 +45,7 @@ fn options(network: &Network, port: &Port, ip: Ipv4Addr, net: Ipv4Net, s: &Subne
         Some(option) => first_address(option).into_iter().collect(),
         None => v4(s.gateway.as_slice()),
     };
+
     let dns = if v4(&s.dns).is_empty() { vec![SERVICES] } else { v4(&s.dns) };
     let mut options = vec![
         DhcpOption::SubnetMask(net.netmask()),
@@ -54,6 +55,7 @@ fn options(network: &Network, port: &Port, ip: Ipv4Addr, net: Ipv4Net, s: &Subne
         DhcpOption::Hostname(format!("host-{}", ip.to_string().replace('.', "-"))),
         DhcpOption::InterfaceMtu(u16::try_from(network.mtu).unwrap_or(u16::MAX)),
     ];
+
     if !gateway.is_empty() {
         options.push(DhcpOption::Router(gateway.clone()));
     }
@@ -80,10 +82,12 @@ fn add_extra_options(reply: &mut Message, port: &Port) {
             };
             continue;
         }
+
         reply.opts_mut().remove(code);
         if option.data.is_empty() {
             continue;
         }
+
         let mut data = option.data.clone();
         if option.code == CLASSLESS_ROUTES {
             data.splice(..0, dhcp_options::route(SERVICES.into(), Ipv4Addr::UNSPECIFIED));
@@ -95,10 +99,12 @@ fn add_extra_options(reply: &mut Message, port: &Port) {
 /// The routes of RFC 3442. A client that gets them ignores the router option, so they hold the gateway, too.
 fn routes(net: Ipv4Net, gateway: Option<Ipv4Addr>, s: &Subnet) -> Vec<(Ipv4Net, Ipv4Addr)> {
     const ON_LINK: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
+
     // Never by the gateway: a router may come and go while a lease lasts.
     let services = Ipv4Net::from(SERVICES);
     let mut routes = vec![(services, ON_LINK)];
     routes.extend(gateway.filter(|g| !net.contains(g)).map(|g| (Ipv4Net::from(g), ON_LINK)));
+
     routes.extend(s.host_routes.iter().filter_map(|w| match (w.to, w.via) {
         (IpNet::V4(to), IpAddr::V4(via)) if to != services => Some((to.trunc(), via)),
         _ => None,
@@ -111,6 +117,7 @@ fn routes(net: Ipv4Net, gateway: Option<Ipv4Addr>, s: &Subnet) -> Vec<(Ipv4Net, 
 fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
     /// Bytes before the options.
     const HEAD: usize = 240;
+
     let (head, mut rest) = packet.split_at_checked(HEAD)?;
     let mut kept = head.to_vec();
     while let [code, len, ..] = *rest {
@@ -120,6 +127,7 @@ fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
             OptionCode::Pad => 1,
             _ => 2 + usize::from(len),
         };
+
         let (option, behind) = rest.split_at_checked(size)?;
         if matches!(
             code,
@@ -127,8 +135,10 @@ fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
         ) {
             kept.extend(option);
         }
+
         rest = behind;
     }
+
     kept.push(OptionCode::End.into());
     Some(kept)
 }
@@ -139,6 +149,7 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
     if request.opcode() != Opcode::BootRequest || request.hlen() != 6 {
         return None;
     }
+
     let chaddr: [u8; 6] = request.chaddr().try_into().ok()?;
     let port = ports.iter().find(|p| p.network == network.id && mac::bytes(&p.mac) == Some(chaddr))?;
     let (ip, net, subnet) = lease(network, port)?;
@@ -146,6 +157,7 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
         Some(DhcpOption::ServerIdentifier(server)) => *server != SERVICES,
         _ => false,
     };
+
     let requested = match request.opts().get(OptionCode::RequestedIpAddress) {
         Some(DhcpOption::RequestedIpAddress(a)) => *a,
         _ => request.ciaddr(),
@@ -159,6 +171,7 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
         MessageType::Inform => MessageType::Ack,
         _ => return None,
     };
+
     let is_inform = request.opts().msg_type() == Some(MessageType::Inform);
     let is_nak = kind == MessageType::Nak;
     let yours = if is_inform || is_nak { Ipv4Addr::UNSPECIFIED } else { ip };
@@ -166,12 +179,15 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
     let ciaddr = if is_nak { none } else { request.ciaddr() };
     let mut reply = Message::new_with_id(request.xid(), ciaddr, yours, none, none, &chaddr);
     reply.set_opcode(Opcode::BootReply);
+
     if request.flags().broadcast() {
         reply.set_flags(Flags::default().set_broadcast());
     }
+
     let opts = reply.opts_mut();
     opts.insert(DhcpOption::MessageType(kind));
     opts.insert(DhcpOption::ServerIdentifier(SERVICES));
+
     if !is_nak {
         options(network, port, ip, net, subnet).into_iter().for_each(|o| drop(opts.insert(o)));
         if !is_inform {
@@ -179,9 +195,11 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
         }
         add_extra_options(&mut reply, port);
     }
+
     let mut bytes = Vec::new();
     reply.encode(&mut Encoder::new(&mut bytes)).ok()?;
     bytes.resize(bytes.len().max(BYTES_MIN), 0);
+
     let to = match request.ciaddr() {
         _ if is_nak => Ipv4Addr::BROADCAST,
         a if a == ip => a,
@@ -199,6 +217,7 @@ pub fn fuzz(data: &[u8]) {
         assert_eq!(read.opcode(), Opcode::BootReply);
     }
 }
+
 /// Samples for [`fuzz`].
 pub fn samples() -> Vec<Vec<u8>> {
     let none = Ipv4Addr::UNSPECIFIED;
@@ -212,6 +231,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         m.encode(&mut Encoder::new(&mut bytes)).expect("a sample can be encoded");
         bytes
     };
+
     let own = Ipv4Addr::new(10, 0, 0, 5);
     let other = Ipv4Addr::new(10, 9, 0, 5);
     vec![
@@ -222,6 +242,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         one(MessageType::Release, None),
     ]
 }
+
 fn sample_network() -> (Network, Vec<Port>) {
     let subnet = Subnet {
         cidr: Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 24).into(),
@@ -231,6 +252,7 @@ fn sample_network() -> (Network, Vec<Port>) {
         dns: Vec::new(),
         host_routes: Vec::new(),
     };
+
     let network = Network {
         id: "n".to_owned(),
         mtu: 1450,
@@ -240,6 +262,7 @@ fn sample_network() -> (Network, Vec<Port>) {
         domain: None,
         names: Default::default(),
     };
+
     let port = Port {
         id: names::tap("p"),
         network: "n".to_owned(),
@@ -290,14 +313,17 @@ mod tests {
             assert_eq!((to, m.yiaddr(), m.opts().msg_type(), m.xid()), (own, own, Some(kind), 7));
             assert_eq!(m.opts().get(OptionCode::InterfaceMtu), Some(&DhcpOption::InterfaceMtu(1450)));
         }
+
         let (to, m) = decoded_reply(&network, &ports, &wrong).unwrap();
         assert_eq!(
             (to, m.yiaddr(), m.opts().msg_type()),
             (Ipv4Addr::BROADCAST, Ipv4Addr::UNSPECIFIED, Some(MessageType::Nak))
         );
+
         let (_, m) = decoded_reply(&network, &ports, &inform).unwrap();
         assert_eq!((m.yiaddr(), m.opts().get(OptionCode::AddressLeaseTime)), (Ipv4Addr::UNSPECIFIED, None));
         assert_eq!(answer(&network, &ports, &release), None);
+
         // Nobody else gets one.
         let mut stranger = discover.clone();
         stranger[33] ^= 1;
@@ -320,18 +346,21 @@ mod tests {
             _ => Vec::new(),
         };
         assert_eq!(routes(&network), ["169.254.169.254/32 0.0.0.0", "0.0.0.0/0 10.0.0.1"]);
+
         network.subnets[0].host_routes =
             vec![Route { to: "10.7.0.0/16".parse().unwrap(), via: "10.0.0.9".parse().unwrap() }];
         assert_eq!(
             routes(&network),
             ["169.254.169.254/32 0.0.0.0", "10.7.0.0/16 10.0.0.9", "0.0.0.0/0 10.0.0.1"]
         );
+
         network.subnets[0].host_routes[0].to = IpAddr::V4(SERVICES).into();
         network.subnets[0].gateway = Some("192.0.2.1".parse().unwrap());
         assert_eq!(
             routes(&network),
             ["169.254.169.254/32 0.0.0.0", "192.0.2.1/32 0.0.0.0", "0.0.0.0/0 192.0.2.1"]
         );
+
         network.subnets[0].gateway = None;
         assert_eq!(routes(&network), ["169.254.169.254/32 0.0.0.0"]);
         network.subnets[0].dhcp = false;
@@ -345,6 +374,7 @@ mod tests {
             [("mtu", "1300"), ("router", "10.0.0.9"), ("hostname", ""), ("server-ip-address", "10.0.0.7")];
         ports[0].dhcp_options =
             extra.map(|(name, value)| dhcp_options::encode(name, value, false).unwrap()).into();
+
         let (_, m) = decoded_reply(&network, &ports, &samples()[0]).unwrap();
         let router = Ipv4Addr::new(10, 0, 0, 9);
         let routes = vec![(SERVICES.into(), Ipv4Addr::UNSPECIFIED), (Ipv4Net::default(), router)];
@@ -355,6 +385,7 @@ mod tests {
         ] {
             assert_eq!(m.opts().get((&option).into()), Some(&option));
         }
+
         assert_eq!((m.siaddr(), m.opts().get(OptionCode::Hostname)), (Ipv4Addr::new(10, 0, 0, 7), None));
         ports[0].dhcp_options =
             vec![dhcp_options::encode("server-ip-address", "2001:db8::7", false).unwrap()];

@@ -42,6 +42,7 @@ fn options(mut rest: &[u8]) -> Option<Vec<(OptionCode, &[u8])>> {
         all.push((OptionCode::from(u16::from_be_bytes([a, b])), value));
         rest = behind;
     }
+
     Some(all)
 }
 
@@ -58,6 +59,7 @@ fn confirmation(packet: &[u8], leases: &[Ipv6Addr]) -> Option<Status> {
             addresses.push(Ipv6Addr::from(*value.first_chunk::<16>()?));
         }
     }
+
     let is_own = addresses.iter().all(|address| leases.contains(address));
     (!addresses.is_empty()).then_some(if is_own { Status::Success } else { Status::NotOnLink })
 }
@@ -75,10 +77,12 @@ fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
             OptionCode::IANA => value.get(..12)?,
             _ => continue,
         };
+
         kept.extend(u16::from(code).to_be_bytes());
         kept.extend([0, u8::try_from(value.len()).ok()?]);
         kept.extend(value);
     }
+
     Some(kept)
 }
 
@@ -91,11 +95,13 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
     if !network.subnets.iter().any(|s| s.dhcp && s.cidr.addr().is_ipv6()) {
         return None;
     }
+
     if let Some(DhcpOption::ServerId(id)) = request.opts().get(OptionCode::ServerId)
         && *id != server()
     {
         return None;
     }
+
     let rapid = request.opts().get(OptionCode::RapidCommit).is_some();
     let kind = match request.msg_type() {
         MessageType::Solicit if !rapid => MessageType::Advertise,
@@ -109,15 +115,18 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
         | MessageType::Decline => MessageType::Reply,
         _ => return None,
     };
+
     let mut reply = Message::new_with_id(kind, request.xid());
     let opts = reply.opts_mut();
     if let Some(id @ DhcpOption::ClientId(_)) = request.opts().get(OptionCode::ClientId) {
         opts.insert(id.clone());
     }
+
     opts.insert(DhcpOption::ServerId(server()));
     if rapid && request.msg_type() == MessageType::Solicit {
         opts.insert(DhcpOption::RapidCommit);
     }
+
     if request.msg_type() == MessageType::Confirm {
         let status = confirmation(packet, &leases(network, port))?;
         opts.insert(DhcpOption::StatusCode(StatusCode { status, msg: String::new() }));
@@ -133,10 +142,12 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
                 opts,
             }));
         }
+
         if leases.is_empty() {
             let msg = "this port has no address that comes by DHCPv6".to_owned();
             inner.insert(DhcpOption::StatusCode(StatusCode { status: Status::NoAddrsAvail, msg }));
         }
+
         opts.insert(DhcpOption::IANA(IANA {
             id: requested.id,
             t1: LEASE / 2,
@@ -144,6 +155,7 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
             opts: inner,
         }));
     }
+
     let dns = network.subnets.iter().flat_map(|s| &s.dns);
     let dns: Vec<Ipv6Addr> =
         dns.filter_map(|a| if let IpAddr::V6(a) = a { Some(*a) } else { None }).collect();
@@ -153,9 +165,11 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
     {
         opts.insert(DhcpOption::DomainNameServers(dns));
     }
+
     for option in extra().filter(|option| !option.data.is_empty()) {
         opts.insert(DhcpOption::Unknown(UnknownOption::new(option.code.into(), option.data.clone())));
     }
+
     let mut bytes = Vec::new();
     reply.encode(&mut Encoder::new(&mut bytes)).ok()?;
     Some(bytes)
@@ -168,6 +182,7 @@ pub fn fuzz(data: &[u8]) {
         Message::decode(&mut Decoder::new(&bytes)).expect("our own answer can be read");
     }
 }
+
 /// Samples for [`fuzz`].
 pub fn samples() -> Vec<Vec<u8>> {
     let one = |kind| {
@@ -178,12 +193,15 @@ pub fn samples() -> Vec<Vec<u8>> {
         m.encode(&mut Encoder::new(&mut bytes)).expect("a sample can be encoded");
         bytes
     };
+
     let kinds = [MessageType::Solicit, MessageType::Request, MessageType::InformationRequest];
     kinds.map(one).into_iter().chain([confirm(Ipv6Addr::LOCALHOST)]).collect()
 }
+
 fn confirm(address: Ipv6Addr) -> Vec<u8> {
     [&[4, 1, 2, 3, 0, 3, 0, 40][..], &[0; 12], &[0, 5, 0, 24], &address.octets(), &[0; 8]].concat()
 }
+
 fn sample() -> (Network, Vec<Port>, Ipv6Addr) {
     let mac = "fa:16:3e:00:00:01";
     let json = serde_json::json!({
@@ -193,6 +211,7 @@ fn sample() -> (Network, Vec<Port>, Ipv6Addr) {
             "ways": [],
         }],
     });
+
     let port = serde_json::json!({
         "id": "p", "network": "n", "mac": mac, "up": true, "ips": ["fd00::5"], "pairs": [], "security": true,
         "groups": [],
@@ -238,6 +257,7 @@ mod tests {
             assert_eq!((ia.id, a.addr.to_string()), (9, "fd00::5".to_owned()));
             assert_eq!(answer(&network, &ports, Ipv6Addr::LOCALHOST, packet), None);
         }
+
         samples().iter().for_each(|s| fuzz(s));
     }
 }

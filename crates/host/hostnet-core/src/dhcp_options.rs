@@ -27,6 +27,7 @@ enum Format {
     /// Addresses, bytes in hexadecimal with colons, or else text.
     Guessed,
 }
+
 use Format::{Addresses, Domains, Guessed, NextServer, NtpServers, Number, Routes, Text};
 
 const V4: &[(&str, u16, Format)] = &[
@@ -118,6 +119,7 @@ fn domain(name: &str) -> Option<Vec<u8>> {
         bytes.push(u8::try_from(label.len()).ok().filter(|length| is_plain && (1..64).contains(length))?);
         bytes.extend(label.bytes());
     }
+
     bytes.push(0);
     Some(bytes)
 }
@@ -165,12 +167,14 @@ pub fn encode(name: &str, value: &str, is_v6: bool) -> Result<ExtraOption, Strin
     if value.contains(char::is_control) {
         return Err(format!("the value of '{name}' has a control character"));
     }
+
     let expected = match format {
         Number(size) => format!("a number of {} bits", size * 8),
         Domains => "domain names, with commas between them".to_owned(),
         Routes => "pairs of a network and a gateway, with commas between them".to_owned(),
         _ => format!("IPv{version} addresses, with commas between them"),
     };
+
     let data = if value.is_empty() { Some(Vec::new()) } else { data(format, value, is_v6) };
     Ok(ExtraOption { is_v6, code, data: data.ok_or_else(|| format!("'{name}' takes {expected}"))? })
 }
@@ -215,6 +219,7 @@ mod tests {
         ] {
             assert_eq!(encode(name, value, false), Ok(ExtraOption { is_v6: false, code, data: data.into() }));
         }
+
         assert_eq!(encode("ntp-server", "[::1]", true).unwrap().data[..4], [0, 1, 0, 16]);
     }
 
@@ -232,6 +237,7 @@ mod tests {
         ] {
             assert!(encode(name, value, false).is_err(), "{name} {value}");
         }
+
         assert!(encode("3", "x", true).is_err());
     }
 }

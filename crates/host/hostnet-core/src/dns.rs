@@ -46,6 +46,7 @@ fn question(message: &[u8]) -> Option<(String, u16, usize)> {
         labels.push(Some(label).filter(|label| is_label(label))?);
         at += 1 + length;
     }
+
     let [a, b, class @ ..] = *message.get(at + 1..)?.first_chunk::<4>()?;
     (is_query && class == INTERNET).then(|| (labels.join("."), u16::from_be_bytes([a, b]), at + 5))
 }
@@ -70,6 +71,7 @@ fn records(network: &Network, name: &str, kind: u16) -> Option<Vec<Vec<u8>>> {
         return Some(if kind == PTR { vec![data] } else { Vec::new() });
     }
     let label = name.strip_suffix(domain)?.strip_suffix('.')?;
+
     // It comes first, so that no port can take the name of another's address.
     let labelled = labelled_address(network, label).map(|address| vec![address]);
     let addresses = labelled.as_ref().or_else(|| network.names.get(label))?;
@@ -86,6 +88,7 @@ pub fn answer(network: &Network, message: &[u8]) -> Option<Vec<u8>> {
     let (name, kind, end) = question(message)?;
     let records = records(network, &name, kind)?;
     let mut out = message[..end].to_vec();
+
     // A response with authority, which repeats the wish for recursion and offers it.
     out[2..HEADER].copy_from_slice(&[0x84 | message[2] & 1, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
     for data in records {
@@ -99,6 +102,7 @@ pub fn answer(network: &Network, message: &[u8]) -> Option<Vec<u8>> {
             out[7] += 1;
         }
     }
+
     Some(out)
 }
 
@@ -127,14 +131,17 @@ mod tests {
         assert!(resolve("DB.x.org", A).is_some_and(|a| a[7] == 1 && a.ends_with(&[0, 4, 10, 0, 0, 5])));
         assert!(resolve("db.x.org", AAAA).is_some_and(|a| a[7] == 1 && a.ends_with(&[0, 0, 5])));
         assert!(resolve("db.x.org", 15).is_some_and(|a| a[7] == 0 && a[3] == 0x80), "the name exists");
+
         for name in ["5.0.0.10.in-addr.arpa", &format!("5.{}d.f.ip6.arpa", "0.".repeat(29))] {
             assert!(resolve(name, PTR).is_some_and(|a| a.ends_with(b"\x02db\x01x\x03org\0")), "{name}");
         }
         assert!(resolve("many.x.org", A).is_some_and(|a| a[7] == 30 && a.len() <= BYTES_MAX));
+
         for name in ["db", "dbx.org", "a.db.x.org", "web.x.org", "db.openstacklocal", "6.0.0.10.in-addr.arpa"]
         {
             assert_eq!(resolve(name, A), None, "{name}");
         }
+
         let whole = query("db.x.org", A);
         assert!((0..whole.len()).all(|length| answer(&network, &whole[..length]).is_none()));
     }

@@ -24,18 +24,21 @@ pub fn users<'p>(plan: &'p Plan, network: &str) -> impl Iterator<Item = &'p Stri
 /// The ports and routers that suffer when this line fails, and what they lack.
 fn affected<'p>(plan: &'p Plan, tag: &str, line: &Line) -> (Vec<&'p String>, &'static str) {
     let has = |name: &str| line.netns == name || line.text.split(' ').any(|word| word == name);
+
     // A subport's line may name its parent, too.
     if let Some(port) =
         plan.ports.iter().filter(|p| has(&names::tap(&p.id))).max_by_key(|p| p.subport.is_some())
     {
         return (vec![&port.id], "the port's device");
     }
+
     let is_of = |r: &&Router| {
         has(&names::router_netns(tag, &r.id)) || interfaces(r).any(|l| has(&names::router_veth(&l.port)))
     };
     if let Some(router) = plan.routers.iter().find(is_of) {
         return (vec![&router.id], "the router's devices, addresses or routes");
     }
+
     // An entry for one address fails no other port: the network may be shared among projects.
     let is_entry = line.text.starts_with("neigh ") || line.text.starts_with("fdb ");
     for network in plan.networks.iter().map(|n| &n.id) {
@@ -48,6 +51,7 @@ fn affected<'p>(plan: &'p Plan, tag: &str, line: &Line) -> (Vec<&'p String>, &'s
             return (users(plan, network).collect(), "the network's devices");
         }
     }
+
     (Vec::new(), "")
 }
 
@@ -62,6 +66,7 @@ pub fn of_lines(plan: &Plan, tag: &str, undone: &[(Line, Option<String>)]) -> Fa
             faults.entry(id.clone()).or_insert_with(|| format!("The host cannot set up {what}: {why}"));
         }
     }
+
     faults
 }
 

@@ -141,14 +141,17 @@ fn remember(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<St
         format!("ether type {ip} {IS_CLOSING} {reply} @{} {}", sets.known, sets.close(&reply)),
         format!("{} return", marks::none(side.by_rule)),
     ];
+
     let overflow = overflow(tap);
     if side == FROM {
         rules
             .extend(LOOKUPS.map(|(p, mask)| format!("{p} meta l4proto . th sport{mask} @{overflow} return")));
     }
+
     let sets = Sets::new(side, version, tap);
     let portless = key(ip, NO_PORT);
     let key = key(ip, "");
+
     let Sets { opening, known, closing } = &sets;
     let track =
         |set: &str, key: &str, timeout: &str| format!("update @{set} {{ {key} timeout {timeout} }} return");
@@ -163,11 +166,13 @@ fn remember(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<St
         format!("{IS_UDP} {}", track(known, &key, UDP)),
         format!("{IS_OTHER} {}", track(known, &portless, OTHER)),
     ];
+
     rules.extend(steps.map(|step| format!("ether type {ip} {step}")));
     if side == TO {
         let note = |mask| format!("update @{overflow} {{ meta l4proto . th dport{mask} timeout {UDP} }}");
         rules.extend(PROTOCOLS.map(|(protocol, mask)| format!("{protocol} {}", note(mask))));
     }
+
     rules
 }
 
@@ -209,11 +214,13 @@ pub fn tracking(family: Family, tag: &str, plan: &Plan) -> Table {
                 Set { options: format!(" size {SIZE}; flags dynamic,timeout;"), ..Set::of(&kind) },
             );
         }
+
         for side in [FROM, TO] {
             table.chain(format!("recall-{}-{tap}", side.name), recall(family, side, tap));
             table.chain(format!("remember-{}-{tap}", side.name), remember(family, side, tap));
         }
     }
+
     let Family { ip, is_later_fragment, is_error, is_request, .. } = family;
     let reply = format!("{} return", marks::set(FROM.reply | TO.reply));
     let recall = vec![
@@ -221,12 +228,14 @@ pub fn tracking(family: Family, tag: &str, plan: &Plan) -> Table {
         format!("{is_error} {reply}"),
         format!("{is_request} return"),
     ];
+
     let others = [format!("meta protocol != {ip} return"), format!("{} return", marks::none(ANY_GUEST))];
     for (step, priority, rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
         for Side { name, .. } in [FROM, TO] {
             let jumps = taps.iter().map(|tap| (tap.clone(), format!("{step}-{name}-{tap}")));
             table.set(format!("{step}-{name}"), Set::jumps(jumps));
         }
+
         // With each new port, Linux validates all that each hook can reach. So none has a side too many.
         for at in HOOKS {
             let ports =
@@ -235,6 +244,7 @@ pub fn tracking(family: Family, tag: &str, plan: &Plan) -> Table {
             table.chain(format!("{step}-{at}"), lines.chain(ports));
         }
     }
+
     table
 }
 
@@ -251,6 +261,7 @@ pub fn flows(tag: &str, plan: &Plan) -> String {
         }
         text += &table.to_string();
     }
+
     text
 }
 
@@ -274,6 +285,7 @@ pub fn prune(tag: &str, plan: &Plan, listing: &str) -> String {
             }
         }
     }
+
     // A set can go only after the rules that name it.
     chains + &unused
 }

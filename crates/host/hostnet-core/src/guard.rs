@@ -19,9 +19,11 @@ pub fn guard(table: &str, bridge: Option<&NatBridge>) -> String {
         }
         text += "}; ";
     }
+
     text += "}";
     if let Some(bridge) = bridge {
         text += &format!("; add table inet {table} {{ flags owner; {}; }}", bridge.input_chain());
     }
+
     text
 }

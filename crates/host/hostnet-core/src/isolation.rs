@@ -30,6 +30,7 @@ pub fn rules(table: &mut Table, plan: &Plan) {
     if plan.networks.is_empty() {
         return;
     }
+
     let own: BTreeSet<String> = plan.networks.iter().map(|n| names::bridge(&n.id)).collect();
     let services = names::services("");
     let taps = names::tap("");
@@ -37,12 +38,14 @@ pub fn rules(table: &mut Table, plan: &Plan) {
     let plugged = objects.iter().filter_map(|object| object.host_device().zip(object.bridge()));
     let isolated = plugged.filter(|(name, bridge)| own.contains(*bridge) || name.starts_with(&services));
     table.set("isolated", Set::devices(isolated.map(|(name, _)| name)));
+
     let balancers = names::balancer_veth("", true);
     for (name, device) in [("input", "iifname"), ("output", "oifname")] {
         let rules =
             [hook(name, -30), format!("{device} @isolated drop"), format!("{device} \"{balancers}*\" drop")];
         table.chain(format!("isolate-{name}"), rules);
     }
+
     // Every host has services with the same addresses, and guests' filters trust their MAC address.
     let forward = [
         hook("forward", -30),

@@ -140,6 +140,7 @@ pub struct Line {
     /// Its words.
     pub text: String,
 }
+
 impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let program = if self.is_bridge { "bridge" } else { "ip" };
@@ -147,9 +148,11 @@ impl fmt::Display for Line {
         write!(f, "{program}{netns} {}", self.text)
     }
 }
+
 fn ip(netns: &str, text: String) -> Line {
     Line { netns: netns.to_owned(), is_bridge: false, text }
 }
+
 fn bridge(text: String) -> Line {
     Line { netns: String::new(), is_bridge: true, text }
 }
@@ -212,6 +215,7 @@ impl KernelObject {
             }
             _ => return None,
         }
+
         Some(device)
     }
 
@@ -244,6 +248,7 @@ impl KernelObject {
     /// Gives a device its settings, or makes any other thing. Each line may be repeated.
     fn configure(&self, tag: &str) -> Vec<Line> {
         let host = |text: String| ip("", text);
+
         // (An alias must stand alone: `ip` forgets it beside `addrgenmode`.)
         let plugged = |name: &str, master: &str, mtu: u32| {
             vec![
@@ -252,6 +257,7 @@ impl KernelObject {
                 host(format!("link set dev {name} mtu {mtu} master {master} up")),
             ]
         };
+
         match self {
             KernelObject::Namespace(name) => {
                 vec![host(format!("netns add {name}")), ip(name, "link set dev lo up".to_owned())]
@@ -346,6 +352,7 @@ pub fn desired_objects(plan: &Plan, tag: &str) -> BTreeSet<KernelObject> {
     for n in &plan.networks {
         network(plan, n, tag, &mut all);
     }
+
     for r in &plan.routers {
         let netns = names::router_netns(tag, &r.id);
         all.insert(KernelObject::Namespace(netns.clone()));
@@ -353,6 +360,7 @@ pub fn desired_objects(plan: &Plan, tag: &str) -> BTreeSet<KernelObject> {
         for l in r.interfaces.iter().chain(gateway.map(|e| &e.interface)) {
             add_interface(plan, l, &netns, &mut all);
         }
+
         // The kernel keeps one route to a destination. The router's own go before its gateway's default.
         let mut routes = BTreeMap::new();
         if let Some(e) = gateway {
@@ -365,12 +373,14 @@ pub fn desired_objects(plan: &Plan, tag: &str) -> BTreeSet<KernelObject> {
                 let mac = e.interface.mac.clone();
                 all.insert(KernelObject::Address { netns, device, mac, address });
             }
+
             for via in &e.via {
                 let to = if via.is_ipv4() { "0.0.0.0/0" } else { "::/0" };
                 let Ok(to) = to.parse() else { continue };
                 routes.insert(to, (*via, device.clone()));
             }
         }
+
         for route in &r.routes {
             let interfaces = || r.interfaces.iter().chain(gateway.map(|e| &e.interface));
             let interface = interfaces().find(|l| l.ips.iter().any(|ip| ip.contains(&route.via)));
@@ -378,10 +388,12 @@ pub fn desired_objects(plan: &Plan, tag: &str) -> BTreeSet<KernelObject> {
                 routes.insert(route.to.trunc(), (route.via, names::router_inner_veth(&interface.port)));
             }
         }
+
         for (to, (via, device)) in routes {
             all.insert(KernelObject::Route { netns: netns.clone(), to, via: Some(via), device });
         }
     }
+
     remove_impossible_ipv6(&mut all);
     all
 }
@@ -396,6 +408,7 @@ fn remove_impossible_ipv6(all: &mut BTreeSet<KernelObject>) {
         }
         _ => None,
     });
+
     let small: BTreeSet<(String, String)> = small.collect();
     all.retain(|t| {
         t.ipv6_device().is_none_or(|(netns, device)| !small.contains(&(netns.into(), device.into())))
@@ -424,11 +437,13 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
     if !matches!(n.wire, Wire::Bridge(_)) {
         all.insert(KernelObject::Bridge { name: bridge.clone(), mtu });
     }
+
     if let Wire::Vlan(parent, id) = &n.wire {
         let name = names::vlan(&n.id);
         let parent = parent.clone();
         all.insert(KernelObject::Vlan { name, bridge: bridge.clone(), mtu, parent, id: *id });
     }
+
     if let (Wire::Vxlan(vxlan), Some(local)) = (&n.wire, plan.address) {
         let name = names::tunnel(&n.id);
         let flooding = plan.flooding;
@@ -439,10 +454,12 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
             if ![FLOOD_MAC, SERVICES_MAC].contains(&r.mac.as_str()) && !moving.contains(r.mac.as_str()) {
                 all.insert(KernelObject::Station { device: name.clone(), mac: r.mac.clone(), host: r.host });
             }
+
             if flooding {
                 all.insert(KernelObject::FloodTarget { device: name.clone(), host: r.host });
                 continue;
             }
+
             let link_local = mac::bytes(&r.mac).filter(|_| has_v6).map(|m| mac::link_local(m).into());
             for address in r.ips.iter().copied().chain(link_local) {
                 let device = name.clone();
@@ -450,6 +467,7 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
                 all.insert(KernelObject::Neighbour { netns: String::new(), device, address, mac });
             }
         }
+
         all.insert(KernelObject::Tunnel {
             name,
             bridge: bridge.clone(),
@@ -459,10 +477,12 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
             flooding,
         });
     }
+
     let guests: Vec<_> = plan.ports.iter().filter(|p| p.network == n.id).collect();
     if guests.is_empty() {
         return;
     }
+
     let netns = names::services_netns(tag, &n.id);
     let inner = names::SERVICES_INNER.to_owned();
     all.insert(KernelObject::Namespace(netns.clone()));
@@ -472,11 +492,13 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
         mac: SERVICES_MAC.to_owned(),
         address: IpNet::from(IpAddr::V4(SERVICES)),
     });
+
     for s in &n.subnets {
         let netns = netns.clone();
         let device = inner.clone();
         all.insert(KernelObject::Route { netns, to: s.cidr.trunc(), via: None, device });
     }
+
     for p in guests {
         let name = names::tap(&p.id);
         let bridge = bridge.clone();
@@ -490,6 +512,7 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
             },
             None => KernelObject::Tap { name, bridge, mtu, multi_queue: plan.multi_queue.contains(&p.id) },
         });
+
         for address in &p.ips {
             let netns = netns.clone();
             let device = inner.clone();
@@ -497,6 +520,7 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
             all.insert(KernelObject::Neighbour { netns, device, address: *address, mac });
         }
     }
+
     let name = names::services(&n.id);
     all.insert(KernelObject::ServicesEntry { device: name.clone() });
     all.insert(KernelObject::Veth { name, bridge, mtu, netns, inner, mac: SERVICES_MAC.to_owned() });
@@ -512,6 +536,7 @@ fn add_interface(plan: &Plan, l: &RouterInterface, netns: &str, all: &mut BTreeS
         let mac = l.mac.clone();
         all.insert(KernelObject::Address { netns, device, mac, address: *address });
     }
+
     let name = names::router_veth(&l.port);
     let mac = l.mac.clone();
     let netns = netns.to_owned();
@@ -538,6 +563,7 @@ pub fn difference(
         .collect();
     let goes_along = |t: &&&KernelObject| !namespaces.contains(t.netns());
     let remove = gone.iter().rev().filter(goes_along).flat_map(|t| t.remove()).collect();
+
     let make = desired.difference(observed).flat_map(|t| {
         let create = if is_kept(t) { Vec::new() } else { t.create() };
         create.into_iter().chain(t.configure(tag))
@@ -570,6 +596,7 @@ mod tests {
         });
         serde_json::from_value(plan).unwrap()
     }
+
     fn changes(from: &Plan, to: &Plan) -> [Vec<String>; 2] {
         let (remove, make) = difference(&desired_objects(from, "t"), &desired_objects(to, "t"), "t");
         [remove, make].map(|lines| lines.into_iter().map(|line| line.text).collect())
@@ -613,6 +640,7 @@ mod tests {
         third.networks[0].remote.push(binding.clone());
         binding.mac.clone_from(&before.ports[0].mac);
         source.networks[0].remote.push(binding);
+
         let flood = vec![format!("fdb append {FLOOD_MAC} dev lov-a dst 192.0.2.3 self permanent")];
         let [remove, make] = changes(&before, &third);
         assert!(remove.len() == 2 && remove.iter().all(|l| l.starts_with("fdb delete fa:16:3e:00:00:02")));

@@ -11,6 +11,7 @@ pub fn bytes(text: &str) -> Option<[u8; 6]> {
         let part = parts.next().filter(|p| p.len() == 2 && p.bytes().all(|b| b.is_ascii_hexdigit()))?;
         *b = u8::from_str_radix(part, 16).ok()?;
     }
+
     parts.next().is_none().then_some(bytes)
 }
 
@@ -36,6 +37,7 @@ mod tests {
     fn an_address_follows_from_a_mac() {
         let mac = bytes("fa:16:3e:2b:bb:80").unwrap();
         assert_eq!(link_local(mac).to_string(), "fe80::f816:3eff:fe2b:bb80");
+
         for no in [
             "",
             "fa:16:3e:2b:bb",

@@ -7,39 +7,48 @@ const DIGITS: usize = 11;
 fn of(kind: &str, id: &str) -> String {
     format!("{kind}-{}", id.get(..DIGITS).unwrap_or(id))
 }
+
 /// The bridge of a network.
 pub fn bridge(network: &str) -> String {
     of("lob", network)
 }
+
 /// The VXLAN device of a network.
 pub fn tunnel(network: &str) -> String {
     of("lov", network)
 }
+
 /// The VLAN device of a network.
 pub fn vlan(network: &str) -> String {
     of("loq", network)
 }
+
 /// The device that a server's interface is plugged into. A subport's is a VLAN device on its parent's.
 pub fn tap(port: &str) -> String {
     of("lot", port)
 }
+
 /// The host's end of the way to a network's services.
 pub fn services(network: &str) -> String {
     of("los", network)
 }
+
 /// The host's end of a router's leg.
 pub fn router_veth(port: &str) -> String {
     of("lol", port)
 }
+
 /// The router's end of it.
 pub fn router_inner_veth(port: &str) -> String {
     of("leg", port)
 }
+
 /// The host's end of a balancer's interface. The name says whether the host stays out of its network, so the
 /// filters need no change when a balancer comes.
 pub fn balancer_veth(port: &str, is_isolated: bool) -> String {
     of(if is_isolated { "loa" } else { "loe" }, port)
 }
+
 /// The service end of [`services`].
 pub const SERVICES_INNER: &str = "services";
 
@@ -55,10 +64,12 @@ pub fn host_mac(device: &str) -> String {
 pub fn services_netns(tag: &str, network: &str) -> String {
     format!("{tag}-net-{network}")
 }
+
 /// The namespace of a router.
 pub fn router_netns(tag: &str, router: &str) -> String {
     format!("{tag}-router-{router}")
 }
+
 /// The namespace of a load balancer.
 pub fn balancer_netns(tag: &str, balancer: &str) -> String {
     format!("{tag}-balancer-{balancer}")

@@ -20,21 +20,25 @@ pub fn nat(tag: &str, r: &Router) -> String {
         let _ = writeln!(t, "{text}");
     };
     line(&format!("table inet {tag}\ndelete table inet {tag}\ntable inet {tag} {{"));
+
     let Some(gateway) = &r.gateway else {
         line("}");
         return t;
     };
+
     let out = names::router_inner_veth(&gateway.interface.port);
     line("chain floating {\ntype nat hook prerouting priority -100; policy accept;");
     if let Some(to) = map(r.floating.iter().copied()) {
         line(&format!("dnat ip to ip daddr map {{ {to} }}"));
     }
+
     for Forwarding { protocol, external, internal } in &r.forwardings {
         let address = external.ip();
         let port = external.port();
         line(&format!("ip daddr {address} meta l4proto {protocol} th dport {port} dnat ip to {internal}"));
     }
     line("}\nchain forward {\ntype filter hook forward priority 0; policy accept;");
+
     // A guest that asks a neighbour by its floating address must get the answer from there, too.
     for l in &r.interfaces {
         let device = names::router_inner_veth(&l.port);
@@ -42,16 +46,20 @@ pub fn nat(tag: &str, r: &Router) -> String {
     }
     line("ct state established,related accept");
     line(&format!("iifname \"{out}\" ct status dnat accept"));
+
     // (Behind one address nobody can be reached by his own.)
     if gateway.snat {
         line(&format!("iifname \"{out}\" meta nfproto ipv4 drop"));
     }
+
     line(
         "}\nchain leaving {\ntype nat hook postrouting priority 100; policy accept;\nmeta mark 1 masquerade",
     );
+
     if let Some(from) = map(r.floating.iter().map(|(floating, fixed)| (*fixed, *floating))) {
         line(&format!("oifname \"{out}\" snat ip to ip saddr map {{ {from} }}"));
     }
+
     let own = gateway.interface.ips.iter().map(|n| n.addr()).find(IpAddr::is_ipv4);
     if let Some(own) = own.filter(|_| gateway.snat) {
         line(&format!("oifname \"{out}\" meta nfproto ipv4 snat ip to {own}"));

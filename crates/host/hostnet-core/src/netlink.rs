@@ -78,17 +78,21 @@ impl<'a> Message<'a> {
     pub fn is(self, kind: u8) -> bool {
         u16_at(self.0, 4) == Some(u16::from_be_bytes([NFTABLES, kind]))
     }
+
     /// Types and values.
     pub fn attributes(self) -> impl Iterator<Item = (u16, &'a [u8])> {
         attributes(self.0.get(MESSAGE_HEADER + FAMILY_HEADER..).unwrap_or_default())
     }
+
     /// True for an error, and for the end of a dump.
     pub fn is_last(self) -> bool {
         matches!(u16_at(self.0, 4), Some(ERROR | DONE))
     }
+
     pub fn get(self, wanted: u16) -> Option<&'a [u8]> {
         self.attributes().find(|(kind, _)| *kind == wanted).map(|(_, value)| value)
     }
+
     /// An attribute that is a text.
     pub fn name(self, wanted: u16) -> Option<&'a str> {
         str::from_utf8(self.get(wanted)?.strip_suffix(b"\0")?).ok()
@@ -124,22 +128,27 @@ impl Batch {
             ]
             .concat(),
         );
+
         for (kind, value) in attributes {
             let length =
                 u16::try_from(ATTRIBUTE_HEADER + value.len()).expect("it came in an attribute, or is a name");
             bytes.extend([&length.to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat());
             bytes.resize(bytes.len().next_multiple_of(4), 0);
         }
+
         let length = (bytes.len() - start) as u32;
         bytes[start..start + 4].copy_from_slice(&length.to_ne_bytes());
     }
+
     fn delimit(&mut self, kind: u16) {
         self.push(kind, REQUEST, [0, 0, 0, NFTABLES], std::iter::empty());
     }
+
     /// The number of messages so far.
     pub fn count(&self) -> u32 {
         self.count
     }
+
     /// Adds a request. Those that create things have the multiples of 3 as their kinds.
     pub fn add<'a>(&mut self, kind: u8, attributes: impl IntoIterator<Item = (u16, &'a [u8])>) {
         if self.count == 0 {
@@ -148,6 +157,7 @@ impl Batch {
         let flags = if kind.is_multiple_of(3) { REQUEST | APPEND } else { REQUEST };
         self.push(u16::from_be_bytes([NFTABLES, kind]), flags, [BRIDGE, 0, 0, 0], attributes.into_iter());
     }
+
     pub fn finish(mut self) -> Vec<u8> {
         self.delimit(END);
         self.bytes

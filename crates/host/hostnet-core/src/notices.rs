@@ -45,6 +45,7 @@ impl Notices {
                 is_changed |= !self.is_own && self.tables.iter().any(|name| name == table);
             }
         }
+
         is_changed
     }
 
@@ -86,6 +87,7 @@ mod tests {
             bytes.extend(value.bytes().chain([0]));
             bytes.resize(bytes.len().next_multiple_of(4), 0);
         }
+
         let length = bytes.len() as u32;
         bytes[..4].copy_from_slice(&length.to_ne_bytes());
         bytes[4..6].copy_from_slice(&u16::from_be_bytes([10, kind]).to_ne_bytes());
@@ -99,10 +101,12 @@ mod tests {
         let end = message(NEW_GENERATION, "t");
         assert!(!notices.read(&[&other[..], &end].concat()));
         assert!(notices.read(&[&other[..], &ours, &end].concat()));
+
         // Our transaction spans datagrams, and ends with its generation.
         assert!(!notices.read(&signature) && !notices.read(&ours) && !notices.read(&end));
         assert!(notices.read(&ours));
         assert!(!notices.read(&signature));
+
         notices.overflowed();
         assert!(notices.read(&ours));
         assert!((0..ours.len()).all(|length| !notices.read(&ours[..length])));

@@ -22,12 +22,15 @@ pub struct NamespaceDump {
 fn list(v: &Value) -> impl Iterator<Item = &Value> {
     v.as_array().into_iter().flatten()
 }
+
 fn text(v: &Value, name: &str) -> String {
     v[name].as_str().unwrap_or_default().to_owned()
 }
+
 fn number(v: &Value, name: &str) -> u32 {
     v[name].as_u64().and_then(|n| n.try_into().ok()).unwrap_or_default()
 }
+
 fn address(v: &Value, name: &str) -> Option<IpAddr> {
     v[name].as_str()?.parse().ok()
 }
@@ -46,6 +49,7 @@ pub fn objects(
         .filter(|l| l["ifalias"] == tag)
         .filter_map(|l| Some((l["ifname"].as_str()?, l)))
         .collect();
+
     for (name, l) in &ours {
         let name = (*name).to_owned();
         let bridge = text(l, "master");
@@ -78,13 +82,16 @@ pub fn objects(
             _ => {}
         }
     }
+
     all.extend(
         neighbours("", host)
             .filter(|n| matches!(n, KernelObject::Neighbour { device, .. } if tunnels.contains(device))),
     );
+
     for s in list(stations) {
         let device = text(s, "ifname");
         let mac = text(s, "mac");
+
         // What a tunnel or a bridge has learned by itself has neither of these states.
         if let Some(host) =
             address(s, "dst").filter(|_| tunnels.contains(&device) && s["state"] == "permanent")
@@ -97,6 +104,7 @@ pub fn objects(
             all.insert(KernelObject::ServicesEntry { device });
         }
     }
+
     for (netns, observed) in namespaces {
         all.insert(KernelObject::Namespace(netns.clone()));
         for l in list(&observed.links) {
@@ -109,12 +117,14 @@ pub fn objects(
                 all.insert(KernelObject::Veth { name, bridge, mtu, netns: netns.clone(), inner, mac });
             }
         }
+
         all.extend(addresses(netns, observed));
         all.extend(neighbours(netns, observed));
         for (routes, any) in observed.routes.iter().zip(["0.0.0.0/0", "::/0"]) {
             all.extend(list(routes).filter_map(|w| parse_route(netns, w, any)));
         }
     }
+
     all
 }
 
@@ -130,6 +140,7 @@ fn neighbours<'a>(
         Some(KernelObject::Neighbour { netns, device, address: address(n, "dst")?, mac })
     })
 }
+
 fn addresses<'a>(
     netns: &'a str,
     observed: &'a NamespaceDump,
@@ -142,11 +153,13 @@ fn addresses<'a>(
         let mac = text(l, "address");
         Some(KernelObject::Address { netns, device, mac, address })
     };
+
     let links = list(&observed.addresses).filter(|l| l["ifname"] != "lo");
     links.flat_map(move |l| {
         list(&l["addr_info"]).filter(|a| a["scope"] == "global").filter_map(move |a| one(l, a))
     })
 }
+
 fn parse_route(netns: &str, w: &Value, any: &str) -> Option<KernelObject> {
     let to = w["dst"].as_str()?;
     let to = if to == "default" { any } else { to };

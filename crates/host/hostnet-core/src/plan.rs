@@ -279,6 +279,7 @@ impl Plan {
                 .iter()
                 .flat_map(|r| r.interfaces.iter().chain(r.gateway.as_ref().map(|e| &e.interface)))
         };
+
         let ids = self.networks.iter().map(|n| n.id.as_str());
         let ids = ids.chain(self.ports.iter().flat_map(|p| [p.id.as_str(), &p.network]));
         let ids = ids.chain(self.ports.iter().flat_map(|p| &p.groups).map(String::as_str));
@@ -286,9 +287,11 @@ impl Plan {
         let ids = ids.chain(self.groups.iter().map(|g| g.id.as_str()));
         let ids = ids.chain(self.routers.iter().map(|r| r.id.as_str()));
         let mut ids = ids.chain(interfaces().flat_map(|l| [l.port.as_str(), &l.network]));
+
         let macs = self.ports.iter().flat_map(|p| [&p.mac].into_iter().chain(p.pairs.iter().map(|(m, _)| m)));
         let macs = macs.chain(self.networks.iter().flat_map(|n| &n.remote).map(|r| &r.mac));
         let mut macs = macs.chain(interfaces().map(|l| &l.mac)).map(String::as_str);
+
         let bridges = self.networks.iter().filter_map(|n| match &n.wire {
             Wire::Bridge(name) | Wire::Vlan(name, _) => Some(name.as_str()),
             _ => None,

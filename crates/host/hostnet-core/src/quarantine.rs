@@ -31,6 +31,7 @@ fn with_open(plan: &Plan, is_open: impl Fn(&Port) -> bool) -> Plan {
     for port in &mut plan.ports {
         port.up &= is_open(port);
     }
+
     let used: BTreeSet<&String> =
         plan.ports.iter().filter(|port| port.up).flat_map(|port| &port.groups).collect();
     plan.groups.iter_mut().filter(|group| !used.contains(&group.id)).for_each(|group| group.rules.clear());
@@ -56,6 +57,7 @@ impl Quarantine {
         if check(&with_open(plan, |_| false))?.is_some() {
             return Ok(());
         }
+
         let open: Vec<&Port> =
             plan.ports.iter().filter(|p| p.up && !self.refused.contains_key(&p.id)).collect();
         let mut suspects = vec![&open[..]];
@@ -63,6 +65,7 @@ impl Quarantine {
             let Some(reason) = check(&with_open(plan, |port| ports.iter().any(|p| p.id == port.id)))? else {
                 continue;
             };
+
             match *ports {
                 [] => {}
                 [port] => {
@@ -72,6 +75,7 @@ impl Quarantine {
                 _ => suspects.extend(ports.rchunks(ports.len().div_ceil(2))),
             }
         }
+
         Ok(())
     }
 

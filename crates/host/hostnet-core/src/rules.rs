@@ -45,6 +45,7 @@ pub fn rules(table: &mut Table, plan: &Plan) {
                 Set::of(kind).with(g.members.iter().filter(|a| a.is_ipv6() == is_v6)),
             );
         }
+
         for (name, ingress) in [("in", true), ("out", false)] {
             let rules = g.rules.iter().filter(|r| r.ingress == ingress);
             // One whose other side nobody knows allows nothing.
@@ -52,6 +53,7 @@ pub fn rules(table: &mut Table, plan: &Plan) {
             table.chain(chain(name, &g.id), rules.map(allowed));
         }
     }
+
     for p in &plan.ports {
         let tags = TAGS.iter().filter(|_| p.is_untagged).map(|tag| format!("ether type {tag} drop"));
         let [from, to] = match (p.up, p.security) {
@@ -65,6 +67,7 @@ pub fn rules(table: &mut Table, plan: &Plan) {
         table.chain(chain("from", &p.id), tags.clone().chain(from));
         table.chain(chain("to", &p.id), tags.chain(to));
     }
+
     if !plan.ports.is_empty() {
         common(table);
         hooks(table, plan);
@@ -83,11 +86,13 @@ fn common(table: &mut Table) {
         "udp sport 546 udp dport 547 accept".to_owned(),
         format!("ether daddr {SERVICES_MAC} accept"),
     ];
+
     let to = [
         "ether type arp accept".to_owned(),
         format!("ether saddr {SERVICES_MAC} accept"),
         format!("icmpv6 type {{ {neighbours}, nd-router-advert, mld-listener-query }} accept"),
     ];
+
     for (side, lines) in [(FROM, &from[..]), (TO, &to[..])] {
         let replies = [format!("{} accept", marks::any(side.reply)), marks::set(side.by_rule)];
         table.chain(format!("common-{}", side.name), lines.iter().cloned().chain(replies));
@@ -100,6 +105,7 @@ fn hooks(table: &mut Table, plan: &Plan) {
     for Side { name, .. } in [FROM, TO] {
         table.set(name, Set::jumps(plan.ports.iter().map(|p| (names::tap(&p.id), chain(name, &p.id)))));
     }
+
     for at in HOOKS {
         for (name, priority, mark) in
             [("mark", -20, GUEST | FROM.unfiltered | TO.unfiltered), ("unmark", 20, 0)]
@@ -108,6 +114,7 @@ fn hooks(table: &mut Table, plan: &Plan) {
                 marks::sides(at).map(|side| format!("{} @taps meta mark set {mark:#010x}", side.device));
             table.chain(format!("{name}-{at}"), [hook(at, priority)].into_iter().chain(lines));
         }
+
         for side in marks::sides(at) {
             let name = side.name;
             let device = side.device;
@@ -133,6 +140,7 @@ fn services(table: &mut Table, plan: &Plan) {
         // A port's filter lets DHCP pass without a source address, which is for broadcasts only.
         "iifname @taps udp sport 68 udp dport 67 ip saddr 0.0.0.0 ip daddr != 255.255.255.255".to_owned(),
     ];
+
     let mut divert = |name: &str, what: &str, is_served: fn(&Subnet) -> bool| {
         let served = plan.networks.iter().filter(|n| n.subnets.iter().any(is_served));
         let served: BTreeSet<&String> = served.map(|n| &n.id).collect();
@@ -140,6 +148,7 @@ fn services(table: &mut Table, plan: &Plan) {
         table.set(name, Set::devices(ports.map(|p| names::tap(&p.id))));
         matches.push(format!("iifname @{name} {what}"));
     };
+
     divert("with-dhcp4", "udp sport 68 udp dport 67", |s| s.dhcp && s.cidr.addr().is_ipv4());
     divert("with-dhcp6", "udp sport 546 udp dport 547", |s| s.dhcp && s.cidr.addr().is_ipv6());
     divert("with-router", "icmpv6 type nd-router-solicit", |s| s.announce.is_some());
@@ -154,11 +163,14 @@ fn identities(p: &Port) -> BTreeMap<&str, BTreeSet<IpNet>> {
     for (mac, net) in &p.pairs {
         all.entry(mac).or_default().insert(*net);
     }
+
     for (mac, nets) in &mut all {
         nets.extend(mac::bytes(mac).map(|m| IpNet::from(IpAddr::V6(mac::link_local(m)))));
     }
+
     all
 }
+
 /// A network as `nft` writes it: a single address has no length.
 fn shown(net: &IpNet) -> String {
     if net.prefix_len() == net.max_prefix_len() { net.addr().to_string() } else { net.trunc().to_string() }
@@ -176,6 +188,7 @@ fn from(p: &Port) -> Vec<String> {
             lines.push(format!("ether saddr {mac} ether type {ip} {ip} saddr {} goto {next}", shown(net)));
         }
     }
+
     for (mac, nets) in &identities {
         for own in nets.iter().filter(|n| n.addr().is_ipv4()).map(shown).chain(["0.0.0.0".to_owned()]) {
             lines.push(format!(
@@ -186,6 +199,7 @@ fn from(p: &Port) -> Vec<String> {
             "ether saddr {mac} ether type ip ip saddr 0.0.0.0 udp sport 68 udp dport 67 accept"
         ));
     }
+
     // QEMU announces a guest that has migrated by RARP, so that bridges and switches learn its new place.
     lines.push(format!("ether saddr {} ether daddr ff:ff:ff:ff:ff:ff ether type {RARP} accept", p.mac));
     lines.push("drop".to_owned());
@@ -198,6 +212,7 @@ fn sent(p: &Port) -> Vec<String> {
     let own: BTreeSet<_> =
         own.filter_map(|net| if let IpNet::V6(net) = net { Some(net) } else { None }).collect();
     let mut lines = Vec::new();
+
     // The target of an advertisement has no name in `nft`, and a whole network cannot be compared there.
     if own.iter().all(|net| net.prefix_len() == 128) {
         let advertises =
@@ -205,6 +220,7 @@ fn sent(p: &Port) -> Vec<String> {
         lines.extend(own.iter().map(|net| advertises(net.addr().into())));
         lines.push("icmpv6 type nd-neighbor-advert drop".to_owned());
     }
+
     lines.extend(by_groups(p, FROM, "out"));
     lines
 }
@@ -220,6 +236,7 @@ fn allowed(r: &Rule) -> String {
     let ip = if r.is_v6 { "ip6" } else { "ip" };
     let side = if r.ingress { "saddr" } else { "daddr" };
     let mut words = vec![format!("ether type {ip}")];
+
     // (Clients write `icmp` for both.)
     let protocol = r.protocol.map(|p| if r.is_v6 && p == 1 { 58 } else { p });
     match (protocol, r.min, r.max) {
@@ -233,6 +250,7 @@ fn allowed(r: &Rule) -> String {
         (Some(p), ..) => words.push(format!("meta l4proto {p}")),
         (None, ..) => {}
     }
+
     words.extend(r.prefix.map(|n| format!("{ip} {side} {}", shown(&n))));
     if let Some(g) = &r.remote {
         let set = chain(if r.is_v6 { "members6" } else { "members4" }, g);

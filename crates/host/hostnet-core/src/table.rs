@@ -21,14 +21,17 @@ impl Set {
     pub fn of(key: &str) -> Set {
         Set { key: key.to_owned(), is_map: false, options: String::new(), elements: BTreeMap::new() }
     }
+
     /// With these elements.
     pub fn with(self, keys: impl IntoIterator<Item = impl Display>) -> Set {
         Set { elements: keys.into_iter().map(|key| (key.to_string(), None)).collect(), ..self }
     }
+
     /// A set of devices.
     pub fn devices(names: impl IntoIterator<Item = impl Display>) -> Set {
         Set::of("ifname").with(names.into_iter().map(|name| format!("\"{name}\"")))
     }
+
     /// A map from devices to chains.
     pub fn jumps(pairs: impl IntoIterator<Item = (String, String)>) -> Set {
         let elements = pairs.into_iter().map(|(device, chain)| (format!("\"{device}\""), Some(chain)));
@@ -40,6 +43,7 @@ impl Set {
 pub fn hook(name: &str, priority: i32) -> String {
     format!("{HOOK}{name} priority {priority}; policy accept;")
 }
+
 const HOOK: &str = "type filter hook ";
 
 /// True for the lines of a chain that begins with [`hook`].
@@ -62,10 +66,12 @@ impl Table {
     pub fn new(name: &str) -> Table {
         Table { name: name.to_owned(), sets: BTreeMap::new(), chains: BTreeMap::new() }
     }
+
     /// Adds a set.
     pub fn set(&mut self, name: impl Into<String>, set: Set) {
         self.sets.insert(name.into(), set);
     }
+
     /// Adds a chain.
     pub fn chain(&mut self, name: impl Into<String>, lines: impl IntoIterator<Item = String>) {
         self.chains.insert(name.into(), lines.into_iter().collect());
@@ -84,11 +90,13 @@ impl Display for Table {
             }
             writeln!(f, "{} }}", if elements.is_empty() { "" } else { " };" })?;
         }
+
         for (name, lines) in &self.chains {
             writeln!(f, "chain {name} {{")?;
             lines.iter().try_for_each(|line| writeln!(f, "{line}"))?;
             writeln!(f, "}}")?;
         }
+
         writeln!(f, "}}")
     }
 }

@@ -40,6 +40,7 @@ pub fn receiver(tag: &str, plan: &Plan) -> String {
     let Some((local, vnis)) = plan.address.zip(set(vnis.collect::<BTreeSet<u32>>())) else { return text };
     let ip = if local.is_ipv6() { "ip6" } else { "ip" };
     let hosts = set(hosts(plan, local.is_ipv6())).unwrap_or_default();
+
     // The VNI lies four bytes behind the UDP header.
     format!(
         "{text}table inet {table} {{\nchain input {{\ntype filter hook input priority -10; policy accept;\n\
@@ -54,6 +55,7 @@ pub fn senders(table: &mut Table, plan: &Plan) {
     let physical = plan.networks.iter().filter(|n| matches!(n.wire, Wire::Bridge(_) | Wire::Vlan(..)));
     let physical: BTreeSet<&String> = physical.map(|n| &n.id).collect();
     let taps = plan.ports.iter().filter(|p| physical.contains(&p.network)).map(|p| names::tap(&p.id));
+
     let interfaces =
         plan.routers.iter().flat_map(|r| r.interfaces.iter().chain(r.gateway.as_ref().map(|e| &e.interface)));
     let interfaces =
@@ -61,6 +63,7 @@ pub fn senders(table: &mut Table, plan: &Plan) {
     if physical.is_empty() {
         return;
     }
+
     table.set("physical", Set::devices(taps.chain(interfaces)));
     let mut lines = vec![hook("prerouting", -290)];
     for (ip, kind, is_v6) in [("ip", "ipv4_addr", false), ("ip6", "ipv6_addr", true)] {
@@ -72,5 +75,6 @@ pub fn senders(table: &mut Table, plan: &Plan) {
             lines.push(format!("udp dport {VXLAN_PORT} iifname {devices} {ip} daddr @hosts-{ip} drop"));
         }
     }
+
     table.chain("tunnels", lines);
 }

@@ -54,6 +54,7 @@ pub fn protect(
         let reason = format!("The host cannot set up the network's devices: {reason}");
         faults.extend(faults::users(plan, &n.id).map(|id| (id.clone(), reason.clone())));
     }
+
     faults
 }
 
@@ -70,6 +71,7 @@ mod tests {
             {"ifname": "br0", "linkinfo": {"info_kind": "bridge"}},
             {"ifname": "eth0", "master": "br0"},
         ]);
+
         for (wire, is_refused) in [
             (json!({"Bridge": "br0"}), false),
             (json!({"Vlan": ["br0", 7]}), false),
@@ -86,12 +88,14 @@ mod tests {
                 }],
             }))
             .unwrap();
+
             let mut objects = desired_objects(&plan, "t");
             assert_eq!(
                 protect(&plan, &refused(&plan, &links), &mut objects).contains_key("b"),
                 is_refused,
                 "{wire}"
             );
+
             let is_outside = |t: &KernelObject| {
                 matches!(t, KernelObject::Vlan { .. }) || t.bridge().is_some_and(|b| b != "lob-a")
             };

@@ -23,6 +23,7 @@ fn recorded() -> Vec<(Value, Plan)> {
     };
     lines.map(one).collect()
 }
+
 fn netns(v: &Value) -> NamespaceDump {
     NamespaceDump {
         links: v["links"].clone(),
@@ -41,8 +42,10 @@ fn a_kernel_that_is_equal_to_its_plan_is_seen_to_be() {
         let (remove, make) = difference(&observed, &desired_objects(&plan, TAG), TAG);
         let lines: Vec<String> = remove.iter().chain(&make).map(ToString::to_string).collect();
         assert!(lines.is_empty(), "{}: {}", v["name"], lines.join("\n"));
+
         // Somebody else's devices are nobody's business here.
         assert!(observed::objects("other", &netns(&v["host"]), &v["stations"], &BTreeMap::new()).is_empty());
+
         // All of it goes, and nothing else does.
         let (remove, make) = difference(&observed, &desired_objects(&Plan::default(), TAG), TAG);
         assert!(make.is_empty() && !remove.is_empty());
@@ -64,6 +67,7 @@ fn the_texts_are_those_that_a_kernel_took() {
             write!(text, "== {name}: nft in the router\n{}", nat::nat(TAG, r)).unwrap();
         }
     }
+
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/hosts.txt");
     if std::env::var_os("LOLIGO_RECORD").is_some() {
         std::fs::write(path, &text).unwrap();
@@ -79,6 +83,7 @@ fn a_line_that_fails_is_the_fault_of_those_who_need_it() {
             let faults = faults::of_lines(&plan, TAG, &[(line.clone(), Some("no".to_owned()))]);
             let failed: Vec<&String> = faults.keys().collect();
             assert!(faults.values().all(|reason| reason.ends_with(": no")), "{faults:?}");
+
             if let Some(port) = plan.ports.iter().find(|p| line.text.contains(&names::tap(&p.id))) {
                 assert_eq!(failed, [&port.id], "{line}");
             } else if let Some(router) = plan.routers.iter().find(|r| line.to_string().contains(&r.id)) {
@@ -109,6 +114,7 @@ fn a_routers_own_default_route_replaces_that_of_its_gateway() {
         .last()
         .unwrap();
     plan.routers[0].routes = vec![Route { to: "0.0.0.0/0".parse().unwrap(), via }];
+
     let (_, make) = difference(&Default::default(), &desired_objects(&plan, TAG), TAG);
     let defaults: Vec<_> = make.iter().filter(|l| l.text.starts_with("route replace 0.0.0.0/0")).collect();
     assert!(defaults.len() == 1 && defaults[0].text.contains(&format!("via {via} ")), "{defaults:?}");

@@ -13,6 +13,7 @@ pub fn export(tag: &str, taps: &[String]) -> Result<Vec<Connection>, Failure> {
     let mut all = Vec::new();
     for family in flows::FAMILIES {
         let table = family.table(tag);
+
         // One run for each: nftables 1.0.6 finds no set if a batch lists several.
         for set in taps.iter().flat_map(|tap| flows::connection_sets(family, tap)) {
             let listing =
@@ -24,6 +25,7 @@ pub fn export(tag: &str, taps: &[String]) -> Result<Vec<Connection>, Failure> {
             all.extend(read(&set, &listing));
         }
     }
+
     Ok(all)
 }
 

@@ -112,6 +112,7 @@ fn change(tag: &str, old: &Plan, new: &Plan) -> bool {
     let Some(delta) = Delta::between(&filters::tables(tag, &old), &filters::tables(tag, &new)) else {
         return false;
     };
+
     let receiver = Some(tunnels::receiver(tag, &new)).filter(|text| *text != tunnels::receiver(tag, &old));
     let done = netfilter::apply(tag, &delta).and_then(|()| receiver.map_or(Ok(()), |text| load(tag, &text)));
     done.inspect_err(|e| tracing::warn!("all filters are loaded anew, since their change has failed: {e}"))
@@ -132,6 +133,7 @@ impl Firewall {
         if loaded.plan.as_deref() == Some(&open) {
             return Ok(self.quarantine.faults());
         }
+
         if !loaded.plan.as_ref().is_some_and(|old| change(tag, old, &open)) {
             let mut text = filters::text(tag, &open);
             if load(tag, &text).is_err() {
@@ -142,6 +144,7 @@ impl Firewall {
                 (text, loaded) = (filters::text(tag, &open), lock(&self.loaded));
                 load(tag, &text)?;
             }
+
             // The next change must not build on tables of two plans.
             (loaded.plan, loaded.saved) = (None, text);
             load_with_flows(tag, &flows::flows(tag, &open))?;
@@ -149,6 +152,7 @@ impl Firewall {
                 tracing::warn!("the connections of former ports stay: {e}");
             }
         }
+
         let open = Arc::new(open);
         (loaded.plan, loaded.saved) = (Some(open.clone()), String::new());
         if let Some(file) = &self.file {
@@ -156,6 +160,7 @@ impl Firewall {
             let nat_bridge = loaded.nat_bridge.clone();
             file.replace(move || filters::text(&tag, &open) + &flows::flows(&tag, &open) + &nat_bridge);
         }
+
         Ok(self.quarantine.faults())
     }
 
@@ -231,6 +236,7 @@ fn follow(socket: &OwnedFd, mut notices: Notices, tag: &str, loaded: &Weak<Mutex
         if let Err(e) = await_change(socket, &mut notices) {
             return tracing::error!("removed filters will not come back: netlink: {e}");
         }
+
         loop {
             let Some(loaded) = loaded.upgrade() else { return };
             let texts = lock(&loaded);
@@ -239,6 +245,7 @@ fn follow(socket: &OwnedFd, mut notices: Notices, tag: &str, loaded: &Weak<Mutex
             tracing::error!("another program changed the guests' filters, and they do not load: {e}");
             thread::sleep(RETRY);
         }
+
         tracing::warn!("another program changed the guests' filters: they are loaded again");
         thread::sleep(PAUSE);
     }

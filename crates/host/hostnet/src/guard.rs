@@ -43,15 +43,18 @@ fn run(text: &str, reader: &PipeReader, writer: &Weak<PipeWriter>) -> io::Result
     let mut nft = Command::new("nft");
     // It would keep a history of its lines in the home folder.
     nft.arg("-i").env("HOME", "/nonexistent");
+
     let mut nft = nft.stdin(reader.try_clone()?).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     if let Some(writer) = writer.upgrade() {
         writeln!(&*writer, "{text}")?;
     }
+
     for line in
         nft.stderr.take().map(BufReader::new).into_iter().flat_map(BufRead::lines).map_while(Result::ok)
     {
         tracing::warn!("guests stay open while flushed filters are loaded again: nft: {line}");
     }
+
     Ok(nft.wait()?.to_string())
 }
 
@@ -63,6 +66,7 @@ fn supervise(text: &str, reader: &PipeReader, writer: &Weak<PipeWriter>) {
         if writer.strong_count() == 0 {
             return;
         }
+
         if end != logged || started.elapsed() > RESTART {
             tracing::warn!("the guard of the guests' filters has ended, and starts again: nft: {end}");
         }

@@ -64,11 +64,13 @@ type Errors = BTreeMap<String, String>;
 fn values(text: &str) -> Vec<Value> {
     serde_json::Deserializer::from_str(text).into_iter().map_while(Result::ok).collect()
 }
+
 fn query_ip(netns: &str, family: &[&str], lines: &str) -> Result<Vec<Value>, Failure> {
     let mut args: Vec<&str> = Vec::new();
     if !netns.is_empty() {
         args.extend(["-n", netns]);
     }
+
     args.extend_from_slice(family);
     args.extend(["-json", "-details", "-batch", "-"]);
     Ok(values(&run("ip", &args, lines, true)?))
@@ -82,6 +84,7 @@ fn read_netns(name: &str) -> Result<NamespaceDump, Failure> {
     let addresses = next();
     let neighbours = next();
     let v4 = next();
+
     let v6 = if name.is_empty() {
         Value::Null
     } else {
@@ -111,6 +114,7 @@ impl Kernel {
         if !is_plain {
             return Err(Failure::Name(tag.to_owned()));
         }
+
         let (filters, last, applied) = Default::default();
         let links = LinkWatch::new().map_err(|source| Failure::Program { program: "netlink", source })?;
         Ok(Kernel {
@@ -123,6 +127,7 @@ impl Kernel {
             refused: BTreeMap::new(),
         })
     }
+
     /// From now on, guests' filters that another program removes come back, and guests are closed meanwhile.
     ///
     /// # Errors
@@ -131,6 +136,7 @@ impl Kernel {
         self.firewall.watch(watch)?;
         Ok(self)
     }
+
     pub fn tag(&self) -> &str {
         &self.tag
     }
@@ -139,6 +145,7 @@ impl Kernel {
         let stations =
             values(&run("bridge", &["-json", "fdb", "show"], "", false)?).pop().unwrap_or_default();
         let all = values(&run("ip", &["-json", "netns", "list"], "", false)?).pop().unwrap_or_default();
+
         let own = [names::services_netns(&self.tag, ""), names::router_netns(&self.tag, "")];
         let names = all.as_array().into_iter().flatten().filter_map(|s| s["name"].as_str());
         let names = names.filter(|n| own.iter().any(|o| n.starts_with(o.as_str())));
@@ -146,6 +153,7 @@ impl Kernel {
         for name in names {
             namespaces.insert(name.to_owned(), read_netns(name)?);
         }
+
         Ok(observed::objects(&self.tag, host, &stations, &namespaces))
     }
 
@@ -165,6 +173,7 @@ impl Kernel {
                 (result, _) => drop(result?),
             }
         }
+
         Ok(())
     }
 
@@ -178,6 +187,7 @@ impl Kernel {
         if self.links.take_loss() {
             self.last = None;
         }
+
         let applied = self.reconcile(plan);
         self.links.take_loss();
         applied
@@ -192,6 +202,7 @@ impl Kernel {
         if self.last.as_ref() == Some(plan) {
             return Ok(Applied::default());
         }
+
         if self.last.take().is_some_and(|last| self.change_ports(&last, plan)) {
             self.last = Some(plan.clone());
             return Ok(Applied::default());
@@ -199,11 +210,13 @@ impl Kernel {
         if let Some(name) = plan.invalid_name() {
             return Err(Failure::Name(name));
         }
+
         let mut desired = devices::supported(desired_objects(plan, &self.tag));
         let mut host = read_netns("")?;
         self.refused = uplinks::refused(plan, &host.links);
         let unsafe_uplinks = uplinks::protect(plan, &self.refused, &mut desired);
         self.filters.retain(|netns, _| desired.contains(&KernelObject::Namespace(netns.clone())));
+
         let mut faults = Faults::new();
         let mut errors = Errors::new();
         let mut left = Vec::new();
@@ -212,17 +225,20 @@ impl Kernel {
             if round > 0 {
                 host = read_netns("")?;
             }
+
             let (remove, make) = difference(&self.observe(&host)?, &desired, &self.tag);
             let before = std::mem::replace(&mut left, [&remove[..], &make[..]].concat());
             if round == ROUNDS || round > 0 && left.is_empty() || round > 1 && left == before {
                 break;
             }
             let mut errors = (round > 0).then_some(&mut errors);
+
             // Devices go before their filters do, and come when these are there.
             Kernel::change(&remove, errors.as_deref_mut())?;
             if round == 0 {
                 faults = self.firewall.apply(plan)?;
             }
+
             let (namespaces, others): (Vec<Line>, Vec<Line>) =
                 make.into_iter().partition(|l| l.text.starts_with("netns add "));
             Kernel::change(&namespaces, errors.as_deref_mut())?;
@@ -232,17 +248,20 @@ impl Kernel {
                     tracing::debug!("namespace {netns}: {e}");
                 }
             }
+
             for router in &plan.routers {
                 match self.filter(router) {
                     Some(reason) => faults.insert(router.id.clone(), reason),
                     None => faults.remove(&router.id),
                 };
             }
+
             Kernel::change(&others, errors)?;
             if left.is_empty() {
                 break;
             }
         }
+
         faults.extend(unsafe_uplinks);
         Ok(self.conclude(plan, faults, &left, &errors))
     }
@@ -255,6 +274,7 @@ impl Kernel {
         if !is_simple || new.invalid_name().is_some() || !uplinks::unmapped(&new).is_empty() {
             return false;
         }
+
         let [before, after] = [&old, &new].map(|plan| devices::supported(desired_objects(plan, &self.tag)));
         let gone = &before - &after;
         let added = &after - &before;
@@ -269,9 +289,11 @@ impl Kernel {
             | KernelObject::FloodTarget { .. } => true,
             _ => false,
         };
+
         if !gone.iter().chain(&added).all(is_of_port) {
             return false;
         }
+
         let (remove, make) = difference(&before, &after, &self.tag);
         let is_done = Kernel::run_all(&remove)
             && self.firewall.apply(plan).is_ok_and(|faults| faults.is_empty())
@@ -293,6 +315,7 @@ impl Kernel {
         for (id, reason) in faults::of_lines(plan, &self.tag, &left) {
             faults.entry(id).or_insert(reason);
         }
+
         let undone = left.iter().find_map(|(line, error)| Some(format!("{line}: {}", error.as_ref()?)));
         let undone = undone.or_else(|| left.first().map(|(line, _)| line.to_string()));
         for (id, reason) in faults.iter().filter(|(id, reason)| self.applied.faults.get(*id) != Some(reason))
@@ -300,9 +323,11 @@ impl Kernel {
             let kind = if plan.routers.iter().any(|r| r.id == *id) { "router" } else { "port" };
             tracing::error!("{kind} {id} has failed. {reason}");
         }
+
         if let Some(line) = undone.as_ref().filter(|_| undone != self.applied.undone) {
             tracing::error!("the kernel did not do: {line}");
         }
+
         self.applied = Applied { faults, undone };
         self.last = self.applied.is_whole().then(|| plan.clone());
         self.applied.clone()
@@ -317,6 +342,7 @@ impl Kernel {
         if let Some((_, reason)) = known.filter(|(old, _)| *old == text) {
             return reason.clone();
         }
+
         // An earlier process may have died between making the namespace and setting it up.
         let ready = if known.is_none() { self.set_up(&netns) } else { Ok(()) };
         let load = |text: &str| run("ip", &["netns", "exec", &netns, "nft", "-f", "-"], text, false);
@@ -325,10 +351,12 @@ impl Kernel {
             Err(Failure::Refused { message, .. }) => Some(faults::of_rules(&message)),
             Err(e) => Some(format!("The host cannot set up the router: {e}")),
         };
+
         // If not even these load, the cause is not in the router's rules, and they are tried again.
         if reason.is_none() || load(&nat::closed(&self.tag)).is_ok() {
             self.filters.insert(netns, (text, reason.clone()));
         }
+
         reason
     }
 
@@ -356,6 +384,7 @@ impl Kernel {
                     _ => {}
                 }
             }
+
             Ok(())
         };
         inside(netns, set).map_err(|source| Failure::Program { program: "sysctl", source })

@@ -44,6 +44,7 @@ pub fn run(program: &'static str, args: &[&str], input: &str, is_batch: bool) ->
         .map_err(broken)?;
     let mut stdin = child.stdin.take();
     let text = input.to_owned();
+
     // (Written on the side: a program that answers before it has read all would wait for us, and we for it.)
     let writer = std::thread::spawn(move || stdin.as_mut().map(|s| s.write_all(text.as_bytes())));
     let out = child.wait_with_output().map_err(broken)?;
@@ -52,8 +53,10 @@ pub fn run(program: &'static str, args: &[&str], input: &str, is_batch: bool) ->
     if !out.status.success() && !is_batch {
         return Err(Failure::Refused { program, message });
     }
+
     if !message.is_empty() {
         tracing::debug!("{program}: {message}");
     }
+
     Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }

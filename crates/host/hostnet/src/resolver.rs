@@ -57,6 +57,7 @@ where
         if let Some(server) = servers.next() {
             queries.spawn_local(query(server));
         }
+
         tokio::select! {
             ended = queries.join_next() => match ended {
                 None => return failure,
@@ -75,9 +76,11 @@ async fn query_by_udp(question: Vec<u8>, to: SocketAddr) -> Option<Vec<u8>> {
     let socket = UdpSocket::bind(any).await.ok()?;
     socket.connect(to).await.ok()?;
     socket.send(&question).await.ok()?;
+
     let mut answer = vec![0; BYTES_MAX];
     let n = timeout(TIMEOUT, socket.recv(&mut answer)).await.ok()?.ok()?;
     answer.truncate(n);
+
     // (The first two bytes are the question's number.)
     (answer.get(..2) == question.get(..2)).then_some(answer)
 }
@@ -93,6 +96,7 @@ pub async fn forward(guests: UdpSocket, own: OwnNames) {
             let _ = guests.send_to(&answer, from).await;
             continue;
         }
+
         let Ok(permit) = permits.clone().try_acquire_owned() else { continue };
         let guests = guests.clone();
         let question = question[..n].to_vec();
@@ -135,6 +139,7 @@ pub async fn relay(mut guest: TcpStream, own: OwnNames) {
             };
             write_message(&mut guest, &answer).await?;
         }
+
         io::Result::Ok(())
     };
     let _ = timeout(LONG, serve).await;

@@ -74,6 +74,7 @@ struct Running {
     /// The router advertisement, while the network has a router that is announced.
     advertisement: watch::Sender<Advertisement>,
 }
+
 impl Drop for Running {
     fn drop(&mut self) {
         self.tasks.iter().for_each(AbortHandle::abort);
@@ -88,6 +89,7 @@ struct Sockets {
     metadata: Socket,
     ipv6: Option<Ipv6Sockets>,
 }
+
 struct Ipv6Sockets {
     dhcp: Socket,
     solicitations: Socket,
@@ -106,6 +108,7 @@ fn bound(kind: Type, address: impl Into<SocketAddr>) -> io::Result<Socket> {
     if kind == Type::STREAM {
         socket.listen(BACKLOG)?;
     }
+
     Ok(socket)
 }
 
@@ -113,6 +116,7 @@ fn ipv6_sockets() -> io::Result<Ipv6Sockets> {
     let dhcp = bound(Type::DGRAM, (Ipv6Addr::UNSPECIFIED, 547))?;
     let device = rustix::net::netdevice::name_to_index(&dhcp, names::SERVICES_INNER)?;
     dhcp.join_multicast_v6(&ALL_DHCP, device)?;
+
     let raw =
         |protocol: i32| Socket::new(Domain::IPV6, Type::RAW.nonblocking(), Some(Protocol::from(protocol)));
     let solicitations = raw(58)?;
@@ -123,6 +127,7 @@ fn ipv6_sockets() -> io::Result<Ipv6Sockets> {
 fn sockets(has_ipv6: bool) -> io::Result<Sockets> {
     let dhcp = bound(Type::DGRAM, (Ipv4Addr::UNSPECIFIED, 67))?;
     dhcp.set_broadcast(true)?;
+
     // (An answer to everybody has no route to go by.)
     dhcp.bind_device(Some(names::SERVICES_INNER.as_bytes()))?;
     Ok(Sockets {
@@ -149,6 +154,7 @@ impl Services {
         *self.plan.borrow_mut() = plan.clone();
         let desired: BTreeSet<&String> = plan.ports.iter().map(|p| &p.network).collect();
         self.running.retain(|network, _| desired.contains(network));
+
         let mut result = Ok(());
         for network in plan.networks.iter().filter(|n| desired.contains(&n.id)) {
             if let Err(e) = self.serve(network) {
@@ -156,6 +162,7 @@ impl Services {
                     Err(io::Error::new(e.kind(), format!("the services of network {}: {e}", network.id)));
             }
         }
+
         result
     }
 
@@ -175,6 +182,7 @@ impl Services {
             }
             return Ok(());
         }
+
         let has_ipv6 = *HAS_IPV6 && network.mtu >= IPV6_MIN_MTU;
         let sockets = inside(&names::services_netns(&self.tag, id), move || sockets(has_ipv6))?;
         let (advertisement, current) = watch::channel(advertisement);
@@ -195,18 +203,21 @@ impl Services {
         let metadata = tcp(s.metadata)?;
         let (id, plan) = context();
         let answer = self.metadata.clone();
+
         let metadata = accept(metadata, move |stream, from| {
             let plan = plan.borrow();
             let port = plan.ports.iter().find(|p| p.network == id && p.ips.contains(&from))?;
             let client = MetadataClient { network: id.clone(), port: port.id.clone(), address: from };
             Some(answer(client, stream))
         });
+
         let (id, plan) = context();
         let own: OwnNames =
             Rc::new(move |message| dns::answer(plan.borrow().networks.iter().find(|n| n.id == id)?, message));
         let by_udp = forward(udp(s.names)?, own.clone());
         let names_tcp =
             accept(tcp(s.names_tcp)?, move |stream, _| Some(Box::pin(relay(stream, own.clone()))));
+
         let a = context();
         let b = context();
         let mut tasks: Vec<Served> = vec![
@@ -215,6 +226,7 @@ impl Services {
             Box::pin(names_tcp),
             Box::pin(metadata),
         ];
+
         if let Some(s) = s.ipv6 {
             tasks.push(Box::pin(serve_dhcp6(udp(s.dhcp)?, b.0, b.1)));
             tasks.push(Box::pin(announce(
@@ -224,6 +236,7 @@ impl Services {
                 advertisement,
             )));
         }
+
         Ok(tasks.into_iter().map(|task| tokio::task::spawn_local(task).abort_handle()).collect())
     }
 }
@@ -257,6 +270,7 @@ async fn serve_dhcp(socket: UdpSocket, network: String, plan: Rc<RefCell<Plan>>)
             let found = plan.networks.iter().find(|n| n.id == network);
             found.and_then(|found| dhcp::answer(found, &plan.ports, &packet[..n]))
         };
+
         if let Some(reply) = reply
             && let Err(e) = socket.send_to(&reply.bytes, (reply.to, 68)).await
         {
@@ -275,6 +289,7 @@ async fn serve_dhcp6(socket: UdpSocket, network: String, plan: Rc<RefCell<Plan>>
             let found = plan.networks.iter().find(|n| n.id == network);
             found.and_then(|found| dhcp6::answer(found, &plan.ports, *from.ip(), &packet[..n]))
         };
+
         if let Some(reply) = reply {
             let _ = socket.send_to(&reply, from).await;
         }
@@ -301,6 +316,7 @@ async fn announce(
                 }
             }
         }
+
         let found = advertisement.borrow_and_update().clone();
         if let Some(packet) = found {
             let _ = sender.send_to(&packet, to).await;

@@ -52,11 +52,13 @@ pub fn run(args: &[String]) -> Result<()> {
             _ => return Err(USAGE.into()),
         }
     }
+
     tracing_subscriber::fmt().with_writer(std::io::stderr).try_init()?;
     let mut kernel = Kernel::new(&tag)?;
     if remove {
         return Ok(kernel.remove_all()?);
     }
+
     let file = file.ok_or(USAGE)?;
     let mut plan = read(&file)?;
     let mut kernel = if once { kernel } else { kernel.watched(Watch::default())? };
@@ -64,6 +66,7 @@ pub fn run(args: &[String]) -> Result<()> {
     if once {
         return Ok(applied.complete()?);
     }
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     tokio::task::LocalSet::new().block_on(&runtime, async {
         let mut again = signal(SignalKind::hangup())?;
@@ -71,6 +74,7 @@ pub fn run(args: &[String]) -> Result<()> {
         let mut services = Services::new(&tag, who_you_are());
         services.update(&plan)?;
         println!("ready");
+
         loop {
             tokio::select! {
                 _ = stop.recv() => return Ok(()),

@@ -55,6 +55,7 @@ fn interface_of(ip: Ipv4Addr, links: &[Value]) -> Result<Interface, VirtualIpErr
     if links.iter().flat_map(addresses).any(is_permanent) {
         return Err(VirtualIpError::Permanent(ip));
     }
+
     let fitting = |link: &Value| {
         let has_host = |net: &Ipv4Net| net.network() < ip && ip < net.broadcast();
         addresses(link).iter().filter_map(subnet).find(has_host)?;
@@ -65,6 +66,7 @@ fn interface_of(ip: Ipv4Addr, links: &[Value]) -> Result<Interface, VirtualIpErr
             mac: bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()?,
         })
     };
+
     links
         .iter()
         .filter(|link| link["link_type"] == "ether")
@@ -88,6 +90,7 @@ fn broadcast_on(index: i32) -> io::Result<SockAddr> {
         sll_halen: 6,
         sll_addr: [0xff; 8],
     };
+
     // SAFETY: the storage is large and aligned enough for every kind of address. Family and length are those
     // of what is written.
     let ((), address) = unsafe {
@@ -149,18 +152,21 @@ mod tests {
             let mac = format!("02:00:00:00:00:0{index}");
             json!({"ifindex": index, "ifname": name, "link_type": kind, "address": mac, "addr_info": addresses})
         };
+
         let left_over = json!({"local": "192.0.2.9", "prefixlen": 32, "dynamic": true});
         let links = [
             link(1, "loopback", json!([{"local": "127.0.0.1", "prefixlen": 8}])),
             link(2, "ether", json!([left_over, {"local": "fe80::1", "prefixlen": 64}])),
             link(3, "ether", json!([{"local": "192.0.2.1", "prefixlen": 24}])),
         ];
+
         let find = |ip: &str| interface_of(ip.parse().unwrap(), &links);
         assert_eq!(
             find("192.0.2.9").unwrap(),
             Interface { name: "if3".into(), index: 3, mac: [2, 0, 0, 0, 0, 3] }
         );
         assert!(matches!(find("192.0.2.1"), Err(VirtualIpError::Permanent(_))));
+
         for ip in ["192.0.2.0", "192.0.2.255", "198.51.100.1", "127.0.0.2"] {
             assert!(matches!(find(ip), Err(VirtualIpError::NoInterface(_))), "{ip}");
         }

@@ -23,8 +23,10 @@ pub trait Hypervisor {
     ///
     /// `now` is any clock that never steps back, the same at each call.
     fn submit(&mut self, now: Duration, ticket: Ticket, command: VirtCommand);
+
     /// The next thing that has happened until now.
     fn poll(&mut self, now: Duration) -> Option<Report>;
+
     /// When there may be something next, if nothing is asked before. `None` if nobody knows.
     fn wake_at(&self) -> Option<Duration>;
 }
@@ -226,6 +228,7 @@ impl State {
             _ => State::Running,
         }
     }
+
     /// True while there is a QEMU.
     pub fn is_active(self) -> bool {
         !matches!(self, State::Off | State::Crashed)

@@ -34,6 +34,7 @@ fn twice(execute: Executor<'_>, command: &VirtCommand) -> Result<(), String> {
             other => return Err(format!("{command:?}{time}: {other:?}")),
         }
     }
+
     Ok(())
 }
 
@@ -118,10 +119,12 @@ fn live_devices(stage: &Stage, execute: Executor<'_>) -> Result<(), String> {
     let uuid = stage.domain.uuid;
     let disk = Device::Disk(stage.disk.clone());
     twice(execute, &VirtCommand::Attach(uuid, Box::new(disk.clone())))?;
+
     let other = Disk { source: Source::File("/dev/null".to_owned()), ..stage.disk.clone() };
     refused(execute, VirtCommand::Attach(uuid, Box::new(Device::Disk(other))), |f| {
         matches!(f, Fault::Taken(_))
     })?;
+
     let target = || stage.disk.target.clone();
     twice(execute, &VirtCommand::Grow(uuid, target(), stage.disk_bytes * 2))?;
     refused(execute, VirtCommand::Grow(uuid, target(), stage.disk_bytes), |f| {
@@ -139,6 +142,7 @@ fn copy_until(execute: Executor<'_>, uuid: Uuid, copy: &DiskCopy, expected: Copy
             other => return Err(format!("{copy:?}: {other:?}")),
         }
     }
+
     Err(format!("{copy:?} never reaches {expected:?}"))
 }
 
@@ -146,12 +150,14 @@ fn copy_until(execute: Executor<'_>, uuid: Uuid, copy: &DiskCopy, expected: Copy
 pub fn check_copies(stage: &Stage, execute: Executor<'_>) -> Result<(), String> {
     use CopyState::{Converged, NoJob, Pivoted};
     use CopyStep::{Cancel, Pivot, Poll, Start};
+
     let uuid = stage.domain.uuid;
     let define = VirtCommand::Define(Box::new(stage.domain.clone()));
     let attach = VirtCommand::Attach(uuid, Box::new(Device::Disk(stage.disk.clone())));
     for command in [VirtCommand::Keep(stage.secret.clone()), define, attach, VirtCommand::Start(uuid)] {
         twice(execute, &command)?;
     }
+
     for (from, to) in [(&stage.disk, &stage.spare), (&stage.spare, &stage.disk)] {
         for (step, expected, guest) in [
             (Pivot, NoJob, State::Running),
@@ -167,13 +173,16 @@ pub fn check_copies(stage: &Stage, execute: Executor<'_>) -> Result<(), String> 
             copy_until(execute, uuid, &copy, expected)?;
             state(execute, uuid, Some(guest))?;
         }
+
         // libvirt has changed the definition, too.
         twice(execute, &VirtCommand::Attach(uuid, Box::new(Device::Disk(to.clone()))))?;
+
         // A paused guest without a job makes the step ask QEMU itself.
         let back = DiskCopy { from: to.source.name().to_owned(), to: from.clone(), step: Cancel };
         copy_until(execute, uuid, &back, NoJob)?;
         twice(execute, &VirtCommand::Resume(uuid))?;
     }
+
     twice(execute, &VirtCommand::Remove(uuid))?;
     twice(execute, &VirtCommand::Forget(stage.secret.uuid))
 }

@@ -64,6 +64,7 @@ impl Event {
         fn rest<T: Xdr>(payload: &[u8]) -> Result<(DomainRef, T), BadBytes> {
             xdr::decode::<Of<T>>(payload).map(|(_, rest)| rest)
         }
+
         Ok(Some(match procedure {
             318 => {
                 let (domain, (what, _detail)) = rest::<(i32, i32)>(payload)?;

@@ -48,6 +48,7 @@ fn frame(head: &Head, payload: &impl Xdr) -> Zeroizing<Vec<u8>> {
     0u32.put(&mut out);
     head.put(&mut out);
     payload.put(&mut out);
+
     let length = u32::try_from(out.0.len()).unwrap_or(u32::MAX);
     out.0[..4].copy_from_slice(&length.to_be_bytes());
     out.0
@@ -69,15 +70,18 @@ impl Request {
         let procedure = P::NUMBER;
         Request(frame(&Head { program, version: 1, procedure, kind: CALL, serial: 0, status: 0 }, call))
     }
+
     /// Program and procedure.
     pub fn procedure(&self) -> (u32, u32) {
         let number =
             |at: usize| u32::from_be_bytes([self.0[at], self.0[at + 1], self.0[at + 2], self.0[at + 3]]);
         (number(4), number(12))
     }
+
     pub fn arguments(&self) -> &[u8] {
         &self.0[HEAD_BYTES..]
     }
+
     /// The bytes to send.
     pub fn numbered(mut self, serial: u32) -> Zeroizing<Vec<u8>> {
         self.0[SERIAL_AT..SERIAL_AT + 4].copy_from_slice(&serial.to_be_bytes());
@@ -94,12 +98,14 @@ impl Frames {
     pub fn push(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
+
     /// The next whole frame.
     pub fn cut(&mut self) -> Result<Option<(Head, Bytes)>, BadBytes> {
         let Some(length) = self.0.first_chunk().map(|b| u32::from_be_bytes(*b)) else { return Ok(None) };
         if length > FRAME_BYTES_MAX {
             return Err(BadBytes::Long(length));
         }
+
         let length = length as usize;
         if length < HEAD_BYTES {
             return Err(BadBytes::Short);
@@ -107,6 +113,7 @@ impl Frames {
         if self.0.len() < length {
             return Ok(None);
         }
+
         let mut bytes = self.0.split_to(length).freeze();
         let payload = bytes.split_off(HEAD_BYTES);
         Ok(Some((xdr::decode(&bytes[4..])?, payload)))
@@ -126,6 +133,7 @@ mod tests {
             assert_eq!(frames.cut(), Ok(None));
             frames.push(&[*byte]);
         }
+
         let (head, payload) = frames.cut().ok().flatten().expect("a frame");
         assert_eq!(
             (head.program, head.procedure, head.serial, &payload[..]),

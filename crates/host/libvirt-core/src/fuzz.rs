@@ -35,6 +35,7 @@ fn busy() -> Jobs {
         value: Hidden::new(vec![1]),
         on_disk: false,
     };
+
     let target = "vdb".to_owned();
     let bus = "virtio".to_owned();
     let source = Source::File("new".to_owned());
@@ -47,6 +48,7 @@ fn busy() -> Jobs {
         serial: None,
         options: Default::default(),
     };
+
     let commands = [
         VirtCommand::Copy(DOMAIN, Box::new(DiskCopy { from: String::new(), to, step: CopyStep::Pivot })),
         VirtCommand::Detach(DOMAIN, DeviceName::Disk("vdb".to_owned())),
@@ -61,6 +63,7 @@ fn busy() -> Jobs {
         VirtCommand::Processor { accelerated: true },
         VirtCommand::GuestCpu(DOMAIN),
     ];
+
     for (ticket, command) in (0..).zip(commands) {
         jobs.submit(Duration::ZERO, ticket, command);
     }
@@ -76,13 +79,16 @@ fn connection(data: &[u8]) {
         while let Some((_, request, until)) = jobs.poll_call() {
             link.call(request, until);
         }
+
         while link.poll_transmit().is_some() {}
         if link.receive(Duration::ZERO, bytes).is_err() {
             return;
         }
+
         while let Some(event) = link.poll_event() {
             jobs.event(Duration::ZERO, event);
         }
+
         while link.poll_done().is_some() {}
     }
 }
@@ -144,15 +150,18 @@ pub fn samples() -> Vec<Vec<u8>> {
         let [request, answer] = &parts[..] else { continue };
         stream.extend(u32::try_from(answer.len() + 4).unwrap_or_default().to_be_bytes());
         stream.extend(answer);
+
         let payload = answer.get(HEAD..).unwrap_or_default();
         script.extend(u16::try_from(payload.len()).unwrap_or_default().to_be_bytes());
         script.extend(payload);
+
         let Some(number) = request.first_chunk::<12>().map(|b| u32::from(b[11])) else { continue };
         let index = calls::NAMES.iter().position(|(_, n, _)| *n == number).unwrap_or_default();
         let arguments = request.get(HEAD..).unwrap_or_default();
         let lengths = [index, arguments.len()].map(|n| u16::try_from(n).unwrap_or_default().to_be_bytes());
         out.push([&[2][..], &lengths.concat(), arguments, payload].concat());
     }
+
     let xml = "<domain><devices><disk><target dev='vdb'/><alias name='a'/></disk></devices>&amp;</domain>";
     out.extend([stream, script, [b"\x03", xml.as_bytes()].concat()]);
     out

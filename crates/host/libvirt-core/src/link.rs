@@ -114,6 +114,7 @@ impl Link {
         while let Some((head, payload)) = self.frames.cut()? {
             self.handle(&head, payload)?;
         }
+
         Ok(())
     }
 
@@ -141,6 +142,7 @@ impl Link {
             }
             _ => return Err(Broken::Unasked(head.kind, head.serial)),
         }
+
         Ok(())
     }
 
@@ -152,13 +154,16 @@ impl Link {
             done.extend(late(*until).then_some((*id, Err(CallError::Late))));
             !late(*until)
         });
+
         for pending in self.pending.values_mut().filter(|a| late(a.until)) {
             self.done.extend(pending.call.take().map(|id| (id, Err(CallError::Late))));
         }
+
         if self.pending.len() >= CALLS_MAX && self.pending.values().all(|a| a.call.is_none()) {
             // Nothing could ever be asked again.
             return Err(Broken::Silent);
         }
+
         if self.quiet_since + SILENCE <= now {
             if self.pings == PINGS_MAX {
                 return Err(Broken::Silent);
@@ -168,6 +173,7 @@ impl Link {
             self.quiet_since = now;
             self.signs.push_back(keepalive(PING));
         }
+
         Ok(())
     }
 
@@ -187,6 +193,7 @@ impl Link {
         if self.pending.len() >= CALLS_MAX {
             return None;
         }
+
         let (id, request, until) = self.waiting.pop_front()?;
         self.serial = self.serial.wrapping_add(1);
         self.pending.insert(self.serial, PendingCall { call: Some(id), until });
@@ -224,6 +231,7 @@ mod tests {
         let mut link = Link::new(Duration::ZERO);
         let ids: Vec<CallId> = (0..6).map(|_| link.call(Request::of(&HostName {}), LATER)).collect();
         assert_eq!(std::iter::from_fn(|| link.poll_transmit()).count(), CALLS_MAX);
+
         // Answers come in any order, and each makes room for one more.
         link.receive(SOON, &[answer(3), answer(1)].concat()).expect("two answers");
         let done: Vec<CallId> = std::iter::from_fn(|| link.poll_done()).map(|(id, _)| id).collect();
@@ -238,6 +246,7 @@ mod tests {
         let sent = link.call(Request::of(&HostName {}), SOON);
         link.poll_transmit().expect("the call");
         assert_eq!(link.wake_at(), SOON);
+
         link.tick(SOON).expect("no silence yet");
         assert_eq!(link.poll_done(), Some((sent, Err(CallError::Late))));
         link.receive(SOON, &answer(1)).expect("the late answer is known");
@@ -256,11 +265,13 @@ mod tests {
             pings += std::iter::from_fn(|| link.poll_transmit()).count();
         };
         assert_eq!((pings, silent_at), (5, Duration::from_secs(30)));
+
         // One word, and it lives.
         let mut link = Link::new(Duration::ZERO);
         link.tick(SILENCE).expect("only the first question");
         link.receive(SILENCE, &keepalive(PONG)).expect("an answer");
         assert_eq!(link.wake_at(), SILENCE * 2);
+
         link.poll_transmit();
         link.receive(SILENCE, &keepalive(PING)).expect("a question");
         assert_eq!(link.poll_transmit(), Some(keepalive(PONG)));

@@ -95,6 +95,7 @@ impl Xdr for Refusal {
         let rest: Rest = ((None, (None, None)), ((0, 0), None));
         (wire, rest).put(out);
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         let (((number, part), (message, _)), _) = <(Wire, Rest)>::take(from)?;
         Ok(Refusal { number: ErrorNumber(number), from: part, message: message.unwrap_or_default() })

@@ -99,6 +99,7 @@ impl Xdr for Value {
             }
         }
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         Ok(match i32::take(from)? {
             1 => Value::Int(Xdr::take(from)?),
@@ -145,12 +146,14 @@ impl Xdr for NodeInfo {
         let numbers = [self.cpus, self.mhz, self.nodes, self.sockets, self.cores, self.threads];
         numbers.iter().for_each(|n| n.put(out));
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         let mut model = Vec::new();
         for _ in 0..MODEL_LETTERS {
             // (A letter is a `char`, which C may have with a sign.)
             model.push(i32::take(from)? as u8);
         }
+
         let end = model.iter().position(|b| *b == 0).unwrap_or(model.len());
         Ok(NodeInfo {
             model: String::from_utf8_lossy(&model[..end]).into_owned(),

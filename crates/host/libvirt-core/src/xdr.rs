@@ -30,6 +30,7 @@ pub enum BadBytes {
 pub trait Xdr: Sized {
     /// Writes it.
     fn put(&self, out: &mut Writer);
+
     /// Reads it.
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes>;
 }
@@ -58,15 +59,18 @@ impl<'a> Reader<'a> {
         self.0 = rest;
         Ok(taken)
     }
+
     fn array<const N: usize>(&mut self) -> Result<[u8; N], BadBytes> {
         self.bytes(N)?.try_into().map_err(|_| BadBytes::Short)
     }
+
     /// Bytes behind their length, without the filling to a multiple of four.
     fn counted(&mut self) -> Result<&'a [u8], BadBytes> {
         let length = u32::take(self)?;
         if length > LENGTH_MAX {
             return Err(BadBytes::Long(length));
         }
+
         let data = self.bytes(length as usize)?;
         self.bytes(filling(data.len()))?;
         Ok(data)
@@ -109,10 +113,12 @@ macro_rules! numbers {
         }
     )*};
 }
+
 numbers!(i32 u32 i64 u64 f64);
 
 impl Xdr for () {
     fn put(&self, _: &mut Writer) {}
+
     fn take(_: &mut Reader<'_>) -> Result<Self, BadBytes> {
         Ok(())
     }
@@ -122,6 +128,7 @@ impl Xdr for String {
     fn put(&self, out: &mut Writer) {
         out.counted(self.as_bytes());
     }
+
     /// (One machine with a name in another encoding must not end the connection.)
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         from.counted().map(|b| String::from_utf8_lossy(b).into_owned())
@@ -132,6 +139,7 @@ impl Xdr for Uuid {
     fn put(&self, out: &mut Writer) {
         out.0.extend_from_slice(self.as_bytes());
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         from.array().map(Uuid::from_bytes)
     }
@@ -144,6 +152,7 @@ impl<T: Xdr> Xdr for Option<T> {
             value.put(out);
         }
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         match i32::take(from)? {
             0 => Ok(None),
@@ -158,6 +167,7 @@ impl<T: Xdr> Xdr for Vec<T> {
         u32::try_from(self.len()).unwrap_or(u32::MAX).put(out);
         self.iter().for_each(|v| v.put(out));
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         let count = u32::take(from)? as usize;
         // (Nothing takes less than four bytes.)
@@ -173,6 +183,7 @@ impl<A: Xdr, B: Xdr> Xdr for (A, B) {
         self.0.put(out);
         self.1.put(out);
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         Ok((A::take(from)?, B::take(from)?))
     }
@@ -187,6 +198,7 @@ impl Hidden {
     pub fn new(bytes: Vec<u8>) -> Hidden {
         Hidden(Zeroizing::new(bytes))
     }
+
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.0
     }
@@ -202,6 +214,7 @@ impl Xdr for Hidden {
     fn put(&self, out: &mut Writer) {
         out.counted(&self.0);
     }
+
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes> {
         from.counted().map(|b| Hidden::new(b.to_vec()))
     }
@@ -225,6 +238,7 @@ macro_rules! record {
         }
     };
 }
+
 pub(crate) use record;
 
 #[cfg(test)]
@@ -237,6 +251,7 @@ mod tests {
         let bytes = encode(&value);
         assert_eq!(bytes.len() % 4, 0);
         assert_eq!(decode(&bytes), Ok(value));
+
         type Same = ((u32, String), (Option<Uuid>, Vec<(i64, ())>));
         for end in 0..bytes.len() {
             assert!(decode::<Same>(&bytes[..end]).is_err(), "cut off at {end}");

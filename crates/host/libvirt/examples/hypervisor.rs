@@ -51,6 +51,7 @@ impl Host {
             secret: id(&self.pool),
             monitors: vec![self.monitor.clone()],
         };
+
         let target = target.to_owned();
         let source = Source::Rbd(rbd);
         Disk {
@@ -178,6 +179,7 @@ fn main() -> anyhow::Result<()> {
         pool: pool.clone(),
         folder: folder.clone(),
     };
+
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -187,6 +189,7 @@ fn main() -> anyhow::Result<()> {
             let secret = host.secret();
             let stage =
                 Stage { domain, disk, disk_bytes: bytes.parse()?, spare: host.disk(spare, "vdb"), secret };
+
             // The copies come first: the other walk leaves the disk larger than its spare.
             let execute = &mut |command| runtime.block_on(host.execute(command));
             match contract::check_copies(&stage, execute).and_then(|()| contract::check(&stage, execute)) {
@@ -195,8 +198,10 @@ fn main() -> anyhow::Result<()> {
             }
             continue;
         }
+
         let command = host.parse_command(&words)?;
         println!("{}", say(runtime.block_on(host.execute(command))));
     }
+
     Ok(())
 }

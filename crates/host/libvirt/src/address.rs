@@ -33,6 +33,7 @@ impl Address {
 
 impl FromStr for Address {
     type Err = BadAddress;
+
     fn from_str(uri: &str) -> Result<Address, BadAddress> {
         let bad = || BadAddress(uri.to_owned());
         let (base, query) = uri.split_once('?').unwrap_or((uri, ""));
@@ -43,6 +44,7 @@ impl FromStr for Address {
             }
             _ => return Err(bad()),
         };
+
         match query.split_once('=') {
             None if query.is_empty() => Ok(address),
             Some(("socket", path)) if !path.contains('&') => Ok(Address { socket: path.into(), ..address }),
@@ -61,6 +63,7 @@ mod tests {
         let own = Address { socket: "/tmp/x/libvirt-sock".into(), ..Address::system() };
         assert_eq!("qemu+unix:///system?socket=/tmp/x/libvirt-sock".parse(), Ok(own));
         assert_eq!(Address::session("/run/user/7").socket, PathBuf::from("/run/user/7/libvirt/libvirt-sock"));
+
         for other in ["xen:///system", "qemu+ssh://host/system", "qemu:///system?socket=/a&mode=b", ""] {
             assert_eq!(other.parse::<Address>(), Err(BadAddress(other.to_owned())));
         }

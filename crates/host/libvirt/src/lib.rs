@@ -51,6 +51,7 @@ impl Libvirt {
         if let Some(report) = self.refused.pop_front() {
             return report;
         }
+
         match self.reports.recv().await {
             Some(report) => report,
             // (The task ends only after us, or with its runtime.)
@@ -67,9 +68,11 @@ impl Hypervisor for Libvirt {
             self.refused.push_back(Report::Done(ticket, Err(Fault::Late)));
         }
     }
+
     fn poll(&mut self, _: Duration) -> Option<Report> {
         self.refused.pop_front().or_else(|| self.reports.try_recv().ok())
     }
+
     fn wake_at(&self) -> Option<Duration> {
         None
     }

@@ -95,6 +95,7 @@ impl Shell {
             if self.connection.is_none() && self.dial_at <= self.now() {
                 self.dial().await;
             }
+
             self.turn();
             let wake_at = self.began + self.wake_at();
             let is_full = self.unread.len() >= UNREAD_MAX;
@@ -139,6 +140,7 @@ impl Shell {
 
     fn lose(&mut self, why: &str) {
         self.hang_up(DIAL_AGAIN);
+
         // (A daemon that is away for long is reported once.)
         if !self.jobs.is_away() || self.last_error != why {
             tracing::debug!(why, "no connection to libvirt");
@@ -173,6 +175,7 @@ impl Shell {
             // (It let us connect, but not work: the jobs have reported why.)
             self.hang_up(GREET_AGAIN);
         }
+
         let is_open = self.jobs.is_open();
         for (request, until, answer) in std::mem::take(&mut self.waiting) {
             match &mut self.connection {
@@ -184,9 +187,11 @@ impl Shell {
                 _ => self.waiting.push_back((request, until, answer)),
             }
         }
+
         if let Err(e) = self.write() {
             self.lose(&e.to_string());
         }
+
         self.unread.extend(std::iter::from_fn(|| self.jobs.poll_report()));
     }
 
@@ -198,6 +203,7 @@ impl Shell {
                 let id = c.link.call(request, until);
                 c.calls.insert(id, CallOwner::Job(job));
             }
+
             if let Some(event) = c.link.poll_event() {
                 self.jobs.event(now, event);
             } else if let Some((id, answer)) = c.link.poll_done() {
@@ -237,6 +243,7 @@ impl Shell {
                 Err(e) => return Err(e),
             }
         }
+
         Ok(())
     }
 }

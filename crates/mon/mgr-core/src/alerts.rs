@@ -8,6 +8,7 @@ use types::bounds::cut;
 const ALERTS_MAX: usize = 30;
 const CODE_MAX: usize = 64;
 const TEXT_MAX: usize = 1024;
+
 /// Codes of health checks look so: `BLUEFS_SPILLOVER`.
 fn is_code(text: &str) -> bool {
     let inner = |b: u8| b.is_ascii_uppercase() || b.is_ascii_digit() || b == b'_';
@@ -29,10 +30,12 @@ pub fn alerts(
         let list: BTreeMap<_, _> =
             list.into_iter().filter(|(c, _)| is_code(c)).take(left).map(short).collect();
         left -= list.len();
+
         if !list.is_empty() {
             out.insert(osd, list);
         }
     }
+
     out
 }
 

@@ -65,14 +65,17 @@ impl<'a> Cluster<'a> {
         b[8] = b[8] & 0x3f | 0x80;
         Fsid(b).to_string()
     }
+
     /// A value of the key store, if it is JSON of this type.
     pub(crate) fn stored<T: serde::de::DeserializeOwned>(&self, key: &str) -> Option<T> {
         serde_json::from_slice(self.keys.get(key)?).ok()
     }
+
     /// True for an OSD of loligo's, false for one of stock's.
     pub(crate) fn is_ours(&self, osd: OsdId) -> bool {
         self.osd_meta(osd, "osd_objectstore") == "loligo"
     }
+
     /// One word of an OSD's metadata; empty without it.
     pub(crate) fn osd_meta(&self, osd: OsdId, key: &str) -> &'a str {
         self.osd_metadata.get(&osd.0.to_string()).and_then(|m| m.get(key)).map_or("", String::as_str)

@@ -50,12 +50,14 @@ impl Declarations {
         if let Some(k) = self.0.get(&t.path).filter(|k| k.bits == t.kind) {
             return k.clone();
         }
+
         let about = t.description.chars().take(ABOUT_MAX).collect();
         let new = Rc::new(Kind { path: t.path.clone(), about, bits: t.kind });
         if self.0.len() < KNOWN_MAX {
             // (Of two that mean different things by one name, the first stays known.)
             self.0.entry(t.path.clone()).or_insert_with(|| new.clone());
         }
+
         new
     }
 }
@@ -99,11 +101,13 @@ impl Counters {
                 Err(at) => self.kinds.insert(at, kind),
             }
         }
+
         for path in &m.undeclare_types {
             if let Ok(at) = self.position(path) {
                 self.kinds.remove(at);
             }
         }
+
         if m.packed.is_empty() {
             if !same {
                 self.values.clear();
@@ -111,6 +115,7 @@ impl Counters {
             }
             return Ok(());
         }
+
         let mut d = Decoder::new(&m.packed);
         let (_, mut d) = d.open("packed counters", 1)?;
         let mut values = Vec::with_capacity(self.kinds.len());
@@ -122,22 +127,27 @@ impl Counters {
             }
             values.push(r);
         }
+
         self.apart = now.since(self.at);
         self.at = now;
         self.before = std::mem::replace(&mut self.values, values);
         if !same {
             self.before.clear();
         }
+
         Ok(())
     }
+
     /// All that was reported last.
     pub fn iter(&self) -> impl Iterator<Item = (&Kind, Reading)> {
         self.kinds.iter().map(|k| &**k).zip(self.values.iter().copied())
     }
+
     /// A counter as last reported.
     pub fn reading(&self, path: &str) -> Option<Reading> {
         self.values.get(self.position(path).ok()?).copied()
     }
+
     /// How much a counter grew between the last two reports; what was set back says nothing.
     pub fn growth(&self, path: &str) -> Option<Reading> {
         let at = self.position(path).ok()?;
@@ -145,10 +155,12 @@ impl Counters {
         let old = self.before.get(at)?;
         Some(Reading { value: new.value.checked_sub(old.value)?, count: new.count.checked_sub(old.count)? })
     }
+
     /// A counter's last value, 0 when it was not reported.
     pub fn value(&self, path: &str) -> u64 {
         self.reading(path).map_or(0, |r| r.value)
     }
+
     /// How fast it grew between the last two reports, by the second.
     pub fn rate(&self, path: &str) -> u64 {
         let secs = self.apart.as_secs_f64();
@@ -168,6 +180,7 @@ mod tests {
     fn report(declare: &[(&str, u8)], values: &[u64]) -> MMgrReport {
         let mut e = Encoder::new(Features::ALL);
         e.versioned(1, 1, |e| values.iter().for_each(|v| e.u64(*v)));
+
         let declare_types = declare
             .iter()
             .map(|(path, kind)| PerfCounterType {
@@ -186,14 +199,17 @@ mod tests {
         let declare = [("b.x", 10), ("a.avg", LONG_RUN_AVG | TIME), ("c.n", 2)];
         c.take(&mut known, &report(&declare, &[7, 1, 1, 8, 9]), Utime::from_secs(100)).unwrap();
         assert_eq!((c.value("a.avg"), c.value("b.x"), c.value("c.n")), (7, 8, 9));
+
         c.take(&mut known, &report(&[], &[17, 6, 6, 58, 9]), Utime::from_secs(105)).unwrap();
         assert_eq!((c.rate("b.x"), c.rate("c.n"), c.rate("none")), (10, 0, 0));
         assert_eq!(c.growth("a.avg"), Some(Reading { value: 10, count: 5 }));
+
         // One is gone: values are those of the others from then on.
         let m = MMgrReport { undeclare_types: vec!["a.avg".into()], ..report(&[], &[60, 3]) };
         c.take(&mut known, &m, Utime::from_secs(110)).unwrap();
         assert_eq!((c.value("b.x"), c.value("c.n"), c.reading("a.avg")), (60, 3, None));
         assert_eq!(c.growth("b.x"), None);
+
         // A counter that starts anew has not shrunk.
         c.take(&mut known, &report(&[], &[5, 3]), Utime::from_secs(115)).unwrap();
         assert_eq!((c.growth("b.x"), c.rate("b.x")), (None, 0));
@@ -207,6 +223,7 @@ mod tests {
             c.take(&mut known, &report(&[("a", 2)], &[1]), Utime::ZERO).unwrap();
         }
         assert_eq!((known.0.len(), Rc::strong_count(&known.0["a"])), (1, 4));
+
         // Another meaning under the same name is its own.
         let mut c = Counters::default();
         c.take(&mut known, &report(&[("a", LONG_RUN_AVG)], &[1, 2, 2]), Utime::ZERO).unwrap();

@@ -31,18 +31,22 @@ impl ManagerEffects {
     pub(crate) fn set_option(&mut self, name: &str, value: &str) {
         self.mon_commands.push(json!({"prefix": "config set", "who": "mgr", "name": name, "value": value}));
     }
+
     /// Wishes that the option has its default again.
     pub(crate) fn remove_option(&mut self, name: &str) {
         self.mon_commands.push(json!({"prefix": "config rm", "who": "mgr", "name": name}));
     }
+
     /// Wishes that a pool's variable has this value.
     pub(crate) fn set_pool(&mut self, pool: &str, var: &str, value: &str) {
         self.mon_commands.push(json!({"prefix": "osd pool set", "pool": pool, "var": var, "val": value}));
     }
+
     /// Wishes that the key store has this value.
     pub(crate) fn set_key(&mut self, key: &str, value: &str) {
         self.mon_commands.push(json!({"prefix": "config-key set", "key": key, "val": value}));
     }
+
     /// Wishes that the key store does not have the key any more.
     pub(crate) fn remove_key(&mut self, key: &str) {
         self.mon_commands.push(json!({"prefix": "config-key rm", "key": key}));

@@ -15,6 +15,7 @@ pub fn fuzz_reports(data: &[u8]) {
     while let Some((len, more)) = rest.split_first_chunk::<2>() {
         let (front, more) = more.split_at(more.len().min(u16::from_le_bytes(*len).into()));
         rest = more;
+
         let header = MsgHeader { kind: kinds::MGR_REPORT, version: 9, compat: 1, ..MsgHeader::default() };
         let msg = Message { header, front: Bytes::copy_from_slice(front), ..Message::default() };
         let Ok(report) = msg.decode::<MMgrReport>() else { continue };
@@ -22,6 +23,7 @@ pub fn fuzz_reports(data: &[u8]) {
             counters = Default::default();
         }
         assert!(counters.iter().count() <= 4096);
+
         for (kind, reading) in counters.iter() {
             assert_eq!(counters.reading(&kind.path), Some(reading));
         }
@@ -36,17 +38,20 @@ pub fn report_samples() -> Vec<Vec<u8>> {
         e.versioned(1, 1, |e| values.iter().for_each(|v| e.u64(*v)));
         e.finish()
     };
+
     let first = MMgrReport {
         daemon_name: "0".into(),
         declare_types: vec![declared("osd.op", 10), declared("osd.op_latency", 5), declared("osd.numpg", 2)],
         packed: packed(&[3, 12, 900, 12, 12]),
         ..MMgrReport::default()
     };
+
     let next = MMgrReport {
         packed: packed(&[13, 1900, 22, 22]),
         undeclare_types: vec!["osd.numpg".into()],
         ..MMgrReport::default()
     };
+
     let bytes = |m: &MMgrReport| {
         let front = Message::new(m, Features::ALL).front;
         [&(front.len() as u16).to_le_bytes()[..], &front].concat()

@@ -48,6 +48,7 @@ pub fn walk(c: &CrushMap, roots: &[i32]) -> Vec<Node> {
                 kids.push((key, i, to_f32(w)));
             }
         }
+
         kids.sort_by(|a, b| b.0.cmp(&a.0));
         if out.len() > LINES_MAX {
             break;
@@ -55,6 +56,7 @@ pub fn walk(c: &CrushMap, roots: &[i32]) -> Vec<Node> {
         stack.extend(kids.iter().map(|(_, i, w)| (*i, depth + 1, *w)));
         out.push(Node { id, depth, weight, children: kids.into_iter().map(|(_, i, _)| i).collect() });
     }
+
     out
 }
 
@@ -95,6 +97,7 @@ pub fn node_json(c: &CrushMap, n: &Node) -> Map<String, Value> {
     let mut m = Map::new();
     let (kind, type_name) = type_of(c, n.id);
     m.insert("id".into(), n.id.into());
+
     if n.id >= 0 {
         if let Some(class) = c.device_class(n.id) {
             m.insert("device_class".into(), class.into());
@@ -109,8 +112,10 @@ pub fn node_json(c: &CrushMap, n: &Node) -> Map<String, Value> {
         m.insert("type".into(), type_name.into());
         m.insert("type_id".into(), kind.into());
     }
+
     if n.depth > 0 {
         m.insert("pool_weights".into(), json!({}));
     }
+
     m
 }

@@ -63,6 +63,7 @@ impl Manager {
         self.pgmap.distrust_unmerged_reports(c.osdmap);
         self.slow_disks = SlowDisks::default();
         self.balancer = Balancer::default();
+
         self.autoscaler = Autoscaler::new(c.now);
         self.resize_events = ResizeEvents::default();
         self.rbd.restart();
@@ -78,6 +79,7 @@ impl Manager {
             progress::map_changed(self, c, before);
             self.pgmap.follow_resizes(before, c.osdmap);
         }
+
         self.follow_map(c);
         if before.is_some() {
             resize::show_progress(self, c);
@@ -89,6 +91,7 @@ impl Manager {
         let map = c.osdmap;
         let pools: BTreeMap<PoolId, u32> = map.pools.iter().map(|(id, p)| (*id, p.pg_num)).collect();
         self.pgmap.sync_pools(&pools, c.now);
+
         let up: BTreeSet<OsdId> = map.osds().filter(|o| map.is_up(*o)).collect();
         self.pgmap.mark_stale(&up);
         let gone: Vec<OsdId> = self.pgmap.osds.keys().copied().filter(|o| !map.exists(*o)).collect();
@@ -103,6 +106,7 @@ impl Manager {
             self.pgmap.sample(c.now);
             self.slow_disks.tick(c);
         }
+
         if may_change {
             balancer::tick(self, c, out);
             self.tick_images(c, out);

@@ -51,6 +51,7 @@ impl Rates {
     pub fn client_active(&self) -> bool {
         [self.rd_bytes, self.wr_bytes, self.rd_ops, self.wr_ops].iter().any(|n| *n > 0)
     }
+
     /// True when recovery does something.
     pub fn recovery_active(&self) -> bool {
         [self.rec_bytes, self.rec_objects, self.rec_keys].iter().any(|n| *n > 0)
@@ -95,9 +96,11 @@ impl PgMap {
         if &self.known == pools {
             return;
         }
+
         self.pgs.retain(|pg, _| pools.get(&pg.pool).is_some_and(|n| pg.seed < *n));
         self.outdated.retain(|pg, _| pools.get(&pg.pool).is_some_and(|n| pg.seed < *n));
         self.pool_statfs.retain(|(pool, _), _| pools.contains_key(pool));
+
         for (pool, n) in pools {
             for seed in 0..*n {
                 self.pgs.entry(PgId { pool: *pool, seed }).or_insert_with(|| {
@@ -114,6 +117,7 @@ impl PgMap {
                 });
             }
         }
+
         self.known = pools.clone();
         let sum_of = |pool: &PoolId| {
             let mut sum = ObjectStatSum::default();
@@ -133,6 +137,7 @@ impl PgMap {
         if self.outdated.get(&pg).is_some_and(|since| stat.reported_epoch < *since) {
             return;
         }
+
         self.outdated.remove(&pg);
         let sum = self.sums.entry(pg.pool).or_default();
         sum.sub(&old.stats.sum);
@@ -161,6 +166,7 @@ impl PgMap {
         if self.up.as_ref() == Some(up) {
             return;
         }
+
         self.up = Some(up.clone());
         for s in self.pgs.values_mut() {
             if s.state != 0 && s.state & pg_state::STALE == 0 && !up.contains(&s.acting_primary) {
@@ -174,10 +180,12 @@ impl PgMap {
         if let Some(d) = &self.digest {
             return d.pg_sum.stats.sum.clone();
         }
+
         let mut sum = ObjectStatSum::default();
         for s in self.sums.values() {
             sum.add(s);
         }
+
         sum
     }
 
@@ -199,6 +207,7 @@ impl PgMap {
             let id = i32::try_from(pool.0).ok();
             return id.and_then(|id| d.pg_pool_sum.get(&id)).cloned().unwrap_or_default();
         }
+
         let mut p = PoolStat::default();
         for (_, s) in self.pool_pgs(pool) {
             p.stats.sum.add(&s.stats.sum);
@@ -207,10 +216,12 @@ impl PgMap {
             p.up += s.up.len() as i32;
             p.acting += s.acting.len() as i32;
         }
+
         for ((_, _), s) in self.pool_statfs.range((pool, OsdId(i32::MIN))..=(pool, OsdId(i32::MAX))) {
             p.store_stats.add(s);
             p.num_store_stats += 1;
         }
+
         p
     }
 
@@ -219,10 +230,12 @@ impl PgMap {
         if let Some(d) = &self.digest {
             return d.osd_sum.statfs.clone();
         }
+
         let mut sum = StoreStatfs::default();
         for s in self.osds.values() {
             sum.add(&s.statfs);
         }
+
         sum
     }
 
@@ -231,10 +244,12 @@ impl PgMap {
         if let Some(d) = &self.digest {
             return d.num_pg_by_state.iter().map(|(s, n)| (*s, count((*n).into()))).collect();
         }
+
         let mut m = BTreeMap::new();
         for s in self.pgs.values() {
             *m.entry(s.state).or_insert(0) += 1;
         }
+
         m
     }
 
@@ -329,6 +344,7 @@ impl PgMap {
             }
             m.entry(s.acting_primary).or_default().1 += usize::from(!s.acting.is_empty());
         }
+
         m
     }
 
@@ -337,6 +353,7 @@ impl PgMap {
         if self.samples.back().is_some_and(|s| now.since(s.at).as_secs_f64() < 1.0) {
             return;
         }
+
         let pools = self.known.keys().map(|p| (*p, self.pool_sum(*p))).collect();
         self.samples.push_back(Sample { at: now, total: self.total(), pools });
         while self.samples.len() > 2
@@ -350,11 +367,13 @@ impl PgMap {
         let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else {
             return Rates::default();
         };
+
         let secs = last.at.since(first.at).as_secs_f64();
         let (Some(a), Some(b)) = (of(first), of(last)) else { return Rates::default() };
         if secs <= 0.0 {
             return Rates::default();
         }
+
         let per = |x: i64, y: i64| (y.saturating_sub(x).max(0) as f64 / secs).round() as u64;
         Rates {
             rd_bytes: per(a.num_rd_kb, b.num_rd_kb).saturating_mul(1024),
@@ -383,6 +402,7 @@ impl PgMap {
         if secs <= 0.0 {
             return Rates::default();
         }
+
         let s = &delta.stats.sum;
         let per = |n: i64| (n.max(0) as f64 / secs) as u64;
         Rates {
@@ -427,6 +447,7 @@ mod tests {
         let mut m = PgMap::default();
         m.sync_pools(&BTreeMap::from([(PoolId(1), 4)]), Utime::ZERO);
         assert_eq!(m.states_by_count(), [(4, "unknown".to_owned())]);
+
         let s = PgStat { state: pg_state::ACTIVE | pg_state::CLEAN, ..PgStat::default() };
         m.apply_pg(pg(0), s, Utime::from_secs(5));
         assert_eq!(m.states_by_count(), [(3, "unknown".to_owned()), (1, "active+clean".to_owned())]);
@@ -440,9 +461,11 @@ mod tests {
         m.sync_pools(&BTreeMap::from([(PoolId(1), 4)]), Utime::ZERO);
         let mut sum = PoolStat::default();
         sum.stats.sum.num_objects = 7;
+
         let mut delta = PoolStat::default();
         (delta.stats.sum.num_wr, delta.stats.sum.num_wr_kb) = (40, 160);
         delta.stats.sum.num_rd = -3;
+
         let d = PgMapDigest {
             num_pg: 4,
             num_pg_active: 3,
@@ -460,6 +483,7 @@ mod tests {
             purged_snaps: BTreeMap::from([(PoolId(1), [(3u64, 1u64)].into_iter().collect())]),
             ..PgMapDigest::default()
         };
+
         m.digest = Some(Rc::new(d));
         assert_eq!(m.states_by_count(), [(3, "active+clean".to_owned()), (1, "peering".to_owned())]);
         assert_eq!((m.num_pgs(), m.num_pool_pgs(PoolId(1)), m.num_pool_pgs(PoolId(2))), (4, 4, 0));
@@ -476,6 +500,7 @@ mod tests {
         let mut m = PgMap::default();
         m.sync_pools(&BTreeMap::from([(PoolId(1), 1)]), Utime::ZERO);
         m.sample(Utime::from_secs(100));
+
         let mut s = PgStat::default();
         s.stats.sum.num_wr = 50;
         s.stats.sum.num_wr_kb = 10;
@@ -489,12 +514,14 @@ mod tests {
     fn sums_follow_reports_and_pools() {
         let mut m = PgMap::default();
         m.sync_pools(&BTreeMap::from([(PoolId(1), 2)]), Utime::ZERO);
+
         let mut s = PgStat { reported_seq: 1, ..PgStat::default() };
         for (seed, objects) in [(0, 5), (1, 7), (1, 8)] {
             s.stats.sum.num_objects = objects;
             m.apply_pg(pg(seed), s.clone(), Utime::ZERO);
         }
         assert_eq!((m.total().num_objects, m.pool_sum(PoolId(1)).num_objects), (13, 13));
+
         m.sync_pools(&BTreeMap::from([(PoolId(1), 1)]), Utime::ZERO);
         assert_eq!(m.total().num_objects, 5);
         m.sync_pools(&BTreeMap::new(), Utime::ZERO);

@@ -78,6 +78,7 @@ fn moved_osds(old: &OsdMap, new: &OsdMap) -> (Vec<OsdId>, Vec<OsdId>) {
             _ => {}
         }
     }
+
     (out, into)
 }
 
@@ -96,16 +97,19 @@ impl Progress {
                 failed: v["failure_message"].as_str().map(str::to_owned),
             })
         };
+
         let list = kept["events"].as_array().map(Vec::as_slice).unwrap_or_default();
         let completed = list.iter().rev().take(COMPLETED_MAX).rev().filter_map(read).collect();
         Progress { completed, ..Progress::default() }
     }
+
     /// The text to keep, if completed events changed: the newest ones, at most `max`, and no more than the
     /// key store takes.
     pub fn take_changed(&mut self, max: usize) -> Option<String> {
         if !std::mem::take(&mut self.dirty) {
             return None;
         }
+
         let mut over = self.completed.len().saturating_sub(max.min(COMPLETED_MAX));
         loop {
             self.completed.drain(..over);
@@ -117,10 +121,12 @@ impl Progress {
             over = self.completed.len().div_ceil(8);
         }
     }
+
     /// True while PGs move or recover.
     pub fn is_busy(&self) -> bool {
         self.events.iter().any(|e| !matches!(e.kind, Kind::Remote { .. }))
     }
+
     /// Forgets all.
     pub fn clear(&mut self) {
         *self = Progress { dirty: true, ..Progress::default() };
@@ -144,11 +150,14 @@ impl Progress {
             self.events = on;
             over.into_iter().for_each(|e| self.complete(e, None, now));
         }
+
         if out.is_empty() && into.is_empty() {
             return;
         }
+
         let moved: BTreeSet<OsdId> = out.iter().chain(&into).copied().collect();
         let mut by_osd: BTreeMap<OsdId, BTreeMap<PgId, i64>> = BTreeMap::new();
+
         // One pass over all PGs answers for all OSDs of this change. An OSD that comes in may get any PG.
         for (pg, s) in &pgs.pgs {
             if into.is_empty() && !s.acting.iter().any(|o| moved.contains(o)) {
@@ -161,15 +170,18 @@ impl Progress {
             if was == is {
                 continue;
             }
+
             for o in was.union(&is).filter(|o| moved.contains(o)) {
                 by_osd.entry(*o).or_default().insert(*pg, s.stats.sum.num_bytes_recovered);
             }
         }
+
         for (how, osd) in out.iter().map(|o| ("out", o)).chain(into.iter().map(|o| ("in", o))) {
             let Some(left) = by_osd.remove(osd) else { continue };
             if self.events.len() >= EVENTS_MAX {
                 return;
             }
+
             self.events.push(Event {
                 id: ids(),
                 message: format!("Rebalancing after osd.{osd} marked {how}"),
@@ -186,6 +198,7 @@ impl Progress {
         if let Some(e) = self.events.iter_mut().find(|e| e.id == id) {
             return e.progress = e.progress.max(part);
         }
+
         if self.events.len() < EVENTS_MAX {
             self.events.push(Event {
                 id: id.to_owned(),
@@ -197,6 +210,7 @@ impl Progress {
             });
         }
     }
+
     /// The event `id` is over; with a reason it failed.
     pub fn ended(&mut self, id: &str, failed: Option<String>, now: Utime) {
         if let Some(at) = self.events.iter().position(|e| e.id == id) {
@@ -211,6 +225,7 @@ impl Progress {
         if !self.is_busy() {
             return;
         }
+
         let clean = |state: u64| state & pg_state::ACTIVE != 0 && state & pg_state::CLEAN != 0;
         let is_clean = pgs.pgs.values().filter(|s| clean(s.state)).count();
         let mut global = false;
@@ -224,6 +239,7 @@ impl Progress {
                         if s.reported_epoch < e.epoch {
                             return true;
                         }
+
                         let sum = &s.stats.sum;
                         if sum.num_bytes > 0 {
                             let done = sum.num_bytes_recovered.saturating_sub(*recovered_before);
@@ -231,6 +247,7 @@ impl Progress {
                         }
                         !clean(s.state)
                     });
+
                     let done = of.saturating_sub(left.len()) as f64;
                     e.progress = ((done + part) / (*of).max(1) as f64).clamp(0.0, 1.0);
                     if left.is_empty() {
@@ -249,6 +266,7 @@ impl Progress {
                         let done = is_clean.saturating_sub(unmoved);
                         e.progress = if of == 0 { 1.0 } else { done as f64 / of as f64 };
                     }
+
                     if is_clean == pgs.pgs.len() {
                         e.progress = 1.0;
                     }
@@ -256,11 +274,13 @@ impl Progress {
                 Kind::Remote { .. } => {}
             }
         }
+
         let (over, on): (Vec<Event>, Vec<Event>) = std::mem::take(&mut self.events)
             .into_iter()
             .partition(|e| e.progress >= 1.0 && !matches!(e.kind, Kind::Remote { .. }));
         self.events = on;
         over.into_iter().for_each(|e| self.complete(e, None, now));
+
         if !global && is_clean < pgs.pgs.len() && self.is_busy() {
             self.events.push(Event {
                 id: ids(),
@@ -286,21 +306,26 @@ impl Progress {
         if self.events.is_empty() && self.completed.is_empty() {
             return None;
         }
+
         let mut out = String::new();
         for e in self.events.iter().rev() {
             out.push_str(&e.two_lines(now, 4));
             out.push('\n');
         }
+
         if !self.completed.is_empty() {
             out.push('\n');
         }
+
         for c in &self.completed {
             let label = if c.failed.is_some() { "Failed" } else { "Complete" };
             let age = short_age(now.as_secs_f64() - c.started);
             out.push_str(&format!("[{label}]: {} ({age})\n    {} \n", c.message, bar(1.0)));
         }
+
         Some(out)
     }
+
     /// `progress json`.
     pub fn json(&self, now: Utime) -> Value {
         let events: Vec<Value> = self
@@ -316,6 +341,7 @@ impl Progress {
             .collect();
         json!({"completed": self.completed.iter().map(Completed::json).collect::<Vec<_>>(), "events": events})
     }
+
     /// `progress_events` of `status`.
     pub fn status_json(&self, now: Utime) -> Value {
         let event = |e: &Event| {
@@ -325,6 +351,7 @@ impl Progress {
         };
         Value::Object(self.events.iter().map(event).collect::<Map<String, Value>>())
     }
+
     /// The part of `ceph -s`; nothing when there is nothing to show.
     pub fn status_text(&self, now: Utime) -> String {
         let shown: String = self
@@ -341,6 +368,7 @@ impl Event {
     fn is_global(&self) -> bool {
         matches!(self.kind, Kind::Global { .. })
     }
+
     fn refs(&self) -> Value {
         match &self.kind {
             Kind::Osd { osd, .. } => json!([["osd", osd.0]]),
@@ -348,9 +376,11 @@ impl Event {
             Kind::Remote { refs } => refs.clone(),
         }
     }
+
     fn age(&self, now: Utime) -> String {
         short_age(now.since(self.started).as_secs_f64())
     }
+
     /// Seconds until it is done, should it go on as it went.
     fn remaining(&self, now: Utime) -> Option<u64> {
         if self.progress <= 0.0 {
@@ -359,6 +389,7 @@ impl Event {
         let left = now.since(self.started).as_secs_f64() * (1.0 - self.progress) / self.progress;
         Some(Duration::try_from_secs_f64(left).unwrap_or(Duration::MAX).as_secs())
     }
+
     fn two_lines(&self, now: Utime, indent: usize) -> String {
         let remaining = match self.remaining(now) {
             Some(s) if s > 0 => format!("(remaining: {})", short_age(s as f64)),
@@ -379,6 +410,7 @@ impl Completed {
             v["failed"] = true.into();
             v["failure_message"] = why.as_str().into();
         }
+
         v
     }
 }
@@ -393,6 +425,7 @@ fn bar(progress: f64) -> String {
 fn short_age(secs: f64) -> String {
     const HOUR: u64 = 3600;
     const DAY: u64 = 24 * HOUR;
+
     let s = secs.max(0.0) as u64;
     match s {
         0..120 => format!("{s}s"),
@@ -427,10 +460,12 @@ mod tests {
             finished: 12.0,
             failed: None,
         };
+
         let mut p = Progress { completed: vec![done.clone(); 3], dirty: true, ..Progress::default() };
         let kept = p.take_changed(2).unwrap();
         assert_eq!(p.take_changed(2), None, "nothing changed since");
         assert_eq!(Progress::load(Some(kept.as_bytes())).completed, vec![done; 2]);
+
         for junk in [&b"\xff"[..], b"[]", b"{\"events\":3}", b"{\"events\":[{\"id\":4}]}", b"null"] {
             assert!(Progress::load(Some(junk)).completed.is_empty());
         }

@@ -44,6 +44,7 @@ impl DaemonConfig {
         let ignored = d.get().unwrap_or_default();
         Some(DaemonConfig { values, ignored })
     }
+
     /// Stock's word for a source.
     pub fn source(level: i32) -> &'static str {
         const NAMES: [&str; 7] = ["default", "mon", "file", "env", "cmdline", "override", "final"];
@@ -142,6 +143,7 @@ impl Manager {
         let is_service = m.service_daemon.filter(|_| !m.service_name.is_empty());
         let service = is_service.is_some().then_some((m.service_name, m.daemon_name));
         self.leave_service(c, from.session, service.as_ref());
+
         if let (Some(name), Some((metadata, status))) = (&service, is_service) {
             let live = self.daemons.keys().copied().collect();
             let who =
@@ -150,14 +152,17 @@ impl Manager {
                 return Err(format!("{} may not register as the service daemon {name:.200?}", from.entity));
             }
         }
+
         if m.config.len() > CONFIG_MAX {
             return Err(too_many_options(from));
         }
+
         // A daemon speaks for itself; a service's name is its own choice, but no daemon's.
         let name = match &service {
             Some((service, daemon)) => format!("{service}.{daemon}"),
             None => from.entity.to_owned(),
         };
+
         // Clients that are no service may count as they like: it is shown nowhere.
         let counts = from.kind != EntityType::CLIENT || service.is_some();
         let config = DaemonConfig::read(&m.config).unwrap_or_default();
@@ -170,6 +175,7 @@ impl Manager {
             config,
             ..Daemon::default()
         };
+
         self.daemons.insert(from.session, d);
         let load_queries = from.osd().map(|_| self.rbd.load_queries()).unwrap_or_default();
         Ok(MMgrConfigure { load_queries, ..self.configure(counts) })
@@ -197,6 +203,7 @@ impl Manager {
         {
             return Err(format!("the counters of {} cannot be read: {e}", d.name));
         }
+
         let status = m.daemon_status.filter(|s| !exceeds_metadata_limits(s));
         if let Some(name) = &d.service
             && !self.services.report(name, from.session, status, c.now)
@@ -206,9 +213,11 @@ impl Manager {
         if m.config.len() > CONFIG_MAX {
             return Err(too_many_options(from));
         }
+
         if let Some(config) = DaemonConfig::read(&m.config) {
             d.config = config;
         }
+
         // Only OSDs have requests that can be slow, as with stock.
         if let Some(osd) = d.osd {
             self.slow_disks.take(osd, &d.counters, c.now);
@@ -218,6 +227,7 @@ impl Manager {
                 _ => self.rbd.take_loads(&m.load_reports),
             }
         }
+
         Ok(())
     }
 
@@ -233,14 +243,17 @@ impl Manager {
         if m.fsid != c.fsid || !c.osdmap.is_up(osd) {
             return None;
         }
+
         for pool in c.osdmap.pools.keys().filter(|p| !m.pool_stat.contains_key(*p)) {
             self.pgmap.pool_statfs.remove(&(*pool, osd));
         }
+
         for (pool, s) in m.pool_stat {
             if c.osdmap.pool(pool).is_some() {
                 self.pgmap.pool_statfs.insert((pool, osd), s);
             }
         }
+
         let os_alerts = alerts(m.osd_stat.os_alerts);
         self.pgmap.apply_osd(osd, OsdStat { os_alerts, ..m.osd_stat }, c.now);
         let mut ack = MPgStatsAck::default();
@@ -252,6 +265,7 @@ impl Manager {
             }
             self.pgmap.apply_pg(pg, stat, c.now);
         }
+
         Some(ack)
     }
 }
@@ -270,6 +284,7 @@ mod tests {
     fn open(daemon: &str) -> MMgrOpen {
         MMgrOpen { daemon_name: daemon.to_owned(), ..MMgrOpen::default() }
     }
+
     fn slow(n: u64, oldest: u64) -> MMgrReport {
         let metric = DaemonHealthMetric { kind: 0, value: n | oldest << 32 };
         MMgrReport { daemon_health_metrics: vec![metric], ..MMgrReport::default() }
@@ -282,6 +297,7 @@ mod tests {
             assert!(w.send(session, entity, &open("x")).0.is_some());
             w.send(session, entity, &slow(2, 45));
         }
+
         assert_eq!(w.mgr.slow_ops(), [("osd.0".to_owned(), 2, 45)]);
         w.mgr.closed(1);
         assert!(w.mgr.slow_ops().is_empty());
@@ -306,10 +322,12 @@ mod tests {
             service_daemon: Some((Texts::new(), Texts::new())),
             ..open("4117")
         };
+
         let (answer, out) = w.send(1, "client.x", &service("osd"));
         assert!(answer.is_none() && out.close.len() == 1, "no service has the name of our own daemons");
         w.send(1, "client.x", &service("rbd-mirror"));
         assert!(w.mgr.service_map().services.contains_key("rbd-mirror"));
+
         let bye = MMgrClose { daemon_name: "4117".into(), service_name: "rbd-mirror".into() };
         assert!(w.send(1, "client.x", &bye).0.is_some(), "it waits for this");
         assert!(w.mgr.service_map().services.is_empty());

@@ -79,6 +79,7 @@ impl Manager {
             if pool.flags & (flag::CREATING | flag::NOPGCHANGE) != 0 || pool.pending_merge().is_some() {
                 continue;
             }
+
             let name = c.osdmap.pool_name(*id).unwrap_or_default();
             if let Some(n) = split(pgs, c, *id, pool).or_else(|| merge(pgs, c.osdmap, *id, pool, out)) {
                 out.set_pool(name, "pg_num_actual", &n.to_string());
@@ -105,6 +106,7 @@ fn split(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool) -> Option<u32>
     let max = step_max(c);
     let is_active =
         |pg: &PgId| pgs.current(*pg).is_some_and(|s| s.state & (pg_state::ACTIVE | pg_state::PEERED) != 0);
+
     // A split writes each PG's log anew, and an OSD cannot refuse it.
     let has_space = pool.flags & (flag::FULL | flag::BACKFILLFULL) == 0 || pool.has_flag(flag::FULL_QUOTA);
     let may = has_space && lag <= max / 2 && pgs.pool_pgs(id).all(|(pg, _)| is_active(pg));
@@ -116,13 +118,16 @@ fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut Manager
     if pool.pg_num <= pool.pg_num_target.max(pool.pgp_num) {
         return None;
     }
+
     let last = pool.pg_num - 1;
     let pair = [last, parent_seed(last)].map(|seed| PgId { pool: id, seed });
     const CLEAN: u64 = pg_state::ACTIVE | pg_state::CLEAN;
+
     let [source, target] = pair.map(|pg| pgs.current(pg).filter(|s| s.state & CLEAN == CLEAN));
     let source = source?;
     let target = target?;
     let mon_commands = out.mon_commands.len();
+
     for pg in pair {
         if map.pg_upmap.contains_key(&pg) {
             out.mon_commands.push(json!({"prefix": "osd rm-pg-upmap", "pgid": pg.to_string()}));
@@ -131,6 +136,7 @@ fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut Manager
             out.mon_commands.push(json!({"prefix": "osd rm-pg-upmap-items", "pgid": pg.to_string()}));
         }
     }
+
     // The map counts too: an OSD may have failed since the reports.
     let is_there = |pg: &PgId| {
         map.pg_to_up_acting_osds(*pg).is_some_and(|p| p.acting == source.acting && p.up == p.acting)
@@ -160,6 +166,7 @@ fn next_pgp_num(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool, budget:
         if let Some(p) = Arc::make_mut(&mut trial.pools).get_mut(&id) {
             Arc::make_mut(p).pgp_num = next;
         }
+
         // Only the PGs that share the highest placement seed are placed anew.
         let highest = reached.max(next) - 1;
         let seeds = (highest..pool.pg_num).step_by((highest as usize + 1).next_power_of_two());
@@ -167,6 +174,7 @@ fn next_pgp_num(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool, budget:
             let pg = PgId { pool: id, seed };
             let stat = pgs.pgs.get(&pg)?;
             let placement = trial.pg_to_up_acting_osds(pg)?;
+
             // In an erasure coded pool each position has its own shard.
             let has = |at: usize, osd| match pool.can_shift_osds() {
                 true => stat.up.contains(osd),
@@ -175,11 +183,14 @@ fn next_pgp_num(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool, budget:
             let new = placement.up.iter().enumerate().filter(|(at, osd)| !has(*at, *osd)).count();
             Some(stat.stats.sum.num_objects.max(0) as f64 * new as f64)
         };
+
         if !budget.take(seeds.clone().filter_map(copies).sum()) {
             break;
         }
+
         (reached, pgs_left) = (next, pgs_left.saturating_sub(seeds.len()));
     }
+
     reached
 }
 
@@ -224,6 +235,7 @@ impl ResizeEvent {
             (false, true) => "Increasing",
             (false, false) => "Decreasing",
         };
+
         ResizeEvent {
             id: c.new_id(),
             targets: (pool.pg_num_target, pool.pgp_num_target),
@@ -245,6 +257,7 @@ pub(crate) fn show_progress(mgr: &mut Manager, c: &Cluster<'_>) {
         }
         goes_on
     });
+
     for (id, pool) in c.osdmap.pools.iter().filter(|(_, p)| c.can_resize && is_resizing(p)) {
         let by_autoscaler = autoscaler.has_chosen(*id, pool.pg_num_target);
         let event = events.entry(*id).or_insert_with(|| ResizeEvent::new(c, *id, pool, by_autoscaler));

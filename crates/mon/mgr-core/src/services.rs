@@ -86,6 +86,7 @@ impl Services {
     ) -> bool {
         let (service, daemon) = name;
         let old = self.heard.get(name);
+
         // Nobody takes the name of a daemon that somebody else runs.
         let taken = old.is_some_and(|h| h.entity != who.entity && live.contains(&h.session));
         let has_capacity = old.is_some() || self.heard.len() < DAEMONS_MAX;
@@ -99,6 +100,7 @@ impl Services {
         {
             return false;
         }
+
         let epoch = self.map.epoch.next();
         let d = self.map.services.entry(service.clone()).or_default().daemons.entry(daemon.clone());
         let d = d.or_default();
@@ -113,6 +115,7 @@ impl Services {
             };
             self.changed(now);
         }
+
         let session = who.session;
         let entity = who.entity.to_owned();
         let heard = DaemonStatus { session, entity, status, status_stamp: now, last_beacon: now };
@@ -128,6 +131,7 @@ impl Services {
             h.status = status;
             h.status_stamp = now;
         }
+
         true
     }
 
@@ -146,6 +150,7 @@ impl Services {
                 self.map.services.remove(&name.0);
             }
         }
+
         self.changed(now);
     }
 
@@ -170,6 +175,7 @@ pub fn summary(s: &Service) -> String {
     if s.daemons.is_empty() {
         return "no daemons active".to_owned();
     }
+
     let all = || s.daemons.values().map(|d| &d.metadata);
     let kind = all().filter_map(|m| m.get("daemon_type")).next_back().map_or("daemon", String::as_str);
     let groups: Vec<String> = [("host", "hostname"), ("zone", "zone_id")]
@@ -180,6 +186,7 @@ pub fn summary(s: &Service) -> String {
             (!different.is_empty()).then(|| format!("{} {label}s", different.len()))
         })
         .collect();
+
     let n = s.daemons.len();
     let groups = if groups.is_empty() { String::new() } else { format!(" ({})", groups.join(", ")) };
     format!("{n} {kind}{} active{groups}", if n > 1 { "s" } else { "" })
@@ -195,6 +202,7 @@ fn service_json(s: &Service) -> Value {
         });
         daemons.insert(id.clone(), v);
     }
+
     json!({ "daemons": daemons })
 }
 
@@ -235,6 +243,7 @@ mod tests {
                 now
             ));
         };
+
         add(&mut s, "rbd-mirror", "4117", &[("hostname", "vm")]);
         add(&mut s, "iscsi", "h1:p", &[("hostname", "vm"), ("daemon_type", "portal")]);
         add(&mut s, "iscsi", "h2:p", &[("hostname", "vm"), ("daemon_type", "portal")]);
@@ -242,6 +251,7 @@ mod tests {
         add(&mut s, "rgw", "2", &[("hostname", "w"), ("zone_id", "a")]);
         add(&mut s, "rgw", "3", &[("hostname", "w"), ("zone_id", "b"), ("daemon_type", "gw")]);
         add(&mut s, "bare", "x", &[]);
+
         let all: Vec<String> = s.map.services.values().map(summary).collect();
         assert_eq!(
             all,
@@ -263,12 +273,14 @@ mod tests {
             s.register(&name(service, daemon), &who(session, entity), texts(&[]), texts(&[]), &live, now)
         };
         assert!(try_it("rbd-mirror", "a", 1, "client.a"));
+
         assert!(!try_it("rbd-mirror", "a", 2, "client.b"), "it is client.a's, whose session lives");
         assert!(try_it("rbd-mirror", "a", 2, "client.a"), "it came back on another session");
         assert!(!try_it("osd", "1", 2, "client.b"));
         assert!(!try_it("a\nb", "1", 2, "client.b"));
         assert!(!try_it("a", "", 2, "client.b"));
         assert!(!try_it(&"x".repeat(257), "1", 2, "client.b"));
+
         let late = texts(&[("x", "y")]);
         assert!(
             !s.report(&name("rbd-mirror", "a"), 1, Some(late.clone()), now),
@@ -287,6 +299,7 @@ mod tests {
             s.register(&n, &who(1, "client.a"), large.clone(), texts(&[]), &BTreeSet::new(), now)
         });
         assert_eq!(taken.count(), BYTES_MAX / ((60 << 10) + 1));
+
         s.tick(Duration::from_secs(60), Utime::from_secs(161));
         assert!(s.map.services.is_empty() && s.heard.is_empty());
     }

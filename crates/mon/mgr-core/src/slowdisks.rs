@@ -97,6 +97,7 @@ impl SlowDisks {
             let worst = median(recent.iter().filter_map(|r| r.worst).collect());
             known.entry(class).or_default().push((*osd, typical, worst));
         }
+
         let reports = &self.reports;
         self.slow.retain(|osd, _| reports.contains_key(osd));
         for (class, list) in known {
@@ -104,6 +105,7 @@ impl SlowDisks {
             if list.len() <= PEERS_MIN {
                 continue;
             }
+
             let mut times: Vec<Duration> = list.iter().map(|o| o.1).collect();
             times.sort_unstable();
             let middle = (times.len() - 1) / 2;
@@ -152,6 +154,7 @@ impl SlowDisks {
                 )
             })
             .collect();
+
         if !detail.is_empty() {
             let n = detail.len();
             let what = if n == 1 { "OSD has a disk that is" } else { "OSDs have disks that are" };
@@ -168,9 +171,11 @@ mod tests {
     fn at(secs: u32) -> Utime {
         Utime::from_secs(10_000 + secs)
     }
+
     fn ssd(_: OsdId) -> Option<String> {
         Some("ssd".to_owned())
     }
+
     /// Reports of `from..to`, one each 5 s, with times in ms by OSD.
     fn run(s: &mut SlowDisks, from: u32, to: u32, ms: &[u64]) {
         for secs in (from..to).step_by(5) {
@@ -181,6 +186,7 @@ mod tests {
             s.judge(at(secs), ssd);
         }
     }
+
     fn named(s: &SlowDisks) -> Vec<i32> {
         s.slow.keys().map(|o| o.0).collect()
     }
@@ -190,11 +196,13 @@ mod tests {
         let mut s = SlowDisks::default();
         run(&mut s, 0, 300, &[1, 2, 1, 2]);
         assert!(named(&s).is_empty());
+
         run(&mut s, 300, 320, &[1, 2, 1, 90]);
         assert!(named(&s).is_empty(), "a moment is none");
         run(&mut s, 320, 360, &[1, 2, 1, 90]);
         assert_eq!(named(&s), [3]);
         assert_eq!(s.slow[&OsdId(3)].peers, Duration::from_millis(1));
+
         run(&mut s, 360, 460, &[1, 2, 1, 11]);
         assert_eq!(named(&s), [3], "half way is not back");
         run(&mut s, 460, 560, &[1, 2, 1, 3]);
@@ -206,12 +214,15 @@ mod tests {
         let mut s = SlowDisks::default();
         run(&mut s, 0, 100, &[200, 190, 210, 300]);
         assert!(named(&s).is_empty(), "all of them are slow");
+
         let mut s = SlowDisks::default();
         run(&mut s, 0, 100, &[1, 1, 1, 15]);
         assert!(named(&s).is_empty(), "15 ms are no failing disk");
+
         let mut s = SlowDisks::default();
         run(&mut s, 0, 100, &[1, 0, 0, 90]);
         assert!(named(&s).is_empty(), "one other is none to compare with");
+
         let class = |o: OsdId| Some(if o.0 < 3 { "ssd" } else { "hdd" }.to_owned());
         let mut s = SlowDisks::default();
         run(&mut s, 0, 100, &[1, 1, 1, 90, 80, 95]);
@@ -225,10 +236,12 @@ mod tests {
         let mut s = SlowDisks::default();
         run(&mut s, 0, 100, &[1, 1, 1, 90]);
         assert_eq!(named(&s), [3]);
+
         run(&mut s, 100, 400, &[1, 1, 1, 0]);
         assert_eq!(named(&s), [3], "nothing new is known");
         run(&mut s, 400, 710, &[1, 1, 1, 0]);
         assert!(named(&s).is_empty());
+
         run(&mut s, 710, 800, &[1, 1, 1, 90]);
         assert_eq!(named(&s), [3]);
         s.judge(at(800), |o| ssd(o).filter(|_| o.0 != 3));

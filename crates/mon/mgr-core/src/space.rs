@@ -27,6 +27,7 @@ fn rule_avail(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> u64 {
     if let Some(reported) = pgmap.digest_rule_avail(number) {
         return reported;
     }
+
     let Some(rule) = m.crush.rule(number) else { return 0 };
     let mut weights: BTreeMap<i32, f64> = BTreeMap::new();
     for s in rule.steps.iter().filter(|s| s.op == crush::op::TAKE) {
@@ -36,10 +37,12 @@ fn rule_avail(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> u64 {
             *weights.entry(d).or_insert(0.0) += w * f64::from(m.weight_of(OsdId(d))) / 65536.0;
         }
     }
+
     let sum: f64 = weights.values().sum();
     if sum <= 0.0 {
         return 0;
     }
+
     let mut min: Option<f64> = None;
     for (d, w) in weights.iter().filter(|(_, w)| **w > 0.0) {
         let Some(s) = pgmap.osds.get(&OsdId(*d)) else { continue };
@@ -51,6 +54,7 @@ fn rule_avail(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> u64 {
         let proj = avail / (w / sum);
         min = Some(min.map_or(proj, |x: f64| x.min(proj)));
     }
+
     min.unwrap_or(0.0) as u64
 }
 
@@ -81,11 +85,13 @@ pub fn pool_space(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> PoolSpace {
     let sum = &s.stats.sum;
     let store = &s.store_stats;
     let (per_pool, per_pool_omap) = pgmap.counts_pools();
+
     // Copies that are missing take nothing.
     let there = match sum.num_object_copies {
         all if all > 0 => (all.saturating_sub(sum.num_objects_degraded)).max(0) as f64 / all as f64,
         _ => 1.0,
     };
+
     let whole = raw_factor(m, pool);
     let factor = whole * there;
     let each = |raw: u64| if factor > 0.0 { (raw as f64 / factor) as u64 } else { 0 };
@@ -99,12 +105,14 @@ pub fn pool_space(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> PoolSpace {
         // An OSD does not tell its space by pool: an estimate.
         (bytes(sum.num_bytes), (bytes(sum.num_bytes) as f64 * whole) as u64)
     };
+
     let (omap, used_omap) = match per_pool_omap {
         true => (each(bytes(store.omap_allocated)), bytes(store.omap_allocated)),
         false => (bytes(sum.num_omap_bytes), bytes(sum.num_omap_bytes)),
     };
     let stored = data.saturating_add(omap);
     let used = used_data.saturating_add(used_omap);
+
     let raw_avail = rule_avail(pgmap, m, pool);
     let percent = if used > 0 { used as f64 / (used as f64 + raw_avail as f64) } else { 0.0 };
     PoolSpace {
@@ -132,12 +140,14 @@ fn by_class(pgmap: &PgMap, m: &OsdMap) -> BTreeMap<String, StoreStatfs> {
     if let Some(d) = &pgmap.digest {
         return d.osd_sum_by_class.iter().map(|(class, s)| (class.clone(), s.statfs.clone())).collect();
     }
+
     let mut all: BTreeMap<String, StoreStatfs> = BTreeMap::new();
     for (o, s) in &pgmap.osds {
         if let Some(class) = m.crush.device_class(o.0).filter(|c| !c.is_empty()) {
             all.entry(class.to_owned()).or_default().add(&s.statfs);
         }
     }
+
     all
 }
 
@@ -188,6 +198,7 @@ pub fn df(pgmap: &PgMap, m: &OsdMap, a: &CommandRequest) -> Answer {
     stats["num_osds"] = all.into();
     stats["num_per_pool_osds"] = per_pool.into();
     stats["num_per_pool_omap_osds"] = per_pool_omap.into();
+
     let by: Map<String, Value> = classes.iter().map(|(k, s)| (k.clone(), space_json(s))).collect();
     let pools: Vec<Value> = rows.iter().map(|r| pool_json(r, detail)).collect();
     let v = json!({"stats": stats, "stats_by_class": by, "pools": pools});
@@ -203,10 +214,12 @@ fn pool_json(r: &Row<'_>, detail: bool) -> Value {
     let mut s = Map::new();
     let mut add = |name: &str, v: Value| drop(s.insert(name.to_owned(), v));
     add("stored", space.stored.into());
+
     if detail {
         add("stored_data", space.stored.saturating_sub(space.omap).into());
         add("stored_omap", space.omap.into());
     }
+
     add("objects", r.objects().into());
     add("kb_used", space.used.div_ceil(1024).into());
     add("bytes_used", space.used.into());
@@ -214,6 +227,7 @@ fn pool_json(r: &Row<'_>, detail: bool) -> Value {
         add("data_bytes_used", space.used.saturating_sub(space.used_omap).into());
         add("omap_bytes_used", space.used_omap.into());
     }
+
     add("percent_used", json!(f64::from(space.percent)));
     add("max_avail", space.avail.into());
     if detail {
@@ -221,6 +235,7 @@ fn pool_json(r: &Row<'_>, detail: bool) -> Value {
         add("quota_bytes", r.quota[1].into());
         add("dirty", 0.into());
         add("rd", sum.num_rd.into());
+
         add("rd_bytes", sum.num_rd_kb.saturating_mul(1024).into());
         add("wr", sum.num_wr.into());
         add("wr_bytes", sum.num_wr_kb.saturating_mul(1024).into());
@@ -229,6 +244,7 @@ fn pool_json(r: &Row<'_>, detail: bool) -> Value {
         add("stored_raw", space.stored_raw.into());
         add("avail_raw", space.raw_avail.into());
     }
+
     json!({"name": r.name, "id": r.id.0, "stats": s})
 }
 
@@ -239,6 +255,7 @@ fn raw_table(total: &StoreStatfs, classes: &BTreeMap<String, StoreStatfs>) -> Te
     for h in ["SIZE", "AVAIL", "USED", "RAW USED", "%RAW USED"] {
         t.define(h, r, r);
     }
+
     let all = classes.iter().map(|(k, s)| (k.as_str(), s)).chain([("TOTAL", total)]);
     for (name, s) in all {
         t.row([
@@ -250,6 +267,7 @@ fn raw_table(total: &StoreStatfs, classes: &BTreeMap<String, StoreStatfs>) -> Te
             percentify((ratio(s) * 100.0) as f32),
         ]);
     }
+
     t
 }
 
@@ -258,6 +276,7 @@ fn pool_table(rows: &[Row<'_>], detail: bool) -> TextTable {
     let r = Align::Right;
     let mut t = TextTable::new().column("POOL", l, l);
     let few = ["ID", "PGS", "STORED", "OBJECTS", "USED", "%USED", "MAX AVAIL"];
+
     let all = [
         "ID",
         "PGS",
@@ -277,23 +296,28 @@ fn pool_table(rows: &[Row<'_>], detail: bool) -> TextTable {
         "UNDER COMPR",
     ];
     (if detail { &all[..] } else { &few[..] }).iter().for_each(|h| t.define(h, r, r));
+
     for row in rows {
         let s = &row.space;
         let mut c = vec![row.name.to_owned(), row.id.to_string(), row.pgs.to_string(), byte_u(s.stored)];
         if detail {
             c.extend([byte_u(s.stored.saturating_sub(s.omap)), byte_u(s.omap)]);
         }
+
         c.extend([si_u(row.objects()), byte_u(s.used)]);
         if detail {
             c.extend([byte_u(s.used.saturating_sub(s.used_omap)), byte_u(s.used_omap)]);
         }
+
         c.extend([percentify(s.percent * 100.0), byte_u(s.avail)]);
         if detail {
             let quota = |n: u64, f: fn(u64) -> String| if n == 0 { "N/A".to_owned() } else { f(n) };
             let [objects, bytes] = row.quota;
             c.extend([quota(objects, si_u), quota(bytes, byte_u), "N/A".to_owned(), byte_u(0), byte_u(0)]);
         }
+
         t.row(c);
     }
+
     t
 }

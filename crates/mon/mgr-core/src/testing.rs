@@ -35,6 +35,7 @@ pub(crate) fn map(hosts: i32, per_host: i32, pg_num: u32, domain: &str) -> OsdMa
             [("host".to_owned(), format!("h{}", i / per_host)), ("root".to_owned(), "default".to_owned())];
         c.create_or_move(i, 65536, &format!("osd.{i}"), &loc.into()).expect("a place");
     }
+
     let rule = c.add_simple_rule("r", "default", domain, None, crush::RuleMode::Firstn).expect("a rule");
     let mut m = OsdMap { crush: Arc::new(c), epoch: Epoch(1), ..OsdMap::default() };
     m.require_min_compat_client = release::parse("luminous").expect("a release");
@@ -43,6 +44,7 @@ pub(crate) fn map(hosts: i32, per_host: i32, pg_num: u32, domain: &str) -> OsdMa
         Arc::make_mut(&mut m.osd_state)[i] = state::EXISTS | state::UP;
         Arc::make_mut(&mut m.osd_weight)[i] = WEIGHT_IN;
     }
+
     let pool = PgPool {
         kind: PoolType::Replicated,
         size: 3,
@@ -90,15 +92,18 @@ impl World {
     pub fn new(osds: i32, pg_num: u32) -> World {
         World::of(map(osds, 1, pg_num, "osd"))
     }
+
     pub fn of(osdmap: OsdMap) -> World {
         let mut monmap = MonMap::default();
         monmap.ranks.push("a".to_owned());
         monmap.mons.insert("a".to_owned(), MonInfo { name: "a".to_owned(), ..MonInfo::default() });
+
         let count = Cell::new(0u8);
         let random = move |b: &mut [u8]| {
             count.set(count.get().wrapping_add(1));
             b.fill(count.get());
         };
+
         let mut w = World {
             mgr: Manager::new(),
             now: Utime::from_secs(1_000_000),
@@ -150,6 +155,7 @@ impl World {
         let mut out = ManagerEffects::default();
         let answer = f(&mut mgr, &self.cluster(), &mut out);
         self.mgr = mgr;
+
         for w in &out.mon_commands {
             let text = |k: &str| w[k].as_str().unwrap_or_default().to_owned();
             match text("prefix").as_str() {
@@ -160,6 +166,7 @@ impl World {
                 _ => {}
             }
         }
+
         (answer, out)
     }
 
@@ -171,6 +178,7 @@ impl World {
     pub fn run(&mut self, json: &str) -> (Answer, ManagerEffects) {
         self.run_with(json, Bytes::new())
     }
+
     pub fn run_with(&mut self, json: &str, input: Bytes) -> (Answer, ManagerEffects) {
         let request =
             CommandRequest { input, ..CommandRequest::parse(&[json.to_owned()]).expect("a command") };
@@ -181,6 +189,7 @@ impl World {
             Run::Later(_) => panic!("{} is answered later", request.prefix),
         })
     }
+
     /// Runs a command whose answer comes by the orders, for somebody who may use only this pool (or all).
     pub fn submit(&mut self, token: u64, pool: Option<&'static str>, json: &str) -> ManagerEffects {
         let request = CommandRequest::parse(&[json.to_owned()]).expect("a command");
@@ -190,18 +199,22 @@ impl World {
         let may_use = move |requested: &str, _: &str| pool.is_none_or(|pool| pool == requested);
         self.with(|mgr, c, out| f(mgr, c, out, DeferredCommand::new(request, token, Rc::new(may_use)))).1
     }
+
     /// A job has ended.
     pub fn worked(&mut self, id: JobId, result: Result<Done, Errno>) -> ManagerEffects {
         self.with(|mgr, c, out| mgr.worked(c, id, result, out)).1
     }
+
     pub fn advanced(&mut self, id: JobId, part: f64) {
         self.with(|mgr, c, _| mgr.advanced(c, id, part));
     }
+
     /// Runs a command that succeeds, and gives its output.
     pub fn text(&mut self, json: &str) -> String {
         let out = self.run(json).0.unwrap_or_else(|(e, text)| panic!("{json}: {e:?} {text}"));
         String::from_utf8(out.data).expect("text")
     }
+
     pub fn json(&mut self, json: &str) -> Value {
         serde_json::from_str(&self.text(json)).expect("JSON")
     }
@@ -210,6 +223,7 @@ impl World {
         self.now = self.now + Duration::from_secs(secs);
         self.with(|mgr, c, out| mgr.tick(c, true, out)).1
     }
+
     /// The map changes.
     pub fn change(&mut self, f: impl FnOnce(&mut OsdMap)) {
         let before = self.osdmap.clone();
@@ -217,6 +231,7 @@ impl World {
         self.osdmap.epoch = before.epoch.next();
         self.with(|mgr, c, _| mgr.map_changed(c, Some(&before)));
     }
+
     /// The pool is for images of RBD.
     pub fn for_images(&mut self) {
         self.change(|m| {
@@ -225,6 +240,7 @@ impl World {
             pool.application_metadata.insert("rbd".into(), BTreeMap::new());
         });
     }
+
     pub fn rename_pool(&mut self, name: &str) {
         self.change(|m| drop(Arc::make_mut(&mut m.pool_names).insert(POOL, name.to_owned())));
     }
@@ -245,6 +261,7 @@ impl World {
             addr: EntityAddr::default(),
             features: Features::ALL,
         };
+
         let msg = Message::new(payload, Features::ALL);
         let (answer, out) = self.with(|mgr, c, out| mgr.message(c, &from, &msg, out));
         (answer.expect("it decodes"), out)
@@ -257,6 +274,7 @@ impl World {
             |_| StoreStatfs { total: 1 << 40, available: 1 << 39, ..StoreStatfs::default() },
         );
     }
+
     /// The same with PGs in these states, and OSDs with this space.
     pub fn report_as(&mut self, state: impl Fn(PgId) -> u64, space: impl Fn(OsdId) -> StoreStatfs) {
         self.reports += 1;
@@ -278,6 +296,7 @@ impl World {
             };
             by_osd.entry(primary).or_default().insert(pg, stat);
         }
+
         for (osd, pg_stat) in by_osd {
             let session = osd.0 as u64 + 1;
             let entity = format!("osd.{osd}");

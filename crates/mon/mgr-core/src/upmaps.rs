@@ -59,12 +59,14 @@ pub fn reach(m: &OsdMap, pool: PoolId) -> Option<Reach> {
             _ => {}
         }
     }
+
     Some(out)
 }
 
 /// The bucket of the failure domain's type above an OSD; the OSD itself where that is the domain.
 fn domain_of(c: &CrushMap, osd: OsdId, kind: i32) -> i32 {
     let mut at = osd.0;
+
     // A decoded map has no loops; the bound is for one that is being edited.
     for _ in 0..64 {
         if c.item_type(at) == Some(kind) {
@@ -75,6 +77,7 @@ fn domain_of(c: &CrushMap, osd: OsdId, kind: i32) -> i32 {
             None => break,
         }
     }
+
     osd.0
 }
 
@@ -85,6 +88,7 @@ fn holds(m: &OsdMap, reach: &Reach, osds: &[OsdId]) -> bool {
         buckets.sort_unstable();
         buckets.chunk_by(PartialEq::eq).all(|members| members.len() <= *most)
     };
+
     let is_distinct = present(osds).collect::<BTreeSet<_>>().len() == present(osds).count();
     present(osds).all(fine) && is_distinct && reach.members_per_bucket.iter().all(is_spread)
 }
@@ -100,10 +104,12 @@ pub fn prune(m: &mut OsdMap) {
             forget(m, pg);
             continue;
         }
+
         let raw = m.pg_to_raw_osds(pg);
         if m.pg_upmap.get(&pg) == Some(&raw) {
             Arc::make_mut(&mut m.pg_upmap).remove(&pg);
         }
+
         let base = m.pg_upmap.get(&pg).cloned().unwrap_or(raw);
         let Some(items) = m.pg_upmap_items.get(&pg) else { continue };
         let keep: Vec<(OsdId, OsdId)> =
@@ -153,6 +159,7 @@ impl Load {
                     pgs.entry(*o).or_default();
                 }
             }
+
             for seed in 0..p.pg_num {
                 let pg = PgId { pool: *pool, seed };
                 for o in m.pg_to_raw_upmap(pg) {
@@ -163,11 +170,13 @@ impl Load {
                 }
             }
         }
+
         let sum: f64 = weight.values().sum();
         let share =
             weight.iter().map(|(o, w)| (*o, if sum > 0.0 { copies * w / sum } else { 0.0 })).collect();
         Load { pgs, share }
     }
+
     /// A copy went from one OSD to another. (To place all PGs again would take long where there are many.)
     fn moved(&mut self, pg: PgId, from: OsdId, to: OsdId) {
         if let Some(list) = self.pgs.get_mut(&from) {
@@ -177,9 +186,11 @@ impl Load {
             list.insert(list.partition_point(|p| *p < pg), pg);
         }
     }
+
     fn deviation(&self, o: OsdId) -> f64 {
         self.pgs.get(&o).map_or(0.0, |l| l.len() as f64) - self.share.get(&o).copied().unwrap_or(0.0)
     }
+
     /// OSDs, the fullest first; equal ones by number.
     fn ranked(&self) -> Vec<(OsdId, f64)> {
         let mut v: Vec<(OsdId, f64)> = self.share.keys().map(|o| (*o, self.deviation(*o))).collect();
@@ -204,6 +215,7 @@ pub fn optimize(m: &mut OsdMap, pools: &[PoolId], limits: Limits) -> usize {
         load.moved(pg, from, to);
         made += 1;
     }
+
     made
 }
 
@@ -223,6 +235,7 @@ fn step(
                 return Some((*pg, *from, back));
             }
         }
+
         for (to, under) in ranked.iter().rev().take_while(|(_, d)| *d < 0.0) {
             // Less than two apart would only swap the two.
             if over - under < 2.0 {
@@ -235,6 +248,7 @@ fn step(
             }
         }
     }
+
     None
 }
 
@@ -246,16 +260,19 @@ fn apply(m: &mut OsdMap, pools: &[(PoolId, Reach)], pg: PgId, from: OsdId, to: O
     if osds.contains(&to) || m.pg_upmap.contains_key(&pg) {
         return false;
     }
+
     osds[at] = to;
     if !holds(m, reach, &osds) {
         return false;
     }
+
     let mut items = m.pg_upmap_items.get(&pg).cloned().unwrap_or_default();
     match items.iter().position(|(_, t)| *t == from) {
         Some(i) if items[i].0 == to => drop(items.remove(i)),
         Some(i) => items[i].1 = to,
         None => items.push((from, to)),
     }
+
     let before = m.pg_upmap_items.get(&pg).cloned();
     let all = Arc::make_mut(&mut m.pg_upmap_items);
     if items.is_empty() {
@@ -263,15 +280,18 @@ fn apply(m: &mut OsdMap, pools: &[(PoolId, Reach)], pg: PgId, from: OsdId, to: O
     } else {
         all.insert(pg, items);
     }
+
     if m.pg_to_raw_upmap(pg) == osds {
         return true;
     }
+
     // Items that meet in one PG may not give what was meant.
     let all = Arc::make_mut(&mut m.pg_upmap_items);
     match before {
         Some(b) => drop(all.insert(pg, b)),
         None => drop(all.remove(&pg)),
     }
+
     false
 }
 
@@ -286,6 +306,7 @@ pub fn score(m: &OsdMap, pools: &[PoolId]) -> (f64, usize) {
     if copies == 0 {
         return (0.0, 0);
     }
+
     let var = load.share.keys().map(|o| (load.deviation(*o) / avg).powi(2)).sum::<f64>() / n;
     (var.sqrt(), copies)
 }
@@ -304,11 +325,13 @@ mod tests {
         let n = optimize(&mut m, &[PoolId(1)], LIMITS);
         let after = score(&m, &[PoolId(1)]).0;
         assert!(n > 0 && after < before / 2.0, "{n} changes: {before} to {after}");
+
         let reach = reach(&m, PoolId(1)).expect("a rule");
         for seed in 0..256 {
             let osds = m.pg_to_raw_upmap(PgId { pool: PoolId(1), seed });
             assert!(osds.len() == 3 && holds(&m, &reach, &osds), "{seed}: {osds:?}");
         }
+
         let load = Load::of(&m, &[(PoolId(1), reach)]);
         assert!(load.ranked().iter().all(|(_, d)| d.abs() < 2.0), "{:?}", load.ranked());
         assert_eq!(optimize(&mut m, &[PoolId(1)], LIMITS), 0, "what is balanced stays");
@@ -319,6 +342,7 @@ mod tests {
         let mut m = map(3, 4, 128, "host");
         let crush = Arc::make_mut(&mut m.crush);
         let root = crush.item_id("default").unwrap();
+
         let host = crush.type_id("host").unwrap();
         let steps =
             [(op::TAKE, root, 0), (op::CHOOSE_INDEP, 3, host), (op::CHOOSE_INDEP, 2, 0), (op::EMIT, 0, 0)];
@@ -327,6 +351,7 @@ mod tests {
             crush.add_rule("pairs", crush::Rule { ruleset: 0, kind: 3, min_size: 6, max_size: 6, steps });
         let pool = Arc::make_mut(Arc::make_mut(&mut m.pools).get_mut(&PoolId(1)).unwrap());
         (pool.kind, pool.size, pool.crush_rule) = (types::PoolType::Erasure, 6, rule.unwrap() as u8);
+
         let changes = optimize(&mut m, &[PoolId(1)], LIMITS);
         prune(&mut m);
         let mut moved = 0;
@@ -336,6 +361,7 @@ mod tests {
                 moved += usize::from(was != is);
             }
         }
+
         assert!((1..=changes).contains(&moved), "{changes} changes moved {moved} shards");
     }
 
@@ -353,9 +379,11 @@ mod tests {
         let mut m = map(4, 3, 64, "host");
         optimize(&mut m, &[PoolId(1)], LIMITS);
         assert!(!m.pg_upmap_items.is_empty());
+
         let kept = m.pg_upmap_items.clone();
         prune(&mut m);
         assert_eq!(m.pg_upmap_items, kept, "good ones stay");
+
         let to = kept.values().next().expect("one")[0].1;
         Arc::make_mut(&mut m.osd_weight)[to.0 as usize] = 0;
         prune(&mut m);
@@ -363,6 +391,7 @@ mod tests {
             m.pg_upmap_items.values().flatten().all(|(_, t)| *t != to),
             "none leads to an OSD that is out"
         );
+
         // Two replicas on one host.
         let pg = PgId { pool: PoolId(1), seed: 1 };
         let up = m.pg_to_raw_osds(pg);

@@ -134,6 +134,7 @@ impl Volumes {
         if self.failed_at <= c.now && c.now.since(self.failed_at) < RESUME_AFTER {
             return;
         }
+
         self.resumed.retain(|fscid, _| c.fsmap.filesystems.contains_key(fscid));
         let settings = Settings::of(c);
         for (fscid, fs) in &c.fsmap.filesystems {
@@ -215,6 +216,7 @@ fn submit(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, deferred
                 arguments: request.map.clone(),
                 mon_addrs: mon_addrs.collect(),
             };
+
             let work = VolumeRequest { volume, fscid, settings: Settings::of(c), command: Some(command) };
             mgr.volumes.waiting.insert(token, request);
             return out.jobs.push(rbd::WorkerRequest::Volumes(Box::new(work)));
@@ -232,6 +234,7 @@ fn with_pools(mgr: &Manager, c: &Cluster<'_>, a: &CommandRequest, output: &Outpu
     if let Some(used) = info.get_mut("used_size") {
         *used = bytes(used.as_u64().unwrap_or(0));
     }
+
     let pool = |id: &i64| {
         let space = pool_space(&mgr.pgmap, c.osdmap, PoolId(*id));
         json!({"name": c.osdmap.pool_name(PoolId(*id)), "used": bytes(space.used), "avail": bytes(space.avail)})

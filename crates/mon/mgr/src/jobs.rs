@@ -113,6 +113,7 @@ async fn read_pool(rados: &Local, id: PoolId) -> Result<PoolContents, Errno> {
     let pool = Pool::new(rados.clone(), id);
     let namespaces = directory::namespaces(&pool).await?;
     let schedules = texts(&pool, TRASH_SCHEDULES).await?;
+
     let mirror_schedules = texts(&pool, MIRROR_SCHEDULES).await?;
     let mut tasks = Vec::new();
     let mut mirrored = Vec::new();
@@ -129,5 +130,6 @@ async fn read_pool(rados: &Local, id: PoolId) -> Result<PoolContents, Errno> {
             }
         }
     }
+
     Ok(PoolContents { namespaces, tasks, schedules, mirror_schedules, mirrored })
 }

@@ -51,6 +51,7 @@ impl FsMount {
                 Effect::Done(id, result) => drop(state.waiters.remove(&id).map(|waiter| waiter.send(result))),
             }
         }
+
         result
     }
 }
@@ -69,6 +70,7 @@ impl Mount for FsMount {
             let id = state.session.submit(self.rados.now(), call);
             state.waiters.insert(id, waiter);
         }
+
         self.drive(|_| ());
         result.await.map_or(Err(Errno::ESHUTDOWN), |result| *result)
     }
@@ -82,6 +84,7 @@ pub async fn with_file_system<T>(
 ) -> Result<T, Errno> {
     const MDS_TIMEOUT: Duration = Duration::from_secs(120);
     const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
     let (rados, mut events) = Local::connect_for_files(conf).await.map_err(|e| e.errno())?;
     let mount = FsMount::new(rados.clone(), Session::new(&conf.name.id, &runtime::short_host(), MDS_TIMEOUT));
     let mut ticks = tokio::time::interval(Duration::from_secs(1));
@@ -106,6 +109,7 @@ pub async fn with_file_system<T>(
         }
         Ok::<(), Errno>(())
     };
+
     let mut work = std::pin::pin!(work(Client(mount.clone())));
     let result = loop {
         tokio::select! {
@@ -113,6 +117,7 @@ pub async fn with_file_system<T>(
             stepped = step() => stepped?,
         }
     };
+
     // Else the next failover would wait for this client.
     mount.drive(Session::close);
     let close = async { while mount.drive(|session| session.is_connected()) && step().await.is_ok() {} };

@@ -40,6 +40,7 @@ impl VolumeWorker {
         let (requests, to_do) = mpsc::unbounded_channel();
         let (ends, ended) = oneshot::channel();
         requests.send(first).expect("the receiver is here");
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let main = move || {
             tokio::task::LocalSet::new().block_on(&runtime, run(conf, to_do, ended, Reports(reports)))
@@ -74,6 +75,7 @@ async fn run(
         connected = Local::connect_for_files(&conf) => connected,
         _ = &mut ended => return,
     };
+
     let refuse_rest = |requests: &mut mpsc::UnboundedReceiver<Box<VolumeRequest>>, errno, why: &str| {
         tracing::warn!("{why}");
         requests.close();
@@ -81,6 +83,7 @@ async fn run(
             .for_each(|request| reports.send(request.refuse(errno, why)));
         reports.send(Report::Failed);
     };
+
     let (rados, events) = match connected {
         Ok(connected) => connected,
         Err(e) => {
@@ -89,6 +92,7 @@ async fn run(
         }
     };
     reports.send(Report::At(rados.addrs()));
+
     let user = conf.name.id.clone();
     let reports_of_worker = reports.clone();
     let mut worker = Mounts {
@@ -100,6 +104,7 @@ async fn run(
         volumes: BTreeMap::new(),
         commands: Rc::default(),
     };
+
     let is_blocklisted = tokio::select! {
         is_blocklisted = worker.serve(&mut requests) => is_blocklisted,
         _ = &mut ended => false,
@@ -111,6 +116,7 @@ async fn run(
             reports.send(Report::Answered(token, fail(Errno::EAGAIN, why)));
         }
     }
+
     // Else the next failover would wait for this client.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, worker.close()).await;
 }
@@ -155,6 +161,7 @@ impl Mounts {
                     }
                 }
             }
+
             if self.mounts().any(|mount| mount.drive(|session| session.is_lost())) {
                 return true;
             }
@@ -205,9 +212,11 @@ impl Mounts {
         if let Some((_, volume)) = self.volumes.get(&fscid) {
             return volume.clone();
         }
+
         let mount =
             FsMount::new(self.rados.clone(), Session::new(&self.user, &runtime::short_host(), MDS_TIMEOUT));
         self.show_map(fscid, &mount);
+
         let reports = self.reports.clone();
         let report = move |CloneEvent { id, message, part, outcome }| {
             reports.send(Report::Clone { id, message, part, outcome });
@@ -224,17 +233,20 @@ impl Mounts {
             let mgr_core::volumes::Settings { max_concurrent_clones, snapshot_clone_delay } = settings;
             volume.resume(Settings { max_concurrent_clones, snapshot_clone_delay });
         }
+
         let Some(command) = command else { return };
         let rados = self.rados.clone();
         let reports = self.reports.clone();
         let commands = self.commands.clone();
         commands.borrow_mut().insert(command.token);
+
         self.rados.spawn(async move {
             let command_request = CommandRequest {
                 prefix: command.prefix,
                 map: command.arguments,
                 ..CommandRequest::default()
             };
+
             let answer: Answer = match volume {
                 Some(volume) => volume.run(&command_request, &command.mon_addrs).await,
                 None if command_request.prefix == "fs volume create" => {
@@ -242,6 +254,7 @@ impl Mounts {
                 }
                 None => pools::remove_volume(&rados, &name).await,
             };
+
             if commands.borrow_mut().remove(&command.token) {
                 reports.send(Report::Answered(command.token, answer));
             }

@@ -48,6 +48,7 @@ impl Worker {
             };
             tokio::task::LocalSet::new().block_on(&runtime, work);
         };
+
         // (Nobody waits for its end, which may take until a piece of work is done.)
         std::thread::Builder::new().name("mgr-worker".into()).spawn(main)?;
         Ok(Worker { requests, _ends: ends })
@@ -89,10 +90,12 @@ impl RunningJobs {
                 }
                 Ok(())
             };
+
             let result = jobs::run(&jobs.rados, job, progress).await;
             if result == Err(Errno::ESHUTDOWN) {
                 jobs.is_out.set(true);
             }
+
             jobs.report(Report::Ended(id, result));
             jobs.running.borrow_mut().remove(&id);
             jobs.changed.notify_one();
@@ -140,6 +143,7 @@ async fn serve(
             return;
         }
     };
+
     let _ = reports.send(Report::At(rados.addrs()));
     let jobs = Rc::new(RunningJobs {
         rados,
@@ -148,6 +152,7 @@ async fn serve(
         changed: Notify::new(),
         is_out: Cell::new(false),
     });
+
     loop {
         tokio::select! {
             request = requests.recv() => match request {
@@ -157,11 +162,13 @@ async fn serve(
             () = jobs.changed.notified() => {}
             () = tokio::time::sleep(IDLE), if jobs.is_idle() => requests.close(),
         }
+
         if jobs.is_out.get() {
             // The next order is for another worker.
             requests.close();
         }
     }
+
     while !jobs.is_idle() {
         jobs.changed.notified().await;
     }

@@ -58,6 +58,7 @@ pub fn adopt(
     if map.require_osd_release > release::REEF {
         return Err(AdoptError::Release(map.require_osd_release));
     }
+
     let primaries = map.pg_upmap_primaries.keys().next().map(|pg| {
         let count = map.pg_upmap_primaries.len();
         format!("{count} pg_upmap_primaries; remove each, as with `ceph osd rm-pg-upmap-primary {pg}`")
@@ -65,10 +66,12 @@ pub fn adopt(
     if let Some(what) = map.unsupported().or(primaries) {
         return Err(AdoptError::Unsupported(what));
     }
+
     let epoch = map.epoch.0;
     if let Some(osd) = map.osds().find(|o| map.is_up(*o)) {
         return Err(AdoptError::OsdUp { osd, epoch });
     }
+
     // OSDs of ours may be of any release, so the cluster goes on at the first format level.
     keys.retain(|k, _| !k.starts_with("osdmap/") && k != replica::level::KEY);
     map.crc = None;

@@ -21,6 +21,7 @@ pub fn mon_capable(p: &Peer, service: &str, command: &str, args: &BTreeMap<Strin
     if !p.authenticated {
         return false;
     }
+
     let Some((kind, _)) = p.entity.split_once('.') else { return false };
     let Some(kind) = EntityType::parse(kind) else { return false };
     if kind == EntityType::MON || p.allow_all {
@@ -128,6 +129,7 @@ pub fn message(p: &Peer, kind: u16) -> Verdict {
                 kinds::OSD_BOOT
                     ..=kinds::OSD_FULL | kinds::OSD_PGTEMP | kinds::OSD_BEACON | kinds::OSD_PG_READY_TO_MERGE
             );
+
             // `profile mds` grants this command, and no right to write the OSDMap otherwise.
             let command = if kind == kinds::REMOVE_SNAPS { "osd pool rmsnap" } else { "" };
             login

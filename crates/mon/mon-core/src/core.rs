@@ -117,6 +117,7 @@ impl MonCore {
         if view.monmap().rank_of(&view.cfg.name).is_none() {
             return Err(format!("mon.{} is not in the monmap", view.cfg.name));
         }
+
         let volatile = VolatileState {
             manager: mgr_core::Manager::new(),
             probes: Probes::default(),
@@ -125,6 +126,7 @@ impl MonCore {
             sessions: BTreeMap::new(),
             unproposed: None,
         };
+
         let mut core = MonCore {
             work: Work::new(&view),
             view,
@@ -147,6 +149,7 @@ impl MonCore {
             // Until the quorum was heard, the state here may be any: nobody is let in.
             unserved_since: Some(Utime::ZERO),
         };
+
         core.restart_manager();
         core.follow_osdmap();
         core.read_central();
@@ -158,70 +161,87 @@ impl MonCore {
     pub fn view(&self) -> &View {
         &self.view
     }
+
     /// The cluster's id.
     pub fn fsid(&self) -> Fsid {
         self.view.fsid()
     }
+
     /// The committed OSDMap.
     pub fn osdmap(&self) -> &types::osdmap::OsdMap {
         &self.view.osd.map
     }
+
     /// The committed FSMap.
     pub fn fsmap(&self) -> &types::fsmap::FsMap {
         &self.view.mds.map
     }
+
     /// The monitor map.
     pub fn monmap(&self) -> &MonMap {
         self.view.monmap()
     }
+
     /// The quorum as this monitor sees it.
     pub fn quorum(&self) -> &QuorumInfo {
         &self.view.quorum
     }
+
     /// Our rank.
     pub fn rank(&self) -> usize {
         self.view.rank()
     }
+
     /// The auth service, for logins.
     pub fn auth(&self) -> &auth::State {
         &self.view.auth
     }
+
     /// A new global id for a login, if one is reserved.
     pub fn new_global_id(&mut self) -> Option<u64> {
         self.ids.give()
     }
+
     /// True when few global ids are left: [`MonEvent::NeedGlobalIds`] asks for more.
     pub fn wants_global_ids(&self) -> bool {
         self.ids.refill_request().is_some()
     }
+
     /// The central configuration's values for this monitor.
     pub fn central(&self) -> &BTreeMap<String, String> {
         &self.view.cfg.settings.central
     }
+
     /// Name of this monitor.
     pub fn name(&self) -> &str {
         &self.view.cfg.name
     }
+
     /// Last committed version.
     pub fn version(&self) -> u64 {
         self.view.version
     }
+
     /// Feature bits that peers must have.
     pub fn required_features(&self) -> u64 {
         self.required_features
     }
+
     /// Sessions of a peer on either listener.
     pub fn sessions(&self) -> impl Iterator<Item = (&SessionId, &Peer)> {
         self.volatile.sessions.iter().map(|(id, s)| (id, &s.peer))
     }
+
     /// True while this monitor is of use to its clients: it can answer, or was able to a moment ago.
     pub fn is_serving(&self, now: Utime) -> bool {
         self.unserved_since.is_none_or(|t| now.since(t) < UNSERVED_MAX)
     }
+
     /// True while it has all that any client was told, so that messages are answered and forwarded.
     pub fn can_serve(&self) -> bool {
         self.readable && self.view.quorum.leader.is_some()
     }
+
     /// True while this monitor leads.
     pub(crate) fn leads(&self) -> bool {
         self.view.quorum.leads
@@ -232,6 +252,7 @@ impl MonCore {
         self.view.now = now;
         self.one(event);
         self.flush();
+
         // A deferred message is handled as soon as no proposal is in flight.
         let mut waiting = usize::MAX;
         while !self.proposals.is_in_flight()
@@ -242,6 +263,7 @@ impl MonCore {
             self.handle_deferred();
             self.flush();
         }
+
         let waits = self.proposals.waiting_in_flight().max(1) + self.deferred.len();
         let in_flight = self.proposals.is_in_flight();
         self.volatile.unproposed = in_flight.then_some((self.in_flight_since, waits as u64));
@@ -320,11 +342,13 @@ impl MonCore {
         if self.proposals.is_in_flight() {
             return;
         }
+
         if !self.leads() && self.is_dirty() {
             // Only the leader changes anything: whoever staged this asked the wrong member.
             self.own_line("a change outside of the leader is dropped");
             self.discard_pending();
         }
+
         // What waits for nothing leaves; a message that is handled again may stage something new.
         while !self.is_dirty() {
             if self.proposals.waiting_for_next().is_empty() {
@@ -333,13 +357,16 @@ impl MonCore {
             self.release_next();
             self.write_lines();
         }
+
         if self.gathers() {
             return;
         }
+
         let mut batch = self.work.pending(&self.view).encode_pending(self.view.now);
         if batch.is_empty() {
             return self.release_next();
         }
+
         let answered = self.proposals.waiting_for_next().iter().filter_map(|a| match a {
             AfterCommit::Answer(_, request_id, msg) => Some((*request_id, replica::Answer::of(msg))),
             _ => None,

@@ -29,10 +29,12 @@ impl DeferredReplies {
         self.waiting.insert(self.next, to);
         self.next
     }
+
     /// Its answer has come.
     pub fn take(&mut self, token: u64) -> Option<ReplyTo> {
         self.waiting.remove(&token)
     }
+
     /// No answer will come.
     pub fn take_all(&mut self) -> impl Iterator<Item = ReplyTo> + use<> {
         std::mem::take(&mut self.waiting).into_values()

@@ -162,18 +162,21 @@ fn table() -> &'static [Command] {
 
 /// Reads the input.
 struct Reader<'a>(&'a [u8]);
+
 impl Reader<'_> {
     fn byte(&mut self) -> Option<u8> {
         let (first, rest) = self.0.split_first()?;
         self.0 = rest;
         Some(*first)
     }
+
     fn bytes(&mut self) -> Vec<u8> {
         let n = usize::from(self.byte().unwrap_or(0)) | usize::from(self.byte().unwrap_or(0)) << 8;
         let (piece, rest) = self.0.split_at(n.min(self.0.len()));
         self.0 = rest;
         piece.to_vec()
     }
+
     fn text(&mut self) -> String {
         String::from_utf8_lossy(&self.bytes()).into_owned()
     }
@@ -193,11 +196,13 @@ impl Reader<'_> {
         if first == RAW {
             return Some((Role::Mon, self.text()));
         }
+
         let table = table();
         let n = usize::from(first & 0x7f) << 8 | usize::from(self.byte()?);
         let command = &table[n % table.len()];
         let mut map = Map::new();
         map.insert("prefix".into(), command.prefix.into());
+
         for Parameter { name, choices, .. } in &command.parameters {
             let value = match usize::from(self.byte().unwrap_or(0)) {
                 0 => continue,
@@ -210,9 +215,11 @@ impl Reader<'_> {
             };
             map.insert(name.clone(), value);
         }
+
         if first & 0x80 != 0 {
             map.insert("format".into(), "json".into());
         }
+
         Some((command.role, Value::Object(map).to_string()))
     }
 }
@@ -236,6 +243,7 @@ fn disk() -> Disk {
             let (ret, text, _) = w.command(Role::Mon, c);
             assert_eq!(ret, 0, "{c}: {text}");
         }
+
         w.disk
     });
     made.clone()
@@ -250,10 +258,12 @@ fn fingerprint(what: &impl Hash) -> u64 {
 
 /// FNV-1a: the same in each run, as the standard's need not be.
 struct Fnv(u64);
+
 impl Hasher for Fnv {
     fn finish(&self) -> u64 {
         self.0
     }
+
     fn write(&mut self, bytes: &[u8]) {
         for b in bytes {
             self.0 = (self.0 ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3);
@@ -268,6 +278,7 @@ const TEXTS: u64 = 16;
 fn command_fingerprint(json: &str, ret: i32, text: &str) -> u64 {
     let given: Map<String, Value> = serde_json::from_str(json).unwrap_or_default();
     let prefix = given.get("prefix").and_then(Value::as_str).and_then(row).map(|s| s.prefix);
+
     // (Raw text may name anything: only parameters of the command count.)
     let sig = prefix.and_then(|p| table().iter().find(|c| c.prefix == p));
     let names: Vec<&str> = sig
@@ -276,6 +287,7 @@ fn command_fingerprint(json: &str, ret: i32, text: &str) -> u64 {
         .map(|p| p.name.as_str())
         .filter(|n| given.contains_key(*n))
         .collect();
+
     let words = text.split(|c: char| !c.is_ascii_lowercase()).filter(|w| w.len() > 3);
     fingerprint(&(prefix, names, ret, fingerprint(&words.take(4).collect::<Vec<_>>()) % TEXTS))
 }
@@ -289,6 +301,7 @@ pub fn fuzz_commands(data: &[u8]) -> Vec<u64> {
     for (n, id) in daemons.into_iter().enumerate() {
         w.mds_beacon(id, ["a", "b"][n], BOOT, 1, 0);
     }
+
     for seq in 2..COMMANDS_MAX as u64 + 2 {
         if let Some((who, state, behind)) = r.beacon() {
             let epoch = u64::from(w.core.fsmap().epoch.0).saturating_sub(behind);
@@ -300,6 +313,7 @@ pub fn fuzz_commands(data: &[u8]) -> Vec<u64> {
             fingerprints.push(fingerprint(&(who, state, states, map.standby_daemons.len())));
             continue;
         }
+
         let Some((role, json)) = r.command() else { break };
         let input = Bytes::from(r.bytes());
         // Any answer will do, but there must be one.
@@ -308,6 +322,7 @@ pub fn fuzz_commands(data: &[u8]) -> Vec<u64> {
         w.advance(3);
     }
     w.advance(700);
+
     // What is durable is a store that opens, with the same map.
     let epoch = w.core.osdmap().epoch;
     let again = w.restarted();
@@ -360,6 +375,7 @@ pub fn samples() -> Vec<Vec<u8>> {
             s.extend([0, 0]);
             out.push(s);
         }
+
         for value in [1u8, 2, 3] {
             let mut s = vec![(i >> 8) as u8, i as u8];
             let n = command.parameters.len();
@@ -368,11 +384,13 @@ pub fn samples() -> Vec<Vec<u8>> {
             out.push(s);
         }
     }
+
     // Daemons that become active, fail, stop, and are damaged.
     for states in [[13, 8, 13], [13, 10, 11], [13, 14, -1], [13, 15, 0]] {
         let beacons = states.iter().enumerate();
         out.push(beacons.flat_map(|(n, s)| [BEACON, n as u8 % 2, *s as u8]).collect());
     }
+
     for (text, input) in [
         (r#"{"prefix":"osd pool create","pool":"x","pg_num":4,"size":2}"#, ""),
         (
@@ -394,6 +412,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         s.extend(input.bytes());
         out.push(s);
     }
+
     out
 }
 
@@ -421,6 +440,7 @@ mod tests {
                 }
             }
         }
+
         let never: Vec<_> = all.difference(&done).collect();
         assert!(done.len() * 4 > all.len() * 3, "{} of {} succeed; never: {never:?}", done.len(), all.len());
     }

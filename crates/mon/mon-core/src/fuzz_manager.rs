@@ -50,6 +50,7 @@ fn disk() -> Disk {
             let (ret, text, _) = w.command(Role::Mon, c);
             assert_eq!(ret, 0, "{c}: {text}");
         }
+
         w.advance(1);
         w.disk
     });
@@ -67,11 +68,13 @@ pub fn fuzz_manager(data: &[u8]) {
     let gid = 4100 + id;
     w.send(id, &beacon(gid, false));
     w.send(id, &beacon(gid, true));
+
     let mut rest = data;
     for _ in 0..PIECES_MAX {
         let [kind, a, b, more @ ..] = rest else { break };
         let (piece, more) = more.split_at(more.len().min(u16::from_le_bytes([*a, *b]).into()));
         rest = more;
+
         let front = Bytes::copy_from_slice(piece);
         let header = |kind, version| MsgHeader { kind, version, compat: 1, ..MsgHeader::default() };
         let msg = match *kind % KINDS {
@@ -82,6 +85,7 @@ pub fn fuzz_manager(data: &[u8]) {
                 Message::new(&m, Features::ALL)
             }
         };
+
         w.event(crate::event::MonEvent::Message(id, msg));
         w.advance(3);
         for c in SHOWN {
@@ -89,6 +93,7 @@ pub fn fuzz_manager(data: &[u8]) {
             w.command(Role::Mon, c);
         }
     }
+
     w.restarted().advance(60);
 }
 
@@ -100,6 +105,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         d.num_pg_by_state = BTreeMap::from([(6, n as i32), (0, 1)]);
         d.num_pg_by_pool = BTreeMap::from([(PoolId(1), n)]);
         d.num_pg_by_osd = BTreeMap::from([(OsdId(0), Default::default())]);
+
         d.osd_last_seq = vec![1, 2, 3];
         d.avail_space_by_rule = BTreeMap::from([(0, n)]);
         d.pg_sum.stats.sum.num_objects = n;
@@ -108,12 +114,14 @@ pub fn samples() -> Vec<Vec<u8>> {
         d.osd_sum_by_class = BTreeMap::from([("hdd".to_owned(), d.osd_sum.clone())]);
         denc::to_bytes(&d, Features::ALL)
     };
+
     let front = |m: Message| m.front;
     let b = piece(BEACON, &front(Message::new(&beacon(4101, true), Features::ALL)));
     let r = piece(
         REPORT,
         &front(Message::new(&MMonMgrReport { gid: 4101, ..MMonMgrReport::default() }, Features::ALL)),
     );
+
     let d = piece(DIGEST, &digest(8));
     let most = piece(DIGEST, &digest(i64::MAX));
     vec![b.clone(), r.clone(), d.clone(), most.clone(), [d, b, r, most].concat()]

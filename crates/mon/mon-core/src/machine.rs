@@ -26,12 +26,15 @@ impl Machine for MonCore {
     fn level(&self) -> u16 {
         self.view.mon.level.number()
     }
+
     fn is_retired(&self, node: u64) -> bool {
         self.view.mon.retired.contains(&node)
     }
+
     fn handle(&mut self, now: Utime, event: Event<Peer, MonEvent>) -> Vec<Effect<Peer, MonEffect>> {
         self.handle(now, event_of(event)).into_iter().map(effect_of).collect()
     }
+
     fn heard(from: &str, msg: &Message) -> Result<Option<MonEvent>, DencError> {
         Ok(match msg.header.kind {
             Probe::KIND => Some(MonEvent::Probe(from.to_owned(), msg.decode()?)),

@@ -36,22 +36,27 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
     let now = env.now();
     let mut monmap = c.monmap.clone();
     monmap.fsid = c.fsid;
+
     if monmap.epoch.0 == 0 {
         monmap.epoch = types::Epoch(1);
         monmap.created = now;
         monmap.last_changed = now;
     }
+
     if monmap.min_mon_release == 0 {
         // monmaptool leaves these to the first election.
         monmap.min_mon_release = 16;
     }
+
     monmap.persistent_features = types::monmap::MonFeatures::PACIFIC_ALL;
     if monmap.ranks.is_empty() {
         monmap.calc_ranks();
     }
+
     if !c.keyring.iter().any(|(n, _)| n.kind == EntityType::MON) {
         return Err("the keyring has no key for mon.".into());
     }
+
     let mut b = Batch::default();
     b.put("monmap/current", encoded(&monmap));
     let o = &c.options.settings;
@@ -62,12 +67,14 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
         backfillfull_ratio: o.num("mon_osd_backfillfull_ratio") as f32,
         ..NewMap::new(c.fsid, now)
     };
+
     let (map, inc) = new.build_incremental(STORED);
     b.put(num_key("osdmap/inc/", 1), denc::to_bytes(&inc, STORED));
     b.put(num_key("osdmap/full/", 1), map.to_bytes(STORED));
     for (name, e) in &c.keyring {
         b.put(format!("auth/entity/{}", key_name(name)), encoded(e));
     }
+
     for id in BOOTSTRAP {
         let name = format!("client.bootstrap-{id}");
         if !b.changes.contains_key(&format!("auth/entity/{name}")) {
@@ -76,11 +83,13 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
             b.put(format!("auth/entity/{name}"), encoded(&e));
         }
     }
+
     let mut rotating = KeyServerData::default();
     rotating.rotate(&c.options.auth, env);
     for (service, r) in rotating.rotating_secrets {
         b.put(format!("auth/rotating/{service}"), encoded(&r));
     }
+
     b.put("auth/max_global_id", encoded(&8192u64));
     replica::level::put(&mut b, StorageLevel::NEWEST);
     b.put(VERSION_KEY, encoded(&1u64));

@@ -211,6 +211,7 @@ fn put_segment(
         }
         keys.insert(num_key(GAP, map.epoch.0.into()), encoded(&b.epoch));
     }
+
     keys.insert(num_key("osdmap/full/", map.epoch.0.into()), map.to_bytes(STORED));
     for (epoch, bytes) in s.incs {
         let inc: OsdMapIncremental =
@@ -219,11 +220,13 @@ fn put_segment(
         if map.epoch != epoch {
             return Err(RebuildError::OutOfOrder(epoch));
         }
+
         keys.insert(num_key("osdmap/inc/", epoch.0.into()), bytes);
         if epoch.0.is_multiple_of(FULL_EVERY) {
             keys.insert(num_key("osdmap/full/", epoch.0.into()), map.to_bytes(STORED));
         }
     }
+
     Ok(map)
 }
 
@@ -239,6 +242,7 @@ fn ended(
     old.crc = None;
     old.new_removed_snaps = Arc::default();
     old.new_purged_snaps = Arc::default();
+
     let mut next = old.clone();
     for osd in last.osds().filter(|o| last.is_up(*o)) {
         set_state(&mut next, osd, state::UP, false);
@@ -248,6 +252,7 @@ fn ended(
             x.dead_epoch = last.epoch;
         }
     }
+
     let inc =
         diff(&old, &next, env.now(), STORED).unwrap_or_else(|| OsdMapIncremental::after(&old, env.now()));
     old.apply_incremental(&inc).map_err(|source| RebuildError::Incremental { epoch, source })?;

@@ -49,18 +49,22 @@ impl Session {
             handed_at: None,
         }
     }
+
     /// Entity type that was proven.
     pub fn kind(&self) -> EntityType {
         self.peer.entity.split_once('.').and_then(|(k, _)| EntityType::parse(k)).unwrap_or_default()
     }
+
     /// The id part of the entity's name.
     pub fn entity_id(&self) -> &str {
         self.peer.entity.split_once('.').map_or("", |(_, i)| i)
     }
+
     /// The number in `osd.N`, for an OSD.
     pub fn osd_id(&self) -> Option<i32> {
         if self.kind() == EntityType::OSD { self.entity_id().parse().ok() } else { None }
     }
+
     /// Takes a subscription's turn when `version` is new to it: true when it shall be sent.
     pub fn is_due(&mut self, what: &str, version: u64) -> bool {
         let Some(sub) = self.subs.get_mut(what).filter(|sub| sub.start <= version) else { return false };
@@ -69,8 +73,10 @@ impl Session {
         } else {
             sub.start = version + 1;
         }
+
         true
     }
+
     /// What the peer can decode.
     pub fn features(&self) -> Features {
         Features(self.peer.features)

@@ -135,11 +135,13 @@ impl View {
         self.config_key.commit(batch);
         self.log.commit(batch);
         self.health.commit(batch);
+
         let fsmap = self.mds.commit(batch);
         let (mgrmap, servicemap) = self.mgr.commit(batch);
         if fsmap {
             work.mds.follow(&self.mds, self.now);
         }
+
         let changed = Changed {
             osdmap: derived.is_some(),
             fsmap,
@@ -157,20 +159,24 @@ impl View {
     pub fn fsid(&self) -> Fsid {
         self.mon.map.fsid
     }
+
     /// The monitor map.
     pub fn monmap(&self) -> &MonMap {
         &self.mon.map
     }
+
     /// This monitor's rank.
     pub fn rank(&self) -> usize {
         self.monmap().rank_of(&self.cfg.name).unwrap_or(0)
     }
+
     /// Ranks of those who are in the quorum, ascending.
     pub fn quorum_ranks(&self) -> Vec<usize> {
         let mut v: Vec<usize> = self.quorum.quorum.iter().filter_map(|n| self.monmap().rank_of(n)).collect();
         v.sort_unstable();
         v
     }
+
     /// Names of those who are in the quorum, by rank.
     pub fn quorum_names(&self) -> Vec<String> {
         self.quorum_ranks().into_iter().filter_map(|r| self.monmap().ranks.get(r).cloned()).collect()
@@ -191,6 +197,7 @@ impl View {
             let location = ConfigLocation::of(&self.osd.map.crush, entity, host.map_or("", String::as_str));
             Some(self.config.values_for(entity, &location))
         };
+
         f(&Cluster {
             now: self.now,
             fsid: self.fsid(),
@@ -221,14 +228,17 @@ impl View {
     pub(crate) fn clog(&self, prio: LogPrio, text: impl Into<String>) {
         self.lines.borrow_mut().push(Line::Cluster("cluster", prio, text.into()));
     }
+
     /// The same in the channel of commands.
     pub(crate) fn audit(&self, prio: LogPrio, text: impl Into<String>) {
         self.lines.borrow_mut().push(Line::Cluster("audit", prio, text.into()));
     }
+
     /// Adds a line to this process's own log.
     pub(crate) fn note(&self, level: LogLevel, text: impl Into<String>) {
         self.lines.borrow_mut().push(Line::Own(level, text.into()));
     }
+
     /// Takes the lines that have been written.
     pub(crate) fn take_lines(&self) -> Vec<Line> {
         self.lines.take()
@@ -279,6 +289,7 @@ impl Work {
             health: health::Work::default(),
         }
     }
+
     /// True when something is staged.
     pub fn is_dirty(&self, v: &View) -> bool {
         self.osd.is_dirty()
@@ -291,14 +302,17 @@ impl Work {
             || self.log.is_dirty()
             || self.health.is_dirty()
     }
+
     /// Takes the name of a monitor that a command wants to leave.
     pub fn take_expelled(&mut self) -> Option<String> {
         self.mon.expelled.take()
     }
+
     /// True when the OSDMap will have another epoch.
     pub fn changes_osds(&self) -> bool {
         self.osd.is_dirty()
     }
+
     /// The next state, to read and to change.
     pub fn pending<'a>(&'a mut self, v: &'a View) -> PendingState<'a> {
         PendingState {
@@ -322,6 +336,7 @@ impl PendingState<'_> {
         self.osd.encode_osdmap(&mut batch, now);
         self.auth.encode_auth(&mut batch);
         self.config.encode_config(&mut batch);
+
         self.keys.encode_pending(&mut batch);
         self.log.encode_log(&mut batch);
         self.health.encode_health(&mut batch);

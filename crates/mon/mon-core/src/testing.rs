@@ -102,6 +102,7 @@ impl World {
             let id = w.boot(osd);
             w.event(MonEvent::Closed(id));
         }
+
         w.sent.clear();
         w
     }
@@ -127,6 +128,7 @@ impl World {
             next_session: 1,
             next_tid: 1,
         };
+
         w.start_alone(3);
         w
     }
@@ -139,6 +141,7 @@ impl World {
             mgr_addrs: address(6800),
             ..MemberReport::default()
         }));
+
         self.event(MonEvent::Members(vec!["a".to_owned()]));
         self.event(MonEvent::Quorum(QuorumInfo::alone("a", election_epoch, self.env.now())));
         self.event(MonEvent::Readable(true));
@@ -184,6 +187,7 @@ impl World {
                     _ => {}
                 }
             }
+
             todo = next;
         }
     }
@@ -203,6 +207,7 @@ impl World {
     pub fn open_at(&mut self, role: Role, entity: &str, addrs: AddrVec, caps: &str) -> SessionId {
         let id = self.next_session;
         self.next_session += 1;
+
         let name = AuthName::parse(entity).expect("an entity's name");
         let peer = Peer {
             role,
@@ -256,6 +261,7 @@ impl World {
             compat_features: OsdSuperblock::pacific_features(),
             ..OsdSuperblock::default()
         };
+
         MOsdBoot {
             superblock,
             cluster_addrs: address(port),
@@ -277,6 +283,7 @@ impl World {
         let metadata = metadata.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         let boot = MOsdBoot { metadata, ..self.boot_message(osd, 7100 + osd as u16) };
         self.send(id, &boot);
+
         let location = format!(
             r#"{{"prefix":"osd crush create-or-move","id":{osd},"weight":1.0,"args":["host=h{osd}","root=default"]}}"#
         );
@@ -324,6 +331,7 @@ impl World {
                 self.take::<MMonCommandAck>(id).pop().map(|r| (r.r, r.rs, r.data))
             }
         };
+
         self.event(MonEvent::Closed(id));
         answer.unwrap_or_else(|| panic!("no answer to {json}"))
     }
@@ -356,6 +364,7 @@ impl World {
             true => command.to_owned(),
             false => format!(r#"{{"prefix":"{command}"}}"#),
         };
+
         let id = self.open(role, entity, 9100, caps);
         let fsid = FSID;
         let cmd = vec![json.clone()];
@@ -374,6 +383,7 @@ impl World {
                 self.take::<MMonCommandAck>(id).pop().map(|r| (r.r, r.rs, r.data))
             }
         };
+
         self.event(MonEvent::Closed(id));
         answer.unwrap_or_else(|| panic!("no answer to {json}"))
     }
@@ -384,6 +394,7 @@ impl World {
         for (_, r) in self.core.auth().rotating.iter() {
             out.extend(r.secrets.values().map(|k| k.key.to_base64()));
         }
+
         for (k, v) in &self.disk {
             let text = String::from_utf8_lossy(v).into_owned();
             if (k.starts_with("config-key/") || k.starts_with("config/"))
@@ -392,6 +403,7 @@ impl World {
                 out.push(text[at..].to_owned());
             }
         }
+
         out
     }
 

@@ -45,6 +45,7 @@ impl Encode for Peer {
         e.bool(self.allow_all);
     }
 }
+
 impl Decode for Peer {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Peer {
@@ -70,6 +71,7 @@ impl Encode for MemberReport {
             e.put(&self.log);
             e.bool(self.wants_global_ids.is_some());
             e.bool(self.used_pending.is_some());
+
             if let Some((name, proof)) = &self.used_pending {
                 e.put(name);
                 e.raw(proof);
@@ -78,6 +80,7 @@ impl Encode for MemberReport {
         });
     }
 }
+
 impl Decode for MemberReport {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("monitor news", 3)?;
@@ -88,6 +91,7 @@ impl Decode for MemberReport {
         if log.len() > LOG_MAX {
             return Err(DencError::Invalid { what: "monitor news: log", value: log.len() as u64 });
         }
+
         let wants = d.bool()?;
         let used_pending = match v >= 2 && d.bool()? {
             true => {
@@ -98,6 +102,7 @@ impl Decode for MemberReport {
             }
             false => None,
         };
+
         let incarnation = if v >= 3 { d.u64()? } else { 0 };
         let wants_global_ids = wants.then_some(incarnation);
         Ok(MemberReport { name, metadata, mgr_addrs, log, wants_global_ids, used_pending })
@@ -112,6 +117,7 @@ impl Encode for Probe {
         });
     }
 }
+
 impl Decode for Probe {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("monitor look", 1)?;
@@ -133,12 +139,14 @@ impl Encode for ProbeReply {
         });
     }
 }
+
 impl Decode for ProbeReply {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("monitor seen", 1)?;
         let number = d.u64()?;
         let clock = d.get()?;
         let version = d.u64()?;
+
         let store = StoreState {
             total_bytes: d.u64()?,
             avail_bytes: d.u64()?,
@@ -165,6 +173,7 @@ pub fn fuzz(data: &[u8]) {
     m.header.version = 1;
     m.header.compat = 1;
     replica::wire::fuzz::<Peer>(&m);
+
     let _ = m.decode::<MemberReport>();
     let _ = m.decode::<Probe>();
     let _ = m.decode::<ProbeReply>();
@@ -194,9 +203,11 @@ pub fn samples() -> Vec<Vec<u8>> {
         allow_all: false,
         authenticated: true,
     };
+
     let mut batch = replica::Batch::default();
     batch.put("service/key", Bytes::from_static(b"value"));
     batch.delete("service/gone");
+
     let fronts = [
         denc::to_bytes(&Hello { name: "a".into(), node: 9, ..Hello::default() }, Features::ALL),
         denc::to_bytes(&Forward { token: 3, client: peer, msg: msg.clone() }, Features::ALL),
@@ -238,6 +249,7 @@ mod tests {
             data: Bytes::from_static(b"data"),
             ..Message::default()
         };
+
         let peer = Peer {
             role: Role::Mon,
             entity: "client.a".into(),
@@ -249,6 +261,7 @@ mod tests {
             allow_all: false,
             authenticated: true,
         };
+
         whole_or_nothing(&Forward { token: 3, client: peer, msg });
         whole_or_nothing(&Probe { number: 1, version: 2 });
         whole_or_nothing(&ProbeReply { number: 1, ..ProbeReply::default() });
@@ -262,6 +275,7 @@ mod tests {
             let hex = |b: &Bytes| b.iter().map(|b| format!("{b:02x}")).collect::<String>();
             format!("{:x} v{} {} {}", m.header.kind, m.header.version, hex(&m.front), hex(&m.data))
         };
+
         let msg = Message {
             header: MsgHeader { tid: 7, kind: 50, version: 2, compat: 1, data_off: 3, priority: 127, seq: 9 },
             src: EntityName::client(4100),
@@ -270,6 +284,7 @@ mod tests {
             data: Bytes::from_static(b"data"),
             data_crc: None,
         };
+
         let peer = Peer {
             role: Role::Mgr,
             entity: "client.a".into(),
@@ -281,6 +296,7 @@ mod tests {
             allow_all: true,
             authenticated: true,
         };
+
         let hello = Hello { name: "a".into(), node: 9, belongs: true, ..Hello::default() };
         let join = Join { name: "a".into(), node: 9, addrs: AddrVec::default() };
         let piece = Piece { id: 1, offset: 2, total: 3, data: Bytes::from_static(b"x") };
@@ -304,6 +320,7 @@ mod tests {
             Message::new(&Hello { reads: 2, ..hello.clone() }, Features::ALL),
             Message::new(&messages::MFormatLevel { level: 2 }, Features::ALL),
         ];
+
         let summary: Vec<String> = all.iter().map(summary).collect();
         let golden: Vec<&str> = include_str!("../tests/golden/members.txt").lines().collect();
         assert_eq!(summary, golden);

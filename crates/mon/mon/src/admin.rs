@@ -19,9 +19,11 @@ pub fn register(shell: &Rc<Shell>, process: &Process) {
         };
         ConfigObserver { on_change: Rc::new(tell), is_live }
     };
+
     let weak = Rc::downgrade(shell);
     let counters = move || weak.upgrade().map_or_else(PerfCounters::new, |shell| shell.counters());
     process.register_common(Rc::new(counters), observer);
+
     let own = table::of_this_monitor();
     let more = [
         ("mon_status", "report status of monitors"),
@@ -30,6 +32,7 @@ pub fn register(shell: &Rc<Shell>, process: &Process) {
         ("status", "show cluster status"),
         ("health", "show cluster health"),
     ];
+
     let more = more.map(|(prefix, help)| (prefix.to_owned(), help.to_owned()));
     for (signature, help) in own.into_iter().chain(more) {
         let shell = Rc::downgrade(shell);
@@ -72,6 +75,7 @@ fn is_live(name: &str) -> bool {
 
 fn tell_core(shell: &Weak<Shell>, config: &SharedConfig, name: &str) {
     let default = || options::find(name).map(|o| o.default.to_owned());
+
     // (What the central configuration says the core knows itself.)
     let layers = config.borrow().layers_above(Source::Mon).remove(name).unwrap_or_default();
     let value = if layers.is_empty() { default() } else { config.borrow().get(name) };

@@ -25,6 +25,7 @@ impl Counters {
     pub fn new(logged: &Average) -> Counters {
         let registry = PerfCounters::new();
         registry.show("paxos", "begin_bytes", "Data in transaction on begin", logged);
+
         let gauge = |n, t| registry.gauge("mon", n, t);
         let counter = |n, t| registry.counter("mon", n, t);
         Counters {
@@ -61,9 +62,11 @@ impl Counters {
         if epoch != info.election_epoch {
             self.elections.inc();
         }
+
         if state == Some(info.state) && epoch == info.election_epoch {
             return;
         }
+
         match info.state {
             MonState::Leader => self.won.inc(),
             MonState::Peon => self.lost.inc(),
@@ -101,9 +104,11 @@ mod tests {
         ] {
             c.quorum(&info(state, epoch));
         }
+
         assert_eq!((c.elections.get(), c.won.get(), c.lost.get()), (5, 2, 1));
         c.opened(1);
         c.closed(0, true);
+
         let dump = c.registry.dump(Some("mon"), None);
         assert_eq!((&dump["mon"]["session_trim"], &dump["mon"]["num_sessions"]), (&1.into(), &0.into()));
         logged.add(70);

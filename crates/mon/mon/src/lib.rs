@@ -50,6 +50,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         runtime::daemon::become_user(&start.config)?;
         return mkfs::mkfs(&start.args, &start.config);
     }
+
     if let Some(path) = start.args.values.get("extract_monmap") {
         runtime::daemon::become_user(&start.config)?;
         return monmap::extract(&start.config, path);
@@ -58,6 +59,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         runtime::daemon::become_user(&start.config)?;
         return monmap::inject(&start.config, path, start.args.has("yes_i_really_mean_it"));
     }
+
     runtime::daemon::abort_on_panic();
     start.run(run::serve)
 }

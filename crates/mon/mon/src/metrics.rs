@@ -41,6 +41,7 @@ impl Metrics {
         if address == self.at {
             return;
         }
+
         self.stop();
         self.at = address;
         if let Some(at) = address {
@@ -48,6 +49,7 @@ impl Metrics {
             self.task = Some(task.abort_handle());
         }
     }
+
     /// Ends the listener and its connections.
     pub fn stop(&mut self) {
         if let Some(t) = self.task.take() {
@@ -64,13 +66,16 @@ async fn listen(shell: Weak<Shell>, at: SocketAddr) {
         }
         tokio::time::sleep(RETRY).await;
     };
+
     tracing::info!("metrics at http://{at}/metrics");
     let permits = Arc::new(tokio::sync::Semaphore::new(CONNECTIONS_MAX));
+
     // (Dropped with this task, and the connections with it.)
     let mut connections = tokio::task::JoinSet::new();
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
+
         let Ok((stream, _)) = listener.accept().await else { continue };
         let shell = shell.clone();
         connections.spawn_local(async move {
@@ -100,6 +105,7 @@ async fn answer<B>(shell: Weak<Shell>, r: Request<B>) -> Result<Response<Full<By
         }
         _ => (StatusCode::METHOD_NOT_ALLOWED, "text/plain", "GET and HEAD only\n".to_owned()),
     };
+
     let mut response = Response::new(Full::new(Bytes::from(text)));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(kind));

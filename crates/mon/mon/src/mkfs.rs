@@ -30,6 +30,7 @@ pub fn monmap_of(config: &Config) -> anyhow::Result<MonMap> {
         names.len(),
         addrs.len()
     );
+
     let list = names.into_iter().map(str::to_owned).zip(addrs);
     Ok(MonMap::build(Fsid::default(), System::now(), list))
 }
@@ -54,6 +55,7 @@ pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {
             map
         }
     };
+
     let given: Option<Fsid> = config.str("fsid").parse().ok();
     let fsid = match given {
         Some(f) => f,
@@ -64,13 +66,16 @@ pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {
             Fsid::from_random(b)
         }
     };
+
     ensure!(
         monmap.mons.contains_key(name),
         "mon.{name} is not in the monitor map: `ceph mon add {name} ADDRESS` lets it join a cluster"
     );
+
     if monmap.ranks.is_empty() {
         monmap.calc_ranks();
     }
+
     let map_names: BTreeSet<String> = monmap.mons.keys().cloned().collect();
     let map_first = monmap.ranks.first().cloned();
     let list = config.str("keyring");
@@ -83,11 +88,13 @@ pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {
     let mon = mon.with_context(|| format!("{} has no key for mon.", ring_path.display()))?;
     let mut keys = core_mkfs(&MkfsConfig { monmap, fsid, keyring, options: core_config(config) }, &System)
         .map_err(|e| anyhow::anyhow!(e))?;
+
     if let Some(path) = args.values.get("osdmap").cloned() {
         let bytes = Bytes::from(fs::read(&path).with_context(|| path.clone())?);
         let map: OsdMap = denc::from_bytes(&bytes).with_context(|| format!("{path} is no OSDMap"))?;
         adopt(&mut keys, map, fsid, System::now()).with_context(|| path)?;
     }
+
     let bootstrap = founder(config, &map_names, map_first.as_deref()) == Some(config.identity().id.clone());
     lay_down(&dir, &mon, &keys, bootstrap)
 }

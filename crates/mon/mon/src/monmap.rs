@@ -21,6 +21,7 @@ fn stored_map(opened: &mut Opened) -> anyhow::Result<StoredMonMap> {
             unapplied.push(Proposal::from_bytes(&data).with_context(|| format!("entry {index} of the log"))?);
         }
     }
+
     StoredMonMap::load(std::mem::take(&mut opened.keys), &unapplied).map_err(anyhow::Error::msg)
 }
 
@@ -41,14 +42,17 @@ pub fn inject(config: &Config, path: &str, is_sure: bool) -> anyhow::Result<()> 
     let mut opened = store::read_all(&db)?;
     let stored = stored_map(&mut opened)?;
     stored.check(name, &map).with_context(|| path.to_owned())?;
+
     ensure!(
         is_sure || !opened.is_retired,
         "the cluster has gone on without mon.{name}, so its store is outdated. \
          To serve from it anyway, pass --yes-i-really-mean-it"
     );
+
     if opened.loaded.applied == 0 {
         return store::amend(&db, &stored.replace(map), None);
     }
+
     for (other, info) in stored.map().mons.iter().filter(|(other, _)| !map.mons.contains_key(*other)) {
         if !is_sure && let Some(at) = answering_at(info) {
             bail!(
@@ -57,6 +61,7 @@ pub fn inject(config: &Config, path: &str, is_sure: bool) -> anyhow::Result<()> 
             );
         }
     }
+
     let keep = map.mons.keys().cloned().collect();
     let forced = quorum::force_members(&opened.loaded, name, &keep, System::random_u64())?;
     let removed = || forced.iter().flat_map(|forced| &forced.removed);
@@ -64,8 +69,10 @@ pub fn inject(config: &Config, path: &str, is_sure: bool) -> anyhow::Result<()> 
     let names = map.ranks.join(", ");
     store::amend(&db, &stored.inject(map, &retired, System::now()), forced.as_ref().map(|f| &f.meta))?;
     eprintln!("mon.{name} has the map with the monitors {names}. Each of them needs it before it starts.");
+
     for (_, other) in removed() {
         eprintln!("mon.{other} is removed. Never start it with its old store.");
     }
+
     Ok(())
 }

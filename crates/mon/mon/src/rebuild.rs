@@ -66,6 +66,7 @@ pub fn check(targets: &[Target], set_aside: bool) -> anyhow::Result<()> {
             ),
         }
     }
+
     Ok(())
 }
 
@@ -99,12 +100,14 @@ pub fn lay_down(
             aside.push((t.name.clone(), store::set_aside(&t.data)?));
         }
     }
+
     let (founders, joiners): (Vec<&Target>, Vec<&Target>) = targets.iter().partition(|t| t.name == founder);
     for (t, bootstrap) in
         joiners.into_iter().map(|t| (t, false)).chain(founders.into_iter().map(|t| (t, true)))
     {
         mkfs::lay_down(&t.data, mon, keys, bootstrap).with_context(|| format!("mon.{}", t.name))?;
     }
+
     Ok(aside)
 }
 

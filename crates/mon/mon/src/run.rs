@@ -50,6 +50,7 @@ pub async fn serve(mut daemon: Daemon) -> anyhow::Result<()> {
     let monitor = listen(&process.config.borrow(), to_shell)?;
     admin::register(&monitor.shell, &process);
     monitor.shell.set_process(process.clone());
+
     let mut open = daemon.open()?;
     let result = event_loop(&monitor, reports, &mut open, &process.log).await;
     drop(open);
@@ -66,9 +67,11 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
             "configuration: auth_allow_insecure_global_id_reclaim = true is not obeyed: a global_id is reclaimed with a valid ticket only"
         );
     }
+
     let name = config.identity().id.clone();
     let data = PathBuf::from(config.str("mon_data"));
     runtime::auth::check_modes(config)?;
+
     let db = crate::setup::open_store(config)?;
     let opened = store::read_all(&db)?;
     ensure!(
@@ -77,12 +80,14 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
          back, move {} away, run `ceph mon add`, and make a new store with --mkfs",
         data.join("store.db").display()
     );
+
     let env: Rc<dyn cephx::Env> = Rc::new(System);
     let core_cfg = core_config(config);
     let auth = core_cfg.auth.clone();
     let core = MonCore::new(core_cfg, opened.keys, env.clone()).map_err(|e| anyhow::anyhow!(e))?;
     let rank = core.rank();
     let addrs = core.monmap().addrs_of_rank(rank).cloned().unwrap_or_default();
+
     let member = MemberConfig {
         name: name.clone(),
         cluster: core.fsid(),
@@ -92,13 +97,16 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     };
     let raft_group = RaftGroup::new(member, core, db, &opened.loaded)?;
     drop(opened.loaded);
+
     let shell = Shell::new(raft_group, env, auth, reports);
     let lean = |cfg: MessengerConfig| MessengerConfig { lean: true, ..cfg };
     let mon_cfg = lean(MessengerConfig::new(EntityName::mon(rank as i64), 0));
     let mon = Messenger::new(mon_cfg, Rc::new(Side { shell: shell.clone(), role: MonRole::Mon }));
+
     // Monitors speak on sessions of their own to each other; what must not be lost is repeated above the
     // messenger.
     mon.set_policy(EntityType::MON, Policy::stateless_registered_server());
+
     let nonce = System::random_u64() as u32;
     let mgr_cfg = lean(MessengerConfig::new(EntityName::new(EntityType::MGR, rank as i64), nonce));
     let mgr = Messenger::new(mgr_cfg, Rc::new(Side { shell: shell.clone(), role: MonRole::Mgr }));
@@ -106,6 +114,7 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     if let Ok(hosts) = monc::conf::monitors(config) {
         shell.also_dial(hosts);
     }
+
     let serves_v1 = config.bool("ms_bind_msgr1");
     let bound: Vec<_> = addrs.0.iter().copied().filter(|a| serves_v1 || a.kind != AddrType::Legacy).collect();
     ensure!(!bound.is_empty(), "ms_bind_msgr1 is false, but mon.{name} has no other address than {addrs}");
@@ -114,6 +123,7 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
         // Peers know this monitor by all its addresses in the map.
         mon.set_my_addrs(addrs.clone());
     }
+
     let ip = addrs.0.iter().find_map(|a| a.sock).map_or([127, 0, 0, 1].into(), |s| s.ip());
     let mgr_addrs = mgr
         .bind_within(&runtime::listen::any_port(config, ip), runtime::listen::ports(config, ip)?)
@@ -124,6 +134,7 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
         mgr_addrs,
         ..MemberReport::default()
     }));
+
     shell.raft_group().start();
     tracing::info!("mon.{name} listens at {addrs}");
     Ok(Monitor { shell, messengers: [mon, mgr], data })
@@ -141,6 +152,7 @@ async fn event_loop(
     for t in [&mut tick, &mut store] {
         t.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     }
+
     let mut metrics = Metrics::default();
     let mut clock = StepDetector::default();
     let mut quorum = std::pin::pin!(shell.raft_group().run());

@@ -14,6 +14,7 @@ pub fn open_store(config: &Config) -> anyhow::Result<Store> {
     if matches!(data.join("store.db").try_exists(), Ok(false)) {
         bail!("mon.{name} has no store: run with --mkfs first");
     }
+
     let new_id = quorum::NodeId(System::random_u64() | 1);
     store::open(&data, name, new_id, MonCore::NEWEST_LEVEL)
         .with_context(|| format!("mon.{name} cannot open its store in {}", data.display()))

@@ -68,11 +68,13 @@ impl Host<MonCore> for Shell {
     fn now(&self) -> Utime {
         self.env.now()
     }
+
     fn send(&self, id: SessionId, msg: Message) {
         let bytes = self.unwritten.get() + msg.len();
         if let Some(c) = self.conns.borrow().get(&id) {
             c.send(msg);
         }
+
         // A new map for a thousand OSDs need not lie encrypted in our memory for all of them at once.
         let write = bytes > UNWRITTEN_MAX;
         self.unwritten.set(if write { 0 } else { bytes });
@@ -80,6 +82,7 @@ impl Host<MonCore> for Shell {
             m.flush();
         }
     }
+
     fn close(&self, id: SessionId) {
         let conn = self.conns.borrow_mut().remove(&id);
         if let Some(c) = conn {
@@ -88,6 +91,7 @@ impl Host<MonCore> for Shell {
         }
         self.v1_logins.borrow_mut().remove(&id);
     }
+
     fn carry_out(&self, effect: MonEffect) {
         match effect {
             MonEffect::Log(LogLevel::Error, t) => tracing::warn!("{t}"),
@@ -127,9 +131,11 @@ impl Host<MonCore> for Shell {
             | MonEffect::Expel(_) => unreachable!("the ensemble takes these"),
         }
     }
+
     fn quorum_changed(&self, info: &QuorumInfo) {
         self.counters.quorum(info);
     }
+
     /// Commands by `tell` are answered when nothing else is being handled: they may change something here
     /// themselves.
     fn settled(&self) {
@@ -169,6 +175,7 @@ impl Shell {
         });
         let host: Weak<Shell> = Rc::downgrade(&shell);
         shell.raft_group.set_host(host);
+
         let db: Rc<dyn MonAuthDb> = Rc::new(Db(Rc::downgrade(&shell)));
         let a = MonAuthenticator::new(db, env, shell.auth_config.clone());
         let _ = shell.authenticator.set(a);
@@ -179,6 +186,7 @@ impl Shell {
     pub fn raft_group(&self) -> &RaftGroup<MonCore> {
         &self.raft_group
     }
+
     fn core(&self) -> Ref<'_, MonCore> {
         self.raft_group.machine()
     }
@@ -214,6 +222,7 @@ impl Shell {
     pub fn event(&self, event: MonEvent) {
         self.raft_group.event(Event::Own(event));
     }
+
     /// Gives the worker an order. One that has ended makes room for another.
     fn work(&self, request: WorkerRequest) {
         let request = match request {
@@ -221,11 +230,13 @@ impl Shell {
             WorkerRequest::Volumes(request) => return self.work_on_volume(request),
             request => request,
         };
+
         let left = match &*self.worker.borrow() {
             Some(worker) => worker.submit(request).err(),
             None => Some(request),
         };
         let Some(request) = left else { return };
+
         let started =
             self.worker_conf(WORKER).and_then(|conf| Ok(Worker::start(conf, self.reports.clone())?));
         match started {
@@ -288,11 +299,13 @@ impl Shell {
     pub fn metrics(&self) -> String {
         self.core().metrics()
     }
+
     /// Where the page for Prometheus is to be had, by the central configuration; nowhere while this monitor
     /// does not lead.
     pub fn metrics_at(&self) -> Option<std::net::SocketAddr> {
         self.core().metrics_at()
     }
+
     /// What is counted, as of now.
     pub fn counters(&self) -> runtime::PerfCounters {
         self.counters.refresh(&self.core());
@@ -357,12 +370,14 @@ impl Shell {
                 return self.raft_group.event(Event::Closed(id));
             }
         };
+
         let Some(a) = self.authenticator.get() else { return };
         if !self.is_serving() {
             // Another monitor may know better who may log in.
             self.close(id);
             return self.raft_group.event(Event::Closed(id));
         }
+
         let mut reply = MAuthReply::default();
         let mut logged_in = None;
         if conn.is_v1() {
@@ -383,11 +398,13 @@ impl Shell {
         } else {
             return;
         }
+
         if self.login_result(reply.result) == Errno::EAGAIN.negated() {
             // We are behind, or lack a global id. A client would take any answer for a refusal of its key.
             self.close(id);
             return self.raft_group.event(Event::Closed(id));
         }
+
         conn.send(Message::new(&reply, conn.features()).with_tid(msg.header.tid));
         if let Some(peer) = logged_in {
             conn.set_authed(peer.clone(), SessionKeys::default());
@@ -407,6 +424,7 @@ impl Side {
     fn id(&self, conn: &Connection) -> SessionId {
         conn.id() * 2 + u64::from(self.role == Role::Mgr)
     }
+
     /// A monitor that proved the shared key. (A client that logs in as `mon.` has no such ticket.)
     fn is_monitor(&self, conn: &Connection) -> bool {
         self.role == Role::Mon
@@ -421,6 +439,7 @@ impl Dispatcher for Side {
         if info.peer_type != EntityType::MON && !self.shell.is_serving() {
             return None;
         }
+
         Some(match self.role {
             Role::Mgr => {
                 let db: Rc<dyn MonAuthDb> = Rc::new(Db(Rc::downgrade(&self.shell)));
@@ -433,10 +452,12 @@ impl Dispatcher for Side {
             _ => Box::new(Login { shell: Rc::downgrade(&self.shell), auth: a.server_auth() }),
         })
     }
+
     fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         if peer_type != EntityType::MON {
             return None;
         }
+
         let env = self.shell.env.clone();
         if self.shell.auth_config.cluster_methods.contains(&msgr::auth::METHOD_CEPHX) {
             let key = self.shell.core().auth().entity(&AuthName::new(EntityType::MON, ""))?.key;
@@ -449,18 +470,22 @@ impl Dispatcher for Side {
                 }
             };
         }
+
         let store = cephx::TicketStore::none(AuthName::new(EntityType::MON, "")).shared();
         ServiceClientAuth::new(&store, EntityType::MON, env, &[MODE_CRC])
             .ok()
             .map(|a| Box::new(a) as Box<dyn ClientAuth>)
     }
+
     fn on_connect(&self, conn: &Connection) {
         self.shell.raft_group.connected(conn);
     }
+
     fn on_accept(&self, conn: &Connection) {
         if self.is_monitor(conn) {
             return self.shell.raft_group.accepted(conn);
         }
+
         let id = self.id(conn);
         let peer = Shell::peer_of(self.role, conn, conn.peer().as_ref());
         tracing::debug!("session {id} with {} ({}) {}", peer.entity, peer.name, peer.addrs);
@@ -468,6 +493,7 @@ impl Dispatcher for Side {
         self.shell.counters.opened(self.shell.conns.borrow().len());
         self.shell.raft_group.event(Event::Opened(id, peer));
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
         let msg = match self.role {
             Role::Mon => self.shell.raft_group.heard(conn, msg),
@@ -476,19 +502,24 @@ impl Dispatcher for Side {
         let Some(msg) = msg else { return };
         let id = self.id(conn);
         tracing::debug!("session {id}: {} tid {}", kinds::name(msg.header.kind), msg.header.tid);
+
         if msg.header.kind == kinds::AUTH && self.role == Role::Mon {
             return self.shell.auth_message(id, conn, &msg);
         }
+
         self.shell.raft_group.event(Event::Message(id, msg));
     }
+
     fn on_reset(&self, conn: &Connection) {
         if self.role == Role::Mon && self.shell.raft_group.reset(conn) {
             return;
         }
+
         let id = self.id(conn);
         if self.shell.conns.borrow_mut().remove(&id).is_none() {
             return;
         }
+
         self.shell.counters.closed(self.shell.conns.borrow().len(), false);
         self.shell.v1_logins.borrow_mut().remove(&id);
         self.shell.raft_group.event(Event::Closed(id));

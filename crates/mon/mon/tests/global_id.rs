@@ -47,12 +47,14 @@ impl Claim {
         b[at..].copy_from_slice(&id.to_le_bytes());
         b.into()
     }
+
     fn on_proof(&self, payload: Bytes) -> Bytes {
         let Claim::This(_, ticket) = self else { return payload };
         let mut d = Decoder::new(&payload);
         let kind = d.u16().expect("the request's type");
         let mut a: CephXAuthenticate = d.get().expect("the request");
         a.old_ticket = ticket.clone();
+
         let mut e = Encoder::new(Features::default());
         e.u16(kind);
         e.put(&a);
@@ -90,6 +92,7 @@ impl ClientAuth for Login {
         let r = self.inner.start()?;
         Ok(AuthRequest { payload: self.attempt.claim.on_start(r.payload), ..r })
     }
+
     fn handle_bad_method(
         &mut self,
         _: u32,
@@ -100,9 +103,11 @@ impl ClientAuth for Login {
         self.attempt.end(Err(result));
         Err(AuthError { reason: "refused" })
     }
+
     fn handle_reply_more(&mut self, payload: Bytes) -> Result<Bytes, AuthError> {
         Ok(self.attempt.claim.on_proof(self.inner.handle_reply_more(payload)?))
     }
+
     fn handle_done(&mut self, global_id: u64, mode: u32, payload: Bytes) -> Result<SessionKeys, AuthError> {
         let keys = self.inner.handle_done(global_id, mode, payload);
         if keys.is_err() {
@@ -123,10 +128,12 @@ impl Dispatcher for Client {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, _: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         let inner = MonClientAuth::new(self.0.store.clone(), Rc::new(System), &[MODE_SECURE, MODE_CRC]);
         Some(Box::new(Login { attempt: self.0.clone(), inner }))
     }
+
     fn on_connect(&self, conn: &Connection) {
         if conn.is_v1() {
             // A v1 session logs in by messages.
@@ -135,20 +142,24 @@ impl Dispatcher for Client {
         }
         self.0.end(Ok(self.0.store.borrow().global_id()));
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _: MsgHold) {
         if msg.header.kind != MAuthReply::KIND || !conn.is_v1() {
             return;
         }
+
         let reply: MAuthReply = msg.decode().expect("an auth_reply");
         if reply.result != 0 {
             return self.0.end(Err(reply.result));
         }
+
         let challenged = conn.user::<()>().is_some();
         if !challenged {
             conn.set_user(Some(Rc::new(())));
             let proof = self.0.store.borrow_mut().v1_challenge(reply.global_id, &reply.payload, &System);
             return auth(conn, 2, self.0.claim.on_proof(proof.expect("a challenge")));
         }
+
         self.0.store.borrow_mut().handle_reply(&reply.payload, System.now()).expect("tickets");
         self.0.end(Ok(reply.global_id));
     }
@@ -177,10 +188,12 @@ impl Target {
             outcome: Cell::new(None),
             ended: tokio::sync::Notify::new(),
         });
+
         let nonce = System::random_u64() as u32;
         let config = MessengerConfig::new(EntityName::new(EntityType::CLIENT, -1), nonce);
         let messenger = Messenger::new(config, Rc::new(Client(attempt.clone())));
         let _conn = messenger.connect(EntityType::MON, &self.addrs);
+
         // Not a measurement: a monitor that never answers must not hang the test.
         let _ = tokio::time::timeout(Duration::from_secs(30), attempt.ended.notified()).await;
         messenger.shutdown();
@@ -259,6 +272,7 @@ r = c.mon_command(json.dumps({'prefix': 'fsid'}), b'')
 print(r[0], flush=True)
 sys.stdin.readline()
 ";
+
     let mut client = Command::new("/usr/bin/python3")
         .args(["-c", SCRIPT])
         .arg(c.dir.join("ceph.conf"))
@@ -266,11 +280,13 @@ sys.stdin.readline()
         .stdout(Stdio::piped())
         .spawn()
         .expect("python3 with rados");
+
     let mut input = client.stdin.take().expect("a pipe");
     let mut lines = BufReader::new(client.stdout.take().expect("a pipe")).lines();
     let mut line = || lines.next().expect("a line").expect("text").trim().to_owned();
     let id: u64 = line().parse().expect("its id");
     assert_eq!(sessions_with(c, id), 1, "the id that the client knows is its session's");
+
     c.kill();
     c.start();
     writeln!(input).expect("the client lives");
@@ -292,6 +308,7 @@ fn against(conf: &Path) {
     let keys = keys(&ceph);
     let map: serde_json::Value = serde_json::from_str(&ceph(&["mon", "dump", "-f", "json"])).expect("json");
     let list = map["mons"][0]["public_addrs"]["addrvec"].as_array().expect("addresses").clone();
+
     let parse = |a: &serde_json::Value| {
         let kind = if a["type"] == "v1" { AddrType::Legacy } else { AddrType::Msgr2 };
         EntityAddr::new(kind, a["addr"].as_str().expect("text").parse().expect("ip:port"), 0)
@@ -301,6 +318,7 @@ fn against(conf: &Path) {
         let (_, id) = in_runtime(t.attack());
         println!("{}: every wrong claim refused; id {id} kept by its owner", t.addrs);
     }
+
     ceph(&["auth", "rm", "client.other"]);
 }
 
@@ -310,14 +328,17 @@ fn test(args: &[String]) {
     {
         return against(Path::new(conf));
     }
+
     let mut c = Cluster::new();
     c.start();
     assert_eq!(c.out(&["config", "get", "mon", "auth_allow_insecure_global_id_reclaim"]).trim(), "false");
+
     let keys = keys(&|args| c.out(args));
     let at = |kind, port| EntityAddr::new(kind, ([127, 0, 0, 1], port).into(), 0);
     let targets = targets(&[at(AddrType::Msgr2, c.v2_port), at(AddrType::Legacy, c.v1_port)], &keys, false);
     let owners: Vec<(Store, u64)> = targets.iter().map(|t| in_runtime(t.attack())).collect();
     stock_keeps_its_id(&mut c);
+
     for (t, (owner, id)) in targets.iter().zip(&owners) {
         assert_eq!(in_runtime(t.login(owner, Claim::Own)), Ok(*id), "kept over a restart: {}", t.addrs);
         let outcome =

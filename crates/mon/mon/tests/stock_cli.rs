@@ -18,6 +18,7 @@ fn status_and_tree(c: &Cluster) {
         &c.out(&["-s"]),
         &["6b1f2a70", "quorum a", "mgr: a(active", "HEALTH_WARN", "OSD count 0 < osd_pool_default_size 3"],
     );
+
     contains(
         &c.out(&["osd", "tree"]),
         &["ID  CLASS  WEIGHT  TYPE NAME     STATUS  REWEIGHT  PRI-AFF", "root default"],
@@ -39,19 +40,23 @@ fn users(c: &Cluster, dir: &Path) {
     ]);
     contains(&key, &["[client.glance]", "key = AQ"]);
     assert_eq!(c.out(&["auth", "get-or-create", "client.glance"]), key, "the same key again");
+
     let o = run(&mut c.ceph(&["auth", "get-or-create", "client.x", "mon", "allow zz"]));
     contains(
         &String::from_utf8_lossy(&o.stderr),
         &["mon capability parse failed, stopped at 'allow zz' of 'allow zz'"],
     );
+
     let ring = dir.join("glance.keyring");
     std::fs::write(&ring, key).expect("a keyring");
     let ring = ring.display().to_string();
     contains(&ok(&mut c.ceph(&["-n", "client.glance", "-k", &ring, "osd", "ls"])), &[]);
+
     let o = run(&mut c.ceph(&["-n", "client.glance", "-k", &ring, "osd", "pool", "create", "p"]));
     contains(&String::from_utf8_lossy(&o.stderr), &["EACCES", "access denied"]);
     std::fs::write(dir.join("bad"), "[client.glance]\n\tkey = AQDTo1NkAAAAABAAuLUGQ0NjXbXBVkPwXyFLYA==\n")
         .expect("a keyring");
+
     let bad = dir.join("bad").display().to_string();
     let o = run(&mut c.ceph(&["-n", "client.glance", "-k", &bad, "-s"]));
     assert!(!o.status.success(), "a wrong key is refused");
@@ -65,6 +70,7 @@ fn pools_survive_kill_9(c: &mut Cluster) {
     c.start();
     contains(&c.out(&["osd", "pool", "ls", "detail"]), &["'images' replicated size 3", "application rbd"]);
     assert_eq!(c.out(&["config", "get", "osd.0", "osd_max_backfills"]).trim(), "2");
+
     c.out(&["osd", "pool", "delete", "images", "images", "--yes-i-really-really-mean-it"]);
     assert_eq!(c.out(&["osd", "pool", "ls"]).trim(), "");
 }
@@ -76,6 +82,7 @@ fn changes_are_counted_in_the_log(c: &Cluster) {
         let dump: serde_json::Value = serde_json::from_str(&dump).expect("json");
         dump["paxos"]["begin_bytes"]["sum"].as_u64().expect("a sum")
     };
+
     let before = sum();
     c.out(&["osd", "set", "noout"]);
     assert!(sum() > before + 100);
@@ -108,6 +115,7 @@ fn map_decodes_with_stock(c: &Cluster, dir: &Path) {
 fn test(_: &[String]) {
     let mut c = Cluster::new();
     c.start();
+
     let dir = c.dir.clone();
     status_and_tree(&c);
     users(&c, &dir);

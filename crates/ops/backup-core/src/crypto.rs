@@ -134,6 +134,7 @@ mod tests {
         let sealed = key.seal([7; 16], b"the content".to_vec());
         assert_eq!(key.open(&sealed).unwrap(), b"the content");
         assert!(Key::derive(b"other").open(&sealed).is_err());
+
         for at in 0..sealed.len() {
             let mut flipped = sealed.clone();
             flipped[at] ^= 1;

@@ -26,6 +26,7 @@ pub fn decode_file<T: DeserializeOwned>(key: &Key, bytes: &[u8]) -> Result<T, Da
         read.map_err(|e| Damage::Malformed(e.to_string()))?;
         json = plain;
     }
+
     Ok(serde_json::from_slice(&json)?)
 }
 
@@ -53,6 +54,7 @@ impl Config {
         // Only restic's own backups use the polynomial, but it must be irreducible.
         Config { version: Config::VERSION, id, chunker_polynomial: "3da3358b4dc173".into() }
     }
+
     /// Its file, which is never compressed.
     pub fn encode(&self, key: &Key, nonce: Nonce) -> Vec<u8> {
         key.seal(nonce, serde_json::to_vec(self).expect("its keys are texts"))

@@ -16,6 +16,7 @@ impl Id {
     pub fn of(bytes: &[u8]) -> Id {
         Id(digest(&SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }
+
     /// Its first eight digits, as people name it.
     pub fn short(self) -> String {
         format!("{:.8}", self.to_string())

@@ -37,11 +37,13 @@ pub fn fuzz(bytes: &[u8]) {
     drop(pack::read_header(&key, bytes));
     let header = key.seal([0; 16], bytes.to_vec());
     drop(pack::read_header(&key, &[&header[..], &(header.len() as u32).to_le_bytes()].concat()));
+
     if let Ok(file) = decode_file::<IndexFile>(&key, &header) {
         let mut index = Index::default();
         file.packs.into_iter().for_each(|pack| index.add(pack));
         drop(prune::plan(&index, &Default::default(), Default::default()));
     }
+
     drop((decode_file::<Snapshot>(&key, &header), decode_file::<Lock>(&key, &header)));
     drop((serde_json::from_slice::<Tree>(bytes), serde_json::from_slice::<KeyFile>(bytes)));
 }
@@ -55,6 +57,7 @@ pub fn fuzz_samples() -> Vec<Vec<u8>> {
         r#"{"nodes":[{"name":"disk","type":"file","size":1,"content":[ID]}]}"#,
         r#"{"kdf":"scrypt","N":2,"r":1,"p":1,"salt":"AA==","data":"AA=="}"#,
     ];
+
     let header = [&[0, 40, 0, 0, 0][..], &[7; 32]].concat();
     [header].into_iter().chain(texts.map(|text| text.replace("ID", &id).into())).collect()
 }

@@ -48,11 +48,13 @@ pub fn read_header(key: &Key, file: &[u8]) -> Result<Vec<Blob>, Damage> {
     fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
         bytes.split_off(..N)?.try_into().ok()
     }
+
     let malformed = || Damage::Malformed("its header does not fit".into());
     let (rest, length) = file.split_last_chunk().ok_or_else(malformed)?;
     let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize).ok_or_else(malformed)?;
     let header = key.open(&rest[start..])?;
     let mut bytes = &header[..];
+
     let mut blobs = Vec::new();
     let mut offset = 0u32;
     while let Some([flags]) = take(&mut bytes) {
@@ -67,6 +69,7 @@ pub fn read_header(key: &Key, file: &[u8]) -> Result<Vec<Blob>, Damage> {
         };
         blobs.push(entry().ok_or_else(malformed)?);
     }
+
     Ok(blobs)
 }
 
@@ -75,10 +78,12 @@ pub fn check(key: &Key, id: Id, file: &[u8]) -> Result<Vec<Blob>, Damage> {
     if Id::of(file) != id {
         return Err(Damage::Checksum);
     }
+
     let blobs = read_header(key, file)?;
     for blob in &blobs {
         open(key, blob, &file[blob.offset as usize..][..blob.length as usize])?;
     }
+
     Ok(blobs)
 }
 

@@ -23,10 +23,12 @@ pub fn plan(index: &Index, used: &Blobs, mut stored: BTreeMap<Id, u64>) -> Plan 
     for pack in &kept {
         stored.remove(&pack.id);
     }
+
     // A pack that the index has lost may have the missing blob.
     if used.iter().any(|(kind, id)| index.find(*kind, *id).is_none()) {
         stored.retain(|id, _| index.has_pack(*id));
     }
+
     Plan { kept, removed: stored }
 }
 
@@ -44,6 +46,7 @@ mod tests {
                 Blob { id: id(n), kind: BlobKind::Data, offset: 0, length: 1, uncompressed_length: None };
             index.add(Pack { id: id(10 + n), blobs: vec![blob] });
         }
+
         for (used, removed) in [(&[1][..], &[12, 13][..]), (&[1, 3], &[12])] {
             let used = used.iter().map(|n| (BlobKind::Data, id(*n))).collect();
             let plan = plan(&index, &used, [11, 12, 13].map(|n| (id(n), 1)).into());

@@ -38,6 +38,7 @@ pub fn put(root: &Path, path: &str, bytes: &[u8]) -> io::Result<()> {
     let unfinished = root.join(UNFINISHED);
     let folder = target.parent().unwrap_or(root);
     [folder, &unfinished].into_iter().try_for_each(make_folder)?;
+
     let temporary = unfinished.join(format!("{:016x}", runtime::System::random_u64()));
     let write = || {
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
@@ -68,6 +69,7 @@ pub fn list(folder: &Path) -> io::Result<Vec<(String, u64)>> {
             None => {}
         }
     }
+
     Ok(all)
 }
 

@@ -66,6 +66,7 @@ impl Repository {
                     Some(_) => self.remove_file(LOCKS, id).await?,
                 }
             }
+
             return Ok(None);
         }
     }
@@ -76,16 +77,19 @@ impl Repository {
             self.renew(exclusive).await?;
             let Some(Lock { hostname, pid, .. }) = self.conflict(exclusive).await? else { break };
             self.release().await?;
+
             let holder = format!("process {pid} of {}", hostname.escape_debug());
             if began.elapsed() > WAIT_MAX {
                 bail!("{} is still locked by {holder}", self.store.url());
             } else if attempt == 0 {
                 runtime::say::aside(&format!("waiting for {holder}, which has locked {}", self.store.url()));
             }
+
             // Two that have seen each other must not meet again.
             let pause = (began.elapsed() / 4).clamp(Duration::from_millis(100), Duration::from_secs(30));
             sleep(pause.mul_f64(0.5 + (System::random_u64() % 1000) as f64 / 1000.0)).await;
         }
+
         Ok(())
     }
 
@@ -127,6 +131,7 @@ impl Repository {
                 }
             }
         };
+
         let result = async {
             self.acquire(exclusive).await?;
             tokio::select! {
@@ -134,6 +139,7 @@ impl Repository {
                 result = async { self.load_index().await?; work.await } => result,
             }
         };
+
         let result = result.await;
         let released = self.release().await;
         result.and_then(|value| released.map(|()| value))

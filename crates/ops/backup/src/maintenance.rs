@@ -39,6 +39,7 @@ impl Repository {
             if !blobs.insert((BlobKind::Tree, id)) {
                 continue;
             }
+
             let bytes = self.try_blob(BlobKind::Tree, id).await?;
             let tree =
                 bytes.and_then(|bytes| serde_json::from_slice::<Tree>(&bytes).map_err(|e| e.to_string()));
@@ -51,6 +52,7 @@ impl Repository {
                 trees.extend(node.subtree);
             }
         }
+
         Ok(Ok(()))
     }
 
@@ -66,10 +68,12 @@ impl Repository {
             }
             self.put_file(INDEX, &file).await?;
         }
+
         for id in self.index_files.take().into_keys() {
             self.check_lock()?;
             self.remove_file(INDEX, id).await?;
         }
+
         self.load_index().await
     }
 
@@ -94,18 +98,21 @@ impl Repository {
                     );
                 }
             }
+
             let stored = self.list(DATA).await?;
             let prune::Plan { kept, removed } = prune::plan(&self.index.borrow(), &used, stored);
             let is_scattered = self.index_files.borrow().len() > 8 + kept.len() / INDEX_BLOBS_MAX;
             if is_scattered || self.lost_packs() > 0 || kept.len() < self.index.borrow().packs().count() {
                 self.rewrite_index(kept).await?;
             }
+
             let progress = Progress::new("pruning", removed.len());
             let remove = async |id: &Id| {
                 self.check_lock()?;
                 self.remove_file(DATA, *id).await.inspect(|()| progress.step())
             };
             stream::iter(removed.keys()).map(remove).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+
             // Waiting processes write locks meanwhile, and those are small.
             for (name, _) in self.store.list(UNFINISHED).await?.into_iter().filter(|(_, bytes)| *bytes > 1024)
             {
@@ -130,6 +137,7 @@ impl Repository {
         let ids: Vec<Id> =
             self.index.borrow().packs().map(|pack| pack.id).chain(self.lost.borrow().clone()).collect();
         let progress = Progress::new("verifying", ids.len());
+
         let check = async |id| anyhow::Ok((id, self.check_pack(id).await?));
         let mut results = stream::iter(ids).map(check).buffer_unordered(AT_ONCE);
         while let Some((id, result)) = results.try_next().await? {
@@ -143,6 +151,7 @@ impl Repository {
             findings.damage.push(format!("{} is {what}", path(DATA, id)));
             bad.insert(id);
         }
+
         Ok(bad)
     }
 
@@ -156,6 +165,7 @@ impl Repository {
                 packs.extend(self.check_pack(id).await?.and_then(Result::ok));
             }
         }
+
         self.rewrite_index(packs).await
     }
 
@@ -164,6 +174,7 @@ impl Repository {
         let snapshots = self.snapshots().await?;
         self.load_index().await?;
         (findings.backups, findings.hurt) = (snapshots.len(), BTreeMap::new());
+
         for (id, snapshot) in snapshots {
             let Ok(snapshot) = snapshot else {
                 findings.hurt.insert(id, format!("the damaged file {}", path(SNAPSHOTS, id)));
@@ -175,6 +186,7 @@ impl Repository {
                 findings.hurt.insert(id, describe(&snapshot));
             }
         }
+
         Ok(())
     }
 
@@ -197,6 +209,7 @@ impl Repository {
             let bad = self.check_packs(&mut findings).await?;
             self.find_hurt(&mut findings).await.map(|()| bad)
         };
+
         let bad = self.locked(false, check).await?;
         if !findings.damage.is_empty() || !findings.hurt.is_empty() {
             let mend = async {
@@ -205,6 +218,7 @@ impl Repository {
             };
             self.locked(true, mend).await?;
         }
+
         Ok(findings)
     }
 }

@@ -174,6 +174,7 @@ async fn enter_trash(pool: &Pool<Local>, id: &str, label: &str, kept: Duration) 
         deferment_end_time: now + kept,
         state: 0,
     };
+
     let arguments = input(|e| {
         e.put(id);
         e.put(&entry);
@@ -280,6 +281,7 @@ pub async fn replace(
         }
         former.check_snapshots(pool, staging_id).await?;
     }
+
     swap_names(pool, name, staging, staging_id, label, FORMER_KEPT).await
 }
 
@@ -296,6 +298,7 @@ pub async fn remove_snapshots(pool: &Pool<Local>, id: &str, prefix: &str) -> Res
             }
             image.snap_remove(info.id).await?;
         }
+
         Ok::<(), Errno>(())
     };
     let removed = removed.await;
@@ -335,5 +338,6 @@ pub async fn resume(pool: &Pool<Local>, name: &str, label: &str) -> Result<Vec<S
             others.push(staging);
         }
     }
+
     Ok(others)
 }

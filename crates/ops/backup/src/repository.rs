@@ -50,10 +50,12 @@ impl Backup {
     pub fn time(&self) -> i64 {
         self.snapshot.time.as_second()
     }
+
     /// The schedule that made it.
     pub fn schedule(&self) -> &str {
         self.snapshot.tag("schedule").unwrap_or_default()
     }
+
     /// The name that its item had.
     pub fn name(&self) -> &str {
         self.snapshot.tag("name").unwrap_or_default()
@@ -110,6 +112,7 @@ impl Repository {
             store.put(&path(KEYS, Id::of(&file)), file.into()).await?;
             store.put(CONFIG, Config::new(Id(random())).encode(&master, random()).into()).await?;
         }
+
         Repository::open(store, password).await
     }
 
@@ -125,22 +128,27 @@ impl Repository {
                 failure = anyhow!("{url}/{} is damaged", path(KEYS, id));
                 continue;
             }
+
             let opened =
                 spawn_blocking(move || serde_json::from_slice::<KeyFile>(&file)?.open(&password)).await?;
             let Ok(key) = opened else { continue };
+
             // An interrupted creation leaves a key that opens nothing.
             let Ok(Config { version, id, .. }) = decode_file(&key, &config) else {
                 failure = anyhow!("{url}/{CONFIG} is damaged");
                 continue;
             };
+
             ensure!(
                 version == Config::VERSION,
                 "{url} has version {version}, and only {} is read",
                 Config::VERSION
             );
+
             let (held, index, index_files, lost, unindexed, written) = Default::default();
             return Ok(Repository { store, key, id, held, index, index_files, lost, unindexed, written });
         }
+
         Err(failure)
     }
 
@@ -196,6 +204,7 @@ impl Repository {
         while let Some((id, file)) = files.try_next().await? {
             file.into_iter().for_each(|file| take(id, file));
         }
+
         Ok(())
     }
 
@@ -300,11 +309,13 @@ impl Repository {
         let Some((pack, blob)) = self.index.borrow().find(kind, id) else {
             return Ok(Err(format!("the store lacks the blob {}", id.short())));
         };
+
         let path = path(DATA, pack);
         let start = u64::from(blob.offset);
         let Some(sealed) = self.store.get(&path, start..start + u64::from(blob.length)).await? else {
             return Ok(Err(format!("{path} is missing")));
         };
+
         let key = self.key.clone();
         let content = spawn_blocking(move || pack::open(&key, &blob, &sealed)).await?;
         Ok(content.map_err(|damage| format!("{path} is damaged: {damage}")))

@@ -56,6 +56,7 @@ impl Bucket {
         let (name, prefix) = path.split_once('/').filter(|(name, _)| !name.is_empty()).with_context(form)?;
         ensure!(!path.contains('%') && endpoint.query().is_none() && endpoint.username().is_empty(), form());
         endpoint.set_path("/");
+
         let keys = access.access_key.as_ref().zip(access.secret_key.as_ref());
         let (id, secret) = keys.context("an S3 store needs an access key and a secret key")?;
         let region = access.region.clone().unwrap_or("us-east-1".into());
@@ -116,9 +117,11 @@ impl Bucket {
                 200 if range.start > 0 => bail!("the server ignores ranges"),
                 _ => {}
             }
+
             range.start = if answer.body.len() as u64 == length { range.start + length } else { range.end };
             parts.push(answer.body);
         }
+
         Ok(Some(if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }))
     }
 
@@ -129,6 +132,7 @@ impl Bucket {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
             action.with_prefix(format!("{}{folder}/", self.prefix));
             token.iter().for_each(|token| action.with_continuation_token(token.clone()));
+
             let answer = self.send("GET", action.sign(SIGNATURE_LIFETIME), &[], Bytes::new(), &[]).await?;
             let page = ListObjectsV2::parse_response(str::from_utf8(&answer.body)?)?;
             let name = |key: &str| key.rsplit('/').next().unwrap_or(key).to_owned();

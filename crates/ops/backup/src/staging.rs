@@ -173,6 +173,7 @@ impl Repository {
                 self.get_blob(BlobKind::Data, *id).await?
             });
             ensure!(*id == zeros || bytes.len() as u64 == length, "{} is not cut as a disk", node.name);
+
             let runs = || bytes.chunks(RUN_BYTES).map(is_zero);
             let first = runs().position(|is_zero| !is_zero).map_or(bytes.len(), |run| run * RUN_BYTES);
             let end = runs()
@@ -181,6 +182,7 @@ impl Repository {
             if !is_blank && (end - first) as u64 != length {
                 image.write_zeroes(start, length).await?;
             }
+
             if first < end {
                 image.write(start + first as u64, bytes.slice(first..end)).await?;
             }

@@ -38,6 +38,7 @@ impl Store {
                 Backend::Folder(url.into())
             }
         };
+
         Ok(Store {
             url: url.to_owned(),
             backend,

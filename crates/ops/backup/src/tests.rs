@@ -145,6 +145,7 @@ async fn pruning_waits_for_a_backup_that_uses_forgotten_data() {
     let writer = site.open().await;
     let pruner = site.open().await;
     writer.forget(save(&writer, &["a"]).await.unwrap().id).await.unwrap();
+
     let (has_begun, begun) = tokio::sync::oneshot::channel();
     let backup = writer.locked(false, async {
         let nodes = [("a".to_owned(), writer.put_bytes("a", 0, "a".into()).await?)].into();
@@ -156,6 +157,7 @@ async fn pruning_waits_for_a_backup_that_uses_forgotten_data() {
         let item = Item { kind: Kind::Rbd, id: "a".into() };
         writer.commit("fsid", &item, 0, &[("schedule", "test")], Files { nodes, ..Files::default() }).await
     });
+
     let (backup, pruned) = tokio::join!(backup, async {
         begun.await.unwrap();
         pruner.prune().await

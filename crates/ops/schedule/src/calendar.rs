@@ -32,6 +32,7 @@ impl Span {
     pub const fn from_secs(seconds: u32) -> Span {
         Span(if seconds == 0 { 1 } else { seconds })
     }
+
     /// Its seconds.
     pub fn secs(self) -> i64 {
         self.0.into()
@@ -90,6 +91,7 @@ impl Calendar {
             let steps = if time < start { 0 } else { (time - start) / span.secs() + 1 };
             return start.saturating_add(steps.saturating_mul(span.secs()));
         }
+
         // A time that summer time skips may be due on the next day.
         let today = zone.to_datetime(timestamp(time)).date();
         let days = std::iter::successors(Some(today.yesterday().unwrap_or(today)), |day| day.tomorrow().ok());
@@ -104,6 +106,7 @@ impl Calendar {
             let more = (to - first) / span.secs();
             return Some((more.unsigned_abs() + 1, first + more * span.secs()));
         }
+
         let all = std::iter::successors(Some(first), |at| Some(self.next_after(*at, zone)));
         (1..).zip(all.take_while(|at| *at <= to && *at < i64::MAX)).last()
     }
@@ -177,6 +180,7 @@ macro_rules! stored_as_text {
         }
     )*};
 }
+
 stored_as_text!(Span, Calendar);
 
 #[cfg(test)]
@@ -195,6 +199,7 @@ mod tests {
     fn a_time_that_summer_time_skips_or_repeats_is_due_once() {
         let spring = ["2026-03-28T01:30:00Z", "2026-03-29T01:30:00Z", "2026-03-30T00:30:00Z"];
         assert_eq!(instants("daily 02:30", "2026-03-28T00:00Z", 3), spring);
+
         let autumn = ["2026-10-24T00:30:00Z", "2026-10-25T00:30:00Z", "2026-10-26T01:30:00Z"];
         assert_eq!(instants("daily 02:30", "2026-10-24T00:00Z", 3), autumn);
         assert_eq!(
@@ -218,6 +223,7 @@ mod tests {
         {
             assert_eq!(text.parse::<Calendar>().unwrap().to_string(), text);
         }
+
         for bad in
             ["", "daily 24:00", "daily 2", "daily 2:3", "weekly s", "monthly 32", "every 0m", "every 5"]
         {

@@ -87,6 +87,7 @@ mod tests {
             cursor.advance(daily, &zone, now),
             Some(Event::ClockWentBack { from: at("2036-01-01T00:00Z") })
         );
+
         assert_eq!(
             cursor.advance(daily, &zone, now + 43_200),
             Some(Event::Due { at: now + 43_200, missed: 0 })

@@ -21,6 +21,7 @@ mod testing {
     pub fn berlin() -> super::TimeZone {
         super::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap()
     }
+
     pub fn at(text: &str) -> i64 {
         text.parse::<jiff::Timestamp>().unwrap().as_second()
     }

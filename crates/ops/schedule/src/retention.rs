@@ -80,9 +80,11 @@ impl Retention {
             |time, zone| i64::from(date(time, zone).year()) * 12 + i64::from(date(time, zone).month()),
             |time, zone| date(time, zone).year().into(),
         ];
+
         if self == Retention::default() {
             return times.clone();
         }
+
         let mut kept: BTreeSet<i64> = times.iter().copied().filter(|time| *time > now).collect();
         for ((_, count), period) in self.rules().into_iter().zip(PERIODS) {
             let mut seen = BTreeSet::new();
@@ -91,6 +93,7 @@ impl Retention {
             let chosen: Vec<i64> = newest.filter(counts).take(*count as usize).copied().collect();
             kept.extend(chosen);
         }
+
         kept
     }
 }
@@ -108,6 +111,7 @@ impl FromStr for Retention {
             let (_, field) = retention.rules().into_iter().find(|(n, _)| *n == name).ok_or_else(refusal)?;
             *field = count.parse().map_err(|_| refusal())?;
         }
+
         Ok(retention)
     }
 }
@@ -135,6 +139,7 @@ mod tests {
             times.insert(now);
             times = retention.keep(&times, now, &zone);
         }
+
         let days = ["02-28T18", "03-29T18", "03-31T18", "04-01T18", "04-02T06", "04-02T12"];
         let expected =
             days.map(|day| at(&format!("2026-{day}:00Z"))).into_iter().chain([at("2030-01-01T00:00Z")]);
@@ -163,6 +168,7 @@ mod tests {
                 times
             );
         }
+
         assert!(["daily", "days=1", "daily=-1"].iter().all(|bad| bad.parse::<Retention>().is_err()));
     }
 }

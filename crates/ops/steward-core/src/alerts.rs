@@ -70,6 +70,7 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
             is_error: check["severity"] == "HEALTH_ERR",
             text: format!("{text:.500}"),
         };
+
         let lines =
             check["detail"].as_array().filter(|lines| BY_LINE.contains(&code.as_str()) && !lines.is_empty());
         match lines {
@@ -80,6 +81,7 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
             None => all.push(problem("", &text(&check["summary"]["message"]))),
         }
     }
+
     // The check ends when a dead OSD is marked out, and its disk is as dead as before.
     let is_muted = health["mutes"].as_array().into_iter().flatten().any(|mute| mute["code"] == OSD_DOWN);
     let is_down = |osd: &&Value| {
@@ -87,6 +89,7 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
             osd["state"].as_array().into_iter().flatten().any(|state| state == "new" || state == "destroyed");
         osd["up"] == 0 && !is_unused && !is_muted
     };
+
     for osd in osd_map["osds"].as_array().into_iter().flatten().filter(is_down).take(SUBJECTS_MAX) {
         let subject = format!("osd.{}", osd["osd"]);
         let lines = health["checks"][OSD_DOWN]["detail"]
@@ -98,6 +101,7 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
         let text = line.unwrap_or(format!("{subject} is down, and out"));
         all.push(Problem { code: OSD_DOWN.into(), subject, is_error: false, text });
     }
+
     all
 }
 
@@ -175,6 +179,7 @@ impl Damper {
                 (false, _) => presence.gone_for += observation.elapsed.max(Duration::from_nanos(1)),
             }
         }
+
         let notified: BTreeSet<_> = notified.iter().map(Problem::key).collect();
         let forget_after = Duration::from_secs(observation.damping.clear_after.secs().unsigned_abs());
         self.0.retain(|key, presence| notified.contains(key) || presence.gone_for < forget_after);
@@ -251,6 +256,7 @@ mod tests {
             if *words == "-" {
                 damper = Damper::default();
             }
+
             let problem = |word: &str| {
                 let name = word.trim_end_matches('!');
                 let (code, subject) = name.split_once('/').unwrap_or((name, ""));
@@ -261,6 +267,7 @@ mod tests {
                     text: word.into(),
                 }
             };
+
             let problems: Vec<Problem> = words.split_whitespace().map(problem).collect();
             for _ in 0..seconds / 5 {
                 now += 5;
@@ -271,6 +278,7 @@ mod tests {
                     &mut ledger,
                     Observation { problems: &problems, elapsed, stamp, targets, damping: Damping::default() },
                 );
+
                 while let Some(message) = ledger.next_for("ops").cloned() {
                     let signed = |sign, all: &[Problem]| {
                         all.iter().map(|p| format!(" {sign}{}", p.text)).collect::<String>()
@@ -284,6 +292,7 @@ mod tests {
                 }
             }
         }
+
         sent
     }
 
@@ -319,6 +328,7 @@ mod tests {
             "MON_DOWN": check(false, &["mon.b is down"]), "SLOW_OPS": check(false, &["x"]), "POOL_FULL": check(true, &[]),
             "OSD_DOWN": check(false, &["osd.1 (host=a) is down"]),
         }});
+
         let osd = |id, up, state| json!({"osd": id, "up": up, "state": ["exists", state]});
         let map = json!({"osds": [osd(0, 1, "up"), osd(1, 0, ""), osd(2, 0, "autoout"), osd(3, 0, "new")]});
         let found: Vec<String> =

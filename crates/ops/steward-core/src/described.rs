@@ -37,6 +37,7 @@ fn resolve<T: Entry>(fields: &Map<String, Value>, read: Read<'_>) -> Result<T, S
                 "put {name} into a file of the working folder, and name that as {name}_file"
             ));
         }
+
         let Some(file) = file else { continue };
         let is_plain = |file: &&str| !file.is_empty() && !file.starts_with('.') && !file.contains('/');
         let file =
@@ -44,6 +45,7 @@ fn resolve<T: Entry>(fields: &Map<String, Value>, read: Read<'_>) -> Result<T, S
         let text = read(file).ok_or(format!("{file} is missing"))?;
         fields.insert(name.into(), text.trim_start_matches('\u{feff}').trim().into());
     }
+
     serde_json::from_value(fields.into()).map_err(|e| e.to_string())
 }
 
@@ -71,12 +73,15 @@ impl Described {
             select: vec![crate::Selector::Records],
             keep: schedule::Retention { daily: 7, weekly: 4, ..Default::default() },
         });
+
         if self.schedules.values().any(|schedule| schedule.store.as_deref() == Some(LOCAL_STORE)) {
             self.stores.entry(LOCAL_STORE.into()).or_default().entry("url").or_insert(LOCAL_STORE.into());
         }
+
         for (name, store) in &mut self.stores {
             store.entry("key_file").or_insert(format!("backup-{name}.key").into());
         }
+
         self
     }
 
@@ -107,6 +112,7 @@ impl Described {
         self.stores
             .iter()
             .try_for_each(|(name, entry)| add(&mut all, name, resolve::<StoreSettings>(entry, read)))?;
+
         for (name, schedule) in &self.schedules {
             if name == MANUAL {
                 return Err(format!("[schedules.{name}]: that names the backups of `loligo backup create`"));
@@ -118,6 +124,7 @@ impl Described {
                 missing.map_or(Ok(schedule.clone()), |store| Err(format!("no store is named {store}"))),
             )?;
         }
+
         // A host's name may be no name of ours, and is only shown.
         all.extend(self.gateways.iter().map(|(name, entry)| (Gateway::key(name), json!(entry).to_string())));
         self.damping.iter().try_for_each(|damping| add(&mut all, Damping::NAME, Ok(*damping)))?;
@@ -160,6 +167,7 @@ mod tests {
         let mail = json!({"mail": ["a@example.org"], "smtp": "smtps://m", "user": "u", "password_file": "p"});
         let file = described(mail).with_defaults();
         assert_eq!(file.files(), ["p", "backup-local.key"]);
+
         let mut stored = BTreeMap::from([(Target::key("chat"), r#"{"webhook": "https://c"}"#.to_owned())]);
         let mut apply = |file: &Described| {
             let entries = file.entries(&|name| Some(format!("\u{feff}in {name}\r\n"))).unwrap();
@@ -170,6 +178,7 @@ mod tests {
             }
             (changes.len(), Settings::read(&stored))
         };
+
         let (_, settings) = apply(&file);
         assert_eq!(settings.notify["ops"].password.as_deref(), Some("in p"));
         assert!(settings.schedules.contains_key("records") && settings.refused.is_empty());

@@ -45,6 +45,7 @@ fn ata_raw(report: &Value, id: u64) -> Option<u64> {
 fn wear_percent(report: &Value) -> Option<u64> {
     const LIFE_LEFT: [&str; 4] =
         ["Wear_Leveling_Count", "Media_Wearout_Indicator", "SSD_Life_Left", "Percent_Lifetime_Remain"];
+
     let pages = report["ata_device_statistics"]["pages"].as_array().into_iter().flatten();
     let mut statistics =
         pages.filter(|page| page["number"] == 7).filter_map(|page| page["table"].as_array()).flatten();
@@ -84,16 +85,20 @@ impl Device {
             "{:.64}",
             report["serial_number"].as_str().unwrap_or_default().escape_debug().to_string()
         );
+
         self.wear_percent = wear_percent(report);
         self.faults = Vec::from_iter(
             (report["smart_status"]["passed"] == false).then(|| "it says that it fails".into()),
         );
+
         if let Some(bits) = nvme["critical_warning"].as_u64().filter(|bits| *bits != 0) {
             self.faults.push(format!("critical warning {bits:#04x}"));
         }
+
         if let Some(count) = ata_raw(report, 197).max(ata_raw(report, 198)).filter(|count| *count > 0) {
             self.faults.push(format!("{count} unreadable sectors"));
         }
+
         let uncorrected =
             ["read", "write"].map(|direction| scsi[direction]["total_uncorrected_errors"].as_u64());
         let counts = [
@@ -104,6 +109,7 @@ impl Device {
             ),
             ("media errors", nvme["media_errors"].as_u64()),
         ];
+
         for (name, count) in counts.into_iter().filter_map(|(name, count)| Some((name, count?))) {
             let (old, rose) = self.counts.entry(name.into()).or_insert((count, None));
             *rose = (std::mem::replace(old, count) < count).then_some(now).or(*rose);
@@ -133,9 +139,11 @@ impl History {
                 device.counts.iter().map(|(name, (count, _))| (name, count)).collect();
             serde_json::json!({"wear_percent": device.wear_percent, "faults": device.faults, "counts": counts})
         };
+
         let name = schedule::timestamp(now).strftime("%Y%m%d-%H%M%S").to_string();
         self.0.retain(|old, _| old.get(..8) != name.get(..8));
         self.0.values_mut().filter(|old| old.get("counts").is_none()).for_each(|old| *old = short(old));
+
         let is_small = report.to_string().len() <= REPORT_BYTES_MAX;
         self.0.insert(name, if is_small { report.clone() } else { short(report) });
         while self.0.len() > SAMPLES_MAX {
@@ -156,12 +164,14 @@ mod tests {
             let wear = json!({"id": 177, "name": "Wear_Leveling_Count", "value": 93});
             json!({"smart_status": {"passed": true}, "ata_smart_attributes": {"table": [row(5, reallocated), row(197, pending), wear]}})
         };
+
         let mut device = Device::default();
         let mut faults = |report: Value, day: i64| {
             device.update(&report, day * 86_400);
             assert_eq!(device.wear_percent, Some(7));
             device.faults.join("; ")
         };
+
         assert_eq!(faults(ata(8, 0), 0), "");
         assert_eq!(faults(ata(9, 2), 1), "2 unreadable sectors; 9 reallocated sectors, and rising");
         assert_eq!(faults(ata(9, 0), 30), "9 reallocated sectors, and rising");
@@ -193,6 +203,7 @@ mod tests {
             device.update(report, 0);
             assert_eq!((device.wear_percent, device.faults.len()), (wear, faults));
         }
+
         let mut history = History::default();
         (0..24 * 40).for_each(|hour| history.add(&nvme, hour * 3600));
         assert_eq!((history.0.len(), &history.0["19700209-230000"]), (30, &nvme));

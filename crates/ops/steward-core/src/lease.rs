@@ -52,11 +52,13 @@ mod tests {
             e.may_lead(name, Some(&lease(beat)), Duration::from_secs(now), timeout)
         };
         assert!(at(&mut election, "a", 1, 0));
+
         assert!(
             !at(&mut election, "b", 1, 100)
                 && !at(&mut election, "b", 2, 129)
                 && !at(&mut election, "b", 2, 158)
         );
+
         election.forget();
         assert!(!at(&mut election, "b", 2, 500) && at(&mut election, "b", 2, 530));
     }

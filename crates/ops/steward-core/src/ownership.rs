@@ -136,6 +136,7 @@ mod tests {
         for state in ["stopped", "shelved_offloaded"] {
             assert_eq!(check_after(|claim, _| claim.holders[0].state = state.into()), Ok(()));
         }
+
         for state in
             ["active", "paused", "suspended", "rescued", "resized", "error", "migrating", "powering-on"]
         {

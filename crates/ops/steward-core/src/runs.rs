@@ -70,6 +70,7 @@ impl Runs {
         if self.running.is_some() {
             return None;
         }
+
         // An instant names a run's snapshots, so a requested run takes one of its own.
         let last = self.last.as_ref().map(|(at, _)| *at);
         let at = match self.cursor.advance(schedule.when, zone, now) {
@@ -84,6 +85,7 @@ impl Runs {
             }
             None => None,
         };
+
         self.running = Some(at.or((request.is_some() && last != Some(now)).then_some(now))?);
         self.request = request.map(str::to_owned);
         self.running
@@ -104,6 +106,7 @@ impl Runs {
         let failed = self.last.as_ref().filter(|(_, outcome)| !outcome.is_ok);
         let failed =
             failed.map(|(at, outcome)| (code, format!("failed at {}: {}", timestamp(*at), outcome.summary)));
+
         let is_late = |at: &i64| now > schedule.when.next_after(self.cursor.0, zone).max(at + GRACE);
         let late = |at| format!("still runs for {}, and the next run is due", timestamp(at));
         let overdue = self.running.filter(is_late).map(|at| ("SCHEDULE_OVERDUE", late(at)));
@@ -127,13 +130,16 @@ mod tests {
         let codes = |runs: &Runs, now| {
             Vec::from_iter(runs.checks("n", &schedule, &zone, now).into_iter().map(|c| c.code))
         };
+
         assert_eq!(runs.begin(&schedule, &zone, 3599, None), None);
         assert_eq!(runs.begin(&schedule, &zone, 3604, None), Some(3600));
         assert_eq!(runs.begin(&schedule, &zone, 7300, Some("r")), None);
         assert!(codes(&runs, 7200).is_empty() && codes(&runs, 7201) == ["SCHEDULE_OVERDUE"]);
+
         runs.end(Outcome::failure("interrupted"));
         assert_eq!(runs.begin(&schedule, &zone, 11_000, None), Some(10_800));
         assert_eq!(codes(&runs, 11_000), ["BACKUP_FAILED", "SCHEDULE_MISSED"]);
+
         runs.end(Outcome { is_ok: true, ..Outcome::default() });
         assert_eq!(runs.begin(&schedule, &zone, 11_001, Some("r")), Some(11_001));
         runs.end(Outcome { is_ok: true, ..Outcome::default() });

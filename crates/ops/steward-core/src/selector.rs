@@ -57,6 +57,7 @@ impl FromStr for Selector {
             }
             _ => None,
         };
+
         selector.ok_or_else(|| {
             format!(
                 "{text:?} selects nothing: write cloud, records, project:ID, tag:TAG, server:ID, volume:ID, \

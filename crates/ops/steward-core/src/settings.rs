@@ -34,6 +34,7 @@ pub trait Entry: Serialize + DeserializeOwned {
     fn check(&self) -> Result<(), String> {
         Ok(())
     }
+
     /// The key of the one with this name.
     fn key(name: &str) -> String {
         format!("{}{}/{name}", keys::PREFIX, Self::TABLE)
@@ -73,6 +74,7 @@ impl Target {
             (None, Some(url)) => (url, &["https", "http"][..]),
             _ => return Err("name either smtp or webhook".into()),
         };
+
         let url = Url::parse(text).ok().filter(|url| url.has_host() && schemes.contains(&url.scheme()));
         let url =
             url.ok_or_else(|| format!("its URL must begin with {}://HOST", schemes.join("://HOST or ")))?;
@@ -91,13 +93,16 @@ impl Entry for Target {
             is_plain
                 && address.split_once('@').is_some_and(|(user, host)| !user.is_empty() && !host.is_empty())
         };
+
         if let Some(bad) = self.mail.iter().chain(&self.from).find(|address| !is_address(address)) {
             return Err(format!("{bad:?} is not one mail address"));
         }
+
         let is_host_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b".-".contains(&b));
         if self.smtp.is_some() && !Target::hello_name(&url).is_none_or(is_host_name) {
             return Err("the path of its URL is the name for the greeting, and must be a host name".into());
         }
+
         let refusal = match (self.smtp.is_some(), self.user.is_some()) {
             (true, _) if self.mail.is_empty() => "mail needs a recipient",
             (false, _) if !self.mail.is_empty() || self.from.is_some() => "mail needs smtp",
@@ -308,6 +313,7 @@ fn table<T: Entry>(
             Err(why) => drop(refused.insert(key.clone(), why)),
         }
     }
+
     all
 }
 
@@ -317,6 +323,7 @@ impl Settings {
         let mut refused = BTreeMap::new();
         let mut schedules: BTreeMap<String, Schedule> = table(keys, &mut refused);
         schedules.extend(table::<FsPath>(keys, &mut refused).values().flat_map(FsPath::schedules));
+
         Settings {
             notify: table(keys, &mut refused),
             stores: table(keys, &mut refused),

@@ -73,6 +73,7 @@ impl StandbyWatch {
                 checks.push(Check::warning(STANDBY_DOWN, format!("steward.{name} does not run")));
             }
         }
+
         checks
     }
 }

@@ -23,6 +23,7 @@ impl Check {
             message.as_ref().chars().take(500).map(|c| if c.is_control() { ' ' } else { c }).collect();
         Check { code: code.to_owned(), is_error: false, message }
     }
+
     /// The same as an error.
     pub fn error(code: &str, message: impl AsRef<str>) -> Check {
         Check { is_error: true, ..Check::warning(code, message) }

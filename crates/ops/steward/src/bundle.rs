@@ -89,6 +89,7 @@ impl Redactor {
         const MARKS: [&str; 8] = ["aq", "gaaaa", "pass", "secret", "token", "signature", "key", "://"];
         let known = self.known.iter().filter(|secret| secret.len() >= SECRET_BYTES_MIN);
         let text = known.fold(text.to_owned(), |text, secret| text.replace(secret, BLANK));
+
         // The pattern is slow, and most lines need none of it.
         let line = |line: &str| match MARKS.iter().any(|mark| line.to_lowercase().contains(mark)) {
             true => self.pattern.replace_all(line, format!("${{1}}${{2}}{BLANK}")).into_owned(),
@@ -109,6 +110,7 @@ async fn of_cluster(cluster: &ClusterArgs, redactor: &mut Redactor, files: &mut 
         } else {
             json!({"prefix": name})
         };
+
         let mut output = cluster.json(command).await.unwrap_or_else(|e| format!("{e:#}").into());
         for option in output.as_array_mut().into_iter().flatten().filter(|_| name == "config dump") {
             if option["name"].as_str().is_some_and(mgr_core::secrets::is_secret) {
@@ -117,11 +119,14 @@ async fn of_cluster(cluster: &ClusterArgs, redactor: &mut Redactor, files: &mut 
                 );
             }
         }
+
         files.push((format!("ceph/{}.json", name.replace(' ', "-")), format!("{output:#}\n")));
     }
+
     let log = cluster.json(json!({"prefix": "log last", "num": 10_000})).await.unwrap_or_default();
     let line = |entry: &Value| format!("{} {} {}\n", entry["stamp"], entry["name"], entry["message"]);
     files.push(("ceph/cluster.log".into(), items(&log).iter().map(line).collect()));
+
     let (settings, state) = cluster.settings().await?;
     let steward = json!({"schedules": settings.schedules, "gateways": settings.gateways, "state": state});
     files.push(("steward.json".into(), format!("{steward:#}\n")));
@@ -135,6 +140,7 @@ fn tail(path: &Path) -> std::io::Result<String> {
     let start = file.metadata()?.len().saturating_sub(LOG_BYTES_MAX);
     file.seek(SeekFrom::Start(start))?;
     file.take(LOG_BYTES_MAX).read_to_end(&mut bytes)?;
+
     // A line that is cut could lack the word that marks its secret.
     let first = if start == 0 {
         0
@@ -153,6 +159,7 @@ fn local_files(dir: Option<&Path>) -> Vec<PathBuf> {
             vec!["/etc/ceph/ceph.conf".into(), "/var/lib/loligo/cloud/cloud.conf".into()],
         ),
     };
+
     // A daemon's user could make a link to a file of root's.
     let entries = folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
     let logs = entries.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
@@ -171,6 +178,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
     if let Err(e) = of_cluster(&cluster, &mut redactor, &mut files).await {
         say::aside(&format!("the bundle lacks the cluster's state: {e:#}"));
     }
+
     progress.step("the cluster is asked");
     files.push(("version".into(), format!("{}\n", env!("CARGO_PKG_VERSION"))));
     for (name, line) in PROGRAMS {
@@ -181,6 +189,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
                 (format!("host/{name}"), String::from_utf8_lossy(&output.stdout).into_owned())
             }));
     }
+
     let work = tempfile::tempdir()?;
     let root = format!("loligo-support-{}", runtime::short_host());
     let write = |name: &str, text: &str| {
@@ -188,6 +197,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
         fs::create_dir_all(path.parent().unwrap_or(&path))
             .and_then(|()| fs::write(&path, redactor.redact(text)))
     };
+
     files.iter().try_for_each(|(name, text)| write(name, text))?;
     for path in local_files(dir.as_deref()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -196,6 +206,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
             &tail(&path).unwrap_or_else(|e| format!("it cannot be read: {e}\n")),
         )?;
     }
+
     progress.step("the logs are read");
     let archive = File::options().write(true).create_new(true).mode(0o600).open(&file);
     let archive = archive.with_context(|| format!("cannot create {}", file.display()))?;
@@ -206,6 +217,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
         .stdout(archive)
         .status()
         .context("cannot run tar")?;
+
     ensure!(packed.success(), "tar has failed");
     Ok(say::line(&format!(
         "{} is written. It has names and addresses: read it before you send it",

@@ -58,6 +58,7 @@ impl fmt::Display for Finding {
                     "volume {id} has {recorded} GiB, and its image {pool}/{image} {}; ",
                     backup::size(*bytes)
                 )?;
+
                 if bytes < recorded_bytes {
                     write!(f, "the mend grows the image")
                 } else {
@@ -147,9 +148,11 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
     for name in &inventory.pools {
         images.insert(name, images_in(cluster, name).await?);
     }
+
     let is_there = |disk: &Disk| {
         images.get(&disk.pool).map(|all| all.contains_key(&disk.image)).filter(|_| disk.cluster.is_none())
     };
+
     let image_spec = |disk: &Disk| format!("{}/{}", disk.pool, disk.image);
     let mut findings = BTreeSet::new();
     let mut lacking = |all: &[Resource], mended: &str, finding: fn(String, String) -> Finding| {
@@ -158,9 +161,11 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
             findings.extend(missing.map(|disk| finding(resource.id.clone(), image_spec(disk))));
         }
     };
+
     lacking(&inventory.servers, "error", Finding::Server);
     lacking(&inventory.volumes, "error", Finding::Volume);
     lacking(&inventory.images, "deactivated", Finding::Image);
+
     for disk in
         inventory.volumes.iter().flat_map(|volume| &volume.disks).filter(|disk| !disk.snapshots.is_empty())
     {
@@ -172,12 +177,14 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
         let missing = disk.snapshots.iter().filter(|id| !names.contains(&format!("snapshot-{id}")));
         findings.extend(missing.map(|id| Finding::Snapshot(id.clone(), image_spec(disk))));
     }
+
     for volume in &inventory.volumes {
         for disk in volume.disks.iter().filter(|disk| is_there(disk) == Some(true)) {
             findings
                 .extend(compare_size(cluster, api, volume, disk, &images[&disk.pool][&disk.image]).await?);
         }
     }
+
     let all = || inventory.servers.iter().chain(&inventory.volumes).chain(&inventory.images);
     let named = all().flat_map(|resource| &resource.disks).filter_map(|disk| owner_id(&disk.image));
     let known: BTreeSet<&str> = all().map(|resource| resource.id.as_str()).chain(named).collect();
@@ -185,6 +192,7 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
         let strays = names.keys().filter(|name| owner_id(name).is_some_and(|id| !known.contains(id)));
         findings.extend(strays.map(|name| Finding::Unrecorded(pool.to_string(), name.clone())));
     }
+
     Ok(findings)
 }
 

@@ -38,6 +38,7 @@ pub async fn log_in(link: Option<&CloudLink>) -> anyhow::Result<Api> {
             Err(_) => failure = anyhow!("the cloud does not answer at {node}"),
         }
     }
+
     Err(failure)
 }
 

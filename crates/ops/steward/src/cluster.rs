@@ -56,6 +56,7 @@ impl ClusterArgs {
         for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
             value.iter().try_for_each(|value| conf.set(name, value))?;
         }
+
         // Else each image that is opened would be logged.
         conf.set("debug_rbd", "0")?;
         Ok(conf)

@@ -114,6 +114,7 @@ impl Leadership {
             Some(task) => (probes, self.probed) = task.await.unwrap_or_default(),
             None => {}
         }
+
         let settings = settings.clone();
         let before = self.probed.clone();
         self.probing = Some(spawn_local(async move {
@@ -174,6 +175,7 @@ impl Leadership {
                 self.jobs.remove(name);
             }
         }
+
         lines
     }
 }
@@ -189,6 +191,7 @@ fn begin_runs(
     let mut begun = Vec::new();
     let mut checks = Vec::new();
     state.runs.retain(|name, runs| runs.running.is_some() || settings.schedules.contains_key(name));
+
     let mut free_slots =
         JOBS_MAX.saturating_sub(state.runs.values().filter(|runs| runs.running.is_some()).count());
     for (name, schedule) in &settings.schedules {
@@ -196,6 +199,7 @@ fn begin_runs(
             checks.push(Check::warning("STEWARD_SETTINGS", format!("{name} runs by UTC: {e:#}")));
             TimeZone::UTC
         });
+
         let runs = state.runs.entry(name.clone()).or_insert(Runs::new(now));
         let request = format!("{}{name}", keys::RUN);
         if free_slots > 0
@@ -205,8 +209,10 @@ fn begin_runs(
             changes.extend(stored.contains_key(&request).then_some((request, None)));
             begun.push((name.clone(), at));
         }
+
         checks.extend(runs.checks(name, schedule, &zone, now));
     }
+
     (begun, checks)
 }
 
@@ -289,11 +295,13 @@ impl Steward {
                 beat: lease.map_or(0, |old| old.beat + 1),
                 time: backup::now(),
             };
+
             changes.insert(keys::LEASE.into(), Some(to_json(&lease)));
             if !cluster.swap(keys::LEASE, stored.get(keys::LEASE).map(String::as_str), &changes).await? {
                 self.leadership = None;
                 return Ok(());
             }
+
             leader.renewed = System::mono();
         }
 
@@ -411,6 +419,7 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
             cluster.keys(keys::PREFIX).await.map(|stored| (cluster, stored))
         };
         let read = read.await.inspect_err(|e| tracing::warn!("{e:#}"));
+
         // The time without a quorum says nothing of other problems.
         let counted = if std::mem::replace(&mut had_quorum, read.is_ok()) { elapsed } else { Duration::ZERO };
         match read {
@@ -420,6 +429,7 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
             }
             Err(_) => steward.election.forget(),
         }
+
         steward.quorum.observe(&steward.args.id, had_quorum, elapsed, interval * RETRY).await;
         tokio::time::sleep(interval).await;
     }

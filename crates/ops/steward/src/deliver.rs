@@ -32,6 +32,7 @@ fn subject(fsid: &str, message: &Message) -> String {
             message.resolved.len(),
         ),
     };
+
     let more = if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
     let text = first.map_or(String::new(), |problem| problem.text.replace(char::is_control, " "));
     format!("[loligo {fsid:.8}] {label}: {text:.100}{more}")
@@ -43,6 +44,7 @@ fn body(fsid: &str, message: &Message) -> String {
         text.extend(same.iter().map(|problem| format!("{}: {}\n", problem.code, problem.text)));
         text += &format!("What to do: {}\n\n", advice(&same[0]));
     }
+
     text.extend(message.resolved.iter().map(|problem| format!("Over: {}: {}\n", problem.code, problem.text)));
     let time = schedule::timestamp(message.time);
     let open = message.open;
@@ -90,6 +92,7 @@ async fn post(target: &Target, url: &Url, fsid: &str, message: &Message) -> anyh
         login.map(|(user, password)| format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));
     let mut headers = vec![("content-type", "application/json"), ("user-agent", USER_AGENT)];
     headers.extend(login.as_deref().map(|login| ("authorization", login)));
+
     let client = http::Client::foreign(url, target.ca.as_deref(), TIMEOUT)?;
     let answer = client
         .request("POST", &url[Position::BeforePath..Position::AfterQuery], &headers, body.to_string().into())

@@ -45,6 +45,7 @@ impl Notifier {
             .filter(|(_, sending)| sending.task.is_finished())
             .map(|(name, _)| name.clone())
             .collect();
+
         for (name, Sending { id, target, task }) in
             ended.iter().filter_map(|name| self.sending.remove_entry(name))
         {
@@ -65,6 +66,7 @@ impl Notifier {
                 }
             }
         }
+
         self.failures.retain(|name, _| ledger.next_for(name).is_some());
     }
 
@@ -80,6 +82,7 @@ impl Notifier {
             let Some(message) = ledger.next_for(name).filter(|_| !self.sending.contains_key(name)) else {
                 continue;
             };
+
             let pause = if self.failures.contains_key(name) { pause } else { Duration::ZERO };
             let send = deliver::send(target.clone(), fsid.to_owned(), message.clone());
             let task = spawn_local(async move {

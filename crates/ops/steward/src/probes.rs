@@ -59,6 +59,7 @@ impl Probes {
             Some((_, api)) => api,
             None => cloud::log_in(Some(link)).await?,
         };
+
         let request = async {
             let health = api.health().await?;
             let own = if link.ca.is_some() {
@@ -66,6 +67,7 @@ impl Probes {
             } else {
                 None
             };
+
             let end = own.into_iter().chain(health.certificate_ends).min();
             let checks =
                 health.checks.iter().map(|check| Check::warning(check.code.as_str(), check.message.as_str()));
@@ -86,6 +88,7 @@ impl Probes {
                 Err(e) => Check::error("CLOUD_DOWN", format!("the cloud's API is down: {e:#}")),
             },
         };
+
         let unknown = before.iter().filter(|check| OF_CLOUD.contains(&check.code.as_str())).cloned();
         unknown.chain(still_expiring("cloud", before)).chain([failure]).collect()
     }

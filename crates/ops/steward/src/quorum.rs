@@ -74,12 +74,14 @@ impl QuorumWatch {
                 .filter(move |(_, runs)| **runs == wanted)
                 .map(|(mon, _)| &mon.0)
         };
+
         let down = Vec::from_iter(names(false).map(|name| format!("mon.{name}"))).join(", ");
         let down = if down.is_empty() {
             "all take connections".to_owned()
         } else {
             format!("no connection to {down}")
         };
+
         let text = format!("the monitors have no quorum, as seen from {own}: {down}");
         let problem =
             Problem { code: "MON_QUORUM_LOST".into(), subject: String::new(), is_error: true, text };
@@ -93,6 +95,7 @@ impl QuorumWatch {
         let Saved { fsid, targets, damping, ledger, .. } = &mut self.saved;
         self.notifier.collect(ledger).await;
         let names = targets.keys().cloned().collect();
+
         // Another steward's turn to tell is no all-clear.
         if has_quorum || !problems.is_empty() {
             self.damper.observe(
@@ -106,6 +109,7 @@ impl QuorumWatch {
                 },
             );
         }
+
         self.notifier.dispatch(ledger, targets, fsid, pause);
         if self.saved != self.on_disk {
             match runtime::write_secret(&self.file, &crate::cluster::to_json(&self.saved)) {

@@ -49,10 +49,12 @@ fn take_one<K: Ord>(counts: &mut BTreeMap<K, u64>, key: K) -> bool {
     }
     true
 }
+
 fn add_one<K: Ord>(counts: &mut BTreeMap<K, u64>, key: K) {
     let n = counts.entry(key).or_default();
     *n = n.wrapping_add(1);
 }
+
 fn low_bits(hash: u32, bits: u32) -> u32 {
     hash & u32::MAX >> (32 - bits)
 }
@@ -89,12 +91,15 @@ impl Refs {
             Refs::Pools { total, counts } => (take_one(counts, o.pool.0), total),
             Refs::Count(total) => (*total > 0, total),
         };
+
         if found {
             *total = total.wrapping_sub(1);
         }
+
         if *total == 0 {
             *self = Refs::Objects(Vec::new());
         }
+
         found
     }
 
@@ -116,6 +121,7 @@ fn put_varint(e: &mut Encoder, mut n: u64) {
     }
     e.u8(n as u8);
 }
+
 fn varint(d: &mut Decoder<'_>) -> Result<u64, DencError> {
     let mut n = 0;
     for shift in (0..64).step_by(7) {
@@ -125,12 +131,15 @@ fn varint(d: &mut Decoder<'_>) -> Result<u64, DencError> {
             return Ok(n);
         }
     }
+
     Err(DencError::Invalid { what: "varint", value: n })
 }
+
 /// The sign is the lowest bit.
 fn put_signed(e: &mut Encoder, n: i64) {
     put_varint(e, n.unsigned_abs() << 1 | u64::from(n < 0));
 }
+
 fn signed(d: &mut Decoder<'_>) -> Result<i64, DencError> {
     let n = varint(d)?;
     let v = (n >> 1) as i64;
@@ -146,6 +155,7 @@ impl Encode for Refs {
                 Refs::Pools { .. } => 4,
                 Refs::Count(_) => 5,
             });
+
             e.versioned(1, 1, |e| match self {
                 Refs::Objects(list) => e.put(list),
                 Refs::Hashes { total, bits, counts } => {
@@ -171,6 +181,7 @@ impl Encode for Refs {
         });
     }
 }
+
 impl Decode for Refs {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("chunk_refs_t", 1)?;
@@ -195,6 +206,7 @@ impl Decode for Refs {
                     hash[..len].copy_from_slice(d.raw(len)?);
                     counts.insert((pool, u32::from_le_bytes(hash)), varint(&mut d)?);
                 }
+
                 Refs::Hashes { total, bits, counts }
             }
             4 => {
@@ -219,6 +231,7 @@ fn load(ctx: &mut dyn ClsContext) -> Result<Refs, ClsError> {
         Err(e) => Err(e.into()),
     }
 }
+
 fn store(ctx: &mut dyn ClsContext, refs: &Refs) -> Out {
     ctx.setxattr(ATTR, bytes_of(refs))?;
     Ok(Bytes::new())
@@ -242,6 +255,7 @@ fn chunk_create_or_get_ref(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             refs
         }
     };
+
     refs.get(source);
     store(ctx, &refs)
 }
@@ -261,10 +275,12 @@ fn chunk_put_ref(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !refs.put(&source) {
         return Err(Errno::ENOLINK.into());
     }
+
     if refs.is_empty() {
         ctx.remove()?;
         return Ok(Bytes::new());
     }
+
     store(ctx, &refs)
 }
 
@@ -286,6 +302,7 @@ mod tests {
         let mut refs = Refs::Hashes { total: 1, bits: 12, counts };
         refs.get(object(0x1234_5678));
         refs.get(object(0x5679));
+
         let mut refs: Refs = denc::from_bytes(&bytes_of(&refs)).expect("our own bytes");
         assert!(!refs.put(&object(0x677)));
         assert!(refs.put(&object(0x678)) && refs.put(&object(0xffff_f678)) && !refs.put(&object(0x678)));

@@ -16,6 +16,7 @@ struct Ceiling {
     index: u64,
     size: u64,
 }
+
 impl Encode for Ceiling {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -24,6 +25,7 @@ impl Encode for Ceiling {
         });
     }
 }
+
 impl Decode for Ceiling {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ObjCeiling", 1)?;
@@ -51,6 +53,7 @@ fn accumulate_inode_metadata(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<
     let ceiling = d.string()?;
     let max_mtime = d.string()?;
     let max_size = d.string()?;
+
     let index = d.u64()?;
     let size = d.u64()?;
     let mtime = d.i64()?;

@@ -40,6 +40,7 @@ impl Comparison {
             // Of a key that is there twice the first counts.
             expected.entry(key).or_insert(value);
         }
+
         Ok(Comparison { mode, op, expected, default: if has_default { d.get()? } else { None } })
     }
 
@@ -57,6 +58,7 @@ impl Comparison {
             }
             _ => return Err(Errno::EINVAL),
         };
+
         Ok(match self.op {
             1 => order.is_eq(),
             2 => order.is_ne(),
@@ -90,6 +92,7 @@ fn cmp_vals(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             return Err(Errno::ECANCELED.into());
         }
     }
+
     Ok(Bytes::new())
 }
 
@@ -104,9 +107,11 @@ fn cmp_set_vals(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             changed.push((key.clone(), given.clone()));
         }
     }
+
     if !changed.is_empty() {
         ctx.omap_set(changed)?;
     }
+
     Ok(Bytes::new())
 }
 
@@ -118,6 +123,7 @@ fn cmp_rm_keys(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             ctx.omap_rm_key(&key)?;
         }
     }
+
     Ok(Bytes::new())
 }
 

@@ -70,11 +70,13 @@ pub fn fuzz_methods(data: &[u8]) {
     if let Ok(filter) = Filter::decode(&mut denc::Decoder::new(&whole)) {
         let _ = filter.wants(data, Some(&whole));
     }
+
     let mut data = data;
     let mut object = MemObject::default();
     if data.first().is_some_and(|b| b & 1 == 1) {
         data = &data[1..];
         let mut c = Content { data: take(&mut data).to_vec(), ..Content::default() };
+
         // One piece for all of them, and for the omap's header: each method reads its own.
         c.header = Bytes::copy_from_slice(take(&mut data));
         c.xattrs.extend(XATTRS.iter().map(|n| (Bytes::from_static(n.as_bytes()), c.header.clone())));
@@ -86,11 +88,14 @@ pub fn fuzz_methods(data: &[u8]) {
             let key = KEYS[*k as usize % KEYS.len()].as_bytes();
             c.omap.insert(Bytes::from_static(key), Bytes::copy_from_slice(take(&mut data)));
         }
+
         object.content = Some(c);
     }
+
     for _ in 0..16 {
         let [class, method, rest @ ..] = data else { return };
         data = rest;
+
         let class = &classes()[*class as usize % classes().len()];
         let method = &class.methods[*method as usize % class.methods.len()];
         let input = Bytes::copy_from_slice(take(&mut data));

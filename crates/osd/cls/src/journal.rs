@@ -24,6 +24,7 @@ const DISCONNECTED: u8 = 1;
 const fn r(name: &'static str, func: crate::MethodFn) -> Method {
     Method::r(name, func)
 }
+
 const fn w(name: &'static str, func: crate::MethodFn) -> Method {
     Method::rw(name, func)
 }
@@ -62,6 +63,7 @@ struct Position {
     tag_tid: u64,
     entry_tid: u64,
 }
+
 impl Encode for Position {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -71,8 +73,10 @@ impl Encode for Position {
         });
     }
 }
+
 impl Decode for Position {
     const MIN_SIZE: usize = 30;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ObjectPosition", 1)?;
         Ok(Position { object: d.u64()?, tag_tid: d.u64()?, entry_tid: d.u64()? })
@@ -82,11 +86,13 @@ impl Decode for Position {
 /// How far a client is (`ObjectSetPosition`), newest first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Positions(Vec<Position>);
+
 impl Encode for Positions {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| e.put(&self.0));
     }
 }
+
 impl Decode for Positions {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ObjectSetPosition", 1)?;
@@ -102,6 +108,7 @@ struct Client {
     positions: Positions,
     state: u8,
 }
+
 impl Encode for Client {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -112,6 +119,7 @@ impl Encode for Client {
         });
     }
 }
+
 impl Decode for Client {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("journal Client", 1)?;
@@ -126,6 +134,7 @@ struct Tag {
     class: u64,
     data: Bytes,
 }
+
 impl Encode for Tag {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -135,6 +144,7 @@ impl Encode for Tag {
         });
     }
 }
+
 impl Decode for Tag {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("journal Tag", 1)?;
@@ -145,6 +155,7 @@ impl Decode for Tag {
 fn client_key(id: &str) -> String {
     format!("{CLIENT}{id}")
 }
+
 fn tag_key(tid: u64) -> String {
     format!("{TAG}{tid:016x}")
 }
@@ -153,6 +164,7 @@ fn tag_key(tid: u64) -> String {
 fn read_key<T: Decode>(ctx: &mut dyn ClsContext, key: &str) -> Result<T, ClsError> {
     Ok(denc::from_bytes(&ctx.omap_get_val(key.as_bytes())?)?)
 }
+
 fn number<T: Decode + Encode>(ctx: &mut dyn ClsContext, key: &str) -> Out {
     let v: T = read_key(ctx, key)?;
     Ok(bytes_of(&v))
@@ -167,12 +179,14 @@ fn create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if has_key(ctx, "order")? {
         return Err(Errno::EEXIST.into());
     }
+
     write_key(ctx, "order", &order)?;
     write_key(ctx, "splay_width", &splay)?;
     write_key(ctx, "pool_id", &pool)?;
     for key in ["active_set", "minimum_set", "next_tag_tid", "next_tag_class"] {
         write_key(ctx, key, &0u64)?;
     }
+
     Ok(DONE)
 }
 
@@ -182,9 +196,11 @@ fn advance(ctx: &mut dyn ClsContext, key: &str, to: u64) -> Out {
     if to < now {
         return Err(Errno::ESTALE.into());
     }
+
     if to > now {
         write_key(ctx, key, &to)?;
     }
+
     Ok(DONE)
 }
 
@@ -232,6 +248,7 @@ fn client_register(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if has_key(ctx, &client_key(&id))? {
         return Err(Errno::EEXIST.into());
     }
+
     let mut least: Option<Positions> = None;
     for c in clients(ctx, "", u64::MAX)?.into_values() {
         let Some(first) = c.positions.0.first() else {
@@ -243,6 +260,7 @@ fn client_register(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             least = Some(c.positions);
         }
     }
+
     let client = Client { id, data, positions: least.unwrap_or_default(), state: 0 };
     write_key(ctx, &client_key(&client.id), &client)?;
     Ok(DONE)
@@ -277,6 +295,7 @@ fn client_unregister(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !has_key(ctx, &client_key(&id))? {
         return Err(Errno::ENOENT.into());
     }
+
     ctx.omap_rm_key(client_key(&id).as_bytes())?;
     expire_tags(ctx, Some(&id))?;
     Ok(DONE)
@@ -291,6 +310,7 @@ fn client_commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if positions.0.len() > splay.into() {
         return Err(Errno::EINVAL.into());
     }
+
     change_client(ctx, &id, |c| c.positions = positions)
 }
 
@@ -316,6 +336,7 @@ fn oldest_used(tags: &[(Bytes, Tag)], least: u64) -> BTreeMap<u64, u64> {
             break;
         }
     }
+
     used
 }
 
@@ -331,9 +352,11 @@ fn expire_tags(ctx: &mut dyn ClsContext, without_client: Option<&str>) -> Result
         }
         least = c.positions.0.iter().fold(least, |l, p| l.min(p.tag_tid));
     }
+
     if least == u64::MAX {
         return Ok(());
     }
+
     let all = tags(ctx)?;
     let used = oldest_used(&all, least);
     for (key, t) in &all {
@@ -347,6 +370,7 @@ fn expire_tags(ctx: &mut dyn ClsContext, without_client: Option<&str>) -> Result
             break;
         }
     }
+
     Ok(())
 }
 
@@ -366,9 +390,11 @@ fn tag_create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if has_key(ctx, &tag_key(tid))? {
         return Err(Errno::EEXIST.into());
     }
+
     if tid != read_key::<u64>(ctx, "next_tag_tid")? {
         return Err(Errno::ESTALE.into());
     }
+
     let next_class: u64 = read_key(ctx, "next_tag_class")?;
     if class == CLASS_NEW {
         class = next_class;
@@ -376,6 +402,7 @@ fn tag_create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     } else if class >= next_class {
         return Err(Errno::EINVAL.into());
     }
+
     expire_tags(ctx, None)?;
     write_key(ctx, "next_tag_tid", &tid.wrapping_add(1))?;
     write_key(ctx, &tag_key(tid), &Tag { tid, class, data })?;
@@ -392,6 +419,7 @@ fn tag_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let class: Option<u64> = d.get()?;
     let client: Client = read_key(ctx, &client_key(&id))?;
     let least = client.positions.0.iter().map(|p| p.tag_tid).min().unwrap_or(u64::MAX);
+
     let all = tags(ctx)?;
     let used = if least == u64::MAX { BTreeMap::new() } else { oldest_used(&all, least) };
     let mut found = Vec::new();
@@ -399,15 +427,18 @@ fn tag_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         if after != 0 && t.tid <= after {
             continue;
         }
+
         let wanted = class.is_none_or(|c| c == t.class);
         if wanted && used.get(&t.class).is_none_or(|u| t.tid >= *u) {
             found.push(t);
         }
+
         // As in stock the count is looked at behind each one: at most 0 may be 1.
         if found.len() as u64 >= max.min(LIST_MAX) {
             break;
         }
     }
+
     Ok(bytes_of(&found))
 }
 
@@ -436,6 +467,7 @@ fn append(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if at >= soft_max {
         return Err(Errno::EOVERFLOW.into());
     }
+
     ctx.write(at, data)?;
     Ok(DONE)
 }

@@ -32,6 +32,7 @@ pub const CLASS: Class = Class {
 fn is_exclusive(kind: u8) -> bool {
     matches!(kind, EXCLUSIVE | EXCLUSIVE_EPHEMERAL)
 }
+
 fn is_valid(kind: u8) -> bool {
     matches!(kind, EXCLUSIVE | SHARED | EXCLUSIVE_EPHEMERAL)
 }
@@ -47,9 +48,11 @@ fn load(ctx: &mut dyn ClsContext, name: &str) -> Result<LockInfo, ClsError> {
         Err(Errno::ENODATA) => return Ok(LockInfo::default()),
         Err(e) => return Err(e.into()),
     };
+
     if bytes.is_empty() {
         return Ok(LockInfo::default());
     }
+
     let mut lock: LockInfo = denc::from_bytes(&bytes).map_err(|_| ClsError::from(Errno::EIO))?;
     let now = ctx.now();
     lock.lockers.retain(|_, info| info.expiration.is_zero() || info.expiration >= now);
@@ -68,6 +71,7 @@ fn lock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let cookie = d.blob()?;
     let tag = d.blob()?;
     let description = d.blob()?;
+
     let duration = d.get::<Utime>()?;
     let flags = d.u8()?;
     let may_renew = flags & FLAG_MAY_RENEW != 0;
@@ -75,6 +79,7 @@ fn lock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     if !is_valid(kind) || name.is_empty() || (may_renew && must_renew) {
         return Err(Errno::EINVAL.into());
     }
+
     let mut lock = match load(ctx, &name) {
         Err(e) if e.errno == Errno::ENOENT => LockInfo::default(),
         other => other?,
@@ -82,6 +87,7 @@ fn lock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     if !lock.lockers.is_empty() && lock.tag != tag {
         return Err(Errno::EBUSY.into());
     }
+
     let (entity, addr) = ctx.origin();
     let id = LockerId { entity, cookie };
     if lock.lockers.remove(&id).is_some() {
@@ -91,9 +97,11 @@ fn lock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     } else if must_renew {
         return Err(Errno::ENOENT.into());
     }
+
     if !lock.lockers.is_empty() && (is_exclusive(kind) || lock.kind != kind) {
         return Err(Errno::EBUSY.into());
     }
+
     let expiration =
         if duration.is_zero() { Utime::ZERO } else { ctx.now() + Duration::from_nanos(duration.as_nanos()) };
     lock.kind = kind;
@@ -108,11 +116,13 @@ fn release(ctx: &mut dyn ClsContext, name: &str, id: &LockerId) -> Result<Bytes,
     if lock.lockers.remove(id).is_none() {
         return Err(Errno::ENOENT.into());
     }
+
     if lock.kind == EXCLUSIVE_EPHEMERAL {
         ctx.remove()?;
     } else {
         store(ctx, name, &lock)?;
     }
+
     Ok(Bytes::new())
 }
 
@@ -148,6 +158,7 @@ fn list_locks(ctx: &mut dyn ClsContext, _input: &Bytes) -> Result<Bytes, ClsErro
         .into_keys()
         .filter_map(|k| k.strip_prefix(PREFIX.as_bytes()).map(|n| k.slice_ref(n)))
         .collect();
+
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| e.put(&names));
     Ok(e.finish())
@@ -164,12 +175,14 @@ fn held(
     if !is_valid(kind) || name.is_empty() {
         return Err(Errno::EINVAL.into());
     }
+
     let lock = load(ctx, name)?;
     let (entity, _) = ctx.origin();
     let id = LockerId { entity, cookie };
     if lock.kind == NONE || lock.kind != kind || lock.tag != *tag || !lock.lockers.contains_key(&id) {
         return Err(Errno::EBUSY.into());
     }
+
     Ok((lock, id))
 }
 
@@ -190,6 +203,7 @@ fn set_cookie(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError
     let name = d.string()?;
     let kind = d.u8()?;
     let cookie = d.blob()?;
+
     let tag = d.blob()?;
     let new = d.blob()?;
     let (mut lock, id) = held(ctx, &name, kind, cookie, &tag)?;
@@ -197,6 +211,7 @@ fn set_cookie(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError
     if lock.lockers.contains_key(&new) {
         return Err(Errno::EBUSY.into());
     }
+
     let info = lock.lockers.remove(&id).expect("held() found it");
     lock.lockers.insert(new, info);
     store(ctx, &name, &lock)?;
@@ -229,6 +244,7 @@ mod tests {
         let mut o = MemObject::default();
         assert!(o.run("lock", "lock", &lock_for(10)).is_ok());
         o.origin.0 = EntityName::client(7);
+
         let start = o.now;
         o.now = Utime { sec: start.sec + 10, ..start };
         assert_eq!(o.run("lock", "lock", &lock_for(0)).unwrap_err().errno, Errno::EBUSY);

@@ -33,6 +33,7 @@ struct Entry {
     time: Utime,
     data: Bytes,
 }
+
 impl Encode for Entry {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -44,8 +45,10 @@ impl Encode for Entry {
         });
     }
 }
+
 impl Decode for Entry {
     const MIN_SIZE: usize = 26;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("cls_log_entry", 2)?;
         let section = d.blob()?;
@@ -63,6 +66,7 @@ struct Header {
     marker: Bytes,
     time: Utime,
 }
+
 impl Encode for Header {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -71,6 +75,7 @@ impl Encode for Header {
         });
     }
 }
+
 impl Decode for Header {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("cls_log_header", 1)?;
@@ -96,15 +101,18 @@ fn add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         } else if monotonic {
             time = header.time;
         }
+
         if entry.id.is_empty() {
             let (version, subop) = ctx.subop();
             entry.id = [time_key(time), format!("{version}.{subop}").into_bytes()].concat().into();
         }
+
         if entry.id > header.marker {
             header.marker = entry.id.clone();
         }
         ctx.omap_set_val(&entry.id, bytes_of(&entry))?;
     }
+
     ctx.omap_set_header(bytes_of(&header))?;
     Ok(Bytes::new())
 }
@@ -117,6 +125,7 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let to: Utime = d.get()?;
     let max: i32 = d.get()?;
     let end = (!from.is_zero() && to >= from).then(|| time_key(to));
+
     // Zero and negative counts are the most there can be.
     let max = u64::try_from(max).ok().filter(|n| *n > 0).unwrap_or(ENTRIES_MAX).min(ENTRIES_MAX);
     let (page, mut more) = ctx.omap_get_vals(&marker_or_time(marker, from), PREFIX, max)?;
@@ -130,6 +139,7 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         }
         found.extend(denc::from_bytes::<Entry>(&value));
     }
+
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| {
         e.put(&found);
@@ -155,6 +165,7 @@ fn trim(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     } else {
         [&to_marker[..], b"\0"].concat().into()
     };
+
     let (first, _) = ctx.omap_get_keys(&marker_or_time(from_marker, from), 1)?;
     match first.into_iter().next() {
         Some(first) if first <= end => {

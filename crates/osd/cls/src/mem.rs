@@ -74,8 +74,10 @@ impl MemObject {
         if !m.writes && self.content.is_none() {
             return Err(Errno::ENOENT.into());
         }
+
         let before = self.content.clone();
         self.running = Running { method: Some(m), ..Running::default() };
+
         let result = (m.func)(self, input);
         let wrote = std::mem::take(&mut self.running).wrote;
         if result.is_err() {
@@ -83,28 +85,35 @@ impl MemObject {
         } else if wrote {
             return Ok(Bytes::new());
         }
+
         result
     }
+
     /// A read begins.
     fn r(&mut self) -> Result<(), Errno> {
         self.running.calls += 1;
         if self.running.method.is_none_or(|m| m.reads) { Ok(()) } else { Err(Errno::EIO) }
     }
+
     /// A change begins.
     fn w(&mut self) -> Result<(), Errno> {
         self.running.calls += 1;
         self.running.wrote = true;
         if self.running.method.is_none_or(|m| m.writes) { Ok(()) } else { Err(Errno::EIO) }
     }
+
     fn there(&self) -> Result<&Content, Errno> {
         self.content.as_ref().ok_or(Errno::ENOENT)
     }
+
     fn there_mut(&mut self) -> Result<&mut Content, Errno> {
         self.content.as_mut().ok_or(Errno::ENOENT)
     }
+
     fn made(&mut self) -> &mut Content {
         self.content.get_or_insert_default()
     }
+
     fn pairs_after<'a>(&'a self, after: &'a [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> + 'a {
         let omap = self.content.iter().flat_map(|c| &c.omap);
         omap.filter(move |(k, _)| &k[..] > after)
@@ -116,6 +125,7 @@ impl ClsContext for MemObject {
         self.running.calls += 1;
         Ok((self.there()?.data.len() as u64, self.now))
     }
+
     fn read(&mut self, off: u64, len: u64) -> Result<Bytes, Errno> {
         self.r()?;
         let Some(c) = &self.content else { return Ok(Bytes::new()) };
@@ -123,12 +133,14 @@ impl ClsContext for MemObject {
         let end = if len == 0 { size } else { off.saturating_add(len).min(size) };
         Ok(Bytes::copy_from_slice(&c.data[off.min(end) as usize..end as usize]))
     }
+
     fn extents(&mut self, off: u64, len: u64) -> Result<Vec<(u64, u64)>, Errno> {
         self.r()?;
         let size = self.there()?.data.len() as u64;
         let end = off.saturating_add(len).min(size);
         Ok(if off < end { vec![(off, end - off)] } else { Vec::new() })
     }
+
     fn create(&mut self, exclusive: bool) -> Result<(), Errno> {
         self.w()?;
         if exclusive && self.content.is_some() {
@@ -137,6 +149,7 @@ impl ClsContext for MemObject {
         self.made();
         Ok(())
     }
+
     fn write(&mut self, off: u64, data: Bytes) -> Result<(), Errno> {
         self.w()?;
         let end = off.checked_add(data.len() as u64).filter(|e| *e <= SIZE_MAX).ok_or(Errno::EFBIG)? as usize;
@@ -144,14 +157,17 @@ impl ClsContext for MemObject {
         if c.data.len() < end {
             c.data.resize(end, 0);
         }
+
         c.data[off as usize..end].copy_from_slice(&data);
         Ok(())
     }
+
     fn write_full(&mut self, data: Bytes) -> Result<(), Errno> {
         self.w()?;
         self.made().data = data.to_vec();
         Ok(())
     }
+
     fn truncate(&mut self, size: u64) -> Result<(), Errno> {
         self.w()?;
         if size > SIZE_MAX {
@@ -160,6 +176,7 @@ impl ClsContext for MemObject {
         self.made().data.resize(size as usize, 0);
         Ok(())
     }
+
     fn zero(&mut self, off: u64, len: u64) -> Result<(), Errno> {
         self.w()?;
         let c = self.there_mut()?;
@@ -167,20 +184,24 @@ impl ClsContext for MemObject {
         c.data[off.min(end) as usize..end as usize].fill(0);
         Ok(())
     }
+
     fn remove(&mut self) -> Result<(), Errno> {
         self.w()?;
         self.there()?;
         self.content = None;
         Ok(())
     }
+
     fn getxattr(&mut self, name: &str) -> Result<Bytes, Errno> {
         self.r()?;
         self.there()?.xattrs.get(name.as_bytes()).cloned().ok_or(Errno::ENODATA)
     }
+
     fn getxattrs(&mut self) -> Result<BTreeMap<Bytes, Bytes>, Errno> {
         self.r()?;
         Ok(self.there()?.xattrs.clone())
     }
+
     fn setxattr(&mut self, name: &str, value: Bytes) -> Result<(), Errno> {
         self.w()?;
         if name.len() > XATTR_NAME_MAX {
@@ -189,24 +210,29 @@ impl ClsContext for MemObject {
         self.made().xattrs.insert(Bytes::copy_from_slice(name.as_bytes()), value);
         Ok(())
     }
+
     fn rmxattr(&mut self, name: &str) -> Result<(), Errno> {
         self.w()?;
         self.there_mut()?.xattrs.remove(name.as_bytes());
         Ok(())
     }
+
     fn omap_get_header(&mut self) -> Result<Bytes, Errno> {
         self.r()?;
         Ok(self.content.as_ref().map(|c| c.header.clone()).unwrap_or_default())
     }
+
     fn omap_set_header(&mut self, header: Bytes) -> Result<(), Errno> {
         self.w()?;
         self.made().header = header;
         Ok(())
     }
+
     fn omap_get_val(&mut self, key: &[u8]) -> Result<Bytes, Errno> {
         self.r()?;
         self.there()?.omap.get(key).cloned().ok_or(Errno::ENOENT)
     }
+
     fn omap_get_vals(&mut self, start_after: &[u8], prefix: &[u8], max: u64) -> Result<OmapPage, Errno> {
         self.r()?;
         let mut all = self.pairs_after(start_after).filter(|(k, _)| k.starts_with(prefix));
@@ -214,20 +240,24 @@ impl ClsContext for MemObject {
         let more = all.next().is_some();
         Ok((page, more))
     }
+
     fn omap_get_keys(&mut self, start_after: &[u8], max: u64) -> Result<(Vec<Bytes>, bool), Errno> {
         let (page, more) = self.omap_get_vals(start_after, b"", max)?;
         Ok((page.into_iter().map(|(k, _)| k).collect(), more))
     }
+
     fn omap_get_vals_by_keys(&mut self, keys: &[Bytes]) -> Result<Vec<(Bytes, Bytes)>, Errno> {
         self.r()?;
         let Some(c) = &self.content else { return Ok(Vec::new()) };
         Ok(keys.iter().filter_map(|k| c.omap.get(k).map(|v| (k.clone(), v.clone()))).collect())
     }
+
     fn omap_set(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), Errno> {
         self.w()?;
         self.made().omap.extend(pairs);
         Ok(())
     }
+
     fn omap_rm_keys(&mut self, keys: Vec<Bytes>) -> Result<(), Errno> {
         self.w()?;
         let c = self.there_mut()?;
@@ -236,11 +266,13 @@ impl ClsContext for MemObject {
         });
         Ok(())
     }
+
     fn omap_rm_range(&mut self, first: Bytes, last: Bytes) -> Result<(), Errno> {
         self.w()?;
         self.there_mut()?.omap.retain(|k, _| *k < first || *k >= last);
         Ok(())
     }
+
     fn omap_clear(&mut self) -> Result<(), Errno> {
         self.w()?;
         let c = self.there_mut()?;
@@ -248,45 +280,59 @@ impl ClsContext for MemObject {
         c.header = Bytes::new();
         Ok(())
     }
+
     fn now(&self) -> Utime {
         self.now
     }
+
     fn origin(&self) -> (EntityName, EntityAddr) {
         self.origin
     }
+
     fn reqid(&self) -> ReqId {
         ReqId { name: self.origin.0, tid: 1, inc: 0 }
     }
+
     fn object_version(&self) -> u64 {
         1
     }
+
     fn subop(&self) -> (u64, u32) {
         (self.last_user_version, self.running.calls)
     }
+
     fn object_name(&self) -> Bytes {
         Bytes::from_static(b"object")
     }
+
     fn snap_context(&self) -> SnapContext {
         SnapContext::default()
     }
+
     fn snapset_seq(&mut self) -> Result<u64, Errno> {
         Ok(self.snapset_seq)
     }
+
     fn clone_ids(&mut self) -> Result<Vec<SnapId>, Errno> {
         Ok(Vec::new())
     }
+
     fn watchers(&mut self) -> Result<Vec<(EntityName, EntityAddr)>, Errno> {
         Ok(self.watchers.clone())
     }
+
     fn client_features(&self) -> u64 {
         types::features::SUPPORTED
     }
+
     fn min_compat_client(&self) -> u8 {
         12
     }
+
     fn require_osd_release(&self) -> u8 {
         self.require_osd_release
     }
+
     fn random_bytes(&mut self, buf: &mut [u8]) {
         buf.fill(7);
     }

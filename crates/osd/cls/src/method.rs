@@ -13,11 +13,13 @@ pub struct ClsError {
     /// Output that goes back with the error (reading ops only), if any.
     pub out: Option<Bytes>,
 }
+
 impl From<Errno> for ClsError {
     fn from(errno: Errno) -> Self {
         ClsError { errno, out: None }
     }
 }
+
 impl From<denc::DencError> for ClsError {
     /// Input that cannot be decoded is `EINVAL`, as in every stock class.
     fn from(_: denc::DencError) -> Self {
@@ -41,19 +43,23 @@ pub struct Method {
     /// The return value of a success: 0, but for two examples of class `hello`.
     pub returns: i32,
 }
+
 impl Method {
     /// One that reads.
     pub(crate) const fn r(name: &'static str, func: MethodFn) -> Method {
         Method { name, reads: true, writes: false, func, returns: 0 }
     }
+
     /// One that reads and writes.
     pub(crate) const fn rw(name: &'static str, func: MethodFn) -> Method {
         Method { name, reads: true, writes: true, func, returns: 0 }
     }
+
     /// One that writes without reading. It may still ask whether the object is there.
     pub(crate) const fn w(name: &'static str, func: MethodFn) -> Method {
         Method { name, reads: false, writes: true, func, returns: 0 }
     }
+
     pub(crate) const fn returning(self, returns: i32) -> Method {
         Method { returns, ..self }
     }
@@ -66,6 +72,7 @@ pub struct Class {
     /// Methods, in any order.
     pub methods: &'static [Method],
 }
+
 impl Class {
     /// The method of that name; `EOPNOTSUPP` when there is none.
     pub fn method(&self, name: &[u8]) -> Result<&'static Method, Errno> {

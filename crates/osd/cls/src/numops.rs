@@ -36,12 +36,14 @@ fn parse(text: &[u8]) -> Option<f64> {
     if text.is_empty() {
         return Some(0.0);
     }
+
     let space = text.iter().take_while(|c| matches!(c, b' ' | 9..=13)).count();
     let (negative, digits) = match &text[space..] {
         [b'-', rest @ ..] => (true, rest),
         [b'+', rest @ ..] => (false, rest),
         rest => (false, rest),
     };
+
     let digits = std::str::from_utf8(digits).ok()?.to_ascii_lowercase();
     let v = if let Some(hex) = digits.strip_prefix("0x") {
         parse_hex(hex)?
@@ -73,14 +75,17 @@ fn parse_hex(s: &str) -> Option<f64> {
         [b'+', rest @ ..] => (false, rest),
         rest => (false, rest),
     };
+
     if power.is_empty() || !power.iter().all(u8::is_ascii_digit) {
         return None;
     }
+
     let power = power.iter().fold(0i64, |n, c| (n * 10 + i64::from(c - b'0')).min(1 << 40));
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
+
     // The first 60 bits, and in the lowest one whether anything is behind them: then rounding is right.
     let mut bits = 0u64;
     let mut exponent = if negative { -power } else { power };
@@ -94,6 +99,7 @@ fn parse_hex(s: &str) -> Option<f64> {
             exponent += if i < whole.len() { 4 } else { 0 };
         }
     }
+
     // In two steps, because one power alone may be too small or too great for a number.
     let half = (exponent / 2).clamp(-1000, 1000);
     let rest = (exponent - half).clamp(-1000, 1000);
@@ -106,9 +112,11 @@ fn print(v: f64) -> String {
     if !v.is_finite() {
         return format!("{sign}{}", if v.is_nan() { "nan" } else { "inf" });
     }
+
     let text = format!("{:.*e}", DIGITS - 1, v.abs());
     let (digits, exponent) = text.split_once('e').expect("this format has an exponent");
     let exponent: i32 = exponent.parse().expect("a number");
+
     let short = |s: &str| match s.contains('.') {
         true => s.trim_end_matches('0').trim_end_matches('.').to_owned(),
         false => s.to_owned(),
@@ -117,6 +125,7 @@ fn print(v: f64) -> String {
         let decimals = (DIGITS as i32 - 1 - exponent) as usize;
         return format!("{sign}{}", short(&format!("{:.decimals$}", v.abs())));
     }
+
     let e_sign = if exponent < 0 { '-' } else { '+' };
     format!("{sign}{}e{e_sign}{:02}", short(digits), exponent.abs())
 }

@@ -57,6 +57,7 @@ struct Device {
     /// Passwords before and after the current one that count.
     window: u32,
 }
+
 impl Encode for Device {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -71,8 +72,10 @@ impl Encode for Device {
         });
     }
 }
+
 impl Decode for Device {
     const MIN_SIZE: usize = 32;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("otp_info_t", 1)?;
         Ok(Device {
@@ -95,6 +98,7 @@ struct Check {
     time: Utime,
     result: u8,
 }
+
 impl Encode for Check {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -104,8 +108,10 @@ impl Encode for Check {
         });
     }
 }
+
 impl Decode for Check {
     const MIN_SIZE: usize = 19;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("otp_check_t", 1)?;
         Ok(Check { token: d.blob()?, time: d.get()?, result: d.u8()? })
@@ -119,6 +125,7 @@ struct Instance {
     /// The step of the last password that was right: neither it nor an earlier one counts again.
     last_step: u64,
 }
+
 impl Encode for Instance {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -128,6 +135,7 @@ impl Encode for Instance {
         });
     }
 }
+
 impl Decode for Instance {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("otp_instance", 1)?;
@@ -139,17 +147,20 @@ impl Instance {
     fn step(&self) -> u32 {
         if self.device.step == 0 { STEP_DEFAULT } else { self.device.step }
     }
+
     fn forget_old_checks(&mut self, now: Utime) {
         let step = Duration::from_secs(self.step().into());
         let old = self.checks.iter().take_while(|c| now.since(c.time) > step).count();
         self.checks.drain(..old);
     }
+
     /// True for a right password that was not used before.
     fn verify(&mut self, now: Utime, password: &[u8]) -> bool {
         let password = password.split(|c| *c == 0).next().unwrap_or_default();
         if !(6..=8).contains(&password.len()) {
             return false;
         }
+
         let step = self.step();
         let current = (i64::from(now.sec) - i64::from(self.device.offset)) / i64::from(step);
         let right = |n: i64| hotp(&self.device.key, n as u64, password.len()).as_bytes() == password;
@@ -157,11 +168,13 @@ impl Instance {
         let Some(away) = (0..=window).find(|away| right(current + away) || right(current - away)) else {
             return false;
         };
+
         // As in stock, an early password counts as a late one here.
         let used = u64::from(now.sec.wrapping_sub(self.device.offset as u32) / step) + away as u64;
         if used <= self.last_step {
             return false;
         }
+
         self.last_step = used;
         true
     }
@@ -182,6 +195,7 @@ fn parse_seed(seed: &[u8], kind: u8) -> Option<Bytes> {
     if kind == SEED_BASE32 {
         return base32(seed).map(Bytes::from);
     }
+
     let text = seed.split(|c| *c == 0).next().unwrap_or_default();
     let digit = |c: &u8| char::from(*c).to_digit(16).map(|v| v as u8);
     let pairs = text.chunks(2).map(|p| Some(digit(&p[0])? << 4 | digit(p.get(1)?)?));
@@ -195,6 +209,7 @@ fn base32(text: &[u8]) -> Option<Vec<u8>> {
     if matches!(text.len() % 8, 2 | 4 | 5 | 7) {
         text.resize(text.len().next_multiple_of(8), b'=');
     }
+
     let mut out = Vec::new();
     for block in text.chunks(8) {
         let len = block.iter().position(|c| *c == b'=').unwrap_or(block.len());
@@ -202,6 +217,7 @@ fn base32(text: &[u8]) -> Option<Vec<u8>> {
         if block.len() != 8 || !padding || !matches!(len, 2 | 4 | 5 | 7 | 8) {
             return None;
         }
+
         let mut bits = 0u64;
         for c in &block[..len] {
             let v = match c {
@@ -211,19 +227,23 @@ fn base32(text: &[u8]) -> Option<Vec<u8>> {
             };
             bits = bits << 5 | u64::from(v);
         }
+
         bits <<= 5 * (8 - len);
         out.extend_from_slice(&bits.to_be_bytes()[3..][..len * 5 / 8]);
     }
+
     Some(out)
 }
 
 fn device_key(id: &[u8]) -> Vec<u8> {
     [b"otp/", id].concat()
 }
+
 /// `ENOENT` when there is none.
 fn load(ctx: &mut dyn ClsContext, id: &[u8]) -> Result<Instance, ClsError> {
     denc::from_bytes(&ctx.omap_get_val(&device_key(id))?).map_err(|_| Errno::EIO.into())
 }
+
 fn store(ctx: &mut dyn ClsContext, instance: &Instance) -> Result<(), ClsError> {
     Ok(ctx.omap_set_val(&device_key(&instance.device.id), bytes_of(instance))?)
 }
@@ -238,10 +258,12 @@ fn load_ids(ctx: &mut dyn ClsContext) -> Result<BTreeSet<Bytes>, ClsError> {
     let ids = Decoder::new(&bytes).open("otp_header", 1).and_then(|(_, mut d)| d.get());
     ids.map_err(|_| Errno::EIO.into())
 }
+
 fn store_ids(ctx: &mut dyn ClsContext, ids: &BTreeSet<Bytes>) -> Out {
     ctx.omap_set_val(HEADER, versioned(|e| e.put(ids)))?;
     Ok(Bytes::new())
 }
+
 fn versioned(body: impl FnOnce(&mut Encoder)) -> Bytes {
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, body);
@@ -263,6 +285,7 @@ fn set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         ids.insert(device.id.clone());
         store(ctx, &Instance { device, checks, last_step })?;
     }
+
     store_ids(ctx, &ids)
 }
 
@@ -271,11 +294,13 @@ fn remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let gone: Vec<Bytes> = d.get()?;
     let mut ids = load_ids(ctx)?;
     let before = ids.len();
+
     for id in gone {
         if ids.remove(&id) {
             ctx.omap_rm_key(&device_key(&id))?;
         }
     }
+
     if ids.len() == before { Ok(Bytes::new()) } else { store_ids(ctx, &ids) }
 }
 
@@ -287,13 +312,16 @@ fn get(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if all {
         wanted = ids.iter().cloned().collect();
     }
+
     // One that is asked for twice is answered once, or a short request would have an answer without bound.
     let mut seen = BTreeSet::new();
     wanted.retain(|id| seen.insert(id.clone()));
+
     let mut found = Vec::new();
     for id in wanted.iter().filter(|id| ids.contains(*id)) {
         found.push(load(ctx, id)?.device);
     }
+
     Ok(versioned(|e| e.put(&found)))
 }
 
@@ -308,11 +336,13 @@ fn check(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut instance = load(ctx, &id)?;
     let time = ctx.now();
     instance.forget_old_checks(time);
+
     if instance.checks.len() < ATTEMPTS_MAX {
         let result = if instance.verify(time, &password) { SUCCESS } else { FAIL };
         instance.checks.push(Check { token, time, result });
         store(ctx, &instance)?;
     }
+
     Ok(Bytes::new())
 }
 
@@ -321,6 +351,7 @@ fn get_result(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut instance = load(ctx, &id)?;
     let time = ctx.now();
     instance.forget_old_checks(time);
+
     let found = instance.checks.into_iter().rev().find(|c| c.token == token);
     let found = found.unwrap_or(Check { token, time, result: UNKNOWN });
     Ok(versioned(|e| e.put(&found)))

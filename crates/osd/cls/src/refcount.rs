@@ -34,6 +34,7 @@ struct Refs {
     /// Tags that were given back: a repeated `put` does nothing.
     retired: BTreeSet<Bytes>,
 }
+
 impl Encode for Refs {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -42,6 +43,7 @@ impl Encode for Refs {
         });
     }
 }
+
 impl Decode for Refs {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("obj_refcount", 2)?;
@@ -59,6 +61,7 @@ fn load(ctx: &mut dyn ClsContext, implicit: bool) -> Result<Refs, ClsError> {
         Err(e) => Err(e.into()),
     }
 }
+
 fn store(ctx: &mut dyn ClsContext, refs: &Refs) -> Out {
     ctx.setxattr(ATTR, bytes_of(refs))?;
     Ok(Bytes::new())
@@ -83,6 +86,7 @@ fn put(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if refs.refs.is_empty() {
         return Err(Errno::EINVAL.into());
     }
+
     let held = if refs.refs.contains_key(&tag) {
         tag.clone()
     } else if implicit && refs.refs.contains_key(&WILDCARD) {
@@ -90,14 +94,17 @@ fn put(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     } else {
         return Ok(Bytes::new());
     };
+
     if !refs.retired.insert(tag) {
         return Ok(Bytes::new());
     }
+
     refs.refs.remove(&held);
     if refs.refs.is_empty() {
         ctx.remove()?;
         return Ok(Bytes::new());
     }
+
     store(ctx, &refs)
 }
 
@@ -109,6 +116,7 @@ fn set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         ctx.remove()?;
         return Ok(Bytes::new());
     }
+
     store(ctx, &Refs { refs: tags.into_iter().map(|t| (t, true)).collect(), ..Refs::default() })
 }
 

@@ -25,10 +25,12 @@ pub const CLASS: Class = Class {
 pub fn time_key(t: Utime) -> Vec<u8> {
     format!("1_{:010}.{:06}_", t.sec, t.nsec / 1000).into_bytes()
 }
+
 /// A given marker, or where a time begins.
 pub fn marker_or_time(marker: Bytes, t: Utime) -> Bytes {
     if marker.is_empty() { time_key(t).into() } else { marker }
 }
+
 /// Where a key stands to `end`; one that begins with `end` is equal to it.
 pub fn against(key: &[u8], end: &[u8]) -> std::cmp::Ordering {
     key[..end.len().min(key.len())].cmp(end)
@@ -40,8 +42,10 @@ struct Entry {
     name: Bytes,
     value: Bytes,
 }
+
 impl Decode for Entry {
     const MIN_SIZE: usize = 22;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("cls_timeindex_entry", 1)?;
         Ok(Entry { time: d.get()?, name: d.blob()?, value: d.blob()? })
@@ -56,10 +60,12 @@ fn int(s: &mut &[u8]) -> Option<i32> {
         Some((b'+', t)) => (false, t),
         _ => (false, t),
     };
+
     let n = t.iter().take_while(|c| c.is_ascii_digit()).count();
     if n == 0 {
         return None;
     }
+
     let (digits, rest) = t.split_at(n);
     *s = rest;
     let add = |v: i64, c: &u8| v.saturating_mul(10).saturating_add(i64::from(c - b'0'));
@@ -76,6 +82,7 @@ fn parse(key: &[u8]) -> (Utime, Bytes) {
         s = rest;
         int(&mut s)
     });
+
     let name = nsec.and_then(|_| s.strip_prefix(b"_")).unwrap_or_default().trim_ascii_start();
     let len = name.iter().take(255).take_while(|c| !c.is_ascii_whitespace() && **c != 0x0b).count();
     let mut time = Utime { sec: sec.unwrap_or(0) as u32, nsec: nsec.unwrap_or(0) as u32 };
@@ -85,6 +92,7 @@ fn parse(key: &[u8]) -> (Utime, Bytes) {
             nsec: time.nsec % 1_000_000_000,
         };
     }
+
     (time, Bytes::copy_from_slice(&name[..len]))
 }
 
@@ -104,6 +112,7 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let to: Utime = d.get()?;
     let max: i32 = d.get()?;
     let end = (to >= from).then(|| time_key(to));
+
     // A negative count is a large one, as in stock.
     let max = u64::try_from(max).unwrap_or(ENTRIES_MAX).min(ENTRIES_MAX);
     let (page, mut more) = ctx.omap_get_vals(&marker_or_time(marker, from), PREFIX, max)?;
@@ -120,6 +129,7 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         }
         last = key;
     }
+
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| {
         e.count(found.len());
@@ -130,6 +140,7 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
                 e.put(&f.value);
             });
         }
+
         e.put(&last);
         e.bool(more);
     });
@@ -141,6 +152,7 @@ fn trim(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_timeindex_trim_op", 1)?;
     let from: Utime = d.get()?;
     let to: Utime = d.get()?;
+
     let from = marker_or_time(d.blob()?, from);
     let to = marker_or_time(d.blob()?, to);
     let (page, _) = ctx.omap_get_vals(&from, PREFIX, ENTRIES_MAX)?;
@@ -148,6 +160,7 @@ fn trim(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if gone.is_empty() {
         return Err(Errno::ENODATA.into());
     }
+
     ctx.omap_rm_keys(gone)?;
     Ok(Bytes::new())
 }

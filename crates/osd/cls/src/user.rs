@@ -52,6 +52,7 @@ struct Bucket {
     index_pool: Bytes,
     extra_pool: Bytes,
 }
+
 impl Encode for Bucket {
     fn encode(&self, e: &mut Encoder) {
         if self.placement.is_empty() {
@@ -64,6 +65,7 @@ impl Encode for Bucket {
         }
     }
 }
+
 impl Decode for Bucket {
     fn decode(outer: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut inner) = open_old(outer, "cls_user_bucket", 8, 3)?;
@@ -72,6 +74,7 @@ impl Decode for Bucket {
         if v < 8 {
             b.data_pool = d.blob()?;
         }
+
         if v >= 2 {
             b.marker = d.blob()?;
             b.id = if v <= 3 {
@@ -83,6 +86,7 @@ impl Decode for Bucket {
                 d.blob()?
             };
         }
+
         if v < 8 {
             b.index_pool = if v >= 5 { d.blob()? } else { b.data_pool.clone() };
             if v >= 7 {
@@ -94,6 +98,7 @@ impl Decode for Bucket {
                 (b.data_pool, b.index_pool, b.extra_pool) = (d.blob()?, d.blob()?, d.blob()?);
             }
         }
+
         Ok(b)
     }
 }
@@ -109,6 +114,7 @@ struct Entry {
     /// It is part of the sums.
     counted: bool,
 }
+
 impl Encode for Entry {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(9, 5, |e| {
@@ -123,33 +129,42 @@ impl Encode for Entry {
         });
     }
 }
+
 impl Decode for Entry {
     const MIN_SIZE: usize = 17;
+
     fn decode(outer: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut inner) = open_old(outer, "cls_user_bucket_entry", 9, 5)?;
         let d = inner.as_mut().unwrap_or(outer);
         d.blob()?;
+
         let size = d.u64()?;
         let mut entry =
             Entry { size, size_rounded: size, created: Utime::from_secs(d.u32()?), ..Entry::default() };
         if v >= 2 {
             entry.count = d.u64()?;
         }
+
         if v >= 3 {
             entry.bucket = d.get()?;
         }
+
         if v >= 4 {
             entry.size_rounded = d.u64()?;
         }
+
         if v >= 6 {
             entry.counted = d.bool()?;
         }
+
         if v >= 7 {
             entry.created = real_time(d)?;
         }
+
         if v == 8 {
             d.blob()?;
         }
+
         Ok(entry)
     }
 }
@@ -166,23 +181,27 @@ struct Sums {
     bytes: u64,
     rounded: u64,
 }
+
 impl Sums {
     fn add(&mut self, e: &Entry) {
         self.entries = self.entries.wrapping_add(e.count);
         self.bytes = self.bytes.wrapping_add(e.size);
         self.rounded = self.rounded.wrapping_add(e.size_rounded);
     }
+
     fn subtract(&mut self, e: &Entry) {
         self.entries = self.entries.wrapping_sub(e.count);
         self.bytes = self.bytes.wrapping_sub(e.size);
         self.rounded = self.rounded.wrapping_sub(e.size_rounded);
     }
 }
+
 impl Encode for Sums {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| [self.entries, self.bytes, self.rounded].into_iter().for_each(|n| e.u64(n)));
     }
 }
+
 impl Decode for Sums {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("cls_user_stats", 1)?;
@@ -197,6 +216,7 @@ struct Header {
     synced: Utime,
     updated: Utime,
 }
+
 impl Encode for Header {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -206,6 +226,7 @@ impl Encode for Header {
         });
     }
 }
+
 impl Decode for Header {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("cls_user_header", 1)?;
@@ -220,6 +241,7 @@ fn load_header(ctx: &mut dyn ClsContext) -> Result<Header, ClsError> {
     }
     denc::from_bytes_exact(&bytes).map_err(|_| Errno::EIO.into())
 }
+
 fn store_header(ctx: &mut dyn ClsContext, header: &Header) -> Out {
     ctx.omap_set_header(bytes_of(header))?;
     Ok(Bytes::new())
@@ -230,6 +252,7 @@ fn load_entry(ctx: &mut dyn ClsContext, name: &Bytes) -> Result<Option<Entry>, C
     if name.is_empty() {
         return Err(Errno::EINVAL.into());
     }
+
     match ctx.omap_get_val(name) {
         Ok(b) => denc::from_bytes(&b).map(Some).map_err(|_| Errno::EIO.into()),
         Err(Errno::ENOENT) => Ok(None),
@@ -253,19 +276,23 @@ fn set_buckets_info(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             // It was removed meanwhile.
             None => continue,
         };
+
         if entry.counted {
             header.sums.subtract(&entry);
         }
+
         if add {
             entry.bucket.id = update.bucket.id;
             entry.created = update.created;
         } else {
             (entry.size, entry.size_rounded, entry.count) = (update.size, update.size_rounded, update.count);
         }
+
         entry.counted = true;
         ctx.omap_set_val(&name, bytes_of(&entry))?;
         header.sums.add(&entry);
     }
+
     header.updated = header.updated.max(time);
     store_header(ctx, &header)
 }
@@ -284,9 +311,11 @@ fn remove_bucket(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut header = load_header(ctx)?;
     let Some(entry) = load_entry(ctx, &bucket.name)? else { return Ok(Bytes::new()) };
     ctx.omap_rm_key(&bucket.name)?;
+
     if !entry.counted {
         return Ok(Bytes::new());
     }
+
     header.sums.subtract(&entry);
     store_header(ctx, &header)
 }
@@ -297,6 +326,7 @@ fn list_buckets(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let marker: Bytes = d.blob()?;
     let max: i32 = d.get()?;
     let end = if v >= 2 { d.blob()? } else { Bytes::new() };
+
     // A negative count is a large one, as in stock.
     let max = u64::try_from(max).unwrap_or(ENTRIES_MAX).min(ENTRIES_MAX);
     let (page, mut more) = ctx.omap_get_vals(&marker, b"", max)?;
@@ -310,6 +340,7 @@ fn list_buckets(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         }
         found.extend(denc::from_bytes::<Entry>(&value));
     }
+
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| {
         e.put(&found);
@@ -347,6 +378,7 @@ fn reset_user_stats(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         // A page may be empty where an option says so: it would be for ever.
         more &= !last.is_empty();
     }
+
     store_header(ctx, &header)
 }
 
@@ -357,6 +389,7 @@ fn reset_user_stats2(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let time: Utime = real_time(&mut d)?;
     let marker: Bytes = d.blob()?;
     let _: Sums = d.get()?;
+
     let mut sums = Sums::default();
     let (last, more) = add_up(ctx, &marker, &mut sums)?;
     let mut e = Encoder::new(Features::ALL);
@@ -365,8 +398,10 @@ fn reset_user_stats2(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         e.put(&sums);
         e.bool(more);
     });
+
     if !more {
         store_header(ctx, &Header { sums, updated: time, ..Header::default() })?;
     }
+
     Ok(e.finish())
 }

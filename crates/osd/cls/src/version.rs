@@ -31,6 +31,7 @@ struct Version {
     ver: u64,
     tag: Bytes,
 }
+
 impl Encode for Version {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -39,8 +40,10 @@ impl Encode for Version {
         });
     }
 }
+
 impl Decode for Version {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("obj_version", 1)?;
         Ok(Version { ver: d.u64()?, tag: d.blob()? })
@@ -52,13 +55,16 @@ struct Condition {
     than: Version,
     kind: u32,
 }
+
 impl Decode for Condition {
     const MIN_SIZE: usize = 28;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("obj_version_cond", 1)?;
         Ok(Condition { than: d.get()?, kind: d.u32()? })
     }
 }
+
 impl Condition {
     /// A kind that is not known holds, as in stock.
     fn holds(&self, have: &Version) -> bool {
@@ -84,6 +90,7 @@ fn load(ctx: &mut dyn ClsContext) -> Result<Option<Version>, ClsError> {
         Err(e) => Err(e.into()),
     }
 }
+
 fn store(ctx: &mut dyn ClsContext, version: &Version) -> Out {
     ctx.setxattr(ATTR, bytes_of(version))?;
     Ok(Bytes::new())
@@ -95,6 +102,7 @@ fn conditions(input: &Bytes) -> Result<Vec<Condition>, ClsError> {
     d.get::<Version>()?;
     Ok(d.get()?)
 }
+
 fn all_hold(conditions: &[Condition], have: &Version) -> Result<(), ClsError> {
     if conditions.iter().all(|c| c.holds(have)) { Ok(()) } else { Err(Errno::ECANCELED.into()) }
 }
@@ -115,6 +123,7 @@ fn inc(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             Version { ver: 1, tag: STANDARD.encode(random).into() }
         }
     };
+
     all_hold(&conditions, &version)?;
     version.ver = version.ver.wrapping_add(1);
     store(ctx, &version)

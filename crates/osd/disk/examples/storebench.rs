@@ -33,6 +33,7 @@ fn cpu_us() -> u64 {
     let tick = |i: usize| fields.get(i).and_then(|f| f.parse::<u64>().ok()).unwrap_or(0);
     (tick(11) + tick(12)) * 10_000
 }
+
 /// On-CPU time of each thread in microseconds, by name.
 fn threads_us() -> BTreeMap<String, u64> {
     let mut out = BTreeMap::new();
@@ -41,13 +42,16 @@ fn threads_us() -> BTreeMap<String, u64> {
         let ns = read("schedstat").split_whitespace().next().and_then(|f| f.parse::<u64>().ok()).unwrap_or(0);
         out.insert(read("comm").trim().to_owned(), ns / 1000);
     }
+
     out
 }
+
 /// On-CPU time of this thread.
 fn own_us() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     stat.split_whitespace().next().and_then(|f| f.parse::<u64>().ok()).unwrap_or(0) / 1000
 }
+
 fn rss_mib() -> u64 {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     statm.split_whitespace().nth(1).and_then(|f| f.parse::<u64>().ok()).unwrap_or(0) / 256
@@ -62,29 +66,35 @@ struct Bench {
     next: u64,
     payload: Bytes,
 }
+
 impl Bench {
     fn write(&mut self) {
         let r = self.rng.next_u64();
         let oid = object(r % self.objects);
         let off = (r >> 20) % (OBJECT_BYTES / 4096) * 4096;
+
         // Payloads come from the socket each in their own buffer.
         let mut data = self.payload.to_vec();
         data[..8].copy_from_slice(&r.to_le_bytes());
+
         let coll = self.coll;
         let key = |n: u64| Bytes::from(format!("0000000005.{n:020}"));
         let mut t = Transaction::new();
         let info = Bytes::copy_from_slice(&self.payload[..250]);
         t.push(TxnOp::Write { coll, oid: oid.clone(), off, data: data.into() });
         t.push(TxnOp::SetAttr { coll, oid, name: Bytes::from_static(b"_"), value: info });
+
         let entry = Bytes::copy_from_slice(&self.payload[..200]);
         t.push(TxnOp::OmapSet { coll, oid: self.meta.clone(), pairs: vec![(key(self.next), entry)] });
         if self.next > 3000 {
             let keys = vec![key(self.next - 3000)];
             t.push(TxnOp::OmapRm { coll, oid: self.meta.clone(), keys });
         }
+
         self.store.queue(t, CommitToken(self.next)).expect("queue");
         self.next += 1;
     }
+
     fn run(&mut self, depth: usize, time: Duration, probe: bool) {
         let threads = threads_us();
         let start = Instant::now();
@@ -93,6 +103,7 @@ impl Bench {
         let mut ops = 0u64;
         let mut out = 0usize;
         let mut begun = BTreeMap::new();
+
         let mut lat: Vec<u32> = Vec::new();
         let before = self.store.counters().checkpoints;
         let mut slowest_poll = 0;
@@ -102,10 +113,12 @@ impl Bench {
                 self.write();
                 out += 1;
             }
+
             let t = if probe { own_us() } else { 0 };
             self.store.kick();
             self.store.poll_commits(&mut done);
             slowest_poll = slowest_poll.max(if probe { own_us() - t } else { 0 });
+
             if done.is_empty() {
                 if let Some(why) = self.store.failure() {
                     panic!("store failed: {why}");
@@ -113,6 +126,7 @@ impl Bench {
                 self.store.wait(Duration::from_millis(100));
                 continue;
             }
+
             for token in done.drain(..) {
                 let t = begun.remove(&token.0).expect("known token");
                 lat.push(t.elapsed().as_micros() as u32);
@@ -120,9 +134,11 @@ impl Bench {
                 out -= 1;
             }
         }
+
         let secs = start.elapsed().as_secs_f64();
         let cpu = cpu_us() - cpu;
         lat.sort_unstable();
+
         let at = |p: f64| lat[((lat.len() - 1) as f64 * p) as usize];
         println!(
             "depth {depth:2}: {:8.0} ops/s, CPU {:5.1} us/op, p50 {} us, p99 {} us, max {} us, checkpoints {}, slowest poll {} us CPU, RSS {} MiB",
@@ -135,6 +151,7 @@ impl Bench {
             slowest_poll,
             rss_mib()
         );
+
         let per_op: Vec<String> = threads_us()
             .into_iter()
             .map(|(name, us)| {
@@ -154,12 +171,14 @@ fn main() {
     opts.data_bytes = (set_mib * 4 + 256) << 20;
     opts.direct_journal = arg(4, "direct") == "direct";
     DiskStore::mkfs(&opts, Fsid([9; 16])).expect("mkfs");
+
     let store = DiskStore::open(&opts, Arc::new(|| {})).expect("open");
     println!("idle RSS {} MiB", rss_mib());
     let coll = CollId::Pg(SpgId::replicated(PgId::new(2, 0)));
     let payload =
         Bytes::from((0..4096u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect::<Vec<_>>());
     let objects = set_mib * (1 << 20) / OBJECT_BYTES;
+
     let meta = HObject { pool: PoolId(2), ..HObject::MIN };
     let mut b = Bench { store, coll, meta, rng: Rng::new(1), objects, next: 0, payload };
     let mut done = Vec::new();
@@ -173,10 +192,12 @@ fn main() {
         }
         done.clear();
     };
+
     let mut t = Transaction::new();
     t.push(TxnOp::CreateColl { coll });
     b.store.queue(t, CommitToken(0)).expect("queue");
     wait(&mut b, &mut done, 1);
+
     let fill = Instant::now();
     for n in 0..objects {
         let data = Bytes::from(vec![n as u8 + 1; OBJECT_BYTES as usize]);
@@ -185,14 +206,17 @@ fn main() {
         b.store.queue(t, CommitToken(0)).expect("queue");
         wait(&mut b, &mut done, 1);
     }
+
     println!("fill: {:.0} MiB/s of 4 MiB writes", set_mib as f64 / fill.elapsed().as_secs_f64());
     for probe in [false, false, true] {
         b.run(16, Duration::from_secs(secs), probe);
     }
+
     b.run(1, Duration::from_secs(secs), false);
     println!("{:?}", b.store.counters());
     println!("{:?}", b.store.statfs());
     b.store.close(Duration::from_secs(30));
+
     let t = Instant::now();
     let store = DiskStore::open(&opts, Arc::new(|| {})).expect("open again");
     println!(
@@ -200,6 +224,7 @@ fn main() {
         t.elapsed().as_millis(),
         store.list(coll, &HObject::MIN, 1 << 20).expect("list").len()
     );
+
     drop(store);
     std::fs::remove_dir_all(&dir).expect("remove");
 }

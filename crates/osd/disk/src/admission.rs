@@ -45,16 +45,19 @@ impl Admission {
         if request.len < LONG_READ_BYTES {
             return true;
         }
+
         let next_sample = self.long_misses / SAMPLE_INTERVAL;
         self.long_misses += 1;
         let slot = &mut self.ranges[(request.off / UNIT_BYTES) as usize % SLOTS];
         let last = *slot;
         let misses = if last.off == request.off { last.misses.wrapping_add(1) } else { 1 };
         *slot = Range { off: request.off, misses, next_sample };
+
         if self.long_misses.is_multiple_of(SAMPLE_INTERVAL) {
             self.samples[next_sample as usize % SAMPLES] = request.off;
             return true;
         }
+
         // Ever more rarely, since a kernel before 6.5 does not tell of the samples.
         let is_due = misses == 2 || (misses >= 8 && misses.is_power_of_two());
         is_due

@@ -54,12 +54,14 @@ fn size_of(file: &File) -> io::Result<u64> {
     const BLKGETSIZE64: libc::Ioctl = libc::_IOR::<usize>(0x12, 114);
     let meta = file.metadata()?;
     let mut bytes = meta.len();
+
     // SAFETY: this request writes one number of 64 bits.
     if meta.file_type().is_block_device()
         && unsafe { libc::ioctl(file.as_raw_fd(), BLKGETSIZE64, &raw mut bytes) } != 0
     {
         return Err(io::Error::last_os_error());
     }
+
     Ok(bytes)
 }
 
@@ -79,6 +81,7 @@ fn take(path: &Path) -> Result<(Claim, u64), DiskError> {
             return Err(DiskError::LargeSectors { path: path.into(), bytes });
         }
     }
+
     let bytes = size_of(&claim.file).map_err(io_error("open", path))?;
     Ok((claim, bytes))
 }
@@ -88,6 +91,7 @@ impl FileDevice {
     pub fn open(data: &Path, journal: &Path, db: Option<&Path>) -> Result<FileDevice, DiskError> {
         let (data, data_bytes) = take(data)?;
         let (journal, journal_bytes) = take(journal)?;
+
         // (The node of a block device lies in a tmpfs, too.)
         let in_memory = data.exclusive.is_none()
             && rustix::fs::fstatfs(&data.file).is_ok_and(|fs| fs.f_type == libc::TMPFS_MAGIC);
@@ -104,32 +108,39 @@ impl FileDevice {
             watch,
         })))
     }
+
     /// The store's operations that have not ended.
     pub fn watch(&self) -> &IoWatch {
         &self.0.watch
     }
+
     /// A copy of the handle that has claimed the data device. `None` for a file.
     pub fn exclusive_data(&self) -> io::Result<Option<File>> {
         self.0.data.exclusive.as_ref().map(File::try_clone).transpose()
     }
+
     fn reading<T>(&self, dev: Dev, read: impl FnOnce(&File) -> T) -> T {
         self.0.tracker.during(dev, Operation::Read, || read(self.file(dev)))
     }
+
     /// Makes everything durable that was written through any handle.
     pub fn sync_all(&self) -> io::Result<()> {
         self.file(Dev::Journal).sync_data()?;
         self.0.db.iter().try_for_each(|(db, _)| db.file.sync_data())?;
         self.file(Dev::Data).sync_data()
     }
+
     /// Ends the kernel's readahead, which only the start profits from.
     pub fn end_readahead(&self) {
         stop_readahead(self.file(Dev::Data));
         self.0.db.iter().for_each(|(db, _)| stop_readahead(&db.file));
     }
+
     /// Drops the journal from the page cache, after its replay. Each direct write would search those pages.
     pub fn uncache_journal(&self) {
         let _ = rustix::fs::fadvise(self.file(Dev::Journal), 0, None, Advice::DontNeed);
     }
+
     /// The size of the data device, if it has grown since the last call.
     pub fn grown(&self) -> Option<u64> {
         // A file system may ask its server.
@@ -137,6 +148,7 @@ impl FileDevice {
         self.0.data_bytes.set(bytes);
         Some(bytes)
     }
+
     fn file(&self, dev: Dev) -> &File {
         match dev {
             Dev::Data => &self.0.data.file,
@@ -154,18 +166,22 @@ impl ReadDevice for FileDevice {
             Dev::Db => self.0.db.as_ref().map_or(0, |(_, bytes)| *bytes),
         }
     }
+
     fn will_need(&self, request: &ReadRequest) {
         let len = NonZero::new(request.len as u64);
         let _ = rustix::fs::fadvise(self.file(request.dev), request.off, len, Advice::WillNeed);
     }
+
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         let mut buf = Vec::with_capacity(len);
         self.read_into(dev, off, len, &mut buf)?;
         Ok(buf.into())
     }
+
     fn read_into(&self, dev: Dev, off: u64, len: usize, out: &mut Vec<u8>) -> Result<(), DeviceError> {
         self.reading(dev, |file| append(file, off, len, out, 0)).map_err(|e| read_error(dev, off, &e))
     }
+
     fn read_checked(
         &self,
         dev: Dev,
@@ -177,6 +193,7 @@ impl ReadDevice for FileDevice {
         self.reading(dev, |file| append_checked(file, off, len, out, 0, check))
             .map_err(|e| read_error(dev, off, &e))
     }
+
     fn read_cached(
         &self,
         dev: Dev,
@@ -190,6 +207,7 @@ impl ReadDevice for FileDevice {
         if *in_memory && dev == Dev::Data {
             return append_checked(data, off, len, out, 0, check).ok();
         }
+
         // On a miss `RWF_NOWAIT` starts the read, and may wait for room in the device's queue. `cachestat`
         // starts nothing, but is a second call, which a run of short hits is spared.
         let probes_first = len >= LONG_READ_BYTES || hits.get() < HITS_MIN;
@@ -198,6 +216,7 @@ impl ReadDevice for FileDevice {
         } else {
             self.reading(dev, |data| append_checked(data, off, len, out, libc::RWF_NOWAIT, check)).ok()
         };
+
         hits.set(if checked.is_some() { hits.get().saturating_add(1) } else { 0 });
         checked
     }
@@ -212,8 +231,10 @@ pub fn read_error(dev: Dev, off: u64, error: &io::Error) -> DeviceError {
 pub fn lacks_pages(file: &File, off: u64, len: usize) -> bool {
     const SYS_CACHESTAT: libc::c_long = 451;
     let range = [off, len as u64];
+
     // Pages that are cached, dirty, under writeback, evicted, and evicted of late.
     let mut counts = [0u64; 5];
+
     // SAFETY: the arrays have the layouts of `struct cachestat_range` and `struct cachestat`.
     let status =
         unsafe { libc::syscall(SYS_CACHESTAT, file.as_raw_fd(), range.as_ptr(), counts.as_mut_ptr(), 0) };
@@ -243,6 +264,7 @@ fn append_checked(
             return Ok(false);
         }
     }
+
     Ok(true)
 }
 
@@ -254,6 +276,7 @@ pub fn append(file: &File, off: u64, len: usize, out: &mut Vec<u8>, flags: libc:
         let done = out.len() - start;
         let spare = &mut out.spare_capacity_mut()[..len - done];
         let iov = libc::iovec { iov_base: spare.as_mut_ptr().cast(), iov_len: spare.len() };
+
         // SAFETY: `iov` describes memory that `out` owns. (rustix's `preadv2` takes only initialized memory.)
         let status = unsafe { libc::preadv2(file.as_raw_fd(), &iov, 1, (off + done as u64) as i64, flags) };
         match usize::try_from(status).map_err(|_| io::Error::last_os_error()) {
@@ -264,6 +287,7 @@ pub fn append(file: &File, off: u64, len: usize, out: &mut Vec<u8>, flags: libc:
             Err(e) => return Err(e),
         }
     }
+
     Ok(())
 }
 
@@ -277,6 +301,7 @@ pub fn create_file(path: &Path, bytes: u64, write_through: bool) -> io::Result<(
         .truncate(true)
         .mode(Mode::from_raw_mode(0o600).bits())
         .open(path)?;
+
     if write_through {
         // Some file systems cannot reserve; writing all of it finds out just as well whether there is room.
         let _ = rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes);
@@ -290,6 +315,7 @@ pub fn create_file(path: &Path, bytes: u64, write_through: bool) -> io::Result<(
     } else {
         file.set_len(bytes)?;
     }
+
     file.sync_all()
 }
 
@@ -341,6 +367,7 @@ pub mod tests {
             .unwrap();
         dev.end_readahead();
         assert_eq!(read_cached(&dev, 1 << 20, 1 << 20), None);
+
         // The kernel would take these for the start of a stream.
         for off in [0, 4096, 8192] {
             assert_eq!(dev.read_at(Dev::Data, off, 4096).unwrap(), pattern(off, 4096));

@@ -25,6 +25,7 @@ impl Drive {
     fn of(sys: &Path, udev: &Path) -> Drive {
         let number = fs::read_to_string(sys.join("dev")).unwrap_or_default();
         let data = fs::read_to_string(udev.join(format!("b{}", number.trim()))).unwrap_or_default();
+
         // The lists in an OSD's metadata are split at commas and equals signs.
         let plain =
             |text: &str| text.trim().replace(|c: char| !c.is_ascii_graphic() || ",=/".contains(c), "_");
@@ -33,6 +34,7 @@ impl Drive {
                 data.lines().find_map(|line| line.strip_prefix("E:")?.strip_prefix(key)?.strip_prefix('='));
             text.map(plain).filter(|text| !text.is_empty())
         };
+
         // For a SAS disk, `ID_SERIAL_SHORT` is the WWN.
         let serial = value("ID_SCSI_SERIAL").or_else(|| value("ID_SERIAL_SHORT"));
         let by_model = value("ID_MODEL").zip(serial);
@@ -78,11 +80,13 @@ mod tests {
         let at = |name: &str| root.path().canonicalize().unwrap().join(name);
         ["sda/sda1", "dm-0/slaves"].iter().for_each(|folder| fs::create_dir_all(at(folder)).unwrap());
         std::os::unix::fs::symlink(at("sda/sda1"), at("dm-0/slaves/sda1")).unwrap();
+
         let data = "E:ID_MODEL_ENC=x\nE:ID_MODEL=Disk 4,0\nE:ID_SERIAL=x\nE:ID_SERIAL_SHORT=Z1\nE:ID_PATH=pci-0:1-ata-2\n";
         for (file, text) in [("sda/sda1/partition", "1\n"), ("sda/dev", "8:0\n"), ("b8:0", data)] {
             fs::write(at(file), text).unwrap();
         }
         assert_eq!(bottoms(&at("dm-0")), [at("sda")]);
+
         let id = Some("Disk_4_0_Z1".into());
         let path = Some("/dev/disk/by-path/pci-0:1-ata-2".into());
         assert_eq!(

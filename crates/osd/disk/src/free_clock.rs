@@ -30,6 +30,7 @@ impl FreeClock {
         if is_due || bytes < BYTES_MIN {
             *self = FreeClock::default();
         }
+
         is_due
     }
 }

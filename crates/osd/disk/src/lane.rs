@@ -23,20 +23,24 @@ pub struct Ended {
     any: Condvar,
     wake: WakeHook,
 }
+
 #[derive(Default)]
 struct List {
     done: Vec<Ending>,
     /// Threads in [`Ended::wait`]: to notify nobody costs a system call, too.
     waiters: usize,
 }
+
 impl Ended {
     /// `wake` is called for the first ending after each [`Ended::take`].
     pub fn new(wake: WakeHook) -> Ended {
         Ended { list: Mutex::default(), any: Condvar::new(), wake }
     }
+
     fn lock(&self) -> MutexGuard<'_, List> {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     /// Adds one, and tells the owner.
     pub fn push(&self, done: Ending) {
         let mut list = self.lock();
@@ -44,16 +48,19 @@ impl Ended {
         if list.waiters > 0 {
             self.any.notify_all();
         }
+
         let is_first = list.done.len() == 1;
         drop(list);
         if is_first {
             (self.wake)();
         }
     }
+
     /// Takes them all.
     pub fn take(&self) -> Vec<Ending> {
         std::mem::take(&mut self.lock().done)
     }
+
     /// Waits until there is one, at most this long.
     pub fn wait(&self, at_most: Duration) {
         let mut list = self.lock();
@@ -71,6 +78,7 @@ pub struct Lane {
     queue: Option<Sender<IoBatch>>,
     thread: Option<JoinHandle<()>>,
 }
+
 impl Lane {
     /// Starts the thread.
     pub fn start(name: &str, writer: Writer, ended: Arc<Ended>) -> io::Result<Lane> {
@@ -79,12 +87,14 @@ impl Lane {
             std::thread::Builder::new().name(name.into()).spawn(move || run(&batches, writer, &ended))?;
         Ok(Lane { queue: Some(queue), thread: Some(thread) })
     }
+
     /// Hands a batch over. Never blocks: the core has one batch a lane in flight.
     pub fn send(&self, batch: IoBatch) {
         // The thread ends only after the queue is dropped, or by a panic that `join` shows.
         let _ = self.queue.as_ref().map(|q| q.send(batch));
     }
 }
+
 impl Drop for Lane {
     fn drop(&mut self) {
         self.queue = None;
@@ -101,6 +111,7 @@ fn run(batches: &Receiver<IoBatch>, mut writer: Writer, ended: &Ended) {
         let took = start.elapsed();
         let id = batch.id;
         let lane = batch.lane;
+
         // Payloads are given back here, not on the owner's thread.
         drop(batch);
         let failed = result.is_err();

@@ -47,16 +47,19 @@ impl Pace {
         self.last_record = Some(Instant::now());
         self.is_lull = false;
     }
+
     /// Transactions were reported as durable.
     pub fn committed(&mut self) {
         self.is_lull = true;
     }
+
     /// True when background work should run now.
     pub fn admit_background(&mut self, now: Instant, urgency: Urgency) -> bool {
         let is_lull = std::mem::take(&mut self.is_lull);
         let is_idle = self.last_record.is_none_or(|at| now.duration_since(at) > BUSY);
         is_idle || urgency == Urgency::Behind || (urgency == Urgency::Due && is_lull)
     }
+
     /// True when the store's thread should write this batch itself.
     pub fn is_inline(&self, batch: &IoBatch) -> bool {
         let short = |s: &IoStep| match s {
@@ -88,6 +91,7 @@ mod tests {
         let mut p = Pace::default();
         let short = record(Dev::Journal, 4096);
         assert!(!p.is_inline(&short), "nothing is known yet");
+
         (0..KNOWN_MIN).for_each(|_| p.note(Duration::from_micros(150)));
         assert!(p.is_inline(&short));
         assert!(!p.is_inline(&record(Dev::Journal, 1 << 20)));
@@ -99,10 +103,12 @@ mod tests {
         let mut p = Pace::default();
         let now = Instant::now();
         assert!(p.admit_background(now, Urgency::Ahead), "nobody writes");
+
         p.note(FAST);
         assert_eq!([Urgency::Due, Urgency::Behind].map(|u| p.admit_background(now, u)), [false, true]);
         p.committed();
         assert_eq!([Urgency::Due; 2].map(|u| p.admit_background(now, u)), [true, false]);
+
         p.committed();
         assert!(!p.admit_background(now, Urgency::Ahead));
         assert!(p.admit_background(Instant::now() + 2 * BUSY, Urgency::Ahead));
@@ -114,6 +120,7 @@ mod tests {
         let mut p = Pace::default();
         (0..1000).for_each(|_| p.note(Duration::from_millis(8)));
         assert!(!p.is_inline(&short));
+
         let mut p = Pace::default();
         (0..100).for_each(|_| p.note(Duration::from_micros(100)));
         p.note(Duration::from_millis(50));

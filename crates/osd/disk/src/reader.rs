@@ -81,9 +81,11 @@ impl Read {
         buf.resize(padding, 0);
         Read { request, started: Instant::now(), buf, padding }
     }
+
     fn arrived(&self) -> usize {
         self.buf.len() - self.padding
     }
+
     fn end(self, result: io::Result<()>) -> Ending {
         let result = match result {
             Ok(()) => Ok(Bytes::from(self.buf).slice(self.padding..)),
@@ -123,6 +125,7 @@ impl Reader {
         let probe = append(&source.data.buffered, 0, ALIGN, &mut Vec::new(), libc::RWF_NOWAIT);
         let tells_hits = probe.err().and_then(|e| e.raw_os_error()) != Some(libc::EOPNOTSUPP);
         let admission = tells_hits.then_some((Admission::default(), source.data.buffered.try_clone()?));
+
         let refused = |e: &io::Error| tracing::info!("no io_uring ({e}): a pool of threads reads");
         let engine = match io_uring.then(|| new_ring(IN_FLIGHT_MAX).inspect_err(refused).ok()).flatten() {
             Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source, watch.tracker()))),
@@ -130,6 +133,7 @@ impl Reader {
         };
         Ok(Reader { engine, admission, in_flight: BTreeMap::new(), oldest: watch.tracker() })
     }
+
     /// Starts the reads that `next` gives, as far as there is room.
     pub fn start(&mut self, mut next: impl FnMut() -> Option<ReadRequest>) {
         while self.in_flight() < IN_FLIGHT_MAX
@@ -140,6 +144,7 @@ impl Reader {
             {
                 request.direct = !admission.admits(&request, |off| !lacks_pages(file, off, ALIGN));
             }
+
             let read = Read::new(request);
             self.in_flight.insert(request.id, read.started);
             match &mut self.engine {
@@ -147,33 +152,40 @@ impl Reader {
                 Engine::Pool(pool) => pool.push(read),
             }
         }
+
         if let Engine::Ring(ring) = &mut self.engine {
             ring.submit();
         }
     }
+
     /// Adds the ring's ended reads to `endings`, which has the pool's, and counts them all as ended.
     pub fn reap(&mut self, endings: &mut Vec<Ending>) {
         if let Engine::Ring(ring) = &mut self.engine {
             ring.reap(endings);
         }
+
         for ending in endings {
             if let Ending::Read { done, .. } = ending {
                 self.in_flight.remove(&done.id);
             }
         }
+
         match self.in_flight.values().min() {
             Some(started) => self.oldest.read_in_flight(*started),
             None => self.oldest.end(),
         }
     }
+
     /// True when a read has been in flight for long.
     pub fn is_stalled(&self) -> bool {
         self.in_flight.values().any(|started| started.elapsed() > STALL_TIME)
     }
+
     /// Reads that were started and not reaped.
     pub fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
+
     /// The ring, which is readable while [`Reader::reap`] would find something.
     pub fn fd(&self) -> Option<BorrowedFd<'_>> {
         match &self.engine {
@@ -182,6 +194,7 @@ impl Reader {
             Engine::Pool(_) => None,
         }
     }
+
     /// Waits for a read of the ring to end. False when the ring has none.
     pub fn wait(&self, at_most: Duration) -> bool {
         match &self.engine {
@@ -209,6 +222,7 @@ impl Ring {
         let slots = (0..IN_FLIGHT_MAX).map(|_| None).collect();
         Ring { ring, source, slots, free: (0..IN_FLIGHT_MAX).collect(), submitting }
     }
+
     /// Queues what is missing of a read.
     fn push(&mut self, read: Read) {
         let slot = self.free.pop().expect("there is a slot for each read in flight");
@@ -220,22 +234,26 @@ impl Ring {
             .offset(read.request.off + arrived as u64)
             .build()
             .user_data(slot as u64);
+
         // SAFETY: nothing touches the slot until `reap` sees its completion, and `drop` frees no buffer that
         // has none yet. The file stays open as long as entries are submitted.
         unsafe { self.ring.submission().push(&entry) }.expect("the queue has an entry for each slot");
     }
+
     fn submit(&mut self) {
         if !self.ring.submission().is_empty() {
             // What the kernel has no memory for stays queued until the next call.
             let _ = self.submitting.during(Dev::Data, Operation::Read, || self.ring.submit());
         }
     }
+
     fn reap(&mut self, endings: &mut Vec<Ending>) {
         loop {
             let Some(completion) = self.ring.completion().next() else { return };
             let slot = completion.user_data() as usize;
             let mut read = self.slots[slot].take().expect("a completion is of a read in flight");
             self.free.push(slot);
+
             match completion.result() {
                 0 => endings.push(read.end(Err(io::ErrorKind::UnexpectedEof.into()))),
                 n if n > 0 => {
@@ -252,6 +270,7 @@ impl Ring {
             }
         }
     }
+
     fn wait(&self, at_most: Duration) {
         let limit = types::Timespec::from(at_most);
         // A timeout is an error here. The caller looks at the completions in any case.
@@ -268,6 +287,7 @@ impl Drop for Ring {
             self.wait(left);
             self.reap(&mut Vec::new());
         }
+
         // Closing the ring does not wait for the device, which may still write to these.
         self.slots.drain(..).flatten().for_each(std::mem::forget);
     }
@@ -300,17 +320,20 @@ impl Pool {
         pool.spawn()?;
         Ok(pool)
     }
+
     fn spawn(&mut self) -> io::Result<()> {
         let shared = self.shared.clone();
         std::thread::Builder::new().name("store-read".into()).spawn(move || shared.work())?;
         self.threads += 1;
         Ok(())
     }
+
     fn push(&mut self, read: Read) {
         let mut queue = self.shared.lock();
         queue.reads.push_back(read);
         let has_thread = queue.reads.len() <= queue.idle;
         drop(queue);
+
         if has_thread {
             self.shared.changed.notify_one();
         } else if self.threads < THREADS_MAX {
@@ -331,6 +354,7 @@ impl PoolShared {
     fn lock(&self) -> MutexGuard<'_, PoolQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     fn next(&self) -> Option<Read> {
         let mut queue = self.lock();
         queue.idle += 1;
@@ -339,6 +363,7 @@ impl PoolShared {
         queue.idle -= 1;
         if queue.closed { None } else { queue.reads.pop_front() }
     }
+
     fn work(&self) {
         while let Some(mut read) = self.next() {
             let request = read.request;
@@ -382,9 +407,11 @@ mod tests {
                 all.sort_by_key(|done: &ReadDone| done.id);
                 return all;
             }
+
             if !reader.wait(Duration::from_secs(60)) {
                 ended.wait(Duration::from_secs(60));
             }
+
             let mut endings = ended.take();
             reader.reap(&mut endings);
             all.extend(endings.into_iter().map(|ending| match ending {

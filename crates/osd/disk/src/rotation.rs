@@ -29,6 +29,7 @@ pub(crate) fn is_virtual(sys: &Path) -> bool {
     let backing = backing.and_then(|file| sys_folder(Path::new(file.trim_end_matches('\n'))));
     let below: Vec<PathBuf> =
         parts.filter_map(|part| part.path().canonicalize().ok()).chain(backing).collect();
+
     let model = fs::read_to_string(disk.join("device/model")).unwrap_or_default();
     name.starts_with("vd")
         || name.starts_with("xvd")
@@ -58,17 +59,21 @@ mod tests {
             fs::create_dir_all(at(name).parent().unwrap()).unwrap();
             fs::write(at(name), text).unwrap();
         };
+
         for (disk, flag) in [("sda", 1), ("nvme0n1", 0), ("vda", 1), ("dm-0", 1), ("dm-1", 1)] {
             write(&format!("{disk}/queue/rotational"), &format!("{flag}\n"));
         }
+
         for (mapped, part) in [("dm-0", "sda/sda1"), ("dm-1", "vda/vda1")] {
             write(&format!("{part}/partition"), "1\n");
             fs::create_dir(at(mapped).join("slaves")).unwrap();
             std::os::unix::fs::symlink(at(part), at(mapped).join("slaves/part")).unwrap();
         }
+
         write("sda/device/model", "ST4000NM0023    \n");
         write("sdb/device/model", "QEMU HARDDISK   \n");
         write("sdb/queue/rotational", "1\n");
+
         let all = ["sda", "sda/sda1", "sdb", "nvme0n1", "vda", "vda/vda1", "dm-0", "dm-1", "absent"];
         assert_eq!(
             all.into_iter().filter(|name| rotates(&at(name))).collect::<Vec<_>>(),

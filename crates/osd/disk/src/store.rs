@@ -67,6 +67,7 @@ pub struct DiskOptions {
     /// Bounds.
     pub config: StoreConfig,
 }
+
 impl DiskOptions {
     /// A store in a folder with the usual sizes: a sparse data file of 10 GiB, a journal of 256 MiB.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
@@ -86,19 +87,24 @@ impl DiskOptions {
             config: StoreConfig::default(),
         }
     }
+
     fn block(&self) -> PathBuf {
         self.dir.join("block")
     }
+
     fn journal(&self) -> PathBuf {
         self.dir.join("journal")
     }
+
     /// A link that leads nowhere counts, and fails the mount.
     fn db(&self) -> Option<PathBuf> {
         Some(self.dir.join(DB)).filter(|db| db.symlink_metadata().is_ok())
     }
+
     fn store_config(&self, is_rotational: bool) -> StoreConfig {
         if is_rotational { self.config.clone().on_hard_disk() } else { self.config.clone() }
     }
+
     fn open_devices(&self) -> Result<FileDevice, DiskError> {
         FileDevice::open(&self.block(), &self.journal(), self.db().as_deref())
     }
@@ -153,23 +159,28 @@ impl DiskStore {
     pub fn exists(dir: &Path) -> bool {
         dir.join("block").symlink_metadata().is_ok()
     }
+
     /// Makes an empty store. Files that are made are durable, with their folder entries, when this returns.
     pub fn mkfs(opts: &DiskOptions, uuid: Fsid) -> Result<(), DiskError> {
         let block = opts.block();
         let journal = opts.journal();
+
         // A deployer may have linked devices already.
         if DiskStore::exists(&opts.dir) && !is_device(&block) {
             return Err(DiskError::Exists(block));
         }
+
         check_blank(opts.data.as_ref().unwrap_or(&block))?;
         check_blank(opts.journal.as_ref().unwrap_or(&journal))?;
         opts.db.as_ref().map(|(db, _)| db.clone()).or(opts.db()).as_deref().map_or(Ok(()), check_blank)?;
         std::fs::create_dir_all(&opts.dir).map_err(io_error("create", &opts.dir))?;
         create_or_link(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
         create_or_link(&block, opts.data.as_deref(), opts.data_bytes, false)?;
+
         if let Some((db, bytes)) = &opts.db {
             create_or_link(&opts.dir.join(DB), Some(db), *bytes, false)?;
         }
+
         let dev = opts.open_devices()?;
         let db = opts.db();
         let data_bytes = dev.size(Dev::Data);
@@ -182,6 +193,7 @@ impl DiskStore {
                 return Err(DiskError::TooSmall { path: path.clone(), have, need });
             }
         }
+
         let mut writer =
             Writer::open(&block, &journal, WriteOptions::default()).map_err(io_error("open", &block))?;
         let batch = store_core::mkfs(uuid, data_bytes, journal_bytes);
@@ -190,14 +202,17 @@ impl DiskStore {
         let parent = opts.dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
         sync_dir(parent).map_err(io_error("sync", parent))
     }
+
     /// Mounts the store of the folder and starts its threads. `wake` is called from them.
     pub fn open(opts: &DiskOptions, wake: WakeHook) -> Result<DiskStore, DiskError> {
         DiskStore::mount(opts, wake, Store::open)
     }
+
     /// The same for a store that [`DiskStore::fsck`] has faults of: see [`Store::open_to_repair`].
     pub fn open_to_repair(opts: &DiskOptions, wake: WakeHook) -> Result<DiskStore, DiskError> {
         DiskStore::mount(opts, wake, Store::open_to_repair)
     }
+
     fn mount(
         opts: &DiskOptions,
         wake: WakeHook,
@@ -206,11 +221,13 @@ impl DiskStore {
         let block = opts.block();
         let journal = opts.journal();
         let dev = opts.open_devices()?;
+
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
         let store = open(Box::new(dev.clone()), opts.store_config(opts.is_rotational))
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
         dev.uncache_journal();
+
         let ended = Arc::new(Ended::new(wake.clone()));
         let inject_delay_ns = Arc::new(AtomicU64::new(nanos(opts.inject_delay)));
         let writer = |io_uring| {
@@ -225,6 +242,7 @@ impl DiskStore {
             };
             Writer::open(&block, &journal, options).map_err(io_error("open", &block))
         };
+
         let lane = |name: &str| {
             Lane::start(name, writer(opts.io_uring)?, ended.clone()).map_err(io_error("thread", &block))
         };
@@ -250,18 +268,21 @@ impl DiskStore {
             next_second: Instant::now(),
         })
     }
+
     /// Takes the options that may change while the store is mounted: `config`, `discard` and `inject_delay`.
     pub fn reconfigure(&mut self, opts: &DiskOptions) {
         self.inject_delay_ns.store(nanos(opts.inject_delay), Ordering::Relaxed);
         self.discard = opts.discard;
         self.store.set_config(opts.store_config(self.is_rotational));
     }
+
     /// The store of the folder to read from, for tools: locked like a mounted one, with what its journal
     /// holds, but nothing is ever written to it.
     pub fn open_to_read(opts: &DiskOptions) -> Result<impl ObjectStore + use<>, DiskError> {
         Store::open(Box::new(opts.open_devices()?), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
+
     /// The faults of the folder's store. It is locked meanwhile, and nothing is written.
     pub fn fsck(
         opts: &DiskOptions,
@@ -271,6 +292,7 @@ impl DiskStore {
         store_core::fsck(Box::new(opts.open_devices()?), opts.config.clone(), deep, progress)
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
+
     /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and
     /// [`DiskStore::end_turn`] after it.
     pub fn kick(&mut self) {
@@ -279,15 +301,18 @@ impl DiskStore {
             (self.wake)();
         }
     }
+
     fn start_io(&mut self) {
         match self.store.poll_record().inspect(|batch| self.trim_clock.note(batch.bytes())) {
             Some(batch) if self.pace.is_inline(&batch) => self.due = Some(batch),
             Some(batch) => self.commit.send(batch),
             None => {}
         }
+
         self.reader.start(|| self.store.poll_read());
         self.fetched.extend(std::iter::from_fn(|| self.store.poll_fetched()));
     }
+
     /// What takes this thread's time, and so comes behind the turn's sends: a record that the journal's
     /// thread need not write, and a step of the background work. The wake hook is called when there is news.
     pub fn end_turn(&mut self) {
@@ -298,6 +323,7 @@ impl DiskStore {
             (self.wake)();
         }
     }
+
     /// True when the step has ended at once, and the next one may follow.
     fn step_background(&mut self) -> bool {
         let has_ended = match self.store.poll_background() {
@@ -312,9 +338,11 @@ impl DiskStore {
             }
             None => false,
         };
+
         self.reader.start(|| self.store.poll_read());
         has_ended
     }
+
     /// Writes the record that the journal's thread need not write, ahead of [`DiskStore::end_turn`]. True if
     /// there was one: call [`DiskStore::poll_commits`] then, since the wake hook is not called.
     pub fn write_due(&mut self) -> bool {
@@ -327,12 +355,14 @@ impl DiskStore {
         self.store.handle_io_done(IoDone { id: batch.id, result });
         true
     }
+
     /// Takes the ends of batches and reads, starts the next ones, and appends the transactions that became
     /// durable to `out`, in queue order.
     pub fn poll_commits(&mut self, out: &mut Vec<CommitToken>) {
         self.write_due();
         let mut endings = self.ended.take();
         self.reader.reap(&mut endings);
+
         for ending in endings {
             match ending {
                 Ending::Batch { done, lane: store_core::Lane::Commit, took } => {
@@ -350,22 +380,26 @@ impl DiskStore {
                 }
             }
         }
+
         self.start_io();
         while let Some(token) = self.store.poll_commit() {
             out.push(token);
             self.pace.committed();
         }
     }
+
     /// The collections of which a [`Fetch`] is no longer pending, as of [`DiskStore::poll_commits`].
     pub fn take_fetched(&mut self) -> Vec<CollId> {
         self.fetched.sort_unstable();
         self.fetched.dedup();
         std::mem::take(&mut self.fetched)
     }
+
     /// Readable when reads have ended that do not call the wake hook. `None` without io_uring.
     pub fn completion_fd(&self) -> Option<BorrowedFd<'_>> {
         self.reader.fd()
     }
+
     /// Goes on with the background work, and blocks until a batch or a read has ended, or for less (for tools
     /// and tests; the OSD waits for its wake hook).
     pub fn wait(&mut self, at_most: Duration) {
@@ -375,14 +409,17 @@ impl DiskStore {
             self.ended.wait(at_most);
         }
     }
+
     /// True when commits wait for a checkpoint: the OSD should take in less.
     pub fn is_congested(&self) -> bool {
         self.store.is_congested()
     }
+
     /// Why the store has stopped, when it has.
     pub fn failure(&self) -> Option<String> {
         self.store.failure()
     }
+
     /// To be called at least each second. Room of what was removed comes free by a checkpoint; when nothing
     /// else asks for one, this does after some seconds. It also notices a grown device, and discards free
     /// space.
@@ -394,14 +431,17 @@ impl DiskStore {
             // Not at the mount: the owner loads its own records before its first tick.
             self.dev.end_readahead();
         }
+
         let counters = self.store.counters();
         if self.free_clock.poll(now, if counters.checkpointing { 0 } else { counters.freed_bytes }) {
             self.request_checkpoint();
         }
+
         if let Some(bytes) = self.dev.grown() {
             tracing::info!("the data device has grown to {bytes} bytes");
             self.store.grow(bytes);
         }
+
         // A discard waits for the reads under way, and all later ones wait for it.
         if self.discard && !self.reader.is_stalled() && self.trim_clock.poll(now) {
             self.store.trim();
@@ -409,15 +449,18 @@ impl DiskStore {
         self.kick();
         self.end_turn();
     }
+
     /// Asks for a checkpoint soon.
     pub fn request_checkpoint(&mut self) {
         self.store.request_checkpoint();
     }
+
     /// Makes all durable, checkpoints, and unmounts: the next mount has nothing to replay. Gives up after
     /// `at_most`, which costs nothing but a longer mount. Answers what became durable meanwhile.
     pub fn close(mut self, at_most: Duration) -> Vec<CommitToken> {
         self.checkpoint(at_most)
     }
+
     /// As [`DiskStore::close`], but the store stays mounted.
     pub fn checkpoint(&mut self, at_most: Duration) -> Vec<CommitToken> {
         let start = Instant::now();
@@ -428,16 +471,20 @@ impl DiskStore {
             self.wait(Duration::from_millis(100));
             self.poll_commits(&mut out);
         }
+
         out
     }
+
     /// The operations on its devices that have not ended. Reads age only by [`DiskStore::poll_commits`].
     pub fn watch(&self) -> IoWatch {
         self.dev.watch().clone()
     }
+
     /// How the store is doing.
     pub fn counters(&self) -> StoreCounters {
         self.store.counters()
     }
+
     /// Name of the store.
     pub fn uuid(&self) -> Fsid {
         self.store.uuid()
@@ -457,15 +504,18 @@ fn create_or_link(
         }
         return create_file(path, bytes, write_through).map_err(io_error("create", path));
     };
+
     if !is_device(target) {
         create_file(target, bytes, write_through).map_err(io_error("create", target))?;
         if let Some(parent) = target.parent().filter(|p| !p.as_os_str().is_empty()) {
             sync_dir(parent).map_err(io_error("sync", parent))?;
         }
     }
+
     if path.symlink_metadata().is_ok() {
         std::fs::remove_file(path).map_err(io_error("remove", path))?;
     }
+
     symlink(target, path).map_err(io_error("link", path))
 }
 
@@ -477,15 +527,19 @@ impl ObjectStore for DiskStore {
     fn level(&self) -> StorageLevel {
         self.store.level()
     }
+
     fn raise_level(&mut self, level: StorageLevel) {
         self.store.raise_level(level);
     }
+
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         self.store.stat(coll, oid)
     }
+
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError> {
         self.store.read(coll, oid, off, len)
     }
+
     fn read_into(
         &self,
         coll: CollId,
@@ -497,6 +551,7 @@ impl ObjectStore for DiskStore {
     ) -> Result<Option<u32>, StoreError> {
         self.store.read_into(coll, oid, off, len, out, seed)
     }
+
     fn extents(
         &self,
         coll: CollId,
@@ -506,24 +561,31 @@ impl ObjectStore for DiskStore {
     ) -> Result<Vec<(u64, u64)>, StoreError> {
         self.store.extents(coll, oid, off, len)
     }
+
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.store.getattr(coll, oid, name)
     }
+
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.store.getattrs(coll, oid)
     }
+
     fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
         self.store.decoded(coll, oid)
     }
+
     fn keep_decoded(&self, coll: CollId, oid: &HObject, decoded: Rc<dyn Any>) {
         self.store.keep_decoded(coll, oid, decoded);
     }
+
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError> {
         self.store.omap_header(coll, oid)
     }
+
     fn omap_get(&self, coll: CollId, oid: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.store.omap_get(coll, oid, key)
     }
+
     fn omap_list(
         &self,
         coll: CollId,
@@ -533,36 +595,47 @@ impl ObjectStore for DiskStore {
     ) -> Result<Vec<OmapEntry>, StoreError> {
         self.store.omap_list(coll, oid, after, max)
     }
+
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.store.list(coll, start, max)
     }
+
     fn begin_attempt(&self, fetch: &Fetch) {
         self.store.begin_attempt(fetch);
     }
+
     fn end_attempt(&self, fetch: &mut Fetch) -> bool {
         self.store.end_attempt(fetch)
     }
+
     fn prepare(&self, txn: &Transaction) {
         self.store.prepare(txn);
     }
+
     fn scrub_index(&mut self) {
         self.store.scrub_index();
     }
+
     fn repairs(&self) -> u64 {
         self.store.repairs()
     }
+
     fn collections(&self) -> Vec<CollId> {
         self.store.collections()
     }
+
     fn statfs(&self) -> StoreStatfs {
         self.store.statfs()
     }
+
     fn reclaim_space(&mut self) {
         self.store.reclaim_space();
     }
+
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         self.store.pool_usage()
     }
+
     fn device_times(&self) -> DeviceTimes {
         let StoreCounters { blocking_reads, untidy_stretches, db_bytes, db_used_bytes, .. } =
             self.store.counters();
@@ -575,6 +648,7 @@ impl ObjectStore for DiskStore {
             ..self.times
         }
     }
+
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.store.queue(txn, token)
     }

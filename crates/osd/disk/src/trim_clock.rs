@@ -25,15 +25,18 @@ impl TrimClock {
     pub fn new(interval: Duration, now: Instant) -> TrimClock {
         TrimClock { interval, interval_start: now, intervals: 0, bytes: 0 }
     }
+
     /// A commit writes this much.
     pub fn note(&mut self, bytes: u64) {
         self.bytes += bytes;
     }
+
     /// True when the store should trim now.
     pub fn poll(&mut self, now: Instant) -> bool {
         if now.duration_since(self.interval_start) < self.interval {
             return false;
         }
+
         let is_busy = std::mem::take(&mut self.bytes) >= BUSY_BYTES;
         self.interval_start = now;
         self.intervals = if is_busy { (self.intervals + 1) % BUSY_INTERVALS } else { 0 };
@@ -56,6 +59,7 @@ mod tests {
             now += interval;
             clock.poll(now)
         };
+
         assert_eq!([0, BUSY_BYTES - 1, 1].map(&mut trims_after), [true; 3]);
         assert_eq!([BUSY_BYTES; 5].map(&mut trims_after), [false, false, false, true, false]);
         assert!(trims_after(0));

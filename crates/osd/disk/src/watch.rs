@@ -76,18 +76,22 @@ impl Tracker {
     fn micros(&self, at: Instant) -> u64 {
         at.duration_since(self.0.epoch).as_micros() as u64
     }
+
     fn set(&self, dev: Dev, operation: Operation, start: Instant) {
         let dev = if dev == Dev::Journal { JOURNAL } else { 0 };
         self.0.state.store((self.micros(start) << START_SHIFT) | BUSY | dev | operation as u64, Relaxed);
     }
+
     /// A blocking operation begins, and the one before it has ended.
     pub fn begin(&self, dev: Dev, operation: Operation) {
         self.set(dev, operation, Instant::now());
     }
+
     /// Nothing is pending.
     pub fn end(&self) {
         self.0.state.store(0, Relaxed);
     }
+
     /// Runs a blocking operation.
     pub fn during<T>(&self, dev: Dev, operation: Operation, run: impl FnOnce() -> T) -> T {
         self.begin(dev, operation);
@@ -95,12 +99,14 @@ impl Tracker {
         self.end();
         result
     }
+
     /// A read that nobody waits for is still in flight. It grows older only by these calls: while its owner
     /// does other work, it may have ended unseen.
     pub fn read_in_flight(&self, start: Instant) {
         self.0.known_until.store(self.micros(Instant::now()), Relaxed);
         self.set(Dev::Data, Operation::Read, start);
     }
+
     fn pending(&self, number: usize) -> Option<Pending> {
         let until = self.micros(Instant::now()).min(self.0.known_until.load(Relaxed));
         let state = self.0.state.load(Relaxed);
@@ -140,6 +146,7 @@ mod tests {
         let tracker = watch.tracker();
         let start = Instant::now();
         tracker.read_in_flight(start);
+
         let before = watch.pending();
         std::thread::sleep(PAUSE);
         assert_eq!(watch.pending(), before);

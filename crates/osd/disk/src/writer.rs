@@ -101,6 +101,7 @@ impl DataWrite<'_> {
     fn extent(&self) -> Extent {
         Extent { off: self.off, len: self.len as u64, read_soon: self.read_soon }
     }
+
     fn of(step: &IoStep) -> Option<DataWrite<'_>> {
         let IoStep::Write { dev: Dev::Data, off, bufs, read_soon } = step else { return None };
         Some(DataWrite { off: *off, len: bufs.iter().map(Bytes::len).sum(), bufs, read_soon: *read_soon })
@@ -158,6 +159,7 @@ impl Writer {
             self.tracker.begin(Dev::Data, Operation::Write);
             let _ = rustix::fs::fadvise(&self.data, off, NonZero::new(len), Advice::DontNeed);
         }
+
         let mut rest = &batch.steps[..];
         while let Some(step) = rest.first() {
             let steps_done = match step {
@@ -184,6 +186,7 @@ impl Writer {
             };
             rest = &rest[steps_done..];
         }
+
         self.scratch.trim();
         Ok(())
     }
@@ -194,9 +197,11 @@ impl Writer {
         if !delay.is_zero() {
             std::thread::sleep(delay);
         }
+
         if self.is_journal_direct {
             return self.journal.write_all_at(self.scratch.gather(bufs.iter()), off);
         }
+
         write_vectored(&self.journal, off, bufs, ReadWriteFlags::empty())
     }
 
@@ -204,6 +209,7 @@ impl Writer {
         if dev == Dev::Journal && self.is_journal_direct {
             return Ok(());
         }
+
         self.tracker.begin(dev, Operation::Sync);
         match dev {
             Dev::Journal => self.journal.sync_data(),
@@ -218,6 +224,7 @@ impl Writer {
     /// Punches a hole into a file, or discards a range of a block device.
     fn discard(&self, off: u64, len: u64) -> io::Result<()> {
         const BLKDISCARD: libc::Ioctl = 0x1277;
+
         for done in (0..len).step_by(DISCARD_BYTES as usize) {
             self.tracker.begin(Dev::Data, Operation::Discard);
             let range = [off + done, (len - done).min(DISCARD_BYTES)];
@@ -226,11 +233,13 @@ impl Writer {
                 rustix::fs::fallocate(&self.data, flags, range[0], range[1])?;
                 continue;
             };
+
             // SAFETY: this request reads two numbers of 64 bits.
             if unsafe { libc::ioctl(device.as_raw_fd(), BLKDISCARD, range.as_ptr()) } != 0 {
                 return Err(io::Error::last_os_error());
             }
         }
+
         Ok(())
     }
 
@@ -244,11 +253,13 @@ impl Writer {
             self.data_direct.is_some() && !write.read_soon && is_worth_it && !writes_behind
         };
         let (direct, buffered): (Vec<&DataWrite<'_>>, Vec<_>) = writes.iter().partition(is_direct);
+
         // A write that is alone before its sync carries it. That spares a call, and on a disk with forced
         // unit access the flush of all that others have written.
         let syncs = !self.unsynced && steps.get(1) == Some(&IoStep::Sync { dev: Dev::Data });
         let flags = if syncs { ReadWriteFlags::DSYNC } else { ReadWriteFlags::empty() };
         self.unsynced = !syncs;
+
         for write in &buffered {
             write_vectored(&self.data, write.off, write.bufs, flags).map_err(failed(
                 Dev::Data,
@@ -256,6 +267,7 @@ impl Writer {
                 write.off,
             ))?;
         }
+
         if let Some(file) = &self.data_direct {
             let left = match direct.len() {
                 0 | 1 => direct,
@@ -269,6 +281,7 @@ impl Writer {
                 ))?;
             }
         }
+
         // A commit's sync follows at once. A checkpoint's would hand the disk megabytes in one go.
         if lane == Lane::Background && !syncs {
             let mut extents: Vec<Extent> = buffered.iter().map(|write| write.extent()).collect();
@@ -281,6 +294,7 @@ impl Writer {
                 let _ = rustix::fs::fadvise(&self.data, off, NonZero::new(len), Advice::DontNeed);
             }
         }
+
         Ok(writes.len() + usize::from(syncs))
     }
 }
@@ -303,6 +317,7 @@ fn write_at_once<'w, 'b>(
         unsafe { uring.submission().push(&entry) }
             .expect("the queue has an entry for each write of a window");
     }
+
     while uring.completion().len() < writes.len() {
         match uring.submit_and_wait(writes.len()) {
             Ok(_) => {}
@@ -314,6 +329,7 @@ fn write_at_once<'w, 'b>(
             }
         }
     }
+
     let mut left = Vec::new();
     let mut error = None;
     for completion in uring.completion() {
@@ -324,6 +340,7 @@ fn write_at_once<'w, 'b>(
             n => error = Some(failed(Dev::Data, "write", write.off)(io::Error::from_raw_os_error(-n))),
         }
     }
+
     error.map_or(Ok(left), Err)
 }
 
@@ -336,6 +353,7 @@ fn write_back(file: &File, writes: &[Extent], wait: libc::c_uint) -> Result<(), 
     if unsafe { libc::sync_file_range(file.as_raw_fd(), start as i64, (end - start) as i64, flags) } == 0 {
         return Ok(());
     }
+
     match io::Error::last_os_error() {
         e if e.kind() == io::ErrorKind::Unsupported => Ok(()),
         // The next sync would not report it again.
@@ -356,14 +374,17 @@ impl Aligned {
         if self.buf.len() < len + ALIGN {
             self.buf.resize(len + ALIGN, 0);
         }
+
         let skip = self.buf.as_ptr().align_offset(ALIGN);
         let mut at = skip;
         for b in bufs {
             self.buf[at..at + b.len()].copy_from_slice(b);
             at += b.len();
         }
+
         &self.buf[skip..at]
     }
+
     /// Gives memory back that only a rare large record needed.
     fn trim(&mut self) {
         if self.buf.len() > GATHER_BYTES + ALIGN {
@@ -382,11 +403,13 @@ fn write_direct(
     if write.bufs.iter().all(|buf| is_aligned(buf)) {
         return write_vectored(file, write.off, write.bufs, flags);
     }
+
     let mut at = write.off;
     let mut rest = write.bufs;
     while !rest.is_empty() {
         let mut n = 0;
         let mut bytes = 0usize;
+
         // Each piece must end at a unit's boundary.
         while n < rest.len()
             && (n == 0 || !bytes.is_multiple_of(ALIGN) || bytes + rest[n].len() <= GATHER_BYTES)
@@ -394,10 +417,12 @@ fn write_direct(
             bytes += rest[n].len();
             n += 1;
         }
+
         write_slices(file, at, &mut [IoSlice::new(scratch.gather(rest[..n].iter()))], flags)?;
         at += bytes as u64;
         rest = &rest[n..];
     }
+
     Ok(())
 }
 
@@ -423,6 +448,7 @@ fn write_slices(
         at += n as u64;
         IoSlice::advance_slices(&mut rest, n);
     }
+
     Ok(())
 }
 
@@ -468,6 +494,7 @@ mod tests {
             for write in steps.iter().filter_map(DataWrite::of) {
                 expected[write.off as usize..][..write.len].copy_from_slice(&write.bufs.concat());
             }
+
             writer.run(&IoBatch::new(1, Lane::Background, steps)).unwrap();
             assert!(std::fs::read(dir.path().join("data")).unwrap() == expected, "{direct}, {io_uring}");
         }
@@ -504,6 +531,7 @@ mod tests {
         open(dir.path(), true, true).run(&IoBatch::new(1, Lane::Background, steps)).unwrap();
         let path = dir.path().join("data");
         assert!(path.metadata().unwrap().blocks() * 512 < 3 << 19);
+
         let bytes = std::fs::read(path).unwrap();
         let end = 4096 + (1 << 20);
         assert!(bytes[..4096] == pattern(0, 4096) && bytes[end..] == pattern(end as u64, (2 << 20) - end));

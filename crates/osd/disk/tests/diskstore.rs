@@ -17,9 +17,11 @@ fn options(folder: &TempDir) -> DiskOptions {
     o.journal_bytes = 4 << 20;
     o
 }
+
 fn object(n: u32) -> HObject {
     HObject { name: Bytes::from(format!("o{n}")), hash: n, ..HObject::MIN }
 }
+
 fn wait(s: &mut DiskStore, n: usize) -> Vec<CommitToken> {
     let mut out = Vec::new();
     while out.len() < n {
@@ -28,16 +30,20 @@ fn wait(s: &mut DiskStore, n: usize) -> Vec<CommitToken> {
         assert_eq!(s.failure(), None);
         s.wait(Duration::from_millis(20));
     }
+
     out
 }
+
 fn content(n: u32, len: usize) -> Bytes {
     (0..len).map(|i| (i as u32 * 31 + n) as u8).collect()
 }
+
 fn write(n: u32, len: usize) -> Transaction {
     let data = content(n, len);
     let ops = vec![TxnOp::Write { coll: CollId::Meta, oid: object(n), off: u64::from(n), data }];
     Transaction { will_read: n.is_multiple_of(2), ..ops.into() }
 }
+
 fn check(s: &DiskStore, n: u32, len: usize) {
     let b = s.read(CollId::Meta, &object(n), u64::from(n), len as u64).unwrap();
     assert_eq!(b.len(), len);
@@ -54,6 +60,7 @@ fn what_was_committed_is_there_after_close_and_after_drop() {
         DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
         assert!(DiskStore::exists(&opts.dir));
         assert!(matches!(DiskStore::mkfs(&opts, Fsid([4; 16])), Err(DiskError::Exists(_))));
+
         let wakes = Arc::new(AtomicU64::new(0));
         let hook = wakes.clone();
         let open = || {
@@ -66,6 +73,7 @@ fn what_was_committed_is_there_after_close_and_after_drop() {
             )
             .unwrap()
         };
+
         let mut s = open();
         s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(0)).unwrap();
         let sizes = [10usize, 4096, 5000, 70_000, 900_000, 65_536];
@@ -74,6 +82,7 @@ fn what_was_committed_is_there_after_close_and_after_drop() {
                 let n = round * 10 + i as u32;
                 s.queue(write(n, *len), CommitToken(u64::from(n))).unwrap();
             }
+
             let want = sizes.len() + usize::from(round == 0);
             assert_eq!(wait(&mut s, want).len(), want);
             s = match round {
@@ -87,12 +96,14 @@ fn what_was_committed_is_there_after_close_and_after_drop() {
                 }
                 _ => s,
             };
+
             for r in 0..=round {
                 for (i, len) in sizes.iter().enumerate() {
                     check(&s, r * 10 + i as u32, *len);
                 }
             }
         }
+
         assert_eq!(s.uuid(), Fsid([3; 16]));
         assert!(wakes.load(Ordering::Relaxed) >= 5);
     }
@@ -103,10 +114,12 @@ fn room_of_a_removed_object_comes_free_although_nothing_else_happens() {
     let folder = tempdir().unwrap();
     let opts = options(&folder);
     DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
+
     let mut s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
     s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(0)).unwrap();
     s.queue(write(2, 8 << 20), CommitToken(1)).unwrap();
     wait(&mut s, 2);
+
     let turns = |s: &mut DiskStore, is_done: &dyn Fn(&DiskStore) -> bool| {
         for _ in 0..1000 {
             s.tick();
@@ -117,10 +130,13 @@ fn room_of_a_removed_object_comes_free_although_nothing_else_happens() {
                 return;
             }
         }
+
         panic!("{:?}, {} bytes free", s.counters(), s.statfs().available);
     };
+
     // From now on only the index knows the object's place.
     s.close(Duration::from_secs(20));
+
     let mut s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
     let free = s.statfs().available;
     let remove = vec![TxnOp::Remove { coll: CollId::Meta, oid: object(2) }];
@@ -134,6 +150,7 @@ fn a_mounted_store_is_locked() {
     let folder = tempdir().unwrap();
     let opts = options(&folder);
     DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
+
     let s = DiskStore::open(&opts, Arc::new(|| {})).unwrap();
     assert!(matches!(DiskStore::open(&opts, Arc::new(|| {})), Err(DiskError::Busy(_))));
     drop(s);
@@ -149,6 +166,7 @@ fn data_and_journal_may_be_elsewhere() {
     DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
     assert_eq!(std::fs::read_link(opts.dir.join("journal")).unwrap(), folder.path().join("fast-journal"));
     assert_eq!(std::fs::metadata(folder.path().join("fast-journal")).unwrap().len(), 4 << 20);
+
     let mut s = DiskStore::open(&opts, Arc::new(|| {})).unwrap();
     s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(1)).unwrap();
     assert_eq!(wait(&mut s, 1), vec![CommitToken(1)]);
@@ -159,6 +177,7 @@ fn mkfs_leaves_the_data_of_others_alone() {
     let folder = tempdir().unwrap();
     let theirs = folder.path().join("theirs");
     std::fs::write(&theirs, "precious").unwrap();
+
     for (data, journal) in [(Some(theirs.clone()), None), (None, Some(theirs.clone()))] {
         let opts = DiskOptions { data, journal, ..options(&folder) };
         assert!(matches!(DiskStore::mkfs(&opts, Fsid([3; 16])), Err(DiskError::NotBlank(_))));
@@ -177,6 +196,7 @@ fn a_store_does_not_start_without_its_own_journal() {
         s.close(Duration::from_secs(30));
         opts
     });
+
     let [own, foreign] = [&a, &b].map(|opts| std::fs::read(opts.dir.join("journal")).unwrap());
     for (journal, starts) in [(vec![0; own.len()], false), (foreign, false), (own, true)] {
         std::fs::write(a.dir.join("journal"), journal).unwrap();
@@ -190,10 +210,12 @@ fn a_journal_of_another_store_is_not_replayed() {
     let mut a = options(&folder);
     a.journal = Some(folder.path().join("journal"));
     DiskStore::mkfs(&a, Fsid([1; 16])).unwrap();
+
     let mut s = DiskStore::open(&a, Arc::new(|| {})).unwrap();
     s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(1)).unwrap();
     wait(&mut s, 1);
     drop(s);
+
     let journal = std::fs::read(folder.path().join("journal")).unwrap();
     let mut b = options(&folder);
     b.dir = folder.path().join("osd-1");
@@ -238,11 +260,13 @@ fn cold_store(objects: u32, len: usize, io_uring: bool) -> (TempDir, DiskOptions
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let opts = DiskOptions { io_uring, trim_interval: Duration::ZERO, ..options(&folder) };
     DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
+
     let mut s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
     s.raise_level(StorageLevel::NEWEST);
     s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(0)).unwrap();
     (0..objects).for_each(|n| s.queue(write(n, len), CommitToken(0)).unwrap());
     s.close(Duration::from_secs(60));
+
     let s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
     let block = std::fs::File::open(opts.dir.join("block")).unwrap();
     rustix::fs::fadvise(block, 0, None, rustix::fs::Advice::DontNeed).unwrap();
@@ -263,6 +287,7 @@ fn run_until(s: &mut DiskStore, mut is_done: impl FnMut(&mut DiskStore) -> bool)
 #[test]
 fn cold_reads_are_in_flight_together_and_none_blocks() {
     const LEN: usize = 20_000;
+
     for (io_uring, new_fetch) in
         [(true, Fetch::new as fn(_) -> _), (false, Fetch::new), (true, Fetch::uncached)]
     {
@@ -270,6 +295,7 @@ fn cold_reads_are_in_flight_together_and_none_blocks() {
         let blocking = s.counters().blocking_reads;
         let mut waiting: Vec<(u32, Fetch)> = (0..20).map(|n| (n, new_fetch(CollId::Meta))).collect();
         let mut most_in_flight = 0;
+
         let mut woken = vec![CollId::Meta];
         run_until(&mut s, |s| {
             woken.extend(s.take_fetched());
@@ -280,6 +306,7 @@ fn cold_reads_are_in_flight_together_and_none_blocks() {
                     bytes.map(|bytes| assert!(bytes.unwrap() == content(*n, LEN), "object {n}")).is_none()
                 });
             }
+
             s.kick();
             most_in_flight = most_in_flight.max(s.device_times().reads_in_flight);
             waiting.is_empty()
@@ -298,6 +325,7 @@ fn a_file_that_has_grown_gives_more_room_at_a_mount_and_while_mounted() {
     run_until(&mut s, |s| s.statfs().available > free + (56 << 20));
     drop(s);
     block.set_len(192 << 20).unwrap();
+
     let mut s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
     run_until(&mut s, |s| s.statfs().available > free + (112 << 20));
     check(&s, 1, 100_000);
@@ -308,14 +336,17 @@ fn freed_space_goes_back_to_the_file_system_once_discard_is_on() {
     let (_folder, opts, mut s) = cold_store(2, 8 << 20, true);
     let allocated = || opts.dir.join("block").metadata().unwrap().blocks() * 512;
     s.reconfigure(&DiskOptions { discard: false, ..opts.clone() });
+
     let free = s.statfs().available;
     let remove = vec![TxnOp::Remove { coll: CollId::Meta, oid: object(0) }];
     s.queue(Transaction::from(remove), CommitToken(1)).unwrap();
     s.request_checkpoint();
     run_until(&mut s, |s| s.statfs().available > free + (7 << 20));
+
     let mut turns = 0..20;
     run_until(&mut s, |_| turns.next().is_none());
     assert!(allocated() >= 16 << 20);
+
     s.reconfigure(&opts);
     run_until(&mut s, |_| allocated() < 11 << 20);
     check(&s, 1, 8 << 20);

@@ -15,6 +15,7 @@ fn gb_per_second(shards: &[&[u8]], weights: &[Vec<u8>]) -> f64 {
             bytes += shards.len() * shards[0].len();
         }
     }
+
     bytes as f64 / start.elapsed().as_secs_f64() / 1e9
 }
 

@@ -26,6 +26,7 @@ impl Code {
             Matrix::IsaCauchy if m == 1 => rows(1, &|_, _| 1),
             Matrix::IsaCauchy => rows(m, &|row, column| inverse(((k + row) ^ column) as u8)),
         });
+
         Code { profile, generator }
     }
 
@@ -66,5 +67,6 @@ fn jerasure_parity(k: usize, m: usize) -> Vec<Vec<u8>> {
         let row_scale = inverse(mul(row[0], column_scales[0]));
         row.iter_mut().zip(&column_scales).for_each(|(x, scale)| *x = mul(mul(*x, *scale), row_scale));
     }
+
     parity
 }

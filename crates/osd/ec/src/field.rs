@@ -14,6 +14,7 @@ pub(crate) static NIBBLE_PRODUCTS: [NibbleProducts; 256] = {
         table[factor][1][nibble] = mul_bitwise(factor as u8, (nibble << 4) as u8);
         at += 1;
     }
+
     table
 };
 
@@ -25,6 +26,7 @@ pub(crate) const fn mul_bitwise(mut a: u8, mut b: u8) -> u8 {
         a = (a << 1) ^ (0x1d * (a >> 7));
         b >>= 1;
     }
+
     product
 }
 
@@ -46,12 +48,14 @@ pub(crate) fn inverse(a: u8) -> u8 {
 /// The weights by which `rows`, a square matrix, add up to `target`. `None` if the matrix is singular.
 pub(crate) fn solve(rows: &[&[u8]], target: &[u8]) -> Option<Vec<u8>> {
     let n = rows.len();
+
     // Gauss-Jordan elimination, with one equation for each column.
     let equation = |column: usize| rows.iter().chain([&target]).map(|row| row[column]).collect();
     let mut equations: Vec<Vec<u8>> = (0..n).map(equation).collect();
     for unknown in 0..n {
         let found = (unknown..n).find(|at| equations[*at][unknown] != 0)?;
         equations.swap(unknown, found);
+
         let mut pivot = std::mem::take(&mut equations[unknown]);
         let scale = inverse(pivot[unknown]);
         pivot.iter_mut().for_each(|x| *x = mul(scale, *x));
@@ -59,8 +63,10 @@ pub(crate) fn solve(rows: &[&[u8]], target: &[u8]) -> Option<Vec<u8>> {
             let Some(&factor) = other.get(unknown) else { continue };
             other.iter_mut().zip(&pivot).for_each(|(x, p)| *x ^= mul(factor, *p));
         }
+
         equations[unknown] = pivot;
     }
+
     Some(equations.iter().map(|equation| equation[n]).collect())
 }
 

@@ -75,17 +75,20 @@ impl Profile {
             ("jerasure" | "isa", other) => return Err(ProfileError::Technique(other.into())),
             (other, _) => return Err(ProfileError::Plugin(other.into())),
         };
+
         if let Some(w) = text("w").filter(|w| *w != "8") {
             return Err(ProfileError::WordSize(w.into()));
         }
         if let Some(mapping) = text("mapping") {
             return Err(ProfileError::Mapping(mapping.into()));
         }
+
         let count = |key: &'static str, least: usize| {
             let value = text(key).unwrap_or("");
             let count = value.parse::<usize>().ok().filter(|count| *count >= least);
             count.ok_or_else(|| ProfileError::Count { key, value: value.into(), least })
         };
+
         let k = count("k", 2)?;
         let m = count("m", 1)?;
         if k.saturating_add(m) > SHARDS_MAX {
@@ -94,6 +97,7 @@ impl Profile {
         if matrix == Matrix::IsaVandermonde && !matches!((k, m), (..=32, ..=3) | (..=21, 4)) {
             return Err(ProfileError::Undecodable);
         }
+
         Ok(Profile { k, m, matrix })
     }
 }

@@ -47,6 +47,7 @@ fn any_m_losses_decode() {
         let Profile { k, m, .. } = code.profile();
         let mut shards = random_shards(rng, k);
         shards.extend(encode(&code, &shards));
+
         // All choices of k survivors if there are few; otherwise some, in any order.
         let choices: Vec<Vec<usize>> = if k + m <= 12 {
             let masks = (0u32..1 << (k + m)).filter(|mask| mask.count_ones() as usize == k);
@@ -58,6 +59,7 @@ fn any_m_losses_decode() {
             };
             (0..500 / k).map(|_| choose()).collect()
         };
+
         for sources in choices {
             let inputs: Vec<&[u8]> = sources.iter().map(|at| &shards[*at][..]).collect();
             for target in (0..k + m).filter(|at| !sources[1..].contains(at)) {

@@ -33,18 +33,22 @@ impl Fetch {
     pub fn new(owner: CollId) -> Fetch {
         Fetch { owner, uncached: false, reads: None }
     }
+
     /// As [`Fetch::new`], but objects' data is read from the device itself, past the kernel's cache.
     pub fn uncached(owner: CollId) -> Fetch {
         Fetch { owner, uncached: true, reads: None }
     }
+
     /// True while another attempt would be in vain.
     pub fn is_pending(&self) -> bool {
         self.reads.as_ref().is_some_and(|r| r.in_flight.get() > 0)
     }
+
     /// True when it was made by [`Fetch::uncached`].
     pub fn is_uncached(&self) -> bool {
         self.uncached
     }
+
     /// For the store: where it notes a miss.
     pub fn reads(&mut self) -> &Rc<FetchReads> {
         let owner = self.owner;

@@ -55,8 +55,10 @@ pub type OmapEntry = (Bytes, Bytes);
 pub trait ObjectStore {
     /// Length of an object.
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError>;
+
     /// Up to `len` bytes at `off`; short at the end of the object; holes read as zeros.
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError>;
+
     /// The same, appended to `out`. Answers the CRC-32C `seed`, continued over the appended bytes, if the
     /// store knows it without another pass: it has just compared each unit with its checksum.
     fn read_into(
@@ -71,24 +73,32 @@ pub trait ObjectStore {
         out.extend_from_slice(&self.read(coll, oid, off, len)?);
         Ok(None)
     }
+
     /// Allocated ranges (offset, length) inside `off..off+len`, ascending, clipped to the object's size.
     fn extents(&self, coll: CollId, oid: &HObject, off: u64, len: u64)
     -> Result<Vec<(u64, u64)>, StoreError>;
+
     /// One xattr; `Ok(None)` when the object has no such xattr.
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
     /// All xattrs, ascending by name.
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
+
     /// What [`ObjectStore::keep_decoded`] was given for the object, if the store still has it.
     fn decoded(&self, _coll: CollId, _oid: &HObject) -> Option<Rc<dyn Any>> {
         None
     }
+
     /// Offers what the caller has decoded from the object's xattrs. The store drops it when these or the
     /// object's name change, or earlier.
     fn keep_decoded(&self, _coll: CollId, _oid: &HObject, _decoded: Rc<dyn Any>) {}
+
     /// The omap header (empty when never set).
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError>;
+
     /// One omap value.
     fn omap_get(&self, coll: CollId, oid: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
     /// Up to `max` pairs with key strictly greater than `after` (`None`: from the first), ascending.
     fn omap_list(
         &self,
@@ -97,47 +107,60 @@ pub trait ObjectStore {
         after: Option<&[u8]>,
         max: usize,
     ) -> Result<Vec<OmapEntry>, StoreError>;
+
     /// Up to `max` objects `>= start` of a collection in [`HObject`] order.
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError>;
+
     /// Until [`ObjectStore::end_attempt`], reads do not wait for the device. [`attempt`](crate::attempt)
     /// calls both. Attempts nest, and a miss counts for the innermost alone.
     fn begin_attempt(&self, _fetch: &Fetch) {}
+
     /// True when no read has missed. Otherwise `fetch` is pending.
     fn end_attempt(&self, _fetch: &mut Fetch) -> bool {
         true
     }
+
     /// Reads all that [`ObjectStore::queue`] will read for `txn`. After an attempt in which this did not
     /// miss, `queue` does not wait for the device. It also misses while a full store needs its next
     /// checkpoint before it can take more.
     fn prepare(&self, _txn: &Transaction) {}
     /// Starts a paced check of all pages of the index, unless one is under way. Bad pages are repaired.
     fn scrub_index(&mut self) {}
+
     /// Pages of its own records that the store has repaired since it was mounted.
     fn repairs(&self) -> u64 {
         0
     }
+
     /// All collections.
     fn collections(&self) -> Vec<CollId>;
+
     /// Space and usage.
     fn statfs(&self) -> StoreStatfs;
+
     /// Somebody waits for room: what was freed should become writable soon.
     fn reclaim_space(&mut self) {}
+
     /// The space that the objects of each pool take. Empty when the store does not count.
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         BTreeMap::new()
     }
+
     /// How long its devices' writes have taken; nothing when it has none.
     fn device_times(&self) -> DeviceTimes {
         DeviceTimes::default()
     }
+
     /// The format level in use: nothing of a newer one may be queued. A store that outlives its process
     /// must keep it; one in memory is always at the newest.
     fn level(&self) -> StorageLevel {
         StorageLevel::NEWEST
     }
+
     /// Raises the level, at once for [`ObjectStore::level`]. No transaction that is queued later reaches the
     /// device before older programs refuse the store. A lower level changes nothing.
     fn raise_level(&mut self, _level: StorageLevel) {}
+
     /// Applies `txn` to what reads see, at once, and starts making it durable; when it is, the owner hears of
     /// `token` (transactions commit in queue order). It waits for no write, and for no read that
     /// [`ObjectStore::prepare`] has done.

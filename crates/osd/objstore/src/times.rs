@@ -30,6 +30,7 @@ fn step_of(ns: u64) -> usize {
     // The two bits behind the first one.
     ((log - 2) * 4 + (units >> (log - 2) & 3) as usize).min(STEPS - 1)
 }
+
 /// The middle of a step.
 fn value_of(step: usize) -> u64 {
     let low = (4 + step as u64 % 4) << (step / 4);
@@ -45,6 +46,7 @@ impl Times {
         let s = &mut self.steps[step_of(ns)];
         *s = s.wrapping_add(1);
     }
+
     /// The writes that came after `earlier`.
     pub fn since(&self, earlier: &Times) -> Times {
         let mut t = *self;
@@ -53,12 +55,15 @@ impl Times {
         for (s, e) in t.steps.iter_mut().zip(earlier.steps) {
             *s = s.wrapping_sub(e);
         }
+
         t
     }
+
     /// Mean; 0 without any.
     pub fn mean_ns(&self) -> u64 {
         self.sum_ns.checked_div(self.count).unwrap_or(0)
     }
+
     /// The time that `percent` of all took at most, about; 0 without any.
     pub fn percentile_ns(&self, percent: u64) -> u64 {
         let all: u64 = self.steps.iter().map(|s| u64::from(*s)).sum();
@@ -69,6 +74,7 @@ impl Times {
                 return value_of(step);
             }
         }
+
         0
     }
 }
@@ -106,6 +112,7 @@ mod tests {
             let p = t.percentile_ns(50) as f64;
             assert!((p / ns as f64 - 1.0).abs() < 0.2, "{ns}: {p}");
         }
+
         let mut t = Times::default();
         (0..98).for_each(|_| t.note(100_000));
         (0..2).for_each(|_| t.note(50_000_000));
@@ -121,6 +128,7 @@ mod tests {
         (0..1000).for_each(|_| t.note(100_000));
         let before = t;
         (0..10).for_each(|_| t.note(8_000_000));
+
         let d = t.since(&before);
         assert_eq!((d.count, d.mean_ns()), (10, 8_000_000));
         assert!(d.percentile_ns(1) > 6_000_000);

@@ -13,6 +13,7 @@ pub enum CollId {
     /// A placement group's objects.
     Pg(SpgId),
 }
+
 impl CollId {
     /// True when the low `bits` of `hash` are this collection's seed.
     pub fn matches(self, hash: u32, bits: u8) -> bool {
@@ -20,6 +21,7 @@ impl CollId {
         matches!(self, CollId::Pg(spg) if (spg.pg.seed ^ hash) & mask == 0)
     }
 }
+
 impl Encode for CollId {
     fn encode(&self, e: &mut Encoder) {
         match self {
@@ -31,6 +33,7 @@ impl Encode for CollId {
         }
     }
 }
+
 impl Decode for CollId {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         match d.u8()? {
@@ -114,6 +117,7 @@ impl TxnOp {
     /// The same change in another collection.
     pub fn in_coll(mut self, other: CollId) -> TxnOp {
         use TxnOp::*;
+
         match &mut self {
             CreateColl { coll }
             | RemoveColl { coll }
@@ -135,6 +139,7 @@ impl TxnOp {
             | SplitColl { coll, .. }
             | MergeColl { coll, .. } => *coll = other,
         }
+
         self
     }
 }
@@ -151,33 +156,40 @@ pub struct Transaction {
     /// may have used a part of since. Does not travel either.
     pub space_reserved: bool,
 }
+
 impl From<Vec<TxnOp>> for Transaction {
     fn from(ops: Vec<TxnOp>) -> Self {
         Transaction { ops, ..Transaction::default() }
     }
 }
+
 impl Transaction {
     /// An empty transaction.
     pub fn new() -> Self {
         Self::default()
     }
+
     /// Adds a change.
     pub fn push(&mut self, op: TxnOp) {
         self.ops.push(op);
     }
+
     /// Adds all changes of `other` behind ours.
     pub fn append(&mut self, mut other: Transaction) {
         self.ops.append(&mut other.ops);
     }
+
     /// True without changes.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
+
     /// Bytes of object data in it: what throttles count.
     pub fn data_bytes(&self) -> u64 {
         self.ops.iter().map(|op| if let TxnOp::Write { data, .. } = op { data.len() as u64 } else { 0 }).sum()
     }
 }
+
 impl Transaction {
     /// Encodes with the payloads of `Write` kept apart, in order: the metadata part is small, the payloads
     /// stay the reference-counted slices they were (socket to journal and replicas without a copy).
@@ -222,10 +234,12 @@ impl Transaction {
                 ops.push(d.get()?);
             }
         }
+
         payload.expect_end("split transaction payloads")?;
         Ok(ops.into())
     }
 }
+
 /// Tag of a `Write` whose payload travels apart; never a [`TxnOp`] tag.
 const SPLIT_WRITE: u8 = 0xff;
 
@@ -234,8 +248,10 @@ impl Encode for Transaction {
         e.versioned(1, 1, |e| e.put(&self.ops));
     }
 }
+
 impl Decode for Transaction {
     const MIN_SIZE: usize = 10;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("loligo transaction", 1)?;
         Ok(Transaction::from(d.get::<Vec<TxnOp>>()?))
@@ -253,14 +269,17 @@ mod tests {
         let mut t = Transaction::new();
         t.push(TxnOp::Touch { coll: CollId::Meta, oid: oid.clone() });
         t.push(TxnOp::Write { coll: CollId::Meta, oid, off: 3, data: data.clone() });
+
         let (meta, parts) = t.encode_split();
         assert_eq!(parts.len(), 1);
         assert_eq!(parts[0].as_ptr(), data.as_ptr());
         assert_eq!(Transaction::decode_split(&meta, &parts[0]).unwrap(), t);
         assert!(Transaction::decode_split(&meta, &data.slice(1..)).is_err());
+
         t.will_read = true;
         let (same, _) = t.encode_split();
         assert_eq!(same, meta, "the hint stays here");
+
         for n in 0..meta.len() {
             assert!(Transaction::decode_split(&meta.slice(..n), &data).is_err());
         }

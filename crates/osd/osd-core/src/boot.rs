@@ -24,6 +24,7 @@ impl OsdCore {
     pub(crate) fn on_mon_opened(&mut self) {
         self.mon.open = true;
         self.mon.newest_known = None;
+
         let item = |start: u64| SubItem { start, flags: 0 };
         let next_map = u64::from(self.sb.newest_map.0) + 1;
         let what: BTreeMap<String, SubItem> = [
@@ -35,12 +36,14 @@ impl OsdCore {
             ("osd_pg_creates".to_owned(), item(0)),
         ]
         .into();
+
         self.send_mon(&MMonSubscribe { what, ..Default::default() });
         self.send_mon(&MMonGetVersion { handle: 1, what: "osdmap".to_owned() });
         self.claim_crush_location();
         self.clog.reconnected();
         self.hb.forget_reports();
         self.resend_mon_requests();
+
         if self.phase == Phase::Preboot {
             self.send_mark_me_dead();
         }
@@ -53,12 +56,15 @@ impl OsdCore {
         if self.cfg.crush_location.is_empty() || self.phase == Phase::Active {
             return;
         }
+
         if !self.cfg.device_class.is_empty() {
             self.mon_command(&serde_json::json!({
                 "prefix": "osd crush set-device-class", "class": self.cfg.device_class, "ids": [id.to_string()],
             }));
         }
+
         let args: Vec<String> = self.cfg.crush_location.iter().map(|(k, v)| format!("{k}={v}")).collect();
+
         // Four decimals, as stock rounds it.
         let weight = (self.cfg.crush_weight * 10_000.0).round() / 10_000.0;
         self.mon_command(&serde_json::json!({
@@ -83,6 +89,7 @@ impl OsdCore {
         if self.phase != Phase::Preboot || !self.mon.open || self.rebinding {
             return;
         }
+
         let Some(newest) = self.mon.newest_known else { return };
         if self.map.epoch < newest || self.map.epoch == Epoch(0) {
             return;
@@ -90,6 +97,7 @@ impl OsdCore {
         if self.map.has_flag(types::osdmap::flag::NOUP) {
             return;
         }
+
         self.send_boot();
     }
 
@@ -97,6 +105,7 @@ impl OsdCore {
         if self.is_held_down() {
             return;
         }
+
         self.phase = Phase::Booting { sent: self.now };
         let a = self.cfg.addrs.clone();
         let superblock = OsdSuperblock {
@@ -111,8 +120,10 @@ impl OsdCore {
             clean_thru: self.sb.clean_thru,
             ..OsdSuperblock::default()
         };
+
         let mut metadata = self.cfg.metadata.clone();
         metadata.insert(levels::METADATA_KEY.to_owned(), StorageLevel::NEWEST.to_string());
+
         let boot = MOsdBoot {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             superblock,
@@ -123,6 +134,7 @@ impl OsdCore {
             metadata,
             osd_features: types::features::SUPPORTED,
         };
+
         self.log(LogLevel::Info, format!("asking to be marked up, on e{}", self.map.epoch));
         self.send_mon(&boot);
     }
@@ -184,6 +196,7 @@ impl OsdCore {
         if self.mon.pg_temp_wanted.is_empty() {
             return;
         }
+
         let msg = MOsdPgTemp {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             map_epoch: self.map.epoch,
@@ -198,9 +211,11 @@ impl OsdCore {
         if self.phase != Phase::Active || !self.mon.open {
             return;
         }
+
         if self.mon.up_thru_wanted > self.up_thru() {
             self.send_alive();
         }
+
         let map = self.map.clone();
         self.mon
             .pg_temp_wanted
@@ -219,6 +234,7 @@ impl OsdCore {
         if self.mon.boot_epoch == Epoch(0) || self.map.is_up(me) || dead >= up_from {
             return;
         }
+
         self.send_mon(&MOsdMarkMeDead {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             fsid: self.map.fsid,
@@ -233,8 +249,10 @@ impl OsdCore {
             return self.stop("asked to stop".to_owned(), false);
         }
         self.phase = Phase::Stopping { since: self.now };
+
         // The monitors will tell others that we are dead: from here on no client is answered.
         self.leases.close();
+
         let msg = MOsdMarkMeDown {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             fsid: self.map.fsid,

@@ -204,6 +204,7 @@ impl OsdCore {
                 }
             }
         }
+
         self.waiting.push_back(WaitingOp { epoch, pgid, op, since });
     }
 
@@ -216,11 +217,13 @@ impl OsdCore {
                 self.on_pg_create(m, store);
             }
         }
+
         // A redirected op came before all that wait: it must not get behind them, or replace a later sending.
         let waiting = std::mem::take(&mut self.waiting);
         for (pgid, op) in std::mem::take(&mut self.redirected) {
             self.run_op(pgid, op, self.now, store);
         }
+
         for w in waiting {
             if w.epoch > self.map.epoch {
                 self.waiting.push_back(w);
@@ -298,6 +301,7 @@ mod tests {
         let mut map = OsdMap::default();
         let pool = PgPool { pg_num: 6, pgp_num: 6, ..PgPool::default() };
         Arc::make_mut(&mut map.pools).insert(PoolId(3), Arc::new(pool));
+
         let misplaced = |pool: i64, hash: u32, seed: u32, code: OpCode| {
             let op = ClientOp {
                 session: SessionId(1),
@@ -315,6 +319,7 @@ mod tests {
             };
             is_misplaced(&map, SpgId::replicated(PgId::new(pool, seed)), &op)
         };
+
         assert!(!misplaced(3, 0x1234_5675, 5, OpCode::READ));
         assert!(!misplaced(3, 0x1234_5677, 3, OpCode::READ), "there is no PG 7");
         assert!(misplaced(3, 0x1234_5675, 4, OpCode::READ));

@@ -15,6 +15,7 @@ impl OsdCore {
             LogLevel::Info => LogPrio::INFO,
             LogLevel::Debug => LogPrio::DEBUG,
         };
+
         self.clog.push(LogEntry {
             name: AuthName::new(EntityType::OSD, self.cfg.whoami.0.to_string()),
             rank: EntityName::osd(self.cfg.whoami),

@@ -127,6 +127,7 @@ impl OsdCore {
             let tid = msg.header.tid;
             return self.out.push(OsdEffect::Tell { session, tid, command: text });
         }
+
         let outcome = match serde_json::from_str::<Value>(&text) {
             Err(e) => Err((Errno::EINVAL, format!("command is not valid JSON: {e}"))),
             Ok(cmd) => match self.may_command(session, &cmd) {
@@ -190,6 +191,7 @@ impl OsdCore {
         if s.caps.is_allow_all() {
             return true;
         }
+
         let prefix = cmd["prefix"].as_str().unwrap_or_default();
         let changes = COMMANDS.iter().find(|c| signature::prefix(c.0) == prefix).is_none_or(|c| c.2);
         !changes && !s.caps.grants.is_empty() && prefix == "get_command_descriptions"
@@ -266,6 +268,7 @@ impl OsdCore {
             Phase::Active => "active",
             Phase::Stopping { .. } => "stopping",
         };
+
         json!({
             "cluster_fsid": self.sb.cluster_fsid.to_string(),
             "osd_fsid": self.sb.osd_fsid.to_string(),
@@ -309,6 +312,7 @@ impl OsdCore {
         if let Some(taken) = self.scrubs.config.set(name, value) {
             return if taken { Ok(()) } else { Err(bad()) };
         }
+
         let secs = || {
             value
                 .parse::<f64>()
@@ -317,12 +321,15 @@ impl OsdCore {
                 .map(Duration::from_secs_f64)
                 .ok_or_else(bad)
         };
+
         if let Some(accepted) = self.set_pacing_option(name, value) {
             return if accepted { Ok(()) } else { Err(bad()) };
         }
+
         let mut limits = self.cfg.limits.options().into_iter().chain(self.cfg.bench.options());
         let limit = limits.find(|(k, _)| *k == name).map(|(_, limit)| limit);
         drop(limits);
+
         if let Some(limit) = limit {
             // Stock's own forms: with units, and 0 for no limit.
             let stored = types::options::find(name).and_then(|o| types::options::check(&o, value).ok());
@@ -330,6 +337,7 @@ impl OsdCore {
             self.pgs.values_mut().for_each(|s| s.pg.set_limits(&self.cfg.limits));
             return Ok(());
         }
+
         let log_limit = self.cfg.pg.log_options().into_iter().find(|(k, _)| *k == name);
         if let Some((_, limit)) = log_limit {
             let stored = types::options::find(name).and_then(|o| types::options::check(&o, value).ok());
@@ -337,6 +345,7 @@ impl OsdCore {
             self.pgs.values_mut().for_each(|s| s.pg.set_log_limits(&self.cfg.pg));
             return Ok(());
         }
+
         let count = || value.parse::<u64>().ok().filter(|v| *v > 0).ok_or_else(bad);
         let size = || value.parse::<usize>().map_err(|_| bad());
         let span = || value.parse().ok().and_then(|v| Duration::try_from_secs_f64(v).ok()).ok_or_else(bad);
@@ -362,6 +371,7 @@ impl OsdCore {
                 ));
             }
         }
+
         self.hb.set_config(self.cfg.heartbeat);
         self.leases.set_duration(pg::Leases::duration_for(self.cfg.heartbeat.grace));
         Ok(())
@@ -385,6 +395,7 @@ impl OsdCore {
                 self.log(LogLevel::Warn, format!("configuration: {why}; {} stays in use", own[name]));
             }
         }
+
         self.process_options = values;
     }
 }

@@ -69,6 +69,7 @@ impl OsdCore {
         let sent = self.now;
         let fetch = CopyFetch::new(first);
         let job = CopyJob { pgid, op, fetch, rest, results: Vec::new(), target: None, sent };
+
         // Started when the event is dealt with: this is called while a PG is at work.
         self.copies.queued.push_back(job);
     }
@@ -96,6 +97,7 @@ impl OsdCore {
         if self.copies.active.is_empty() {
             return;
         }
+
         let moved: Vec<u64> = self
             .copies
             .active
@@ -107,6 +109,7 @@ impl OsdCore {
             })
             .map(|(tid, _)| *tid)
             .collect();
+
         for tid in moved {
             if let Some(job) = self.copies.active.remove(&tid) {
                 self.copy_step(job, store);
@@ -127,6 +130,7 @@ impl OsdCore {
         let s = self.sessions.get(&op.session)?;
         let Some(pool) = self.map.pool(r.src_loc.pool) else { return Some(true) };
         let namespace = String::from_utf8_lossy(&r.src_loc.nspace);
+
         let object =
             String::from_utf8_lossy(if r.src_loc.key.is_empty() { &r.src_name } else { &r.src_loc.key });
         let info = OsdOpInfo {
@@ -149,16 +153,20 @@ impl OsdCore {
             Some(false) => return self.copy_failed(job, Errno::EPERM, store),
             None => return self.copy_ended(job.pgid, job.op, Vec::new(), store),
         }
+
         if self.map.pool(request.src_loc.pool).is_none() {
             return self.copy_failed(job, Errno::ENOENT, store);
         }
+
         self.copies.last_tid += 1;
         let tid = self.copies.last_tid;
         job.sent = self.now;
         job.target = self.copy_target(&request);
+
         let ops = job.fetch.ops();
         let target = job.target;
         self.copies.active.insert(tid, job);
+
         let Some(t) = target else { return }; // nobody leads it now: the next map may
         if t.osd == self.cfg.whoami {
             self.send_to_self(tid, t.pgid, t.hash, &request, ops, store);

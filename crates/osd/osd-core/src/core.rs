@@ -224,16 +224,19 @@ impl OsdCore {
         if cfg.fsid.is_zero() {
             cfg.fsid = sb.cluster_fsid;
         }
+
         let mut maps = MapStore::new(cfg.map_cache);
         let map = match maps.get(store, sb.newest_map)? {
             Some(m) => m,
             None => Arc::new(OsdMap { fsid: sb.cluster_fsid, ..OsdMap::default() }),
         };
         let mut leases = Leases::new(Leases::duration_for(cfg.heartbeat.grace));
+
         // A store that is new may follow one that was lost, under the same number.
         let known = if sb.newest_map > Epoch(0) { sb.newest_map } else { Epoch(u32::MAX) };
         leases.started(known, mono);
         leases.set_epoch(map.epoch);
+
         let mut core = OsdCore {
             leases,
             lease_work: LeaseWork::default(),
@@ -286,6 +289,7 @@ impl OsdCore {
             last_tick: Utime::ZERO,
             stopped: false,
         };
+
         core.tracker.history = core.cfg.op_history;
         core.remove_bench_leftovers(store);
         core.remove_partial_imports(store);
@@ -297,18 +301,22 @@ impl OsdCore {
     pub fn set_addrs(&mut self, addrs: crate::config::OsdAddrs) {
         self.cfg.addrs = addrs;
     }
+
     /// The OSD's number.
     pub fn whoami(&self) -> OsdId {
         self.cfg.whoami
     }
+
     /// The map that PGs have.
     pub fn map(&self) -> &Arc<OsdMap> {
         &self.map
     }
+
     /// How far it is in joining.
     pub fn phase(&self) -> Phase {
         self.phase
     }
+
     pub fn pgs(&self) -> impl Iterator<Item = &Pg> {
         self.pgs.values().map(|s| &s.pg)
     }
@@ -325,18 +333,22 @@ impl OsdCore {
         if self.stopped {
             return;
         }
+
         if now < self.now {
             self.clock_set_back(now);
         }
+
         (self.now, self.mono) = (now, mono);
         self.tracker.event_begins();
         std::mem::swap(&mut self.out, effects);
         self.dispatch(event, store);
         self.settle(store);
+
         while let Some(msg) = self.loopback.pop_front().filter(|_| !self.stopped) {
             self.on_cluster_message(self.cfg.whoami, &msg, store);
             self.settle(store);
         }
+
         std::mem::swap(&mut self.out, effects);
     }
 
@@ -360,6 +372,7 @@ impl OsdCore {
         for last in [&mut self.last_tick, &mut mon.last_beacon, &mut mgr.last_stats, &mut mgr.last_report] {
             *last = now.min(*last);
         }
+
         if let Phase::Booting { sent: last } | Phase::Stopping { since: last } = &mut self.phase {
             *last = now.min(*last);
         }
@@ -369,6 +382,7 @@ impl OsdCore {
     pub fn wants_end(&self) -> bool {
         self.tracker.answered_at_once()
     }
+
     /// The event has been handled, now: what was answered in it took that long.
     pub fn handled(&mut self, now: Utime) {
         self.tracker.event_took(now.since(self.now));
@@ -466,10 +480,12 @@ impl OsdCore {
             if front > token {
                 break;
             }
+
             self.tokens.pop_front();
             if front < token {
                 continue;
             }
+
             match owner {
                 TokenOwner::Maps(up_to) => self.maps_committed(up_to, store),
                 TokenOwner::Bench => self.bench_committed(store),
@@ -483,6 +499,7 @@ impl OsdCore {
         if self.sessions.remove(&session).is_none() {
             return;
         }
+
         self.waiting.retain(|w| w.op.session != session);
         self.tracker.session_closed(session);
         let ids: Vec<SpgId> = self.pgs.keys().copied().collect();
@@ -500,9 +517,11 @@ impl OsdCore {
             for pgid in ids {
                 self.pg_event(pgid, pg::PgEvent::Tick, store);
             }
+
             for (session, tid) in self.tracker.sweep(self.now) {
                 self.out.push(OsdEffect::Dropped { session, tid });
             }
+
             self.reservations.retain(|pgid| self.pgs.contains_key(&pgid));
             self.tick_scrubs(store);
             self.send_cluster_log();
@@ -511,9 +530,11 @@ impl OsdCore {
             self.tick_fullness(store);
             self.tend_maps(store);
         }
+
         self.tick_heartbeats();
         self.tick_reports(store);
         self.repeat_copies(store);
+
         let next = if self.mgr.stats_dirty { self.cfg.stats_delay } else { Duration::from_secs(1) };
         let next = next.min(self.next_ping());
         self.next_tick = self.mono + next;
@@ -526,6 +547,7 @@ impl OsdCore {
         if have >= newest {
             return None;
         }
+
         // A peer skips the epochs before `oldest`. It must not skip those that only we have dropped.
         let oldest = self.sb.oldest_map.min(self.cluster_oldest);
         let mut msg = MOsdMap { fsid: self.map.fsid, oldest, newest, ..MOsdMap::default() };
@@ -534,6 +556,7 @@ impl OsdCore {
         if have == Epoch(0) || next < self.sb.oldest_map || newest.0 - have.0 > limit {
             next = newest;
         }
+
         while next <= newest {
             match self.maps.inc_bytes(store, next).ok().flatten() {
                 Some(inc)
@@ -546,8 +569,10 @@ impl OsdCore {
                     msg.maps.insert(next, full);
                 }
             }
+
             next = next.next();
         }
+
         Some(Message::new(&msg, Self::features()))
     }
 

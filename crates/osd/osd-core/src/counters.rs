@@ -188,6 +188,7 @@ impl Counter {
         let (value, count) = read(facts);
         Counter { path, about, kind, priority, unit, value, count }
     }
+
     fn declared(&self) -> PerfCounterType {
         PerfCounterType {
             path: self.path.to_owned(),
@@ -198,6 +199,7 @@ impl Counter {
             unit: self.unit,
         }
     }
+
     fn json(&self) -> Value {
         match self.kind {
             k if k & AVG != 0 => {
@@ -241,6 +243,7 @@ impl Declared {
         let sent: BTreeSet<&'static str> = wanted().map(|c| c.path).collect();
         let gone = self.0.difference(&sent).map(|p| (*p).to_owned()).collect();
         self.0 = sent;
+
         // (Encoded also when there are none: a stock manager dies of a report without.)
         let mut e = Encoder::new(Features(types::features::SUPPORTED));
         e.versioned(1, 1, |e| {
@@ -261,6 +264,7 @@ impl Declared {
 pub(crate) struct Window {
     last: Times,
 }
+
 impl Window {
     /// The times that came since the last call.
     pub fn step(&mut self, now: Times) -> Times {
@@ -298,12 +302,15 @@ mod tests {
             counter("b.avg", LATENCY, 8, 9_000, 3),
             counter("c.y", GAUGE, 5, 8, 0),
         ];
+
         let mut d = Declared::default();
         let (new, gone, values) = d.pack(&all, 5);
         assert_eq!(new.iter().map(|c| c.path.as_str()).collect::<Vec<_>>(), ["a.x", "b.avg", "c.y"]);
         assert_eq!((gone.len(), values.len()), (0, 6 + 5 * 8));
+
         let (new, gone, values) = d.pack(&all, 8);
         assert_eq!((new.len(), gone, values.len()), (0, vec!["a.x".to_owned(), "c.y".to_owned()], 6 + 3 * 8));
+
         let (_, gone, values) = d.pack(&all, 11);
         assert_eq!((gone, values.len()), (vec!["b.avg".to_owned()], 6), "none, but said so");
     }

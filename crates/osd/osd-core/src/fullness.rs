@@ -31,18 +31,22 @@ impl OsdCore {
         for (osd, note) in self.space.questions() {
             self.send_cluster(osd, Message::new(&note, Self::features()));
         }
+
         if self.space.is_quiet() {
             return;
         }
+
         let available = store.statfs().available;
         for osd in self.space.requesters() {
             self.reserve_space(osd, available);
         }
+
         if self.space.is_short(available) {
             store.reclaim_space();
             self.report_fullness(store);
         }
     }
+
     /// Tells `osd` how much more it may write here, if that is news.
     pub(crate) fn reserve_space(&mut self, osd: OsdId, available: u64) {
         if let Some(note) = self.space.reserve(osd, available) {
@@ -58,9 +62,11 @@ impl OsdCore {
         if self.space.is_short(fs.available) || lacks > self.space.free(fs.available) {
             return Fullness::Full;
         }
+
         let ratios = crate::view::MapView(self.map.clone()).ratios();
         if ratios.level(&fs, lacks) == Fullness::Full { Fullness::Full } else { ratios.level(&fs, 0) }
     }
+
     /// Once a second. An OSD with little room wants freed space soon, also when nothing writes to it any
     /// more: its PGs may have moved away, and without a write the store has no reason of its own for the
     /// checkpoint that frees their space.
@@ -70,11 +76,13 @@ impl OsdCore {
         }
         self.report_fullness(store);
     }
+
     /// Tells the monitors when the map shows another state than the store's.
     fn report_fullness(&mut self, store: &dyn ObjectStore) {
         if self.phase != Phase::Active || !self.mon.open {
             return;
         }
+
         let now = self.fullness(store);
         let shown = crate::view::MapView(self.map.clone()).fullness(self.cfg.whoami);
         let reported =
@@ -82,6 +90,7 @@ impl OsdCore {
         if now == shown || reported {
             return;
         }
+
         self.space_work.reported = Some((now, self.mono));
         let (state, text) = match now {
             Fullness::Free => (0, "not full"),
@@ -89,6 +98,7 @@ impl OsdCore {
             Fullness::Backfill => (state::BACKFILLFULL, "too full for backfill"),
             Fullness::Full => (state::FULL, "full"),
         };
+
         let fs = store.statfs();
         let level = if now == Fullness::Free { LogLevel::Info } else { LogLevel::Warn };
         self.log(level, format!("the store has {} of {} bytes available: {text}", fs.available, fs.total));

@@ -145,6 +145,7 @@ impl Heartbeats {
                 p.epoch == *up_from && p.addrs[0] == *back && p.addrs[1] == *front
             })
         });
+
         for (osd, (up_from, back, front)) in wanted {
             self.peers.entry(*osd).or_insert_with(|| Peer {
                 epoch: *up_from,
@@ -161,10 +162,12 @@ impl Heartbeats {
     fn round(&self) -> Duration {
         self.config.interval.min(self.config.grace.mul_f64(0.8) / 3)
     }
+
     /// How soon the next pings are due.
     pub fn next_round(&self, now: Utime) -> Duration {
         self.last_round.map_or(Duration::ZERO, |t| self.round().saturating_sub(now.since(t)))
     }
+
     /// Pings one peer now.
     pub fn ping(&mut self, now: Utime, osd: OsdId, out: &mut Vec<HbAction>) {
         if let Some(peer) = self.peers.get_mut(&osd) {
@@ -195,6 +198,7 @@ impl Heartbeats {
             if peer.reported.is_some_and(|t| now.since(t) < report_again) {
                 continue;
             }
+
             peer.reported = Some(now);
             let last_heard = peer.sides.iter().filter_map(|s| s.last_rx).min().unwrap_or(oldest);
             out.push(HbAction::ReportFailed {
@@ -218,6 +222,7 @@ impl Heartbeats {
         let Some(peer) = self.peers.get_mut(&osd) else { return false };
         let side = &mut peer.sides[net as usize];
         side.last_rx = Some(now);
+
         let ours = side.unanswered.contains(&stamp);
         side.unanswered.retain(|sent| *sent > stamp);
         let healthy =
@@ -225,6 +230,7 @@ impl Heartbeats {
         if healthy && peer.reported.take().is_some() {
             out.push(HbAction::ReportAlive { osd });
         }
+
         ours
     }
 
@@ -235,6 +241,7 @@ impl Heartbeats {
         if peer.reported.is_some_and(|t| now.since(t) < again) {
             return;
         }
+
         peer.reported = Some(now);
         let since = peer.sides.iter().filter_map(|s| s.last_rx).max().or(peer.first_tx).unwrap_or(now);
         out.push(HbAction::ReportFailed { osd, failed_for: now.since(since), immediate: true });
@@ -284,8 +291,10 @@ mod tests {
                     hb.on_reply(now, osd, net, stamp, &mut out);
                 }
             }
+
             actions.extend(out.into_iter().filter(|a| !matches!(a, HbAction::Ping { .. })));
         }
+
         actions
     }
 

@@ -117,6 +117,7 @@ impl Source<'_> {
     fn has(&self, epoch: Epoch) -> bool {
         self.sb.newest_map > Epoch(0) && (self.sb.oldest_map..=self.sb.newest_map).contains(&epoch)
     }
+
     fn read(&self, oid: &HObject) -> Result<Option<Bytes>, String> {
         match self.store.read(CollId::Meta, oid, 0, u64::MAX) {
             Ok(b) if b.is_empty() => Ok(None),
@@ -125,6 +126,7 @@ impl Source<'_> {
             Err(e) => Err(e.to_string()),
         }
     }
+
     fn full(&self, epoch: Epoch) -> Result<Option<OsdMap>, String> {
         let Some(bytes) = self.read(&full_map_oid(epoch))? else { return Ok(None) };
         let map: OsdMap = denc::from_bytes(&bytes).map_err(|e| e.to_string())?;
@@ -133,6 +135,7 @@ impl Source<'_> {
         }
         Ok(Some(map))
     }
+
     fn inc(&self, epoch: Epoch) -> Result<Option<Bytes>, String> {
         self.read(&inc_map_oid(epoch))
     }
@@ -148,6 +151,7 @@ fn step(previous: &OsdMap, epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, String
     if inc.epoch != epoch {
         return Err(format!("it is incremental {}", inc.epoch));
     }
+
     let map = previous.with_incremental(&inc).map_err(|e| e.to_string())?;
     let features = Features(match inc.encode_features {
         0 => types::features::SUPPORTED,
@@ -156,6 +160,7 @@ fn step(previous: &OsdMap, epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, String
     if inc.full_crc != 0 && map.crc_for(features) != inc.full_crc {
         return Err("it does not lead to the map that it promises".to_owned());
     }
+
     Ok(map)
 }
 
@@ -174,6 +179,7 @@ impl History {
         let with_maps = || sources.iter().filter(|s| s.sb.newest_map > Epoch(0));
         let newest = with_maps().map(|s| s.sb.newest_map).max().ok_or(HistoryError::NoMaps)?;
         let oldest = with_maps().map(|s| s.sb.oldest_map).min().ok_or(HistoryError::NoMaps)?;
+
         let mut h = History::default();
         let mut previous: Option<OsdMap> = None;
         let mut epoch = oldest;
@@ -190,12 +196,15 @@ impl History {
                 }
                 None => previous = None,
             }
+
             epoch = epoch.next();
         }
+
         match previous {
             Some(map) => h.newest = map,
             None => return Err(HistoryError::Newest { epoch: newest, why: h.damaged.join("; ") }),
         }
+
         Ok(h)
     }
 
@@ -213,12 +222,14 @@ impl History {
                 Some(b) => step(previous, epoch, &b).map(|map| Some((b, map))),
                 None => Ok(None),
             });
+
             match inc {
                 Ok(Some((bytes, map))) => take(&mut agreed, s, epoch, map, Some(bytes))?,
                 Ok(None) => {}
                 Err(why) => self.damaged.push(format!("{}: incremental {epoch}: {why}", s.name)),
             }
         }
+
         let all = agreed.is_none() || epoch.0.is_multiple_of(COMPARE_EVERY);
         for s in sources.iter().filter(|s| s.has(epoch) && (all || s.sb.newest_map == epoch)) {
             match s.full(epoch) {
@@ -227,6 +238,7 @@ impl History {
                 Err(why) => self.damaged.push(format!("{}: OSDMap {epoch}: {why}", s.name)),
             }
         }
+
         Ok(agreed)
     }
 }
@@ -262,9 +274,11 @@ fn check_sources(sources: &[Source<'_>]) -> Result<(), HistoryError> {
                 b_fsid: s.sb.cluster_fsid,
             });
         }
+
         if let Some(other) = seen.insert(s.sb.whoami, &s.name) {
             return Err(HistoryError::Twice { osd: s.sb.whoami, a: other.to_owned(), b: s.name.clone() });
         }
+
         let oldest = s.sb.oldest_map;
         let newest = s.sb.newest_map;
         let possible = (Epoch(1)..=newest).contains(&oldest)
@@ -274,5 +288,6 @@ fn check_sources(sources: &[Source<'_>]) -> Result<(), HistoryError> {
             return Err(HistoryError::Range { name: s.name.clone(), oldest, newest });
         }
     }
+
     Ok(())
 }

@@ -60,6 +60,7 @@ fn hash_bits(seed: u32, pg_num: u32) -> u32 {
     if seed >= pg_num {
         return 0;
     }
+
     let mask = stable_mask(pg_num);
     let top = mask ^ (mask >> 1);
     let has_sibling = seed | top < pg_num;
@@ -96,6 +97,7 @@ pub fn check_import(store: &dyn ObjectStore, sb: &Superblock, header: &Header) -
         if now < bits {
             return Err(ImportError::Merged(epoch));
         }
+
         (bits, previous) = (now, epoch);
     }
 

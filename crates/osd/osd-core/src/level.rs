@@ -12,6 +12,7 @@ impl OsdCore {
         if number <= self.level.number() {
             return true;
         }
+
         match StorageLevel::from_number(number) {
             Ok(level) => {
                 store.raise_level(level);
@@ -20,6 +21,7 @@ impl OsdCore {
             }
             Err(e) => self.stop(e.to_string(), true),
         }
+
         !self.stopped
     }
 }

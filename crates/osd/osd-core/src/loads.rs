@@ -32,6 +32,7 @@ impl Query {
         if spec.key.len() > PARTS_MAX || spec.counters.len() > PARTS_MAX || limits.len() > PARTS_MAX {
             return None;
         }
+
         let part = |p: &KeyPart| {
             let regex = Some(&p.regex).filter(|r| r.len() <= REGEX_MAX).and_then(|r| Regex::new(r).ok())?;
             (p.kind <= key::SNAP && regex.captures_len() > 1).then_some((p.kind, regex))
@@ -76,6 +77,7 @@ impl Query {
             }
             groups = reported;
         }
+
         let groups = groups.into_iter().map(|(k, n)| (k, pack(&counters, &n))).collect();
         LoadReport { counters, groups }
     }
@@ -100,6 +102,7 @@ impl Loads {
         self.osd = osd;
         let mut before = std::mem::take(&mut self.queries);
         self.at_once.clear();
+
         let new = queries.into_iter().take(QUERIES_MAX).filter_map(|(spec, limits)| {
             match before.iter().position(|q| q.spec == spec) {
                 Some(at) => Some(Query { limits, ..before.swap_remove(at) }),
@@ -118,9 +121,11 @@ impl Loads {
             if q.groups.len() >= GROUPS_MAX && !q.groups.contains_key(&key) {
                 continue;
             }
+
             if took.is_zero() {
                 self.at_once.push((at, key.clone(), op.flags));
             }
+
             let numbers = q.groups.entry(key).or_insert_with(|| vec![(0, 0); q.spec.counters.len()]);
             for (kind, (sum, ops)) in q.spec.counters.iter().zip(numbers) {
                 let more = match *kind {
@@ -129,6 +134,7 @@ impl Loads {
                     counter::READ_BYTES => read,
                     _ => ns,
                 };
+
                 if counts(*kind, op.flags) {
                     *sum = sum.saturating_add(more);
                     *ops += 1;
@@ -141,6 +147,7 @@ impl Loads {
     pub fn event_begins(&mut self) {
         self.at_once.clear();
     }
+
     /// The event took so long, and with it the operations that were answered in it.
     pub fn event_took(&mut self, ns: u64) {
         for (at, key, flags) in self.at_once.drain(..) {
@@ -194,6 +201,7 @@ mod tests {
             ops: Vec::new(),
         }
     }
+
     /// As stock's module `rbd_support` asks.
     fn by_image(order_by: u8, max: u64) -> LoadQueries {
         let part = |kind, regex: &str| KeyPart { kind, regex: regex.to_owned() };
@@ -207,6 +215,7 @@ mod tests {
         };
         [(spec, vec![LoadLimit { order_by, max }])].into()
     }
+
     fn reported(l: &mut Loads) -> Vec<(String, Vec<u64>)> {
         let reports = l.report();
         let groups = reports.values().flat_map(|r| r.groups.iter().map(|(k, p)| (k, unpack(&r.counters, p))));
@@ -222,6 +231,7 @@ mod tests {
         let mut l = Loads::default();
         let pg = SpgId::default();
         l.set_queries(by_image(1, 256), OsdId(1));
+
         let ms = Duration::from_millis;
         l.add(&op("rbd_data.12ab.0000000000000001", op_flags::WRITE), pg, (4096, 0), ms(2));
         l.add(&op("rbd_data.12ab.0000000000000002", op_flags::WRITE), pg, (4096, 0), ms(3));
@@ -230,6 +240,7 @@ mod tests {
         l.event_begins();
         l.event_took(9);
         l.add(&op("rbd_header.12ab", op_flags::READ), pg, (0, 100), ms(1));
+
         let all = [
             ("3///12ab".to_owned(), vec![2, 0, 8192, 0, 5_000_000, 0]),
             ("3//2/9f".to_owned(), vec![0, 1, 0, 512, 0, 700]),
@@ -249,6 +260,7 @@ mod tests {
             let op = op(&format!("rbd_data.{image}.0"), op_flags::READ);
             l.add(&op, pg, (0, bytes), Duration::from_millis(1));
         }
+
         let names: Vec<String> = reported(&mut l).into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["3///b", "3///c"]);
     }
@@ -264,6 +276,7 @@ mod tests {
             l.set_queries(bad, OsdId(1));
             assert!(l.is_idle());
         }
+
         l.set_queries([(LoadQuery::default(), Vec::new())].into(), OsdId(1));
         assert!(l.is_idle());
     }

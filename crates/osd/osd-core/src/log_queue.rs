@@ -25,6 +25,7 @@ impl LogQueue {
             self.waiting.push_back(LogEntry { seq: self.last_seq, ..entry });
         }
     }
+
     pub fn next_batch(&mut self, mono: Duration) -> Option<Vec<LogEntry>> {
         if self.waiting.is_empty() || self.sent.is_some_and(|at| mono < at + RESEND) {
             return None;
@@ -32,10 +33,12 @@ impl LogQueue {
         self.sent = Some(mono);
         Some(self.waiting.iter().take(BATCH_MAX).cloned().collect())
     }
+
     pub fn acknowledged(&mut self, last: u64) {
         self.waiting.retain(|entry| entry.seq > last);
         self.sent = None;
     }
+
     /// A new session with a monitor: the batch in flight may be lost.
     pub fn reconnected(&mut self) {
         self.sent = None;
@@ -53,6 +56,7 @@ mod tests {
         let next = |log: &mut LogQueue, mono| log.next_batch(mono).map(|batch| (batch[0].seq, batch.len()));
         assert_eq!(next(&mut log, Duration::ZERO), Some((1, BATCH_MAX)));
         assert_eq!(next(&mut log, Duration::ZERO), None);
+
         log.reconnected();
         assert_eq!(next(&mut log, Duration::ZERO), Some((1, BATCH_MAX)));
         assert_eq!(next(&mut log, RESEND), Some((1, BATCH_MAX)));

@@ -63,12 +63,14 @@ impl OsdCore {
                 return self.subscribe_maps();
             }
         };
+
         if taken.missing_from.is_some() {
             return self.subscribe_maps();
         }
         if taken.maps.is_empty() {
             return;
         }
+
         self.sb = sb;
         self.sb.save(&mut txn);
         self.arriving.extend(taken.maps);
@@ -107,26 +109,32 @@ impl OsdCore {
         while self.arriving.front().is_some_and(|m| m.epoch <= up_to) {
             maps.extend(self.arriving.pop_front());
         }
+
         let Some(newest) = maps.last().cloned() else { return };
         let old = std::mem::replace(&mut self.map, newest.clone());
         self.lease_work.granted |= self.leases.set_epoch(newest.epoch);
+
         let was_active = self.phase == Phase::Active;
         for map in &maps {
             self.watch_self(map);
         }
+
         self.log(LogLevel::Info, format!("osdmap e{} -> e{}", old.epoch, newest.epoch));
         self.mark_down_gone(&old, &newest);
         self.space.retain(|osd| newest.is_up(osd));
         for map in &maps {
             self.advance_to(map, store);
         }
+
         self.find_premerges();
         if self.phase == Phase::Active || matches!(self.phase, Phase::Stopping { .. }) {
             self.activate_all(store);
         }
+
         if was_active && self.phase == Phase::Preboot {
             self.send_mark_me_dead();
         }
+
         self.update_hb_peers();
         self.out.push(OsdEffect::RequireFeatures(newest.required_features()));
         self.take_held(store);
@@ -134,6 +142,7 @@ impl OsdCore {
         self.repeat_copies(store);
         self.resend_mon_requests();
         self.maybe_boot(store);
+
         if !self.map_messages.is_empty() || self.is_using_reserve(store) {
             self.tend_maps(store);
         }
@@ -146,6 +155,7 @@ impl OsdCore {
         let ours = up
             && map.addrs(me).is_some_and(|addrs| self.cfg.addrs.is_public(addrs))
             && map.cluster_addrs.get(me.0 as usize) == Some(&self.cfg.addrs.cluster);
+
         match self.phase {
             Phase::Booting { .. } | Phase::Preboot if ours => {
                 let up_from = map.info(me).map_or(Epoch(0), |i| i.up_from);
@@ -167,6 +177,7 @@ impl OsdCore {
             Phase::Stopping { .. } if !up => self.stop("marked down, as asked".to_owned(), false),
             _ => {}
         }
+
         if !map.exists(me) && map.epoch > Epoch(1) && self.phase == Phase::Active {
             self.stop(format!("e{} says that osd.{me} does not exist any more", map.epoch), true);
         }
@@ -178,10 +189,12 @@ impl OsdCore {
             if !old.is_up(osd) || osd == self.cfg.whoami {
                 continue;
             }
+
             let up_from = |m: &OsdMap| m.info(osd).map(|i| i.up_from);
             if new.is_up(osd) && up_from(new) == up_from(old) {
                 continue;
             }
+
             let at = |v: &Arc<Vec<AddrVec>>| v.get(osd.0 as usize).cloned().unwrap_or_default();
             for (net, addrs) in [
                 (Net::Cluster, at(&old.cluster_addrs)),

@@ -125,6 +125,7 @@ impl MapStore {
         if !sb.cluster_fsid.is_zero() && msg.fsid != sb.cluster_fsid {
             return Err(MapError::WrongCluster(msg.fsid));
         }
+
         let mut taken = TakenMaps::default();
         let first = msg.maps.keys().chain(msg.incremental_maps.keys()).min().copied();
         let last = msg.maps.keys().chain(msg.incremental_maps.keys()).max().copied();
@@ -132,6 +133,7 @@ impl MapStore {
         if last <= sb.newest_map {
             return Ok(taken);
         }
+
         let mut next = sb.newest_map.next();
         if first > next {
             let jump = sb.newest_map == Epoch(0) || msg.oldest > next;
@@ -144,6 +146,7 @@ impl MapStore {
                 }
             }
         }
+
         let mut previous = self.get(store, sb.newest_map).ok().flatten();
         while next <= last {
             let map = match (msg.maps.get(&next), msg.incremental_maps.get(&next)) {
@@ -159,6 +162,7 @@ impl MapStore {
                 (None, None) => break,
             };
             let map = Arc::new(map);
+
             // Copies, or they would keep the message's whole buffer.
             let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
             let full =
@@ -167,18 +171,22 @@ impl MapStore {
             store_map(txn, next, &full, inc.as_ref());
             self.newest_full = Some((next, full));
             self.recent_incs.insert(next, inc);
+
             if self.recent_incs.len() > self.cache_max {
                 self.recent_incs.pop_first();
             }
+
             self.remember(&map);
             if sb.oldest_map == Epoch(0) {
                 sb.oldest_map = next;
             }
+
             sb.newest_map = next;
             previous = Some(map.clone());
             taken.maps.push(map);
             next = next.next();
         }
+
         Ok(taken)
     }
 
@@ -220,6 +228,7 @@ fn apply(epoch: Epoch, previous: &OsdMap, bytes: &Bytes) -> Result<OsdMap, MapEr
     if inc.epoch != epoch {
         return Err(MapError::WrongEpoch { epoch, actual: inc.epoch });
     }
+
     let mut map = previous.clone();
     map.apply_incremental(&inc).map_err(|source| MapError::Apply { epoch, source })?;
     Ok(map)

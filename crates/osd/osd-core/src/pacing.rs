@@ -30,6 +30,7 @@ impl OsdCore {
                 break;
             }
         }
+
         let next = self.budget.wake_at().into_iter().chain(self.scrubs.next_wake()).min();
         if let Some(at) = next.filter(|at| *at < self.next_tick) {
             self.next_tick = at;
@@ -41,6 +42,7 @@ impl OsdCore {
         if m.fsid != self.map.fsid {
             return;
         }
+
         let bit = |option: u8, bit: u64| if m.options & option != 0 { bit } else { 0 };
         let bits = bit(FORCE_RECOVERY, state::FORCED_RECOVERY) | bit(FORCE_BACKFILL, state::FORCED_BACKFILL);
         for pgid in &m.forced_pgs {
@@ -58,6 +60,7 @@ impl OsdCore {
         all.extend(pacing.sleeps().map(|(name, sleep)| (name, sleep.as_secs_f64().to_string())));
         all
     }
+
     /// `None` when `name` is no option of [`pg::Pacing`]; false when the value is bad.
     pub(crate) fn set_pacing_option(&mut self, name: &str, value: &str) -> Option<bool> {
         let checked = || types::options::find(name).and_then(|o| types::options::check(&o, value).ok());
@@ -69,6 +72,7 @@ impl OsdCore {
             let secs = checked().and_then(|v| v.parse().ok()).filter(|secs| (0.0..1e9).contains(secs));
             secs.map(|secs| *sleep = Duration::from_secs_f64(secs))
         };
+
         self.reservations.set_slots(self.cfg.pacing.max_backfills);
         self.budget.set_pacing(self.cfg.pacing.clone());
         Some(accepted.is_some())

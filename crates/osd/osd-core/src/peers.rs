@@ -157,11 +157,13 @@ impl OsdCore {
             return;
         }
         self.leases.heard(from, m.map_epoch);
+
         let side = match net {
             Net::HbBack => HbNet::Back,
             Net::HbFront => HbNet::Front,
             _ => return,
         };
+
         match m.op {
             ping_op::PING if self.is_silent() => return,
             ping_op::PING => {
@@ -176,6 +178,7 @@ impl OsdCore {
                     delta_ub_ns: i64::try_from(lease.as_nanos()).ok(),
                     ..m.clone()
                 };
+
                 self.send(session, Message::new(&reply, Self::features()));
                 if self.map.exists(from) && !self.map.is_up(from) && m.map_epoch >= self.down_at(from) {
                     let died = MOsdPing { op: ping_op::YOU_DIED, ..reply };
@@ -195,6 +198,7 @@ impl OsdCore {
             ping_op::YOU_DIED if m.map_epoch > self.map.epoch => self.subscribe_maps(),
             _ => {}
         }
+
         // A peer with newer maps than ours: ours are late, and the monitors know more.
         if m.map_epoch.0 > self.map.epoch.0 + 1 && self.arriving.is_empty() {
             self.subscribe_maps();
@@ -219,6 +223,7 @@ impl OsdCore {
             self.leases.set_peers(&BTreeMap::new());
             return;
         }
+
         let me = self.cfg.whoami;
         let mut wanted: BTreeMap<OsdId, (Epoch, AddrVec, AddrVec)> = BTreeMap::new();
         let map = self.map.clone();
@@ -230,10 +235,12 @@ impl OsdCore {
             let up_from = map.info(osd).map_or(Epoch(0), |i| i.up_from);
             wanted.insert(osd, (up_from, at(&map.hb_back_addrs), at(&map.hb_front_addrs)));
         };
+
         for slot in self.pgs.values() {
             let p = slot.pg.placement();
             p.up.iter().chain(&p.acting).for_each(|osd| add(*osd));
         }
+
         let after = (me.0 + 1..map.max_osd).chain(0..me.0).map(OsdId).filter(|o| map.is_up(*o));
         after.take(HB_PEERS_MIN).for_each(add);
         self.hb.set_peers(&wanted);
@@ -255,14 +262,17 @@ impl OsdCore {
         if self.lease_work.peers_due {
             self.update_hb_peers();
         }
+
         if std::mem::take(&mut self.lease_work.granted) {
             for pgid in std::mem::take(&mut self.lease_work.waiting) {
                 self.pg_event(pgid, pg::PgEvent::LeaseRenewed, store);
             }
         }
+
         if self.lease_work.wanted.is_empty() || self.phase != Phase::Active {
             return;
         }
+
         let mut actions = Vec::new();
         for osd in std::mem::take(&mut self.lease_work.wanted) {
             let pinged_at = self.lease_work.pinged_at.get(&osd);
@@ -271,6 +281,7 @@ impl OsdCore {
                 self.hb.ping(self.hb_now(), osd, &mut actions);
             }
         }
+
         self.hb_actions(actions);
     }
 
@@ -306,6 +317,7 @@ impl OsdCore {
         if self.is_silent() {
             return;
         }
+
         for a in actions {
             match a {
                 HbAction::Ping { osd, net, addrs, stamp } => {
@@ -338,6 +350,7 @@ impl OsdCore {
         if !self.map.is_up(osd) {
             return;
         }
+
         let msg = MOsdFailure {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             fsid: self.map.fsid,

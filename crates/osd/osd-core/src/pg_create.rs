@@ -59,6 +59,7 @@ impl OsdCore {
                     );
                     self.cluster_log(LogLevel::Warn, text);
                 }
+
                 // The monitor has not heard: say it again.
                 self.send_mon(&messages::MOsdPgCreated { pgid: pgid.pg, ..Default::default() });
                 continue;

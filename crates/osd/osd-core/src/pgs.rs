@@ -24,11 +24,13 @@ impl OsdCore {
         if !self.map.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
             return SpgId::replicated(pg);
         }
+
         let mut local =
             self.pgs.range(SpgId { pg, shard: ShardId(0) }..=SpgId { pg, shard: ShardId(i8::MAX) });
         if let Some((pgid, _)) = local.clone().find(|(_, slot)| slot.pg.is_primary()) {
             return *pgid;
         }
+
         let leads = self.map.acting_primary(pg) == Some(self.cfg.whoami);
         local
             .next()
@@ -48,12 +50,14 @@ impl OsdCore {
             let loaded = Pg::load(self.pg_init(pgid), MapView::shared(&map), store).map_err(damaged)?;
             self.pgs.insert(pgid, PgSlot { pg: loaded, gone_at: None });
         }
+
         let oldest = self.pgs.values().map(|s| s.pg.epoch()).min().unwrap_or(self.map.epoch);
         for epoch in oldest.0 + 1..=self.map.epoch.0 {
             if let Some(map) = self.maps.get(store, Epoch(epoch))? {
                 self.advance_to(&map, store);
             }
         }
+
         Ok(())
     }
 
@@ -67,6 +71,7 @@ impl OsdCore {
             }
             epoch = epoch.next();
         }
+
         Ok(())
     }
 
@@ -89,10 +94,12 @@ impl OsdCore {
             out: &mut effects,
         };
         slot.pg.handle(&mut ctx, event);
+
         let removed = slot.pg.state() == pg::PgState::Gone;
         if removed {
             self.held.extend(slot.pg.take_held());
         }
+
         self.pg_done(pgid, before, effects);
         if removed && self.pgs.get(&pgid).is_some_and(|s| s.gone_at.is_some_and(|t| !s.pg.has_pending(t))) {
             self.pgs.remove(&pgid);
@@ -105,9 +112,11 @@ impl OsdCore {
         for token in before + 1..=self.next_token {
             self.tokens.push_back((CommitToken(token), TokenOwner::Pg(pgid)));
         }
+
         for e in effects.drain(..) {
             self.pg_effect(pgid, e);
         }
+
         self.pg_effects = effects;
     }
 
@@ -124,6 +133,7 @@ impl OsdCore {
             PgEffect::CopyFrom { op, requests } => self.start_copy(pgid, op, requests),
             PgEffect::WatchNotify { session, notify } => {
                 let features = self.session_features(session);
+
                 // The answers to a completed notify travel as data, a notify's own payload in front.
                 let complete = notify.opcode == messages::osd::watch_event::NOTIFY_COMPLETE;
                 let (payload, data) = if complete {
@@ -131,6 +141,7 @@ impl OsdCore {
                 } else {
                     (notify.payload, Default::default())
                 };
+
                 let m = MWatchNotify {
                     msg_ver: 1,
                     data,
@@ -177,6 +188,7 @@ impl OsdCore {
             let bytes: u64 = p.data.iter().map(|(_, d)| d.len() as u64).sum();
             self.tracker.counters.pushed(peers.len() as u64, bytes, p.first);
         }
+
         let pgid = SpgId { shard: first.shard, ..from };
         let msg = PgMessage { pgid, from: from.shard, epoch, body }.at_level(self.level);
         for Member { osd, .. } in peers {
@@ -187,6 +199,7 @@ impl OsdCore {
             self.send_cluster(*osd, msg.clone());
         }
     }
+
     /// Acknowledgements leave at the end of the event that made them due.
     pub(crate) fn settle_acks(&mut self, store: &dyn ObjectStore) {
         while let Some((osd, acks)) = self.acks.pop_first() {
@@ -196,13 +209,16 @@ impl OsdCore {
             }
         }
     }
+
     fn send_acks(&mut self, osd: OsdId, acks: Vec<PgAck>) {
         self.send_cluster(osd, Message::new(&PgAcks { acks }, Self::features()));
     }
+
     pub(crate) fn send_cluster(&mut self, osd: OsdId, msg: Message) {
         if osd == self.cfg.whoami {
             return self.loopback.push_back(msg);
         }
+
         // To one that went down meanwhile, nothing: the PG will hear of it with the next interval.
         let addrs = self.map.cluster_addrs.get(osd.0 as usize).filter(|a| !a.is_empty());
         if let Some(addrs) = addrs.filter(|_| self.map.is_up(osd)).cloned() {
@@ -262,11 +278,13 @@ impl OsdCore {
             Ok(true) => return,
             Err(e) => return self.stop(format!("pg {pgid}: {e}"), true),
         }
+
         let map = match self.maps.get(store, from) {
             Ok(Some(m)) => m,
             Ok(None) => self.map.clone(),
             Err(e) => return self.stop(format!("osdmap {from}: {e}"), true),
         };
+
         if pgid.shard != ShardId::NO_SHARD {
             // The monitors make such a pool only from this level on. Their word of it may come after the map.
             self.follow_level(StorageLevel::V3.number(), store);
@@ -276,14 +294,17 @@ impl OsdCore {
                 return self.cluster_log(LogLevel::Error, text);
             }
         }
+
         let init = self.pg_init(pgid);
         let made =
             self.with_pg_ctx(pgid, store, |ctx| Pg::create(init, MapView::shared(&map), history, past, ctx));
         self.pgs.insert(pgid, PgSlot { pg: made, gone_at: None });
         self.lease_work.peers_due = true;
+
         if let Err(e) = self.advance_pg(pgid, store) {
             return self.stop(format!("pg {pgid}: {e}"), true);
         }
+
         self.pg_event(pgid, PgEvent::ActMap, store);
         self.take_waiting(store);
     }
@@ -310,6 +331,7 @@ impl OsdCore {
             random: &mut *self.random,
             out: &mut effects,
         };
+
         let made = make(&mut ctx);
         self.pg_done(pgid, before, effects);
         made
@@ -325,12 +347,14 @@ impl OsdCore {
                 // after it.
                 return self.hold(from, m);
             }
+
             return self.pg_event(
                 m.pgid,
                 PgEvent::Message { from: peer, epoch: m.epoch, msg: m.body },
                 store,
             );
         }
+
         // A PG that we do not have: the sender's words decide whether we should.
         let map = MapView(self.map.clone());
         let leases = (&self.leases, self.mono);

@@ -35,8 +35,10 @@ impl OsdCore {
         self.mgr.stats_dirty = true;
         self.mgr.config.1 = !self.mgr.config.0.is_empty();
         self.mgr.declared = Declared::default();
+
         // Until the manager says what it wants: no counters.
         self.mgr.threshold = u32::MAX;
+
         let open = MMgrOpen {
             daemon_name: self.cfg.whoami.to_string(),
             // (Two maps: the options that are set, and those of the monitors that are not obeyed. A stock
@@ -56,6 +58,7 @@ impl OsdCore {
                 let secs = m.stats_period_secs.clamp(1, 300);
                 self.cfg.stats_period = Duration::from_secs(secs.into());
                 self.mgr.threshold = m.stats_threshold;
+
                 let queries = match m.metrics {
                     Metrics::Osd(queries) if m.load_queries.is_empty() => queries,
                     _ => m.load_queries,
@@ -94,10 +97,12 @@ impl OsdCore {
         if !self.mgr.open || self.phase != Phase::Active {
             return;
         }
+
         let since = self.now.since(self.mgr.last_stats);
         if since >= self.cfg.stats_period || (self.mgr.stats_dirty && since >= self.cfg.stats_delay) {
             self.send_stats(store);
         }
+
         if self.mgr.config.1 || self.now.since(self.mgr.last_report) >= self.cfg.stats_period {
             self.send_report(store);
         }
@@ -128,6 +133,7 @@ impl OsdCore {
         self.mgr.stats_dirty = false;
         self.mgr.stats_sent = self.mgr.stats_sent.wrapping_add(1);
         self.mgr.last_stats = self.now;
+
         let pg_stat: BTreeMap<PgId, PgStat> = self
             .pgs
             .iter_mut()
@@ -137,6 +143,7 @@ impl OsdCore {
                 (id.pg, pg_stat(s.pg.status(), size))
             })
             .collect();
+
         let msg = MPgStats {
             fsid: self.map.fsid,
             osd_stat: self.osd_stat(store),
@@ -212,6 +219,7 @@ impl OsdCore {
     fn send_report(&mut self, store: &dyn ObjectStore) {
         self.mgr.last_report = self.now;
         self.mgr.journal = self.mgr.window.step(store.device_times().journal);
+
         let complaint = self.cfg.complaint_time;
         let (slow, oldest, which) = self.tracker.slow(self.waiting_ops(), self.now, complaint);
         if slow > 0 {
@@ -221,11 +229,13 @@ impl OsdCore {
                 format!("reporting {slow} slow ops, oldest is {which}, blocked for {secs} s"),
             );
         }
+
         // Two halves: how many, and the age of the oldest in seconds.
         let metric = DaemonHealthMetric {
             kind: SLOW_OPS,
             value: u64::from(slow) | (oldest.as_secs().min(0xffff_ffff) << 32),
         };
+
         let counters = self.counters(store);
         let (declare_types, undeclare_types, packed) = self.mgr.declared.pack(&counters, self.mgr.threshold);
         let report = MMgrReport {
@@ -276,6 +286,7 @@ fn pg_stat(s: PgStatus, pool_size: i64) -> PgStat {
         num_bytes_recovered: c.num_bytes_recovered,
         ..ObjectStatSum::default()
     };
+
     let t = s.stamps;
     PgStat {
         version: s.version,

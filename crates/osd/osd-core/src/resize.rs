@@ -46,14 +46,17 @@ impl OsdCore {
                 self.pg_event(pgid, PgEvent::AdvMap(view.clone()), store);
                 continue;
             };
+
             // The monitors change `pg_num` only from this level on. Their word of it may come after the map.
             self.follow_level(StorageLevel::V2.number(), store);
+
             let family: Vec<SpgId> = match resize {
                 Resize::Split => [pgid].into_iter().chain(descendants(pgid, old, new)).collect(),
                 Resize::MergeInto(target) => {
                     [target].into_iter().chain(descendants(target, new, old)).collect()
                 }
             };
+
             let conflicts = |id: &&SpgId| {
                 let live = self.pgs.get(id).filter(|s| s.pg.state() != PgState::Gone);
                 live.is_some_and(|s| !behind(s) || s.pg.pg_num() != Some(old))
@@ -82,6 +85,7 @@ impl OsdCore {
             let Some(mut slot) = self.pgs.remove(pgid) else { continue };
             self.mon.pg_temp_wanted.remove(&pgid.pg);
             self.held.extend(slot.pg.take_held());
+
             let coll = CollId::Pg(*pgid);
             if slot.pg.state() != PgState::Gone {
                 parts.push(slot.pg);
@@ -90,6 +94,7 @@ impl OsdCore {
                 self.queue(store, vec![TxnOp::RemoveColl { coll }].into(), TokenOwner::Nobody);
             }
         }
+
         let first = family[0];
         let view = MapView::shared(map);
         let pgs = if resize == Resize::Split {
@@ -102,6 +107,7 @@ impl OsdCore {
             let init = self.pg_init(first);
             vec![self.with_pg_ctx(first, store, |ctx| Pg::merge(parts, init, &view, &last_merge, ctx))?]
         };
+
         self.pgs.extend(pgs.into_iter().map(|pg| (pg.pgid(), PgSlot { pg, gone_at: None })));
         self.stats_changed();
         Ok(())
@@ -121,12 +127,14 @@ impl OsdCore {
         if pgid.pg.seed >= now {
             return Ok(true);
         }
+
         for epoch in (epoch.max(self.sb.oldest_map).0..last_change.0).map(Epoch) {
             let then = self.maps.get(store, epoch)?.and_then(|m| m.pool(pgid.pg.pool).map(|p| p.pg_num));
             if then.is_some_and(|then| Resize::of(pgid, now, then).is_some()) {
                 return Ok(true);
             }
         }
+
         Ok(false)
     }
 
@@ -151,6 +159,7 @@ impl OsdCore {
         if self.premerges.is_empty() || self.phase != Phase::Active || !self.mon.open {
             return;
         }
+
         let mut premerges: BTreeMap<PgId, Premerge> = std::mem::take(&mut self.premerges);
         for (source, premerge) in &mut premerges {
             if premerge.reported.is_none_or(|at| self.mono >= at + REPORT_AGAIN)
@@ -160,6 +169,7 @@ impl OsdCore {
                 self.send_mon(&report);
             }
         }
+
         self.premerges = premerges;
     }
 

@@ -12,16 +12,19 @@ impl OsdCore {
         if request.fsid != self.sb.cluster_fsid {
             return;
         }
+
         // Our manager refuses the command itself; stock's cannot know.
         if self.level < StorageLevel::V2 {
             let text = format!("cannot scrub: that needs format level 2, and level {} is in use", self.level);
             return self.cluster_log(LogLevel::Warn, text);
         }
+
         let kind = match request {
             MOsdScrub2 { repair: true, .. } => ScrubKind::Repair,
             MOsdScrub2 { deep: true, .. } => ScrubKind::Deep,
             _ => ScrubKind::Shallow,
         };
+
         for pgid in request.scrub_pgs {
             self.pg_event(self.shard_for(pgid.pg), PgEvent::Scrub(ScrubEvent::Request(kind)), store);
         }
@@ -32,6 +35,7 @@ impl OsdCore {
         self.scrubs.retain(|pgid| self.pgs.contains_key(pgid));
         self.scrubs.recovering = !self.reservations.is_empty();
         self.scrubs.reschedule = true;
+
         let pages = store.repairs().saturating_sub(self.store_repairs);
         if pages > 0 {
             self.store_repairs += pages;
@@ -58,6 +62,7 @@ impl OsdCore {
                 self.scrubs.reschedule = true;
             }
         }
+
         for pgid in self.scrubs.take_due(self.mono) {
             self.pg_event(pgid, PgEvent::Scrub(ScrubEvent::Wake), store);
         }

@@ -17,8 +17,10 @@ impl OsdCore {
 
     pub(crate) fn on_disk_recovered(&mut self, store: &mut dyn ObjectStore) {
         self.stalls.end(self.mono);
+
         // Pings that were not sent, or whose answers were not read, say nothing of the peers.
         self.hb.forget_pings();
+
         let me = self.cfg.whoami;
         let text = match self.stalls.backoff.as_secs() {
             0 => format!("the disk of osd.{me} answers again"),

@@ -26,10 +26,12 @@ impl Stalls {
             if is_repeat { (2 * self.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX) } else { Duration::ZERO };
         self.is_stalled = true;
     }
+
     pub fn end(&mut self, now: Duration) {
         self.is_stalled = false;
         self.down_until = Some(now + self.backoff);
     }
+
     pub fn backs_off(&self, now: Duration) -> bool {
         self.down_until.is_some_and(|at| now < at)
     }

@@ -38,6 +38,7 @@ impl Encode for Superblock {
         });
     }
 }
+
 impl Decode for Superblock {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("loligo osd superblock", 1)?;
@@ -88,10 +89,12 @@ fn meta_object(name: &str) -> HObject {
 pub fn superblock_oid() -> HObject {
     meta_object("osd_superblock")
 }
+
 /// A full map's object.
 pub fn full_map_oid(epoch: Epoch) -> HObject {
     meta_object(&format!("osdmap.{epoch}"))
 }
+
 /// An incremental map's object.
 pub fn inc_map_oid(epoch: Epoch) -> HObject {
     meta_object(&format!("inc_osdmap.{epoch}"))
@@ -110,6 +113,7 @@ impl Superblock {
         denc::from_bytes_exact(&bytes)
             .map_err(|source| LoadError::Damaged { what: "osd_superblock".to_owned(), source })
     }
+
     /// Adds its writing to `txn`.
     pub fn save(&self, txn: &mut Transaction) {
         let value = denc::to_bytes(self, Features::ALL);
@@ -120,6 +124,7 @@ impl Superblock {
             value,
         });
     }
+
     /// The transaction that `--mkfs` writes into an empty store.
     pub fn mkfs(cluster_fsid: Fsid, osd_fsid: Fsid, whoami: OsdId) -> Transaction {
         let mut txn = Transaction::new();

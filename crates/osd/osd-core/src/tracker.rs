@@ -42,6 +42,7 @@ pub struct HistoryConfig {
     /// `osd_op_history_slow_op_threshold`: what took so long was slow.
     pub slow_threshold: Duration,
 }
+
 impl Default for HistoryConfig {
     fn default() -> Self {
         HistoryConfig {
@@ -92,6 +93,7 @@ pub struct KindCounters {
     /// Sum of latencies in nanoseconds.
     pub latency_ns: u64,
 }
+
 impl KindCounters {
     fn add(&mut self, in_bytes: u64, out_bytes: u64, latency_ns: u64) {
         self.count += 1;
@@ -99,10 +101,12 @@ impl KindCounters {
         self.out_bytes += out_bytes;
         self.latency_ns += latency_ns;
     }
+
     /// Sum of latencies and of how many, as an average is told.
     pub fn latency(&self) -> (u64, u64) {
         (self.latency_ns, self.count)
     }
+
     fn plus(&self, o: &KindCounters) -> KindCounters {
         KindCounters {
             count: self.count + o.count,
@@ -126,12 +130,14 @@ pub struct OpCounters {
     pub recovery_ops: u64,
     pub recovery_bytes: u64,
 }
+
 impl OpCounters {
     /// A piece of an object leaves for so many OSDs.
     pub fn pushed(&mut self, osds: u64, bytes: u64, first: bool) {
         self.recovery_ops += if first { osds } else { 0 };
         self.recovery_bytes += osds * bytes;
     }
+
     /// All together.
     pub fn all(&self) -> KindCounters {
         self.r.plus(&self.w).plus(&self.rw)
@@ -181,6 +187,7 @@ impl OpTracker {
         let Some(op) = t.op.upgrade() else { return };
         let took = now.since(t.since);
         let ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+
         let in_bytes = op.ops.iter().map(|o| o.data.len() as u64).sum();
         let c = &mut self.counters;
         let (kind, at_once) = match (op.flags & op_flags::READ != 0, op.flags & op_flags::WRITE != 0) {
@@ -188,11 +195,13 @@ impl OpTracker {
             (false, true) => (&mut c.w, &mut self.at_once.w),
             _ => (&mut c.r, &mut self.at_once.r),
         };
+
         kind.add(in_bytes, out_bytes, ns);
         *at_once += u64::from(took.is_zero());
         if !self.loads.is_idle() {
             self.loads.add(&op, t.pgid, (in_bytes, out_bytes), took);
         }
+
         if took > self.bar {
             self.remember(&op, &t, took, now);
         }
@@ -208,12 +217,15 @@ impl OpTracker {
         {
             kind.latency_ns = kind.latency_ns.saturating_add(n.saturating_mul(ns));
         }
+
         self.loads.event_took(ns);
     }
+
     /// True when [`OpTracker::event_took`] has something to say.
     pub fn answered_at_once(&self) -> bool {
         self.at_once != AtOnce::default()
     }
+
     /// A new event begins.
     pub fn event_begins(&mut self) {
         self.at_once = AtOnce::default();
@@ -229,12 +241,14 @@ impl OpTracker {
             }
             self.slow.push(past());
         }
+
         self.longest.retain(|p| now.since(p.since) <= h.duration);
         self.longest.push(past());
         while self.longest.len() > h.size.min(HISTORY_MAX) {
             let shortest = self.longest.iter().enumerate().min_by_key(|(_, p)| p.took).map(|(i, _)| i);
             self.longest.remove(shortest.unwrap_or(0));
         }
+
         self.raise_bar();
     }
 
@@ -255,6 +269,7 @@ impl OpTracker {
         for k in &dead {
             self.in_flight.remove(k);
         }
+
         let h = self.history;
         self.longest.retain(|p| now.since(p.since) <= h.duration);
         self.raise_bar();
@@ -289,12 +304,14 @@ impl OpTracker {
                 }
             }
         };
+
         waiting.for_each(|(since, op, pgid)| see(since, op.clone(), pgid));
         for t in self.in_flight.values() {
             if let Some(op) = t.op.upgrade() {
                 see(t.since, op, t.pgid);
             }
         }
+
         let text = oldest.as_ref().map_or(String::new(), |(_, op, pgid)| describe(op, *pgid));
         (n, oldest.map_or(Duration::ZERO, |o| o.0), text)
     }
@@ -339,6 +356,7 @@ impl OpTracker {
         if by_duration {
             list.sort_by_key(|p| std::cmp::Reverse(p.took));
         }
+
         let ops: Vec<Value> = list.into_iter().map(|p| with(p.shown.clone(), now, p.since, p.took)).collect();
         json!({ "size": self.history.size, "duration": self.history.duration.as_secs(), "ops": ops })
     }
@@ -376,9 +394,11 @@ mod tests {
             ops: Vec::new(),
         })
     }
+
     fn at(ms: u64) -> Utime {
         Utime::from_secs(1000) + Duration::from_millis(ms)
     }
+
     fn nobody<'a>() -> std::iter::Empty<Waiting<'a>> {
         std::iter::empty()
     }
@@ -390,17 +410,21 @@ mod tests {
         let a = op(1, op_flags::WRITE);
         let b = op(2, op_flags::READ);
         t.started(&a, pgid, at(0));
+
         let waiting = [(at(5_000), &b, pgid)];
         let age = Duration::from_secs(30);
         assert_eq!(t.slow(waiting.iter().copied(), at(29_000), age).0, 0);
+
         let (n, oldest, text) = t.slow(waiting.iter().copied(), at(41_000), age);
         assert_eq!((n, oldest.as_secs()), (2, 41));
         assert!(text.starts_with("osd_op(client.7.0:1 "), "{text}");
+
         let shown = t.dump_blocked(waiting.iter().copied(), at(32_000), age);
         assert_eq!((&shown["num_blocked_ops"], &shown["complaint_time"]), (&json!(1), &json!(30.0)));
         t.finished(a.session, 1, 0, at(42_000));
         assert_eq!(t.slow(nobody(), at(42_000), age).0, 0);
         assert_eq!(t.dump_slow(at(43_000))["Ops"][0]["duration"], json!(42.0));
+
         // A PG dropped it: it is no one's any more.
         t.started(&b, pgid, at(0));
         drop(b);
@@ -416,11 +440,13 @@ mod tests {
             t.started(&o, SpgId::default(), at(0));
             t.finished(o.session, tid, 0, at(1 + tid * 7 % 500));
         }
+
         let v = t.dump_history(at(1000), true);
         let took: Vec<f64> =
             v["ops"].as_array().unwrap().iter().map(|o| o["duration"].as_f64().unwrap()).collect();
         assert_eq!(took.len(), 20);
         assert!((took[0] - 0.5).abs() < 1e-9 && (took[19] - 0.481).abs() < 1e-9, "{took:?}");
+
         t.sweep(at(700_000));
         assert_eq!(t.dump_history(at(700_000), false)["ops"], json!([]));
         assert_eq!((t.bar, t.counters.r.count), (Duration::ZERO, 500));
@@ -434,6 +460,7 @@ mod tests {
         t.started(&o, SpgId::default(), at(0));
         t.finished(o.session, 1, 0, at(0));
         assert!(t.answered_at_once());
+
         t.event_took(Duration::from_micros(30));
         assert_eq!((t.counters.r.latency_ns, t.answered_at_once()), (30_000, false));
         t.event_took(Duration::from_micros(30));
@@ -449,6 +476,7 @@ mod tests {
             t.started(&o, SpgId::default(), at(0));
             t.finished(o.session, tid, 10 * tid, at(5));
         }
+
         let c = &t.counters;
         assert_eq!((c.r.out_bytes, c.w.out_bytes, c.rw.out_bytes), (10, 20, 30));
         assert_eq!((c.all().count, c.all().latency_ns), (3, 15_000_000));

@@ -72,6 +72,7 @@ impl OsdCore {
             offset = parsed.ok_or((Errno::EINVAL, "error parsing offset: bad json".to_owned()))?;
             answer["offset"] = object_json(&offset);
         }
+
         let mut unfound = pg.unfound().filter(|(oid, _)| **oid > offset);
         let objects = unfound.by_ref().take(LIST_MAX).map(|(oid, item)| {
             json!({
@@ -83,6 +84,7 @@ impl OsdCore {
                 "locations": [],
             })
         });
+
         answer["num_missing"] = pg.missing().len().into();
         answer["num_unfound"] = pg.unfound().count().into();
         answer["objects"] = objects.collect();
@@ -108,11 +110,13 @@ impl OsdCore {
                 return Err((Errno::EINVAL, why.to_owned()));
             }
         };
+
         let pg = self.led_pg(cmd)?;
         let pgid = pg.pgid();
         if self.markings.contains_key(&pgid) {
             return Err((Errno::EBUSY, "the pg's objects are being marked lost".to_owned()));
         }
+
         pg.may_mark_lost(mode, self.level).map_err(|e| refusal(&e))?;
         self.markings.insert(pgid, (session, tid));
         self.pg_event(pgid, PgEvent::MarkUnfoundLost(mode), store);
@@ -124,6 +128,7 @@ impl OsdCore {
         if self.markings.is_empty() {
             return;
         }
+
         for (pgid, (session, tid)) in std::mem::take(&mut self.markings) {
             let text =
                 match self.pgs.get(&pgid).map_or(Some(Err(LostError::Interrupted)), |s| s.pg.marked_lost()) {

@@ -74,6 +74,7 @@ impl ClusterMap for MapView {
                 .filter_map(|osd| (*osd != OsdId::NONE && osd.0 >= 0).then_some(*osd).or(hole))
                 .collect()
         };
+
         Placement {
             up: real(&ua.up),
             up_primary: ua.up_primary,
@@ -85,28 +86,36 @@ impl ClusterMap for MapView {
     fn exists(&self, osd: OsdId) -> bool {
         self.0.exists(osd)
     }
+
     fn is_up(&self, osd: OsdId) -> bool {
         self.0.is_up(osd)
     }
+
     fn up_from(&self, osd: OsdId) -> Epoch {
         self.0.info(osd).map_or(Epoch(0), |i| i.up_from)
     }
+
     fn up_thru(&self, osd: OsdId) -> Epoch {
         self.0.info(osd).map_or(Epoch(0), |i| i.up_thru)
     }
+
     fn dead_epoch(&self, osd: OsdId) -> Epoch {
         self.0.xinfo(osd).map_or(Epoch(0), |x| x.dead_epoch)
     }
+
     fn lost_at(&self, osd: OsdId) -> Epoch {
         self.0.info(osd).map_or(Epoch(0), |i| i.lost_at)
     }
+
     fn cluster_full(&self) -> bool {
         self.0.has_flag(flag::FULL)
     }
+
     fn ratios(&self) -> Ratios {
         let m = &self.0;
         Ratios { near: m.nearfull_ratio, backfill: m.backfillfull_ratio, full: m.full_ratio }
     }
+
     fn fullness(&self, osd: OsdId) -> Fullness {
         let bits = self.0.state_of(osd);
         let level = |bit: u32, level| (bits & bit != 0).then_some(level);
@@ -115,24 +124,31 @@ impl ClusterMap for MapView {
             .or(level(state::NEARFULL, Fullness::Near))
             .unwrap_or_default()
     }
+
     fn removed_snaps(&self, pool: PoolId) -> BTreeSet<SnapId> {
         snaps(self.0.removed_snaps_queue.get(&pool))
     }
+
     fn new_purged_snaps(&self, pool: PoolId) -> BTreeSet<SnapId> {
         snaps(self.0.new_purged_snaps.get(&pool))
     }
+
     fn is_blocklisted(&self, addr: &EntityAddr) -> bool {
         self.0.is_blocklisted(addr)
     }
+
     fn no_recover(&self) -> bool {
         self.0.has_flag(flag::NORECOVER)
     }
+
     fn no_backfill(&self) -> bool {
         self.0.has_flag(flag::NOBACKFILL)
     }
+
     fn no_rebalance(&self) -> bool {
         self.0.has_flag(flag::NOREBALANCE)
     }
+
     fn scrub_policy(&self, pool: PoolId) -> ScrubPolicy {
         let Some(p) = self.0.pool(pool) else { return ScrubPolicy::default() };
         let positive = |key| match p.opts.0.get(&key) {
@@ -140,6 +156,7 @@ impl ClusterMap for MapView {
             Some(PoolOpt::Int(value)) if *value > 0 => Some(*value as f64),
             _ => None,
         };
+
         ScrubPolicy {
             no_scrub: self.0.has_flag(flag::NOSCRUB) || p.has_flag(pool_flag::NOSCRUB),
             no_deep_scrub: self.0.has_flag(flag::NODEEP_SCRUB) || p.has_flag(pool_flag::NODEEP_SCRUB),
@@ -149,9 +166,11 @@ impl ClusterMap for MapView {
             priority: positive(opt::SCRUB_PRIORITY).map(|value| value as i64),
         }
     }
+
     fn no_snaptrim(&self) -> bool {
         self.0.has_flag(flag::NOSNAPTRIM)
     }
+
     fn paused_writes(&self) -> bool {
         self.0.has_flag(flag::PAUSEWR)
     }
@@ -160,6 +179,7 @@ impl ClusterMap for MapView {
 fn snaps(set: Option<&types::interval_set::IntervalSet>) -> BTreeSet<SnapId> {
     /// Snapshots of one pool that are looked at together; the rest comes with later maps.
     const AT_ONCE_MAX: usize = 10_000;
+
     set.into_iter()
         .flat_map(|s| s.iter())
         .flat_map(|(start, len)| start..start + len)

@@ -25,6 +25,7 @@ struct Cluster {
     maps: Vec<OsdMap>,
     incs: Vec<Bytes>,
 }
+
 impl Cluster {
     fn new(n: u32, salt: u32) -> Cluster {
         let (map, inc) = NewMap::new(fsid(1), Utime::from_secs(1)).build_incremental(STORED);
@@ -40,8 +41,10 @@ impl Cluster {
             c.incs.push(denc::to_bytes(&inc, STORED));
             c.maps.push(map);
         }
+
         c
     }
+
     fn map(&self, epoch: u32) -> &OsdMap {
         &self.maps[epoch as usize - 1]
     }
@@ -52,6 +55,7 @@ struct Osd {
     sb: Superblock,
     maps: MapStore,
 }
+
 impl Osd {
     fn new(id: i32) -> Osd {
         let mut store = MemStore::default();
@@ -59,6 +63,7 @@ impl Osd {
         let sb = Superblock::load(&store).unwrap();
         Osd { store, sb, maps: MapStore::new(4) }
     }
+
     /// Takes maps in as the OSD does: a full one first (or epoch 1), incrementals behind it.
     fn take(&mut self, c: &Cluster, first: u32, last: u32) {
         let mut m =
@@ -70,20 +75,24 @@ impl Osd {
                 false => drop(m.incremental_maps.insert(Epoch(e), c.incs[e as usize - 1].clone())),
             }
         }
+
         let mut txn = Transaction::new();
         self.maps.take(&self.store, &mut self.sb, &m, &mut txn).unwrap();
         self.sb.save(&mut txn);
         self.store.queue(txn, CommitToken(2)).unwrap();
         assert_eq!(self.sb.newest_map, Epoch(last));
     }
+
     fn change(&mut self, ops: Vec<TxnOp>) {
         let mut txn = Transaction::new();
         ops.into_iter().for_each(|o| txn.push(o));
         self.store.queue(txn, CommitToken(3)).unwrap();
     }
+
     fn lose(&mut self, oid: HObject) {
         self.change(vec![TxnOp::Remove { coll: CollId::Meta, oid }]);
     }
+
     fn spoil(&mut self, oid: HObject) {
         self.change(vec![TxnOp::Write {
             coll: CollId::Meta,
@@ -92,6 +101,7 @@ impl Osd {
             data: Bytes::from_static(b"spoilt"),
         }]);
     }
+
     fn source(&self) -> Source<'_> {
         Source { name: format!("osd.{}", self.sb.whoami), sb: self.sb.clone(), store: &self.store }
     }
@@ -100,6 +110,7 @@ impl Osd {
 fn gather(osds: &[&Osd]) -> Result<History, HistoryError> {
     History::gather(&osds.iter().map(|o| o.source()).collect::<Vec<_>>())
 }
+
 fn ranges(h: &History) -> Vec<(u32, u32)> {
     let last = |s: &osd_core::history::Segment| s.incs.last().map_or(s.first.epoch, |i| i.0).0;
     h.segments.iter().map(|s| (s.first.epoch.0, last(s))).collect()
@@ -113,10 +124,12 @@ fn the_newest_map_and_the_longest_history_come_from_whoever_has_them() {
     let fresh = Osd::new(2);
     a.take(&c, 1, 30);
     b.take(&c, 20, 50);
+
     let h = gather(&[&a, &b, &fresh]).unwrap();
     assert_eq!(ranges(&h), [(1, 50)]);
     assert_eq!((&h.newest, h.damaged.len()), (c.map(50), 0));
     assert_eq!(ranges(&gather(&[&b]).unwrap()), [(20, 50)]);
+
     // Epochs that nobody has: two pieces.
     let mut old = Osd::new(3);
     old.take(&c, 1, 10);
@@ -134,9 +147,11 @@ fn a_damaged_copy_is_passed_over_while_another_store_has_a_whole_one() {
     b.take(&c, 1, 50);
     a.spoil(inc_map_oid(Epoch(25)));
     a.spoil(full_map_oid(Epoch(50)));
+
     let h = gather(&[&a, &b]).unwrap();
     assert_eq!((ranges(&h), h.damaged.len()), (vec![(1, 50)], 2));
     assert_eq!(h.newest, *c.map(50));
+
     // With one store only: history goes on from the full map, and the newest follows from its incremental.
     let h = gather(&[&a]).unwrap();
     assert_eq!(ranges(&h), [(1, 24), (25, 50)]);
@@ -154,9 +169,11 @@ fn stores_that_lived_in_different_histories_are_refused() {
     a.take(&c, 1, 50);
     b.take(&other, 1, 19);
     assert!(gather(&[&a, &b]).is_ok(), "the same until here");
+
     b.take(&other, 20, 33);
     let Err(HistoryError::Disagree { epoch, .. }) = gather(&[&a, &b]) else { panic!("not refused") };
     assert_eq!(epoch, Epoch(20));
+
     // Without incrementals to compare, full maps tell.
     let mut full = Osd::new(2);
     full.take(&other, 33, 33);
@@ -174,6 +191,7 @@ fn other_clusters_and_the_same_osd_twice_and_impossible_ranges_are_refused() {
     assert!(matches!(gather(&[&a, &a]), Err(HistoryError::Twice { .. })));
     b.sb.cluster_fsid = fsid(9);
     assert!(matches!(gather(&[&a, &b]), Err(HistoryError::OtherCluster { .. })));
+
     for (oldest, newest) in [(0, 5), (6, 5), (1, u32::MAX), (u32::MAX - 1, u32::MAX)] {
         (a.sb.oldest_map, a.sb.newest_map) = (Epoch(oldest), Epoch(newest));
         assert!(matches!(gather(&[&a]), Err(HistoryError::Range { .. })), "{oldest} to {newest}");
@@ -189,9 +207,11 @@ fn any_bytes_in_place_of_a_map_are_passed_over_or_refused_and_never_more() {
         let mut a = Osd::new(0);
         a.take(&c, 1, 6);
         a.lose(inc_map_oid(Epoch(6)));
+
         let oid = full_map_oid(Epoch(6));
         let mut bytes = whole.to_vec();
         bytes[n] ^= 0x55;
+
         let data = Bytes::from(if n % 2 == 0 { bytes } else { bytes[..n].to_vec() });
         a.change(vec![
             TxnOp::Truncate { coll: CollId::Meta, oid: oid.clone(), size: 0 },
@@ -199,5 +219,6 @@ fn any_bytes_in_place_of_a_map_are_passed_over_or_refused_and_never_more() {
         ]);
         *ends.entry(gather(&[&a]).is_ok()).or_default() += 1;
     }
+
     assert_eq!(ends.keys().collect::<Vec<_>>(), [&false], "the checksum finds each of them");
 }

@@ -32,6 +32,7 @@ impl Osd {
         let mut osd = Osd { core, store, secs: 0 };
         let (mut map, _) = NewMap::new(FSID, Utime::from_secs(1)).build_incremental(FEATURES);
         map.flags |= flags;
+
         let maps = [(Epoch(1), map.to_bytes(FEATURES))].into();
         let maps = MOsdMap { fsid: FSID, oldest: Epoch(1), newest: Epoch(1), maps, ..MOsdMap::default() };
         osd.event(OsdEvent::MonOpened);
@@ -40,12 +41,14 @@ impl Osd {
         assert_eq!(osd.core.map().epoch, Epoch(1));
         osd
     }
+
     fn event(&mut self, event: OsdEvent) -> Vec<OsdEffect> {
         let mut effects = Vec::new();
         let now = (Utime::from_secs(self.secs), Duration::from_secs(self.secs.into()));
         self.core.handle(now, event, &mut self.store, &mut effects);
         effects
     }
+
     fn take_map(&mut self, map: &OsdMap) {
         let maps = [(map.epoch, map.to_bytes(FEATURES))].into();
         let maps = MOsdMap { fsid: FSID, oldest: Epoch(1), newest: map.epoch, maps, ..MOsdMap::default() };
@@ -54,6 +57,7 @@ impl Osd {
         self.event(OsdEvent::Committed(committed));
         assert_eq!(self.core.map().epoch, map.epoch);
     }
+
     /// It had a shard of an erasure coded PG with three, and is down now.
     fn with_a_shard(min_size: u8) -> Osd {
         let mut osd = Osd::new(0);
@@ -89,14 +93,17 @@ impl Osd {
         osd.take_map(&map);
         osd
     }
+
     fn boots_at(&mut self, event: OsdEvent) -> bool {
         let is_boot = |e: &OsdEffect| matches!(e, OsdEffect::SendMon(m) if m.header.kind == MOsdBoot::KIND);
         self.event(event).iter().any(is_boot)
     }
+
     fn boots_when_maps_are_current(&mut self) -> bool {
         let newest = MMonGetVersionReply { handle: 1, version: 1, oldest_version: 1 };
         self.boots_at(OsdEvent::MonMessage(Message::new(&newest, FEATURES)))
     }
+
     /// The seconds until it asks to be marked up, if that is within a minute.
     fn secs_until_boot(&mut self) -> Option<u32> {
         (1..=60).find(|_| {
@@ -104,6 +111,7 @@ impl Osd {
             self.boots_at(OsdEvent::Tick)
         })
     }
+
     fn answers_pings(&mut self) -> bool {
         let ping = MOsdPing { fsid: FSID, map_epoch: Epoch(1), op: ping_op::PING, ..MOsdPing::default() };
         let mut msg = Message::new(&ping, FEATURES);
@@ -132,6 +140,7 @@ fn an_osd_boots_when_its_first_stall_ends_and_later_after_a_second() {
     assert!(!osd.boots_when_maps_are_current());
     assert_eq!(osd.secs_until_boot(), None);
     assert!(osd.boots_at(OsdEvent::DiskRecovered));
+
     osd.event(OsdEvent::DiskStalled(STALL));
     assert_eq!(osd.secs_until_boot(), None, "nor does it repeat a boot that had no answer");
     assert!(!osd.boots_at(OsdEvent::DiskRecovered));

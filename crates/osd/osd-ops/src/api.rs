@@ -41,6 +41,7 @@ pub struct Limits {
     /// `osd_max_pgls`: most entries that one listing of a PG returns.
     pub pgls_max: u64,
 }
+
 impl Default for Limits {
     fn default() -> Self {
         Limits {
@@ -59,6 +60,7 @@ impl Default for Limits {
         }
     }
 }
+
 impl Limits {
     /// All of them, by the names of their options.
     pub fn options(&mut self) -> [(&'static str, &mut u64); 12] {
@@ -107,11 +109,13 @@ pub struct ObjectContext {
     /// Its (or its head's) clones.
     pub snapset: SnapSet,
 }
+
 impl ObjectContext {
     /// The context of an object that is not in the store.
     pub fn absent(oid: HObject) -> Self {
         ObjectContext { info: ObjectInfo::new(oid.clone()), oid, exists: false, snapset: SnapSet::default() }
     }
+
     /// True when clients see an object: it exists and is no whiteout.
     pub fn visible(&self) -> bool {
         self.exists && !self.info.is_whiteout()
@@ -155,11 +159,13 @@ pub struct OpClass {
     /// semantics apply.
     pub only_deletes: bool,
 }
+
 impl OpClass {
     /// Reads by ops or class methods.
     pub fn reads(&self) -> bool {
         self.may_read || self.class_read
     }
+
     /// Writes by ops or class methods: it needs a transaction.
     pub fn writes(&self) -> bool {
         self.may_write || self.class_write
@@ -282,12 +288,14 @@ pub struct StatsDelta {
     pub num_wr: i64,
     pub num_wr_kb: i64,
 }
+
 impl StatsDelta {
     /// Adds another delta.
     pub fn add(&mut self, o: &StatsDelta) {
         self.num_bytes += o.num_bytes;
         self.num_objects += o.num_objects;
         self.num_object_clones += o.num_object_clones;
+
         self.num_whiteouts += o.num_whiteouts;
         self.num_objects_omap += o.num_objects_omap;
         self.num_objects_dirty += o.num_objects_dirty;

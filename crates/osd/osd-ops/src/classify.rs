@@ -30,6 +30,7 @@ pub fn classify(ops: &[OsdOp]) -> Result<OpClass, Errno> {
     if ops.len() > OPS_MAX {
         return Err(Errno::EINVAL);
     }
+
     let mut c = OpClass { only_deletes: !ops.is_empty(), ..OpClass::default() };
     for op in ops {
         let ping = op.code == OpCode::WATCH && op.watch().op == watch_op::PING;
@@ -39,9 +40,11 @@ pub fn classify(ops: &[OsdOp]) -> Result<OpClass, Errno> {
         } else if op.code.is_write() {
             c.may_write = true;
         }
+
         if op.code.is_read() || op.code == OpCode::WATCH {
             c.may_read = true;
         }
+
         c.pg_op |= op.code.is_pg();
         c.only_deletes &= matches!(op.code, OpCode::DELETE | OpCode::TRUNCATE | OpCode::ZERO);
         if op.code == OpCode::CALL {
@@ -57,9 +60,11 @@ pub fn classify(ops: &[OsdOp]) -> Result<OpClass, Errno> {
             });
         }
     }
+
     if !(c.reads() || c.writes() || c.ordered || ops.iter().any(|op| op.code.is_cache())) {
         return Err(Errno::EINVAL);
     }
+
     c.needs_snapc = c.writes();
     c.ordered |= c.writes();
     Ok(c)
@@ -72,10 +77,12 @@ pub fn admit(oid: &HObject, flags: OsdFlags, ops: &[OsdOp], limits: &Limits) -> 
     if flags.has(OsdFlags::PARALLELEXEC) {
         return Err(Errno::EINVAL);
     }
+
     let class = classify(ops)?;
     if class.pg_op {
         return Ok(class);
     }
+
     let longer = |name: &[u8], max: u64| name.len() as u64 > max;
     if longer(&oid.name, limits.object_name_len_max)
         || longer(&oid.key, limits.object_name_len_max)
@@ -86,6 +93,7 @@ pub fn admit(oid: &HObject, flags: OsdFlags, ops: &[OsdOp], limits: &Limits) -> 
     if oid.name.is_empty() {
         return Err(Errno::EINVAL);
     }
+
     if class.writes() {
         if !oid.is_head() {
             return Err(Errno::EINVAL);
@@ -95,8 +103,10 @@ pub fn admit(oid: &HObject, flags: OsdFlags, ops: &[OsdOp], limits: &Limits) -> 
             return Err(Errno::EMSGSIZE);
         }
     }
+
     if ops.iter().any(|op| (op.code == OpCode::LIST_SNAPS) != (oid.snap == SnapId::SNAPDIR)) {
         return Err(Errno::EINVAL);
     }
+
     Ok(class)
 }

@@ -32,6 +32,7 @@ pub fn load_object_context(
         Err(StoreError::NoObject(_)) => None,
         Err(e) => return Err(store_errno(&e)),
     };
+
     let snapset = {
         let head = if oid.is_head() { None } else { Some(oid.head()) };
         let at = head.as_ref().unwrap_or(oid);
@@ -46,6 +47,7 @@ pub fn load_object_context(
             }
         }
     };
+
     Ok(match oi {
         Some(oi) => {
             let info: ObjectInfo = denc::from_bytes(&oi).map_err(|_| Errno::EIO)?;
@@ -68,10 +70,12 @@ pub fn head_context(
         debug_assert_eq!(Ok(&*kept), load_object_context(store, coll, head).as_ref());
         return Ok(kept);
     }
+
     let context = Rc::new(load_object_context(store, coll, head)?);
     if keep {
         store.keep_decoded(coll, head, context.clone());
     }
+
     Ok(context)
 }
 
@@ -83,11 +87,13 @@ pub fn resolve_snap(head: &ObjectContext, snapid: SnapId) -> Result<HObject, Err
     if snapid == SnapId::HEAD || snapid == SnapId::SNAPDIR {
         return Ok(head.oid.clone());
     }
+
     let ss = &head.snapset;
     if snapid > ss.seq {
         // Not written since that snapshot: the head is what it was.
         return if head.exists { Ok(head.oid.clone()) } else { Err(Errno::ENOENT) };
     }
+
     // The oldest clone that is not older than the snapshot, if it reaches back to it.
     let clone = *ss.clones.iter().find(|c| **c >= snapid).ok_or(Errno::ENOENT)?;
     let oldest = ss.clone_snaps.get(&clone).and_then(|s| s.last()).ok_or(Errno::ENOENT)?;

@@ -21,16 +21,19 @@ pub struct CopyCursor {
     /// Omap done.
     pub omap_complete: bool,
 }
+
 impl CopyCursor {
     /// At the start.
     pub fn is_initial(&self) -> bool {
         !self.attr_complete && self.data_offset == 0 && self.omap_offset.is_empty()
     }
+
     /// All parts done.
     pub fn is_complete(&self) -> bool {
         self.attr_complete && self.data_complete && self.omap_complete
     }
 }
+
 impl Encode for CopyCursor {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -42,8 +45,10 @@ impl Encode for CopyCursor {
         });
     }
 }
+
 impl Decode for CopyCursor {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("object_copy_cursor_t", 1)?;
         let attr_complete = d.bool()?;
@@ -89,6 +94,7 @@ pub struct CopyData {
     /// The source's user version; not on the wire (it is the reply's).
     pub user_version: u64,
 }
+
 impl Encode for CopyData {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(8, 5, |e| {
@@ -99,6 +105,7 @@ impl Encode for CopyData {
             e.blob(&self.omap_data);
             e.put(&self.cursor);
             e.blob(&self.omap_header);
+
             e.put(&self.snaps);
             e.put(&self.snap_seq);
             e.u32(self.flags);
@@ -111,19 +118,23 @@ impl Encode for CopyData {
         });
     }
 }
+
 impl Decode for CopyData {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("object_copy_data_t", 8)?;
         if v < 8 {
             return Err(DencError::TooOld { what: "object_copy_data_t", version: v, oldest: 8 });
         }
+
         let size = d.u64()?;
         let mtime = d.get()?;
         let attrs = d.get()?;
         let data = d.blob()?;
         let omap_data = d.blob()?;
         let cursor = d.get()?;
+
         let omap_header = d.blob()?;
         let snaps = d.get()?;
         let snap_seq = d.get()?;
@@ -131,9 +142,11 @@ impl Decode for CopyData {
         let data_digest = d.u32()?;
         let omap_digest = d.u32()?;
         let reqids = d.get()?;
+
         // As in `object_info_t`: 64 bits on the wire, of which 32 are in use.
         let seq = d.u64()?;
         let truncate_size = d.u64()?;
+
         let reqid_return_codes = d.get()?;
         let truncate_seq = u32::try_from(seq)
             .map_err(|_| DencError::Invalid { what: "object_copy_data_t truncate_seq", value: seq })?;
@@ -184,10 +197,12 @@ impl CopyFetch {
     pub fn new(request: CopyRequest) -> Self {
         CopyFetch { request, got: CopyData::default() }
     }
+
     /// The contents that are fetched.
     pub fn request(&self) -> &CopyRequest {
         &self.request
     }
+
     /// The next vector to send: a guard on the version and the next piece.
     pub fn ops(&self) -> Vec<OsdOp> {
         let mut ops = Vec::new();
@@ -198,12 +213,14 @@ impl CopyFetch {
             guard.set_assert_ver(version);
             ops.push(guard);
         }
+
         let mut e = Encoder::new(Features::ALL);
         e.put(&self.got.cursor);
         e.u64(CHUNK_BYTES_MAX);
         ops.push(OsdOp::new(OpCode::COPY_GET).with_data(e.finish()));
         ops
     }
+
     /// Takes the answer: the message's result, the last op's output, and the reply's user version.
     pub fn on_reply(&mut self, result: i32, out: &Bytes, user_version: u64) -> CopyProgress {
         let step = if result < 0 {
@@ -213,6 +230,7 @@ impl CopyFetch {
                 .map_err(|_| Errno::EIO)
                 .and_then(|piece| self.got.absorb(piece, user_version))
         };
+
         match step {
             Ok(()) if !self.got.cursor.is_complete() => CopyProgress::More,
             // The source changed under the copy: from the start.
@@ -238,15 +256,18 @@ impl CopyData {
         if !first && (self.size != piece.size || self.user_version != user_version) {
             return Err(Errno::EAGAIN);
         }
+
         // A piece that brings nothing new would have us ask forever.
         if piece.cursor == self.cursor
             || self.cursor.data_offset + piece.data.len() as u64 != piece.cursor.data_offset
         {
             return Err(Errno::EIO);
         }
+
         let data = join(std::mem::take(&mut self.data), piece.data);
         let mut attrs = std::mem::take(&mut self.attrs);
         attrs.extend(piece.attrs);
+
         let omap_data = join_maps(std::mem::take(&mut self.omap_data), piece.omap_data)?;
         let old_header = std::mem::take(&mut self.omap_header);
         let omap_header = if piece.omap_header.is_empty() { old_header } else { piece.omap_header };
@@ -270,6 +291,7 @@ fn join_maps(a: Bytes, b: Bytes) -> Result<Bytes, Errno> {
     if a.is_empty() || b.is_empty() {
         return Ok(join(a, b));
     }
+
     let mut da = Decoder::new(&a);
     let mut db = Decoder::new(&b);
     let n = da.u32().ok().zip(db.u32().ok()).and_then(|(x, y)| x.checked_add(y));

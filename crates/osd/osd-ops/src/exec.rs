@@ -70,9 +70,11 @@ impl<'e, 'a> Exec<'e, 'a> {
     pub(crate) fn visible(&self) -> bool {
         self.exists && !self.info.is_whiteout()
     }
+
     pub(crate) fn need_visible(&self) -> Result<(), Errno> {
         if self.visible() { Ok(()) } else { Err(Errno::ENOENT) }
     }
+
     /// `maybe_create_new_object`: any write makes the object, or brings a whiteout back.
     pub(crate) fn make_exist(&mut self) {
         if !self.exists {
@@ -85,8 +87,10 @@ impl<'e, 'a> Exec<'e, 'a> {
             self.info.set(oi_flag::WHITEOUT, false);
             self.stats.num_whiteouts -= 1;
         }
+
         self.modify = true;
     }
+
     pub(crate) fn check_range(&self, off: u64, len: u64) -> Result<(), Errno> {
         let max = self.env.limits.object_size_max;
         match off.checked_add(len) {
@@ -94,17 +98,21 @@ impl<'e, 'a> Exec<'e, 'a> {
             _ => Err(Errno::EFBIG),
         }
     }
+
     /// Refuses what stock's erasure coded pools lack: omap, and reads that must not wait.
     pub(crate) fn need_replicated(&self) -> Result<(), Errno> {
         if self.env.erasure.is_none() { Ok(()) } else { Err(Errno::EOPNOTSUPP) }
     }
+
     /// The alignment of appends, in a pool that allows no other writes.
     fn append_alignment(&self) -> Option<u64> {
         self.env.erasure.map(|erasure| erasure.alignment).filter(|alignment| *alignment > 0)
     }
+
     fn need_overwrites(&self) -> Result<(), Errno> {
         if self.append_alignment().is_none() { Ok(()) } else { Err(Errno::EOPNOTSUPP) }
     }
+
     fn count_read(&mut self, bytes: u64) {
         self.stats.num_rd += 1;
         self.stats.num_rd_kb += kib(bytes);
@@ -188,6 +196,7 @@ impl<'e, 'a> Exec<'e, 'a> {
                 self.set_size(extent.truncate_size);
                 self.modify = true;
             }
+
             self.info.truncate_seq = extent.truncate_seq;
             self.info.truncate_size = extent.truncate_size;
         }
@@ -220,12 +229,15 @@ impl<'e, 'a> Exec<'e, 'a> {
         if len < self.info.size {
             self.work.truncate(len);
         }
+
         if len > 0 {
             self.work.write(0, data);
         }
+
         if self.info.size > 0 {
             self.modified.insert(0, self.info.size);
         }
+
         self.set_size(len);
         self.info.clear_data_digest();
         self.stats.num_wr += 1;
@@ -238,6 +250,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         if !self.visible() {
             return Ok(());
         }
+
         self.check_range(x.offset, x.length)?;
         if x.truncate_seq != 0 {
             if x.offset != x.truncate_size {
@@ -249,12 +262,14 @@ impl<'e, 'a> Exec<'e, 'a> {
             self.info.truncate_seq = x.truncate_seq;
             self.info.truncate_size = x.truncate_size;
         }
+
         self.user_modify = true;
         self.make_exist();
         let size = x.offset;
         if self.info.size > size {
             self.modified.insert(size, self.info.size - size);
         }
+
         self.work.truncate(size);
         self.set_size(size);
         self.stats.num_wr += 1;
@@ -267,6 +282,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         if len == 0 || !self.exists || off < self.info.size {
             self.need_overwrites()?;
         }
+
         self.check_range(off, len)?;
         if len == 0 || !self.visible() || off >= self.info.size {
             return Ok(());
@@ -275,6 +291,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             // Stock makes this a truncation: the object gets shorter.
             return self.truncate(&Extent { offset: off, ..Extent::default() });
         }
+
         self.user_modify = true;
         self.modify = true;
         self.work.zero(off, len);
@@ -300,12 +317,14 @@ impl<'e, 'a> Exec<'e, 'a> {
         if !self.exists || self.info.is_whiteout() {
             return Err(Errno::ENOENT);
         }
+
         self.user_modify = true;
         self.modify = true;
         self.work.remove();
         if self.info.size > 0 {
             self.modified.insert(0, self.info.size);
         }
+
         self.stats.num_wr += 1;
         self.set_size(0);
         self.info.clear_data_digest();
@@ -314,6 +333,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         for key in std::mem::take(&mut self.info.watchers).into_keys() {
             self.watch.push(WatchEffect::Disconnect { key, tell_client: true });
         }
+
         if whiteout {
             self.info.set(oi_flag::WHITEOUT, true);
             self.stats.num_whiteouts += 1;
@@ -322,6 +342,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             self.stats.num_objects -= 1;
             self.exists = false;
         }
+
         Ok(())
     }
 
@@ -333,6 +354,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             info: self.info.clone(),
             snapset: self.snapset.clone().into_owned(),
         };
+
         let target = match resolve_snap(&current, snapid) {
             Ok(oid) if oid.is_head() => {
                 if current.visible() {
@@ -352,6 +374,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             Err(Errno::ENOENT) => None,
             Err(e) => return Err(e),
         };
+
         let Some(clone) = target.filter(|c| !c.info.is_whiteout()) else {
             // It did not exist then: it goes.
             if !self.old.info.watchers.is_empty() {
@@ -362,6 +385,7 @@ impl<'e, 'a> Exec<'e, 'a> {
                 Err(e) => Err(e),
             };
         };
+
         let mut shared: Option<IntervalSet> = None;
         for (_, overlap) in self.snapset.clone_overlap.range(clone.oid.snap..) {
             shared = Some(match shared {
@@ -369,6 +393,7 @@ impl<'e, 'a> Exec<'e, 'a> {
                 Some(s) => s.intersection(overlap),
             });
         }
+
         if self.info.size > 0 {
             let mut changed = IntervalSet::of(0, self.info.size);
             // The parts that earlier ops of this request changed are not shared any more.
@@ -377,6 +402,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             changed.subtract(&same);
             self.modified.union_with(&changed);
         }
+
         if !self.exists {
             self.stats.num_objects += 1;
             self.exists = true;
@@ -384,6 +410,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             self.info.set(oi_flag::WHITEOUT, false);
             self.stats.num_whiteouts -= 1;
         }
+
         self.work.become_clone_of(clone.oid.clone());
         self.modify = true;
         self.set_size(clone.info.size);
@@ -400,10 +427,12 @@ impl<'e, 'a> Exec<'e, 'a> {
         if !self.exists {
             return Err(Errno::ENOENT);
         }
+
         let v = self.work.getattr(&stored_name(name))?.ok_or(Errno::ENODATA)?;
         self.stats.num_rd_kb += kib(v.len() as u64);
         Ok(v)
     }
+
     pub(crate) fn getxattrs(&mut self) -> Result<BTreeMap<Bytes, Bytes>, Errno> {
         if !self.exists {
             return Err(Errno::ENOENT);
@@ -412,6 +441,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.count_read(all.iter().map(|(k, v)| (k.len() + v.len() + 8) as u64).sum());
         Ok(all)
     }
+
     pub(crate) fn setxattr(&mut self, name: &[u8], value: Bytes) -> Result<(), Errno> {
         let l = self.env.limits;
         if l.attr_size_max > 0 && value.len() as u64 > l.attr_size_max {
@@ -420,12 +450,14 @@ impl<'e, 'a> Exec<'e, 'a> {
         if name.len() as u64 > l.attr_name_len_max {
             return Err(Errno::ENAMETOOLONG);
         }
+
         self.user_modify = true;
         self.make_exist();
         self.work.setattr(stored_name(name), value);
         self.stats.num_wr += 1;
         Ok(())
     }
+
     pub(crate) fn rmxattr(&mut self, name: &[u8]) -> Result<(), Errno> {
         self.need_visible()?;
         self.user_modify = true;
@@ -440,6 +472,7 @@ impl<'e, 'a> Exec<'e, 'a> {
     pub(crate) fn has_omap(&self) -> bool {
         self.exists && self.info.has(oi_flag::OMAP)
     }
+
     pub(crate) fn omap_scan(
         &mut self,
         from: ScanFrom<'_>,
@@ -459,6 +492,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.count_read(page.0.iter().map(|(k, v)| (k.len() + v.len() + 8) as u64).sum());
         Ok(page)
     }
+
     /// As the op and the class call both have it: a prefix that is beyond `start_after` is where the scan
     /// starts.
     pub(crate) fn omap_vals(
@@ -470,6 +504,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         let from = if prefix > start_after { ScanFrom::At(prefix) } else { ScanFrom::After(start_after) };
         self.omap_scan(from, prefix, max)
     }
+
     pub(crate) fn omap_header(&mut self) -> Result<Bytes, Errno> {
         if !self.has_omap() {
             return Ok(Bytes::new());
@@ -478,15 +513,18 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.count_read(h.len() as u64);
         Ok(h)
     }
+
     pub(crate) fn omap_get(&mut self, key: &[u8]) -> Result<Option<Bytes>, Errno> {
         if self.has_omap() { self.work.omap_get(key) } else { Ok(None) }
     }
+
     fn omap_changed(&mut self) {
         self.user_modify = true;
         self.modify = true;
         self.info.clear_omap_digest();
         self.stats.num_wr += 1;
     }
+
     pub(crate) fn omap_set(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), Errno> {
         self.need_replicated()?;
         self.make_exist();
@@ -496,6 +534,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.omap_changed();
         Ok(())
     }
+
     pub(crate) fn omap_set_header(&mut self, header: Bytes) -> Result<(), Errno> {
         self.need_replicated()?;
         self.make_exist();
@@ -504,6 +543,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.omap_changed();
         Ok(())
     }
+
     pub(crate) fn omap_rm(&mut self, keys: Vec<Bytes>) -> Result<(), Errno> {
         self.need_replicated()?;
         self.need_visible()?;
@@ -511,6 +551,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.omap_changed();
         Ok(())
     }
+
     pub(crate) fn omap_rm_range(&mut self, first: Bytes, last: Bytes) -> Result<(), Errno> {
         self.need_replicated()?;
         self.need_visible()?;
@@ -518,6 +559,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.omap_changed();
         Ok(())
     }
+
     pub(crate) fn omap_clear(&mut self) -> Result<(), Errno> {
         self.need_replicated()?;
         self.need_visible()?;
@@ -526,6 +568,7 @@ impl<'e, 'a> Exec<'e, 'a> {
             self.info.set(oi_flag::OMAP, false);
             self.omap_changed();
         }
+
         Ok(())
     }
 }

@@ -332,6 +332,7 @@ fn make_clone(
     let old = x.old;
     let id = x.env.snapc.seq;
     let oid = old.oid.at(id);
+
     // The version that users see is the head's. Watches stay with the head.
     let info = ObjectInfo {
         soid: oid.clone(),
@@ -343,6 +344,7 @@ fn make_clone(
         alloc_hint_flags: 0,
         ..old.info.clone()
     };
+
     let size = old.info.size;
     ops.push(TxnOp::Clone { coll, src: old.oid.clone(), dst: oid.clone() });
     ops.push(TxnOp::SetAttr {
@@ -351,14 +353,17 @@ fn make_clone(
         name: Bytes::from_static(OI_ATTR),
         value: info.to_attr(),
     });
+
     ops.push(TxnOp::RmAttr { coll, oid: oid.clone(), name: Bytes::from_static(SS_ATTR) });
     if x.env.snap_mapper {
         SnapMapper::new(coll).add(x.env.store, &oid, snaps, ops);
     }
+
     x.stats.num_objects += 1;
     x.stats.num_object_clones += 1;
     x.stats.num_objects_dirty += i64::from(info.has(oi_flag::DIRTY));
     x.stats.num_objects_omap += i64::from(info.has(oi_flag::OMAP));
+
     let ss = x.snapset.to_mut();
     ss.clones.push(id);
     ss.clone_size.insert(id, size);
@@ -377,10 +382,12 @@ pub fn remove_watches(env: &mut OpEnv<'_>, obc: &ObjectContext, keys: &[WatchKey
             x.watch.push(WatchEffect::Disconnect { key: *key, tell_client: true });
         }
     }
+
     let mut out = OpOutcome::default();
     if x.modify && x.exists {
         finish(x, &mut out);
     }
+
     out
 }
 

@@ -20,9 +20,11 @@ pub fn fuzz_metadata(data: &[u8]) {
             denc::from_bytes(&denc::to_bytes(&o, Features::ALL)).expect("what we encode decodes");
         assert_eq!(again.to_attr(), o.to_attr());
     }
+
     if let Ok(s) = denc::from_bytes::<SnapSet>(&data) {
         assert_eq!(denc::from_bytes::<SnapSet>(&s.to_attr()).as_ref(), Ok(&s));
     }
+
     if let Ok(c) = denc::from_bytes::<CopyData>(&data) {
         assert_eq!(denc::from_bytes::<CopyData>(&denc::to_bytes(&c, Features::ALL)).as_ref(), Ok(&c));
     }
@@ -41,6 +43,7 @@ pub fn fuzz_ops(data: &[u8]) {
             Err(_) => break,
         }
     }
+
     let ops: Vec<OsdOp> = heads
         .into_iter()
         .map(|(op, len)| {
@@ -60,6 +63,7 @@ pub fn run(ops: &[OsdOp]) {
         let mut obc = ObjectContext::absent(oid.clone());
         obc.exists = exists;
         obc.info.size = if exists { 100 } else { 0 };
+
         let registry = WatchRegistry::new();
         let mut id = 1;
         let mut random = |buf: &mut [u8]| buf.fill(1);
@@ -96,28 +100,36 @@ pub fn run(ops: &[OsdOp]) {
 
 /// A store whose objects all exist and are empty.
 struct Nothing;
+
 impl ObjectStore for Nothing {
     fn stat(&self, _: CollId, _: &HObject) -> Result<ObjectStat, StoreError> {
         Ok(ObjectStat { size: 0 })
     }
+
     fn read(&self, _: CollId, _: &HObject, _: u64, _: u64) -> Result<Bytes, StoreError> {
         Ok(Bytes::new())
     }
+
     fn extents(&self, _: CollId, _: &HObject, _: u64, _: u64) -> Result<Vec<(u64, u64)>, StoreError> {
         Ok(Vec::new())
     }
+
     fn getattr(&self, _: CollId, _: &HObject, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Ok(None)
     }
+
     fn getattrs(&self, _: CollId, _: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         Ok(Vec::new())
     }
+
     fn omap_header(&self, _: CollId, _: &HObject) -> Result<Bytes, StoreError> {
         Ok(Bytes::new())
     }
+
     fn omap_get(&self, _: CollId, _: &HObject, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Ok(None)
     }
+
     fn omap_list(
         &self,
         _: CollId,
@@ -127,15 +139,19 @@ impl ObjectStore for Nothing {
     ) -> Result<Vec<OmapEntry>, StoreError> {
         Ok(Vec::new())
     }
+
     fn list(&self, _: CollId, _: &HObject, _: usize) -> Result<Vec<HObject>, StoreError> {
         Ok(Vec::new())
     }
+
     fn collections(&self) -> Vec<CollId> {
         Vec::new()
     }
+
     fn statfs(&self) -> StoreStatfs {
         StoreStatfs::default()
     }
+
     fn queue(&mut self, _: Transaction, _: CommitToken) -> Result<(), StoreError> {
         Ok(())
     }

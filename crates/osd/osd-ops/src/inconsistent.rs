@@ -20,6 +20,7 @@ macro_rules! error_bits {
         }
     };
 }
+
 error_bits! {
     /// Faults of one copy (`err_t`).
     shard_error {
@@ -74,11 +75,13 @@ impl ObjectId {
         let HObject { name, nspace, key, snap, .. } = oid.owned();
         ObjectId { name, nspace, locator: key, snap }
     }
+
     /// Its place in a listing.
     pub fn list_key(&self) -> ListKey {
         (self.nspace.clone(), self.name.clone(), self.snap)
     }
 }
+
 impl Encode for ObjectId {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -89,8 +92,10 @@ impl Encode for ObjectId {
         });
     }
 }
+
 impl Decode for ObjectId {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("object_id_t", 1)?;
         Ok(ObjectId { name: d.get()?, nspace: d.get()?, locator: d.get()?, snap: d.get()? })
@@ -119,6 +124,7 @@ pub struct Shard {
     /// The other copies were compared with this one.
     pub selected: bool,
 }
+
 const NO_SHARD: u8 = 0xff;
 
 impl Encode for Shard {
@@ -127,6 +133,7 @@ impl Encode for Shard {
             e.put(&self.osd);
             e.u8(self.position.unwrap_or(NO_SHARD));
         });
+
         e.versioned(3, 3, |e| {
             e.u64(self.errors);
             e.bool(self.primary);
@@ -142,13 +149,16 @@ impl Encode for Shard {
         });
     }
 }
+
 impl Decode for Shard {
     const MIN_SIZE: usize = 12;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (osd, position) = {
             let (_, mut d) = d.open("osd_shard_t", 1)?;
             (d.get()?, Some(d.u8()?).filter(|position| *position != NO_SHARD))
         };
+
         let (_, mut d) = d.open("shard_info_t", 3)?;
         let mut shard = Shard { osd, position, errors: d.u64()?, primary: d.bool()?, ..Shard::default() };
         if shard.errors & shard_error::MISSING == 0 {
@@ -158,6 +168,7 @@ impl Decode for Shard {
             }
             shard.selected = d.bool()?;
         }
+
         Ok(shard)
     }
 }
@@ -173,17 +184,20 @@ pub struct InconsistentObject {
     /// All copies, ascending by OSD.
     pub shards: Vec<Shard>,
 }
+
 impl InconsistentObject {
     /// The [`shard_error`] bits of all copies.
     pub fn shard_errors(&self) -> u64 {
         self.shards.iter().fold(0, |all, shard| all | shard.errors)
     }
+
     /// True when it has an error that only a deep scrub sees.
     pub fn has_deep_errors(&self) -> bool {
         self.errors & (object_error::DATA_DIGEST_MISMATCH | object_error::OMAP_DIGEST_MISMATCH) != 0
             || self.shard_errors() & shard_error::READ_ERROR != 0
     }
 }
+
 impl Encode for InconsistentObject {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 2, |e| {
@@ -195,8 +209,10 @@ impl Encode for InconsistentObject {
         });
     }
 }
+
 impl Decode for InconsistentObject {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("inconsistent_obj_t", 2)?;
         Ok(InconsistentObject { errors: d.u64()?, object: d.get()?, version: d.u64()?, shards: d.get()? })
@@ -217,6 +233,7 @@ pub struct InconsistentSnapset {
     /// The encoded snapset of a head; else empty.
     pub snapset: Bytes,
 }
+
 impl Encode for InconsistentSnapset {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -228,8 +245,10 @@ impl Encode for InconsistentSnapset {
         });
     }
 }
+
 impl Decode for InconsistentSnapset {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("inconsistent_snapset_t", 2)?;
         let errors = d.u64()?;
@@ -258,6 +277,7 @@ pub(crate) fn list(findings: Option<&Findings>, request: &Bytes) -> Result<Bytes
         let rest = all.range((Bound::Excluded(after), Bound::Unbounded));
         rest.take(max).map(|(_, found)| denc::to_bytes(found, Features::ALL)).collect()
     }
+
     let parse = || -> Result<(u32, bool, ListKey, u64), DencError> {
         let mut d = Decoder::new(request);
         let (_, mut d) = d.open("scrub_ls_arg_t", 1)?;
@@ -267,11 +287,13 @@ pub(crate) fn list(findings: Option<&Findings>, request: &Bytes) -> Result<Bytes
         let nspace = d.get()?;
         Ok((interval, snapsets, (nspace, name, d.get()?), d.u64()?))
     };
+
     let (interval, snapsets, after, max) = parse().map_err(|_| Errno::EINVAL)?;
     let findings = findings.ok_or(Errno::ENOENT)?;
     if interval != 0 && interval != findings.interval {
         return Err(Errno::EAGAIN);
     }
+
     let max = usize::try_from(max).unwrap_or(usize::MAX);
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| {

@@ -38,6 +38,7 @@ pub struct WatchInfo {
     /// Where the client was when it registered.
     pub addr: EntityAddr,
 }
+
 impl Encode for WatchInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(4, 3, |e| {
@@ -47,14 +48,17 @@ impl Encode for WatchInfo {
         });
     }
 }
+
 impl Decode for WatchInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("watch_info_t", 4)?;
         let cookie = d.u64()?;
         if v < 2 {
             d.u64()?;
         }
+
         let timeout_secs = d.u32()?;
         let addr = if v >= 4 { d.get()? } else { EntityAddr::default() };
         Ok(WatchInfo { cookie, timeout_secs, addr })
@@ -123,10 +127,12 @@ impl ObjectInfo {
             alloc_hint_flags: 0,
         }
     }
+
     /// True when all these [`oi_flag`] bits are set.
     pub fn has(&self, flag: u32) -> bool {
         self.flags & flag == flag
     }
+
     /// Sets or clears flag bits.
     pub fn set(&mut self, flag: u32, on: bool) {
         if on {
@@ -135,20 +141,24 @@ impl ObjectInfo {
             self.flags &= !flag;
         }
     }
+
     /// A head that stands for a deleted object whose clones live on.
     pub fn is_whiteout(&self) -> bool {
         self.has(oi_flag::WHITEOUT)
     }
+
     /// Forgets the digests: the content changed.
     pub fn clear_data_digest(&mut self) {
         self.set(oi_flag::DATA_DIGEST, false);
         self.data_digest = u32::MAX;
     }
+
     /// Forgets the omap digest.
     pub fn clear_omap_digest(&mut self) {
         self.set(oi_flag::OMAP_DIGEST, false);
         self.omap_digest = u32::MAX;
     }
+
     /// The bytes for [`OI_ATTR`].
     pub fn to_attr(&self) -> Bytes {
         let mut e = Encoder::with_capacity(Features::ALL, 320 + self.watchers.len() * 96);
@@ -161,6 +171,7 @@ impl Encode for ObjectInfo {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(17, 8, |e| {
             e.put(&self.soid);
+
             // object_locator_t(soid): kept by stock for old readers.
             let hash = if self.soid.max { 0 } else { -1 };
             e.put(&ObjectLocator {
@@ -169,21 +180,25 @@ impl Encode for ObjectInfo {
                 nspace: self.soid.nspace.clone(),
                 hash,
             });
+
             e.u32(0); // was category
             e.put(&self.version);
             e.put(&self.prior_version);
             e.put(&self.last_reqid);
             e.u64(self.size);
             e.put(&self.mtime);
+
             if self.soid.is_head() {
                 // was wrlock_by: a default osd_reqid_t (its entity has type 0, number 0)
                 e.put(&ReqId::default());
             } else {
                 e.u32(0); // was snaps
             }
+
             e.u64(self.truncate_seq.into());
             e.u64(self.truncate_size);
             e.bool(self.has(oi_flag::LOST));
+
             let old: BTreeMap<EntityName, &WatchInfo> =
                 self.watchers.iter().map(|((_, who), w)| (*who, w)).collect();
             e.count(old.len());
@@ -191,6 +206,7 @@ impl Encode for ObjectInfo {
                 e.put(&who);
                 e.put(w);
             }
+
             e.put(&EVersion::new(0, self.user_version));
             e.bool(self.has(oi_flag::USES_TMAP));
             e.put(&self.watchers);
@@ -207,12 +223,14 @@ impl Encode for ObjectInfo {
 
 impl Decode for ObjectInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("object_info_t", 17)?;
         if v < 15 {
             // Everything since Jewel writes 15 or newer.
             return Err(DencError::TooOld { what: "object_info_t", version: v, oldest: 15 });
         }
+
         let mut o = ObjectInfo::new(d.get()?);
         let _: ObjectLocator = d.get()?;
         let _category = d.blob()?;
@@ -221,19 +239,23 @@ impl Decode for ObjectInfo {
         o.last_reqid = d.get()?;
         o.size = d.u64()?;
         o.mtime = d.get()?;
+
         if o.soid.is_head() {
             let _: ReqId = d.get()?;
         } else {
             let _: Vec<SnapId> = d.get()?;
         }
+
         let seq = d.u64()?;
         o.truncate_seq = u32::try_from(seq)
             .map_err(|_| DencError::Invalid { what: "object_info_t truncate_seq", value: seq })?;
         o.truncate_size = d.u64()?;
+
         let lost = d.bool()?;
         let _: BTreeMap<EntityName, WatchInfo> = d.get()?;
         let user: EVersion = d.get()?;
         o.user_version = user.version;
+
         let tmap = d.bool()?;
         o.watchers = d.get()?;
         o.flags = d.u32()?;
@@ -242,15 +264,18 @@ impl Decode for ObjectInfo {
         o.local_mtime = d.get()?;
         o.data_digest = d.u32()?;
         o.omap_digest = d.u32()?;
+
         if v >= 16 {
             o.expected_object_size = d.u64()?;
             o.expected_write_size = d.u64()?;
             o.alloc_hint_flags = d.u32()?;
         }
+
         if o.has(oi_flag::MANIFEST) {
             // Chunked and redirected objects (dedup, tiering) are not ours to read.
             return Err(DencError::Invalid { what: "object_info_t manifest", value: o.flags.into() });
         }
+
         Ok(o)
     }
 }
@@ -271,17 +296,20 @@ pub struct SnapSet {
     /// Snapshots that each clone stands for, descending.
     pub clone_snaps: BTreeMap<SnapId, Vec<SnapId>>,
 }
+
 impl SnapSet {
     /// Bytes that only this clone holds (`SnapSet::get_clone_bytes`).
     pub fn clone_bytes(&self, clone: SnapId) -> u64 {
         let size = self.clone_size.get(&clone).copied().unwrap_or(0);
         size.saturating_sub(self.clone_overlap.get(&clone).map_or(0, IntervalSet::size))
     }
+
     /// The bytes for [`SS_ATTR`].
     pub fn to_attr(&self) -> Bytes {
         denc::to_bytes(self, Features::ALL)
     }
 }
+
 impl Encode for SnapSet {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(3, 2, |e| {
@@ -295,12 +323,15 @@ impl Encode for SnapSet {
         });
     }
 }
+
 impl Decode for SnapSet {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("SnapSet", 3)?;
         let seq = d.get()?;
         d.bool()?;
+
         let snaps = d.get()?;
         let clones = d.get()?;
         let clone_overlap = d.get()?;

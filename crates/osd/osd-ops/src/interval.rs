@@ -15,28 +15,34 @@ impl IntervalSet {
     pub fn new() -> Self {
         Self::default()
     }
+
     /// One range.
     pub fn of(off: u64, len: u64) -> Self {
         let mut s = Self::new();
         s.insert(off, len);
         s
     }
+
     /// True without ranges.
     pub fn is_empty(&self) -> bool {
         self.m.is_empty()
     }
+
     /// Number of ranges.
     pub fn num_intervals(&self) -> usize {
         self.m.len()
     }
+
     /// Sum of the lengths.
     pub fn size(&self) -> u64 {
         self.m.values().sum()
     }
+
     /// The ranges (offset, length), ascending.
     pub fn iter(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.m.iter().map(|(o, l)| (*o, *l))
     }
+
     /// Adds a range; parts that are there already stay. Lengths that would pass u64 are cut.
     pub fn insert(&mut self, off: u64, len: u64) {
         let mut end = off.saturating_add(len);
@@ -44,6 +50,7 @@ impl IntervalSet {
         if end == off {
             return;
         }
+
         if let Some((&o, &l)) = self.m.range(..=off).next_back()
             && o + l >= off
         {
@@ -51,18 +58,22 @@ impl IntervalSet {
             end = end.max(o + l);
             self.m.remove(&o);
         }
+
         while let Some((&o, &l)) = self.m.range(off..=end).next() {
             end = end.max(o + l);
             self.m.remove(&o);
         }
+
         self.m.insert(off, end - off);
     }
+
     /// Removes a range, whatever of it is there.
     pub fn erase(&mut self, off: u64, len: u64) {
         let end = off.saturating_add(len);
         if end == off {
             return;
         }
+
         if let Some((&o, &l)) = self.m.range(..off).next_back()
             && o + l > off
         {
@@ -72,6 +83,7 @@ impl IntervalSet {
                 return;
             }
         }
+
         while let Some((&o, &l)) = self.m.range(off..end).next() {
             self.m.remove(&o);
             if o + l > end {
@@ -79,18 +91,21 @@ impl IntervalSet {
             }
         }
     }
+
     /// Adds all of `other`.
     pub fn union_with(&mut self, other: &IntervalSet) {
         for (o, l) in other.iter() {
             self.insert(o, l);
         }
     }
+
     /// Removes all of `other`.
     pub fn subtract(&mut self, other: &IntervalSet) {
         for (o, l) in other.iter() {
             self.erase(o, l);
         }
     }
+
     /// The ranges that are in both.
     pub fn intersection(&self, other: &IntervalSet) -> IntervalSet {
         let mut out = IntervalSet::new();
@@ -105,8 +120,10 @@ impl IntervalSet {
                 }
             }
         }
+
         out
     }
+
     /// True when the whole range is in the set.
     pub fn contains(&self, off: u64, len: u64) -> bool {
         len == 0 || self.m.range(..=off).next_back().is_some_and(|(&o, &l)| o + l >= off.saturating_add(len))
@@ -118,8 +135,10 @@ impl Encode for IntervalSet {
         e.put(&self.m);
     }
 }
+
 impl Decode for IntervalSet {
     const MIN_SIZE: usize = 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("interval_set", 16)?;
         let mut s = IntervalSet::new();
@@ -131,6 +150,7 @@ impl Decode for IntervalSet {
             }
             s.insert(off, len);
         }
+
         Ok(s)
     }
 }

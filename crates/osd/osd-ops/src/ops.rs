@@ -26,19 +26,23 @@ pub(crate) enum OpAnswer {
     /// The vector must run again when this content is there.
     Fetch(CopyRequest),
 }
+
 type Answer = Result<OpAnswer, Errno>;
 
 fn done(out: Bytes) -> Answer {
     Ok(OpAnswer::Done(0, out))
 }
+
 fn empty() -> Answer {
     done(Bytes::new())
 }
+
 fn encoded(capacity: usize, f: impl FnOnce(&mut Encoder)) -> Bytes {
     let mut e = Encoder::with_capacity(Features::ALL, capacity);
     f(&mut e);
     e.finish()
 }
+
 fn bad<E>(_: E) -> Errno {
     Errno::EINVAL
 }
@@ -54,9 +58,11 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
             | OpCode::OMAP_RM_KEYS
             | OpCode::OMAP_RM_RANGE
     );
+
     if is_for_replicas {
         x.need_replicated()?;
     }
+
     match op.code {
         OpCode::READ | OpCode::SYNC_READ => done(x.read(&munged(op))?),
         OpCode::STAT => {
@@ -211,6 +217,7 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
                     found.push((k, v));
                 }
             }
+
             let out = encoded(64, |e| e.put(&found));
             x.stats.num_rd += 1;
             x.stats.num_rd_kb += kib(out.len() as u64);
@@ -246,6 +253,7 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
             } else {
                 x.modify = true;
             }
+
             empty()
         }
         OpCode::TMAPGET => done(x.read(&Extent::default())?),
@@ -303,16 +311,19 @@ fn write_same(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     if w.length == 0 {
         return empty();
     }
+
     let pattern = &op.data;
     if w.data_length == 0 || w.data_length != pattern.len() as u64 || !w.length.is_multiple_of(w.data_length)
     {
         return Err(Errno::EINVAL);
     }
+
     x.check_range(w.offset, w.length)?;
     let mut data = BytesMut::with_capacity(w.length as usize);
     while (data.len() as u64) < w.length {
         data.extend_from_slice(pattern);
     }
+
     let at =
         Extent { offset: w.offset, length: w.length, truncate_seq: x.info.truncate_seq, ..Extent::default() };
     x.write(&at, &data.freeze())?;
@@ -333,11 +344,13 @@ fn sparse_read(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     if r.truncate_seq != 0 {
         return Err(Errno::EINVAL);
     }
+
     let (off, len) = x.clip_read(&r);
     let set = if x.visible() && len > 0 { x.work.extents(off, len)? } else { Default::default() };
     let total = set.size();
     x.stats.num_rd += 1;
     x.stats.num_rd_kb += kib(total);
+
     let ranges: Vec<(u64, u64)> = set.iter().collect();
     let head = encoded(8 + 16 * ranges.len(), |e| {
         set.encode(e);
@@ -357,18 +370,21 @@ fn checksum(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     if chunk > 0 && (c.length == 0 || !c.length.is_multiple_of(chunk)) {
         return Err(Errno::EINVAL);
     }
+
     if c.offset >= x.info.size && (c.offset, c.length) != (0, 0) {
         return empty();
     }
     if chunk > 0 && !c.length.min(x.info.size - c.offset).is_multiple_of(chunk) {
         return Err(Errno::EINVAL);
     }
+
     match c.kind {
         // xxhash: no client of ours asks for it.
         0 | 1 => return Err(Errno::EOPNOTSUPP),
         2 => {}
         _ => return Err(Errno::EINVAL),
     }
+
     let init = Decoder::new(&op.data).u32().map_err(bad)?;
     let data = x.read(&Extent { offset: c.offset, length: c.length, ..Extent::default() })?;
     let size = if chunk == 0 { data.len().max(1) } else { c.chunk_size as usize };
@@ -397,6 +413,7 @@ fn cmpxattr(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         Err(Errno::ENODATA) => Bytes::new(),
         Err(e) => return Err(e),
     };
+
     let holds = match h.cmp_mode {
         1 => {
             let n = (h.value_len as usize).min(rest.len());
@@ -408,6 +425,7 @@ fn cmpxattr(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         }
         _ => return Err(Errno::EINVAL),
     };
+
     // 1, not 0: clients see the comparison's value.
     if holds { Ok(OpAnswer::Done(1, Bytes::new())) } else { Err(Errno::ECANCELED) }
 }
@@ -435,6 +453,7 @@ fn omap_cmp(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
             return Err(Errno::ECANCELED);
         }
     }
+
     empty()
 }
 
@@ -457,6 +476,7 @@ fn watch(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     if !x.exists {
         return Err(Errno::ENOENT);
     }
+
     let w = op.watch();
     let key = (w.cookie, x.env.reqid.name);
     let timeout_secs =
@@ -492,6 +512,7 @@ fn watch(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         // As stock: nothing.
         _ => {}
     }
+
     empty()
 }
 
@@ -505,9 +526,11 @@ fn notify(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         timeout_secs = t;
         payload = d.blob().unwrap_or_default();
     }
+
     if timeout_secs == 0 {
         timeout_secs = secs(x.env.limits.notify_timeout_secs);
     }
+
     let notify_id = *x.env.next_notify_id;
     *x.env.next_notify_id += 1;
     x.watch.push(WatchEffect::Notify { notify_id, cookie: op.notify_cookie(), timeout_secs, payload });
@@ -553,6 +576,7 @@ fn list_snaps(x: &mut Exec<'_, '_>) -> Answer {
             return Err(Errno::EINVAL);
         }
     }
+
     let head = x.visible();
     done(encoded(128, |e| {
         e.versioned(2, 1, |e| {
@@ -567,6 +591,7 @@ fn list_snaps(x: &mut Exec<'_, '_>) -> Answer {
                     e.u64(ss.clone_size[c]);
                 });
             }
+
             if head {
                 e.versioned(1, 1, |e| {
                     e.put(&SnapId::HEAD);
@@ -575,6 +600,7 @@ fn list_snaps(x: &mut Exec<'_, '_>) -> Answer {
                     e.u64(x.info.size);
                 });
             }
+
             e.put(&ss.seq);
         });
     }))
@@ -594,15 +620,18 @@ fn copy_get(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         omap_digest: u32::MAX,
         ..CopyData::default()
     };
+
     if x.old.oid.is_head() {
         r.snap_seq = x.snapset.seq;
     } else {
         r.snaps = x.snapset.clone_snaps.get(&x.old.oid.snap).cloned().unwrap_or_default();
     }
+
     if !cursor.attr_complete {
         r.attrs = x.getxattrs()?;
         cursor.attr_complete = true;
     }
+
     let mut left = max;
     if left > 0 && !cursor.data_complete {
         if cursor.data_offset < x.info.size {
@@ -613,6 +642,7 @@ fn copy_get(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         }
         cursor.data_complete = cursor.data_offset >= x.info.size;
     }
+
     if !x.has_omap() {
         cursor.omap_complete = true;
     } else if left > 0 && cursor.data_complete && !cursor.omap_complete {
@@ -626,6 +656,7 @@ fn copy_get(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         }
         cursor.omap_complete = !more;
     }
+
     r.cursor = cursor;
     x.stats.num_rd += 1;
     x.stats.num_rd_kb += kib(r.data.len() as u64);
@@ -637,6 +668,7 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
     if op.code == OpCode::COPY_FROM2 && c.flags & !COPY_FROM_FLAGS != 0 {
         return Err(Errno::EINVAL);
     }
+
     let d = &mut Decoder::new(&op.data);
     let src_name = d.blob().map_err(bad)?;
     let src_loc: types::ObjectLocator = d.get().map_err(bad)?;
@@ -644,6 +676,7 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
     if op.code == OpCode::COPY_FROM2 && c.flags & COPY_FROM_TRUNCATE_SEQ != 0 {
         truncate = Some((d.u32().map_err(bad)?, d.u64().map_err(bad)?));
     }
+
     let me = &x.old.oid;
     let key = if src_loc.key == src_name { &Bytes::new() } else { &src_loc.key };
     if src_name == me.name
@@ -654,6 +687,7 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
     {
         return Err(Errno::EINVAL);
     }
+
     let Some(copy) = x.env.copies.iter().find(|r| r.op_index == index) else {
         return Ok(OpAnswer::Fetch(CopyRequest {
             op_index: index,
@@ -664,45 +698,56 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
             flags: c.flags,
         }));
     };
+
     let copy = copy.result.as_ref().map_err(|e| *e)?;
     x.check_range(0, copy.size)?;
     if copy.data.len() as u64 != copy.size {
         return Err(Errno::EIO);
     }
+
     let pairs: BTreeMap<Bytes, Bytes> = if copy.omap_data.is_empty() {
         BTreeMap::new()
     } else {
         denc::from_bytes(&copy.omap_data).map_err(|_| Errno::EIO)?
     };
+
     let omap = !pairs.is_empty() || !copy.omap_header.is_empty();
     if omap {
         x.need_replicated()?;
     }
+
     if x.exists {
         x.work.remove();
     }
+
     if x.info.size > 0 {
         x.modified.insert(0, x.info.size);
     }
+
     x.make_exist();
     x.work.touch();
     for (k, v) in &copy.attrs {
         x.work.setattr(crate::exec::stored_name(k), v.clone());
     }
+
     if !copy.data.is_empty() {
         x.work.write(0, copy.data.clone());
     }
+
     if !copy.omap_header.is_empty() {
         x.work.omap_set_header(copy.omap_header.clone());
     }
+
     if !pairs.is_empty() {
         x.work.omap_set(pairs.into_iter().collect());
     }
+
     x.info.set(oi_flag::OMAP, omap);
     x.info.clear_data_digest();
     x.info.clear_omap_digest();
     (x.info.truncate_seq, x.info.truncate_size) = truncate.unwrap_or((copy.truncate_seq, copy.truncate_size));
     x.info.mtime = copy.mtime;
+
     x.keep_mtime = true;
     x.user_version = Some(copy.user_version);
     x.stats.num_bytes += copy.size as i64 - x.info.size as i64;

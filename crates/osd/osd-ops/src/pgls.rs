@@ -47,6 +47,7 @@ pub fn pg_bounds(pg: types::PgId, pg_num: u32) -> (HObject, HObject) {
         Err(_) => HObject::MAX,
     };
     let bits = split_bits(pg.seed, pg_num);
+
     // The PG owns all hashes whose lowest `bits` bits are its seed, so, reversed, one range.
     let start = u64::from(pg.seed.reverse_bits());
     let span = 1u64 << (32 - bits);
@@ -58,6 +59,7 @@ pub fn split_bits(seed: u32, pg_num: u32) -> u32 {
     if pg_num <= 1 {
         return 0;
     }
+
     let p = 32 - (pg_num - 1).leading_zeros();
     let half = 1u64 << (p - 1);
     let split = u64::from(seed) % half < u64::from(pg_num) % half;
@@ -80,6 +82,7 @@ pub fn execute_pg_ops(env: &PgOpEnv<'_>, ops: &[OsdOp]) -> (i32, Vec<OpResult>) 
             OpCode::PGLS | OpCode::PGLS_FILTER => Err(Errno::EOPNOTSUPP),
             _ => Err(Errno::EINVAL),
         };
+
         match answer {
             Ok((rval, out)) => {
                 *r = OpResult { rval, out };
@@ -91,6 +94,7 @@ pub fn execute_pg_ops(env: &PgOpEnv<'_>, ops: &[OsdOp]) -> (i32, Vec<OpResult>) 
             }
         }
     }
+
     (result, results)
 }
 
@@ -113,9 +117,11 @@ fn pgnls(
     if (!handle.is_min() && handle < env.pg_begin) || handle > env.pg_end {
         return Err(Errno::EINVAL);
     }
+
     let mut at = if handle.is_min() { env.pg_begin.clone() } else { handle };
     let mut entries: Vec<HObject> = Vec::new();
     let mut budget = max.saturating_mul(SCAN_FACTOR).max(256);
+
     // An object that is not here yet, because it recovers, passes no filter, as in stock.
     let wanted = |f: &Filter, o: &HObject| match &f.xattr[..] {
         b"" => f.wants(&o.name, Some(&Bytes::new())),
@@ -130,6 +136,7 @@ fn pgnls(
             && !(env.deleted)(o)
             && filter.as_ref().is_none_or(|f| wanted(f, o))
     };
+
     // `None`: the end of the PG was reached.
     let next = 'outer: loop {
         let batch = (max - entries.len()).clamp(1, 512) + 1;
@@ -145,26 +152,32 @@ fn pgnls(
                 found.next();
                 continue;
             }
+
             let o = match (found.peek(), &missing) {
                 (Some(f), Some(m)) if f > m => missing.take(),
                 (Some(_), _) => found.next(),
                 (None, Some(_)) => missing.take(),
                 (None, None) => None,
             };
+
             let Some(o) = o else { break };
             if stop.as_ref().is_some_and(|s| o >= *s) {
                 break;
             }
+
             if missing.is_none() || missing.as_ref() == Some(&o) {
                 missing = (env.missing_from)(&successor(&o)).filter(|m| *m < env.pg_end);
             }
+
             if entries.len() >= max {
                 break 'outer Some(o);
             }
+
             if listed(&o) {
                 entries.push(o);
             }
         }
+
         match stop {
             None => break None,
             Some(s) if s >= env.pg_end => break None,
@@ -177,6 +190,7 @@ fn pgnls(
             }
         }
     };
+
     let mut e = Encoder::with_capacity(Features::ALL, 128 + entries.len() * 48);
     e.versioned(1, 1, |e| {
         next.as_ref().unwrap_or(&env.pg_end).encode(e);

@@ -28,10 +28,12 @@ pub enum State {
     /// The same object's snap directory.
     Dir,
 }
+
 impl State {
     /// All, in the order of the table's columns.
     pub const ALL: [State; 6] =
         [State::Absent, State::Plain, State::Gone, State::Clone, State::Older, State::Dir];
+
     /// Its column's head.
     pub fn name(self) -> &'static str {
         match self {
@@ -43,6 +45,7 @@ impl State {
             State::Dir => "dir",
         }
     }
+
     /// The snapshot that requests name.
     fn snapid(self) -> SnapId {
         match self {
@@ -52,6 +55,7 @@ impl State {
             _ => SnapId::HEAD,
         }
     }
+
     /// Brings an absent object into this state.
     fn setup(self, object: &Bytes) -> Vec<Request> {
         let base = Request { object: object.clone(), ..Request::new(Vec::new()) };
@@ -60,6 +64,7 @@ impl State {
             OsdOp::xattr_op(OpCode::SETXATTR, b"a", b"1", (0, 0)),
             with(OpCode::OMAP_SET_VALS, |e| e.put(&pairs())),
         ];
+
         let before = Request { ops: fill, snapc: SnapContext::default(), ..base.clone() };
         match self {
             State::Absent => Vec::new(),
@@ -92,6 +97,7 @@ pub struct Request {
     pub flags: OsdFlags,
     pub ops: Vec<OsdOp>,
 }
+
 impl Request {
     fn new(ops: Vec<OsdOp>) -> Request {
         Request {
@@ -152,50 +158,61 @@ fn with(code: OpCode, f: impl FnOnce(&mut Encoder)) -> OsdOp {
     f(&mut e);
     OsdOp::new(code).with_data(e.finish())
 }
+
 fn pairs() -> BTreeMap<Bytes, Bytes> {
     [("k".into(), "v".into())].into()
 }
+
 fn extent(code: OpCode, offset: u64, length: u64) -> OsdOp {
     OsdOp::extent_op(code, offset, length, Bytes::new())
 }
+
 fn xattr(code: OpCode, name: &[u8], value: &[u8], cmp: (u8, u8)) -> OsdOp {
     OsdOp::xattr_op(code, name, value, cmp)
 }
+
 fn truncated(code: OpCode, offset: u64, length: u64, seq: u32, size: u64, data: &'static [u8]) -> OsdOp {
     let mut op = OsdOp::new(code).with_data(Bytes::from_static(data));
     op.set_extent(Extent { offset, length, truncate_size: size, truncate_seq: seq });
     op
 }
+
 fn checksum(kind: u8, offset: u64, length: u64, chunk: u32, init: &'static [u8]) -> OsdOp {
     let mut op = extent(OpCode::CHECKSUM, offset, length).with_data(Bytes::from_static(init));
     op.union[16..20].copy_from_slice(&chunk.to_le_bytes());
     op.union[20] = kind;
     op
 }
+
 fn watch(kind: u8) -> OsdOp {
     let mut op = OsdOp::new(OpCode::WATCH);
     op.set_watch(messages::Watch { cookie: 7, op: kind, ..Default::default() });
     op
 }
+
 fn omap_cmp(key: &'static str, value: &'static str, op: i32) -> OsdOp {
     let m: BTreeMap<Bytes, (Bytes, i32)> = [(key.into(), (value.into(), op))].into();
     with(OpCode::OMAP_CMP, |e| e.put(&m))
 }
+
 fn same(offset: u64, length: u64, pattern: &'static str) -> OsdOp {
     let mut op = extent(OpCode::WRITESAME, offset, length).with_data(pattern.into());
     op.union[16..24].copy_from_slice(&(pattern.len() as u64).to_le_bytes());
     op
 }
+
 fn rollback(to: u64) -> OsdOp {
     let mut op = OsdOp::new(OpCode::ROLLBACK);
     op.set_snap(SnapId(to));
     op
 }
+
 fn assert_ver(ver: u64) -> OsdOp {
     let mut op = OsdOp::new(OpCode::ASSERT_VER);
     op.set_assert_ver(ver);
     op
 }
+
 fn copy_from(code: OpCode, flags: u8, pool: PoolId, source: &'static str) -> OsdOp {
     let mut op = with(code, |e| {
         e.blob(source.as_bytes());
@@ -205,6 +222,7 @@ fn copy_from(code: OpCode, flags: u8, pool: PoolId, source: &'static str) -> Osd
     op.union[16] = flags;
     op
 }
+
 fn raw(code: u16) -> OsdOp {
     OsdOp::new(OpCode(code))
 }
@@ -365,6 +383,7 @@ pub fn rows(pool: PoolId) -> Vec<Row> {
     for (name, op) in single(pool) {
         add(name.to_owned(), Request::new(vec![op]));
     }
+
     let flags = [
         OsdFlags::ORDERSNAP,
         OsdFlags::PEERSTAT_OLD,
@@ -385,11 +404,13 @@ pub fn rows(pool: PoolId) -> Vec<Row> {
         OsdFlags::IGNORE_REDIRECT,
         OsdFlags::RETURNVEC,
     ];
+
     for f in flags {
         for (name, op) in [("read", OsdOp::read(0, 0)), ("delete", raw(OpCode::DELETE.0))] {
             add(format!("{name}+{f}"), Request { flags: f, ..Request::new(vec![op]) });
         }
     }
+
     let failok = |op: OsdOp| op.with_flags(OpFlags::FAILOK);
     let stat = || raw(OpCode::STAT.0);
     let none = || xattr(OpCode::GETXATTR, b"b", b"", (0, 0));
@@ -398,6 +419,7 @@ pub fn rows(pool: PoolId) -> Vec<Row> {
         seq: SnapId(seq),
         snaps: list.iter().copied().map(SnapId).collect(),
     };
+
     for (name, ops) in [
         ("nothing", vec![]),
         ("getxattr-none,stat", vec![none(), stat()]),
@@ -414,6 +436,7 @@ pub fn rows(pool: PoolId) -> Vec<Row> {
     ] {
         add(name.to_owned(), Request::new(ops));
     }
+
     for (name, snapc) in [
         ("old-snapc", snaps(0, &[])),
         ("ascending-snapc", snaps(9, &[2, 3])),
@@ -426,6 +449,7 @@ pub fn rows(pool: PoolId) -> Vec<Row> {
         add(format!("write+{name}+ordersnap"), Request { flags: OsdFlags::ORDERSNAP, ..plain });
         add(format!("read+{name}"), Request { snapc, ..Request::new(vec![OsdOp::read(0, 0)]) });
     }
+
     let big = OsdOp::write_full(Bytes::from(vec![0; 91 * MIB as usize]));
     let long = |n: usize| Bytes::from(vec![b'n'; n]);
     let named = |object: Bytes, ops| Request { object, ..Request::new(ops) };
@@ -441,6 +465,7 @@ pub fn rows(pool: PoolId) -> Vec<Row> {
     ] {
         all.push(Row { name: name.to_owned(), request, own_object: true });
     }
+
     all
 }
 
@@ -455,5 +480,6 @@ pub fn table(pool: PoolId, mut answer: impl FnMut(&Row, State, Cell) -> String) 
         }
         text.push('\n');
     }
+
     text
 }

@@ -76,11 +76,13 @@ pub fn trim_object(
             }
             out.stats.num_bytes += ss.clone_bytes(older) as i64;
         }
+
         let had = |flag| i64::from(clone.info.has(flag));
         out.stats.num_objects -= 1;
         out.stats.num_object_clones -= 1;
         out.stats.num_objects_dirty -= had(oi_flag::DIRTY);
         out.stats.num_objects_omap -= had(oi_flag::OMAP);
+
         ss.clones.remove(at);
         ss.clone_overlap.remove(&id);
         ss.clone_size.remove(&id);

@@ -24,9 +24,11 @@ const SNAP_MAX: u64 = 1 << 62;
 fn snap_pool(snap: SnapId) -> PoolId {
     PoolId(CLONES_POOL.0 + 1 + snap.0.min(SNAP_MAX) as i64)
 }
+
 fn in_pool(oid: &HObject, pool: PoolId) -> HObject {
     HObject { pool, ..oid.clone() }
 }
+
 fn uses_omap(store: &dyn ObjectStore) -> bool {
     store.level() < StorageLevel::V2
 }
@@ -34,12 +36,15 @@ fn uses_omap(store: &dyn ObjectStore) -> bool {
 fn encoded(oid: &HObject) -> Bytes {
     denc::to_bytes(oid, Features::ALL)
 }
+
 fn clone_key(oid: &HObject) -> Bytes {
     [b"O", &encoded(oid)[..]].concat().into()
 }
+
 fn snap_prefix(snap: SnapId) -> Vec<u8> {
     format!("S{:016x}_", snap.0).into_bytes()
 }
+
 fn snap_key(snap: SnapId, oid: &HObject) -> Bytes {
     [&snap_prefix(snap)[..], &encoded(oid)[..]].concat().into()
 }
@@ -80,6 +85,7 @@ impl SnapMapper {
         if uses_omap(store) {
             return ops.push(self.omap_add(clone, snaps));
         }
+
         let coll = self.coll;
         let name = Bytes::from_static(SNAPS_ATTR);
         let value = denc::to_bytes(snaps, Features::ALL);
@@ -93,6 +99,7 @@ impl SnapMapper {
             let keys = snaps.iter().map(|s| snap_key(*s, clone)).chain([clone_key(clone)]).collect();
             return ops.push(TxnOp::OmapRm { coll, oid: Self::object(), keys });
         }
+
         // What the omap says of the clone is left to the conversion: each copy converts at its own pace.
         let pools = snaps.iter().map(|s| snap_pool(*s)).chain([CLONES_POOL]);
         ops.extend(pools.map(|pool| TxnOp::Remove { coll, oid: in_pool(clone, pool) }));
@@ -127,9 +134,11 @@ impl SnapMapper {
             }
             self.remove(store, clone, &old, ops);
         }
+
         if !snaps.is_empty() {
             self.add(store, clone, snaps, ops);
         }
+
         Ok(())
     }
 
@@ -162,6 +171,7 @@ impl SnapMapper {
         if pairs.is_empty() {
             return Ok(vec![TxnOp::Remove { coll, oid }]);
         }
+
         let mut ops = Vec::new();
         let mut keys = Vec::new();
         for (key, value) in pairs {
@@ -174,8 +184,10 @@ impl SnapMapper {
             {
                 self.add(store, &clone, &snaps, &mut ops);
             }
+
             keys.push(key);
         }
+
         ops.push(TxnOp::OmapRm { coll, oid, keys });
         Ok(ops)
     }
@@ -206,14 +218,17 @@ mod tests {
     fn coll(seed: u32) -> CollId {
         CollId::Pg(SpgId::replicated(PgId::new(1, seed)))
     }
+
     fn clone(hash: u32) -> HObject {
         HObject { name: format!("o{hash}").into(), hash, snap: SnapId(7), pool: PoolId(1), ..HObject::MIN }
     }
+
     fn holders(store: &MemStore, seed: u32, snap: u64) -> Vec<u32> {
         let clones = SnapMapper::new(coll(seed)).next_objects_to_trim(store, SnapId(snap), 99).unwrap();
         assert!(clones.iter().all(|c| *c == clone(c.hash)));
         clones.iter().map(|c| c.hash).collect()
     }
+
     fn set(store: &mut MemStore, hash: u32, snaps: &[SnapId]) {
         let mut ops = Vec::new();
         SnapMapper::new(coll(0)).set(store, &clone(hash), snaps, &mut ops).unwrap();
@@ -228,6 +243,7 @@ mod tests {
         store.apply(&vec![TxnOp::SplitColl { coll: coll(0), child: coll(1), bits: 1 }].into());
         assert_eq!([holders(&store, 0, 7), holders(&store, 1, 7)], [[0, 2], [1, 3]]);
         assert_eq!((holders(&store, 1, 5), holders(&store, 1, 6)), (vec![1], vec![]));
+
         store.apply(&vec![TxnOp::MergeColl { coll: coll(1), target: coll(0), bits: 1 }].into());
         assert_eq!(holders(&store, 0, 5), [0, 2, 1]);
         (0..4).for_each(|hash| set(&mut store, hash, &[]));
@@ -244,6 +260,7 @@ mod tests {
                 let touch = TxnOp::Touch { coll: coll(0), oid: clone(hash) };
                 store.apply(&vec![touch, mapper.omap_add(&clone(hash), &both)].into());
             }
+
             for step in 0.. {
                 assert_eq!(mapper.snaps_of(&store, &clone(3)), Ok(Some(both.to_vec())));
                 if step == trim_at {
@@ -251,10 +268,12 @@ mod tests {
                     set(&mut store, 2, &[]);
                     store.apply(&vec![TxnOp::Remove { coll: coll(0), oid: clone(2) }].into());
                 }
+
                 let ops = mapper.convert(&store, 1).unwrap();
                 if ops.is_empty() {
                     break;
                 }
+
                 store.apply(&ops.into());
             }
             assert_eq!((holders(&store, 0, 7), holders(&store, 0, 5)), (vec![0, 1, 3], vec![0, 3]));

@@ -31,12 +31,14 @@ impl MemStore {
     pub fn new() -> Self {
         Self::default()
     }
+
     /// With one empty collection.
     pub fn with_coll(coll: CollId) -> Self {
         let mut s = Self::new();
         s.colls.insert(coll, BTreeMap::new());
         s
     }
+
     /// Applies a transaction.
     ///
     /// # Panics
@@ -46,6 +48,7 @@ impl MemStore {
             self.apply_op(op);
         }
     }
+
     // The size of the error is the store trait's choice.
     #[allow(clippy::result_large_err)]
     fn object(&self, coll: CollId, oid: &HObject) -> Result<&MemObject, StoreError> {
@@ -55,12 +58,15 @@ impl MemStore {
             .get(oid)
             .ok_or_else(|| StoreError::NoObject(oid.clone()))
     }
+
     fn coll_mut(&mut self, coll: &CollId) -> &mut BTreeMap<HObject, MemObject> {
         self.colls.get_mut(coll).expect("the collection exists")
     }
+
     fn object_mut(&mut self, coll: &CollId, oid: &HObject) -> &mut MemObject {
         self.coll_mut(coll).entry(oid.clone()).or_default()
     }
+
     fn apply_op(&mut self, op: &TxnOp) {
         match op {
             TxnOp::CreateColl { coll } => {
@@ -81,6 +87,7 @@ impl MemStore {
                     moved.keys().all(|oid| coll.matches(oid.hash, *bits)),
                     "{coll:?} has foreign objects"
                 );
+
                 let target = self.coll_mut(target);
                 assert!(
                     !target.keys().any(|oid| coll.matches(oid.hash, *bits)),
@@ -171,11 +178,13 @@ impl ObjectStore for MemStore {
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         Ok(ObjectStat { size: self.object(coll, oid)?.data.len() as u64 })
     }
+
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError> {
         let o = self.object(coll, oid)?;
         let end = off.saturating_add(len).min(o.data.len() as u64);
         Ok(Bytes::copy_from_slice(&o.data[off.min(end) as usize..end as usize]))
     }
+
     fn extents(
         &self,
         coll: CollId,
@@ -187,19 +196,24 @@ impl ObjectStore for MemStore {
         let len = len.min((o.data.len() as u64).saturating_sub(off));
         Ok(o.extents.intersection(&crate::interval::IntervalSet::of(off, len)).iter().collect())
     }
+
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Ok(self.object(coll, oid)?.attrs.get(name).cloned())
     }
+
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         let attrs = &self.object(coll, oid)?.attrs;
         Ok(attrs.iter().map(|(k, v)| (k.clone(), v.clone())).collect())
     }
+
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError> {
         Ok(self.object(coll, oid)?.header.clone())
     }
+
     fn omap_get(&self, coll: CollId, oid: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Ok(self.object(coll, oid)?.omap.get(key).cloned())
     }
+
     fn omap_list(
         &self,
         coll: CollId,
@@ -214,13 +228,16 @@ impl ObjectStore for MemStore {
         let omap = &self.object(coll, oid)?.omap;
         Ok(omap.range((from, Bound::Unbounded)).take(max).map(|(k, v)| (k.clone(), v.clone())).collect())
     }
+
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         let c = self.colls.get(&coll).ok_or(StoreError::NoColl(coll))?;
         Ok(c.range(start.clone()..).take(max).map(|(o, _)| o.clone()).collect())
     }
+
     fn collections(&self) -> Vec<CollId> {
         self.colls.keys().copied().collect()
     }
+
     fn statfs(&self) -> StoreStatfs {
         let used: u64 = self.colls.values().flat_map(|c| c.values()).map(|o| o.extents.size()).sum();
         StoreStatfs {
@@ -231,6 +248,7 @@ impl ObjectStore for MemStore {
             ..StoreStatfs::default()
         }
     }
+
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.apply(&txn);
         self.committed.push(token);
@@ -294,6 +312,7 @@ impl Harness {
     pub fn new() -> Self {
         Self::default()
     }
+
     /// A head object of the PG's pool.
     pub fn oid(name: &str) -> HObject {
         HObject {
@@ -304,14 +323,17 @@ impl Harness {
             ..HObject::MIN
         }
     }
+
     /// Runs a vector on the head and applies it.
     pub fn run(&mut self, name: &str, ops: &[messages::OsdOp]) -> crate::OpOutcome {
         self.run_at(name, types::SnapId::HEAD, ops)
     }
+
     /// Runs a vector at a snapshot and applies it.
     pub fn run_at(&mut self, name: &str, snapid: types::SnapId, ops: &[messages::OsdOp]) -> crate::OpOutcome {
         self.run_on(&Self::oid(name).at(snapid), ops)
     }
+
     /// Runs a vector on any object and applies it.
     ///
     /// # Panics
@@ -324,6 +346,7 @@ impl Harness {
             Ok(c) => c,
             Err(e) => return fail(e),
         };
+
         let head = match crate::load_object_context(&self.store, self.coll, &oid) {
             Ok(h) => h,
             Err(e) => return fail(e),
@@ -336,8 +359,10 @@ impl Harness {
             },
             Err(e) => return fail(e),
         };
+
         let mut version = self.version;
         version.version += 1;
+
         let mut rng = self.rng.clone();
         let mut random = |buf: &mut [u8]| rng.fill(buf);
         let mut env = crate::OpEnv {
@@ -366,6 +391,7 @@ impl Harness {
             snap_mapper: true,
             erasure: None,
         };
+
         let out = crate::execute(&mut env, &obc, &class, ops);
         self.rng = rng;
         if out.write {
@@ -379,8 +405,10 @@ impl Harness {
         } else {
             assert!(out.txn.is_empty() && out.log.is_empty());
         }
+
         out
     }
+
     /// Applies changes and advances the version.
     ///
     /// # Panics
@@ -393,6 +421,7 @@ impl Harness {
         self.store.apply(txn);
         self.stats.add(stats);
     }
+
     /// Takes `removed` snaps off all clones that the index names.
     ///
     /// # Panics
@@ -404,6 +433,7 @@ impl Harness {
             let Some(oid) = next.first() else { return };
             let mut version = self.version;
             version.version += 1;
+
             let out = crate::snap::trim_object(&self.store, self.coll, oid, removed, version, self.now)
                 .expect("trims");
             self.commit(&out.txn, &out.log, &out.stats);
@@ -413,10 +443,12 @@ impl Harness {
             }
         }
     }
+
     /// Whole content of an object of the store, for comparisons.
     pub fn content(&self, oid: &HObject) -> Option<Bytes> {
         self.store.read(self.coll, oid, 0, u64::MAX).ok()
     }
+
     /// All objects of the pool in the store.
     ///
     /// # Panics
@@ -425,6 +457,7 @@ impl Harness {
         let start = HObject { pool: types::PoolId(1), ..HObject::MIN };
         self.store.list(self.coll, &start, usize::MAX).expect("the collection exists")
     }
+
     /// Concatenation of pieces.
     pub fn join(parts: &[Bytes]) -> Bytes {
         let mut b = BytesMut::new();

@@ -137,6 +137,7 @@ impl WatchRegistry {
                 }
             }
         }
+
         out
     }
 
@@ -169,9 +170,11 @@ impl WatchRegistry {
         if old == deadline {
             return;
         }
+
         if let Some(t) = old {
             self.timers.remove(&(t, Timer::Watch(oid.clone(), key)));
         }
+
         if let Some(t) = deadline {
             self.timers.insert((t, Timer::Watch(oid.clone(), key)));
         }
@@ -232,12 +235,14 @@ impl WatchRegistry {
                         .filter(|(c, who)| *who == origin.who && cookie.is_none_or(|want| want == *c))
                         .copied()
                         .collect();
+
                     for key in keys {
                         self.answered(oid, key, notify_id, Some(reply.clone()), &mut out);
                     }
                 }
             }
         }
+
         out
     }
 
@@ -254,11 +259,13 @@ impl WatchRegistry {
         if self.watch_mut(oid, key).is_none() {
             self.add(oid, key, info);
         }
+
         let Some(w) = self.watch_mut(oid, key) else { return };
         let again = w.session == Some(origin.session);
         w.session = Some(origin.session);
         w.will_ping = will_ping;
         w.addr = origin.addr;
+
         let deadline = will_ping.then(|| after(now, w.timeout_secs.into()));
         if !again {
             // Notifies that were sent to the lost connection are sent once more.
@@ -268,6 +275,7 @@ impl WatchRegistry {
                 }
             }
         }
+
         self.set_deadline(oid, key, deadline);
     }
 
@@ -279,6 +287,7 @@ impl WatchRegistry {
                 out.push(event_for(&n, id, key.0, session));
             }
         }
+
         self.timers.insert((n.deadline, Timer::Notify(id)));
         let nobody = n.pending.is_empty();
         self.notifies.insert(id, n);
@@ -299,13 +308,16 @@ impl WatchRegistry {
         if let Some(w) = self.watch_mut(oid, key) {
             w.notifies.remove(&id);
         }
+
         let Some(n) = self.notifies.get_mut(&id) else { return };
         if n.oid != *oid || !n.pending.remove(&key) {
             return;
         }
+
         if let Some(reply) = reply {
             n.replies.push(((key.1.num as u64, key.0), reply));
         }
+
         if n.pending.is_empty() {
             self.complete(id, 0, out);
         }
@@ -319,6 +331,7 @@ impl WatchRegistry {
                 w.notifies.remove(&id);
             }
         }
+
         n.replies.sort_by_key(|(who, _)| *who);
         let mut e = Encoder::new(Features::ALL);
         e.put(&n.replies);
@@ -327,6 +340,7 @@ impl WatchRegistry {
             e.u64(who.num as u64);
             e.u64(*cookie);
         }
+
         out.push(WatchOut::Send {
             session: n.session,
             msg: MWatchNotify {
@@ -357,6 +371,7 @@ impl WatchRegistry {
         if o.is_empty() {
             self.objects.remove(oid);
         }
+
         if let (true, Some(session)) = (tell_client, w.session) {
             out.push(WatchOut::Send {
                 session,
@@ -368,6 +383,7 @@ impl WatchRegistry {
                 },
             });
         }
+
         for id in w.notifies {
             self.answered(oid, key, id, None, out);
         }
@@ -387,6 +403,7 @@ impl WatchRegistry {
                 }
             }
         }
+
         for (oid, key, t) in hit {
             self.set_deadline(&oid, key, Some(t));
         }
@@ -409,6 +426,7 @@ impl WatchRegistry {
                 }
             }
         }
+
         out
     }
 
@@ -430,9 +448,11 @@ impl WatchRegistry {
                 hit.push((oid.clone(), *key));
             }
         }
+
         for (oid, key) in hit {
             self.expire(now, oid, key, &mut out);
         }
+
         out
     }
 

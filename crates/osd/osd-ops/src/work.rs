@@ -101,6 +101,7 @@ impl<'a> Work<'a> {
         self.missed.set(self.missed.get() || matches!(e, StoreError::NotCached));
         errno
     }
+
     /// A value that needs the device counts as absent, which every caller is ready for.
     fn found(&self, read: Result<Option<Bytes>, StoreError>) -> Result<Option<Bytes>, Errno> {
         read.or_else(|e| {
@@ -133,6 +134,7 @@ impl<'a> Work<'a> {
             }
             _ => Bytes::new(),
         };
+
         let touches = |p: &Patch| match p {
             Patch::Data { off: o, data } => *o < off + len && o + data.len() as u64 > off,
             Patch::Zero { off: o, len: l } => *o < off + len && o.saturating_add(*l) > off,
@@ -140,6 +142,7 @@ impl<'a> Work<'a> {
         if base.len() as u64 == len && !self.data.iter().any(touches) {
             return Ok(base);
         }
+
         let mut out = BytesMut::zeroed(len as usize);
         out[..base.len()].copy_from_slice(&base);
         for p in self.data.iter().filter(|p| touches(p)) {
@@ -157,6 +160,7 @@ impl<'a> Work<'a> {
                 }
             }
         }
+
         Ok(out.freeze())
     }
 
@@ -180,17 +184,20 @@ impl<'a> Work<'a> {
             }
         }
     }
+
     /// Reads ranges back to back behind `head`, into one buffer that is sent as it is: long ones are the bulk
     /// of all traffic.
     pub(crate) fn read_behind(&self, head: &[u8], ranges: &[(u64, u64)]) -> Result<Bytes, Errno> {
         let total: u64 = ranges.iter().map(|r| r.1).sum();
         let mut out = Vec::with_capacity(CACHE_LINE + head.len() + total as usize + UNIT_SLACK);
+
         // The data shall begin at a cache line. On AMD's Zen 3 the kernel's copy takes four times as long
         // when its target lies a few bytes behind a page's start, as it would behind the head of a sparse
         // read.
         let skip = (out.as_ptr() as usize + head.len()).wrapping_neg() % CACHE_LINE;
         out.resize(skip, 0);
         out.extend_from_slice(head);
+
         let mut sum = Some(crc32c::crc32c(head));
         for (off, len) in ranges {
             match self.append(*off, *len, &mut out, sum.unwrap_or(0)) {
@@ -199,13 +206,16 @@ impl<'a> Work<'a> {
                 Err(e) => return Err(e),
             }
         }
+
         if self.missed.get() {
             return Err(store_errno(&StoreError::NotCached));
         }
+
         let out = Bytes::from(out).slice(skip..);
         if let Some(sum) = sum.filter(|_| total > 0) {
             known_crc::remember(&out, !sum);
         }
+
         Ok(out)
     }
 
@@ -214,6 +224,7 @@ impl<'a> Work<'a> {
         if self.shards.is_some() {
             return Ok(IntervalSet::of(off, len));
         }
+
         let mut set = IntervalSet::new();
         let from_base = len.min(self.base_limit.saturating_sub(off));
         if let Some(oid) = &self.base
@@ -223,12 +234,14 @@ impl<'a> Work<'a> {
                 set.insert(o, l);
             }
         }
+
         for p in &self.data {
             match p {
                 Patch::Data { off, data } => set.insert(*off, data.len() as u64),
                 Patch::Zero { off, len } => set.erase(*off, *len),
             }
         }
+
         Ok(set.intersection(&IntervalSet::of(off, len)))
     }
 
@@ -237,6 +250,7 @@ impl<'a> Work<'a> {
         if let Some(v) = self.attrs.get(name) {
             return Ok(v.clone());
         }
+
         match &self.base {
             Some(oid) => self.store.getattr(self.coll, oid, name).map_err(|e| self.fail(&e)),
             None => Ok(None),
@@ -251,12 +265,14 @@ impl<'a> Work<'a> {
             }
             None => BTreeMap::new(),
         };
+
         for (k, v) in &self.attrs {
             match v {
                 Some(v) => all.insert(k.clone(), v.clone()),
                 None => all.remove(k),
             };
         }
+
         Ok(all
             .into_iter()
             .filter(|(k, _)| k.len() > 1 && k[0] == b'_')
@@ -273,6 +289,7 @@ impl<'a> Work<'a> {
                 return Ok(Bytes::new());
             }
         }
+
         match &self.base {
             Some(oid) => self.store.omap_header(self.coll, oid).map_err(|e| self.fail(&e)),
             None => Ok(Bytes::new()),
@@ -289,6 +306,7 @@ impl<'a> Work<'a> {
         if let Some(v) = self.omap.as_ref().and_then(|p| p.keys.get(key)) {
             return Ok(v.clone());
         }
+
         match &self.base {
             Some(oid) if !self.base_key_gone(key) => self.found(self.store.omap_get(self.coll, oid, key)),
             _ => Ok(None),
@@ -317,6 +335,7 @@ impl<'a> Work<'a> {
             bytes += (k.len() + v.len() + 8) as u64;
             out.push((k, v));
         }
+
         Ok((out, false))
     }
 
@@ -325,10 +344,12 @@ impl<'a> Work<'a> {
     fn head(&self) -> (CollId, HObject) {
         (self.coll, self.oid.clone())
     }
+
     pub(crate) fn touch(&mut self) {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::Touch { coll, oid });
     }
+
     pub(crate) fn write(&mut self, off: u64, data: Bytes) {
         if self.track {
             self.data.push(Patch::Data { off, data: data.clone() });
@@ -336,6 +357,7 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::Write { coll, oid, off, data });
     }
+
     pub(crate) fn zero(&mut self, off: u64, len: u64) {
         if self.track {
             self.data.push(Patch::Zero { off, len });
@@ -343,6 +365,7 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::Zero { coll, oid, off, len });
     }
+
     pub(crate) fn truncate(&mut self, size: u64) {
         self.base_limit = self.base_limit.min(size);
         if self.track {
@@ -351,18 +374,21 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::Truncate { coll, oid, size });
     }
+
     /// Removes the object with all that is on it.
     pub(crate) fn remove(&mut self) {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::Remove { coll, oid });
         self.forget(None);
     }
+
     /// Makes the object a copy of a clone.
     pub(crate) fn become_clone_of(&mut self, src: HObject) {
         let (coll, dst) = self.head();
         self.txn.push(TxnOp::Clone { coll, src: src.clone(), dst });
         self.forget(Some(src));
     }
+
     fn forget(&mut self, base: Option<HObject>) {
         self.base = base;
         self.base_limit = u64::MAX;
@@ -370,6 +396,7 @@ impl<'a> Work<'a> {
         self.attrs.clear();
         self.omap = None;
     }
+
     pub(crate) fn setattr(&mut self, name: Bytes, value: Bytes) {
         if self.track {
             self.attrs.insert(name.clone(), Some(value.clone()));
@@ -377,6 +404,7 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::SetAttr { coll, oid, name, value });
     }
+
     pub(crate) fn rmattr(&mut self, name: Bytes) {
         if self.track {
             self.attrs.insert(name.clone(), None);
@@ -384,9 +412,11 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::RmAttr { coll, oid, name });
     }
+
     fn omap_patch(&mut self) -> &mut OmapPatch {
         self.omap.get_or_insert_default()
     }
+
     pub(crate) fn omap_set(&mut self, pairs: Vec<(Bytes, Bytes)>) {
         if self.track {
             let p = self.omap_patch();
@@ -395,6 +425,7 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::OmapSet { coll, oid, pairs });
     }
+
     pub(crate) fn omap_rm(&mut self, keys: Vec<Bytes>) {
         if self.track {
             self.omap_patch().keys.extend(keys.iter().map(|k| (k.clone(), None)));
@@ -402,15 +433,18 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::OmapRm { coll, oid, keys });
     }
+
     pub(crate) fn omap_rm_range(&mut self, first: Bytes, last: Bytes) {
         if self.track {
             let p = self.omap_patch();
             p.keys.retain(|k, _| *k < first || *k >= last);
             p.ranges.push((first.clone(), last.clone()));
         }
+
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::OmapRmRange { coll, oid, first, last });
     }
+
     pub(crate) fn omap_clear(&mut self) {
         if self.track {
             self.omap = Some(Box::new(OmapPatch { cleared: true, ..OmapPatch::default() }));
@@ -418,6 +452,7 @@ impl<'a> Work<'a> {
         let (coll, oid) = self.head();
         self.txn.push(TxnOp::OmapClear { coll, oid });
     }
+
     pub(crate) fn omap_set_header(&mut self, header: Bytes) {
         if self.track {
             self.omap_patch().header = Some(header.clone());
@@ -438,6 +473,7 @@ struct OmapIter<'w, 'a> {
     /// Patch keys from here on.
     patch_from: Bound<Bytes>,
 }
+
 impl<'w, 'a> OmapIter<'w, 'a> {
     fn new(w: &'w Work<'a>, from: ScanFrom<'_>, max: u64) -> Result<Self, Errno> {
         let batch = usize::try_from(max).unwrap_or(usize::MAX).clamp(1, 1024) + 1;
@@ -464,9 +500,11 @@ impl<'w, 'a> OmapIter<'w, 'a> {
                 }
             }
         }
+
         if let ScanFrom::After(b"") = from {
             it.patch_from = Bound::Unbounded;
         }
+
         Ok(it)
     }
 
@@ -482,6 +520,7 @@ impl<'w, 'a> OmapIter<'w, 'a> {
             self.buf.retain(|(k, _)| !self.w.base_key_gone(k));
             self.buf.reverse();
         }
+
         Ok(())
     }
 
@@ -494,6 +533,7 @@ impl<'w, 'a> OmapIter<'w, 'a> {
                 .omap
                 .as_ref()
                 .and_then(|p| p.keys.range((self.patch_from.clone(), Bound::Unbounded)).next());
+
             match (base_key, patch) {
                 (None, None) => return Ok(None),
                 (Some(b), Some((p, v))) if b >= p => {

@@ -61,6 +61,7 @@ impl ServiceSecrets for LoggingSecrets {
         if now < self.quiet_until.get() {
             return;
         }
+
         self.quiet_until.set(now + LOG_INTERVAL);
         let (kind, from) = self.peer;
         tracing::warn!(

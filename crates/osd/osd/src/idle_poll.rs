@@ -80,6 +80,7 @@ mod tests {
                 poll.yielded(now, now + if polls.is_multiple_of(nth) { 3 * PREEMPTED } else { WINDOW });
             }
         }
+
         polls
     }
 
@@ -88,9 +89,11 @@ mod tests {
         let mut poll = IdlePoll::default();
         poll.set_window(WINDOW);
         assert_eq!(poll.start(START), None, "nothing was written");
+
         poll.committed(START, 1);
         assert_eq!(poll.start(START + WINDOW), Some(START + 2 * WINDOW));
         assert_eq!(poll.start(START + EXPECTING), None, "the writer has gone");
+
         poll.committed(START, LONE_TRANSACTIONS + 1);
         assert_eq!(poll.start(START), None, "under load");
         poll.set_window(Duration::ZERO);

@@ -48,6 +48,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         .ok()
         .filter(|n| *n >= 0)
         .with_context(|| format!("the id of an OSD is a number, not {id:?}"))?;
+
     if start.args.has("mkfs") {
         runtime::daemon::become_user(&start.config)?;
         return mkfs::mkfs(&start.args, &start.config, number);
@@ -56,6 +57,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         runtime::daemon::become_user(&start.config)?;
         return mkfs::make_key(&start.config, number);
     }
+
     runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(daemon, number))
 }

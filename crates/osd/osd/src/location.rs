@@ -29,6 +29,7 @@ impl Devices {
             ("", false) | ("ssd", _) => ("ssd", false),
             (class, is_rotational) => (class, is_rotational && class != "nvme"),
         };
+
         Devices {
             class: class.to_owned(),
             is_rotational,
@@ -69,6 +70,7 @@ pub fn metadata(config: &Config, devices: &Devices, size_bytes: u64) -> BTreeMap
         ("bluefs_dedicated_db", flag(devices.has_db)),
         ("bluestore_bdev_size", size_bytes.to_string()),
     ];
+
     let mut all = runtime::host::metadata();
     all.extend(own.map(|(k, v)| (k.to_owned(), v)));
     all
@@ -79,14 +81,17 @@ pub fn crush_location(config: &Config) -> BTreeMap<String, String> {
     if !config.bool("osd_crush_update_on_start") {
         return BTreeMap::new();
     }
+
     let text = config.str("crush_location");
     let given: BTreeMap<String, String> = text
         .split([' ', ',', ';', '\t'])
         .filter_map(|p| p.split_once('='))
         .map(|(k, v)| (k.trim().to_owned(), v.trim().to_owned()))
         .collect();
+
     if !given.is_empty() {
         return given;
     }
+
     [("root".to_owned(), "default".to_owned()), ("host".to_owned(), short_host())].into()
 }

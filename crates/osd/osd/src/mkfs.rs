@@ -38,6 +38,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
         .mode(mode)
         .open(path)
         .with_context(|| path.display().to_string())?;
+
     f.write_all(text.as_bytes())?;
     f.sync_all()?;
     Ok(())
@@ -48,6 +49,7 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
     let dir = PathBuf::from(config.str("osd_data"));
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
     ensure!(!dir.join("ready").exists(), "{} has an OSD: mkfs does not overwrite a store", dir.display());
+
     let fsid: Fsid =
         config.str("fsid").parse().ok().context("--mkfs needs the cluster's fsid (in the conf)")?;
     let osd_fsid = match config.str("osd_uuid").as_str() {
@@ -60,18 +62,22 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
             Fsid::from_random(b)
         }
     };
+
     let mut opts = disk_options(config);
     let journal = PathBuf::from(config.str("osd_journal"));
     if journal != dir.join("journal") && config.source("osd_journal") == Some(runtime::Source::CmdLine) {
         opts.journal = Some(journal);
     }
+
     opts.journal_bytes = journal_bytes(config);
     opts.db = db(config, &dir)?;
     opts.data_bytes = data_bytes(config, &opts).with_context(|| dir.display().to_string())?;
     DiskStore::mkfs(&opts, osd_fsid)?;
+
     let mut store = DiskStore::open(&opts, Arc::new(|| {}))?;
     let txn = Superblock::mkfs(fsid, osd_fsid, OsdId(number));
     store.queue(txn, CommitToken(1)).context("the superblock")?;
+
     let done = store.close(Duration::from_secs(30));
     ensure!(done.contains(&CommitToken(1)), "the superblock did not become durable");
     for (name, text) in [
@@ -83,9 +89,11 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
     ] {
         write_new(&dir.join(name), &text, 0o644)?;
     }
+
     if args.has("mkkey") {
         make_key(config, number)?;
     }
+
     // `ready` comes last, as in stock: it says that all the above is there.
     write_new(&dir.join("ready"), "ready\n", 0o644)?;
     disk::sync_dir(&dir)?;
@@ -99,9 +107,11 @@ fn data_bytes(config: &Config, opts: &DiskOptions) -> std::io::Result<u64> {
     if !matches!(config.source("bluestore_block_size"), None | Some(runtime::Source::Default)) {
         return Ok(wanted);
     }
+
     let fs = rustix::fs::statvfs(&opts.dir)?;
     let journal = opts.journal.clone().unwrap_or_else(|| opts.dir.join("journal"));
     let journal_bytes = if disk::is_device(&journal) { 0 } else { opts.journal_bytes };
+
     // A twentieth stays for the file system's own records.
     let available = (fs.f_bavail * fs.f_frsize / 20 * 19).saturating_sub(journal_bytes) >> 20 << 20;
     let is_own = opts.dir.metadata()?.dev() != opts.dir.join("..").metadata()?.dev();
@@ -115,6 +125,7 @@ fn db(config: &Config, dir: &Path) -> anyhow::Result<Option<(PathBuf, u64)>> {
     if path.is_empty() && !config.bool("bluestore_block_db_create") {
         return Ok(None);
     }
+
     let path = if path.is_empty() { dir.join("block.db") } else { std::path::absolute(path)? };
     let has_size = bytes > 0 || disk::is_device(&path);
     ensure!(has_size, "{} is no block device: a file needs bluestore_block_db_size", path.display());
@@ -135,6 +146,7 @@ pub fn make_key(config: &Config, number: i32) -> anyhow::Result<()> {
     if monc::conf::load_key(config, &name).is_ok() {
         return Ok(());
     }
+
     let list = config.str("keyring");
     let path = PathBuf::from(list.split([',', ';']).next().unwrap_or_default().trim());
     let has_content = fs::metadata(&path).is_ok_and(|file| file.len() > 0);

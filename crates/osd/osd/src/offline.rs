@@ -44,26 +44,32 @@ impl OfflineOsd {
         let superblock = Superblock::load(&*store).with_context(|| dir.display().to_string())?;
         Ok(OfflineOsd { dir: dir.to_owned(), superblock, store })
     }
+
     pub fn store(&self) -> &dyn ObjectStore {
         &*self.store
     }
+
     /// Its number.
     pub fn id(&self) -> OsdId {
         self.superblock.whoami
     }
+
     /// The format level of its store.
     pub fn level(&self) -> StorageLevel {
         self.store.level()
     }
+
     /// Its maps.
     pub fn source(&self) -> Source<'_> {
         let name = format!("osd.{} ({})", self.id(), self.dir.display());
         Source { name, sb: self.superblock.clone(), store: &*self.store }
     }
+
     /// PGs that it has copies of.
     pub fn pgs(&self) -> Vec<PgId> {
         pg::stored_pgs(&*self.store).into_iter().map(|p| p.pg).collect()
     }
+
     /// Its key, from the keyring in its folder; `None` without one.
     pub fn key(&self) -> anyhow::Result<Option<CryptoKey>> {
         let path = self.dir.join("keyring");
@@ -72,6 +78,7 @@ impl OfflineOsd {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e).with_context(|| path.display().to_string()),
         };
+
         let ring =
             cephx::Keyring::parse(&text).with_context(|| format!("{} is no keyring", path.display()))?;
         let name = cephx::AuthName::new(EntityType::OSD, self.id().to_string());

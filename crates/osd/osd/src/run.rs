@@ -46,6 +46,7 @@ fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Conf
         // on which an OSD is another's client.
         mc.policies.insert(EntityType::OSD, net::Policy::lossy_client());
     }
+
     mc.throttle_bytes_max = config.uint("osd_client_message_size_cap").max(1 << 20);
     Messenger::new(mc, Rc::new(Side { shell: shell.clone(), net }))
 }
@@ -62,34 +63,42 @@ fn osd_config(config: &Config, number: i32, devices: &Devices, size_bytes: u64) 
     }
     c.metadata = location::metadata(config, devices, size_bytes);
     c.crush_location = location::crush_location(config);
+
     // The monitors keep a class that the map has.
     let claims_class = config.bool("osd_class_update_on_start");
     c.device_class = if claims_class { devices.class.clone() } else { String::new() };
+
     let weight = config.float("osd_crush_initial_weight");
     c.crush_weight = if weight >= 0.0 { weight } else { size_bytes as f64 / (1u64 << 40) as f64 };
     for (name, limit) in c.limits.options().into_iter().chain(c.bench.options()) {
         *limit = config.uint(name);
     }
+
     c.pacing.rotational = devices.is_rotational;
     for (name, count) in c.pacing.counts() {
         *count = config.uint(name);
     }
+
     for (name, sleep) in c.pacing.sleeps() {
         *sleep = config.secs(name);
     }
+
     for name in c.scrub.options().into_keys() {
         let value = config.get(name).unwrap_or_default();
         anyhow::ensure!(c.scrub.set(name, &value) == Some(true), "{name} cannot be '{value}'");
     }
+
     for (name, limit) in c.pg.log_options() {
         *limit = config.uint(name) as usize;
     }
+
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
     c.heartbeat.grace = config.secs("osd_heartbeat_grace");
     c.beacon_interval = config.secs("osd_beacon_report_interval");
     c.complaint_time = config.secs("osd_op_complaint_time");
     c.map_cache = config.int("osd_map_cache_size").max(1) as usize;
     c.map_message_max = config.int("osd_map_message_max").clamp(1, 1000) as usize;
+
     c.op_history = HistoryConfig {
         size: config.uint("osd_op_history_size") as usize,
         duration: config.secs("osd_op_history_duration"),
@@ -105,16 +114,19 @@ pub async fn serve(mut daemon: Daemon, number: i32) -> anyhow::Result<()> {
     let shell = listen(&process.config.borrow(), number)?;
     register_commands(&shell, &process);
     shell.set_process(process.clone());
+
     let mut open = daemon.open()?;
     let stopped = event_loop(&shell, &mut open, &process.log).await?;
     drop(open);
     tracing::info!("osd.{number} stops: {}", stopped.reason);
     shell.close(CLOSE);
+
     // Its drop would wait for the store's threads, whose disk may hang.
     std::mem::forget(shell);
     if stopped.failed {
         bail!("{}", stopped.reason);
     }
+
     Ok(())
 }
 
@@ -201,6 +213,7 @@ async fn event_loop(shell: &Rc<Shell>, open: &mut Open, log: &Log) -> anyhow::Re
         if let Some(s) = shell.stopped() {
             return Ok(s);
         }
+
         tokio::select! {
             () = shell.changed.notified() => {
                 next = next.min(tokio::time::Instant::now() + shell.wake_in());
@@ -227,6 +240,7 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
         Rc::new(move |names: &[String]| {
             let Some(shell) = shell.upgrade() else { return Err((108, "stopping".to_owned())) };
             shell.tell_config();
+
             // The core has taken what it can. Asking it again finds the values that it refuses.
             for name in names {
                 let Some(value) = config.borrow().get(name) else { continue };
@@ -242,16 +256,19 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
                     }
                 }
             }
+
             Ok(())
         })
     };
     let observer = ConfigObserver { on_change, ..ConfigObserver::of_table() };
     process.register_common(Rc::new(PerfCounters::new), observer);
+
     let dir = std::path::PathBuf::from(process.config.borrow().str("osd_data"));
     let smart = "smart name=devid,type=CephString,req=false";
     process.admin.register(smart, "probe OSD devices for SMART data.", move |cmd| {
         (0, runtime::asok::pretty(&location::smart_reports(&dir, cmd["devid"].as_str())))
     });
+
     for (prefix, help) in [
         ("status", "high-level status of OSD"),
         ("perf dump", "dump perfcounters value"),
@@ -294,6 +311,7 @@ mod tests {
     fn options_in_force(conf: &str) -> serde_json::Map<String, serde_json::Value> {
         let mut config = Config::new(runtime::Identity::new("osd", "0"));
         assert_eq!(config.load_text(conf).unwrap(), []);
+
         let mut store = osd_ops::testing::MemStore::default();
         store.queue(Superblock::mkfs(Fsid([1; 16]), Fsid([2; 16]), OsdId(0)), CommitToken(0)).unwrap();
         let now = (Utime::ZERO, Duration::ZERO);
@@ -304,6 +322,7 @@ mod tests {
             &mut store,
         )
         .unwrap();
+
         let cmd = Box::new(serde_json::json!({ "prefix": "config show" }));
         let mut effects = Vec::new();
         core.handle(now, OsdEvent::Command { id: 1, cmd }, &mut store, &mut effects);
@@ -315,6 +334,7 @@ mod tests {
     fn each_option_of_the_core_is_read_at_the_start() {
         let defaults = options_in_force("");
         assert!(defaults.len() > 50);
+
         for (name, default) in &defaults {
             let other = match default.as_str().unwrap() {
                 "true" => "false",

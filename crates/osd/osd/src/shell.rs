@@ -70,6 +70,7 @@ impl Messengers {
             Net::HbFront => &self.hb_front,
         }
     }
+
     /// All of them.
     pub fn all(&self) -> [&Messenger; 4] {
         [&self.public, &self.cluster, &self.hb_back, &self.hb_front]
@@ -203,6 +204,7 @@ impl Shell {
                 // The runtime polls its sockets once more. What they bring shares the sends and the record.
                 tokio::task::yield_now().await;
             }
+
             shell.flush();
             if shell.idle_poll.borrow().is_on() {
                 shell.poll_idle().await;
@@ -232,6 +234,7 @@ impl Shell {
         let Some(nets) = self.nets.get() else { return };
         self.flush_wanted.set(false);
         self.send_and_kick(nets);
+
         // Behind the sends: what this waits for, replicas do meanwhile.
         if self.store.borrow_mut().write_due() {
             self.gather_from_store();
@@ -242,6 +245,7 @@ impl Shell {
                 self.send_and_kick(nets);
             }
         }
+
         self.store.borrow_mut().end_turn();
     }
 
@@ -265,9 +269,11 @@ impl Shell {
         if !self.events.enter(event) {
             return;
         }
+
         for m in self.nets().all() {
             m.hold();
         }
+
         while let Some(event) = self.events.next() {
             let mut effects = self.effects.take();
             {
@@ -278,11 +284,13 @@ impl Shell {
                     core.handled(self.env.now());
                 }
             }
+
             for e in effects.drain(..) {
                 self.perform(e);
             }
             self.effects.replace(effects);
         }
+
         while let Some((session, tid, command)) = self.tell_commands.next() {
             self.answer_tell(session, tid, &command);
         }
@@ -397,6 +405,7 @@ impl Shell {
         let m = &self.nets().cluster;
         m.mark_down_all();
         self.osd_conns.borrow_mut().retain(|(_, net), _| *net != Net::Cluster);
+
         let mut addrs = m.my_addrs();
         for a in &mut addrs.0 {
             a.nonce = a.nonce.wrapping_add(1);
@@ -411,6 +420,7 @@ impl Shell {
         if let Some(c) = known {
             return c.conn.send(msg);
         }
+
         let conn = self.nets().of(net).connect(EntityType::OSD, &addrs);
         conn.send(msg);
         conns.insert((osd, net), OsdConn { addrs, conn });
@@ -420,6 +430,7 @@ impl Shell {
         if let Some((_, old)) = self.mgr.borrow_mut().take() {
             old.mark_down();
         }
+
         if let Some(addrs) = addrs {
             let conn = self.nets().public.connect(EntityType::MGR, &addrs);
             *self.mgr.borrow_mut() = Some((addrs, conn));
@@ -467,6 +478,7 @@ impl Shell {
             store.poll_commits(&mut tokens);
             (store.take_fetched(), store.failure())
         };
+
         if !tokens.is_empty() {
             let now = System::mono();
             self.loaded_until.set((tokens.len() > LONE_TRANSACTIONS).then(|| now + LOAD_LASTS));
@@ -474,9 +486,11 @@ impl Shell {
             self.idle_poll.borrow_mut().committed(now, tokens.len());
             self.gather(OsdEvent::Committed(tokens));
         }
+
         if !fetched.is_empty() {
             self.gather(OsdEvent::Fetched(fetched));
         }
+
         if let Some(why) = failure {
             self.gather(OsdEvent::StoreFailed(why));
         }
@@ -485,6 +499,7 @@ impl Shell {
     /// Time passes; answers how long the loop may sleep.
     pub fn tick(&self) -> Duration {
         self.wake_in.set(Duration::from_secs(1));
+
         // Only for the log: the core and the link cope by themselves.
         self.clock.borrow_mut().has_stepped(self.env.now(), System::mono());
         if let Some(link) = self.link.get()
@@ -492,6 +507,7 @@ impl Shell {
         {
             self.gather(OsdEvent::MonClosed);
         }
+
         // Paced jobs ask for hundreds of ticks a second, and the chores count theirs.
         let chores_due = System::mono() >= self.next_chores.get();
         if chores_due {
@@ -500,6 +516,7 @@ impl Shell {
             // A read that hangs wakes nobody, and the watchdog must learn that it is still in flight.
             self.poll_store();
         }
+
         self.gather(OsdEvent::Tick);
         self.flush();
         if chores_due {
@@ -508,6 +525,7 @@ impl Shell {
             }
             self.store.borrow_mut().tick();
         }
+
         self.wake_in.get()
     }
 
@@ -548,6 +566,7 @@ impl Shell {
             LinkEvent::Nothing => {}
             LinkEvent::Pass => return false,
         }
+
         true
     }
 
@@ -558,6 +577,7 @@ impl Shell {
             self.sessions.borrow_mut().insert(session, conn.clone());
             return;
         };
+
         let peer = Peer {
             name: conn.peer_name(),
             entity: authed.entity,
@@ -566,6 +586,7 @@ impl Shell {
             allow_all: authed.allow_all,
             caps: authed.caps,
         };
+
         self.sessions.borrow_mut().insert(session, conn.clone());
         self.gather(OsdEvent::Opened { session, net, peer: Box::new(peer) });
     }
@@ -594,9 +615,11 @@ impl Dispatcher for Side {
     fn server_auth(&self, info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         Some(Box::new(self.shell.authenticator.accept(info)))
     }
+
     fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.shell.link.get()?.client_auth(peer_type)
     }
+
     fn on_connect(&self, conn: &Connection) {
         let s = &self.shell;
         if self.net == Net::Public {
@@ -607,11 +630,14 @@ impl Dispatcher for Side {
                 return s.gather(OsdEvent::MgrOpened);
             }
         }
+
         s.opened(self.net, conn);
     }
+
     fn on_accept(&self, conn: &Connection) {
         self.shell.opened(self.net, conn);
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, hold: MsgHold) {
         let s = &self.shell;
         if self.net == Net::Public && conn.peer_type() == EntityType::MON {
@@ -624,19 +650,24 @@ impl Dispatcher for Side {
             }
             return;
         }
+
         if self.net == Net::Public && s.is_mgr(conn) {
             return s.gather(OsdEvent::MgrMessage(msg));
         }
+
         let session = session_id(self.net, conn);
         if self.net == Net::Public && conn.with_peer(|peer| peer.is_some()) {
             // Until the op with this tid is answered, or sent again, or its session ends.
             s.holds.borrow_mut().insert((session, msg.header.tid), hold);
         }
+
         s.gather(OsdEvent::Message { session, net: self.net, msg });
     }
+
     fn on_batch_end(&self) {
         self.shell.end_turn();
     }
+
     fn on_reset(&self, conn: &Connection) {
         let s = &self.shell;
         if self.net == Net::Public {
@@ -647,18 +678,22 @@ impl Dispatcher for Side {
                 return s.gather(OsdEvent::MgrClosed);
             }
         }
+
         s.closed(self.net, conn);
     }
+
     fn on_remote_reset(&self, conn: &Connection) {
         // Messages may be lost in both directions. Between PGs that is healed by the next interval only, so
         // make one: the peer restarted, and its boot makes the monitors publish a map.
         self.shell.closed(self.net, conn);
         self.shell.opened(self.net, conn);
     }
+
     fn on_refused(&self, conn: &Connection) {
         if self.net == Net::Public {
             return;
         }
+
         let opened = self.shell.osd_conns.borrow();
         let opened = opened.iter().find(|((_, net), c)| *net == self.net && c.conn == *conn);
         let (osd, addrs) = match opened {
@@ -669,11 +704,13 @@ impl Dispatcher for Side {
             }
             None => return,
         };
+
         let there = self
             .shell
             .core
             .get()
             .and_then(|c| c.try_borrow().ok()?.is_at(osd, self.net, &addrs).then_some(()));
+
         if there.is_some() {
             self.shell.gather(OsdEvent::Refused { osd });
         }

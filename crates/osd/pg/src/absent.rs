@@ -45,6 +45,7 @@ pub fn answer(
     if map.pool(pgid.pg.pool).is_none_or(|p| pgid.pg.seed >= p.pg_num) || map.up_from(from.osd) > epoch {
         return Absent::Ignore;
     }
+
     let p = map.placement(pgid.pg);
     let whoami = Member { osd: whoami, shard: pgid.shard };
     let from_primary = p.primary(pgid) == Some(from);

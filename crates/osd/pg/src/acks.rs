@@ -29,6 +29,7 @@ record! {
         from: ShardId = ShardId::NO_SHARD,
     }
 }
+
 impl PgAck {
     /// The same as a message of its own.
     pub fn into_message(self) -> PgMessage {
@@ -53,6 +54,7 @@ impl Payload for PgAcks {
         e.put(&self.acks);
         (e.finish(), Bytes::new(), Bytes::new())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
         let acks = d.get()?;

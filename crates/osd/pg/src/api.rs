@@ -72,6 +72,7 @@ pub struct ClientOp {
     pub retry_attempt: i32,
     pub ops: Vec<OsdOp>,
 }
+
 impl ClientOp {
     /// Any copy may answer, not the primary alone.
     pub fn accepts_any_copy(&self) -> bool {
@@ -290,6 +291,7 @@ impl PgCtx<'_> {
     pub(crate) fn uptime(&self) -> Utime {
         Utime::ZERO + self.mono
     }
+
     /// The format level in use: a PG sends and stores nothing of a newer one.
     pub fn level(&self) -> StorageLevel {
         self.store.level()
@@ -315,6 +317,7 @@ pub struct PgConfig {
     #[cfg(feature = "planted")]
     pub planted: Option<Planted>,
 }
+
 /// Bugs that the cluster tests must see (feature `planted`, tests only).
 #[cfg(feature = "planted")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -355,6 +358,7 @@ pub enum Planted {
     DeltaForgetsOldData,
     LogsIgnoreSpace,
 }
+
 impl PgConfig {
     /// The limits of the log, by the names of their options.
     pub fn log_options(&mut self) -> [(&'static str, &mut usize); 3] {
@@ -365,6 +369,7 @@ impl PgConfig {
         ]
     }
 }
+
 impl Default for PgConfig {
     fn default() -> Self {
         PgConfig {

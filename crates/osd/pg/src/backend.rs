@@ -22,12 +22,14 @@ impl Backend {
             None => Backend::Replicated,
         }
     }
+
     pub fn striping(&self) -> Option<&Rc<Striping>> {
         match self {
             Backend::Replicated => None,
             Backend::Erasure(striping) => Some(striping),
         }
     }
+
     /// The number of copies that it takes to read an object.
     pub fn copies_to_read(&self) -> usize {
         self.striping().map_or(1, |striping| striping.k)

@@ -27,6 +27,7 @@ impl Pg {
         if !self.log.knows(auth_head) || planted!(self.cfg, KeepOldIncarnation) {
             return;
         }
+
         for info in self.primary.peer_info.values_mut() {
             if info.log_tail > self.log.tail() && !self.log.knows(info.log_tail) {
                 info.last_backfill = HObject::MIN;

@@ -31,6 +31,7 @@ struct Share {
     per_piece: Duration,
     piece_bytes: u64,
 }
+
 const FLASH: Share =
     Share { bytes_per_sec: 128 << 20, per_piece: Duration::from_micros(250), piece_bytes: 256 << 10 };
 /// Smaller pieces would cost a disk more seeks than they save time.
@@ -78,14 +79,17 @@ impl Budget {
     pub fn new(pacing: Pacing) -> Budget {
         Budget { pacing, ..Budget::default() }
     }
+
     /// The options in use.
     pub fn pacing(&self) -> &Pacing {
         &self.pacing
     }
+
     /// Changes the options. A sleep that has begun ends.
     pub fn set_pacing(&mut self, pacing: Pacing) {
         (self.pacing, self.asleep_until, self.earliest) = (pacing, Default::default(), Duration::ZERO);
     }
+
     /// Notes a [`PgEffect::NeedBudget`]. A job that waits already keeps its place.
     pub fn enqueue(&mut self, pgid: SpgId, request: BudgetRequest) {
         self.earliest = self.earliest.min(self.due_at(&request));
@@ -95,6 +99,7 @@ impl Budget {
             None => self.waiters.push_back((pgid, request)),
         }
     }
+
     /// The PG whose turn it is: give it [`crate::PgEvent::BudgetRefilled`], and ask again until there is
     /// none.
     pub fn next_turn(&mut self, mono: Duration) -> Option<SpgId> {
@@ -102,6 +107,7 @@ impl Budget {
         if mono < self.earliest {
             return None;
         }
+
         let Some(due) = self.waiters.iter().position(|(_, r)| self.due_at(r) <= mono) else {
             self.earliest = self.waiters.iter().map(|(_, r)| self.due_at(r)).min().unwrap_or(Duration::MAX);
             return None;
@@ -110,6 +116,7 @@ impl Budget {
         self.turn = Some(request.job);
         Some(pgid)
     }
+
     /// When [`Budget::next_turn`] should be asked again, if a job waits.
     pub fn wake_at(&self) -> Option<Duration> {
         (!self.waiters.is_empty()).then_some(self.earliest)
@@ -119,25 +126,30 @@ impl Budget {
         self.clients_active_until = mono + IDLE_AFTER;
         self.pace_until(mono);
     }
+
     /// Jobs are paced as if a client had been seen at `time`.
     pub(crate) fn pace_until(&mut self, time: Duration) {
         self.paced_until = self.paced_until.max(time + IDLE_AFTER);
     }
+
     /// Bytes of the next piece of an object. One that a client waits for is not kept small.
     pub(crate) fn piece_bytes(&self, urgent: bool, mono: Duration) -> u64 {
         let paced = !urgent && mono < self.paced_until;
         self.pacing.max_chunk.min(if paced { self.share().piece_bytes } else { FULL_PIECE_BYTES })
     }
+
     /// Pays for work that cannot wait.
     pub(crate) fn charge(&mut self, bytes: u64, mono: Duration) {
         if mono >= self.paced_until {
             return;
         }
+
         let share = self.share();
         let price = share.per_piece + Duration::from_secs_f64(bytes as f64 / share.bytes_per_sec as f64);
         let price = price / self.pacing.max_backfills.clamp(1, 1000) as u32;
         self.paid_at = (self.paid_at.max(mono.saturating_sub(TIMER_SLACK)) + price).min(mono + DEBT_MAX);
     }
+
     /// For how long peers should send no more background work; `None` when we have no clients to protect.
     pub(crate) fn pause(&self, mono: Duration) -> Option<Duration> {
         (mono < self.clients_active_until).then(|| self.paid_at.saturating_sub(mono))
@@ -146,22 +158,26 @@ impl Budget {
     fn share(&self) -> &'static Share {
         if self.pacing.rotational { &DISK } else { &FLASH }
     }
+
     fn due_at(&self, request: &BudgetRequest) -> Duration {
         let awake =
             if request.begins_item { self.asleep_until[request.job as usize] } else { Duration::ZERO };
         self.paid_at.min(self.paced_until).max(awake).max(request.not_before)
     }
+
     fn take(&mut self, request: &BudgetRequest, bytes: u64, mono: Duration) -> bool {
         let sleep = if request.begins_item { self.pacing.sleep(request.job) } else { Duration::ZERO };
         if self.due_at(request) > mono {
             return false;
         }
+
         let scarce = mono < self.paced_until || !sleep.is_zero();
         if self.turn == Some(request.job) {
             self.turn = None;
         } else if scarce && self.waiters.iter().any(|(_, r)| self.due_at(r) <= mono) {
             return false;
         }
+
         if request.begins_item {
             self.asleep_until[request.job as usize] = mono + sleep;
         }
@@ -175,6 +191,7 @@ impl PgCtx<'_> {
     pub fn take_budget(&mut self, job: Job, bytes: u64) -> bool {
         self.request_budget(BudgetRequest { job, begins_item: true, not_before: Duration::ZERO }, bytes)
     }
+
     pub(crate) fn request_budget(&mut self, request: BudgetRequest, bytes: u64) -> bool {
         let granted = self.budget.take(&request, bytes, self.mono);
         if !granted {
@@ -196,6 +213,7 @@ mod tests {
     fn request(job: Job) -> BudgetRequest {
         BudgetRequest { job, begins_item: true, not_before: Duration::ZERO }
     }
+
     /// One second of greedy jobs, one for each PG. Answers the millisecond and the PG of each piece.
     fn greedy_second(pacing: Pacing, jobs: &[Job], clients: bool) -> Vec<(u32, usize)> {
         let mut budget = Budget::new(pacing);
@@ -203,11 +221,13 @@ mod tests {
         for (seed, job) in jobs.iter().enumerate() {
             budget.enqueue(SpgId::replicated(PgId::new(1, seed as u32)), request(*job));
         }
+
         for ms in 0..1000 {
             let now = START + MS * ms;
             if clients {
                 budget.note_client(now);
             }
+
             while let Some(pgid) = budget.next_turn(now) {
                 let seed = pgid.pg.seed as usize;
                 while budget.take(&request(jobs[seed]), PIECE, now) {
@@ -216,6 +236,7 @@ mod tests {
                 budget.enqueue(pgid, request(jobs[seed]));
             }
         }
+
         pieces
     }
 
@@ -226,6 +247,7 @@ mod tests {
         budget.charge(1 << 40, START);
         assert!(!budget.take(&request(Job::Scrub), PIECE, START + MS));
         assert_eq!(budget.piece_bytes(false, START + MS), PIECE);
+
         let idle = START + IDLE_AFTER;
         assert!((0..10_000).all(|_| budget.take(&request(Job::Scrub), 1 << 30, idle)));
         assert_eq!((budget.piece_bytes(false, idle), budget.pause(idle)), (FULL_PIECE_BYTES, None));

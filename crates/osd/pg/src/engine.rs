@@ -77,6 +77,7 @@ impl Engine {
                 chunk.copy_from_slice(&bytes[..chunk.len()]);
             }
         };
+
         let mut env = OpEnv {
             store: ctx.store,
             coll: ctx.coll,
@@ -107,16 +108,19 @@ impl Engine {
             snap_mapper: true,
             erasure,
         };
+
         let o = f(&mut env);
         if !o.copy_from.is_empty() {
             return Outcome { copy_from: o.copy_from, ..Outcome::default() };
         }
+
         let user_version = o.user_version;
         let after_commit = (!o.watch.is_empty()).then(|| {
             let session = osd_ops::SessionId(op.session.0);
             let origin = WatchOrigin { session, who: op.reqid.name, addr: op.addr };
             Box::new(WatchEffects { oid: oid.head(), version: user_version, origin, effects: o.watch })
         });
+
         Outcome {
             result: o.result,
             outputs: o.ops.into_iter().map(|r| (r.rval, r.out)).collect(),
@@ -361,6 +365,7 @@ impl Engine {
             retry_attempt: 0,
             ops: Vec::new(),
         };
+
         let obc = osd_ops::load_object_context(ctx.store, ctx.coll, oid).ok()?;
         let snapc = SnapContext::default();
         Some(self.with_env(oid, &op, ctx, (&snapc, None), |env| osd_ops::remove_watches(env, &obc, keys)))
@@ -405,6 +410,7 @@ impl Engine {
             ctx.now,
         )
         .ok()?;
+
         Some(Outcome {
             txn: t.txn,
             entries: t.log.into_iter().map(entry).collect(),

@@ -27,6 +27,7 @@ pub struct Ratios {
     /// `full_ratio`.
     pub full: f32,
 }
+
 impl Default for Ratios {
     fn default() -> Self {
         Ratios { near: 0.85, backfill: 0.9, full: 0.95 }
@@ -41,6 +42,7 @@ impl Ratios {
             return Fullness::Free;
         }
         let used = (fs.total - fs.available.min(fs.total)).saturating_add(more) as f64 / fs.total as f64;
+
         // Ratios that are out of order count as if each were at least the one before; health says so.
         let backfill = self.backfill.max(self.near);
         let full = self.full.max(backfill);
@@ -65,6 +67,7 @@ mod tests {
         let levels = [84, 86, 91, 96].map(|p| r.level(&at(p), 0));
         assert_eq!(levels, [Fullness::Free, Fullness::Near, Fullness::Backfill, Fullness::Full]);
         assert_eq!(r.level(&at(84), 100), Fullness::Backfill);
+
         let odd = Ratios { near: 0.85, backfill: 0.5, full: 0.6 };
         assert_eq!(odd.level(&at(80), 0), Fullness::Free);
         assert_eq!(odd.level(&at(90), 0), Fullness::Full);

@@ -17,12 +17,14 @@ pub fn fuzz_pg_message(data: &[u8]) {
         data: Bytes::copy_from_slice(&rest[cut..]),
         ..Message::default()
     };
+
     if let Ok(m) = PgMessage::decode_parts(&msg) {
         // A decoded message encodes to bytes that decode to the same message.
         let again = Message::new(&m, denc::Features::ALL);
         assert_eq!(again.decode::<PgMessage>().as_ref(), Ok(&m));
     }
 }
+
 /// The small messages between OSDs: acknowledgements, and notes about room.
 pub fn fuzz_pg_acks(data: &[u8]) {
     let msg = Message { front: Bytes::copy_from_slice(data), ..Message::default() };
@@ -30,11 +32,13 @@ pub fn fuzz_pg_acks(data: &[u8]) {
         let again = Message::new(&m, denc::Features::ALL);
         assert_eq!(again.decode::<PgAcks>().as_ref(), Ok(&m));
     }
+
     if let Ok(m) = SpaceMessage::decode_parts(&msg) {
         let again = Message::new(&m, denc::Features::ALL);
         assert_eq!(again.decode::<SpaceMessage>().as_ref(), Ok(&m));
     }
 }
+
 /// Stored metadata.
 pub fn fuzz_pg_meta(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
@@ -46,6 +50,7 @@ pub fn fuzz_pg_meta(data: &[u8]) {
     let _ = denc::from_bytes_exact::<Vec<crate::log::LogDup>>(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::info::PastInterval>>(&b);
 }
+
 /// An export. It is read as it is, and as records behind 16-bit lengths, which get right checksums.
 pub fn fuzz_pg_export(data: &[u8]) {
     let mut sealed = Vec::new();
@@ -56,6 +61,7 @@ pub fn fuzz_pg_export(data: &[u8]) {
         (body, rest) = tail.split_at(usize::from(u16::from_le_bytes(*len)).min(tail.len()));
         writer.frame(body).expect("memory");
     }
+
     for file in [data, &sealed] {
         if let Ok(mut reader) = ExportReader::new(file) {
             while reader.read().is_ok_and(|record| record != Record::End) {}

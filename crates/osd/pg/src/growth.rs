@@ -48,6 +48,7 @@ pub(crate) fn cost_of(store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Co
         TxnOp::Touch { .. } => 512,
         _ => 0,
     });
+
     let bytes = bytes.sum();
     let is_forced = op.flags & op_flags::FULL_FORCE != 0 || osd_ops::moves_image_to_trash(&op.ops);
     let objects_max = i64::from(is_forced);
@@ -81,16 +82,19 @@ impl Pg {
         let target = self.primary.backfills.get(&peer);
         target.is_none_or(|t| entries.iter().all(|e| is_backfilled(&e.oid, &t.started)))
     }
+
     /// True when we and all members that get its data have room for a change. Those that have not promised it
     /// will be asked.
     pub(crate) fn has_space(&mut self, ctx: &mut PgCtx<'_>, cost: Cost, entries: &[LogEntry]) -> bool {
         if cost.bytes == 0 {
             return true;
         }
+
         let mut all = ctx.space.has_own(ctx.store.statfs().available, cost);
         if !all {
             ctx.store.reclaim_space();
         }
+
         let members = &self.primary.members;
         for peer in members.iter().filter(|peer| self.gets_data(**peer, entries)) {
             let shards = members.iter().filter(|other| other.osd == peer.osd).count() as u64;
@@ -98,12 +102,14 @@ impl Pg {
             // Each is asked, not only the first that lacks some.
             all &= ctx.space.may_send(peer.osd, self.map.up_from(peer.osd), cost);
         }
+
         all
     }
 
     /// The op comes back when there is room, or when a map says how full the pool is.
     pub(crate) fn wait_for_space(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> Option<Wait> {
         ctx.out.push(PgEffect::NeedSpace);
+
         // A missing promise is no lack of room: the member may not have been asked yet. Only the map tells.
         let mut copies = self.primary.members.iter().chain([&self.whoami]);
         let is_full = copies.any(|peer| self.map.fullness(peer.osd) == Fullness::Full);
@@ -111,9 +117,11 @@ impl Pg {
             self.refuse(ctx, op, Errno::ENOSPC);
             return None;
         }
+
         self.primary.waiting_for_space.insert(op.oid.head());
         Some(Wait::Space)
     }
+
     pub(crate) fn retry_for_space(&mut self, ctx: &mut PgCtx<'_>) {
         for head in std::mem::take(&mut self.primary.waiting_for_space) {
             self.object_ready(ctx, &head);
@@ -131,23 +139,28 @@ impl Pg {
         let fs = ctx.store.statfs();
         let limit = if p.backfill { Fullness::Backfill } else { Fullness::Full };
         let too_full = self.map.ratios().level(&fs, more) >= limit || more > ctx.space.free(fs.available);
+
         if too_full {
             ctx.store.reclaim_space();
             if !p.backfill {
                 ctx.space.refuse(more);
             }
         }
+
         too_full
     }
+
     /// `peer` (maybe we) refuses pieces of objects for a while.
     pub(crate) fn note_no_space(&mut self, ctx: &PgCtx<'_>, peer: Member) {
         self.primary.out_of_space.insert(peer, ctx.mono + AGAIN);
     }
+
     /// True when `peer` takes no pieces now, by its own word or by the map's.
     pub(crate) fn is_out_of_space(&self, peer: Member, backfill: bool) -> bool {
         let limit = if backfill { Fullness::Backfill } else { Fullness::Full };
         self.primary.out_of_space.contains_key(&peer) || self.map.fullness(peer.osd) >= limit
     }
+
     pub(crate) fn on_no_space(&mut self, ctx: &mut PgCtx<'_>, from: Member, n: NoSpace) {
         self.note_no_space(ctx, from);
         if self.primary.backfills.get_mut(&from).is_some_and(|t| t.has(&n.oid)) {
@@ -158,11 +171,13 @@ impl Pg {
         };
         let How::Push { to } = &mut r.how else { return };
         to.remove(&from);
+
         if to.is_empty() {
             self.primary.recovering.remove(&n.oid);
             self.object_ready(ctx, &n.oid.head());
         }
     }
+
     /// Answers a piece that does not fit.
     pub(crate) fn refuse_push(&mut self, ctx: &mut PgCtx<'_>, from: Member, p: &Push) {
         if self.incoming.remove(&p.oid).is_some() {
@@ -170,10 +185,12 @@ impl Pg {
             txn.push(TxnOp::Remove { coll: self.coll, oid: temp_object(self.pgid, &p.oid) });
             self.queue(ctx, txn, MetaDelta::default(), Vec::new());
         }
+
         if self.is_primary() {
             self.primary.recovering.remove(&p.oid);
             return self.note_no_space(ctx, self.whoami);
         }
+
         self.send(ctx, from, PgMsg::NoSpace(NoSpace { oid: p.oid.clone(), version: p.version }));
     }
 }

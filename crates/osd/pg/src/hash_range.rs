@@ -66,9 +66,11 @@ mod tests {
                     (0..64).filter(|h| seed_of(*h, fewer) == seed).map(|h| seed_of(h, more)).collect();
                 heirs.sort();
                 heirs.dedup();
+
                 let children: Vec<u32> = descendants(pg(seed), fewer, more).map(|c| c.pg.seed).collect();
                 assert_eq!(heirs, [&[seed], &children[..]].concat());
                 assert_eq!(Resize::of(pg(seed), fewer, more), (heirs.len() > 1).then_some(Resize::Split));
+
                 for heir in &heirs {
                     let merge = (heirs.len() > 1).then_some(Resize::MergeInto(pg(seed)));
                     assert_eq!(Resize::of(pg(*heir), more, fewer), merge);

@@ -57,6 +57,7 @@ macro_rules! record {
         }
     };
 }
+
 pub(crate) use record;
 
 /// The last of a record's versions. The build fails unless they count up from 1.
@@ -104,6 +105,7 @@ record! {
         invalid: bool = false,
     }
 }
+
 impl PgCounters {
     /// Adds a delta.
     pub fn add(&mut self, o: &PgCounters) {
@@ -113,6 +115,7 @@ impl PgCounters {
         self.num_bytes += o.num_bytes;
         self.num_objects_omap += o.num_objects_omap;
         self.num_omap_bytes += o.num_omap_bytes;
+
         self.num_omap_keys += o.num_omap_keys;
         self.num_rd += o.num_rd;
         self.num_rd_kb += o.num_rd_kb;
@@ -145,6 +148,7 @@ record! {
         same_primary_since: Epoch,
     }
 }
+
 impl PgHistory {
     /// Takes over what `other` knows better; true when anything changed.
     pub fn merge(&mut self, other: &PgHistory) -> bool {
@@ -152,6 +156,7 @@ impl PgHistory {
         if self.epoch_created < other.epoch_created {
             self.epoch_created = other.epoch_created;
         }
+
         self.last_epoch_started = self.last_epoch_started.max(other.last_epoch_started);
         self.last_interval_started = self.last_interval_started.max(other.last_interval_started);
         self.last_epoch_clean = self.last_epoch_clean.max(other.last_epoch_clean);
@@ -189,23 +194,28 @@ record! {
         scrub_stamps: Vec<Utime>,
     }
 }
+
 impl PgInfo {
     /// A whole, empty copy.
     pub fn new(pgid: SpgId) -> PgInfo {
         PgInfo { pgid, last_backfill: HObject::MAX, ..PgInfo::default() }
     }
+
     /// "Does not exist": the answer of an OSD without a copy.
     pub fn dne(&self) -> bool {
         self.history.epoch_created == Epoch(0)
     }
+
     /// Backfill of this copy has not finished.
     pub fn is_incomplete(&self) -> bool {
         !self.last_backfill.max
     }
+
     /// No change was ever recorded.
     pub fn is_empty(&self) -> bool {
         self.last_update.version == 0
     }
+
     /// True when the copy lacks objects that its log names.
     pub fn has_missing(&self) -> bool {
         self.last_complete != self.last_update
@@ -275,6 +285,7 @@ pub fn close_interval(
         up_primary: old.up_primary.unwrap_or(OsdId(-1)),
         maybe_went_rw: false,
     };
+
     if let Some(primary) = old.acting_primary
         && old.acting.iter().filter(|osd| **osd != OsdId::NONE).count() as u32 >= min_size.max(1)
     {
@@ -286,6 +297,7 @@ pub fn close_interval(
             || (last_map.up_thru(primary) >= first && last_map.up_from(primary) <= first)
             || (last_epoch_clean >= first && last_epoch_clean <= last);
     }
+
     i
 }
 
@@ -305,6 +317,7 @@ mod record_tests {
     fn a_later_field_has_its_default_in_an_older_record_and_is_skipped_by_an_older_reader() {
         assert_eq!(read_as::<New>(&Old { a: 1 }), New { a: 1, b: 7, c: true });
         assert_eq!(read_as::<New>(&Middle { a: 1, b: 2 }), New { a: 1, b: 2, c: true });
+
         let new = New { a: 1, b: 2, c: false };
         assert_eq!(read_as::<New>(&new), new);
         assert_eq!((read_as(&new), read_as(&new)), (Middle { a: 1, b: 2 }, Old { a: 1 }));

@@ -48,6 +48,7 @@ impl RemainingLeases {
         self.0.iter().map(|r| LeaseGrant { osd: r.osd, epoch: r.epoch, until: at(r.remaining_ms) }).collect()
     }
 }
+
 impl Encode for RemainingLeases {
     fn encode(&self, e: &mut Encoder) {
         e.count(self.0.len());
@@ -58,13 +59,16 @@ impl Encode for RemainingLeases {
         }
     }
 }
+
 impl Decode for RemainingLeases {
     const MIN_SIZE: usize = 4;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("lease rests", 12)?;
         if n > REMAINING_MAX {
             return Err(DencError::Invalid { what: "lease rests", value: n as u64 });
         }
+
         let one = |d: &mut Decoder<'_>| -> Result<RemainingLease, DencError> {
             Ok(RemainingLease { osd: d.get()?, epoch: d.get()?, remaining_ms: d.u32()? })
         };
@@ -84,6 +88,7 @@ pub(crate) struct LeaseGrant {
     pub epoch: Epoch,
     pub until: Duration,
 }
+
 /// Until when `osd`, as primary of the interval `first..=last`, may count on these promises.
 pub(crate) fn bound(grants: &[LeaseGrant], osd: OsdId, first: Epoch, last: Epoch) -> Duration {
     grants
@@ -102,12 +107,14 @@ struct Grant {
     epoch: Epoch,
     until: Duration,
 }
+
 impl Grant {
     /// A newer map first: a grant on an older one is of no use to PGs whose interval began since.
     fn is_better(self, than: Option<Grant>) -> bool {
         than.is_none_or(|t| (self.epoch, self.until) > (t.epoch, t.until))
     }
 }
+
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
     up_from: Epoch,
@@ -137,34 +144,42 @@ impl Leases {
     pub fn new(duration: Duration) -> Leases {
         Leases { duration, ..Leases::default() }
     }
+
     /// For tests of other things: primaries serve without leases and nobody waits.
     pub fn off() -> Leases {
         Leases { off: true, ..Leases::default() }
     }
+
     /// How long leases last for this heartbeat grace (`osd_pool_default_read_lease_ratio` is 0.8).
     pub fn duration_for(grace: Duration) -> Duration {
         grace.mul_f64(0.8)
     }
+
     /// Changes how long promises last from now on.
     pub fn set_duration(&mut self, duration: Duration) {
         self.duration = duration;
     }
+
     /// How long a promise lasts.
     pub fn duration(&self) -> Duration {
         self.duration
     }
+
     /// The process has started with maps up to `epoch`: what the one before it promised is not known.
     pub fn started(&mut self, epoch: Epoch, mono: Duration) {
         self.forgotten = Some((epoch, mono + self.duration));
     }
+
     /// The OSD is about to say that it is dead: it answers no client any more.
     pub fn close(&mut self) {
         self.closed = true;
     }
+
     /// See [`Leases::close`].
     pub fn is_closed(&self) -> bool {
         self.closed
     }
+
     pub(crate) fn is_off(&self) -> bool {
         self.off
     }
@@ -175,6 +190,7 @@ impl Leases {
         let newest_epoch = self.newest_epoch.entry(osd).or_default();
         *newest_epoch = epoch.max(*newest_epoch);
     }
+
     /// `osd` has a map that is newer than the interval that lasted until `last`.
     pub(crate) fn has_left(&self, osd: OsdId, last: Epoch) -> bool {
         self.newest_epoch.get(&osd).is_some_and(|e| *e > last)
@@ -195,8 +211,10 @@ impl Leases {
                 }
             }
         }
+
         any
     }
+
     /// The OSDs that are pinged, with the epochs they came up in: a life's grants end with it.
     pub fn set_peers(&mut self, wanted: &BTreeMap<OsdId, Epoch>) {
         self.peers.retain(|osd, p| wanted.get(osd) == Some(&p.up_from));
@@ -204,6 +222,7 @@ impl Leases {
             self.peers.entry(*osd).or_insert(Peer { up_from: *up_from, ..Peer::default() });
         }
     }
+
     /// How long a promise may be counted on that was asked for at `requested_at` and given for `granted`. A little
     /// less than that, because clocks do not run alike; and not longer than we would promise, so that a peer
     /// cannot stretch it.
@@ -211,6 +230,7 @@ impl Leases {
         let d = granted.min(self.duration);
         requested_at + (d - d / 200)
     }
+
     /// `osd`, on map `epoch`, has promised until `until`; true when it is of use at once.
     pub fn granted(&mut self, osd: OsdId, epoch: Epoch, until: Duration) -> bool {
         let ours = self.epoch;
@@ -220,9 +240,11 @@ impl Leases {
         if !g.is_better(*slot) {
             return false;
         }
+
         *slot = Some(g);
         epoch <= ours
     }
+
     /// Until when `osd` has promised, to a PG whose interval began in epoch `since`.
     pub(crate) fn lease_of(&self, osd: OsdId, since: Epoch) -> Option<Duration> {
         self.peers.get(&osd)?.usable.filter(|g| g.epoch >= since).map(|g| g.until)
@@ -235,6 +257,7 @@ impl Leases {
         self.learn(osd, self.epoch, mono + self.duration, mono);
         self.duration
     }
+
     /// `osd` may have a promise until `until`, given on map `epoch` by us or by others.
     pub(crate) fn learn(&mut self, osd: OsdId, epoch: Epoch, until: Duration, mono: Duration) {
         let to = self.granted.entry(osd).or_default();
@@ -245,6 +268,7 @@ impl Leases {
             self.forgotten = None;
         }
     }
+
     /// All promises that last.
     pub(crate) fn grants(&self, mono: Duration) -> Vec<LeaseGrant> {
         let forgotten = self.forgotten.map(|(epoch, until)| LeaseGrant { osd: ANYONE, epoch, until });
@@ -256,6 +280,7 @@ impl Leases {
             .filter(|p| p.until > mono)
             .collect()
     }
+
     /// The rest of those promises for which `of_interest` is true, for a message that leaves now.
     pub(crate) fn remaining(
         &self,
@@ -268,11 +293,13 @@ impl Leases {
             .filter(|p| p.osd == ANYONE || of_interest(p.osd, p.epoch))
             .map(|p| RemainingLease { osd: p.osd, epoch: p.epoch, remaining_ms: millis(p.until - mono) })
             .collect();
+
         if all.len() > REMAINING_MAX {
             let epoch = all.iter().map(|r| r.epoch).max().unwrap_or_default();
             let remaining_ms = all.iter().map(|r| r.remaining_ms).max().unwrap_or_default();
             all = vec![RemainingLease { osd: ANYONE, epoch, remaining_ms }];
         }
+
         RemainingLeases(all)
     }
 }
@@ -282,9 +309,11 @@ mod tests {
     use super::*;
 
     const P: OsdId = OsdId(1);
+
     fn secs(s: u64) -> Duration {
         Duration::from_secs(s)
     }
+
     fn one_peer(epoch: u32) -> Leases {
         let mut l = Leases::new(secs(16));
         l.set_epoch(Epoch(epoch));
@@ -332,6 +361,7 @@ mod tests {
         l.grant(P, secs(100));
         l.set_epoch(Epoch(20));
         l.grant(P, secs(110));
+
         let all = l.grants(secs(110));
         assert_eq!(bound(&all, P, Epoch(5), Epoch(19)), secs(116));
         assert_eq!(bound(&all, P, Epoch(5), Epoch(20)), secs(126));
@@ -357,6 +387,7 @@ mod tests {
         let remaining = l.remaining(secs(60), |_, _| false);
         let theirs = remaining.received(secs(1000));
         assert_eq!(bound(&theirs, OsdId(7), Epoch(10), Epoch(10)), secs(1006));
+
         assert_eq!(
             bound(&theirs, OsdId(7), Epoch(11), Epoch(12)),
             Duration::ZERO,
@@ -371,8 +402,10 @@ mod tests {
         (0..2000).for_each(|e| l.learn(P, Epoch(e), secs(20), secs(10)));
         let remaining = l.remaining(secs(10), |_, _| true);
         assert_eq!(remaining.0, [RemainingLease { osd: ANYONE, epoch: Epoch(1999), remaining_ms: 10_000 }]);
+
         let bytes = denc::to_bytes(&remaining, denc::Features::ALL);
         assert_eq!(denc::from_bytes_exact::<RemainingLeases>(&bytes), Ok(remaining));
+
         let many =
             denc::to_bytes(&RemainingLeases(vec![RemainingLease::default(); 1025]), denc::Features::ALL);
         assert!(denc::from_bytes_exact::<RemainingLeases>(&many).is_err());

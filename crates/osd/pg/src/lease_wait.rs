@@ -27,6 +27,7 @@ impl Pg {
         if planted!(self.cfg, ServeWithoutLease) {
             return true;
         }
+
         let since = self.interval();
         let mut until = Duration::MAX;
         let mut lack = Vec::new();
@@ -38,13 +39,16 @@ impl Pg {
                 lack.push(m);
             }
         }
+
         self.primary.serving.lease_until = until;
         self.primary.serving.laggy = !lack.is_empty();
         if !lack.is_empty() {
             ctx.out.push(PgEffect::NeedLease(lack));
         }
+
         !self.primary.serving.laggy
     }
+
     /// The time of older primaries is over.
     fn waited(&mut self, ctx: &PgCtx<'_>) -> bool {
         if self.primary.serving.waiting && ctx.mono >= self.primary.serving.wait_until {
@@ -53,16 +57,20 @@ impl Pg {
         }
         !self.primary.serving.waiting
     }
+
     /// Clients may be answered, perhaps: what waited for that goes on.
     pub(crate) fn resume(&mut self, ctx: &mut PgCtx<'_>) {
         if !self.serves() || !self.may_answer(ctx) {
             return;
         }
+
         for head in std::mem::take(&mut self.primary.serving.ready) {
             self.object_ready(ctx, &head);
         }
+
         self.requeue_waiting(ctx);
     }
+
     /// The ops of `head` could run, but clients may not be answered: [`Pg::resume`] comes back to them.
     pub(crate) fn run_with_lease(&mut self, head: &HObject) {
         self.primary.serving.ready.insert(head.clone());
@@ -74,12 +82,14 @@ impl Pg {
     pub(crate) fn activation_sent(&mut self, ctx: &PgCtx<'_>) {
         self.primary.serving.activate_sent = ctx.mono;
     }
+
     /// A member has activated and promised.
     pub(crate) fn activation_acked(&mut self, ctx: &PgCtx<'_>, from: OsdId, lease_ms: u32) {
         let granted = Duration::from_millis(lease_ms.into());
         let until = ctx.leases.usable_until(self.primary.serving.activate_sent, granted);
         self.primary.serving.with_acks.insert(from, until);
     }
+
     /// Adds what is known only when a message leaves: what is left of promises, and a new promise.
     pub(crate) fn complete_message(&self, ctx: &mut PgCtx<'_>, to: OsdId, msg: &mut PgMsg) {
         match msg {
@@ -115,6 +125,7 @@ impl Pg {
     pub(crate) fn find_older(&mut self, ctx: &mut PgCtx<'_>) -> RemainingLeases {
         let ours = ctx.leases.grants(ctx.mono);
         let les = self.info.history.last_epoch_started;
+
         // All members of the interval that served last were told by its primary whom that one waited for.
         let informed: Vec<OsdId> = self
             .past
@@ -123,6 +134,7 @@ impl Pg {
             .map(|i| i.acting.clone())
             .next()
             .unwrap_or_else(|| self.placement.acting.clone());
+
         let s = &self.primary.serving;
         let mut old: Vec<Old> = Vec::new();
         let served = self.past.iter().filter(|i| i.maybe_went_rw && i.primary.0 >= 0);
@@ -134,6 +146,7 @@ impl Pg {
             if planted!(self.cfg, NoWaitForReplicas) && osd != i.primary {
                 continue;
             }
+
             let others = i.acting.iter().filter(|m| **m != osd);
             let late: &[OsdId] = if i.last < les { &informed } else { &[] };
             let until = others
@@ -144,13 +157,16 @@ impl Pg {
                 })
                 .min()
                 .unwrap_or(ctx.mono + ctx.leases.duration());
+
             if until > ctx.mono {
                 old.push(Old { osd, last: i.last, until });
             }
         }
+
         if planted!(self.cfg, NoWaitForLeases) || ctx.leases.is_off() {
             old.clear();
         }
+
         let mut remaining = Vec::new();
         for o in &old {
             ctx.leases.learn(o.osd, o.last, o.until, ctx.mono);
@@ -160,15 +176,18 @@ impl Pg {
                 remaining_ms: millis(o.until - ctx.mono),
             });
         }
+
         self.primary.serving.old = old;
         self.settle_wait();
         RemainingLeases(remaining)
     }
+
     fn settle_wait(&mut self) {
         let s = &mut self.primary.serving;
         s.wait_until = s.old.iter().map(|o| o.until).max().unwrap_or_default();
         s.waiting = !s.old.is_empty();
     }
+
     /// `osd` does not serve any more what it served in an interval that lasted until `last`: it has a newer
     /// map, it has come up anew since, or the monitors know that the process has ended.
     fn has_stopped(&self, ctx: &PgCtx<'_>, osd: OsdId, last: Epoch) -> bool {
@@ -177,6 +196,7 @@ impl Pg {
             || up_from > last
             || (!self.map.is_up(osd) && self.map.dead_epoch(osd) >= up_from)
     }
+
     /// Something new may be known of those that we wait for.
     pub(crate) fn forget_the_dead(&mut self, ctx: &PgCtx<'_>) {
         let mut old = std::mem::take(&mut self.primary.serving.old);
@@ -184,10 +204,12 @@ impl Pg {
         self.primary.serving.old = old;
         self.settle_wait();
     }
+
     /// Somebody of an older interval may still answer clients.
     pub(crate) fn waits_for_old(&mut self, ctx: &PgCtx<'_>) -> bool {
         !self.waited(ctx)
     }
+
     /// A member learns whom its primary waits for.
     pub(crate) fn learn_older(&self, ctx: &mut PgCtx<'_>, remaining: &RemainingLeases) {
         for p in remaining.received(ctx.mono) {

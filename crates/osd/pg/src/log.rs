@@ -24,11 +24,13 @@ pub enum EntryKind {
     /// Nothing: records a failed write, so that a resent one gets the same answer.
     Error,
 }
+
 impl Encode for EntryKind {
     fn encode(&self, e: &mut Encoder) {
         e.u8(*self as u8 + 1);
     }
 }
+
 impl Decode for EntryKind {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(match d.u8()? {
@@ -68,15 +70,18 @@ record! {
         snaps: Vec<u64>,
     }
 }
+
 impl LogEntry {
     /// True for entries that change an object.
     pub fn changes_object(&self) -> bool {
         self.kind != EntryKind::Error
     }
+
     /// True when the object is gone after it.
     pub fn is_delete(&self) -> bool {
         self.kind == EntryKind::Delete
     }
+
     /// The requests that it answers, with their user versions.
     fn requests(&self) -> impl Iterator<Item = (ReqId, u64)> {
         let own = (self.reqid != ReqId::default()).then_some((self.reqid, self.user_version));
@@ -131,66 +136,82 @@ impl PgLog {
     pub fn new(tail: EVersion) -> PgLog {
         PgLog { tail, ..PgLog::default() }
     }
+
     /// From stored parts; entries not above `tail` or out of order are an error of the caller.
     pub fn from_parts(tail: EVersion, entries: Vec<LogEntry>, dups: Vec<LogDup>) -> PgLog {
         let mut log = PgLog::new(tail);
         for d in dups {
             log.push_dup(d);
         }
+
         for e in entries {
             log.push(e);
         }
+
         log
     }
+
     /// Newest version: the last entry's, or the tail.
     pub fn head(&self) -> EVersion {
         self.entries.back().map_or(self.tail, |e| e.version)
     }
+
     /// Entries are kept for versions above this.
     pub fn tail(&self) -> EVersion {
         self.tail
     }
+
     /// Number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
+
     /// Number of entries and dups.
     pub fn requests(&self) -> usize {
         self.entries.len() + self.dups.len()
     }
+
     /// True without entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
+
     /// All entries, oldest first.
     pub fn entries(&self) -> impl DoubleEndedIterator<Item = &LogEntry> + Clone {
         self.entries.iter()
     }
+
     /// The remembered requests of trimmed entries, oldest first.
     pub fn dups(&self) -> impl Iterator<Item = &LogDup> {
         self.dups.iter()
     }
+
     /// Position of the first entry above `v`.
     fn after(&self, v: EVersion) -> usize {
         self.entries.partition_point(|e| e.version <= v)
     }
+
     /// Entries above `v`, oldest first.
     pub fn entries_after(&self, v: EVersion) -> impl Iterator<Item = &LogEntry> {
         self.entries.range(self.after(v)..)
     }
+
     /// The entry of exactly this version.
     pub fn get(&self, v: EVersion) -> Option<&LogEntry> {
         let i = self.entries.partition_point(|e| e.version < v);
         self.entries.get(i).filter(|e| e.version == v)
     }
+
     /// True when `v` is the tail or an entry's version: histories meet there.
     pub fn knows(&self, v: EVersion) -> bool {
         v == self.tail || self.get(v).is_some()
     }
+
     /// Version of the newest entry that changed `oid`. It walks the log.
     pub fn newest_of(&self, oid: &HObject) -> Option<EVersion> {
         self.entries.iter().rev().find(|e| e.changes_object() && e.oid == *oid).map(|e| e.version)
     }
+
     /// Appends an entry.
     pub fn push(&mut self, mut e: LogEntry) {
         // A replica's entries come in messages.
@@ -199,6 +220,7 @@ impl PgLog {
         e.requests().for_each(|(id, _)| self.requests.insert(&id, e.version));
         self.entries.push_back(e);
     }
+
     /// Takes off all entries above `v`, newest last in the result.
     pub fn rewind_to(&mut self, v: EVersion) -> Vec<LogEntry> {
         let mut off = Vec::new();
@@ -207,30 +229,36 @@ impl PgLog {
             e.requests().for_each(|(id, _)| self.requests.remove(&id, e.version));
             off.push(e);
         }
+
         off.reverse();
         off
     }
+
     /// Drops entries up to and including `to`, remembering their requests; returns (trimmed entries, dropped
     /// dups).
     pub fn trim(&mut self, to: EVersion, max_dups: usize) -> (Vec<LogEntry>, Vec<LogDup>) {
         let count = self.after(to);
         let gone: Vec<LogEntry> = self.entries.drain(..count).collect();
+
         // A PG that was not clean had forty times as many.
         if self.entries.capacity() > 4 * self.entries.len() + 64 {
             self.entries.shrink_to(2 * self.entries.len());
         }
         self.tail = gone.last().map_or(self.tail, |e| e.version);
         self.dups.extend(gone.iter().flat_map(dups_of));
+
         // The entries remember requests, too.
         let surplus = (self.dups.len() + self.entries.len()).saturating_sub(max_dups).min(self.dups.len());
         let gone_dups: Vec<LogDup> = self.dups.drain(..surplus).collect();
         gone_dups.iter().for_each(|d| self.requests.remove(&d.reqid, d.version));
         (gone, gone_dups)
     }
+
     fn push_dup(&mut self, d: LogDup) {
         self.requests.insert(&d.reqid, d.version);
         self.dups.push_back(d);
     }
+
     /// Adds older history of another copy in front of ours: entries at or below our tail, and dups.
     pub fn extend_tail(&mut self, other_tail: EVersion, older: Vec<LogEntry>, dups: Vec<LogDup>) {
         let newer: Vec<LogEntry> = self.entries.drain(..).collect();
@@ -242,14 +270,17 @@ impl PgLog {
                 all_dups.insert((d.version, d.reqid), d);
             }
         }
+
         *self = PgLog::new(tail);
         for d in all_dups.into_values() {
             self.push_dup(d);
         }
+
         for e in older.into_iter().chain(newer) {
             self.push(e);
         }
     }
+
     /// The answer to a request, if it is remembered.
     pub fn answer_of(&self, reqid: &ReqId) -> Option<PastAnswer> {
         let v = self.requests.get(reqid)?;
@@ -263,6 +294,7 @@ impl PgLog {
                 op_returns: e.op_returns.clone(),
             });
         }
+
         let from = self.dups.partition_point(|d| d.version < v);
         self.dups.range(from..).find(|d| d.reqid == *reqid).map(|d| PastAnswer {
             version: d.version,
@@ -271,6 +303,7 @@ impl PgLog {
             op_returns: d.op_returns.clone(),
         })
     }
+
     /// Checks the invariants named at the top of this file.
     pub fn check_invariants(&self) {
         let mut last = self.tail;
@@ -283,6 +316,7 @@ impl PgLog {
                 e.version
             );
         }
+
         for v in self.requests.versions().filter(|v| *v > self.tail) {
             let known = self.get(v).is_some() || self.dups.iter().any(|d| d.version == v);
             assert!(known, "request index names {v}, which is no entry");

@@ -97,6 +97,7 @@ impl Pg {
         if planted!(self.cfg, LogsIgnoreSpace) {
             return u64::MAX;
         }
+
         let fs = ctx.store.statfs();
         let share = ctx.space.spare(&fs) / 2 / fs.collections.max(1);
         let unpromised = ctx.space.free(fs.available).min(fs.available);

@@ -40,6 +40,7 @@ impl Placement {
             _ => members(pgid, &self.acting).find(|member| member.osd == osd),
         }
     }
+
     /// True when the up or the acting set names this copy of `pgid`.
     pub fn names(&self, pgid: SpgId, member: Member) -> bool {
         members(pgid, &self.up).chain(members(pgid, &self.acting)).any(|named| named == member)
@@ -85,64 +86,84 @@ impl PoolView {
 /// One OSDMap, as a PG sees it.
 pub trait ClusterMap {
     fn epoch(&self) -> Epoch;
+
     /// The pool, while it exists.
     fn pool(&self, pool: PoolId) -> Option<PoolView>;
+
     /// Up and acting sets of a PG; empty when the pool is gone.
     fn placement(&self, pg: PgId) -> Placement;
+
     /// The OSD exists (was not destroyed or removed).
     fn exists(&self, osd: OsdId) -> bool;
+
     /// The OSD is up.
     fn is_up(&self, osd: OsdId) -> bool;
+
     /// Epoch at which it came up last.
     fn up_from(&self, osd: OsdId) -> Epoch;
+
     /// Last epoch in which it is known to have been alive by its own word.
     fn up_thru(&self, osd: OsdId) -> Epoch;
+
     /// Newest epoch in which it was known to be dead, and not only silent (`osd_xinfo_t::dead_epoch`).
     fn dead_epoch(&self, _osd: OsdId) -> Epoch {
         Epoch(0)
     }
+
     /// Epoch in which an operator declared its data lost (0: never).
     fn lost_at(&self, osd: OsdId) -> Epoch;
+
     /// The cluster-wide FULL flag.
     fn cluster_full(&self) -> bool;
+
     /// The ratios by which OSDs are called full.
     fn ratios(&self) -> Ratios {
         Ratios::default()
     }
+
     /// How full an OSD has said that it is.
     fn fullness(&self, _osd: OsdId) -> Fullness {
         Fullness::Free
     }
+
     /// Snapshots of a pool to be trimmed (`removed_snaps_queue`).
     fn removed_snaps(&self, pool: PoolId) -> BTreeSet<SnapId>;
+
     /// Snapshots that this very map newly declares purged (`new_purged_snaps`): they may be forgotten.
     fn new_purged_snaps(&self, _pool: PoolId) -> BTreeSet<SnapId> {
         BTreeSet::new()
     }
+
     /// This client may not do anything any more.
     fn is_blocklisted(&self, _addr: &EntityAddr) -> bool {
         false
     }
+
     /// `norecover` flag.
     fn no_recover(&self) -> bool {
         false
     }
+
     /// `nobackfill` flag.
     fn no_backfill(&self) -> bool {
         false
     }
+
     /// `norebalance` flag.
     fn no_rebalance(&self) -> bool {
         false
     }
+
     /// Flags and options for the scrubs of a pool.
     fn scrub_policy(&self, _pool: PoolId) -> crate::ScrubPolicy {
         crate::ScrubPolicy::default()
     }
+
     /// `nosnaptrim` flag.
     fn no_snaptrim(&self) -> bool {
         false
     }
+
     /// `pause`d reads or writes are held by clients; here only for completeness.
     fn paused_writes(&self) -> bool {
         false

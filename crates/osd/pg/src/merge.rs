@@ -40,6 +40,7 @@ pub fn undo_divergent(
     for e in divergent.iter().filter(|e| e.changes_object() && is_backfilled(&e.oid, last_backfill)) {
         first.entry(&e.oid).or_insert(e);
     }
+
     let mut useless = Vec::new();
     for (oid, e) in first {
         let created = e.prior_version == EVersion::ZERO || e.kind == EntryKind::Clone;
@@ -66,11 +67,14 @@ pub fn undo_divergent(
             useless.push(oid.clone());
         }
     }
+
     useless
 }
+
 trait Have {
     fn copied_have(self) -> Option<EVersion>;
 }
+
 impl Have for Option<&MissingItem> {
     fn copied_have(self) -> Option<EVersion> {
         self.map(|i| i.have)
@@ -93,9 +97,11 @@ pub fn add_new<'a>(
             gone.remove(&e.oid);
         }
     }
+
     for oid in &gone {
         missing.remove(oid);
     }
+
     gone.into_iter().collect()
 }
 
@@ -125,9 +131,11 @@ pub fn merge_log(
     let touched: BTreeSet<&HObject> = new.iter().filter(|e| e.changes_object()).map(|e| &e.oid).collect();
     let mut remove = undo_divergent(&divergent, &|oid| touched.contains(oid), last_backfill, missing);
     remove.extend(add_new(new.iter(), last_backfill, missing));
+
     for e in new {
         log.push(e.clone());
     }
+
     remove.sort();
     remove.dedup();
     Some(Merged { common, remove, divergent: divergent.len() })

@@ -197,6 +197,7 @@ record! {
         stable_to: EVersion = EVersion::ZERO,
     }
 }
+
 /// See [`PgMsg::RepOp`].
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RepOp {
@@ -217,6 +218,7 @@ pub struct RepOp {
     /// As in [`Share`].
     pub stable_to: EVersion,
 }
+
 record! {
     /// See [`PgMsg::RepOpAck`].
     RepOpAck, "pg replicated op ack" {
@@ -254,6 +256,7 @@ record! {
         corrupt: bool,
     }
 }
+
 /// See [`PgMsg::Push`]. Pieces of an object arrive in order: data ranges ascend, then omap keys ascend.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Push {
@@ -282,6 +285,7 @@ pub struct Push {
     /// Omap is complete.
     pub omap_done: bool,
 }
+
 record! {
     /// See [`PgMsg::PushAck`].
     PushAck, "pg push ack" {
@@ -395,6 +399,7 @@ record! {
         for_client: bool,
     }
 }
+
 /// See [`PgMsg::ShardData`].
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShardData {
@@ -409,6 +414,7 @@ pub struct ShardData {
     /// Snapshots that hold a clone, if asked for.
     pub snaps: Vec<SnapId>,
 }
+
 record! {
     /// See [`PgMsg::Rewind`].
     Rewind, "pg rewind" {
@@ -431,6 +437,7 @@ impl ShardData {
         });
         data.extend_from_slice(&self.data);
     }
+
     fn decode_split(d: &mut Decoder<'_>, data: &Bytes) -> Result<Self, DencError> {
         let (_, mut d) = d.open("pg shard data", 1)?;
         let id = d.u64()?;
@@ -442,11 +449,13 @@ impl ShardData {
         Ok(ShardData { id, found, data, attrs: d.get()?, snaps: d.get()? })
     }
 }
+
 impl RepOp {
     fn encode_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
         e.versioned(2, 1, |e| {
             e.u64(self.seq);
             e.put(&self.entries);
+
             let (meta, mut payloads) = self.txn.encode_split();
             e.put(&meta);
             data.append(&mut payloads);
@@ -457,12 +466,14 @@ impl RepOp {
             e.put(&self.stable_to);
         });
     }
+
     fn decode_split(d: &mut Decoder<'_>, data: &Bytes) -> Result<Self, DencError> {
         let (version, mut d) = d.open("pg replicated op", 2)?;
         let seq = d.u64()?;
         let entries = d.get()?;
         let meta = d.blob()?;
         let txn = Transaction::decode_split(&meta, data)?;
+
         let trim_to = d.get()?;
         let counters = d.get()?;
         let last_user_version = d.u64()?;
@@ -471,6 +482,7 @@ impl RepOp {
         Ok(RepOp { seq, entries, txn, trim_to, counters, last_user_version, reserved_bytes, stable_to })
     }
 }
+
 impl Push {
     /// Bytes in it, for throttles.
     pub fn cost_bytes(&self) -> u64 {
@@ -478,6 +490,7 @@ impl Push {
         let omap: usize = self.omap.iter().map(|(k, v)| k.len() + v.len()).sum();
         (data + omap) as u64
     }
+
     fn encode_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
         e.versioned(1, 1, |e| {
             e.put(&self.oid);
@@ -485,6 +498,7 @@ impl Push {
             for flag in [self.first, self.last, self.backfill, self.omap_done] {
                 e.bool(flag);
             }
+
             e.u64(self.size);
             e.count(self.data.len());
             for (off, bytes) in &self.data {
@@ -492,6 +506,7 @@ impl Push {
                 e.count(bytes.len());
                 data.push(bytes.clone());
             }
+
             e.put(&self.snaps);
             e.put(&self.attrs);
             e.put(&self.omap_header);
@@ -499,6 +514,7 @@ impl Push {
             e.u64(self.data_done);
         });
     }
+
     fn decode_split(d: &mut Decoder<'_>, data: &Bytes) -> Result<Self, DencError> {
         let (_, mut d) = d.open("pg push", 1)?;
         let mut p = Push { oid: d.get()?, version: d.get()?, ..Push::default() };
@@ -507,6 +523,7 @@ impl Push {
         p.backfill = d.bool()?;
         p.omap_done = d.bool()?;
         p.size = d.u64()?;
+
         let mut payload = Decoder::new(data);
         for _ in 0..d.count("push extents", 12)? {
             let off = d.u64()?;
@@ -516,6 +533,7 @@ impl Push {
             }
             p.data.push((off, payload.take(len)?));
         }
+
         payload.expect_end("push data")?;
         p.snaps = d.get()?;
         p.attrs = d.get()?;
@@ -562,6 +580,7 @@ macro_rules! tags {
         }
     };
 }
+
 tags! {
     plain {
         1 QueryInfo(QueryInfo) V1, 2 QueryLog(QueryLog) V1, 3 Notify(Notify) V1, 4 Log(LogReply) V1,
@@ -604,6 +623,7 @@ impl Payload for PgMessage {
             Features::ALL,
             if matches!(self.body, PgMsg::RepOp(_)) { 1536 } else { 256 },
         );
+
         let mut data = Vec::new();
         e.put(&self.pgid);
         if self.pgid.shard != ShardId::NO_SHARD {
@@ -611,6 +631,7 @@ impl Payload for PgMessage {
         }
         e.put(&self.epoch);
         self.body.encode_parts(&mut e, &mut data);
+
         let data = match data.len() {
             0 => Bytes::new(),
             1 => data.swap_remove(0), // the usual case: one write, no copy
@@ -622,6 +643,7 @@ impl Payload for PgMessage {
         };
         (e.finish(), Bytes::new(), data)
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
         let pgid: SpgId = d.get()?;

@@ -69,6 +69,7 @@ impl Pacing {
             ("osd_recovery_max_chunk", &mut self.max_chunk),
         ]
     }
+
     /// The options that are seconds, by stock's names.
     pub fn sleeps(&mut self) -> [(&'static str, &mut Duration); 9] {
         [
@@ -83,10 +84,12 @@ impl Pacing {
             ("osd_delete_sleep_ssd", &mut self.delete_sleep.ssd),
         ]
     }
+
     /// Objects that the OSD has in recovery at once.
     pub fn active_max(&self) -> usize {
         self.max_active.get(self.rotational).max(1) as usize
     }
+
     /// The pause between two items of a job. Scrub keeps its own.
     pub fn sleep(&self, job: Job) -> Duration {
         match job {

@@ -447,12 +447,14 @@ impl Pg {
                 if self.request_rewind(ctx, from, &reply) {
                     return;
                 }
+
                 if self.backend.striping().is_some() {
                     // It may have been ahead when it was asked for these.
                     for bad_sources in self.primary.bad_sources.values_mut() {
                         bad_sources.remove(&from);
                     }
                 }
+
                 self.primary.queried.remove(&from);
                 self.proc_peer_log(from, reply);
                 self.retry_unfound(ctx);
@@ -646,6 +648,7 @@ impl Pg {
         if !self.is_primary() {
             return;
         }
+
         match self.state {
             PgState::GetInfo
             | PgState::GetLog
@@ -668,6 +671,7 @@ impl Pg {
             }
             _ => {}
         }
+
         self.queue_snap_trims();
     }
 

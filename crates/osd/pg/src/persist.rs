@@ -55,6 +55,7 @@ impl From<StoreError> for PgError {
         PgError::Store(e)
     }
 }
+
 impl From<DencError> for PgError {
     fn from(e: DencError) -> Self {
         PgError::Denc(e)
@@ -87,6 +88,7 @@ record! {
         counters: PgCounters,
     }
 }
+
 /// Decodes the value of a log key.
 pub(crate) fn decode_entry(value: &Bytes) -> Result<(LogEntry, Option<Progress>), DencError> {
     let mut d = Decoder::new(value);
@@ -112,12 +114,14 @@ impl StoredInfo {
 pub fn meta_object(pgid: SpgId) -> HObject {
     HObject { hash: pgid.pg.seed, pool: pgid.pg.pool, snap: SnapId::HEAD, ..HObject::MIN }
 }
+
 /// Inside an attempt: reads all that a PG needs to queue `txn` with its metadata.
 pub(crate) fn prepare_change(store: &dyn ObjectStore, pgid: SpgId, txn: &Transaction) {
     store.prepare(txn);
     // Keys of the meta object are set and removed unseen. The attempt notes a miss.
     let _ = store.stat(CollId::Pg(pgid), &meta_object(pgid));
 }
+
 /// The same for the change of `entries`, which a shard makes undoable.
 pub(crate) fn prepare_logged(store: &dyn ObjectStore, pgid: SpgId, txn: &Transaction, entries: &[LogEntry]) {
     if pgid.shard == ShardId::NO_SHARD {
@@ -125,6 +129,7 @@ pub(crate) fn prepare_logged(store: &dyn ObjectStore, pgid: SpgId, txn: &Transac
     }
     prepare_change(store, pgid, &undo::protect(store, CollId::Pg(pgid), txn.clone(), entries, None).0);
 }
+
 /// Where big recovered objects are put together; never listed, removed at start.
 pub(crate) fn temp_object(pgid: SpgId, oid: &HObject) -> HObject {
     let mut name = b"recovering:".to_vec();
@@ -137,10 +142,12 @@ pub(crate) fn temp_object(pgid: SpgId, oid: &HObject) -> HObject {
         ..HObject::MIN
     }
 }
+
 /// Pieces of objects in a store.
 pub(crate) fn temp_objects(store: &dyn ObjectStore, pgid: SpgId) -> Result<Vec<HObject>, StoreError> {
     objects_in_pool(store, pgid, PoolId(-2 - pgid.pg.pool.0))
 }
+
 /// The PG's own objects of one kind, which `pool` in their names stands for.
 pub(crate) fn objects_in_pool(
     store: &dyn ObjectStore,
@@ -157,11 +164,13 @@ pub(crate) fn objects_in_pool(
                 out.push(o);
             }
         }
+
         if out.len() == before {
             return Ok(out);
         }
     }
 }
+
 /// True for what clients put into the PG.
 pub(crate) fn is_user_object(pgid: SpgId, oid: &HObject) -> bool {
     oid.pool == pgid.pg.pool && !oid.name.is_empty()
@@ -178,10 +187,12 @@ pub fn stored_pgs(store: &dyn ObjectStore) -> Vec<SpgId> {
         })
         .collect()
 }
+
 /// Map epoch that a stored PG had taken in: [`Pg::load`] wants that map, and then all newer ones in order.
 pub fn stored_epoch(store: &dyn ObjectStore, pgid: SpgId) -> Result<Epoch, PgError> {
     Ok(load_info(store, pgid)?.epoch)
 }
+
 pub(crate) fn load_info(store: &dyn ObjectStore, pgid: SpgId) -> Result<StoredInfo, PgError> {
     let coll = CollId::Pg(pgid);
     let oid = meta_object(pgid);
@@ -194,10 +205,12 @@ pub(crate) fn load_info(store: &dyn ObjectStore, pgid: SpgId) -> Result<StoredIn
         let Some((key, value)) = page.iter().take_while(|(k, _)| k.starts_with(b"l")).last() else {
             return Ok(stored);
         };
+
         let (entry, progress) = decode_entry(value)?;
         if *key != log_key(entry.version) {
             return Err(PgError::BadMeta(pgid));
         }
+
         (info.last_update, info.last_complete) = (entry.version, entry.version);
         match progress {
             Some(p) => (info.last_user_version, info.counters) = (p.last_user_version, p.counters),
@@ -214,21 +227,26 @@ fn versioned_key(tag: u8, v: EVersion) -> [u8; KEY_BYTES] {
     k[5..].copy_from_slice(&v.version.to_be_bytes());
     k
 }
+
 /// The least version above `v`.
 fn next_version(v: EVersion) -> EVersion {
     EVersion { version: v.version + 1, ..v }
 }
+
 fn log_key(v: EVersion) -> Bytes {
     Bytes::copy_from_slice(&versioned_key(b'l', v))
 }
+
 fn dup_key(d: &LogDup) -> Bytes {
     [&versioned_key(b'd', d.version)[..], &to_bytes(&d.reqid, Features::ALL)].concat().into()
 }
+
 fn missing_key(oid: &HObject) -> Bytes {
     let mut k = vec![b'm'];
     k.extend_from_slice(&to_bytes(oid, Features::ALL));
     k.into()
 }
+
 fn value<T: Encode>(v: &T) -> Bytes {
     to_bytes(v, Features::ALL)
 }
@@ -239,10 +257,12 @@ pub(crate) struct Loaded {
     pub log: PgLog,
     pub missing: Missing,
 }
+
 pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) -> Result<Loaded, PgError> {
     let coll = CollId::Pg(pgid);
     let oid = meta_object(pgid);
     let mut out = Loaded { past: Vec::new(), log: PgLog::default(), missing: Missing::default() };
+
     let mut entries: Vec<LogEntry> = Vec::new();
     let mut dups: Vec<LogDup> = Vec::new();
     let mut after: Option<Bytes> = None;
@@ -275,6 +295,7 @@ pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) ->
             }
         }
     }
+
     dups.sort_by_key(|d| d.version);
     out.log = PgLog::from_parts(tail, entries, dups);
     Ok(out)
@@ -289,19 +310,23 @@ pub(crate) struct MetaDelta {
     /// The entries say all that has changed in the info.
     implies_info: bool,
 }
+
 impl MetaDelta {
     pub fn add_entries<'a>(&mut self, entries: impl IntoIterator<Item = &'a LogEntry>) {
         self.set.extend(entries.into_iter().map(|e| (log_key(e.version), value(e))));
     }
+
     pub fn remove_entries(&mut self, entries: &[LogEntry]) {
         self.rm.extend(entries.iter().map(|e| log_key(e.version)));
     }
+
     /// Entries that stand for `_info`. Since that was last set, the copy must have lacked no object, and only
     /// [`Progress`] may have changed. Needs format level 2.
     pub fn add_entries_with_progress(&mut self, entries: &[LogEntry], info: &PgInfo) {
         let progress =
             Progress { last_user_version: info.last_user_version, counters: info.counters.clone() };
         self.set.reserve_exact(entries.len());
+
         for entry in entries {
             let mut e = Encoder::with_capacity(Features::ALL, ENTRY_BYTES);
             e.raw(&versioned_key(b'l', entry.version));
@@ -310,12 +335,15 @@ impl MetaDelta {
             let mut value = e.finish();
             self.set.push((value.split_to(KEY_BYTES), value));
         }
+
         self.implies_info = true;
     }
+
     /// True when the delta needs no [`MetaDelta::info`].
     pub fn implies_info(&self) -> bool {
         self.implies_info
     }
+
     /// A trim has taken `gone` and `gone_dups` off `log`.
     pub fn trimmed(&mut self, level: StorageLevel, log: &PgLog, gone: &[LogEntry], gone_dups: &[LogDup]) {
         self.implies_info = false;
@@ -325,6 +353,7 @@ impl MetaDelta {
             self.rm_below(b'l', above_tail);
             self.rm_below(b'd', oldest_dup);
             self.rm_below(b'b', oldest_dup);
+
             for entries in gone.chunks(BATCH_ENTRIES) {
                 let batch: Vec<LogDup> = entries.iter().flat_map(dups_of).collect();
                 if let Some(last) = batch.last().filter(|d| d.version >= oldest_dup) {
@@ -332,25 +361,31 @@ impl MetaDelta {
                         .push((Bytes::copy_from_slice(&versioned_key(b'b', last.version)), value(&batch)));
                 }
             }
+
             return;
         }
+
         for e in gone {
             self.rm.push(log_key(e.version));
             self.set.extend(dups_of(e).map(|d| (dup_key(&d), value(&d))));
         }
+
         // A dup may come and go in one trim.
         let dropped: BTreeSet<Bytes> = gone_dups.iter().map(dup_key).collect();
         self.set.retain(|(k, _)| !dropped.contains(k));
         self.rm.extend(dropped);
     }
+
     fn rm_below(&mut self, tag: u8, end: EVersion) {
         self.rm_ranges
             .push((Bytes::copy_from_slice(&[tag]), Bytes::copy_from_slice(&versioned_key(tag, end))));
     }
+
     pub fn entries_diff(&mut self, old: &PgLog, new: &PgLog) {
         self.rm.extend(old.entries().filter(|e| new.get(e.version).is_none()).map(|e| log_key(e.version)));
         self.add_entries(new.entries().filter(|e| old.get(e.version) != Some(*e)));
     }
+
     /// The difference between any two logs: what activation, a merge of logs or a split did.
     pub fn log_diff(&mut self, old: &PgLog, new: &PgLog) {
         self.entries_diff(old, new);
@@ -362,27 +397,33 @@ impl MetaDelta {
             self.set.extend(new.dups().map(|d| (dup_key(d), value(d))));
         }
     }
+
     pub fn missing_diff(&mut self, old: &Missing, new: &Missing) {
         for (oid, _) in old.iter() {
             if !new.contains(oid) {
                 self.rm.push(missing_key(oid));
             }
         }
+
         for (oid, item) in new.iter() {
             if old.get(oid) != Some(item) {
                 self.set.push((missing_key(oid), value(item)));
             }
         }
     }
+
     pub fn missing_gone(&mut self, oid: &HObject) {
         self.rm.push(missing_key(oid));
     }
+
     pub fn missing_set(&mut self, oid: &HObject, item: &MissingItem) {
         self.set.push((missing_key(oid), value(item)));
     }
+
     pub fn past(&mut self, past: &Vec<PastInterval>) {
         self.set.push((Bytes::from_static(PAST_KEY), value(past)));
     }
+
     /// The `_info` of a PG: what [`StoredInfo`] reads, written from where it is.
     pub fn info(&mut self, epoch: Epoch, info: &PgInfo, placement: &Placement) {
         let none = OsdId(-1);
@@ -397,15 +438,18 @@ impl MetaDelta {
         });
         self.set.push((Bytes::from_static(INFO_KEY), e.finish()));
     }
+
     pub fn into_txn(self, pgid: SpgId, txn: &mut Transaction) {
         let coll = CollId::Pg(pgid);
         let oid = meta_object(pgid);
         for (first, last) in self.rm_ranges {
             txn.push(TxnOp::OmapRmRange { coll, oid: oid.clone(), first, last });
         }
+
         if !self.rm.is_empty() {
             txn.push(TxnOp::OmapRm { coll, oid: oid.clone(), keys: self.rm });
         }
+
         if !self.set.is_empty() {
             txn.push(TxnOp::OmapSet { coll, oid, pairs: self.set });
         }
@@ -441,6 +485,7 @@ mod tests {
             (info.last_user_version, info.counters.num_wr) = (tid + 10, tid as i64);
             apply(&|meta| meta.add_entries_with_progress(std::slice::from_ref(&entry), &info));
             log.push(entry);
+
             if tid == 2 {
                 let (gone, gone_dups) = log.trim(info.last_update, 10);
                 info.log_tail = log.tail();

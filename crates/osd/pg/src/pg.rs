@@ -73,6 +73,7 @@ pub(crate) enum OnCommit {
     /// The collection is gone.
     Removed,
 }
+
 pub(crate) struct Pending {
     pub token: CommitToken,
     /// Start of the interval in which it was queued: actions of older intervals are void.
@@ -179,12 +180,15 @@ impl Pg {
             // now on.
             info.scrub_stamps = vec![ctx.now; 3];
         }
+
         let placement = map.placement(init.pgid.pg);
         let mut pg = Pg::assemble(init, map, placement, info);
         pg.past = past_intervals;
+
         let mut txn = Transaction::new();
         txn.push(TxnOp::CreateColl { coll: pg.coll });
         txn.push(TxnOp::Touch { coll: pg.coll, oid: persist::meta_object(pg.pgid) });
+
         let mut meta = MetaDelta::default();
         meta.past(&pg.past);
         pg.queue(ctx, txn, meta, Vec::new());
@@ -201,6 +205,7 @@ impl Pg {
         let same_map = map.epoch() == stored.epoch;
         let mut pg = Pg::assemble(init, map.clone(), placement, stored.info);
         (pg.past, pg.log, pg.missing) = (rest.past, rest.log, rest.missing);
+
         pg.persisted_epoch = stored.epoch;
         pg.scrub = Scrub::load(store, pg.pgid)?;
         pg.undo = UndoLog::load(store, pg.pgid)?;
@@ -208,11 +213,13 @@ impl Pg {
         if pg.log.head() != pg.info.last_update {
             return Err(PgError::BadMeta(pg.pgid));
         }
+
         // The stored info does not count the objects that a scrub has left for the next interval.
         pg.complete_to();
         if !same_map {
             pg.new_interval(map.as_ref(), map.placement(pg.pgid.pg), stored.epoch, true);
         }
+
         Ok(pg)
     }
 
@@ -262,56 +269,71 @@ impl Pg {
     pub fn pgid(&self) -> SpgId {
         self.pgid
     }
+
     /// The facts that the copy knows of itself.
     pub fn info(&self) -> &PgInfo {
         &self.info
     }
+
     pub fn log(&self) -> &PgLog {
         &self.log
     }
+
     /// The objects that the copy lacks.
     pub fn missing(&self) -> &Missing {
         &self.missing
     }
+
     /// Where the machine is.
     pub fn state(&self) -> PgState {
         self.state
     }
+
     /// Map epoch it has taken in.
     pub fn epoch(&self) -> Epoch {
         self.map.epoch()
     }
+
     /// Current placement.
     pub fn placement(&self) -> &Placement {
         &self.placement
     }
+
     /// True when we lead by the current map.
     pub fn is_primary(&self) -> bool {
         self.acting_primary() == Some(self.whoami)
     }
+
     pub(crate) fn acting_primary(&self) -> Option<Member> {
         self.placement.primary(self.pgid)
     }
+
     pub(crate) fn acting(&self) -> impl Iterator<Item = Member> + Clone + '_ {
         members(self.pgid, &self.placement.acting)
     }
+
     pub(crate) fn up(&self) -> impl Iterator<Item = Member> + Clone + '_ {
         members(self.pgid, &self.placement.up)
     }
+
     pub(crate) fn acts(&self, member: Member) -> bool {
         self.acting().any(|acting| acting == member)
     }
+
     /// The other OSDs of the acting set: leases are between OSDs.
     pub(crate) fn other_acting_osds(&self) -> impl Iterator<Item = OsdId> + '_ {
         self.acting().map(|member| member.osd).filter(|osd| *osd != self.whoami.osd)
     }
+
     /// Start of the current interval.
     pub(crate) fn interval(&self) -> Epoch {
         self.info.history.same_interval_since
     }
+
     pub(crate) fn min_size(&self) -> usize {
         self.pool.as_ref().map_or(1, |p| p.min_size as usize).max(1)
     }
+
     pub(crate) fn size(&self) -> usize {
         self.pool.as_ref().map_or(1, |p| p.size as usize)
     }
@@ -327,17 +349,21 @@ impl Pg {
             }
             return;
         }
+
         if matches!(event, PgEvent::Tick | PgEvent::Fetched | PgEvent::BudgetRefilled) {
             self.snap_index_ready(ctx);
         }
+
         let is_idle_time = matches!(event, PgEvent::Tick | PgEvent::Message { msg: PgMsg::Share(_), .. });
         if event.is_for_a_client() {
             ctx.budget.note_client(ctx.mono);
         }
+
         let routine = matches!(
             event,
             PgEvent::ClientOp(_) | PgEvent::Message { msg: PgMsg::RepOpAck(_) | PgMsg::ShardData(_), .. }
         );
+
         match event {
             PgEvent::AdvMap(map) => self.adv_map(ctx, map),
             PgEvent::ActMap => self.act_map(ctx),
@@ -362,11 +388,13 @@ impl Pg {
             PgEvent::Force { bits, on } => self.force(ctx, bits, on),
             PgEvent::Scrub(event) => self.scrub_event(ctx, event),
         }
+
         if is_idle_time && self.state != PgState::Gone {
             self.drop_stable_undo(ctx);
         }
         self.tend_unfound(ctx);
         self.scrub_step(ctx);
+
         // Clients' work seldom changes the state of a clean PG. If it does, the next other event tells.
         if !routine || self.last_state_bits != state::ACTIVE | state::CLEAN {
             self.publish(ctx);
@@ -397,6 +425,7 @@ impl Pg {
     pub(crate) fn prepare_change(&self, store: &dyn ObjectStore, txn: &Transaction) {
         persist::prepare_change(store, self.pgid, txn);
     }
+
     /// Queues `txn` with metadata; the info goes with it, or is implied. A store that refuses is fatal:
     /// callers that can be refused use [`Pg::try_queue`].
     pub(crate) fn queue(
@@ -410,6 +439,7 @@ impl Pg {
             ctx.out.push(PgEffect::StoreFailed(format!("pg {}: {e}", self.pgid)));
         }
     }
+
     /// Adds the PG's metadata to `txn`, and hands it to the store. `actions` run when it is durable.
     pub(crate) fn try_queue(
         &mut self,
@@ -435,12 +465,14 @@ impl Pg {
         self.pending.push_back(Pending { token, interval: self.interval(), actions });
         Ok(())
     }
+
     /// Does `action` when all that was queued so far is durable: at once when it is already.
     pub(crate) fn after_commit(&mut self, ctx: &mut PgCtx<'_>, action: OnCommit) {
         let interval = self.interval();
         if planted!(self.cfg, SpeakOfUndurable) {
             return self.on_commit(ctx, action);
         }
+
         match self.pending.back_mut() {
             Some(last) if last.interval == interval => last.actions.push(action),
             // Behind a transaction of an older interval: an entry of our own with the same token.
@@ -451,6 +483,7 @@ impl Pg {
             None => self.on_commit(ctx, action),
         }
     }
+
     /// The transaction `token` is durable. So are all before it, since the store commits in order.
     fn committed(&mut self, ctx: &mut PgCtx<'_>, token: CommitToken) {
         while self.pending.front().is_some_and(|pending| pending.token <= token) {
@@ -470,6 +503,7 @@ impl Pg {
             self.begin_get_info(ctx);
         }
     }
+
     fn on_commit(&mut self, ctx: &mut PgCtx<'_>, action: OnCommit) {
         match action {
             OnCommit::Send(peer, msg) => self.send(ctx, peer, *msg),
@@ -485,11 +519,13 @@ impl Pg {
             OnCommit::Removed => ctx.out.push(PgEffect::Gone(self.pgid)),
         }
     }
+
     pub(crate) fn send(&mut self, ctx: &mut PgCtx<'_>, peer: Member, mut msg: PgMsg) {
         assert_ne!(peer, self.whoami, "a PG does not write to itself: {}", msg.name());
         self.complete_message(ctx, peer.osd, &mut msg);
         ctx.out.push(PgEffect::SendToPeer { peer, epoch: self.map.epoch(), msg });
     }
+
     /// The same message to several members: it is made into bytes once.
     pub(crate) fn send_to_all(&mut self, ctx: &mut PgCtx<'_>, peers: Vec<Member>, msg: PgMsg) {
         assert!(!peers.contains(&self.whoami), "a PG does not write to itself: {}", msg.name());
@@ -502,15 +538,18 @@ impl Pg {
         if map.epoch() <= self.map.epoch() {
             return;
         }
+
         let pool = map.pool(self.pgid.pg.pool);
         if pool.is_none() {
             self.map = map;
             self.remove_with_pool(ctx);
             return;
         }
+
         let resize = self.pg_num().zip(pool).and_then(|(old, new)| Resize::of(self.pgid, old, new.pg_num));
         assert!(resize.is_none(), "pg {}: e{} needs a split or merge", self.pgid, map.epoch());
         self.take_map(map, false);
+
         // So that a restart need not walk too many maps.
         if self.map.epoch().0 - self.persisted_epoch.0 >= 40 {
             self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
@@ -523,6 +562,7 @@ impl Pg {
         let placement = map.placement(self.pgid.pg);
         let last_epoch = self.map.epoch();
         let gap = map.epoch().0 != last_epoch.0 + 1;
+
         let merge = |p: &PoolView| p.pending_merge.filter(|_| p.announces_merge_of(self.pgid.pg));
         let premerge = self.pool.as_ref().and_then(merge) != pool.as_ref().and_then(merge);
         if gap
@@ -532,10 +572,12 @@ impl Pg {
         {
             self.new_interval(map.as_ref(), placement, last_epoch, gap);
         }
+
         if self.map.up_from(self.whoami.osd) != map.up_from(self.whoami.osd) {
             // Marked down while alive: sessions were cut, so what was said to or by us may be lost.
             self.reset_due = true;
         }
+
         let is_querying = matches!(self.state, PgState::GetInfo | PgState::GetLog | PgState::GetMissing);
         if is_querying
             && self.primary.prior.probe.iter().any(|peer| self.map.up_from(peer.osd) != map.up_from(peer.osd))
@@ -544,10 +586,12 @@ impl Pg {
             // prior set looks the same.
             self.reset_due = true;
         }
+
         let purged = map.new_purged_snaps(self.pgid.pg.pool);
         if !purged.is_empty() {
             self.info.purged_snaps.retain(|s| !purged.contains(s));
         }
+
         self.removed_snaps = map.removed_snaps(self.pgid.pg.pool);
         self.map = map;
         self.pool = pool;
@@ -609,6 +653,7 @@ impl Pg {
             self.map_changed(ctx);
             self.expire_blocklisted(ctx);
         }
+
         // Messages that were held for this map are handled. Those that are still too new are held again.
         for (from, epoch, msg) in std::mem::take(&mut self.held) {
             self.message(ctx, from, epoch, msg);
@@ -662,6 +707,7 @@ impl Pg {
             }
         }
     }
+
     pub(crate) fn notify(&self) -> PgMsg {
         PgMsg::Notify(Notify {
             info: self.info.clone(),
@@ -687,11 +733,14 @@ impl Pg {
                 });
                 return;
             }
+
             self.held.push_back((from, epoch, msg));
             return;
         }
+
         self.handle_or_stall(ctx, from, epoch, msg);
     }
+
     /// Gives the message back when it has to wait for `fetch`. Nothing has changed then.
     pub(crate) fn dispatch(
         &mut self,
@@ -707,11 +756,13 @@ impl Pg {
         if !stale && !self.prepare_message(ctx, &msg, fetch) {
             return Some(msg);
         }
+
         // Once for each change, whatever becomes of it.
         ctx.space.arrived_with(from.osd, &msg);
         if stale {
             return None;
         }
+
         let from_primary = self.acting_primary() == Some(from) && from != self.whoami;
         let primary = self.is_primary();
         match msg {
@@ -754,6 +805,7 @@ impl Pg {
             PgMsg::ScanReply(s) if primary => self.on_scan_reply(ctx, from, s),
             _ => {} // from one who has no say in this interval
         }
+
         None
     }
 

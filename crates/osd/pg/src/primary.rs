@@ -151,6 +151,7 @@ impl Pg {
         } else {
             None
         };
+
         let map = &self.map;
         let mut ex = ExecCtx {
             pgid: self.pgid,
@@ -386,6 +387,7 @@ impl Pg {
         if !self.is_primary() || self.reset_due {
             return;
         }
+
         match self.state {
             PgState::WaitActingChange => self.request_pg_temp(ctx),
             PgState::WaitUpThru => ctx.out.push(PgEffect::RequestUpThru(self.interval())),
@@ -396,12 +398,14 @@ impl Pg {
                 self.resume(ctx);
                 self.retry_for_space(ctx);
                 self.tell_stable(ctx);
+
                 // A watcher that cannot be answered is not late.
                 if self.serves() && self.may_answer(ctx) {
                     for oid in self.engine.tick(ctx.uptime(), ctx.out) {
                         self.expire_watches(ctx, &oid);
                     }
                 }
+
                 self.kick_recovery(ctx);
                 self.trim_snaps(ctx);
                 self.stamp(ctx.now);
@@ -416,6 +420,7 @@ impl Pg {
             return;
         }
         let expired = self.with_exec(ctx, |engine, ex| engine.expire_blocklisted(ex));
+
         // Without a lease the next tick does it.
         if !expired.is_empty() && self.may_answer(ctx) {
             for oid in expired {
@@ -439,6 +444,7 @@ impl Pg {
         if self.missing.contains_family(head) || self.is_degraded(head) {
             return true; // the engine says it again
         }
+
         let change = self.with_exec(ctx, |engine, ex| {
             attempt(ex.store, fetch, || {
                 engine
@@ -446,14 +452,17 @@ impl Pg {
                     .inspect(|o| prepare_logged(ex.store, ex.pgid, &o.txn, &o.entries))
             })
         });
+
         let Some(change) = change else { return false };
         self.engine.forget_expired(head);
         self.primary.expiring.remove(head);
+
         if let Some(o) = change.filter(|o| !o.entries.is_empty())
             && let Err(e) = self.submit(ctx, o, None, Cost::default(), Vec::new())
         {
             ctx.out.push(PgEffect::ClusterLog { error: false, text: format!("pg {}: {e}", self.pgid) });
         }
+
         true
     }
 }

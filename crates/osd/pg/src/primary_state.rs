@@ -36,6 +36,7 @@ pub(crate) struct InFlight {
     /// Tasks for the time when it is durable everywhere, after its own reply.
     pub then: Vec<AfterCommit>,
 }
+
 /// Something that waits for a change.
 pub(crate) enum AfterCommit {
     /// A reply, and engine work to do with it.
@@ -99,6 +100,7 @@ pub(crate) struct Primary {
     pub snap_trimming: bool,
     pub snap_trim: SnapTrim,
 }
+
 impl Primary {
     /// All ops that were not answered, in the order they came in, for the next interval.
     pub fn into_waiting(self, waiting: VecDeque<Arc<ClientOp>>) -> VecDeque<Arc<ClientOp>> {
@@ -111,6 +113,7 @@ impl Primary {
                 }
             }
         }
+
         out.extend(self.waiting.into_ops());
         out.extend(waiting);
         out
@@ -142,6 +145,7 @@ pub(crate) struct Recovering {
     pub version: EVersion,
     pub how: How,
 }
+
 pub(crate) enum How {
     /// We fetch it. A shard comes from ourselves, who rebuild it.
     Pull { from: Member },
@@ -187,6 +191,7 @@ pub(crate) struct Target {
     /// Number of the final progress message.
     pub finish: Option<u64>,
 }
+
 impl Target {
     pub fn new(last_backfill: HObject) -> Target {
         Target {
@@ -206,11 +211,13 @@ impl Target {
             finish: None,
         }
     }
+
     /// The object is on its way.
     pub fn has(&self, oid: &HObject) -> bool {
         let head = oid.head();
         self.copying.iter().any(|c| c.head == head && c.todo.contains_key(oid))
     }
+
     pub fn is_copying(&self, head: &HObject) -> bool {
         self.copying.iter().any(|c| c.head == *head)
     }

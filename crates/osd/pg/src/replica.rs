@@ -136,17 +136,20 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return;
         }
+
         self.stable_to = self.stable_to.max(s.stable_to);
         let mut news = self.info.history.merge(&s.history) || s.clean;
         news |= self.info.purged_snaps != s.purged_snaps;
         if !news {
             return;
         }
+
         self.info.purged_snaps = s.purged_snaps;
         if s.clean {
             self.past.clear();
             self.past_dirty = true;
         }
+
         self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
     }
 
@@ -234,6 +237,7 @@ impl Pg {
         if to <= self.log.tail() {
             return;
         }
+
         let requests = self.requests_to_keep(ctx, to);
         let (gone, gone_dups) = self.log.trim(to.min(self.info.last_update), requests);
         meta.trimmed(ctx.level(), &self.log, &gone, &gone_dups);

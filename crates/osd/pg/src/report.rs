@@ -16,10 +16,12 @@ impl Pg {
     pub fn persisted_epoch(&self) -> Epoch {
         self.persisted_epoch
     }
+
     /// True while a transaction up to `token` is not durable.
     pub fn has_pending(&self, token: CommitToken) -> bool {
         self.pending.front().is_some_and(|p| p.token <= token)
     }
+
     /// The [`state`] bits, as of now. Only a primary's are of interest.
     pub fn state_bits(&self) -> u64 {
         let mut s = 0;
@@ -32,13 +34,16 @@ impl Pg {
                 } else if self.primary.serving.laggy {
                     s |= state::LAGGY;
                 }
+
                 if self.primary.clean && !self.any_missing() {
                     s |= state::CLEAN;
                 }
+
                 s |= self.recovery_state();
                 if !self.primary.unfound.is_empty() {
                     s |= state::RECOVERY_UNFOUND;
                 }
+
                 if self.primary.snap_trimming {
                     s |= state::SNAPTRIM;
                 } else if !self.primary.snap_trimq.is_empty() {
@@ -51,14 +56,17 @@ impl Pg {
             PgState::Gone | PgState::ReplicaActive | PgState::Stray => {}
             _ => s |= state::PEERING,
         }
+
         if self.is_primary() {
             if self.is_premerge() {
                 s |= state::PREMERGE;
             }
+
             s |= self.jobs.forced;
             if never_active {
                 s |= state::CREATING;
             }
+
             let whole = |o: &Member| *o == self.whoami || !self.primary.backfill_targets.contains(o);
             if self.acting().filter(whole).count() < self.size() {
                 s |= state::UNDERSIZED;
@@ -66,13 +74,16 @@ impl Pg {
                     s |= state::DEGRADED;
                 }
             }
+
             if self.placement.acting != self.placement.up {
                 s |= state::REMAPPED;
             }
             s |= self.scrub.state_bits();
         }
+
         s
     }
+
     /// The primary's report.
     pub fn status(&self) -> PgStatus {
         let objects = self.info.counters.num_objects.max(0) as u64;
@@ -83,6 +94,7 @@ impl Pg {
             .filter_map(|o| self.primary.peer_missing.get(o))
             .map(|m| m.len() as u64)
             .sum();
+
         let missing = self.missing.len() as u64 + member_missing;
         let absent = self.size().saturating_sub(self.acting().count()) as u64 * objects;
         PgStatus {
@@ -114,10 +126,12 @@ impl Pg {
             scrub: self.scrub_record(),
         }
     }
+
     fn complete_members(&self) -> Vec<Member> {
         let is_degraded = self.state == PgState::Active && !self.primary.clean;
         self.acting().filter(|member| is_degraded && !self.lacks(*member, self.info.last_update)).collect()
     }
+
     fn blocked_by(&self) -> BTreeSet<Member> {
         match self.state {
             PgState::Down => self.primary.prior.blocked_by.clone(),
@@ -135,35 +149,44 @@ impl Pg {
             _ => BTreeSet::new(),
         }
     }
+
     /// After each event: counts reports and stamps, and says when the state changed.
     pub(crate) fn publish(&mut self, ctx: &mut PgCtx<'_>) {
         if !self.is_primary() {
             self.last_state_bits = 0;
             return;
         }
+
         let bits = self.state_bits();
         if bits == self.last_state_bits {
             return;
         }
+
         let now = ctx.now;
         let st = &mut self.stamps;
         (st.last_change, st.last_fresh, st.last_unstale) = (now, now, now);
+
         // A new primary counts from now for how long the PG is inactive.
         if (bits | self.last_state_bits) & state::ACTIVE != 0 || self.last_state_bits == 0 {
             st.last_active = now;
         }
+
         if (bits | self.last_state_bits) & (state::ACTIVE | state::PEERED) != 0 {
             st.last_peered = now;
         }
+
         if (bits | self.last_state_bits) & state::CLEAN != 0 {
             st.last_clean = now;
         }
+
         if bits & state::DEGRADED == 0 {
             st.last_undegraded = now;
         }
+
         if bits & state::UNDERSIZED == 0 {
             st.last_fullsized = now;
         }
+
         self.last_state_bits = bits;
         self.reported_seq += 1;
         ctx.out.push(PgEffect::StatsDirty);
@@ -184,6 +207,7 @@ impl Pg {
                 v
             })
             .collect();
+
         json!({
             "snap_trimq": format!("{:?}", self.primary.snap_trimq),
             "snap_trimq_len": s.snaptrimq_len,
@@ -221,14 +245,17 @@ impl Pg {
         if self.state == PgState::Gone {
             return;
         }
+
         self.log.check_invariants();
         assert_eq!(self.log.head(), self.info.last_update, "pg {}: log head", self.pgid);
         assert_eq!(self.log.tail(), self.info.log_tail, "pg {}: log tail", self.pgid);
+
         if self.missing.is_empty() {
             assert_eq!(self.info.last_complete, self.info.last_update, "pg {}: complete", self.pgid);
         } else {
             assert_ne!(self.info.last_complete, self.info.last_update, "pg {}: not complete", self.pgid);
         }
+
         let p = &self.primary;
         let mut last = 0;
         for f in &p.in_flight {
@@ -236,6 +263,7 @@ impl Pg {
             last = f.seq;
             assert!(f.version > p.committed_to);
         }
+
         if self.state == PgState::Active {
             assert!(self.is_primary() || self.reset_due);
             assert!(!self.info.is_incomplete());
@@ -243,6 +271,7 @@ impl Pg {
                 assert!(p.members.contains(osd));
                 assert!(t.started.max || t.started.is_min() || t.started.is_head());
             }
+
             // The entry of a failed removal changes nothing, and does not wait for recovery.
             let changes = |version| self.log.get(version).is_none_or(|e| e.changes_object());
             for f in p.in_flight.iter().filter(|f| changes(f.version)) {

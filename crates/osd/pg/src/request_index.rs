@@ -26,6 +26,7 @@ impl RequestIndex {
         let queue = self.0.get(&(id.name, id.inc))?;
         search(queue, id.tid).ok().map(|at| queue[at].1)
     }
+
     pub fn insert(&mut self, id: &ReqId, version: EVersion) {
         let queue = self.0.entry((id.name, id.inc)).or_default();
         match search(queue, id.tid) {
@@ -33,12 +34,14 @@ impl RequestIndex {
             Err(at) => queue.insert(at, (id.tid, version)),
         }
     }
+
     /// Forgets a request, unless it is known with another version.
     pub fn remove(&mut self, id: &ReqId, version: EVersion) {
         let Some(queue) = self.0.get_mut(&(id.name, id.inc)) else { return };
         if let Some(at) = search(queue, id.tid).ok().filter(|at| queue[*at].1 == version) {
             queue.remove(at);
         }
+
         if queue.is_empty() {
             self.0.remove(&(id.name, id.inc));
         } else if queue.len() < queue.capacity() / 8 {
@@ -46,6 +49,7 @@ impl RequestIndex {
             queue.shrink_to(queue.len() * 2);
         }
     }
+
     pub fn versions(&self) -> impl Iterator<Item = EVersion> {
         self.0.values().flatten().map(|known| known.1)
     }
@@ -67,6 +71,7 @@ mod tests {
             let id = ReqId { name, inc, tid: rng.below(12) };
             let version = EVersion { epoch: Epoch(1), version: rng.below(2) };
             assert_eq!(index.get(&id), model.get(&id).copied());
+
             if rng.chance(300) {
                 index.insert(&id, version);
                 model.insert(id, version);
@@ -74,6 +79,7 @@ mod tests {
                 index.remove(&id, version);
                 model.retain(|known, v| (*known, *v) != (id, version));
             }
+
             assert_eq!(index.versions().count(), model.len());
         }
     }

@@ -38,16 +38,20 @@ impl Reserver {
                 self.requests.insert(pgid, Request { priority, arrival: self.arrivals, held: false });
             }
         }
+
         self.assign();
     }
+
     pub(crate) fn release(&mut self, pgid: SpgId) {
         if self.requests.remove(&pgid).is_some_and(|r| r.held) {
             self.assign();
         }
     }
+
     pub(crate) fn holds(&self, pgid: SpgId) -> bool {
         self.requests.get(&pgid).is_some_and(|r| r.held)
     }
+
     /// The PGs that hold a slot.
     pub fn holders(&self) -> impl Iterator<Item = SpgId> {
         self.requests.iter().filter(|(_, r)| r.held).map(|(pgid, _)| *pgid)
@@ -58,6 +62,7 @@ impl Reserver {
         all.sort_by_key(|(_, r)| (Reverse(r.priority), !r.held, r.arrival));
         all
     }
+
     fn assign(&mut self) {
         let mut admitted = BTreeSet::new();
         for (pgid, r) in self.ranked() {
@@ -71,6 +76,7 @@ impl Reserver {
             }
         }
     }
+
     fn dump(&self) -> Value {
         let mut in_progress = Vec::new();
         let mut queues = BTreeMap::<u8, Vec<Value>>::new();
@@ -79,6 +85,7 @@ impl Reserver {
             let list = if r.held { &mut in_progress } else { queues.entry(r.priority).or_default() };
             list.push(item);
         }
+
         let queues: Vec<Value> = queues
             .into_iter()
             .map(|(priority, items)| json!({ "priority": priority, "items": items }))
@@ -103,6 +110,7 @@ impl Reservations {
         reservations.set_slots(slots);
         reservations
     }
+
     /// Changes the number of slots. Holders beyond it are preempted.
     pub fn set_slots(&mut self, slots: u64) {
         for reserver in [&mut self.local, &mut self.remote] {
@@ -110,6 +118,7 @@ impl Reservations {
             reserver.assign();
         }
     }
+
     /// Drops the requests of PGs that are no more.
     pub fn retain(&mut self, exists: impl Fn(SpgId) -> bool) {
         for reserver in [&mut self.local, &mut self.remote] {
@@ -117,14 +126,17 @@ impl Reservations {
             reserver.assign();
         }
     }
+
     /// A PG that has gained or lost a slot: give it [`crate::PgEvent::ReservationChanged`].
     pub fn next_changed(&mut self) -> Option<SpgId> {
         self.local.changed.pop_first().or_else(|| self.remote.changed.pop_first())
     }
+
     /// True when no PG holds a slot or waits for one.
     pub fn is_empty(&self) -> bool {
         self.local.requests.is_empty() && self.remote.requests.is_empty()
     }
+
     /// The answer to `dump_recovery_reservations`.
     pub fn dump(&self) -> Value {
         json!({ "local_reservations": self.local.dump(), "remote_reservations": self.remote.dump() })
@@ -139,6 +151,7 @@ mod tests {
     fn pg(seed: u32) -> SpgId {
         SpgId::replicated(PgId::new(1, seed))
     }
+
     fn holders(r: &Reservations) -> Vec<u32> {
         r.local.holders().map(|id| id.pg.seed).collect()
     }
@@ -150,9 +163,11 @@ mod tests {
         r.local.request(pg(1), 110);
         assert_eq!(holders(&r), [5]);
         assert_eq!((r.next_changed(), r.next_changed()), (Some(pg(5)), None));
+
         r.local.request(pg(2), 190);
         assert_eq!(holders(&r), [2]);
         assert_eq!((r.next_changed(), r.next_changed()), (Some(pg(2)), Some(pg(5))));
+
         r.local.release(pg(2));
         assert_eq!(holders(&r), [5]);
         r.local.request(pg(1), 254);
@@ -174,11 +189,13 @@ mod tests {
         let mut r = Reservations::new(0);
         (0..4).for_each(|seed| r.local.request(pg(seed), 110));
         assert!(holders(&r).is_empty());
+
         r.set_slots(3);
         assert_eq!(holders(&r), [0, 1, 2]);
         r.set_slots(2);
         r.retain(|id| id != pg(0));
         assert_eq!(holders(&r), [1, 2]);
+
         let queue =
             json!([{ "priority": 110, "items": [{ "item": "1.3", "prio": 110, "can_preempt": true }] }]);
         assert_eq!(r.dump()["local_reservations"]["queues"], queue);

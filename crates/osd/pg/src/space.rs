@@ -55,6 +55,7 @@ record! {
         limit: u64,
     }
 }
+
 impl Payload for SpaceMessage {
     const KIND: u16 = MSG_LOLIGO_SPACE;
     const NAME: &'static str = "loligo_room";
@@ -66,6 +67,7 @@ impl Payload for SpaceMessage {
         e.put(self);
         (e.finish(), Bytes::new(), Bytes::new())
     }
+
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
         let note = d.get()?;
@@ -85,6 +87,7 @@ struct RemoteReservation {
     /// The smallest sum that somebody waits for.
     need: u64,
 }
+
 /// Room here that another OSD may fill.
 #[derive(Clone, Copy, Debug, Default)]
 struct LocalReservation {
@@ -124,6 +127,7 @@ impl SpaceReservations {
     pub fn new(generation: u64) -> SpaceReservations {
         SpaceReservations { last_generation: generation, ..SpaceReservations::default() }
     }
+
     /// For tests of other things: everybody has room.
     pub fn off() -> SpaceReservations {
         SpaceReservations { off: true, ..SpaceReservations::default() }
@@ -136,6 +140,7 @@ impl SpaceReservations {
         if self.off {
             return true;
         }
+
         let t = self.theirs.entry(osd).or_default();
         if t.generation == 0 || t.up_from != up_from {
             self.last_generation += 1;
@@ -145,25 +150,30 @@ impl SpaceReservations {
                 ..RemoteReservation::default()
             };
         }
+
         let need = t.spent.saturating_add(cost.bytes);
         if need > t.limit {
             // The smallest first: a large change that cannot be had must not hold up the others.
             t.need = if t.need == 0 { need } else { need.min(t.need) };
             self.to_request.insert(osd);
         }
+
         need <= t.limit.saturating_add(if cost.small { SMALL_SUM } else { 0 })
     }
+
     /// A change that takes `bytes` leaves for `osd`.
     pub(crate) fn sent(&mut self, osd: OsdId, bytes: u64) {
         if let Some(t) = self.theirs.get_mut(&osd) {
             t.spent = t.spent.saturating_add(bytes);
         }
     }
+
     /// The OSDs to ask, each with its question.
     pub fn questions(&mut self) -> Vec<(OsdId, SpaceMessage)> {
         if self.to_request.is_empty() {
             return Vec::new();
         }
+
         let all = std::mem::take(&mut self.to_request);
         let note = |osd: OsdId| {
             let t = self.theirs.get(&osd)?;
@@ -171,14 +181,17 @@ impl SpaceReservations {
         };
         all.into_iter().filter_map(note).collect()
     }
+
     fn on_grant(&mut self, osd: OsdId, note: SpaceMessage) -> bool {
         let Some(t) = self.theirs.get_mut(&osd).filter(|t| t.generation == note.tally) else { return false };
         let more = note.limit > t.limit;
         t.limit = note.limit.max(t.limit);
+
         let waited = more && t.need > 0 && t.limit >= t.need;
         if waited {
             t.need = 0;
         }
+
         waited
     }
 
@@ -190,24 +203,29 @@ impl SpaceReservations {
             o.spent = o.spent.saturating_add(bytes);
         }
     }
+
     /// The same, where the message may be something else.
     pub fn arrived_with(&mut self, osd: OsdId, msg: &PgMsg) {
         if let PgMsg::RepOp(r) = msg {
             self.arrived(osd, r.reserved_bytes);
         }
     }
+
     /// Promised, and not used yet.
     fn owed(&self) -> u64 {
         self.ours.values().map(|o| o.limit.saturating_sub(o.spent)).sum()
     }
+
     /// The bytes that may be promised, or used by our own PGs, when the store has `available` bytes.
     pub fn free(&self, available: u64) -> u64 {
         if self.off { u64::MAX } else { available.saturating_sub(self.owed()) }
     }
+
     /// The store's [`StoreStatfs::spare`] bytes, less those that are promised.
     pub fn spare(&self, fs: &StoreStatfs) -> u64 {
         fs.spare.saturating_sub(self.owed())
     }
+
     /// Promises `osd` what it needs, and some more in advance; `None` when there is nothing new to say.
     pub fn reserve(&mut self, osd: OsdId, available: u64) -> Option<SpaceMessage> {
         let free = self.free(available);
@@ -218,38 +236,46 @@ impl SpaceReservations {
         if need > free || (need == 0 && o.need == 0 && left >= window / 2) {
             return None;
         }
+
         // (An answer is due even if what was promised before would do: it may have crossed the question.)
         o.limit += need.max(window.saturating_sub(left));
         (o.need, o.window) = (0, window);
         self.requesters.remove(&osd);
         Some(SpaceMessage { tally: o.generation, need: 0, limit: o.limit })
     }
+
     /// OSDs that asked and were promised too little.
     pub fn requesters(&self) -> Vec<OsdId> {
         self.requesters.iter().copied().collect()
     }
+
     /// True when nobody waits for room here: the usual case, and cheap to know.
     pub fn is_quiet(&self) -> bool {
         self.requesters.is_empty() && self.lacked == 0
     }
+
     /// True when `osd` has used much of what it was promised.
     pub fn is_due(&self, osd: OsdId) -> bool {
         self.ours.get(&osd).is_some_and(|o| o.limit.saturating_sub(o.spent) < o.window / 2)
     }
+
     /// True when there is room here for a change of our own.
     pub(crate) fn has_own(&mut self, available: u64, cost: Cost) -> bool {
         if cost.bytes <= self.free(available) {
             self.small_spent = 0;
             return true;
         }
+
         self.lacked = self.lacked.max(cost.bytes);
         self.lacked_lately = self.lacked_lately.max(cost.bytes);
         let small = cost.small && self.small_spent + cost.bytes <= SMALL_SUM;
         if small {
             self.small_spent += cost.bytes;
         }
+
         small
     }
+
     /// True while somebody waits for room here: the OSD is full, whatever the ratios say.
     pub fn is_short(&mut self, available: u64) -> bool {
         if self.lacked <= self.free(available) {
@@ -257,31 +283,37 @@ impl SpaceReservations {
         }
         !self.is_quiet()
     }
+
     /// A piece of recovery that takes `bytes` found no room here.
     pub(crate) fn refuse(&mut self, bytes: u64) {
         for r in [&mut self.refused, &mut self.refused_lately] {
             *r = if *r == 0 { bytes } else { bytes.min(*r) };
         }
     }
+
     /// The bytes that recovery lacks here at the least; 0 when it lacks none.
     pub fn refused(&self) -> u64 {
         self.refused
     }
+
     /// To be called each second: forgets needs that nobody repeats.
     pub fn second_passed(&mut self) {
         self.seconds += 1;
         if self.seconds < REPEATED_WITHIN_SECS {
             return;
         }
+
         self.seconds = 0;
         self.lacked = std::mem::take(&mut self.lacked_lately);
         self.refused = std::mem::take(&mut self.refused_lately);
+
         let lately = std::mem::take(&mut self.requested_lately);
         for gone in self.requesters.difference(&lately) {
             if let Some(o) = self.ours.get_mut(gone) {
                 o.need = 0;
             }
         }
+
         self.requesters.retain(|osd| lately.contains(osd));
     }
 
@@ -298,15 +330,18 @@ impl SpaceReservations {
         if note.need == 0 {
             return self.on_grant(osd, note);
         }
+
         let o = self.ours.entry(osd).or_default();
         if o.generation != note.tally {
             *o = LocalReservation { generation: note.tally, ..LocalReservation::default() };
         }
+
         o.need = if o.need == 0 { note.need } else { note.need.min(o.need) };
         self.requesters.insert(osd);
         self.requested_lately.insert(osd);
         false
     }
+
     /// OSDs that are not up any more use nothing. (Their changes are of intervals that have ended.)
     pub fn retain(&mut self, up: impl Fn(OsdId) -> bool) {
         self.ours.retain(|osd, _| up(*osd));
@@ -320,6 +355,7 @@ mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
+
     fn data(bytes: u64) -> Cost {
         Cost { bytes, small: false }
     }
@@ -335,6 +371,7 @@ mod tests {
                 (0..5).map(|i| SpaceReservations::new(1000 * i)).collect();
             let mut available = (1 + rng.below(200)) * MIB;
             let mut incarnations = [1u32; 5];
+
             let mut in_flight: Vec<(usize, u64)> = Vec::new();
             let mut stuck = 0;
             while stuck < 40 {
@@ -353,15 +390,18 @@ mod tests {
                         m.on_message(osd, q);
                     }
                 }
+
                 if rng.one_in(3) && !in_flight.is_empty() {
                     let (i, bytes) = in_flight.remove(0);
                     m.arrived(OsdId(i as i32 + 1), bytes);
                     assert!(available >= bytes, "round {round}: a change found no room");
                     available -= bytes;
                 }
+
                 if let Some(note) = m.reserve(osd, available) {
                     primaries[i].on_message(member, note);
                 }
+
                 if rng.one_in(500) {
                     // The primary starts anew: what it had sent is gone with its sessions.
                     in_flight.retain(|(j, _)| *j != i);
@@ -371,13 +411,16 @@ mod tests {
                 }
             }
             assert!(m.is_short(available), "round {round}: {available} bytes are left, and nobody gets them");
+
             // The largest change did not fit, no more.
             let free = m.free(available);
             assert!(free < 4096 * 2001, "round {round}: {free} bytes are promised to nobody");
+
             // Room again: who waits hears of it.
             available += 400 * MIB;
             let waiting = m.requesters();
             assert!(!waiting.is_empty());
+
             for osd in waiting {
                 let note = m.reserve(osd, available).expect("there is room");
                 assert!(primaries[osd.0 as usize - 1].on_message(member, note));
@@ -391,8 +434,10 @@ mod tests {
         let mut m = SpaceReservations::new(6);
         let osd = OsdId(3);
         assert!(!p.may_send(osd, Epoch(10), data(100)));
+
         let (_, q) = p.questions().pop().unwrap();
         m.on_message(OsdId(1), q);
+
         let note = m.reserve(OsdId(1), 100 * MIB).unwrap();
         assert!(p.on_message(osd, note.clone()));
         assert!(p.may_send(osd, Epoch(10), data(100)));
@@ -434,6 +479,7 @@ mod tests {
         let n = SpaceMessage { tally: 7, need: 1 << 40, limit: 3 };
         let msg = Message::new(&n, Features::ALL);
         assert_eq!(msg.decode::<SpaceMessage>().unwrap(), n);
+
         for cut in 0..msg.front.len() {
             let mut m = msg.clone();
             m.front = m.front.slice(..cut);

@@ -34,6 +34,7 @@ impl Pg {
         if self.reset_due {
             return;
         }
+
         while self.stalled.front().is_some_and(|s| !s.fetch.is_pending()) {
             let mut first = self.stalled.pop_front().expect("just seen");
             if let Some(msg) = self.dispatch(ctx, first.from, first.epoch, first.msg, &mut first.fetch) {
@@ -41,6 +42,7 @@ impl Pg {
                 break;
             }
         }
+
         self.prefetch_stalled(ctx);
     }
 
@@ -54,6 +56,7 @@ impl Pg {
                 s.prefetched = self.prepare_rep_op(ctx, r, &mut s.fetch);
             }
         }
+
         self.stalled = stalled;
     }
 

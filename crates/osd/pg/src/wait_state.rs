@@ -42,13 +42,16 @@ impl Request {
     pub fn head(&self) -> HObject {
         if self.class.pg_op { HObject::MIN } else { self.op.oid.head() }
     }
+
     /// True while another run would be in vain.
     pub fn is_reading(&self) -> bool {
         self.fetch.is_pending() || self.gather.as_ref().is_some_and(|gather| gather.borrow().is_pending())
     }
+
     pub fn may_pass(&self, other: &Request) -> bool {
         self.class.plain_read && other.class.plain_read && other.wait == Wait::Device
     }
+
     pub fn needs_prefetch(&self) -> bool {
         self.wait == Wait::Turn { prefetched: false } && !self.fetch.is_pending()
     }
@@ -60,6 +63,7 @@ pub(crate) fn passing_deletion(queue: &VecDeque<Request>) -> Option<usize> {
     if !matches!(queue.front()?.wait, Wait::Recovery | Wait::Space) {
         return None;
     }
+
     (1..queue.len()).find(|at| {
         let request = &queue[*at];
         request.class.frees_space

@@ -194,14 +194,17 @@ impl Pg {
         else {
             return; // of an older interval
         };
+
         if results.is_empty() {
             queue.remove(at);
         } else {
             (queue[at].copies, queue[at].wait) = (results, Wait::Turn { prefetched: false });
         }
+
         if queue.is_empty() {
             self.primary.waiting.0.remove(&head);
         }
+
         self.advance(ctx, &head);
     }
 

@@ -72,6 +72,7 @@ fn every_cut_and_every_flipped_bit_is_refused_with_its_cause() {
         }
         pg::fuzz::fuzz_pg_export(&flipped);
     }
+
     assert!(matches!(read(b"\xce\xff\xce\xff\x02\0\0\0"), Err(FormatError::Stock)));
     assert!(matches!(read(&[&file[..], b"x"].concat()), Err(FormatError::Malformed { .. })));
 }

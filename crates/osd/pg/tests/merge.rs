@@ -13,9 +13,11 @@ fn v(s: &str) -> EVersion {
     let (e, n) = s.split_once('.').unwrap();
     EVersion::new(e.parse().unwrap(), n.parse().unwrap())
 }
+
 fn oid(s: &str) -> HObject {
     HObject { name: Bytes::copy_from_slice(s.as_bytes()), snap: SnapId::HEAD, ..HObject::MIN }
 }
+
 fn entries(s: &str) -> Vec<LogEntry> {
     s.split_whitespace()
         .map(|w| {
@@ -36,10 +38,12 @@ fn entries(s: &str) -> Vec<LogEntry> {
         })
         .collect()
 }
+
 fn log(s: &str) -> PgLog {
     let (tail, rest) = s.split_once('|').unwrap();
     PgLog::from_parts(v(tail.trim()), entries(rest), Vec::new())
 }
+
 fn missing(s: &str) -> Missing {
     let mut m = Missing::default();
     for w in s.split(',').map(str::trim).filter(|w| !w.is_empty()) {
@@ -47,8 +51,10 @@ fn missing(s: &str) -> Missing {
         let (need, have) = rest.split_once('/').unwrap();
         m.set(oid(name), MissingItem { need: v(need), have: v(have) });
     }
+
     m
 }
+
 fn text(m: &Missing) -> String {
     m.iter()
         .map(|(o, i)| {
@@ -75,6 +81,7 @@ struct Row {
     then: &'static str,
     removed: &'static str,
 }
+
 const ROWS: &[Row] = &[
     Row {
         what: "a copy that is behind lacks what came after",
@@ -186,6 +193,7 @@ fn merging_follows_the_table() {
         let got = merge_log(&mut l, &mut m, &HObject::MAX, v(r.since), &theirs).expect(r.what);
         l.check_invariants();
         assert_eq!(text(&m), r.then, "{}", r.what);
+
         let removed: Vec<_> =
             got.remove.iter().map(|o| String::from_utf8_lossy(&o.name).into_owned()).collect();
         assert_eq!(removed.join(" "), r.removed, "{}", r.what);
@@ -233,9 +241,11 @@ fn trimmed_entries_leave_their_answers() {
         e.user_version = n;
         l.push(e);
     }
+
     let (gone, dropped) = l.trim(v("1.15"), 10);
     assert_eq!((gone.len(), dropped.len(), l.len()), (15, 10, 5), "entries remember requests, too");
     l.check_invariants();
+
     let tid = |n| types::ReqId { tid: n, ..Default::default() };
     assert_eq!(l.answer_of(&tid(3)), None);
     assert_eq!(l.answer_of(&tid(10)), None);

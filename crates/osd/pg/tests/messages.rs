@@ -16,6 +16,7 @@ const PGID: SpgId = SpgId::replicated(PgId::new(3, 7));
 fn oid(name: &'static str) -> HObject {
     HObject { name: Bytes::from_static(name.as_bytes()), snap: SnapId::HEAD, ..HObject::MIN }
 }
+
 fn entry(v: u64) -> LogEntry {
     LogEntry {
         kind: EntryKind::Modify,
@@ -27,6 +28,7 @@ fn entry(v: u64) -> LogEntry {
         ..LogEntry::default()
     }
 }
+
 fn all() -> Vec<PgMsg> {
     let info = PgInfo { last_update: EVersion::new(4, 2), ..PgInfo::new(PGID) };
     let history = PgHistory { epoch_created: Epoch(1), ..PgHistory::default() };
@@ -34,6 +36,7 @@ fn all() -> Vec<PgMsg> {
     for data in [vec![1u8; 700], vec![2; 3]] {
         txn.push(TxnOp::Write { coll: CollId::Pg(PGID), oid: oid("x"), off: 5, data: data.into() });
     }
+
     txn.push(TxnOp::Truncate { coll: CollId::Pg(PGID), oid: oid("x"), size: 5 });
     vec![
         PgMsg::QueryInfo(QueryInfo { history: history.clone() }),
@@ -127,16 +130,19 @@ fn every_message_round_trips_and_every_cut_is_an_error() {
         let wire = Message::new(&m, denc::Features::ALL);
         assert_eq!(wire.header.kind, MSG_LOLIGO_PG);
         assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
+
         for n in 0..wire.front.len() {
             let cut = Message { front: wire.front.slice(..n), ..wire.clone() };
             assert!(PgMessage::decode_parts(&cut).is_err(), "{} cut at {n}", m.body.name());
         }
+
         for n in 0..wire.data.len() {
             let cut = Message { data: wire.data.slice(..n), ..wire.clone() };
             assert!(PgMessage::decode_parts(&cut).is_err(), "{} data cut at {n}", m.body.name());
         }
     }
 }
+
 #[test]
 fn acknowledgements_of_several_pgs_round_trip_and_every_cut_is_an_error() {
     let ack = |seed: u32, seq: u64| PgAck {
@@ -145,23 +151,28 @@ fn acknowledgements_of_several_pgs_round_trip_and_every_cut_is_an_error() {
         epoch: Epoch(12),
         ack: RepOpAck { seq, last_complete: EVersion::new(4, seq) },
     };
+
     let m = PgAcks { acks: vec![ack(7, 1), ack(1, 5), ack(7, 2)] };
     let wire = Message::new(&m, denc::Features::ALL);
     assert_eq!(wire.header.kind, MSG_LOLIGO_ACKS);
     assert_eq!(wire.decode::<PgAcks>().unwrap(), m);
+
     for n in 0..wire.front.len() {
         let cut = Message { front: wire.front.slice(..n), ..wire.clone() };
         assert!(PgAcks::decode_parts(&cut).is_err(), "cut at {n}");
     }
+
     let one = ack(7, 1).into_message();
     assert_eq!((one.pgid, one.epoch), (PGID, Epoch(12)));
     assert_eq!(one.body, PgMsg::RepOpAck(RepOpAck { seq: 1, last_complete: EVersion::new(4, 1) }));
 }
+
 #[test]
 fn a_single_payload_is_sent_without_a_copy() {
     let data = Bytes::from(vec![1u8; 4096]);
     let mut txn = Transaction::new();
     txn.push(TxnOp::Write { coll: CollId::Meta, oid: oid("x"), off: 0, data: data.clone() });
+
     let m = PgMessage {
         pgid: PGID,
         from: PGID.shard,
@@ -170,6 +181,7 @@ fn a_single_payload_is_sent_without_a_copy() {
     };
     assert_eq!(Message::new(&m, denc::Features::ALL).data.as_ptr(), data.as_ptr());
 }
+
 #[test]
 fn spoilt_and_random_bytes_never_panic() {
     let mut rng = rng::Rng::new(1);
@@ -183,6 +195,7 @@ fn spoilt_and_random_bytes_never_panic() {
         bytes.extend_from_slice(&wire.data);
         pg::fuzz::fuzz_pg_message(&bytes);
         pg::fuzz::fuzz_pg_acks(&bytes[2..]);
+
         for _ in 0..2000 {
             let mut b = bytes.clone();
             for _ in 0..1 + rng.below(3) {
@@ -193,6 +206,7 @@ fn spoilt_and_random_bytes_never_panic() {
             pg::fuzz::fuzz_pg_meta(&b);
         }
     }
+
     for _ in 0..20_000 {
         let mut b = vec![0; rng.index(200)];
         rng.fill(&mut b);
@@ -216,6 +230,7 @@ fn the_messages_of_each_level_have_their_saved_bytes() {
             let h = &wire.header;
             text += &format!("{name} {}/{} {}:{}\n", h.version, h.compat, hex(&wire.front), hex(&wire.data));
         }
+
         let path = format!("{}/tests/saved/level-{level}.txt", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("LOLIGO_RECORD").is_some() && !std::fs::exists(&path).unwrap() {
             std::fs::write(&path, &text).unwrap();

@@ -84,6 +84,7 @@ impl State {
         if let Some(JournalOp::Bases(bases)) = ops.last_mut() {
             self.bases = Bases::Replay(std::mem::take(bases).into_iter());
         }
+
         for op in ops {
             match op {
                 JournalOp::Op(op) => self.apply(op)?,
@@ -91,6 +92,7 @@ impl State {
                 JournalOp::Bases(_) => {}
             }
         }
+
         self.bases = Bases::Off;
         Ok(())
     }
@@ -165,9 +167,11 @@ impl State {
             }
             at += len;
         }
+
         // A client that writes parts of units also reads the rest.
         let node = self.node(object_id);
         node.will_read = will_read || !(off | at).is_multiple_of(UNIT_BYTES);
+
         let is_part = off > 0 || at < node.rec.size;
         self.note_use(object_id, off..at, is_part);
         self.grow(object_id, at);
@@ -201,6 +205,7 @@ impl State {
             let unit = at / UNIT_BYTES;
             let skip = (at % UNIT_BYTES) as usize;
             let n = (UNIT_BYTES as usize - skip).min(data.len() - done);
+
             // A piece that stays in memory must not keep a whole receive buffer alive.
             let piece = Bytes::copy_from_slice(&data[done..done + n]);
             if n == UNIT_BYTES as usize {
@@ -208,8 +213,10 @@ impl State {
             } else {
                 self.patch_unit(object_id, unit, skip, &piece)?;
             }
+
             done += n;
         }
+
         Ok(())
     }
 
@@ -224,6 +231,7 @@ impl State {
             UnitData::Hole => BytesMut::zeroed(UNIT_BYTES as usize),
             UnitData::Bytes(b) => BytesMut::from(&b[..]),
         };
+
         new[skip..skip + piece.len()].copy_from_slice(piece);
         self.set_unit(object_id, unit, UnitLocation::Hole, Some(new.freeze()))
     }
@@ -235,6 +243,7 @@ impl State {
         if off >= end {
             return Ok(());
         }
+
         self.load_chunks(object_id, chunk_of(off), chunk_of(end - 1))?;
         let indices: Vec<u32> =
             self.node(object_id).chunks.range(chunk_of(off)..=chunk_of(end - 1)).map(|(i, _)| *i).collect();
@@ -246,11 +255,13 @@ impl State {
                 if !chunk.is_allocated(i) {
                     continue;
                 }
+
                 let start = (first + i as u64) * UNIT_BYTES;
                 let stop = start + UNIT_BYTES;
                 if stop <= off || start >= end {
                     continue;
                 }
+
                 // Behind the object's end a unit is zeros, so the last one goes as a whole too.
                 if off <= start && (stop <= end || end == size) {
                     self.set_unit(object_id, first + i as u64, UnitLocation::Hole, None)?;
@@ -261,6 +272,7 @@ impl State {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -270,6 +282,7 @@ impl State {
         {
             self.tidy.forget(coll);
         }
+
         match op {
             TxnOp::CreateColl { coll } => self.create_coll(coll),
             TxnOp::RemoveColl { coll } => self.remove_coll(coll)?,
@@ -324,6 +337,7 @@ impl State {
                 self.dirty_cost += keys.iter().map(|k| k.len() as u64 + 96).sum::<u64>();
                 self.dirty_keys += keys.len() as u64;
                 let node = self.node_mut(object_id);
+
                 // Below this layer there is nothing to hide when the object is new and nothing is frozen.
                 let hide = node.in_tree || node.frozen.is_some();
                 for k in keys {
@@ -352,6 +366,7 @@ impl State {
             }
             TxnOp::Rename { coll, src, dst } => self.rename(coll, &src, &dst)?,
         }
+
         Ok(())
     }
 
@@ -370,6 +385,7 @@ impl State {
         let slack = self.slack(object_id)?;
         let node = self.nodes.remove(object_id).expect("looked up");
         self.slots -= node.chunks.len() as u64;
+
         let mut change = Usage { slack: -slack, ..Usage::default() };
         for chunk in node.chunks.values().filter_map(|slot| slot.chunk.as_ref()) {
             self.deferred_units -= chunk.mem_units().len() as u64;
@@ -379,6 +395,7 @@ impl State {
                 change.shared -= i64::from(self.unshare(at)?);
             }
         }
+
         self.coll_mut(coll).usage.add(change);
         if node.in_tree {
             self.killed.push(object_id);
@@ -400,6 +417,7 @@ impl State {
                 None => break,
             }
         }
+
         self.drop_coll(coll);
         Ok(())
     }
@@ -410,11 +428,13 @@ impl State {
         if src == dst {
             return Ok(());
         }
+
         self.remove(coll, dst)?;
         self.forget_name(coll, src);
         let dst = &dst.owned();
         let space = self.coll_mut(coll).space_of(dst.hash);
         self.names.entry(space).or_default().insert(dst.clone(), Name::Node(object_id));
+
         let cur = self.cur;
         let node = self.node_mut(object_id);
         (node.space, node.oid) = (space, dst.clone());
@@ -428,12 +448,15 @@ impl State {
         if src == dst {
             return Ok(());
         }
+
         self.load_chunks(from, 0, u32::MAX)?;
         let pairs = self.omap_list(from, None, usize::MAX)?;
         self.remove(coll, dst)?;
+
         let to = self.lookup_or_create(coll, dst)?;
         let cur = self.cur;
         let mut new = Usage { slack: self.slack(from)?, ..Usage::default() };
+
         let source = self.node(from);
         let rec = source.rec.clone();
         let mut chunks = source.chunks.clone();
@@ -448,9 +471,11 @@ impl State {
                 }
             }
         }
+
         self.count(to, new);
         self.slots += chunks.len() as u64;
         self.grew(chunks.len() as u64, chunks.len() as u64 * 1024);
+
         let node: &mut Node = self.node_mut(to);
         let mut own = (*rec).clone();
         own.object_id = to;
@@ -474,6 +499,7 @@ impl State {
         let from = self.lookup(coll, src)?;
         let from = from.unwrap_or_else(|| panic!("clone of a range of absent object {src}"));
         let to = self.lookup_or_create(coll, dst)?;
+
         // The source must be in memory before anything of an overlapping target changes.
         let end = (src_off.saturating_add(len)).min(self.node(from).rec.size);
         let len = end.saturating_sub(src_off);
@@ -490,6 +516,7 @@ impl State {
             parts.push((d, part));
             at += n;
         }
+
         self.resizing(to, |s| {
             for (d, part) in parts {
                 match part {
@@ -500,6 +527,7 @@ impl State {
                     Part::Bad => s.set_unit(to, d / UNIT_BYTES, UnitLocation::Bad, None)?,
                 }
             }
+
             s.grow(to, dst_off + len);
             Ok(())
         })
@@ -530,9 +558,11 @@ impl State {
             }
             return Ok(UnitLocation::Hole);
         }
+
         if let Some(at) = chunk.location(i).unit() {
             self.share(at)?;
         }
+
         Ok(chunk.location(i))
     }
 

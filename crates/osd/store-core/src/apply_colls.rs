@@ -24,19 +24,23 @@ impl State {
     pub fn coll_mut(&mut self, id: CollId) -> &mut Coll {
         self.colls.get_mut(&id).unwrap_or_else(|| panic!("transaction on absent collection {id:?}"))
     }
+
     fn empty_coll(&mut self) -> Coll {
         self.next_object_id += 1;
         Coll::new(KeySpace::Numbered(self.next_object_id - 1))
     }
+
     fn insert_coll(&mut self, id: CollId, coll: Coll) {
         assert!(self.colls.insert(id, coll).is_none(), "collection {id:?} exists");
     }
+
     pub fn create_coll(&mut self, id: CollId) {
         let own = KeySpace::Named(id);
         let in_use = self.colls.values().any(|c| c.ranges().any(|(_, space)| space == own));
         let coll = if in_use { self.empty_coll() } else { Coll::new(own) };
         self.insert_coll(id, coll);
     }
+
     /// Forgets a collection that has no objects. What splits have left of its usage stays with its pool.
     pub fn drop_coll(&mut self, id: CollId) {
         let usage = self.colls.remove(&id).expect("its objects were just removed").usage;
@@ -44,6 +48,7 @@ impl State {
             heir.usage.add(usage);
         }
     }
+
     pub fn split_coll(&mut self, parent: CollId, child: CollId, bits: u8) {
         assert!(self.level >= levels::StorageLevel::V2 && pool_of(parent) == pool_of(child));
         let range = hash_range(child, bits);
@@ -54,10 +59,12 @@ impl State {
         self.insert_coll(child, new);
         self.nodes.forget_lookups();
     }
+
     pub fn merge_coll(&mut self, source: CollId, target: CollId, bits: u8) {
         assert!(self.level >= levels::StorageLevel::V2 && pool_of(source) == pool_of(target));
         let from = self.coll_mut(source).clone();
         self.colls.remove(&source);
+
         let to = self.coll_mut(target);
         to.adopt(&hash_range(source, bits), &from);
         to.usage.add(from.usage);
@@ -72,6 +79,7 @@ impl State {
             self.data_units = self.data_units.saturating_add_signed(change.units);
         }
     }
+
     /// Bytes of the object's last unit behind its end.
     pub fn slack(&mut self, object_id: u64) -> Result<i64, StoreError> {
         let size = self.node(object_id).rec.size;
@@ -79,10 +87,12 @@ impl State {
         if last == 0 {
             return Ok(0);
         }
+
         let (idx, i) = split_unit(size / UNIT_BYTES);
         let there = self.chunk(object_id, idx)?.is_some_and(|c| c.is_allocated(i));
         Ok(if there { (UNIT_BYTES - last) as i64 } else { 0 })
     }
+
     /// Does what may change the object's size or its last unit.
     pub fn resizing(
         &mut self,

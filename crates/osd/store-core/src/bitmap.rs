@@ -17,6 +17,7 @@ pub type Run = (u64, u32);
 pub fn group_of(unit: u64) -> u32 {
     (unit / GROUP_UNITS) as u32
 }
+
 /// A run, cut at the borders of groups.
 pub fn by_group((mut start, mut left): Run) -> impl Iterator<Item = Run> {
     std::iter::from_fn(move || {
@@ -25,6 +26,7 @@ pub fn by_group((mut start, mut left): Run) -> impl Iterator<Item = Run> {
         (run.1 > 0).then_some(run)
     })
 }
+
 /// Adds a run to a list, and joins it with the last one if it follows that.
 pub fn push_run(runs: &mut Vec<Run>, run: Run) {
     match runs.last_mut() {
@@ -32,6 +34,7 @@ pub fn push_run(runs: &mut Vec<Run>, run: Run) {
         _ => runs.push(run),
     }
 }
+
 /// Each unit of some runs.
 pub fn units_of(runs: &[Run]) -> impl Iterator<Item = u64> {
     runs.iter().flat_map(|(start, n)| *start..*start + u64::from(*n))
@@ -47,21 +50,26 @@ impl Bits {
         bits.fill((0, units), true);
         bits
     }
+
     /// Reads one unit.
     pub fn from_unit(bytes: &[u8]) -> Bits {
         let words = bytes.as_chunks().0;
         Bits(Box::new(std::array::from_fn(|i| u64::from_le_bytes(words[i]))))
     }
+
     pub fn to_unit(&self) -> Vec<u8> {
         self.0.map(u64::to_le_bytes).as_flattened().to_vec()
     }
+
     pub fn used(&self) -> u32 {
         self.0.iter().map(|w| w.count_ones()).sum()
     }
+
     /// Units that are used here, and free in `other`.
     pub fn beyond(&self, other: &Bits) -> u32 {
         self.0.iter().zip(other.0.iter()).map(|(a, b)| (a & !b).count_ones()).sum()
     }
+
     /// Sets or clears a run of this group. Answers how many bits changed.
     pub fn fill(&mut self, (start, n): Run, used: bool) -> u32 {
         let mut at = (start % GROUP_UNITS) as u32;
@@ -76,8 +84,10 @@ impl Bits {
             *word = new;
             at += width;
         }
+
         changed
     }
+
     /// The first bit in `at..end` that is `used`, or `end`.
     fn next(&self, mut at: u32, end: u32, used: bool) -> u32 {
         while at < end {
@@ -88,6 +98,7 @@ impl Bits {
             }
             at += 64 - at % 64;
         }
+
         end
     }
 }
@@ -99,6 +110,7 @@ struct Group {
     /// No free run is longer.
     longest: u32,
 }
+
 const FREE: Group = Group { bits: None, used: 0, longest: u32::MAX };
 
 /// One bit for each unit of the data device.
@@ -120,6 +132,7 @@ impl Bitmap {
         let groups = vec![FREE; units.div_ceil(GROUP_UNITS) as usize];
         Bitmap { units, groups, loaded: BTreeSet::new(), free: units, unloaded_free: 0, longest: u32::MAX }
     }
+
     /// With so many used units in each group, and no bits yet.
     pub fn with_counts(units: u64, used: impl Iterator<Item = u32>) -> Bitmap {
         let mut map = Bitmap::new(units);
@@ -130,8 +143,10 @@ impl Bitmap {
                 map.unloaded_free += u64::from(map.free_in(g));
             }
         }
+
         map
     }
+
     /// Adds free units at the end. The last group must be known.
     pub fn grow(&mut self, units: u64) {
         let last = self.groups() - 1;
@@ -145,46 +160,58 @@ impl Bitmap {
     pub fn units(&self) -> u64 {
         self.units
     }
+
     pub fn groups(&self) -> u32 {
         self.groups.len() as u32
     }
+
     pub fn free(&self) -> u64 {
         self.free
     }
+
     /// Free units that can be taken without loading a group.
     pub fn known_free(&self) -> u64 {
         self.free - self.unloaded_free
     }
+
     /// False when it is certain that no known group has a free run of `units`.
     pub fn may_have_run(&self, units: u32) -> bool {
         self.longest >= units
     }
+
     pub fn loaded(&self) -> &BTreeSet<u32> {
         &self.loaded
     }
+
     pub fn group_units(&self, g: u32) -> u32 {
         (self.units - u64::from(g) * GROUP_UNITS).min(GROUP_UNITS) as u32
     }
+
     pub fn free_in(&self, g: u32) -> u32 {
         self.group_units(g) - self.groups[g as usize].used
     }
+
     /// False for an unloaded group.
     pub fn is_known(&self, g: u32) -> bool {
         let group = &self.groups[g as usize];
         group.bits.is_some() || group.used == 0 || self.free_in(g) == 0
     }
+
     /// Up to `count` unloaded groups, those with the most free units.
     pub fn emptiest_unloaded(&self, count: usize) -> Vec<u32> {
         if self.unloaded_free == 0 {
             return Vec::new();
         }
+
         let mut all: Vec<u32> = (0..self.groups()).filter(|g| !self.is_known(*g)).collect();
         if all.len() > count {
             all.select_nth_unstable_by_key(count, |g| std::cmp::Reverse(self.free_in(*g)));
             all.truncate(count);
         }
+
         all
     }
+
     /// A copy of the bits of a known group.
     pub fn bits(&self, g: u32) -> Bits {
         assert!(self.is_known(g), "group {g} is not loaded");
@@ -204,11 +231,13 @@ impl Bitmap {
             }
         }
     }
+
     pub fn unload(&mut self, g: u32) {
         self.groups[g as usize].bits = None;
         self.loaded.remove(&g);
         self.unloaded_free += u64::from(self.free_in(g));
     }
+
     fn set_bits(&mut self, g: u32, bits: Bits) {
         (self.longest, self.groups[g as usize].longest) = (u32::MAX, u32::MAX);
         if self.groups[g as usize].used > 0 && self.free_in(g) > 0 {
@@ -221,6 +250,7 @@ impl Bitmap {
     pub fn fill(&mut self, run: Run, used: bool) -> u32 {
         by_group(run).map(|run| self.fill_group(run, used)).sum()
     }
+
     fn fill_group(&mut self, run: Run, used: bool) -> u32 {
         let g = group_of(run.0);
         let units = self.group_units(g);
@@ -228,6 +258,7 @@ impl Bitmap {
             self.groups[g as usize].bits = Some(self.bits(g));
             self.loaded.insert(g);
         }
+
         let group = &mut self.groups[g as usize];
         let changed = group.bits.as_mut().expect("just made").fill(run, used);
         if used {
@@ -238,10 +269,12 @@ impl Bitmap {
             self.free += u64::from(changed);
             (self.longest, group.longest) = (u32::MAX, u32::MAX);
         }
+
         if group.used == 0 || group.used == units {
             group.bits = None;
             self.loaded.remove(&g);
         }
+
         changed
     }
 
@@ -255,6 +288,7 @@ impl Bitmap {
         let Some(bits) = &group.bits else {
             return (group.used == 0 && units - at >= least).then(|| (from, most.min(units - at)));
         };
+
         while at < units {
             let start = bits.next(at, units, false);
             at = bits.next(start, units.min(start.saturating_add(most)), true);
@@ -262,27 +296,33 @@ impl Bitmap {
                 return Some((base + u64::from(start), at - start));
             }
         }
+
         None
     }
+
     /// The same in all known groups, going on at the device's start after its end.
     pub fn find(&mut self, from: u64, least: u32, most: u32) -> Option<Run> {
         if self.longest < least {
             return None;
         }
+
         let from = if from < self.units { from } else { 0 };
         let first = group_of(from);
         for (turn, g) in (first..self.groups()).chain(0..=first).enumerate() {
             if self.groups[g as usize].longest.min(self.free_in(g)) < least || !self.is_known(g) {
                 continue;
             }
+
             let start = if turn == 0 { from } else { u64::from(g) * GROUP_UNITS };
             if let Some(run) = self.find_in_group(start, least, most) {
                 return Some(run);
             }
+
             if turn > 0 {
                 self.groups[g as usize].longest = least - 1;
             }
         }
+
         self.longest = least - 1;
         None
     }
@@ -309,8 +349,10 @@ mod tests {
                 map.fill((start, n as u32), used) as usize,
                 part.iter().filter(|u| **u != used).count()
             );
+
             part.fill(used);
             assert_eq!(map.free() as usize, model.iter().filter(|u| !**u).count());
+
             let least = 1 + rng.below(200) as u32;
             let fits = |group: &[bool]| group.split(|u| *u).any(|run| run.len() >= least as usize);
             match map.find(rng.below(units), least, 256) {

@@ -91,10 +91,12 @@ impl Checkpoint {
     pub fn holds_commits(&self) -> bool {
         self.holds_journal
     }
+
     /// See [`Schedule::committed`].
     pub fn committed(&mut self, transactions: usize) {
         self.schedule.committed(transactions as u64);
     }
+
     fn has_space_map(&self) -> bool {
         self.superblock.level >= StorageLevel::V2
     }
@@ -128,6 +130,7 @@ impl State {
             // These block no commit, but meanwhile new data cannot go where old data was.
             self.space.pending_units() * 100 / FREED_UNITS_MAX,
         ];
+
         self.checkpoint.as_ref().is_some_and(|c| c.holds_journal)
             || self.want_checkpoint
             || self.io.is_checkpoint_awaited()
@@ -220,6 +223,7 @@ impl State {
         if !std::mem::take(&mut self.has_kept_homes) || (!all && keep_intact.is_empty()) {
             return;
         }
+
         for object_id in &self.dirty_objects {
             let slots = self.nodes.get_mut(*object_id).into_iter().flat_map(|node| node.chunks.values_mut());
             for chunk in slots.filter_map(|slot| slot.chunk.as_mut()) {
@@ -261,17 +265,20 @@ impl State {
                 list.push((object_id, Item::Gone(first, end)));
             }
         }
+
         for &object_id in object_ids {
             let node = self.node(object_id);
             if node.rec_gen == generation {
                 objects.push((node.space, node.oid.clone(), Some(node.rec.clone())));
             }
+
             for (&idx, slot) in node.chunks.iter().filter(|(_, s)| s.generation == generation) {
                 extents.push((
                     object_id,
                     Item::Chunk { object_id, idx, chunk: slot.chunk.clone(), read_soon: node.will_read },
                 ));
             }
+
             if !node.active.is_empty() {
                 let layer = Rc::new(std::mem::take(&mut node.active));
                 node.frozen = Some(layer.clone());
@@ -282,15 +289,19 @@ impl State {
                     );
                     omap.push((object_id, Item::Gone(keys::omap(object_id, first), end)));
                 }
+
                 omap.push((object_id, Item::Omap { object_id, layer, after: None }));
             }
+
             node.in_tree = true;
         }
+
         for (space, oid) in gone {
             if matches!(self.names.get(space).and_then(|c| c.get(oid)), Some(Name::Gone(_))) {
                 objects.push((*space, oid.clone(), None));
             }
         }
+
         omap.sort_by_key(|(object_id, _)| *object_id);
         objects.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
         extents.sort_by_key(|(object_id, _)| *object_id);
@@ -314,16 +325,19 @@ impl State {
         let ready = |c: &mut Box<Checkpoint>| {
             c.superblock.journal_seq <= self.durable_seq + 1 && !c.fetch.is_pending()
         };
+
         // On a hard disk each slice costs a jump, however short it is.
         let is_long = self.config.is_rotational || (self.checkpoint.is_some() && self.is_checkpoint_urgent());
         let mut c = self.checkpoint.take_if(ready)?;
         c.changes.work_max = c.schedule.next_slice(self.ring.head - c.journal_head, is_long);
         let before = self.units_for_pages();
         let steps = self.slice_steps(&mut c);
+
         // Pages that it has taken are no longer owed.
         self.frozen_need = self.frozen_need.saturating_sub(before.saturating_sub(self.units_for_pages()));
         let waits = c.fetch.is_pending();
         self.checkpoint = Some(c);
+
         match steps {
             Ok(steps) if steps.is_empty() && waits => None,
             Ok(steps) => Some(self.background_batch(steps)),
@@ -339,20 +353,24 @@ impl State {
             c.phase = Phase::Install;
             return Ok(c.superblock.write_steps());
         }
+
         let mut writes = std::mem::take(&mut c.absorbed_data);
         c.absorbed_runs = writes.iter().map(|w| w.unit).collect();
         if c.phase != Phase::SpaceMap {
             self.index_slice(c, &mut writes)?;
         }
+
         if c.phase == Phase::SpaceMap {
             self.space_map_slice(c, &mut writes);
         }
+
         c.unsynced += writes.iter().map(|w| w.bytes.len()).sum::<usize>();
         let mut steps = write_steps(writes);
         if c.unsynced >= SYNC_BYTES || c.phase == Phase::Superblock {
             c.unsynced = 0;
             steps.push(IoStep::Sync { dev: Dev::Data });
         }
+
         Ok(steps)
     }
 
@@ -368,16 +386,19 @@ impl State {
                 return Ok(());
             }
         }
+
         cx.io.begin_attempt(&c.fetch);
         let done = c.changes.slice(&mut cx, writes);
         c.phase = if cx.io.end_attempt(&mut c.fetch) { Phase::Index } else { Phase::Prefetch };
         if done != Err(WriteError::Tree(TreeError::NotCached)) {
             done?;
         }
+
         c.schedule.advance(c.changes.work());
         if c.changes.work() > 0 {
             c.fetch = Fetch::new(CollId::Meta);
         }
+
         let with_map = c.has_space_map();
         let writer = &mut c.changes.writer;
         if c.changes.items.is_empty() {
@@ -392,10 +413,12 @@ impl State {
         } else {
             writer.settle(&mut cx, &c.changes.at)?;
         }
+
         writes.append(&mut writer.out);
         if !self.config.is_rotational || writer.mirrors.len() >= MIRRORS_MAX || c.changes.items.is_empty() {
             writes.append(&mut writer.mirrors);
         }
+
         Ok(())
     }
 
@@ -404,6 +427,7 @@ impl State {
             c.phase = Phase::Superblock;
             return;
         }
+
         let before = writes.len();
         let mut is_done = |space: &mut Space| space.map_slice(&mut self.io, &mut c.fetch, writes);
         if self.db.as_mut().is_none_or(&mut is_done) && is_done(&mut self.space) {
@@ -412,6 +436,7 @@ impl State {
             writes.extend(of_directory);
             (c.superblock.space_map, c.phase) = (Some(directory), Phase::Superblock);
         }
+
         if writes.len() > before {
             c.fetch = Fetch::new(CollId::Meta);
         }
@@ -423,13 +448,16 @@ impl State {
         for run in c.absorbed_runs.drain(..) {
             self.unwritten.remove(&run);
         }
+
         for page in c.changes.writer.pinned.drain(..) {
             self.tree.cache.unpin(page);
         }
+
         for h in c.changes.homed.drain(..) {
             if c.cloned.contains(&(h.object_id, h.idx)) {
                 self.keep_intact.insert(h.unit);
             }
+
             let live = self.nodes.get_mut(h.object_id).and_then(|n| n.chunks.get_mut(&h.idx));
             let same = |b: &Bytes| b.as_ptr() == h.bytes.as_ptr() && b.len() == h.bytes.len();
             let home = h.in_place.then_some(h.unit);
@@ -445,6 +473,7 @@ impl State {
                 _ => self.space.free(h.unit),
             }
         }
+
         if c.phase == Phase::Install {
             self.install(*c);
         } else {
@@ -456,11 +485,13 @@ impl State {
         if c.has_space_map() {
             self.refs.install(c.generation);
         }
+
         self.db.iter_mut().chain([&mut self.space]).for_each(|space| space.install(c.has_space_map()));
         self.tree.root.clone_from(&c.superblock.root);
         self.installed = c.generation;
         self.omap_bytes = c.superblock.omap_bytes;
         self.index_units = c.superblock.index_units;
+
         self.mirror_units = c.superblock.mirror_units;
         self.superblock = c.superblock;
         self.ring.tail = c.journal_head;
@@ -496,6 +527,7 @@ impl State {
                 return false;
             }
         }
+
         true
     }
 }
@@ -518,7 +550,9 @@ pub fn write_steps(mut writes: Vec<UnitWrite>) -> Vec<IoStep> {
                 read_soon,
             }),
         }
+
         next = unit + units;
     }
+
     steps
 }

@@ -28,15 +28,18 @@ impl Coll {
     pub fn new(space: KeySpace) -> Coll {
         Coll { usage: Usage::default(), ranges: vec![(0, space)] }
     }
+
     /// The key space of the objects with this hash.
     pub fn space_of(&self, hash: u32) -> KeySpace {
         self.ranges[self.ranges.partition_point(|r| r.0 <= hash.reverse_bits()) - 1].1
     }
+
     /// Its ranges of bit-reversed hashes, ascending.
     pub fn ranges(&self) -> impl Iterator<Item = (Range<u64>, KeySpace)> {
         let ends = self.ranges[1..].iter().map(|r| r.0.into()).chain([HASHES]);
         self.ranges.iter().zip(ends).map(|(r, end)| (r.0.into()..end, r.1))
     }
+
     /// Takes the key spaces of `from` for a range.
     pub fn adopt(&mut self, range: &Range<u64>, from: &Coll) {
         let clip = |coll: &Coll, to: Range<u64>| -> Vec<(u32, KeySpace)> {
@@ -57,6 +60,7 @@ impl Coll {
         }
         e.finish()
     }
+
     /// Reads that. Also answers false when it has no usage, as in the first release.
     pub fn parse(id: CollId, value: &Bytes) -> Result<(Coll, bool), DencError> {
         let mut coll = Coll::new(KeySpace::Named(id));
@@ -64,13 +68,16 @@ impl Coll {
         if !d.is_empty() {
             coll.usage = d.get()?;
         }
+
         if !d.is_empty() {
             coll.ranges = d.get()?;
         }
+
         d.expect_end("collection")?;
         if coll.ranges.first().is_none_or(|r| r.0 != 0) || !coll.ranges.is_sorted_by(|a, b| a.0 < b.0) {
             return Err(DencError::Invalid { what: "collection's ranges", value: coll.ranges.len() as u64 });
         }
+
         Ok((coll, !value.is_empty()))
     }
 }

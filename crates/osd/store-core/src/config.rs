@@ -48,6 +48,7 @@ impl Default for StoreConfig {
         StoreConfig::with_memory(256 << 20)
     }
 }
+
 impl StoreConfig {
     /// Bounds that together stay within a budget (a share of `osd_memory_target`). Twice the amounts of
     /// changes count: those of a running checkpoint and those behind it.
@@ -67,6 +68,7 @@ impl StoreConfig {
             planted: None,
         }
     }
+
     /// The same for a hard disk. That does some 200 sorted writes a second, and must read, too. More
     /// goes through the journal, so that checkpoints can stream it while clients go on.
     pub fn on_hard_disk(self) -> Self {

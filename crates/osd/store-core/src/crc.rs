@@ -20,8 +20,10 @@ impl UnitShift {
                 table[n] = table[low] ^ table[n & !low];
             }
         }
+
         UnitShift(t)
     }
+
     fn apply(&self, crc: u32) -> u32 {
         let b = crc.to_le_bytes();
         (0..4).fold(0, |sum, i| sum ^ self.0[i][b[i] as usize])
@@ -42,10 +44,12 @@ impl RunCrc {
     pub fn behind(crc: u32) -> RunCrc {
         RunCrc(crc)
     }
+
     /// One more unit behind.
     pub fn push(&mut self, unit_crc: u32) {
         self.0 = shift().apply(self.0) ^ unit_crc;
     }
+
     /// The checksum of all.
     pub fn get(self) -> u32 {
         self.0

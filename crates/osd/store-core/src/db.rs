@@ -46,6 +46,7 @@ pub fn check(dev: &dyn ReadDevice, superblock: &Superblock) -> Result<(), OpenEr
     if have < need.max(DATA_BYTES_MIN) {
         return Err(OpenError::TooSmall { dev: Dev::Db, have, need: need.max(DATA_BYTES_MIN) });
     }
+
     let head = dev.read_at(Dev::Db, 0, LABEL_UNITS as usize * UNIT_BYTES as usize)?;
     let is_usable = head.starts_with(&label(superblock.uuid)) || head.iter().all(|byte| *byte == 0);
     if is_usable { Ok(()) } else { Err(OpenError::ForeignDb) }
@@ -64,12 +65,14 @@ impl State {
         let growth = self.db_growth();
         let new = |units| Space::from_walk(empty_map(units), Layout::default(), DB_BASE);
         self.db = self.db.take().or_else(|| growth.map(new));
+
         let db = self.db.as_mut()?;
         db.evict(self.config.space_cache_bytes);
         db.freeze();
         if let Some(units) = growth.filter(|units| *units > db.units()) {
             db.grow(&mut self.io, units);
         }
+
         // Before any page: those may fill the device.
         let Some(has_changed) = db.extend_layout(&mut self.io) else {
             self.fail("the db device has no room for its space map");
@@ -84,6 +87,7 @@ impl State {
         if !db.is_stored() {
             writes.push(UnitWrite { unit: DB_BASE, bytes: label(self.uuid).into(), read_soon: false });
         }
+
         let (space_map, of_directory) = db.directory_writes(self.superblock.db.map(|db| db.space_map));
         writes.extend(of_directory);
         Some(DbRef { units: db.units(), space_map })
@@ -94,6 +98,7 @@ impl State {
         if self.db.is_none() {
             return batch;
         }
+
         for mut step in std::mem::take(&mut batch.steps) {
             match &mut step {
                 IoStep::Write { dev, off, .. } => {
@@ -105,8 +110,10 @@ impl State {
                 }
                 IoStep::Sync { .. } | IoStep::Discard { .. } => {}
             }
+
             batch.steps.push(step);
         }
+
         batch
     }
 }

@@ -31,6 +31,7 @@ impl State {
         let reaches_end = end * UNIT_BYTES >= self.node(object_id).rec.size;
         let chunk_units = CHUNK_UNITS as u64;
         let behind = if reaches_end { end.div_ceil(chunk_units) } else { end / chunk_units };
+
         for idx in first.div_ceil(chunk_units)..behind {
             if !self.can_afford_to_move(CHUNK_UNITS as u32) {
                 break;
@@ -39,6 +40,7 @@ impl State {
             if reads(&chunk) <= READS_MAX || !chunk.mem_units().is_empty() || !self.owns_all(&chunk)? {
                 continue;
             }
+
             for i in 0..CHUNK_UNITS {
                 let at = ((idx * chunk_units + i as u64 - first) * UNIT_BYTES) as usize;
                 if chunk.location(i).unit().is_some() {
@@ -46,6 +48,7 @@ impl State {
                 }
             }
         }
+
         Ok(())
     }
 

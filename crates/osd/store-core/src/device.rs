@@ -50,15 +50,19 @@ pub struct DeviceError {
 pub trait ReadDevice {
     /// Size of a device in bytes; zero for one that is absent.
     fn size(&self, dev: Dev) -> u64;
+
     /// Exactly `len` bytes at `off`.
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError>;
+
     /// The same, appended to `out`.
     fn read_into(&self, dev: Dev, off: u64, len: usize, out: &mut Vec<u8>) -> Result<(), DeviceError> {
         out.extend_from_slice(&self.read_at(dev, off, len)?);
         Ok(())
     }
+
     /// A hint: this will be read soon, together with others.
     fn will_need(&self, _request: &ReadRequest) {}
+
     /// As [`ReadDevice::read_checked`], but it never waits: `None` when a part is not in memory. `out` may
     /// then have grown.
     fn read_cached(
@@ -71,6 +75,7 @@ pub trait ReadDevice {
     ) -> Option<bool> {
         self.read_checked(dev, off, len, out, check).ok()
     }
+
     /// As [`ReadDevice::read_into`], and `check` is given all of it in order, in pieces of whole units: each
     /// piece while it still is in the processor's cache. False, and the rest not read, when `check` said so.
     fn read_checked(
@@ -192,6 +197,7 @@ impl IoBatch {
     pub fn new(id: u64, lane: Lane, steps: Vec<IoStep>) -> IoBatch {
         IoBatch { id, lane, steps, replaced: Vec::new() }
     }
+
     /// Bytes that the batch writes.
     pub fn bytes(&self) -> u64 {
         let len = |s: &IoStep| match s {

@@ -51,18 +51,22 @@ impl State {
     fn usable(&self) -> u64 {
         self.space.free_now() + self.space.releasable_units()
     }
+
     /// The same, less those for bytes that are in memory alone.
     pub fn units_for_pages(&self) -> u64 {
         self.usable().saturating_sub(self.deferred_units)
     }
+
     /// Units that a checkpoint takes which writes every page of the index anew.
     fn all_pages(&self) -> u64 {
         let once = self.index_units - self.mirror_units;
         (once + once / 8) * self.page_copies()
     }
+
     fn page_copies(&self) -> u64 {
         if self.level >= StorageLevel::V2 { 2 } else { 1 }
     }
+
     /// Units that the next checkpoint may need for pages of the index, if this changes, too, before it.
     fn pages_needed(&self, more: &Growth) -> u64 {
         // A changed key has its page written anew, and one above or beside it; but no more pages than there
@@ -70,25 +74,30 @@ impl State {
         let changed = (2 * (self.dirty_keys + more.keys) * self.page_copies()).min(self.all_pages());
         changed + (self.grown_bytes + more.meta) * self.page_copies() / PAGE_FILL_BYTES + PAGES_MIN
     }
+
     /// Units that are spoken for: bytes that are in memory alone, and pages of this and the next checkpoint.
     fn owed(&self, more: &Growth) -> u64 {
         self.deferred_units + self.pages_needed(more) + self.frozen_need
     }
+
     /// The same in the worst case to come: everything is deleted while one checkpoint runs, and the next must
     /// write that down. Data leaves this much, and the reserve.
     fn owed_at_most(&self) -> u64 {
         self.owed(&Growth::default()).max(self.deferred_units + 2 * self.largest_checkpoint())
     }
+
     /// Units for the pages of a checkpoint, however much of the present index changes.
     fn largest_checkpoint(&self) -> u64 {
         (self.all_pages() + PAGES_MIN).min(PAGES_MAX)
     }
+
     /// Units that are left, the reserve included, once freed ones have come back and one checkpoint is
     /// provided for.
     pub fn spare(&self) -> u64 {
         let settled = self.usable() + self.space.pending_units() + self.space.on_install_units();
         settled.saturating_sub(self.deferred_units + self.largest_checkpoint())
     }
+
     /// Lets the current attempt miss until a checkpoint has ended, if the reserve needs that.
     pub fn protect_reserve(&mut self) {
         let can_help = self.checkpoint.is_some() || self.dirty_cost > SMALL_CHANGE / 4;
@@ -103,19 +112,23 @@ impl State {
             self.io.wait_for_checkpoint();
         }
     }
+
     /// Units that data may take.
     pub fn available(&self) -> u64 {
         self.usable().saturating_sub(self.owed_at_most() + self.reserve_units())
     }
+
     /// Units that are never given to data.
     pub fn reserve_units(&self) -> u64 {
         (self.space.units() / 64).clamp(256, 262_144).min(self.space.units() / 4)
     }
+
     /// Notes what the checkpoint that begins now may take.
     pub fn freeze_need(&mut self) {
         self.frozen_need = self.pages_needed(&Growth::default());
         (self.dirty_keys, self.grown_bytes) = (0, 0);
     }
+
     /// True when a checkpoint would make room where there is little.
     pub fn is_tight(&self) -> bool {
         let usable = self.usable();
@@ -123,6 +136,7 @@ impl State {
         (waiting >= 256 && waiting > usable / 4)
             || (self.dirty_cost > SMALL_CHANGE && self.pages_needed(&Growth::default()) > usable / 4)
     }
+
     /// Somebody waits for room.
     pub fn reclaim_space(&mut self) {
         self.want_checkpoint |= self.space.pending_units() > 0;
@@ -135,6 +149,7 @@ impl State {
         let chunks = self.nodes.get(*object_id).into_iter().flat_map(|n| n.chunks.values());
         chunks.filter_map(|s| s.chunk.as_ref()).map(|c| c.mem_units().len() as u64).sum()
     }
+
     fn growth(&self, txn: &Transaction) -> Growth {
         let mut g = Growth::default();
         for op in &txn.ops {
@@ -181,6 +196,7 @@ impl State {
                 | TxnOp::Rename { .. } => {}
             }
         }
+
         g
     }
 
@@ -197,9 +213,11 @@ impl State {
             self.reclaim_space();
             return Err(StoreError::Full);
         }
+
         if self.space.free_now() < g.units + self.owed(&g) {
             self.retire(usize::MAX);
         }
+
         Ok(())
     }
 }

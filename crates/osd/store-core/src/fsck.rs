@@ -88,10 +88,12 @@ pub fn fsck(
     if state.db.iter().chain([&state.space]).any(|space| space.rebuilt) {
         faults.push(Fault::SpaceMap);
     }
+
     state.check_pages(progress)?;
     if state.tree.cache.repaired > 0 {
         faults.push(Fault::PageCopies(state.tree.cache.repaired));
     }
+
     match state.replay_journal(Mode::Normal) {
         Err(e @ (OpenError::Journal(_) | OpenError::LostJournal)) => {
             faults.push(Fault::Journal(e.to_string()))
@@ -100,6 +102,7 @@ pub fn fsck(
         Ok(()) if deep => state.check_data(&mut faults, progress).map_err(OpenError::Store)?,
         Ok(()) => {}
     }
+
     Ok(faults)
 }
 
@@ -164,6 +167,7 @@ impl State {
         if !self.refs.in_tree {
             return Ok(0);
         }
+
         let mut from = Bytes::from_static(&[keys::REFS]);
         let mut wrong = 0;
         let mut unseen = walk.refs.regions.len();
@@ -176,6 +180,7 @@ impl State {
                 unseen -= usize::from(found.is_some());
                 wrong += u64::from(found.is_none_or(|(extents, _)| **extents != stored));
             }
+
             match some.into_iter().next_back() {
                 Some((key, _)) => from = keys::successor(key),
                 None => return Ok(wrong + unseen as u64),
@@ -193,6 +198,7 @@ impl State {
             done += UNIT_BYTES;
             progress(Progress { phase: "pages", done, total });
         }
+
         Ok(())
     }
 
@@ -237,6 +243,7 @@ impl State {
                     usage.shared += i64::from(s.sharers(unit)? > 0 && !seen.insert(unit));
                 }
             }
+
             Ok(())
         })?;
         Ok(usage)
@@ -263,10 +270,12 @@ impl State {
                         }
                     }
                 }
+
                 progress(Progress { phase: "data", done, total });
                 Ok(())
             })?;
         }
+
         Ok(())
     }
 }

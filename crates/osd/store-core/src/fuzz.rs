@@ -17,15 +17,18 @@ pub fn fuzz_journal_record(data: &[u8]) {
         let _ = decode_record(&h, &b);
     }
 }
+
 pub fn fuzz_superblock(data: &[u8]) {
     let _ = Superblock::parse(&Bytes::copy_from_slice(data));
 }
+
 /// A page of the index; what parses must come back as it was.
 pub fn fuzz_page(data: &[u8]) {
     if let Ok(page) = Page::parse(&Bytes::copy_from_slice(data)) {
         assert_eq!(Page::parse(&page.to_bytes()).as_ref(), Ok(&page));
     }
 }
+
 /// The values in a leaf of the index: samples for [`fuzz_values`].
 pub fn leaf_values(page: &[u8]) -> Vec<Vec<u8>> {
     match Page::parse(&Bytes::copy_from_slice(page)) {
@@ -33,6 +36,7 @@ pub fn leaf_values(page: &[u8]) -> Vec<Vec<u8>> {
         Ok(Page::Inner(..)) | Err(_) => Vec::new(),
     }
 }
+
 /// The values of the index, and the directory of the space map.
 pub fn fuzz_values(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
@@ -42,10 +46,12 @@ pub fn fuzz_values(data: &[u8]) {
     if let Ok(extents) = denc::from_bytes_exact::<Extents>(&b) {
         assert_eq!(denc::to_bytes(&extents, denc::Features::ALL), b);
     }
+
     if let Ok((coll, _)) = Coll::parse(CollId::Meta, &b) {
         coll.space_of(0);
         assert_eq!(Coll::parse(CollId::Meta, &coll.to_value(CollId::Meta)), Ok((coll, true)));
     }
+
     if let Ok(chunk) = denc::from_bytes_exact::<Chunk>(&b) {
         let again = denc::to_bytes(&chunk, denc::Features::ALL);
         assert_eq!(denc::from_bytes_exact::<Chunk>(&again).as_ref(), Ok(&chunk));

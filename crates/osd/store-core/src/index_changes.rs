@@ -118,6 +118,7 @@ impl IndexChanges {
                 Item::Layout => Vec::new(),
                 Item::Region(region, _) => vec![keys::region(*region)],
             };
+
             keys.iter().for_each(|key| drop(get(cx.io, cx.cache, cx.durable, key)));
             left = left.saturating_sub(keys.len().max(1));
             if left == 0 {
@@ -138,15 +139,19 @@ impl IndexChanges {
             }
             done?;
         }
+
         Ok(())
     }
+
     /// What the current slice has done, as [`crate::schedule`] counts it.
     pub fn work(&self) -> u64 {
         self.entries + self.bytes as u64 / UNIT_BYTES
     }
+
     fn is_full(&self) -> bool {
         self.work() >= self.work_max
     }
+
     fn put(&mut self, cx: &mut Ctx<'_>, key: Bytes, value: Option<Bytes>) -> Result<(), TreeError> {
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
         self.at = key.clone();
@@ -193,6 +198,7 @@ impl IndexChanges {
                     self.writer.reach(cx, &self.at)?;
                     let before = self.homed.len();
                     value = Some(self.home(cx, chunk, *object_id, *idx)?);
+
                     for h in &self.homed[before..] {
                         self.bytes += h.bytes.len();
                         writes.push(UnitWrite {
@@ -202,6 +208,7 @@ impl IndexChanges {
                         });
                     }
                 }
+
                 self.put(cx, self.at.clone(), value)?;
             }
             Item::Layout => {
@@ -215,6 +222,7 @@ impl IndexChanges {
                 self.put(cx, keys::region(*region), value)?;
             }
         }
+
         Ok(true)
     }
 
@@ -230,6 +238,7 @@ impl IndexChanges {
         if chunk.mem_units().is_empty() {
             return Ok(denc::to_bytes(chunk, Features::ALL));
         }
+
         let homeless = chunk.mem_units().iter().filter(|(i, _)| chunk.location(*i as usize).unit().is_none());
         let runs =
             cx.space.take(cx.io, homeless.count() as u32, Purpose::Checkpoint).ok_or(WriteError::NoSpace)?;
@@ -242,6 +251,7 @@ impl IndexChanges {
             let crc = crc32c::crc32c(bytes);
             stored.set_mem(i, None);
             stored.set_location(i, UnitLocation::Disk(unit, crc));
+
             self.homed.push(Homed {
                 object_id,
                 idx,
@@ -252,6 +262,7 @@ impl IndexChanges {
                 in_place: old.is_some(),
             });
         }
+
         Ok(denc::to_bytes(&stored, Features::ALL))
     }
 }

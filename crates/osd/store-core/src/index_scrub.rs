@@ -20,12 +20,14 @@ impl State {
         let fetch = Fetch::new(CollId::Meta);
         self.index_scrub.get_or_insert(IndexScrub { at: Bytes::new(), fetch, quota: FIRST_LEAVES });
     }
+
     /// A second has passed.
     pub fn tick_index_scrub(&mut self) {
         if let Some(scrub) = &mut self.index_scrub {
             scrub.quota = (self.superblock.index_units / PASS_SECS).max(FIRST_LEAVES / 8);
         }
     }
+
     /// Goes on as far as reads and quota allow.
     pub fn step_index_scrub(&mut self) {
         while let Some(mut scrub) = self.index_scrub.take_if(|s| s.quota > 0 && !s.fetch.is_pending()) {
@@ -59,12 +61,14 @@ impl State {
         let mut path = vec![root];
         let mut next = None;
         let mut above = MAX_LEVEL;
+
         // The leaves are not loaded: they would push the pages that are in use out of the cache.
         while above > 1 {
             let at = path.last().expect("never empty");
             let page = load(&mut self.io, &mut self.tree.cache, at)?;
             let Page::Inner(level, children) = &*page else { break };
             descend(&mut above, *level, at.id())?;
+
             let i = child_index(children, key);
             next = children.get(i + 1).map(|c| c.0.clone()).or(next);
             if i > 0 {
@@ -72,6 +76,7 @@ impl State {
             }
             path.push(children[i].1.clone());
         }
+
         Ok((path, next))
     }
 
@@ -81,12 +86,14 @@ impl State {
         if copies.iter().any(|(_, read)| matches!(read, Err(TreeError::NotCached))) {
             return Err(TreeError::NotCached);
         }
+
         let good = copies.iter().find_map(|(_, read)| read.as_ref().ok().cloned());
         for (copy, read) in copies {
             let Err(e) = read else { continue };
             let bytes = good.clone().or_else(|| Some(self.tree.cache.get(page.id())?.to_bytes())).ok_or(e)?;
             self.tree.cache.repair(page, copy, &bytes);
         }
+
         Ok(())
     }
 }

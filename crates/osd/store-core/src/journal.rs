@@ -88,6 +88,7 @@ pub enum Seg {
         crcs: Vec<u32>,
     },
 }
+
 impl Seg {
     /// Bytes of the object that the piece covers.
     pub fn len(&self) -> u64 {
@@ -126,6 +127,7 @@ pub struct TxnWriter {
     payload: Vec<Bytes>,
     payload_bytes: usize,
 }
+
 impl Default for TxnWriter {
     fn default() -> Self {
         let mut e = Encoder::with_capacity(Features::ALL, TXN_BYTES);
@@ -133,6 +135,7 @@ impl Default for TxnWriter {
         TxnWriter { e, at, count: 0, payload: Vec::new(), payload_bytes: 0 }
     }
 }
+
 impl TxnWriter {
     /// Adds an op that is not a write.
     pub fn op(&mut self, op: &TxnOp) {
@@ -140,6 +143,7 @@ impl TxnWriter {
         self.count += 1;
         self.e.put(op);
     }
+
     /// Adds a write.
     pub fn write(&mut self, coll: CollId, oid: &HObject, off: u64, segs: &[Seg]) {
         self.count += 1;
@@ -149,6 +153,7 @@ impl TxnWriter {
         e.put(oid);
         e.u64(off);
         e.count(segs.len());
+
         for seg in segs {
             match seg {
                 Seg::Inline(b) => {
@@ -171,11 +176,13 @@ impl TxnWriter {
             }
         }
     }
+
     /// Adds the units that the transaction has read, without the zeros at their ends.
     pub fn bases(&mut self, bases: &[Option<Bytes>]) {
         self.count += 1;
         self.e.u8(BASES);
         self.e.count(bases.len());
+
         for base in bases {
             self.e.bool(base.is_some());
             if let Some(bytes) = base {
@@ -183,6 +190,7 @@ impl TxnWriter {
             }
         }
     }
+
     /// Metadata and payloads.
     pub fn finish(mut self) -> TxnBytes {
         self.e.patch_u32(self.at, self.count);
@@ -197,6 +205,7 @@ pub struct TxnBytes {
     payload: Vec<Bytes>,
     payload_bytes: usize,
 }
+
 impl TxnBytes {
     /// Bytes it adds to a record.
     pub fn len(&self) -> usize {
@@ -218,6 +227,7 @@ pub fn encode_record(level: StorageLevel, uuid: Fsid, seq: u64, txns: &[TxnBytes
     e.u64(MAGIC);
     e.u16(level.number());
     e.u16(0);
+
     let crc_at = e.reserve_u32();
     e.put(&uuid);
     e.u64(seq);
@@ -227,22 +237,27 @@ pub fn encode_record(level: StorageLevel, uuid: Fsid, seq: u64, txns: &[TxnBytes
     e.count(payload_len);
     e.u32(0);
     debug_assert_eq!(e.len(), HEADER_BYTES);
+
     for t in txns {
         e.blob(&t.meta);
     }
+
     let mut crc = crc32c::crc32c(e.as_slice());
     let mut bufs = Vec::with_capacity(2 + txns.iter().map(|t| t.payload.len()).sum::<usize>());
     for p in txns.iter().flat_map(|t| &t.payload) {
         crc = crc32c::crc32c_append(crc, p);
         bufs.push(p.clone());
     }
+
     e.patch_u32(crc_at, crc);
     bufs.insert(0, e.finish());
     let pad = len as usize - HEADER_BYTES - meta_len - payload_len;
     static ZEROS: [u8; UNIT_BYTES as usize] = [0; UNIT_BYTES as usize];
+
     if pad > 0 {
         bufs.push(Bytes::from_static(&ZEROS[..pad]));
     }
+
     (bufs, len)
 }
 
@@ -260,6 +275,7 @@ pub struct Header {
     meta_len: u32,
     payload_len: u32,
 }
+
 impl Header {
     /// Reads a header; `None` when these bytes are none.
     pub fn parse(bytes: &Bytes) -> Option<Header> {
@@ -267,8 +283,10 @@ impl Header {
         if d.u64().ok()? != MAGIC {
             return None;
         }
+
         let level = d.u16().ok()?;
         d.u16().ok()?;
+
         let crc = d.u32().ok()?;
         let uuid = Fsid::decode(&mut d).ok()?;
         let seq = d.u64().ok()?;
@@ -277,6 +295,7 @@ impl Header {
         let meta_len = d.u32().ok()?;
         let payload_len = d.u32().ok()?;
         d.u32().ok()?;
+
         let body = meta_len as usize + payload_len as usize;
         (len == record_len(body)).then_some(Header {
             level,
@@ -305,10 +324,12 @@ pub fn decode_record(h: &Header, bytes: &Bytes) -> Result<Vec<Vec<JournalOp>>, D
     if bytes.len() < end {
         return Err(DencError::Short { what: "journal record", need: end, have: bytes.len() });
     }
+
     let found = checksum(&bytes[..end]);
     if found != h.crc {
         return Err(DencError::Crc { what: "journal record", expected: h.crc, found });
     }
+
     let meta_bytes = bytes.slice(HEADER_BYTES..HEADER_BYTES + meta);
     let payload_bytes = bytes.slice(HEADER_BYTES + meta..end);
     let mut d = Decoder::new(&meta_bytes);
@@ -319,16 +340,19 @@ pub fn decode_record(h: &Header, bytes: &Bytes) -> Result<Vec<Vec<JournalOp>>, D
         txns.push(decode_txn(&mut t, &mut p)?);
         t.expect_end("journal transaction")?;
     }
+
     d.expect_end("journal record")?;
     p.expect_end("journal payload")?;
     Ok(txns)
 }
+
 fn checksum(record: &[u8]) -> u32 {
     // The checksum's own field counts as zeros.
     let crc = crc32c::crc32c(&record[..12]);
     let crc = crc32c::crc32c_append(crc, &[0; 4]);
     crc32c::crc32c_append(crc, &record[16..])
 }
+
 fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<JournalOp>, DencError> {
     let n = d.count("journal ops", 2)?;
     let mut ops = Vec::with_capacity(n.min(1024));
@@ -342,6 +366,7 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
             ops.push(JournalOp::Bases(bases));
             continue;
         }
+
         if d.peek_rest().first() != Some(&SPLIT_WRITE) {
             let op: TxnOp = d.get()?;
             if matches!(op, TxnOp::Write { .. }) {
@@ -350,6 +375,7 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
             ops.push(JournalOp::Op(op));
             continue;
         }
+
         d.skip(1)?;
         let coll = d.get()?;
         let oid = d.get()?;
@@ -370,6 +396,7 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
                         units += u64::from(run.1);
                         runs.push(run);
                     }
+
                     let need = usize::try_from(units).unwrap_or(usize::MAX).saturating_mul(4);
                     if need > d.remaining() {
                         return Err(DencError::Short { what: "checksums", need, have: d.remaining() });
@@ -380,8 +407,10 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
                 other => return Err(DencError::Invalid { what: "piece of a write", value: other.into() }),
             });
         }
+
         ops.push(JournalOp::Write { coll, oid, off, segs });
     }
+
     Ok(ops)
 }
 
@@ -397,11 +426,13 @@ pub struct Replay<'a> {
     /// Bytes of ring between the start and `pos`, skipped ends included.
     pub used: u64,
 }
+
 impl<'a> Replay<'a> {
     /// Starts where the superblock says.
     pub fn new(dev: &'a dyn ReadDevice, uuid: Fsid, size: u64, pos: u64, seq: u64) -> Self {
         Replay { dev, uuid, size, pos, seq, used: 0 }
     }
+
     /// The next record's transactions; `None` at the end of the journal.
     pub fn next_record(&mut self) -> Result<Option<Vec<Vec<JournalOp>>>, JournalError> {
         for (at, skipped) in [(self.pos, 0), (0, self.size - self.pos)] {
@@ -409,6 +440,7 @@ impl<'a> Replay<'a> {
             if h.seq != self.seq {
                 continue;
             }
+
             let txns =
                 decode_record(&h, &bytes).map_err(|source| JournalError::Format { seq: self.seq, source })?;
             self.used += skipped + h.len;
@@ -416,20 +448,24 @@ impl<'a> Replay<'a> {
             self.seq += 1;
             return Ok(Some(txns));
         }
+
         match self.later_record()? {
             Some(later) => Err(JournalError::Lost { seq: self.seq, pos: self.pos, later }),
             None => Ok(None),
         }
     }
+
     fn whole_record(&self, at: u64) -> Result<Option<(Header, Bytes)>, JournalError> {
         if at + UNIT_BYTES > self.size {
             return Ok(None);
         }
+
         let first = self.dev.read_at(Dev::Journal, at, UNIT_BYTES as usize)?;
         let Some(h) = Header::parse(&first) else { return Ok(None) };
         if h.uuid != self.uuid || h.seq < self.seq || h.len > self.size - at {
             return Ok(None);
         }
+
         let bytes = if h.len == UNIT_BYTES {
             first
         } else {
@@ -439,13 +475,16 @@ impl<'a> Replay<'a> {
             all.extend_from_slice(&self.dev.read_at(Dev::Journal, at + UNIT_BYTES, rest)?);
             all.freeze()
         };
+
         let end = HEADER_BYTES + h.meta_len as usize + h.payload_len as usize;
         if checksum(&bytes[..end]) != h.crc {
             return Ok(None);
         }
+
         StorageLevel::from_number(h.level).map_err(|source| JournalError::Newer { seq: h.seq, source })?;
         Ok(Some((h, bytes)))
     }
+
     /// Looks behind the end for a whole record of a higher sequence.
     fn later_record(&self) -> Result<Option<u64>, JournalError> {
         let units = self.size.min(LOOK_AHEAD_BYTES) / UNIT_BYTES;
@@ -457,6 +496,7 @@ impl<'a> Replay<'a> {
                 return Ok(Some(h.seq));
             }
         }
+
         Ok(None)
     }
 }

@@ -47,6 +47,7 @@ impl Encode for KeySpace {
         }
     }
 }
+
 impl Decode for KeySpace {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         if d.peek_rest().first() != Some(&2) {
@@ -60,6 +61,7 @@ impl Decode for KeySpace {
 fn put_i64(out: &mut Vec<u8>, v: i64) {
     out.extend_from_slice(&((v as u64) ^ (1 << 63)).to_be_bytes());
 }
+
 fn put_coll(out: &mut Vec<u8>, coll: CollId) {
     match coll {
         CollId::Meta => out.push(0),
@@ -71,6 +73,7 @@ fn put_coll(out: &mut Vec<u8>, coll: CollId) {
         }
     }
 }
+
 /// Zero bytes become `00 ff`, the end is `00 00`, so that order holds and no string is another's prefix.
 fn put_str(out: &mut Vec<u8>, s: &[u8]) {
     for &b in s {
@@ -79,6 +82,7 @@ fn put_str(out: &mut Vec<u8>, s: &[u8]) {
             out.push(0xff);
         }
     }
+
     out.extend_from_slice(&[0, 0]);
 }
 
@@ -88,6 +92,7 @@ pub fn coll(c: CollId) -> Bytes {
     put_coll(&mut k, c);
     k.into()
 }
+
 /// The beginning of the keys of all objects of a key space.
 pub fn object_prefix(space: KeySpace) -> Vec<u8> {
     let mut k = vec![OBJECT];
@@ -97,18 +102,22 @@ pub fn object_prefix(space: KeySpace) -> Vec<u8> {
     }
     k
 }
+
 /// Key of the layout of the space map.
 pub fn layout() -> Bytes {
     Bytes::from_static(&[0x50])
 }
+
 /// The same for the db device.
 pub fn db_layout() -> Bytes {
     Bytes::from_static(&[0x50, 1])
 }
+
 /// Key of the shared extents of a region.
 pub fn region(region: u64) -> Bytes {
     [REFS].into_iter().chain(region.to_be_bytes()).collect()
 }
+
 /// Key of an object.
 pub fn object(c: KeySpace, o: &HObject) -> Bytes {
     let mut k = object_prefix(c);
@@ -119,10 +128,12 @@ pub fn object(c: KeySpace, o: &HObject) -> Bytes {
     put_str(&mut k, o.effective_key());
     put_str(&mut k, &o.name);
     k.extend_from_slice(&o.snap.0.to_be_bytes());
+
     // A key equal to the name is the same object as no key (as hobject_t has it).
     k.push((!o.key.is_empty() && o.key != o.name) as u8);
     k.into()
 }
+
 /// Key of an omap pair.
 pub fn omap(object_id: u64, key: &[u8]) -> Bytes {
     let mut k = Vec::with_capacity(9 + key.len());
@@ -131,6 +142,7 @@ pub fn omap(object_id: u64, key: &[u8]) -> Bytes {
     k.extend_from_slice(key);
     k.into()
 }
+
 /// Key of an extent chunk.
 pub fn chunk(object_id: u64, idx: u32) -> Bytes {
     let mut k = Vec::with_capacity(13);
@@ -139,6 +151,7 @@ pub fn chunk(object_id: u64, idx: u32) -> Bytes {
     k.extend_from_slice(&idx.to_be_bytes());
     k.into()
 }
+
 /// The key right behind all keys that begin with `prefix`.
 pub fn behind(prefix: &[u8]) -> Bytes {
     let mut k = prefix.to_vec();
@@ -148,14 +161,17 @@ pub fn behind(prefix: &[u8]) -> Bytes {
             break;
         }
     }
+
     k.into()
 }
+
 /// The least key behind `key`.
 pub fn successor(key: Bytes) -> Bytes {
     let mut k = Vec::from(key);
     k.push(0);
     k.into()
 }
+
 /// First key and key behind the last of an object number in a class.
 pub fn object_range(class: u8, object_id: u64) -> (Bytes, Bytes) {
     let mut k = vec![class];
@@ -165,15 +181,18 @@ pub fn object_range(class: u8, object_id: u64) -> (Bytes, Bytes) {
 }
 
 struct Cursor<'a>(&'a [u8]);
+
 impl Cursor<'_> {
     fn n<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (head, rest) = self.0.split_first_chunk::<N>()?;
         self.0 = rest;
         Some(*head)
     }
+
     fn i64(&mut self) -> Option<i64> {
         Some((u64::from_be_bytes(self.n()?) ^ (1 << 63)) as i64)
     }
+
     fn str(&mut self) -> Option<Bytes> {
         let mut out = Vec::new();
         loop {
@@ -187,6 +206,7 @@ impl Cursor<'_> {
             }
         }
     }
+
     fn coll(&mut self) -> Option<CollId> {
         match self.n::<1>()?[0] {
             0 => Some(CollId::Meta),
@@ -207,6 +227,7 @@ pub fn parse_coll(key: &[u8]) -> Option<CollId> {
     let coll = c.coll()?;
     c.0.is_empty().then_some(coll)
 }
+
 /// Key space and object of an object key.
 pub fn parse_object(key: &[u8]) -> Option<(KeySpace, HObject)> {
     let mut c = Cursor(key.strip_prefix(&[OBJECT])?);
@@ -217,6 +238,7 @@ pub fn parse_object(key: &[u8]) -> Option<(KeySpace, HObject)> {
         }
         None => KeySpace::Named(c.coll()?),
     };
+
     let pool = PoolId(c.i64()?);
     let hash = u32::from_be_bytes(c.n()?).reverse_bits();
     let nspace = c.str()?;
@@ -226,6 +248,7 @@ pub fn parse_object(key: &[u8]) -> Option<(KeySpace, HObject)> {
     let key = if c.n::<1>()?[0] == 0 { Bytes::new() } else { effective };
     c.0.is_empty().then_some((space, HObject { key, name, snap, hash, max: false, nspace, pool }))
 }
+
 /// Object number and rest of an omap or chunk key.
 pub fn parse_object_id(class: u8, key: &[u8]) -> Option<(u64, &[u8])> {
     let mut c = Cursor(key.strip_prefix(&[class])?);
@@ -259,6 +282,7 @@ mod tests {
                 }
             }
         }
+
         v
     }
 
@@ -267,11 +291,13 @@ mod tests {
         let mut v = objects();
         v.sort();
         v.dedup();
+
         let id = CollId::Pg(SpgId::replicated(PgId::new(7, 3)));
         let c = KeySpace::Named(id);
         for pair in v.windows(2) {
             assert!(object(c, &pair[0]) < object(c, &pair[1]), "{:?} {:?}", pair[0], pair[1]);
         }
+
         for o in v {
             let k = object(c, &o);
             assert_eq!(parse_object(&k), Some((c, o)));
@@ -279,6 +305,7 @@ mod tests {
                 assert_eq!(parse_object(&k[..n]), None);
             }
         }
+
         assert_eq!(parse_coll(&coll(id)), Some(id));
     }
 }

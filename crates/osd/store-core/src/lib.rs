@@ -154,21 +154,25 @@ impl Store {
     pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
         Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Normal)?) })
     }
+
     /// Mounts a store that [`fsck`] has faults of. Space and references are counted anew, damaged copies of
     /// pages are replaced, and a damaged journal ends at the damage: transactions behind it are lost. All
     /// that is durable by one checkpoint, together with what is queued before the first [`Store::poll_io`].
     pub fn open_to_repair(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
         Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Repair)?) })
     }
+
     /// Name of the store.
     pub fn uuid(&self) -> Fsid {
         self.state.borrow().uuid
     }
+
     /// The next batch to run; to be asked until it answers `None` whenever transactions were queued or a
     /// batch ended.
     pub fn poll_io(&mut self) -> Option<IoBatch> {
         self.poll_record().or_else(|| self.poll_background())
     }
+
     /// The part of [`Store::poll_io`] that commits wait for: the journal's next record.
     pub fn poll_record(&mut self) -> Option<IoBatch> {
         let s = self.state.get_mut();
@@ -178,6 +182,7 @@ impl Store {
         s.space.load_ahead(&mut s.io, s.config.space_cache_bytes);
         s.commit_batch().inspect(|batch| s.io.invalidate(&batch.steps))
     }
+
     /// Its other part, which takes the processor for some tens of microseconds. An owner may put it off as
     /// [`Store::urgency`] allows.
     pub fn poll_background(&mut self) -> Option<IoBatch> {
@@ -187,26 +192,31 @@ impl Store {
         if s.failed.is_some() {
             return None;
         }
+
         let transactions = std::mem::take(&mut s.committed_since_retire);
         s.retire(RETIRE_STEPS * transactions.clamp(1, 32));
         let batch = s.next_background_batch()?;
         s.io.invalidate(&batch.steps);
         Some(s.route(batch))
     }
+
     /// How soon [`Store::poll_background`] should be called.
     pub fn urgency(&self) -> Urgency {
         let s = self.state.borrow();
         if s.is_raising() { Urgency::Behind } else { s.checkpoint_urgency().unwrap_or(Urgency::Due) }
     }
+
     /// Takes the end of a batch.
     pub fn handle_io_done(&mut self, done: IoDone) {
         let s = self.state.get_mut();
         if let Err(e) = done.result {
             s.fail(e);
         }
+
         if s.failed.is_some() {
             return;
         }
+
         if s.commit.as_ref().is_some_and(|c| c.id == done.id) {
             let c = s.commit.take().expect("just seen");
             s.durable_seq = c.seq;
@@ -214,6 +224,7 @@ impl Store {
                 s.unwritten.remove(run);
             }
             s.committed_since_retire += c.tokens.len();
+
             // A hard disk's slices are long in any case.
             if let Some(checkpoint) = s.checkpoint.as_mut().filter(|_| !s.config.is_rotational) {
                 checkpoint.committed(c.tokens.len());
@@ -226,18 +237,22 @@ impl Store {
             s.slice_done();
         }
     }
+
     /// The next read to start; to be asked until it answers `None`, after [`Store::poll_io`].
     pub fn poll_read(&mut self) -> Option<ReadRequest> {
         self.state.get_mut().io.requests.pop_front()
     }
+
     /// Takes the end of a read. [`Store::poll_fetched`] and [`Store::poll_io`] may have news then.
     pub fn handle_read_done(&mut self, done: ReadDone) {
         self.state.get_mut().io.read_done(done);
     }
+
     /// The next collection of which a [`objstore::Fetch`] is no longer pending.
     pub fn poll_fetched(&mut self) -> Option<CollId> {
         self.state.get_mut().io.woken.pop_front()
     }
+
     /// To be called each second: it paces overwrites in place, tidying, and the scrub of the index.
     pub fn tick(&mut self) {
         let s = self.state.get_mut();
@@ -245,14 +260,17 @@ impl Store {
         s.tidy.tick(s.overwrites.are_too_fast());
         s.tick_index_scrub();
     }
+
     /// Discards space that has been free since the call before this one.
     pub fn trim(&mut self) {
         self.state.get_mut().space.trim();
     }
+
     /// The data device has `bytes` now: the next checkpoint takes the new room in.
     pub fn grow(&mut self, bytes: u64) {
         self.state.get_mut().grow_device(bytes);
     }
+
     /// Changes the bounds. Caches shrink as they are used.
     pub fn set_config(&mut self, config: StoreConfig) {
         let s = self.state.get_mut();
@@ -260,14 +278,17 @@ impl Store {
         s.space.is_rotational = config.is_rotational;
         s.config = config;
     }
+
     /// The next transaction that has become durable, in queue order.
     pub fn poll_commit(&mut self) -> Option<CommitToken> {
         self.state.get_mut().commits.pop_front()
     }
+
     /// Asks for a checkpoint soon (before a shutdown, or when idle): the next mount then replays nothing.
     pub fn request_checkpoint(&mut self) {
         self.state.get_mut().want_checkpoint = true;
     }
+
     /// True when every queued transaction is durable, the level is, and no checkpoint runs.
     pub fn is_idle(&self) -> bool {
         let s = self.state.borrow();
@@ -279,14 +300,17 @@ impl Store {
             && s.background.is_none()
             && s.tree.cache.repairs.is_empty()
     }
+
     /// True when commits wait because changes come faster than checkpoints: the owner should take in less.
     pub fn is_congested(&self) -> bool {
         self.state.borrow().congested()
     }
+
     /// Why the store has stopped.
     pub fn failure(&self) -> Option<String> {
         self.state.borrow().failed.clone()
     }
+
     /// How the store is doing.
     pub fn counters(&self) -> StoreCounters {
         let s = self.state.borrow();
@@ -306,10 +330,12 @@ impl Store {
             freed_bytes: s.space.pending_units() * UNIT_BYTES,
         }
     }
+
     /// Where an object lies.
     pub fn locate(&self, coll: CollId, oid: &HObject) -> Result<Location, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.locate(object_id))
     }
+
     fn read_state<T>(
         &self,
         coll: CollId,
@@ -329,6 +355,7 @@ impl State {
         if self.background.is_some() {
             return None;
         }
+
         // A page that the last checkpoint has freed is not repaired: its units may be reused meanwhile.
         let has_released = self.db.iter().chain([&self.space]).all(|space| space.releasable_units() == 0);
         if !self.tree.cache.repairs.is_empty() && has_released {
@@ -338,9 +365,11 @@ impl State {
             steps.push(IoStep::Sync { dev: Dev::Data });
             return Some(self.background_batch(steps));
         }
+
         if self.checkpoint.is_some() {
             return self.checkpoint_slice();
         }
+
         self.raise_batch().or_else(|| {
             // What is being discarded cannot be taken, so it must be a small part of the reserve.
             let most = (self.reserve_units() / 8) as u32;
@@ -348,6 +377,7 @@ impl State {
             (!steps.is_empty()).then(|| self.background_batch(steps))
         })
     }
+
     /// Groups what waits into one record, and starts a checkpoint when one is due.
     fn commit_batch(&mut self) -> Option<IoBatch> {
         if self.commit.is_some()
@@ -360,17 +390,20 @@ impl State {
             self.freeze();
             return None;
         }
+
         // Memory is bounded: behind twice the changes that start a checkpoint, commits wait for the one that
         // runs.
         if self.checkpoint.is_some() && self.congested() {
             return None;
         }
+
         // A freeze needs all that waits in the record before it.
         let group_max = if self.checkpoint.is_none() && self.checkpoint_due() {
             (self.ring.size / 4) as usize
         } else {
             GROUP_BYTES_MAX
         };
+
         let mut batch = None;
         if !self.waiting.is_empty() {
             let mut n = 0;
@@ -382,6 +415,7 @@ impl State {
                 body += w.bytes.len();
                 n += 1;
             }
+
             let len = record_len(body);
             let skipped =
                 if self.ring.pos + len <= self.ring.size { 0 } else { self.ring.size - self.ring.pos };
@@ -394,11 +428,14 @@ impl State {
                 return None;
             }
         }
+
         if self.checkpoint.is_none() && self.waiting.is_empty() && self.checkpoint_due() {
             self.freeze();
         }
+
         batch
     }
+
     fn build_commit(&mut self, n: usize, len: u64, skipped: u64) -> IoBatch {
         let mut tokens = Vec::with_capacity(n);
         let mut txns = Vec::with_capacity(n);
@@ -410,6 +447,7 @@ impl State {
             data.extend(w.data);
             txns.push(w.bytes);
         }
+
         let runs = data.iter().map(|d| d.unit).collect();
         let fills_cache = data.iter().any(|d| d.read_soon);
         let freed =
@@ -419,14 +457,17 @@ impl State {
         if !steps.is_empty() {
             steps.push(IoStep::Sync { dev: Dev::Data });
         }
+
         let ring = &mut self.ring;
         let (bufs, built) = encode_record(self.level, self.uuid, ring.seq, &txns);
         assert_eq!(built, len);
+
         if ring.pos + len > ring.size {
             ring.pos = 0;
         }
         steps.push(IoStep::Write { dev: Journal, off: ring.pos, bufs, read_soon: false });
         steps.push(IoStep::Sync { dev: Journal });
+
         let id = self.next_id;
         self.next_id += 1;
         self.commit = Some(InFlight { id, seq: ring.seq, tokens, runs });
@@ -441,16 +482,20 @@ impl ObjectStore for Store {
     fn level(&self) -> StorageLevel {
         self.state.borrow().level
     }
+
     fn raise_level(&mut self, level: StorageLevel) {
         let s = self.state.get_mut();
         s.level = s.level.max(level);
     }
+
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         self.read_state(coll, oid, |s, object_id| Ok(ObjectStat { size: s.node(object_id).rec.size }))
     }
+
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.read(object_id, off, len))
     }
+
     fn read_into(
         &self,
         coll: CollId,
@@ -462,6 +507,7 @@ impl ObjectStore for Store {
     ) -> Result<Option<u32>, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.read_into(object_id, off, len, out, seed))
     }
+
     fn extents(
         &self,
         coll: CollId,
@@ -471,26 +517,33 @@ impl ObjectStore for Store {
     ) -> Result<Vec<(u64, u64)>, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.extents(object_id, off, len))
     }
+
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read_state(coll, oid, |s, object_id| Ok(s.node(object_id).rec.attr(name).cloned()))
     }
+
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.read_state(coll, oid, |s, object_id| Ok(s.node(object_id).rec.attrs.clone()))
     }
+
     fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
         self.state.borrow_mut().recent_node(coll, oid)?.decoded.clone()
     }
+
     fn keep_decoded(&self, coll: CollId, oid: &HObject, decoded: Rc<dyn Any>) {
         if let Some(node) = self.state.borrow_mut().recent_node(coll, oid) {
             node.decoded = Some(decoded);
         }
     }
+
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError> {
         self.read_state(coll, oid, |s, object_id| Ok(s.node(object_id).rec.header.clone()))
     }
+
     fn omap_get(&self, coll: CollId, oid: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.omap_get(object_id, key))
     }
+
     fn omap_list(
         &self,
         coll: CollId,
@@ -500,39 +553,50 @@ impl ObjectStore for Store {
     ) -> Result<Vec<OmapEntry>, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.omap_list(object_id, after, max))
     }
+
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.state.borrow_mut().list(coll, start, max)
     }
+
     fn begin_attempt(&self, fetch: &Fetch) {
         self.state.borrow_mut().io.begin_attempt(fetch);
     }
+
     fn end_attempt(&self, fetch: &mut Fetch) -> bool {
         self.state.borrow_mut().io.end_attempt(fetch)
     }
+
     fn prepare(&self, txn: &Transaction) {
         self.state.borrow_mut().prepare(txn);
     }
+
     fn scrub_index(&mut self) {
         self.state.get_mut().start_index_scrub();
     }
+
     fn repairs(&self) -> u64 {
         let s = self.state.borrow();
         let of_maps = s.db.iter().chain([&s.space]).map(|space| space.damaged + u64::from(space.rebuilt));
         s.tree.cache.repaired + of_maps.sum::<u64>()
     }
+
     fn collections(&self) -> Vec<CollId> {
         self.state.borrow().colls.keys().copied().collect()
     }
+
     fn statfs(&self) -> StoreStatfs {
         self.state.borrow().statfs()
     }
+
     fn reclaim_space(&mut self) {
         self.state.get_mut().reclaim_space();
     }
+
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         let pools = usage::by_pool(self.state.borrow().colls.iter().map(|(id, coll)| (*id, coll.usage)));
         pools.into_iter().filter_map(|(pool, usage)| Some((pool?, usage.bytes()))).collect()
     }
+
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.state.get_mut().queue(txn, token)
     }

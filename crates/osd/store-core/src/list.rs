@@ -29,6 +29,7 @@ impl State {
             self.list_space(space, start, &HObject::MAX, max, &mut out)?;
             return Ok(out);
         }
+
         // Objects sort by pool first, and a PG has two: its own, and that of its temporary objects.
         let mut pool = start.pool;
         loop {
@@ -36,13 +37,16 @@ impl State {
                 let from = least(pool, range.start).max(start.clone());
                 self.list_space(*space, &from, &least(pool, range.end), max, &mut out)?;
             }
+
             if out.len() >= max {
                 return Ok(out);
             }
+
             let mut firsts = Vec::new();
             for (_, space) in &ranges {
                 self.list_space(*space, &least(pool, HASHES), &HObject::MAX, firsts.len() + 1, &mut firsts)?;
             }
+
             match firsts.iter().map(|oid| oid.pool).min() {
                 Some(next) => pool = next,
                 None => return Ok(out),
@@ -62,6 +66,7 @@ impl State {
         if from >= end {
             return Ok(());
         }
+
         let end_key =
             if end.max { keys::behind(&keys::object_prefix(space)) } else { keys::object(space, end) };
         let mut key = keys::object(space, from);
@@ -72,6 +77,7 @@ impl State {
             let stored: Option<Vec<HObject>> =
                 pairs.iter().map(|(k, _)| keys::parse_object(k).map(|o| o.1)).collect();
             let stored = stored.ok_or_else(|| self.fail("index: object key"))?;
+
             // Behind a full batch the index has more, so names in memory count only up to its end.
             let last = stored.last().filter(|_| stored.len() == batch).cloned();
             let upper = last.as_ref().map_or(Bound::Excluded(end), Bound::Included);
@@ -80,6 +86,7 @@ impl State {
                 .get(&space)
                 .into_iter()
                 .flat_map(|n| n.range::<HObject, _>((lower.as_ref(), upper)));
+
             let mut stored = stored.into_iter().peekable();
             for (oid, name) in names {
                 out.extend(std::iter::from_fn(|| stored.next_if(|s| s < oid)));
@@ -91,11 +98,13 @@ impl State {
                     break;
                 }
             }
+
             out.extend(stored);
             out.truncate(max);
             let Some(last) = last else { break };
             (key, lower, batch) = (keys::successor(keys::object(space, &last)), Bound::Excluded(last), BATCH);
         }
+
         Ok(())
     }
 }

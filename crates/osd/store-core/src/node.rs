@@ -47,6 +47,7 @@ struct Unit {
     hi: u32,
     crc: u32,
 }
+
 const HOLE: Unit = Unit { lo: 0, hi: 0, crc: 0 };
 const BAD: Unit = Unit { lo: u32::MAX, hi: u32::MAX, crc: 0 };
 
@@ -73,6 +74,7 @@ impl Chunk {
             u => UnitLocation::Disk(u64::from(u.hi) << 32 | u64::from(u.lo), u.crc),
         }
     }
+
     /// Sets the unit's home; answers the old one.
     pub fn set_location(&mut self, i: usize, location: UnitLocation) -> UnitLocation {
         let old = self.location(i);
@@ -83,11 +85,13 @@ impl Chunk {
         };
         old
     }
+
     /// The unit's bytes when they are not home yet.
     pub fn mem(&self, i: usize) -> Option<&Bytes> {
         let at = self.mem.binary_search_by_key(&(i as u8), |m| m.0).ok()?;
         Some(&self.mem[at].1)
     }
+
     /// Sets or takes away the unit's bytes in memory; answers the old ones.
     pub fn set_mem(&mut self, i: usize, data: Option<Bytes>) -> Option<Bytes> {
         match (self.mem.binary_search_by_key(&(i as u8), |m| m.0), data) {
@@ -100,18 +104,22 @@ impl Chunk {
             (Err(_), None) => None,
         }
     }
+
     /// Units in memory, ascending.
     pub fn mem_units(&self) -> &[(u8, Bytes)] {
         &self.mem
     }
+
     /// True when the unit has bytes or is bad.
     pub fn is_allocated(&self, i: usize) -> bool {
         self.units[i] != HOLE || self.mem(i).is_some()
     }
+
     /// Number of units that are not holes.
     pub fn allocated(&self) -> u64 {
         (0..CHUNK_UNITS).filter(|i| self.is_allocated(*i)).count() as u64
     }
+
     /// True when all is hole.
     pub fn is_empty(&self) -> bool {
         self.mem.is_empty() && self.units.iter().all(|u| *u == HOLE)
@@ -159,6 +167,7 @@ impl Decode for Chunk {
         if version != 1 {
             return Err(bad(version.into()));
         }
+
         let mut c = Chunk::default();
         let mut at = 0;
         while !d.is_empty() {
@@ -168,6 +177,7 @@ impl Decode for Chunk {
             if start < at || n == 0 || start + n > CHUNK_UNITS {
                 return Err(bad(start as u64));
             }
+
             at = start + n;
             match kind {
                 1 => {
@@ -185,6 +195,7 @@ impl Decode for Chunk {
                 other => return Err(bad(other.into())),
             }
         }
+
         Ok(c)
     }
 }
@@ -208,6 +219,7 @@ impl Rec {
         let at = self.attrs.binary_search_by(|a| a.0[..].cmp(name)).ok()?;
         Some(&self.attrs[at].1)
     }
+
     /// Sets one xattr.
     pub fn set_attr(&mut self, name: &[u8], value: Bytes) {
         match self.attrs.binary_search_by(|a| a.0[..].cmp(name)) {
@@ -215,6 +227,7 @@ impl Rec {
             Err(at) => self.attrs.insert(at, (Bytes::copy_from_slice(name), value)),
         }
     }
+
     /// Removes one xattr.
     pub fn rm_attr(&mut self, name: &[u8]) {
         if let Ok(at) = self.attrs.binary_search_by(|a| a.0[..].cmp(name)) {
@@ -222,6 +235,7 @@ impl Rec {
         }
     }
 }
+
 impl Encode for Rec {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -236,11 +250,13 @@ impl Encode for Rec {
         });
     }
 }
+
 impl Decode for Rec {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("object record", 1)?;
         let object_id = d.u64()?;
         let size = d.u64()?;
+
         let header = d.blob()?;
         let n = d.count("xattrs", 8)?;
         let mut attrs: Vec<(Bytes, Bytes)> = Vec::with_capacity(n);
@@ -251,9 +267,11 @@ impl Decode for Rec {
             }
             attrs.push(pair);
         }
+
         Ok(Rec { object_id, size, header, attrs })
     }
 }
+
 impl Rec {
     /// The record's bytes.
     pub fn to_bytes(&self) -> Bytes {
@@ -269,33 +287,39 @@ pub struct OmapLayer {
     /// Ranges of keys (no end: all behind) removed from what is below; ascending, apart from each other.
     pub dels: Vec<(Bytes, Option<Bytes>)>,
 }
+
 impl OmapLayer {
     /// True without changes.
     pub fn is_empty(&self) -> bool {
         self.map.is_empty() && self.dels.is_empty()
     }
+
     /// True when what is below must not be seen for `key`.
     pub fn hides(&self, key: &[u8]) -> bool {
         let at = self.dels.partition_point(|d| &d.0[..] <= key);
         at > 0 && self.dels[at - 1].1.as_ref().is_none_or(|end| key < &end[..])
     }
+
     /// Removes `first..last` (no end: all behind).
     pub fn rm_range(&mut self, first: Bytes, last: Option<Bytes>) {
         if last.as_ref().is_some_and(|l| *l <= first) {
             return;
         }
+
         let from = OmapKey::new(&first);
         let end = last.as_deref().map(OmapKey::new);
         let range = (Bound::Included(&from), end.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
         for key in self.map.range::<OmapKey, _>(range).map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.map.remove(&key);
         }
+
         // Joins with every range that overlaps or touches.
         let from = self.dels.partition_point(|d| d.1.as_ref().is_some_and(|e| *e < first));
         let to = match &last {
             Some(l) => self.dels.partition_point(|d| d.0 <= *l),
             None => self.dels.len(),
         };
+
         let mut first = first;
         let mut last = last;
         for (a, b) in self.dels.drain(from..to.max(from)) {
@@ -305,6 +329,7 @@ impl OmapLayer {
                 _ => None,
             };
         }
+
         self.dels.insert(from, (first, last));
     }
 }
@@ -357,6 +382,7 @@ impl Node {
         let rec = Rc::new(Rec { object_id, ..Rec::default() });
         Node::loaded(coll, space, oid, rec, false)
     }
+
     /// An object with a record.
     pub fn loaded(coll: CollId, space: KeySpace, oid: HObject, rec: Rc<Rec>, in_tree: bool) -> Self {
         Node {
@@ -376,6 +402,7 @@ impl Node {
             counted_bytes: 0,
         }
     }
+
     /// The record, to be changed in generation `cur`.
     pub fn rec_mut(&mut self, cur: u64) -> &mut Rec {
         (self.rec_gen, self.decoded) = (cur, None);
@@ -393,10 +420,12 @@ mod tests {
         for i in [0, 1, 2, 5, 9, 10, 63] {
             c.set_location(i, UnitLocation::Disk(1000 + i as u64, i as u32 * 7));
         }
+
         c.set_location(20, UnitLocation::Bad);
         c.set_location(21, UnitLocation::Disk(1 << 40, 3));
         let b = denc::to_bytes(&c, Features::ALL);
         assert_eq!(denc::from_bytes_exact::<Chunk>(&b).unwrap(), c);
+
         for n in 1..b.len() {
             let _ = denc::from_bytes_exact::<Chunk>(&b.slice(..n));
         }
@@ -409,11 +438,13 @@ mod tests {
         for i in 0..50 {
             l.map.insert(OmapKey::new(&k(i)), Some(k(i)));
         }
+
         l.rm_range(k(0), Some(k(10)));
         l.rm_range(k(10), Some(k(20)));
         l.rm_range(k(30), Some(k(35)));
         assert_eq!(l.dels.len(), 2);
         assert!(l.hides(&k(0)) && l.hides(&k(19)) && !l.hides(&k(20)) && l.hides(&k(30)) && !l.hides(&k(35)));
+
         l.rm_range(k(5), Some(k(33)));
         assert_eq!(l.dels, vec![(k(0), Some(k(35)))]);
         l.rm_range(k(40), None);

@@ -33,15 +33,19 @@ impl Nodes {
             record_bytes: 0,
         }
     }
+
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
+
     pub fn get(&self, object_id: u64) -> Option<&Node> {
         self.by_id.get(&object_id).map(|node| &**node)
     }
+
     pub fn get_mut(&mut self, object_id: u64) -> Option<&mut Node> {
         self.by_id.get_mut(&object_id).map(|node| &mut **node)
     }
+
     pub fn insert(&mut self, object_id: u64, node: Node) {
         if self.clock.len() > 2 * self.len() + 64 {
             self.clock.retain(|object_id| self.by_id.contains_key(object_id));
@@ -50,19 +54,23 @@ impl Nodes {
         self.by_id.insert(object_id, Box::new(node));
         self.count_record(object_id);
     }
+
     /// Xattrs and omap headers beyond the usual, as of the objects' loading or last checkpoint.
     pub fn record_bytes(&self) -> u64 {
         self.record_bytes
     }
+
     pub fn count_record(&mut self, object_id: u64) {
         let Some(node) = self.by_id.get_mut(&object_id) else { return };
         let attrs = node.rec.attrs.iter().map(|attr| size_of_val(attr) + attr.0.len() + attr.1.len());
         let bytes = (node.rec.header.len() + attrs.sum::<usize>()).saturating_sub(USUAL_RECORD_BYTES) as u64;
         self.record_bytes = self.record_bytes + bytes - std::mem::replace(&mut node.counted_bytes, bytes);
     }
+
     pub fn remove(&mut self, object_id: u64) -> Option<Box<Node>> {
         self.by_id.remove(&object_id).inspect(|node| self.record_bytes -= node.counted_bytes)
     }
+
     /// Moves the clock's hand by one object, and takes that out if `may_go` agrees.
     pub fn evict_one(&mut self, may_go: impl FnOnce(&mut Node) -> bool) -> Option<Box<Node>> {
         let object_id = self.clock.pop_front()?;
@@ -79,6 +87,7 @@ impl Nodes {
         self.get_mut(object_id).filter(|node| node.coll == coll && node.oid == *oid)?.touched = true;
         Some(object_id)
     }
+
     /// The object was looked up in this collection.
     pub fn note_lookup(&mut self, coll: CollId, object_id: u64) {
         let node = self.get_mut(object_id).expect("looked up");
@@ -87,12 +96,14 @@ impl Nodes {
         let displaced = std::mem::replace(&mut self.recent[slot], object_id);
         self.forget_decoded(displaced);
     }
+
     /// Only recent objects keep their decoded xattrs, which bounds the memory of those.
     fn forget_decoded(&mut self, object_id: u64) {
         if let Some(node) = self.get_mut(object_id) {
             node.decoded = None;
         }
     }
+
     /// Objects have changed their collections.
     pub fn forget_lookups(&mut self) {
         for slot in 0..self.recent.len() {
@@ -104,6 +115,7 @@ impl Nodes {
 
 impl std::ops::Index<u64> for Nodes {
     type Output = Node;
+
     fn index(&self, object_id: u64) -> &Node {
         self.get(object_id).expect("looked up")
     }

@@ -27,6 +27,7 @@ impl OmapKey {
         head[..len].copy_from_slice(&key[..len]);
         OmapKey { head, head_len: len as u8, long: (key.len() > len).then(|| Bytes::copy_from_slice(key)) }
     }
+
     pub fn as_slice(&self) -> &[u8] {
         self.long.as_deref().unwrap_or(&self.head[..self.head_len.into()])
     }
@@ -37,12 +38,14 @@ impl Borrow<[u8]> for OmapKey {
         self.as_slice()
     }
 }
+
 impl Ord for OmapKey {
     fn cmp(&self, other: &OmapKey) -> Ordering {
         let by_head = u128::from_be_bytes(self.head).cmp(&u128::from_be_bytes(other.head));
         by_head.then_with(|| self.as_slice().cmp(other.as_slice()))
     }
 }
+
 impl PartialOrd for OmapKey {
     fn partial_cmp(&self, other: &OmapKey) -> Option<Ordering> {
         Some(self.cmp(other))

@@ -113,6 +113,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
         space_map: None,
         db: None,
     };
+
     let zeros = Bytes::from(vec![0; UNIT_BYTES as usize]);
     let write = |dev, off, b: &Bytes| IoStep::Write { dev, off, bufs: vec![b.clone()], read_soon: false };
     IoBatch {
@@ -136,9 +137,11 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig, mode: Mode) -> Result
     if state.config.recount {
         assert_eq!(state.check_checkpoint(&mut |_| {})?, [], "the checkpoint contradicts its index");
     }
+
     if mode == Mode::Repair {
         state.check_pages(&mut |_| {})?;
     }
+
     state.replay_journal(mode)?;
     state.want_checkpoint |= state.level >= StorageLevel::V2 && !state.space.is_stored();
     if state.db.as_ref().is_some_and(|db| db.rebuilt) {
@@ -146,6 +149,7 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig, mode: Mode) -> Result
         state.start_index_scrub();
         state.want_checkpoint = true;
     }
+
     state.want_checkpoint |= state.db_growth().is_some();
     state.grow_device(state.io.dev.size(Dev::Data));
     state.io.blocking_reads = 0;
@@ -167,9 +171,11 @@ pub fn open_checkpoint(
             return Err(OpenError::TooSmall { dev: d, have, need });
         }
     }
+
     db::check(&*dev, &superblock)?;
     let mut io = Reader::new(dev);
     let mut tree = Tree { root: superblock.root.clone(), cache: PageCache::new(config.page_cache_bytes) };
+
     let format = |source| TreeError::Format { unit: 0, source };
     let mut layout_at = |key: Bytes| -> Result<Layout, TreeError> {
         let layout = tree.get(&mut io, &key)?.map(|value| denc::from_bytes_exact(&value));
@@ -177,20 +183,24 @@ pub fn open_checkpoint(
     };
     let layout = layout_at(keys::layout())?;
     let db_layout = layout_at(keys::db_layout())?;
+
     let mut stored = |base, units, layout: &Layout, at| {
         let space =
             (mode == Mode::Normal).then(|| Space::from_stored(&mut io, base, units, layout.clone(), at));
         space.flatten().filter(|space| space.damaged == 0)
     };
+
     let space = superblock.space_map.and_then(|at| stored(0, superblock.data_units, &layout, at));
     let mut db = superblock.db.and_then(|db| stored(DB_BASE, db.units, &db_layout, db.space_map));
     let mut walk =
         |scope| Walk::run(&mut io, &mut tree.cache, &superblock, [&layout, &db_layout], scope, &mut |_| {});
+
     if superblock.db.is_some() && db.is_none() {
         let mut rebuilt = Space::from_walk(walk(Scope::Pages)?.db_used, db_layout.clone(), DB_BASE);
         rebuilt.rebuilt = true;
         db = Some(rebuilt);
     }
+
     let mut index_units = superblock.index_units;
     let mut mirror_units = superblock.mirror_units;
     let (mut space, refs, walked_shared) = match space {
@@ -204,6 +214,7 @@ pub fn open_checkpoint(
         }
     };
     space.is_rotational = config.is_rotational;
+
     let Superblock { uuid, journal_bytes, journal_pos, journal_seq, .. } = superblock;
     let mut state = State {
         io,
@@ -262,6 +273,7 @@ pub fn open_checkpoint(
         uuid,
         config,
     };
+
     for (key, value) in state.tree.scan(&mut state.io, &[keys::COLL], &[keys::COLL + 1], usize::MAX)? {
         let id = keys::parse_coll(&key).ok_or(OpenError::Inconsistent { what: "collection key", unit: 0 })?;
         let (coll, has_usage) = Coll::parse(id, &value).map_err(format)?;
@@ -272,6 +284,7 @@ pub fn open_checkpoint(
                 state.count_usage(id, Some(BTreeSet::new())).map_err(OpenError::Store)?;
         }
     }
+
     state.data_units = state.colls.values().map(|c| c.usage.units).sum::<i64>() as u64;
     let stored_shared = state.colls.values().map(|c| c.usage.shared).sum::<i64>() as u64;
     state.shared_units = walked_shared.unwrap_or(stored_shared);
@@ -298,6 +311,7 @@ fn newest_superblock(dev: &dyn ReadDevice) -> Result<(Superblock, StorageLevel),
         else {
             continue;
         };
+
         match Superblock::parse(&bytes) {
             Ok(s) if s.unit() != unit % 2 || s.data_units < DATA_BYTES_MIN / UNIT_BYTES => {
                 why = Some(DencError::Invalid { what: "superblock's own unit", value: s.generation });
@@ -310,10 +324,12 @@ fn newest_superblock(dev: &dyn ReadDevice) -> Result<(Superblock, StorageLevel),
             Err(ParseError::Broken(e)) => why = why.or(Some(e)),
         }
     }
+
     // Without copies, the one that cannot be read may be the newest.
     if let Some(e) = unreadable.filter(|_| whole.iter().all(|s| s.space_map.is_none())) {
         return Err(e.into());
     }
+
     let lowest = whole.iter().map(|s| s.level).min();
     match (whole.into_iter().max_by_key(|s| s.generation).zip(lowest), why) {
         (Some(found), _) => Ok(found),

@@ -29,18 +29,22 @@ impl Overwrites {
             self.counts[0] += 1;
             self.kept += u64::from(keeps);
         }
+
         self.next = (home + 1, keeps);
         keeps
     }
+
     pub fn are_too_fast(&self) -> bool {
         self.cooldown > 0
     }
+
     /// A second has passed; `limit` is the most in one.
     pub fn tick(&mut self, limit: u64) {
         let load_lasts = self.cooldown > 0 && self.counts[0] > limit;
         self.cooldown = if load_lasts { CALM_SECONDS } else { self.cooldown.saturating_sub(1) };
         self.counts = [0, self.counts[0]];
     }
+
     /// A checkpoint freezes. True when its overwrites came too fast.
     pub fn freeze(&mut self, limit: u64) -> bool {
         let too_fast = std::mem::take(&mut self.counts).into_iter().any(|count| count > limit);

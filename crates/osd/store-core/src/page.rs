@@ -26,6 +26,7 @@ pub enum PageCopy {
     First,
     Mirror,
 }
+
 impl PageCopy {
     /// Turns a page's bytes into those of this copy, and back.
     pub fn convert(self, mut bytes: Vec<u8>) -> Bytes {
@@ -46,30 +47,37 @@ pub struct PageRef {
     /// So many runs are the first copy's. Pages of format level 1 have no others.
     pub first_runs: u16,
 }
+
 impl PageRef {
     /// The page's name in caches: its first unit.
     pub fn id(&self) -> u64 {
         self.runs[0].0
     }
+
     /// The copies that it has.
     pub fn copies(&self) -> impl Iterator<Item = PageCopy> {
         [PageCopy::First, PageCopy::Mirror].into_iter().filter(|copy| !self.runs_of(*copy).is_empty())
     }
+
     pub fn runs_of(&self, copy: PageCopy) -> &[Run] {
         let (first, mirror) = self.runs.split_at(self.first_runs.into());
         if copy == PageCopy::First { first } else { mirror }
     }
+
     /// Units of both copies.
     pub fn units(&self) -> u64 {
         self.runs.iter().map(|r| u64::from(r.1)).sum()
     }
+
     pub fn mirror_units(&self) -> u64 {
         self.runs_of(PageCopy::Mirror).iter().map(|r| u64::from(r.1)).sum()
     }
+
     fn encoded_len(&self) -> usize {
         4 + 2 * self.copies().count() + 12 * self.runs.len()
     }
 }
+
 impl Encode for PageRef {
     fn encode(&self, e: &mut Encoder) {
         e.u32(self.crc);
@@ -84,8 +92,10 @@ impl Encode for PageRef {
         }
     }
 }
+
 impl Decode for PageRef {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let crc = d.u32()?;
         let n = d.u16()?;
@@ -95,14 +105,17 @@ impl Decode for PageRef {
             let n = d.u16()?;
             decode_runs(d, n, &mut page.runs)?;
         }
+
         Ok(page)
     }
 }
+
 fn decode_runs(d: &mut Decoder<'_>, n: u16, runs: &mut Vec<Run>) -> Result<(), DencError> {
     let bad = |value: u64| DencError::Invalid { what: "page reference", value };
     if n == 0 || n >= MIRRORED {
         return Err(bad(n.into()));
     }
+
     for _ in 0..n {
         let run = (d.u64()?, d.u32()?);
         if run.1 == 0 || run.0 == 0 || run.0 >= u64::MAX >> 13 {
@@ -110,6 +123,7 @@ fn decode_runs(d: &mut Decoder<'_>, n: u16, runs: &mut Vec<Run>) -> Result<(), D
         }
         runs.push(run);
     }
+
     Ok(())
 }
 
@@ -126,10 +140,12 @@ pub enum Page {
 pub fn leaf_entry_len(key: &[u8], value: &[u8]) -> usize {
     8 + key.len() + value.len()
 }
+
 /// Bytes of an inner page's entry.
 pub fn inner_entry_len(key: &[u8], child: &PageRef) -> usize {
     4 + key.len() + child.encoded_len()
 }
+
 /// Bytes that entries have in a page of the usual size.
 pub const PAGE_CAPACITY: usize = PAGE_TARGET - HEADER_BYTES;
 
@@ -141,6 +157,7 @@ impl Page {
             Page::Inner(level, _) => *level,
         }
     }
+
     /// The page's bytes, padded to whole units.
     pub fn to_bytes(&self) -> Bytes {
         let mut e = Encoder::with_capacity(Features::ALL, PAGE_TARGET);
@@ -148,6 +165,7 @@ impl Page {
         e.u8(1);
         e.u8(self.level());
         e.u16(0);
+
         match self {
             Page::Leaf(entries) => {
                 e.count(entries.len());
@@ -164,11 +182,13 @@ impl Page {
                 }
             }
         }
+
         let len = e.len().next_multiple_of(UNIT_BYTES as usize);
         let mut bytes: Vec<u8> = Vec::from(e.finish());
         bytes.resize(len, 0);
         bytes.into()
     }
+
     /// Reads a page; keys must ascend strictly.
     pub fn parse(bytes: &Bytes) -> Result<Page, DencError> {
         let bad = |what: &'static str, value: u64| DencError::Invalid { what, value };
@@ -177,18 +197,21 @@ impl Page {
         if magic != MAGIC {
             return Err(bad("page magic", magic.into()));
         }
+
         let version = d.u8()?;
         let level = d.u8()?;
         d.u16()?;
         if version != 1 {
             return Err(bad("page version", version.into()));
         }
+
         fn check<T>(entries: &[(Bytes, T)], key: &Bytes) -> Result<(), DencError> {
             if entries.last().is_some_and(|last| last.0 >= *key) {
                 return Err(DencError::Invalid { what: "order of keys", value: entries.len() as u64 });
             }
             Ok(())
         }
+
         if level == 0 {
             let n = d.count("leaf entries", 8)?;
             let mut entries = Vec::with_capacity(n);
@@ -204,6 +227,7 @@ impl Page {
             if n == 0 {
                 return Err(bad("inner entries", 0));
             }
+
             let mut entries = Vec::with_capacity(n);
             for _ in 0..n {
                 let k = d.blob()?;
@@ -211,9 +235,11 @@ impl Page {
                 check(&entries, &k)?;
                 entries.push((k, child));
             }
+
             Ok(Page::Inner(level, entries))
         }
     }
+
     /// Memory it takes, about.
     pub fn cost(&self) -> usize {
         match self {

@@ -63,6 +63,7 @@ impl State {
     fn prepare_whole(&mut self, coll: CollId, oid: &HObject) -> Result<(), StoreError> {
         self.prepare_range(coll, oid, 0, u64::MAX)
     }
+
     fn prepare_omap(&mut self, coll: CollId, oid: &HObject) -> Result<(), StoreError> {
         let Some(object_id) = self.lookup(coll, oid)? else { return Ok(()) };
         let (first, end) = keys::object_range(keys::OMAP, object_id);
@@ -80,20 +81,24 @@ impl State {
         let Some(object_id) = self.lookup(coll, oid)? else { return Ok(()) };
         let size = self.node(object_id).rec.size;
         let end = off.saturating_add(len);
+
         // Beyond the size there is nothing but the rest of the last unit.
         let stored_end = end.min(size.next_multiple_of(UNIT_BYTES));
         let slack = self.slack(object_id).map(drop);
         if len == u64::MAX && off == 0 {
             self.load_chunks(object_id, 0, u32::MAX)?;
         }
+
         if off >= stored_end {
             return slack;
         }
+
         self.load_chunks(object_id, chunk_of(off), chunk_of(stored_end - 1))?;
         let partial = [off, end].into_iter().filter(|at| at % UNIT_BYTES != 0 && *at <= stored_end);
         let bases = all(partial.map(|at| self.prepare_unit(object_id, at / UNIT_BYTES)));
         all([slack, bases, self.prepare_refs(object_id, off, stored_end)])
     }
+
     fn prepare_unit(&mut self, object_id: u64, unit: u64) -> Result<(), StoreError> {
         let (idx, i) = split_unit(unit);
         if let Some(chunk) = self.chunk(object_id, idx)?.filter(|c| c.mem(i).is_none())
@@ -103,12 +108,15 @@ impl State {
         {
             self.io.keep(at, bytes);
         }
+
         Ok(())
     }
+
     fn prepare_refs(&mut self, object_id: u64, off: u64, end: u64) -> Result<(), StoreError> {
         if self.shared_units == 0 {
             return Ok(());
         }
+
         let mut units = Vec::new();
         for (idx, slot) in self.nodes[object_id].chunks.range(chunk_of(off)..=chunk_of(end - 1)) {
             let (Some(chunk), base) = (&slot.chunk, u64::from(*idx) * CHUNK_BYTES) else { continue };
@@ -116,6 +124,7 @@ impl State {
             let last = CHUNK_UNITS.min((end - base).div_ceil(UNIT_BYTES) as usize);
             units.extend((first..last).filter_map(|i| chunk.location(i).unit()));
         }
+
         units.dedup_by_key(|unit| *unit / crate::refs::REGION_UNITS);
         all(units.into_iter().map(|unit| self.sharers(unit).map(drop)))
     }

@@ -20,11 +20,13 @@ impl State {
         if !self.is_raising() || self.checkpoint.is_some() || self.background.is_some() {
             return None;
         }
+
         let [first, second] = [1, 2].map(|n| Superblock {
             level: self.level,
             generation: self.superblock.generation + n,
             ..self.superblock.clone()
         });
+
         let steps = first.write_steps().into_iter().chain(second.write_steps()).collect();
         self.raising = Some(second);
         Some(self.background_batch(steps))

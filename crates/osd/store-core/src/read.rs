@@ -75,12 +75,14 @@ impl State {
         let pieces = self.pieces(object_id, &range)?;
         let start = out.len();
         out.reserve_exact(range.unit_bytes());
+
         let whole = range.skip == 0 && range.want == range.unit_bytes();
         let mut crc = (whole && range.want >= KNOWN_CRC_BYTES_MIN).then_some(RunCrc::behind(seed));
         self.gather(object_id, &range, pieces, out, crc.as_mut())?;
         if range.skip > 0 {
             out.drain(start..start + range.skip);
         }
+
         out.truncate(start + range.want);
         Ok(crc.map(RunCrc::get))
     }
@@ -180,6 +182,7 @@ impl State {
                         }
                         return Err(error);
                     }
+
                     if let Some(sum) = &mut crc {
                         for unit_crc in crcs {
                             sum.push(unit_crc);
@@ -249,6 +252,7 @@ impl State {
         if off >= end {
             return Ok(out);
         }
+
         self.load_chunks(object_id, chunk_of(off), chunk_of(end - 1))?;
         let range = chunk_of(off)..=chunk_of(end - 1);
         for (idx, slot) in self.node(object_id).chunks.range(range) {
@@ -264,6 +268,7 @@ impl State {
                 }
             }
         }
+
         Ok(out)
     }
 
@@ -276,6 +281,7 @@ impl State {
         });
         let data =
             units.filter(|unit| self.unwritten_unit(*unit).is_none()).map(|unit| unit * UNIT_BYTES).collect();
+
         let key = keys::object(node.space, &node.oid);
         let leaf = self.path_to(&key).map_err(|e| self.index_error(e))?.0.pop();
         let index =
@@ -294,9 +300,11 @@ impl State {
                 return Ok(None);
             }
         }
+
         if !node.in_tree {
             return Ok(None);
         }
+
         self.index_get(&keys::omap(object_id, key))
     }
 
@@ -314,11 +322,13 @@ impl State {
             None => keys::object_range(keys::OMAP, object_id).0,
             Some(k) => keys::successor(keys::omap(object_id, k)),
         };
+
         let mut tree: VecDeque<(Bytes, Bytes)> = VecDeque::new();
         let mut tree_ended = !node.in_tree;
         let bound = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut a = node.active.map.range::<[u8], _>((bound, Bound::Unbounded)).peekable();
         let mut f = frozen.iter().flat_map(|l| l.map.range::<[u8], _>((bound, Bound::Unbounded))).peekable();
+
         let mut out = Vec::new();
         while out.len() < max {
             if tree.is_empty() && !tree_ended {
@@ -330,18 +340,21 @@ impl State {
                         return Err(self.index_error(e));
                     }
                 };
+
                 tree_ended = some.len() < batch;
                 if let Some((k, _)) = some.last() {
                     from = keys::successor(k.clone());
                 }
                 tree.extend(some.into_iter().map(|(k, v)| (k.slice(9..), v)));
             }
+
             let layered = [a.peek(), f.peek()].into_iter().flatten().map(|x| x.0.as_slice()).min();
             let key = match (layered, tree.front()) {
                 (Some(key), first) if first.is_none_or(|x| key < &x.0[..]) => Bytes::copy_from_slice(key),
                 (_, Some((key, _))) => key.clone(),
                 (_, None) => break,
             };
+
             let of_tree = if tree.front().is_some_and(|x| x.0 == key) { tree.pop_front() } else { None };
             let of_tree = of_tree.map(|x| x.1);
             let of_frozen = f.next_if(|x| x.0.as_slice() == key).map(|x| x.1.clone());
@@ -355,10 +368,12 @@ impl State {
                     None => of_tree,
                 },
             };
+
             if let Some(v) = value {
                 out.push((key, v));
             }
         }
+
         Ok(out)
     }
 

@@ -85,6 +85,7 @@ pub fn neighbours(mut runs: &[Run]) -> impl Iterator<Item = &[Run]> {
         runs.split_off(..1 + runs.windows(2).take_while(|pair| near(pair)).count())
     })
 }
+
 fn end(run: Run) -> u64 {
     run.0 + u64::from(run.1)
 }
@@ -119,6 +120,7 @@ impl Reader {
     pub fn begin_attempt(&mut self, fetch: &Fetch) {
         self.attempts.push(Some(Attempt { fetch: fetch.clone(), missed: false }));
     }
+
     /// True when nothing missed.
     pub fn end_attempt(&mut self, fetch: &mut Fetch) -> bool {
         let attempt = self.attempts.pop().flatten().expect("an attempt has begun");
@@ -127,13 +129,16 @@ impl Reader {
         }
         !attempt.missed
     }
+
     /// Until [`Reader::end_blocking`], reads wait, also inside an attempt: for changes that cannot be undone.
     pub fn begin_blocking(&mut self) {
         self.attempts.push(None);
     }
+
     pub fn end_blocking(&mut self) {
         assert!(matches!(self.attempts.pop(), Some(None)), "scopes nest");
     }
+
     /// Where the current attempt wants objects' data from.
     pub fn data_source(&self) -> Source {
         match self.attempts.last() {
@@ -171,9 +176,11 @@ impl Reader {
                 None => out.truncate(start),
             }
         }
+
         if matches!(self.attempts.last(), Some(Some(_))) {
             return Err(ReadError::NotCached);
         }
+
         self.blocking_reads += 1;
         self.dev.read_checked(dev, off, len, out, &mut in_order(check)).map_err(ReadError::Device)
     }
@@ -187,6 +194,7 @@ impl Reader {
                 .step_by(READ_UNITS_MAX as usize)
                 .map(move |at| (start + u64::from(at), READ_UNITS_MAX.min(n - at)))
         });
+
         while let Some(part) = parts.next() {
             if let Err(e) = self.read(part, source, &mut out, &mut |_, _| true) {
                 if matches!(e, ReadError::NotCached) {
@@ -195,6 +203,7 @@ impl Reader {
                 return Err(e);
             }
         }
+
         Ok(out)
     }
 
@@ -203,6 +212,7 @@ impl Reader {
         let mut needed = Vec::new();
         runs.retain(|run| self.find(*run, source).map(|buffer| needed.push(buffer)).is_none());
         runs.sort_unstable();
+
         // A bad sector in one request must not fail runs that are whole.
         let failed = |run: &Run| self.failed.iter().any(|bad| run.0 < end(*bad) && bad.0 < end(*run));
         let apart: Vec<Run> = runs.extract_if(.., |run| failed(run)).collect();
@@ -217,12 +227,15 @@ impl Reader {
                 len,
                 direct: source == Source::Device,
             });
+
             self.in_flight.insert(buffer.id, (buffer.clone(), Vec::new()));
             needed.push(buffer);
         }
+
         needed.dedup_by_key(|buffer| buffer.id);
         let attempt = self.attempts.last_mut().and_then(Option::as_mut).expect("only attempts miss");
         attempt.missed = true;
+
         let reads = attempt.fetch.reads();
         for buffer in needed {
             if let Some((_, waiters)) = self.in_flight.get_mut(&buffer.id) {
@@ -241,9 +254,11 @@ impl Reader {
         reads.in_flight.set(reads.in_flight.get() + 1);
         self.checkpoint_waiters.push(Rc::downgrade(reads));
     }
+
     pub fn is_checkpoint_awaited(&self) -> bool {
         !self.checkpoint_waiters.is_empty()
     }
+
     pub fn checkpoint_ended(&mut self) {
         for reads in std::mem::take(&mut self.checkpoint_waiters).iter().filter_map(Weak::upgrade) {
             reads.in_flight.set(reads.in_flight.get() - 1);
@@ -269,6 +284,7 @@ impl Reader {
             self.buffers.retain(|_, (_, buffer)| buffer.strong_count() > 0);
             self.sweep_at = 2 * self.buffers.len() + 32;
         }
+
         self.next_id += 1;
         let behind = runs.iter().map(|run| end(*run)).max().expect("at least one run");
         let run = (runs[0].0, (behind - runs[0].0) as u32);
@@ -279,6 +295,7 @@ impl Reader {
             source,
             result: OnceCell::new(),
         });
+
         self.buffers.extend(runs.iter().map(|run| ((run.0, buffer.id), (run.1, Rc::downgrade(&buffer)))));
         buffer
     }
@@ -301,6 +318,7 @@ impl Reader {
             self.failed.push_front(buffer.run);
             self.failed.truncate(FAILED_REQUESTS);
         }
+
         buffer.result.get_or_init(|| done.result);
         for reads in waiters.iter().filter_map(Weak::upgrade) {
             reads.in_flight.set(reads.in_flight.get() - 1);
@@ -315,6 +333,7 @@ impl Reader {
         if self.buffers.is_empty() {
             return;
         }
+
         for step in steps {
             let (off, len) = match step {
                 IoStep::Write { dev: Dev::Data, off, bufs, .. } => {
@@ -323,6 +342,7 @@ impl Reader {
                 IoStep::Discard { off, len } => (*off, *len),
                 IoStep::Write { .. } | IoStep::Sync { .. } => continue,
             };
+
             let first = off / UNIT_BYTES;
             let behind = (off + len) / UNIT_BYTES;
             let near = (first.saturating_sub(READ_UNITS_MAX.into()), 0)..(behind, 0);

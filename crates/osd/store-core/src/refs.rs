@@ -27,14 +27,17 @@ impl Extents {
     pub fn len(&self) -> usize {
         self.0.len()
     }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
     /// Owners of a unit beyond the first.
     pub fn sharers(&self, unit: u64) -> u32 {
         let i = (unit % REGION_UNITS) as u16;
         self.0.get(self.0.partition_point(|e| e.end <= i)).filter(|e| e.start <= i).map_or(0, |e| e.sharers)
     }
+
     pub fn set(&mut self, unit: u64, sharers: u32) {
         let i = (unit % REGION_UNITS) as u16;
         // The extents that hold or touch the unit are replaced.
@@ -42,6 +45,7 @@ impl Extents {
         let old = &self.0[near.clone()];
         let before = old.first().map(|e| Extent { end: e.end.min(i), ..*e });
         let behind = old.last().map(|e| Extent { start: e.start.max(i + 1), ..*e });
+
         let mut new: Vec<Extent> = Vec::with_capacity(3);
         for e in [before, Some(Extent { start: i, end: i + 1, sharers }), behind].into_iter().flatten() {
             match new.last_mut() {
@@ -50,6 +54,7 @@ impl Extents {
                 _ => new.push(e),
             }
         }
+
         self.0.splice(near, new);
     }
 }
@@ -63,6 +68,7 @@ impl Encode for Extents {
         }
     }
 }
+
 impl Decode for Extents {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let mut all: Vec<Extent> = Vec::new();
@@ -74,6 +80,7 @@ impl Decode for Extents {
             }
             all.push(e);
         }
+
         Ok(Extents(all))
     }
 }
@@ -94,11 +101,13 @@ impl Refs {
     pub fn stored() -> Refs {
         Refs { in_tree: true, ..Refs::default() }
     }
+
     /// A walk of the index found one more owner of a unit.
     pub fn found(&mut self, unit: u64) {
         let extents = Rc::make_mut(&mut self.regions.entry(unit / REGION_UNITS).or_default().0);
         extents.set(unit, extents.sharers(unit) + 1);
     }
+
     /// The checkpoint of `generation` has put its regions into the index.
     pub fn install(&mut self, generation: u64) {
         self.regions.retain(|_, (_, changed)| *changed > generation);
@@ -122,6 +131,7 @@ mod tests {
             assert!((500..524).all(|u| extents.sharers(u) == model[u as usize % 512]));
             assert_eq!(extents.0.len(), model.chunk_by(|a, b| a == b).filter(|run| run[0] > 0).count());
         }
+
         assert_eq!(denc::from_bytes_exact(&denc::to_bytes(&extents, denc::Features::ALL)), Ok(extents));
     }
 }

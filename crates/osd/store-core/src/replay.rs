@@ -35,6 +35,7 @@ impl State {
         if lost && mode == Mode::Normal {
             return Err(OpenError::LostJournal);
         }
+
         let mut cut = lost;
         while !cut {
             let (txns, end) = self.next_batch();
@@ -44,6 +45,7 @@ impl State {
                 self.replay(ops).map_err(OpenError::Store)?;
                 self.evict();
             }
+
             match end {
                 End::Full => {}
                 End::OfJournal => break,
@@ -53,11 +55,13 @@ impl State {
                 End::Damage(e) => return Err(e.into()),
             }
         }
+
         if cut {
             // No record that is still in the ring may ever be taken for the next one.
             (self.ring.pos, self.ring.seq) = (0, self.ring.seq + size / UNIT_BYTES);
             (self.hold_journal, self.want_checkpoint) = (true, true);
         }
+
         self.durable_seq = self.ring.seq - 1;
         self.check_alive().map_err(OpenError::Store)
     }
@@ -77,6 +81,7 @@ impl State {
                 break End::Full;
             }
         };
+
         (ring.pos, ring.seq, ring.head) = (replay.pos, replay.seq, ring.head + replay.used);
         (txns, end)
     }
@@ -103,9 +108,11 @@ impl State {
                     JournalOp::Bases(_) => Ok(()),
                 };
             }
+
             if self.io.end_attempt(&mut fetch) {
                 return self.io.woken.clear();
             }
+
             let mut requests = Vec::from(std::mem::take(&mut self.io.requests));
             requests.sort_unstable_by_key(|request| (request.dev, request.off));
             requests.iter().for_each(|request| self.io.dev.will_need(request));
@@ -127,6 +134,7 @@ impl State {
                 }
             }
         }
+
         Ok(())
     }
 }

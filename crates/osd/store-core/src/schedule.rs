@@ -42,12 +42,14 @@ impl Schedule {
     pub fn new(work: u64, journal_bytes: u64) -> Schedule {
         Schedule { work, done: 0, journal_bytes, slice: SLICE_MIN }
     }
+
     /// So many transactions became durable together. Writes that share records wait longer anyway, so they
     /// bear longer slices.
     pub fn committed(&mut self, transactions: u64) {
         let wanted = (transactions * SLICE_MIN).min(SLICE_MAX);
         self.slice = ((self.slice * 7 + wanted) / 8).max(SLICE_MIN);
     }
+
     /// The work that is overdue when the journal has taken `journal_bytes` since the freeze.
     fn debt(&self, journal_bytes: u64) -> u64 {
         let target = (self.journal_bytes * COMPLETION_TARGET / 100).max(1);
@@ -55,10 +57,12 @@ impl Schedule {
         (self.work.max(BEHIND_SLICES * self.slice).saturating_mul(journal_bytes) / target)
             .saturating_sub(self.done)
     }
+
     /// The work of the next slice at that point.
     pub fn next_slice(&self, journal_bytes: u64, is_urgent: bool) -> u64 {
         if is_urgent { SLICE_MAX } else { self.debt(journal_bytes).clamp(self.slice, SLICE_MAX) }
     }
+
     /// How soon it is due.
     pub fn urgency(&self, journal_bytes: u64) -> Urgency {
         match self.debt(journal_bytes) / self.slice {
@@ -67,6 +71,7 @@ impl Schedule {
             BEHIND_SLICES.. => Urgency::Behind,
         }
     }
+
     /// A slice has done this much.
     pub fn advance(&mut self, work: u64) {
         self.done += work;

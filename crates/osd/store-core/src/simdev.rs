@@ -24,13 +24,16 @@ struct Disk {
     /// Since the last sync: all contents that a sector was given, oldest first.
     dirty: BTreeMap<u64, Vec<Sector>>,
 }
+
 impl Disk {
     fn new(size: u64) -> Disk {
         Disk { size, durable: BTreeMap::new(), dirty: BTreeMap::new() }
     }
+
     fn sector(&self, n: u64) -> Option<&Sector> {
         self.dirty.get(&n).and_then(|v| v.last()).or_else(|| self.durable.get(&n).map(|b| &**b))
     }
+
     fn write(&mut self, off: u64, data: &[u8]) {
         for (i, chunk) in data.chunks(SECTOR_BYTES).enumerate() {
             let n = off / SECTOR_BYTES as u64 + i as u64;
@@ -39,6 +42,7 @@ impl Disk {
             self.dirty.entry(n).or_default().push(s);
         }
     }
+
     fn sync(&mut self) {
         for (n, mut all) in std::mem::take(&mut self.dirty) {
             self.durable.insert(n, Box::new(all.pop().expect("a dirty sector has contents")));
@@ -61,6 +65,7 @@ struct Inner {
     hit_rate: u32,
     cache_rng: Rng,
 }
+
 impl Inner {
     fn disk(&mut self, dev: Dev) -> &mut Disk {
         match dev {
@@ -93,19 +98,23 @@ impl SimDevice {
         };
         SimDevice { inner: Rc::new(RefCell::new(inner)) }
     }
+
     /// Runs one step of a batch.
     pub fn step(&self, step: &IoStep) -> Result<(), DeviceError> {
         let mut inner = self.inner.borrow_mut();
         let at = inner.steps;
         inner.steps += 1;
+
         let (dev, what, off) = match step {
             IoStep::Write { dev, off, .. } => (*dev, "write", *off),
             IoStep::Sync { dev } => (*dev, "sync", 0),
             IoStep::Discard { off, .. } => (Dev::Data, "discard", *off),
         };
+
         if inner.fail_at.is_some_and(|f| at >= f) {
             return Err(DeviceError { dev, what, off, text: "injected".into() });
         }
+
         let disk = inner.disk(dev);
         match step {
             IoStep::Write { off, bufs, .. } => {
@@ -114,12 +123,14 @@ impl SimDevice {
                 for b in bufs {
                     all.extend_from_slice(b);
                 }
+
                 assert!(at % 4096 == 0 && all.len() % 4096 == 0, "unaligned write");
                 assert!(
                     at + all.len() as u64 <= disk.size,
                     "write of {} bytes at {at} behind the end of {dev:?}",
                     all.len()
                 );
+
                 disk.write(at, &all);
                 at += all.len() as u64;
                 debug_assert!(at <= disk.size);
@@ -134,53 +145,66 @@ impl SimDevice {
                 }
             }
         }
+
         Ok(())
     }
+
     /// Runs a whole batch.
     pub fn run(&self, batch: &IoBatch) -> IoDone {
         let result = batch.steps.iter().try_for_each(|s| self.step(s));
         IoDone { id: batch.id, result }
     }
+
     /// Runs a read.
     pub fn read(&self, request: &ReadRequest) -> ReadDone {
         ReadDone { id: request.id, result: self.read_at(request.dev, request.off, request.len) }
     }
+
     /// The kernel's cache has so many of 256 reads; all of them at first.
     pub fn set_hit_rate(&self, of_256: u32) {
         self.inner.borrow_mut().hit_rate = of_256;
     }
+
     /// Makes the data device larger.
     pub fn grow(&self, data_bytes: u64) {
         self.inner.borrow_mut().data.size = data_bytes;
     }
+
     /// Puts a blank db device in the place of any other.
     pub fn replace_db(&self, bytes: u64) {
         self.inner.borrow_mut().db = Disk::new(bytes);
     }
+
     /// Makes the db device larger.
     pub fn grow_db(&self, bytes: u64) {
         self.inner.borrow_mut().db.size = bytes;
     }
+
     /// Bytes of the data device that were written, and not discarded since.
     pub fn held_bytes(&self) -> u64 {
         (self.inner.borrow().data.durable.len() * SECTOR_BYTES) as u64
     }
+
     /// Reads so far, and their bytes.
     pub fn reads(&self) -> (u64, u64) {
         self.inner.borrow().reads
     }
+
     /// Steps done so far.
     pub fn steps(&self) -> u64 {
         self.inner.borrow().steps
     }
+
     /// Every step from number `at` on fails (`None`: none).
     pub fn fail_at(&self, at: Option<u64>) {
         self.inner.borrow_mut().fail_at = at;
     }
+
     /// Reads of this range of the data device fail from now on.
     pub fn make_unreadable(&self, off: u64, len: u64) {
         self.inner.borrow_mut().bad.push((off, len));
     }
+
     /// Flips one bit of what is stored.
     pub fn flip_bit(&self, dev: Dev, off: u64) {
         let mut inner = self.inner.borrow_mut();
@@ -191,11 +215,13 @@ impl SimDevice {
         disk.dirty.remove(&n);
         disk.durable.insert(n, s);
     }
+
     /// The devices as a power loss leaves them: separate from these, all unsynced sectors decided by the
     /// dice.
     pub fn crashed(&self, rng: &mut Rng) -> SimDevice {
         let mut inner = self.inner.borrow().clone();
         inner.fail_at = None;
+
         // Now and then all or nothing, else sector by sector.
         let mode = rng.below(4);
         for disk in [&mut inner.data, &mut inner.journal, &mut inner.db] {
@@ -210,8 +236,10 @@ impl SimDevice {
                 }
             }
         }
+
         SimDevice { inner: Rc::new(RefCell::new(inner)) }
     }
+
     /// [`SimDevice::crashed`] in place.
     pub fn crash(&self, rng: &mut Rng) {
         let after = self.crashed(rng);
@@ -224,6 +252,7 @@ impl ReadDevice for SimDevice {
     fn size(&self, dev: Dev) -> u64 {
         self.inner.borrow_mut().disk(dev).size
     }
+
     fn read_cached(
         &self,
         dev: Dev,
@@ -238,15 +267,18 @@ impl ReadDevice for SimDevice {
         };
         hit.then(|| self.read_checked(dev, off, len, out, check).ok())?
     }
+
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         let mut inner = self.inner.borrow_mut();
         inner.reads = (inner.reads.0 + 1, inner.reads.1 + len as u64);
+
         let end = off.saturating_add(len as u64);
         let bad = dev == Dev::Data && inner.bad.iter().any(|(o, l)| off < o + l && *o < end);
         let disk = inner.disk(dev);
         if bad || end > disk.size {
             return Err(DeviceError { dev, what: "read", off, text: "injected or behind the end".into() });
         }
+
         let mut out = Vec::with_capacity(len);
         let mut at = off;
         while at < end {
@@ -258,6 +290,7 @@ impl ReadDevice for SimDevice {
             }
             at += n as u64;
         }
+
         Ok(out.into())
     }
 }

@@ -55,6 +55,7 @@ struct Runs {
     list: Vec<Run>,
     units: u64,
 }
+
 impl Runs {
     fn push(&mut self, run: Run) {
         push_run(&mut self.list, run);
@@ -136,6 +137,7 @@ impl Space {
             map,
         }
     }
+
     /// With the stored directory and a few groups. `None` when the directory is damaged.
     pub fn from_stored(
         io: &mut Reader,
@@ -149,12 +151,14 @@ impl Space {
             .then(|| io.read_runs(&layout.directory(at.side), Source::Any).ok())??;
         let directory = decode_directory(&bytes, units).filter(|_| crc32c::crc32c(&bytes) == at.crc)?;
         let map = Bitmap::with_counts(units, directory.iter().map(|e| e.used.into()));
+
         let untrimmed = (0..).zip(&directory).filter(|(_, e)| e.untrimmed).map(|(g, _)| (g, Untrimmed::Aged));
         let untrimmed = untrimmed.collect();
         let mut space = Space { directory, stored: true, untrimmed, ..Space::from_walk(map, layout, base) };
         for g in space.map.emptiest_unloaded(LOAD_GROUPS) {
             space.load_now(io, g);
         }
+
         Some(space)
     }
 
@@ -162,34 +166,42 @@ impl Space {
     pub fn units(&self) -> u64 {
         self.map.units()
     }
+
     /// Units that can be taken now, or when a discard has ended.
     pub fn free_now(&self) -> u64 {
         self.map.free() + self.discarding.units
     }
+
     /// Units that are free as soon as somebody asks.
     pub fn releasable_units(&self) -> u64 {
         self.releasable.units
     }
+
     /// Units that the next checkpoint frees.
     pub fn pending_units(&self) -> u64 {
         self.pending.units
     }
+
     /// Units that the running checkpoint frees.
     pub fn on_install_units(&self) -> u64 {
         self.on_install.units
     }
+
     /// Memory that the next checkpoint needs for the bits of groups.
     pub fn pending_bytes(&self) -> u64 {
         self.pending_groups.len() as u64 * UNIT_BYTES
     }
+
     /// Memory of the bits that are loaded.
     pub fn loaded_bytes(&self) -> u64 {
         self.map.loaded().len() as u64 * UNIT_BYTES
     }
+
     /// True once a mount would read the space map, and not walk the index.
     pub fn is_stored(&self) -> bool {
         self.stored
     }
+
     /// False when free space has no run of `units`.
     pub fn may_have_run(&self, units: u32) -> bool {
         self.map.may_have_run(units)
@@ -202,6 +214,7 @@ impl Space {
         if self.map.is_known(g) {
             return true;
         }
+
         let entry = self.directory[g as usize];
         let bytes = match io.read_runs(&[(self.layout.bits_unit(g, entry.side), 1)], Source::Any) {
             Err(ReadError::NotCached) => return false,
@@ -212,19 +225,23 @@ impl Space {
             self.damaged += 1;
             self.taken.entry(g).or_default();
         }
+
         self.map.load(g, bits);
         true
     }
+
     fn load_now(&mut self, io: &mut Reader, g: u32) {
         io.begin_blocking();
         self.load(io, g);
         io.end_blocking();
     }
+
     /// The bits of a group, read if need be.
     pub fn bits(&mut self, io: &mut Reader, g: u32) -> Bits {
         self.load_now(io, g);
         self.map.bits(g)
     }
+
     /// Loads groups before allocation needs them, while their bits fit into `budget` bytes.
     pub fn load_ahead(&mut self, io: &mut Reader, budget: u64) {
         let (mut fetch, groups) = match self.loading.take_if(|(fetch, _)| !fetch.is_pending()) {
@@ -241,6 +258,7 @@ impl Space {
         self.fetch_groups(io, &mut fetch, &groups);
         self.loading = fetch.is_pending().then_some((fetch, groups));
     }
+
     fn fetch_groups(&mut self, io: &mut Reader, fetch: &mut Fetch, groups: &[u32]) -> bool {
         io.begin_attempt(fetch);
         for g in groups {
@@ -248,11 +266,13 @@ impl Space {
         }
         io.end_attempt(fetch)
     }
+
     /// Drops the bits of the fullest groups, down to half of `budget` bytes. Not while a checkpoint runs.
     pub fn evict(&mut self, budget: u64) {
         if !self.stored || self.loaded_bytes() < budget || self.releasable.units + self.discarding.units > 0 {
             return;
         }
+
         let mut clean: Vec<u32> =
             self.map.loaded().iter().filter(|g| !self.taken.contains_key(g)).copied().collect();
         clean.sort_by_key(|g| self.map.free_in(*g));
@@ -268,6 +288,7 @@ impl Space {
             let g = self.map.emptiest_unloaded(1).pop()?;
             self.load_now(io, g);
         }
+
         let mut runs = Vec::with_capacity(1);
         let mut left = want;
         while left > 0 {
@@ -277,11 +298,14 @@ impl Space {
             left -= run.1;
             push_run(&mut runs, (self.base + run.0, run.1));
         }
+
         Some(runs)
     }
+
     fn find(&mut self, want: u32, purpose: Purpose) -> Run {
         let mut run = self.next_fit(want, purpose);
         let units = self.units();
+
         // Pages come with data, so their cursor overtakes the mirrors'. The two would then take turns: one
         // bad spot could have both copies, and no two pages could be written together.
         for ahead in [units / 2, 4 * MIRROR_DISTANCE] {
@@ -291,8 +315,10 @@ impl Space {
             self.mirror_cursor = (self.cursor + ahead) % units;
             run = self.next_fit(want, purpose);
         }
+
         run
     }
+
     /// Long writes go to the lowest long run: there the file system has allocated blocks before. Others go
     /// behind the last one, so that neighbours are written together.
     fn next_fit(&mut self, want: u32, purpose: Purpose) -> Run {
@@ -301,6 +327,7 @@ impl Space {
             _ if want >= LONG_UNITS => &mut self.long_cursor,
             _ => &mut self.cursor,
         };
+
         if self.is_rotational {
             if let Some(run) = stream_fit(&mut self.map, *cursor, want) {
                 *cursor = run.0 + u64::from(run.1);
@@ -308,6 +335,7 @@ impl Space {
             }
             self.fragmented = true;
         }
+
         let mut least = want.min(LONG_UNITS);
         loop {
             if let Some(run) = self.map.find(*cursor, least, want) {
@@ -319,6 +347,7 @@ impl Space {
             self.fragmented = true;
         }
     }
+
     fn note_taken(&mut self, run: Run, purpose: Purpose) {
         let g = group_of(run.0);
         if purpose == Purpose::Transaction {
@@ -328,6 +357,7 @@ impl Space {
             self.unstored.entry(g).or_default();
         }
     }
+
     /// Replay found a record that owns `run`. False when that is not free.
     pub fn claim(&mut self, io: &mut Reader, run: Run) -> bool {
         run.0.checked_add(run.1.into()).is_some_and(|end| end <= self.units())
@@ -337,6 +367,7 @@ impl Space {
                 self.map.fill(part, true) == part.1
             })
     }
+
     /// A unit has lost its last owner. It waits for the checkpoint behind the next freeze.
     pub fn free(&mut self, unit: u64) {
         if self.pending.list.last().is_none_or(|last| group_of(last.0) != group_of(unit)) {
@@ -345,14 +376,17 @@ impl Space {
         self.pending.push((unit, 1));
         push_run(&mut self.recently_freed, (unit, 1));
     }
+
     /// The runs that have lost their last owner since the last call, or the last freeze.
     pub fn take_recently_freed(&mut self) -> std::vec::Drain<'_, Run> {
         self.recently_freed.drain(..)
     }
+
     /// Something that the running checkpoint replaces: free when that is durable.
     pub fn free_on_install(&mut self, run: Run) {
         self.on_install.push((run.0 - self.base, run.1));
     }
+
     /// Frees one of the runs that a durable checkpoint released.
     pub fn release_one(&mut self) -> Option<Run> {
         let run = self.releasable.list.pop()?;
@@ -373,6 +407,7 @@ impl Space {
         self.recently_freed.clear();
         self.unstored = std::mem::take(&mut self.taken).into_keys().map(|g| (g, Vec::new())).collect();
     }
+
     /// The device has `units` from the checkpoint on that has just frozen.
     pub fn grow(&mut self, io: &mut Reader, units: u64) {
         let last = self.map.groups() - 1;
@@ -381,6 +416,7 @@ impl Space {
         self.map.grow(units);
         self.directory.resize(self.map.groups() as usize, Entry::default());
     }
+
     /// Finds places for a space map of all groups. Answers whether the layout has changed, or `None` when
     /// there is no room.
     pub fn extend_layout(&mut self, io: &mut Reader) -> Option<bool> {
@@ -394,8 +430,10 @@ impl Space {
                 self.free_on_install(run);
             }
         }
+
         Some(missing > 0)
     }
+
     /// The running checkpoint takes and frees nothing more: its map is known.
     pub fn begin_map(&mut self) {
         if !self.stored {
@@ -405,6 +443,7 @@ impl Space {
             self.unstored.entry(group_of(run.0)).or_default().push(run);
         }
     }
+
     /// Appends the writes of the next few groups, unless `fetch` has to bring their bits. True when all are
     /// done.
     pub fn map_slice(&mut self, io: &mut Reader, fetch: &mut Fetch, writes: &mut Vec<UnitWrite>) -> bool {
@@ -416,8 +455,10 @@ impl Space {
             }
             writes.extend(groups.into_iter().filter_map(|g| self.store_group(g)));
         }
+
         self.unstored.is_empty()
     }
+
     fn store_group(&mut self, g: u32) -> Option<UnitWrite> {
         let freed = self.unstored.remove(&g).expect("one of its keys");
         let entry = &mut self.directory[g as usize];
@@ -426,24 +467,29 @@ impl Space {
             entry.used = 0;
             return None;
         }
+
         let mut bits = self.map.bits(g);
         for run in freed.iter().chain(self.taken.get(&g).into_iter().flatten()) {
             bits.fill(*run, false);
         }
+
         entry.used = bits.used() as u16;
         if entry.used == 0 || u32::from(entry.used) == self.map.group_units(g) {
             return None;
         }
+
         let bytes = Bytes::from(bits.to_unit());
         (entry.side, entry.crc) = (!entry.side, crc32c::crc32c(&bytes));
         Some(UnitWrite { unit: self.layout.bits_unit(g, entry.side), bytes, read_soon: false })
     }
+
     /// The writes of the directory, to the side that `durable` does not use.
     pub fn directory_writes(&self, durable: Option<DirectoryRef>) -> (DirectoryRef, Vec<UnitWrite>) {
         let bytes = Bytes::from(encode_directory(&self.directory));
         let at = DirectoryRef { side: durable.is_some_and(|d| !d.side), crc: crc32c::crc32c(&bytes) };
         (at, UnitWrite::over(&self.layout.directory(at.side), &bytes, false).collect())
     }
+
     /// The checkpoint is durable: what waited for it is to be released, by and by.
     pub fn install(&mut self, with_map: bool) {
         self.releasable = std::mem::take(&mut self.on_install);
@@ -459,6 +505,7 @@ impl Space {
         }
         self.trim_at.get_or_insert(0);
     }
+
     /// The next discards, of at most `most` units. These cannot be taken until [`Space::discard_done`].
     pub fn discard_steps(&mut self, io: &mut Reader, most: u32) -> Vec<IoStep> {
         while let Some(at) = self.trim_at
@@ -469,6 +516,7 @@ impl Space {
                 self.trim_at = None;
                 break;
             };
+
             if !self.map.is_known(g) {
                 self.loading.get_or_insert_with(|| (Fetch::new(CollId::Meta), vec![g]));
                 self.load_ahead(io, 0);
@@ -476,6 +524,7 @@ impl Space {
                     break;
                 }
             }
+
             let from = at.max(u64::from(g) * GROUP_UNITS);
             let end = u64::from(g) * GROUP_UNITS + u64::from(self.map.group_units(g));
             let remaining = (most - self.discarding.units as u32).max(DISCARD_UNITS_MIN);
@@ -485,16 +534,19 @@ impl Space {
                 self.map.fill(run, true);
                 self.discarding.push(run);
             }
+
             if next == end {
                 self.untrimmed.remove(&g);
                 self.directory[g as usize].untrimmed = false;
             }
             self.trim_at = (next < self.units()).then_some(next);
         }
+
         let step =
             |run: &Run| IoStep::Discard { off: run.0 * UNIT_BYTES, len: u64::from(run.1) * UNIT_BYTES };
         self.discarding.list.iter().map(step).collect()
     }
+
     /// The discards in flight, if any, have ended.
     pub fn discard_done(&mut self) {
         for run in std::mem::take(&mut self.discarding).list {
@@ -524,11 +576,13 @@ mod tests {
     fn pages(used: &[Run], count: usize) -> Vec<(u64, u64)> {
         let mut space = Space::from_walk(Bitmap::new(UNITS), Layout::default(), 0);
         used.iter().for_each(|run| _ = space.map.fill(*run, true));
+
         let mut take = |units, purpose| {
             let run = space.find(units, purpose);
             space.map.fill(run, true);
             run.0
         };
+
         let page = |_| {
             take(6, Purpose::Checkpoint);
             (take(1, Purpose::Checkpoint), take(1, Purpose::Mirror))

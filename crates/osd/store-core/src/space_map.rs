@@ -23,6 +23,7 @@ impl Encode for DirectoryRef {
         e.u32(self.crc);
     }
 }
+
 impl Decode for DirectoryRef {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(DirectoryRef { side: d.bool()?, crc: d.u32()? })
@@ -52,6 +53,7 @@ pub fn encode_directory(entries: &[Entry]) -> Vec<u8> {
         to[4..6].copy_from_slice(&e.used.to_le_bytes());
         to[6] = u8::from(e.side) | u8::from(e.untrimmed) << 1;
     }
+
     out
 }
 
@@ -85,8 +87,10 @@ fn slice(runs: &[Run], mut skip: u64, mut count: u32) -> Vec<Run> {
         (skip, count) = (skip - skipped, count - taken);
         out.extend((taken > 0).then_some((start + skipped, taken)));
     }
+
     out
 }
+
 fn len(runs: &[Run]) -> u64 {
     runs.iter().map(|r| u64::from(r.1)).sum()
 }
@@ -96,12 +100,15 @@ impl Layout {
     pub fn groups(&self) -> u32 {
         (len(&self.bits) / 2) as u32
     }
+
     pub fn units(&self) -> u64 {
         len(&self.bits) + len(&self.directories)
     }
+
     pub fn runs(&self) -> impl Iterator<Item = Run> {
         self.bits.iter().chain(&self.directories).copied()
     }
+
     /// True when it is the layout of a device of `units`, whose first has the number `base`.
     pub fn fits(&self, base: u64, units: u64) -> bool {
         let end = |(start, n): Run| start.checked_sub(base)?.checked_add(n.into());
@@ -109,9 +116,11 @@ impl Layout {
             && len(&self.directories) == 2 * u64::from(directory_units(self.groups()))
             && self.runs().all(|run| end(run).is_some_and(|end| end <= units))
     }
+
     pub fn bits_unit(&self, group: u32, side: bool) -> u64 {
         slice(&self.bits, 2 * u64::from(group) + u64::from(side), 1)[0].0
     }
+
     pub fn directory(&self, side: bool) -> Vec<Run> {
         let units = directory_units(self.groups());
         slice(&self.directories, u64::from(side) * u64::from(units), units)
@@ -126,6 +135,7 @@ impl Encode for Layout {
         });
     }
 }
+
 impl Decode for Layout {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("layout of the space map", 1)?;

@@ -184,24 +184,29 @@ impl State {
         let text = self.failed.get_or_insert_with(|| why.to_string());
         StoreError::Device(text.clone())
     }
+
     pub fn check_alive(&self) -> Result<(), StoreError> {
         match &self.failed {
             Some(text) => Err(StoreError::Device(text.clone())),
             None => Ok(()),
         }
     }
+
     /// An index that cannot be read stops the store.
     pub fn index_error(&mut self, e: TreeError) -> StoreError {
         if e == TreeError::NotCached { StoreError::NotCached } else { self.fail(e) }
     }
+
     pub fn index_get(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.tree.get(&mut self.io, key).map_err(|e| self.index_error(e))
     }
+
     /// Brings the pages of a range of keys into memory.
     pub fn index_load(&mut self, from: &[u8], end: &[u8]) -> Result<(), StoreError> {
         let Tree { root, cache } = &mut self.tree;
         load_range(&mut self.io, cache, root.as_ref(), from, end).map_err(|e| self.index_error(e))
     }
+
     pub fn index_scan(
         &mut self,
         from: &[u8],
@@ -210,6 +215,7 @@ impl State {
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.tree.scan(&mut self.io, from, end, max).map_err(|e| self.index_error(e))
     }
+
     pub fn decode<T: denc::Decode>(&mut self, bytes: &Bytes) -> Result<T, StoreError> {
         let got: Result<T, DencError> = denc::from_bytes_exact(bytes);
         got.map_err(|source| self.fail(TreeError::Format { unit: 0, source }))
@@ -236,14 +242,17 @@ impl State {
                 object_id
             }
         };
+
         self.nodes.note_lookup(coll, object_id);
         Ok(Some(object_id))
     }
+
     /// The object, if it was looked up a short while ago. It reads nothing.
     pub fn recent_node(&mut self, coll: CollId, oid: &HObject) -> Option<&mut Node> {
         let object_id = self.nodes.find_recent(coll, oid).filter(|_| self.failed.is_none())?;
         Some(self.node(object_id))
     }
+
     /// As [`State::lookup`], for readers.
     pub fn find(&mut self, coll: CollId, oid: &HObject) -> Result<u64, StoreError> {
         self.check_alive()?;
@@ -253,12 +262,15 @@ impl State {
         if !self.colls.contains_key(&coll) {
             return Err(StoreError::NoColl(coll));
         }
+
         Err(StoreError::NoObject(oid.clone()))
     }
+
     /// An object that is in memory.
     pub fn node(&mut self, object_id: u64) -> &mut Node {
         self.nodes.get_mut(object_id).expect("looked up")
     }
+
     /// The same, about to be changed.
     pub fn node_mut(&mut self, object_id: u64) -> &mut Node {
         let cur = self.cur;
@@ -270,27 +282,33 @@ impl State {
             self.dirty_keys += 1;
             self.grown_bytes += 512;
         }
+
         node
     }
+
     /// So many keys of the index change, and it may have this much more.
     pub fn grew(&mut self, keys: u64, bytes: u64) {
         self.dirty_cost += bytes;
         self.dirty_keys += keys;
         self.grown_bytes += bytes;
     }
+
     /// The object's number; creates the object when it is absent.
     pub fn lookup_or_create(&mut self, coll: CollId, oid: &HObject) -> Result<u64, StoreError> {
         if let Some(object_id) = self.lookup(coll, oid)? {
             return Ok(object_id);
         }
         assert!(!oid.max, "HObject::MAX is no object");
+
         let space = self.coll_mut(coll).space_of(oid.hash);
         let object_id = self.next_object_id;
         self.next_object_id += 1;
+
         let oid = oid.owned();
         self.nodes.insert(object_id, Node::new(coll, space, oid.clone(), object_id));
         self.names.entry(space).or_default().insert(oid, Name::Node(object_id));
         self.nodes.note_lookup(coll, object_id);
+
         let cur = self.cur;
         self.node_mut(object_id).rec_gen = cur;
         Ok(object_id)
@@ -305,6 +323,7 @@ impl State {
         let bytes = if node.in_tree { self.index_get(&keys::chunk(object_id, idx))? } else { None };
         self.add_slot(object_id, idx, bytes)
     }
+
     fn add_slot(&mut self, object_id: u64, idx: u32, bytes: Option<Bytes>) -> Result<(), StoreError> {
         let chunk = match bytes {
             Some(b) => Some(Rc::new(self.decode::<Chunk>(&b)?)),
@@ -314,6 +333,7 @@ impl State {
         self.node(object_id).chunks.insert(idx, Slot { chunk, generation: 0 });
         Ok(())
     }
+
     /// A chunk for reading; `None` is all hole.
     pub fn chunk(&mut self, object_id: u64, idx: u32) -> Result<Option<Rc<Chunk>>, StoreError> {
         if let Some(slot) = self.nodes[object_id].chunks.get(&idx) {
@@ -322,11 +342,13 @@ impl State {
         self.load_slot(object_id, idx)?;
         Ok(self.node(object_id).chunks[&idx].chunk.clone())
     }
+
     /// A chunk for changing.
     pub fn chunk_mut(&mut self, object_id: u64, idx: u32) -> Result<&mut Chunk, StoreError> {
         self.load_slot(object_id, idx)?;
         let cur = self.cur;
         self.node_mut(object_id);
+
         let slot =
             self.nodes.get_mut(object_id).and_then(|n| n.chunks.get_mut(&idx)).expect("slot was just loaded");
         if slot.generation != cur {
@@ -335,8 +357,10 @@ impl State {
             self.dirty_keys += 1;
             self.grown_bytes += 1024;
         }
+
         Ok(Rc::make_mut(slot.chunk.get_or_insert_with(Rc::default)))
     }
+
     /// Loads all chunks of `first..=last` that the index has.
     pub fn load_chunks(&mut self, object_id: u64, first: u32, last: u32) -> Result<(), StoreError> {
         let node = self.node(object_id);
@@ -346,6 +370,7 @@ impl State {
         if first == last {
             return self.load_slot(object_id, first);
         }
+
         let from = keys::chunk(object_id, first);
         let end = keys::behind(&keys::chunk(object_id, last));
         for (key, value) in self.index_scan(&from, &end, usize::MAX)? {
@@ -357,6 +382,7 @@ impl State {
                 self.add_slot(object_id, idx, Some(value))?;
             }
         }
+
         Ok(())
     }
 
@@ -366,6 +392,7 @@ impl State {
         let Some(chunk) = self.chunk(object_id, idx)?.filter(|c| c.is_allocated(i)) else {
             return Ok(UnitData::Hole);
         };
+
         let journaled = if let Bases::Replay(bases) = &mut self.bases { bases.next() } else { None };
         let bytes = match (journaled, chunk.mem(i), chunk.location(i)) {
             (Some(base), ..) => base.map(|b| {
@@ -377,27 +404,33 @@ impl State {
             (None, None, UnitLocation::Disk(at, crc)) => self.read_unit(at, crc)?,
             (None, None, UnitLocation::Bad | UnitLocation::Hole) => None,
         };
+
         if let Bases::Record(bases) = &mut self.bases {
             bases.push(bytes.clone());
         }
+
         Ok(bytes.map_or(UnitData::Bad, UnitData::Bytes))
     }
+
     fn read_unit(&mut self, unit: u64, crc: u32) -> Result<Option<Bytes>, StoreError> {
         if let Some(bytes) = self.unwritten_unit(unit) {
             return Ok(Some(bytes));
         }
+
         match self.io.read_runs(&[(unit, 1)], Source::Any) {
             Err(ReadError::NotCached) => Err(StoreError::NotCached),
             // A unit that cannot be read is as bad as one that reads wrong: a replica has it.
             read => Ok(read.ok().filter(|b| crc32c::crc32c(b) == crc).map(Bytes::from)),
         }
     }
+
     /// A unit of the device whose write has not ended yet.
     pub fn unwritten_unit(&self, unit: u64) -> Option<Bytes> {
         let (start, bytes) = self.unwritten.range(..=unit).next_back()?;
         let at = usize::try_from((unit - start) * UNIT_BYTES).ok()?;
         (at < bytes.len()).then(|| bytes.slice(at..at + UNIT_BYTES as usize))
     }
+
     /// Replaces a unit. New bytes in memory keep its home if no clone shares that: so an object that is
     /// overwritten stays in one piece.
     pub fn set_unit(
@@ -410,6 +443,7 @@ impl State {
         let (idx, i) = split_unit(unit);
         let now = mem.is_some() || location != UnitLocation::Hole;
         let new_mem = mem.is_some();
+
         let chunk = self.chunk_mut(object_id, idx)?;
         let old_mem = chunk.set_mem(i, mem).is_some();
         let old = chunk.location(i);
@@ -420,14 +454,17 @@ impl State {
             }
             _ => false,
         };
+
         self.has_kept_homes |= in_place;
         let mut shared = false;
         if !in_place && old != location {
             self.chunk_mut(object_id, idx)?.set_location(i, location);
         }
+
         if let Some(at) = old.unit().filter(|_| !in_place) {
             shared = self.unshare(at)?;
         }
+
         self.deferred_units = self.deferred_units + u64::from(new_mem) - u64::from(old_mem);
         let units = i64::from(now) - i64::from(old_mem || old != UnitLocation::Hole);
         self.count(object_id, Usage { units, shared: -i64::from(shared), slack: 0 });
@@ -446,6 +483,7 @@ impl State {
             let Some(node) = self.nodes.evict_one(may_go) else { continue };
             debug_assert!(node.active.is_empty());
             self.slots -= node.chunks.len() as u64;
+
             if let Some(names) = self.names.get_mut(&node.space) {
                 names.remove(&node.oid);
                 if names.is_empty() {
@@ -461,6 +499,7 @@ pub fn split_unit(unit: u64) -> (u32, usize) {
     let idx = u32::try_from(unit / CHUNK_UNITS as u64).expect("objects are shorter than 1 PiB");
     (idx, (unit % CHUNK_UNITS as u64) as usize)
 }
+
 /// Index of the chunk that holds a byte.
 pub fn chunk_of(off: u64) -> u32 {
     u32::try_from(off / CHUNK_BYTES).expect("objects are shorter than 1 PiB")

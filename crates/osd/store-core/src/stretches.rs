@@ -41,28 +41,34 @@ impl Stretches {
         self.calm_seconds = self.calm_seconds.saturating_add(1);
         self.credit = if is_scattering { 0 } else { (self.credit + 1).min(SAVED_MAX * BUSY_SECONDS) };
     }
+
     /// A collection changes its objects.
     pub fn forget(&mut self, coll: CollId) {
         self.notes.retain(|_, (of, _)| *of != coll);
     }
+
     /// Stretches that wait.
     pub fn waiting(&self) -> usize {
         self.notes.len()
     }
+
     /// Notes a stretch of an object, unless there are too many.
     pub fn note(&mut self, key: (u64, u32), coll: CollId, oid: &HObject) {
         if self.notes.len() < NOTES_MAX {
             self.notes.entry(key).or_insert_with(|| (coll, oid.clone()));
         }
     }
+
     /// True when another stretch may be moved now.
     pub fn has_time(&self) -> bool {
         self.is_idle() || self.credit >= BUSY_SECONDS
     }
+
     /// One was moved.
     pub fn charge(&mut self) {
         (self.has_moved, self.credit) = (true, self.credit.saturating_sub(BUSY_SECONDS));
     }
+
     pub fn is_idle(&self) -> bool {
         self.calm_seconds > 1
     }

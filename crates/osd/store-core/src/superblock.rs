@@ -76,6 +76,7 @@ impl Superblock {
     pub fn unit(&self) -> u64 {
         self.generation % 2
     }
+
     /// The steps that make it durable.
     pub fn write_steps(&self) -> Vec<IoStep> {
         let bytes = self.to_unit();
@@ -89,6 +90,7 @@ impl Superblock {
         };
         units.map(write).chain([IoStep::Sync { dev: Dev::Data }]).collect()
     }
+
     /// One unit of bytes, its checksum last.
     ///
     /// # Panics
@@ -98,6 +100,7 @@ impl Superblock {
         e.u64(MAGIC);
         e.u16(self.level.number());
         e.put(&self.uuid);
+
         for v in [
             self.generation,
             self.data_units,
@@ -110,27 +113,32 @@ impl Superblock {
         ] {
             e.u64(v);
         }
+
         e.bool(self.root.is_some());
         if let Some(root) = &self.root {
             e.put(root);
         }
+
         e.u64(self.mirror_units);
         e.bool(self.space_map.is_some());
         if let Some(directory) = &self.space_map {
             e.put(directory);
         }
+
         e.bool(self.db.is_some());
         if let Some(db) = &self.db {
             e.u64(db.units);
             e.put(&db.space_map);
         }
         assert!(e.len() <= BODY_MAX, "the root page is in too many pieces");
+
         let mut bytes = Vec::from(e.finish());
         bytes.resize(BODY_MAX, 0);
         let crc = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&crc.to_le_bytes());
         bytes.into()
     }
+
     /// Reads one unit.
     pub fn parse(bytes: &Bytes) -> Result<Superblock, ParseError> {
         if bytes.len() != UNIT_BYTES as usize {
@@ -141,24 +149,29 @@ impl Superblock {
             }
             .into());
         }
+
         let found = crc32c::crc32c(&bytes[..BODY_MAX]);
         let mut tail = [0; 4];
         tail.copy_from_slice(&bytes[BODY_MAX..]);
+
         let mut d = Decoder::new(bytes);
         let magic = d.u64()?;
         if magic != MAGIC {
             return Err(DencError::Invalid { what: "superblock magic", value: magic }.into());
         }
+
         let expected = u32::from_le_bytes(tail);
         if found != expected {
             return Err(DencError::Crc { what: "superblock", expected, found }.into());
         }
+
         let level = StorageLevel::from_number(d.u16()?)?;
         let uuid = Fsid::decode(&mut d)?;
         let mut v = [0u64; 8];
         for x in &mut v {
             *x = d.u64()?;
         }
+
         let root = if d.bool()? { Some(PageRef::decode(&mut d)?) } else { None };
         let mirror_units = d.u64()?;
         let space_map = if d.bool()? { Some(d.get()?) } else { None };
@@ -206,6 +219,7 @@ mod tests {
         };
         let b = s.to_unit();
         assert_eq!(Superblock::parse(&b).unwrap(), s);
+
         for i in 0..b.len() {
             let mut x = b.to_vec();
             x[i] ^= 0x10;

@@ -19,6 +19,7 @@ pub fn add_scattered(
     let crc = crc32c::crc32c(&[0; UNIT_BYTES as usize]);
     let object_id = s.lookup_or_create(coll, oid)?;
     let cur = s.cur;
+
     for i in 0..units {
         let unit = first + 2 * i;
         if !s.space.claim(&mut s.io, (unit, 1)) {
@@ -26,6 +27,7 @@ pub fn add_scattered(
         }
         s.set_unit(object_id, i, UnitLocation::Disk(unit, crc), None)?;
     }
+
     s.node_mut(object_id).rec_mut(cur).size = units * UNIT_BYTES;
     Ok(())
 }

@@ -35,6 +35,7 @@ impl State {
         if node.coll == CollId::Meta || bytes.is_empty() {
             return;
         }
+
         self.tidy.calm_seconds = 0;
         if may_be_scattered {
             for stretch in bytes.start / STRETCH_BYTES..=(bytes.end - 1) / STRETCH_BYTES {
@@ -47,6 +48,7 @@ impl State {
     pub fn step_tidy(&mut self) {
         for _ in 0..STEP_NOTES {
             let tidy = &mut self.tidy;
+
             // A checkpoint under way would give its share of a stretch a place of its own.
             if !tidy.has_time()
                 || tidy.fetch.is_pending()
@@ -55,6 +57,7 @@ impl State {
             {
                 return;
             }
+
             let Some((&key, note)) = tidy.notes.range(tidy.at..).chain(&tidy.notes).next() else {
                 self.want_checkpoint = tidy.has_moved && tidy.is_idle();
                 return;
@@ -62,19 +65,23 @@ impl State {
             let (coll, oid) = note.clone();
             let calm_seconds = tidy.calm_seconds;
             tidy.at = key;
+
             if !self.can_afford_to_move(STRETCH_UNITS) {
                 return;
             }
             self.io.begin_attempt(&self.tidy.fetch);
             let moved = self.tidy_stretch(coll, &oid, key.1);
+
             // Our own read is no client's.
             self.tidy.calm_seconds = calm_seconds;
             if !self.io.end_attempt(&mut self.tidy.fetch) {
                 return;
             }
+
             self.tidy.fetch = Fetch::uncached(CollId::Meta);
             self.tidy.notes.remove(&key);
             self.evict();
+
             // What cannot be read is left to the scrub.
             if moved == Ok(true) {
                 self.tidy.charge();
@@ -87,6 +94,7 @@ impl State {
         let Some(object_id) = self.lookup(coll, oid)? else { return Ok(false) };
         let chunks = stretch * STRETCH_CHUNKS..=stretch * STRETCH_CHUNKS + (STRETCH_CHUNKS - 1);
         self.load_chunks(object_id, *chunks.start(), *chunks.end())?;
+
         let slots = self.nodes[object_id].chunks.range(chunks);
         let chunks: Vec<_> = slots.filter_map(|(idx, slot)| Some((*idx, slot.chunk.clone()?))).collect();
         let mut own = Vec::new();
@@ -100,10 +108,12 @@ impl State {
                 }
             }
         }
+
         let homes = own.iter().map(|(.., home)| *home).collect();
         if detour(homes) + JUMP_UNITS * u64::from(has_homeless) <= JUMP_UNITS {
             return Ok(false);
         }
+
         let start = u64::from(stretch) * STRETCH_BYTES;
         let mut bytes = Vec::new();
         self.read_into(object_id, start, STRETCH_BYTES, &mut bytes, 0)?;
@@ -112,6 +122,7 @@ impl State {
             let at = ((idx % STRETCH_CHUNKS) as usize * CHUNK_UNITS + i) * UNIT_BYTES as usize;
             self.leave_home(object_id, idx, i, &bytes[at..][..UNIT_BYTES as usize])?;
         }
+
         Ok(true)
     }
 }

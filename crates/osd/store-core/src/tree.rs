@@ -84,16 +84,19 @@ impl PageCache {
     pub fn new(budget: usize) -> Self {
         PageCache { budget, ..PageCache::default() }
     }
+
     /// Memory taken.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
+
     /// Adds a page.
     pub fn insert(&mut self, id: u64, page: Rc<Page>, pinned: bool) {
         self.bytes += page.cost();
         if let Some(old) = self.pages.insert(id, Cached { page, touched: true, pinned }) {
             self.bytes -= old.page.cost();
         }
+
         let mut steps = self.pages.len() * 2;
         while self.bytes > self.budget && steps > 0 {
             steps -= 1;
@@ -102,24 +105,29 @@ impl PageCache {
                 continue;
             };
             self.hand = id + 1;
+
             if c.pinned || std::mem::take(&mut c.touched) {
                 continue;
             }
+
             self.remove(id);
         }
     }
+
     /// Forgets a page.
     pub fn remove(&mut self, id: u64) {
         if let Some(c) = self.pages.remove(&id) {
             self.bytes -= c.page.cost();
         }
     }
+
     /// The page has been written: it may be forgotten from now on.
     pub fn unpin(&mut self, id: u64) {
         if let Some(c) = self.pages.get_mut(&id) {
             c.pinned = false;
         }
     }
+
     /// Notes that a copy of a page has to be written again.
     pub fn repair(&mut self, page: &PageRef, copy: PageCopy, bytes: &[u8]) {
         let runs = page.runs_of(copy);
@@ -127,9 +135,11 @@ impl PageCache {
         if self.repairs.len() >= REPAIRS_MAX {
             return;
         }
+
         let units = bytes.chunks(UNIT_BYTES as usize).map(|unit| copy.convert(unit.to_vec()));
         self.repairs.extend(units_of(runs).zip(units));
     }
+
     /// Forgets all about the units `from..to`: they will be used for something else.
     pub fn remove_range(&mut self, from: u64, to: u64) {
         while let Some((&id, _)) = self.pages.range(from..to).next() {
@@ -137,6 +147,7 @@ impl PageCache {
         }
         self.repairs.retain(|unit, _| !(from..to).contains(unit));
     }
+
     /// A page, if it is here.
     pub fn get(&mut self, id: u64) -> Option<Rc<Page>> {
         let c = self.pages.get_mut(&id)?;
@@ -156,6 +167,7 @@ pub fn read_copy(io: &mut Reader, r: &PageRef, copy: PageCopy, source: Source) -
     if found != r.crc {
         return Err(TreeError::Checksum { unit: runs[0].0, expected: r.crc, found });
     }
+
     Ok(bytes)
 }
 
@@ -233,6 +245,7 @@ impl Tree {
     pub fn get(&mut self, io: &mut Reader, key: &[u8]) -> Result<Option<Bytes>, TreeError> {
         get(io, &mut self.cache, self.root.as_ref(), key)
     }
+
     /// Up to `max` pairs with `from <= key < end`, ascending.
     pub fn scan(
         &mut self,
@@ -255,10 +268,12 @@ struct Scan<'a> {
     max: usize,
     out: Option<&'a mut Vec<(Bytes, Bytes)>>,
 }
+
 impl Scan<'_> {
     fn root(&mut self, root: Option<&PageRef>) -> Result<(), TreeError> {
         root.map_or(Ok(()), |root| self.page(root, MAX_LEVEL))
     }
+
     fn page(&mut self, at: &PageRef, mut above: u8) -> Result<(), TreeError> {
         let from = self.from;
         let end = self.end;
@@ -287,10 +302,12 @@ impl Scan<'_> {
                         children.take(ahead).for_each(|(_, child)| drop(rest.page(child, above)));
                         return done;
                     }
+
                     done?;
                 }
             }
         }
+
         Ok(())
     }
 }

@@ -31,6 +31,7 @@ enum Child {
     Disk(PageRef),
     Mem(Box<Work>),
 }
+
 #[derive(Debug)]
 enum Work {
     Leaf(Vec<(Bytes, Bytes)>),
@@ -103,11 +104,13 @@ impl TreeWriter {
             self.discard(cx, r);
             *child = Child::Mem(Box::new(work));
         }
+
         match child {
             Child::Mem(w) => Ok(w),
             Child::Disk(_) => unreachable!("it was just loaded"),
         }
     }
+
     fn discard(&mut self, cx: &mut Ctx<'_>, r: &PageRef) {
         for run in &r.runs {
             cx.db.as_deref_mut().filter(|_| run.0 >= DB_BASE).unwrap_or(cx.space).free_on_install(*run);
@@ -133,6 +136,7 @@ impl TreeWriter {
                 leaf => break leaf.map(drop),
             }
         };
+
         self.root = Some(root);
         done
     }
@@ -144,6 +148,7 @@ impl TreeWriter {
         self.root = Some(root);
         done
     }
+
     fn put_at(
         &mut self,
         cx: &mut Ctx<'_>,
@@ -174,6 +179,7 @@ impl TreeWriter {
                     }
                     (Err(_), None) => {}
                 }
+
                 Ok(())
             }
         }
@@ -184,13 +190,16 @@ impl TreeWriter {
         if first >= end {
             return Ok(());
         }
+
         if let Some(mut root) = self.root.take() {
             let done = self.del_at(cx, &mut root, MAX_LEVEL, first, end);
             self.root = Some(root);
             done?;
         }
+
         Ok(())
     }
+
     fn del_at(
         &mut self,
         cx: &mut Ctx<'_>,
@@ -209,6 +218,7 @@ impl TreeWriter {
                 }
             }
         }
+
         match self.open(cx, child)? {
             Work::Leaf(entries) => {
                 let a = entries.partition_point(|e| &e.0[..] < first);
@@ -234,12 +244,15 @@ impl TreeWriter {
                         kept.push((k, c));
                     }
                 }
+
                 children.extend(kept);
                 children.extend(tail);
             }
         }
+
         Ok(())
     }
+
     /// Frees a subtree (reading it all: the omap bytes in it must be counted off).
     fn free_all(&mut self, cx: &mut Ctx<'_>, child: Child, mut above: u8) -> Result<(), TreeError> {
         let mut child = child;
@@ -256,6 +269,7 @@ impl TreeWriter {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -268,6 +282,7 @@ impl TreeWriter {
         }
         Ok(())
     }
+
     fn settle_children(
         &mut self,
         cx: &mut Ctx<'_>,
@@ -288,8 +303,10 @@ impl TreeWriter {
                 out.push((key, Child::Mem(w)));
                 continue;
             }
+
             self.settle_children(cx, &mut w, None)?;
             let mut key = key;
+
             // A small page takes in its right neighbours, else it goes into the left one. That is not
             // worth a read of the device.
             while is_small(&w) && todo.peek().is_some_and(|n| Some(n.0) != keep_at && is_at_hand(cx, &n.1.1))
@@ -303,6 +320,7 @@ impl TreeWriter {
                 }
                 join(&mut w, *n);
             }
+
             if is_small(&w)
                 && todo.peek().is_none()
                 && out.last().is_some_and(|l| matches!(l.1, Child::Disk(_)) && is_at_hand(cx, &l.1))
@@ -313,6 +331,7 @@ impl TreeWriter {
                 join(&mut l, *w);
                 (key, w) = (left_key, l);
             }
+
             let first_is_leftmost = out.is_empty();
             for (n, (k, r)) in self.emit(cx, *w)?.into_iter().enumerate() {
                 // The leftmost child keeps its old key, so that the page's own first key stays what its
@@ -321,6 +340,7 @@ impl TreeWriter {
                 out.push((k, Child::Disk(r)));
             }
         }
+
         *children = out;
         Ok(())
     }
@@ -343,14 +363,17 @@ impl TreeWriter {
                         Child::Mem(_) => unreachable!("children are settled before their parent"),
                     })
                     .collect();
+
                 for part in split(entries, |e| inner_entry_len(&e.0, &e.1)) {
                     let key = part[0].0.clone();
                     refs.push((key, self.emit_page(cx, Page::Inner(level, part))?));
                 }
             }
         }
+
         Ok(refs)
     }
+
     fn emit_page(&mut self, cx: &mut Ctx<'_>, page: Page) -> Result<PageRef, WriteError> {
         let bytes = page.to_bytes();
         let units = (bytes.len() as u64 / UNIT_BYTES) as u32;
@@ -358,15 +381,18 @@ impl TreeWriter {
         let runs = cx.db.as_deref_mut().and_then(&mut take).or_else(|| take(cx.space));
         let mut runs = runs.ok_or(WriteError::NoSpace)?;
         self.out.extend(UnitWrite::over(&runs, &bytes, true));
+
         let first_runs = runs.len() as u16;
         if self.mirrored {
             let mirror = cx.space.take(cx.io, units, Purpose::Mirror).ok_or(WriteError::NoSpace)?;
             self.mirrors.extend(UnitWrite::over(&mirror, &PageCopy::Mirror.convert(bytes.to_vec()), false));
             runs.extend(mirror);
         }
+
         let r = PageRef { crc: crc32c::crc32c(&bytes), runs, first_runs };
         self.units_delta += r.units() as i64;
         self.mirror_delta += r.mirror_units() as i64;
+
         // Re-read from the bytes: entries then share one buffer instead of pinning what they were made of.
         let page = Page::parse(&bytes).expect("our own page");
         cx.cache.insert(r.id(), Rc::new(page), true);
@@ -384,8 +410,10 @@ impl TreeWriter {
             }
             Some(Child::Mem(w)) => *w,
         };
+
         loop {
             self.settle_children(cx, &mut work, None)?;
+
             // A root with one child is that child.
             if let Work::Inner(_, children) = &mut work
                 && children.len() == 1
@@ -399,13 +427,16 @@ impl TreeWriter {
                 work = *w;
                 continue;
             }
+
             if is_empty(&work) {
                 return Ok(None);
             }
+
             let level = match &work {
                 Work::Leaf(_) => 0,
                 Work::Inner(level, _) => *level,
             };
+
             let mut refs = self.emit(cx, work)?;
             if refs.len() == 1 {
                 let (_, r) = refs.pop().expect("one page");
@@ -424,12 +455,14 @@ fn is_at_hand(cx: &mut Ctx<'_>, child: &Child) -> bool {
         Child::Mem(_) => true,
     }
 }
+
 fn is_empty(w: &Work) -> bool {
     match w {
         Work::Leaf(e) => e.is_empty(),
         Work::Inner(_, c) => c.is_empty(),
     }
 }
+
 /// Under a quarter of a page.
 fn is_small(w: &Work) -> bool {
     let limit = PAGE_CAPACITY / 4;
@@ -442,6 +475,7 @@ fn is_small(w: &Work) -> bool {
         Work::Inner(_, c) => c.len() * 48 < limit,
     }
 }
+
 /// Puts the entries of `right` behind those of `left`; both have the same level.
 fn join(left: &mut Work, right: Work) {
     match (left, right) {
@@ -457,6 +491,7 @@ fn join(left: &mut Work, right: Work) {
         }
     }
 }
+
 /// Cuts entries into pages of about the same size.
 fn split<T>(entries: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let total: usize = entries.iter().map(&len).sum();
@@ -473,8 +508,10 @@ fn split<T>(entries: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
         size += n;
         part.push(e);
     }
+
     if !part.is_empty() {
         parts.push(part);
     }
+
     parts
 }

@@ -19,12 +19,14 @@ pub struct Usage {
     /// Bytes of last units that lie behind the ends of their objects.
     pub slack: i64,
 }
+
 impl Usage {
     pub fn add(&mut self, other: Usage) {
         self.units = self.units.saturating_add(other.units);
         self.shared = self.shared.saturating_add(other.shared);
         self.slack = self.slack.saturating_add(other.slack);
     }
+
     /// In bytes.
     pub fn bytes(&self) -> PoolUsage {
         let [units, shared, slack] = [self.units, self.shared, self.slack].map(|n| n.max(0) as u64);
@@ -34,13 +36,16 @@ impl Usage {
         }
     }
 }
+
 impl Encode for Usage {
     fn encode(&self, e: &mut Encoder) {
         [self.units, self.shared, self.slack].iter().for_each(|n| e.put(n));
     }
 }
+
 impl Decode for Usage {
     const MIN_SIZE: usize = 24;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Usage { units: d.get()?, shared: d.get()?, slack: d.get()? })
     }

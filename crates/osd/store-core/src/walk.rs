@@ -60,14 +60,17 @@ impl Walk {
             index_units: 0,
             mirror_units: 0,
         };
+
         walk.claim((0, FIXED_UNITS as u32), "superblocks behind the end")?;
         layouts
             .into_iter()
             .flat_map(Layout::runs)
             .try_for_each(|run| walk.claim(run, "space map in used space"))?;
+
         if let Some(root) = &superblock.root {
             walk.page(io, cache, root, MAX_LEVEL, progress)?;
         }
+
         Ok(walk)
     }
 
@@ -94,6 +97,7 @@ impl Walk {
                         self.claim_page(child)?;
                     }
                 }
+
                 progress(self.index_units);
             }
             Page::Leaf(entries) => {
@@ -103,8 +107,10 @@ impl Walk {
                 }
             }
         }
+
         Ok(())
     }
+
     fn chunk(&mut self, chunk: &Chunk) -> Result<(), OpenError> {
         self.data_units += chunk.allocated();
         for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
@@ -116,13 +122,16 @@ impl Walk {
                 self.shared_units += 1;
             }
         }
+
         Ok(())
     }
+
     fn claim_page(&mut self, at: &PageRef) -> Result<(), OpenError> {
         self.index_units += at.units();
         self.mirror_units += at.mirror_units();
         at.runs.iter().try_for_each(|run| self.claim(*run, "index page in used space"))
     }
+
     fn claim(&mut self, run: Run, what: &'static str) -> Result<(), OpenError> {
         let (used, start) = match run.0.checked_sub(DB_BASE) {
             Some(start) => (&mut self.db_used, start),
@@ -132,6 +141,7 @@ impl Walk {
         if inside && used.fill((start, run.1), true) == run.1 {
             return Ok(());
         }
+
         Err(OpenError::Inconsistent { what, unit: run.0 })
     }
 }

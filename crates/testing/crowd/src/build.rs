@@ -50,9 +50,11 @@ pub fn boot(id: OsdId, uuid: Fsid, addrs: &[AddrVec; 4], world: &World, boot_epo
         ("journal_rotational", "0"),
         ("default_device_class", "ssd"),
     ];
+
     let mut metadata: BTreeMap<_, _> = text.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
     metadata.insert("osd_data".to_owned(), format!("/var/lib/ceph/osd/ceph-{id}"));
     metadata.insert("id".to_owned(), id.to_string());
+
     MOsdBoot {
         paxos: PaxosHeader::new(map.epoch.0.into()),
         superblock: OsdSuperblock {
@@ -99,6 +101,7 @@ pub fn report(id: OsdId, up_from: Epoch, started_secs: u32, world: &World, now: 
             (true, false) => pg_state::ACTIVE | pg_state::CLEAN,
             (true, true) => pg_state::ACTIVE | pg_state::UNDERSIZED | pg_state::DEGRADED,
         };
+
         let writes = pg.seq as i64 * 5;
         let sum = ObjectStatSum {
             num_bytes: OBJECTS * OBJECT_BYTES,
@@ -111,6 +114,7 @@ pub fn report(id: OsdId, up_from: Epoch, started_secs: u32, world: &World, now: 
             num_wr_kb: writes * 4,
             ..ObjectStatSum::default()
         };
+
         let version = EVersion { epoch: pg.since, version: 10_000 + writes as u64 };
         let stat = PgStat {
             version,
@@ -141,6 +145,7 @@ pub fn report(id: OsdId, up_from: Epoch, started_secs: u32, world: &World, now: 
         };
         pg_stat.insert(*pgid, stat);
     }
+
     let space = |bytes: i64| StoreStatfs {
         total: TOTAL_BYTES,
         available: TOTAL_BYTES - bytes as u64,
@@ -148,6 +153,7 @@ pub fn report(id: OsdId, up_from: Epoch, started_secs: u32, world: &World, now: 
         data_stored: bytes,
         ..StoreStatfs::default()
     };
+
     let number = shares.len() as i32;
     let pool_bytes = i64::from(share.holds) * OBJECTS * OBJECT_BYTES / share.pools.len().max(1) as i64;
     let osd_stat = OsdStat {
@@ -162,6 +168,7 @@ pub fn report(id: OsdId, up_from: Epoch, started_secs: u32, world: &World, now: 
         num_per_pool_osds: 1,
         ..OsdStat::default()
     };
+
     MPgStats {
         fsid: map.fsid,
         osd_stat,

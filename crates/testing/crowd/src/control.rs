@@ -49,6 +49,7 @@ pub async fn serve(conf: String) -> anyhow::Result<()> {
     let mons = monc::conf::monitors(&config)?;
     let key = monc::conf::load_key(&config, &name)?;
     let admin = Commander::connect(mons.clone(), name, key, Rc::new(System), Duration::from_secs(10)).await?;
+
     let (placer, _) = Placer::start();
     let mut crowd = Crowd {
         mons,
@@ -72,6 +73,7 @@ pub async fn answer_lines(
             }
         }
     });
+
     while let Some(line) = lines.recv().await {
         let command: Value = serde_json::from_str(&line).with_context(|| format!("not JSON: {line:?}"))?;
         let answer = handle_command(&command).await.with_context(|| line.clone())?;
@@ -79,6 +81,7 @@ pub async fn answer_lines(
         writeln!(out, "{answer}")?;
         out.flush()?;
     }
+
     Ok(())
 }
 
@@ -108,6 +111,7 @@ impl Crowd {
                 self.keys.push(a.await??);
             }
         }
+
         self.keys.sort_by_key(|(id, _, _)| *id);
         let ids = self.keys.iter().map(|(id, _, _)| *id);
         ensure!(ids.eq(0..osds as i32), "the cluster had OSDs already");
@@ -118,9 +122,11 @@ impl Crowd {
         let (placer, mut placed) = Placer::start();
         let world = Rc::new(World::new(self.keys.len(), placer));
         self.world = world.clone();
+
         let make =
             |(id, uuid, key): &(i32, Fsid, CryptoKey)| Osd::new(*id, *uuid, key.clone(), &self.mons, &world);
         *self.osds.borrow_mut() = self.keys.iter().map(make).collect();
+
         let start = Instant::now();
         let osds = self.osds.clone();
         tokio::task::spawn_local(async move {
@@ -131,6 +137,7 @@ impl Crowd {
                 tokio::time::sleep(every).await;
             }
         });
+
         let osds = self.osds.clone();
         let at = world.clone();
         tokio::task::spawn_local(async move {
@@ -146,10 +153,12 @@ impl Crowd {
                 }
             }
         });
+
         while world.active.get() < self.keys.len() {
             ensure!(start.elapsed() < BOOT_LIMIT, "not all up: {}", self.state());
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+
         Ok(json!({ "ms": millis(start.elapsed()), "epoch": world.epoch() }))
     }
 
@@ -159,6 +168,7 @@ impl Crowd {
         let answer = self.admin.command(command.clone(), Bytes::new()).await?;
         let answered = start.elapsed();
         ensure!(answer.code == 0, "{}", answer.outs);
+
         let stat = json!({ "prefix": "osd stat", "format": "json" });
         let stat = self.admin.command(stat, Bytes::new()).await?;
         let stat: Value = serde_json::from_slice(&stat.outbl)?;
@@ -170,6 +180,7 @@ impl Crowd {
             ensure!(start.elapsed() < CHANGE_LIMIT, "e{epoch} has not reached everybody: {}", self.state());
             tokio::time::sleep(POLL_INTERVAL).await;
         };
+
         let after = self.world.counters.get();
         Ok(json!({
             "epoch": epoch,
@@ -207,12 +218,14 @@ impl Crowd {
 async fn new_osd(admin: Rc<Commander>) -> anyhow::Result<(i32, Fsid, CryptoKey)> {
     let mut random = [0u8; 16];
     System::random(&mut random);
+
     let uuid = Fsid::from_random(random);
     let key = CryptoKey::generate(KeyType::Aes, &System);
     let secret = json!({ "cephx_secret": key.to_base64() }).to_string();
     let command = json!({ "prefix": "osd new", "uuid": uuid.to_string() });
     let answer = admin.command(command, secret.into()).await?;
     ensure!(answer.code == 0, "osd new: {}", answer.outs);
+
     let id = String::from_utf8_lossy(&answer.outbl).trim().parse().context("osd new names no id")?;
     Ok((id, uuid, key))
 }

@@ -92,9 +92,11 @@ impl Osd {
             }),
             up: Cell::new(false),
         });
+
         let config = MessengerConfig::new(EntityName::osd(OsdId(id)), nonce);
         let messenger = Messenger::new(config, osd.clone());
         messenger.set_my_addrs(addrs[0].clone());
+
         let wanted = [EntityType::MON, EntityType::MGR, EntityType::OSD];
         let tickets = TicketStore::new(AuthName::new(EntityType::OSD, id.to_string()), key, &wanted).shared();
         let link = MonLink::new(messenger.clone(), tickets, Rc::new(System), mons.to_vec(), true);
@@ -134,6 +136,7 @@ impl Osd {
             }
             (u64::from(s.epoch) + 1, s.phase == Phase::Active)
         };
+
         let what: BTreeMap<String, SubItem> = [
             ("config".to_owned(), item(0)),
             ("monmap".to_owned(), item(0)),
@@ -142,11 +145,13 @@ impl Osd {
             ("osd_pg_creates".to_owned(), item(0)),
         ]
         .into();
+
         self.send_mon(&MMonSubscribe { what, ..Default::default() });
         self.send_mon(&MMonGetVersion { handle: 1, what: "osdmap".to_owned() });
         if !active {
             self.claim_crush_location();
         }
+
         self.activate_pgs();
     }
 
@@ -186,6 +191,7 @@ impl Osd {
             c.map_bytes += bytes as u64;
             c.full_maps += m.maps.len() as u64;
         });
+
         let from = self.state.borrow().epoch;
         let last = m.incremental_maps.keys().chain(m.maps.keys()).max().map_or(0, |e| e.0);
         match self.world.take(m, from) {
@@ -201,6 +207,7 @@ impl Osd {
             }
             None => return,
         }
+
         self.watch_self();
         self.activate_pgs();
         self.maybe_boot();
@@ -213,6 +220,7 @@ impl Osd {
         if s.epoch != map.epoch.0 {
             return;
         }
+
         let ours = map.is_up(self.id) && map.addrs(self.id) == Some(&self.addrs.borrow()[0]);
         match s.phase {
             Phase::Active if !ours => {
@@ -249,10 +257,12 @@ impl Osd {
         if self.state.borrow().phase != Phase::Active {
             return;
         }
+
         let (up_thru, news) = self.world.activate(self.id, now);
         for pgid in news {
             self.send_mon(&MOsdPgCreated { pgid, ..Default::default() });
         }
+
         let Some(want) = up_thru else { return };
         let (requested, at) = self.state.borrow().up_thru_requested;
         if want > requested || now.since(at) > BOOT_AGAIN {
@@ -298,9 +308,11 @@ impl Osd {
             s.mgr_open = false;
             s.mgr.take()
         };
+
         if let Some((_, old)) = old {
             old.mark_down();
         }
+
         if let (Some(at), Some(m)) = (at, self.messenger.get()) {
             let conn = m.connect(EntityType::MGR, &at);
             self.state.borrow_mut().mgr = Some((at, conn));
@@ -316,6 +328,7 @@ impl Osd {
             let mut s = self.state.borrow_mut();
             (s.mgr_open, s.declared) = (true, false);
         }
+
         self.send_mgr(&MMgrOpen {
             daemon_name: self.id.to_string(),
             config: Bytes::from_static(&[0; 8]),
@@ -330,6 +343,7 @@ impl Osd {
         if link.tick() == LinkEvent::Closed {
             self.world.count(|c| c.mon_breaks += 1);
         }
+
         let again = {
             let s = self.state.borrow();
             s.mgr.as_ref().filter(|(_, c)| c.is_closed()).map(|(a, _)| a.clone())
@@ -337,6 +351,7 @@ impl Osd {
         if again.is_some() {
             self.connect_mgr(again);
         }
+
         let now = System::now();
         let (phase, mgr_open) = {
             let s = self.state.borrow();
@@ -366,6 +381,7 @@ impl Osd {
             self.world.shares.borrow().get(self.id.0 as usize).map(|s| s.leads.clone()).unwrap_or_default();
         let clean = pgs.iter().filter_map(|p| self.world.pgs.borrow().get(p).map(|p| p.since)).min();
         let min_last_epoch_clean = clean.unwrap_or(Epoch(self.state.borrow().epoch));
+
         let osd_beacon_report_interval_secs = BEACON.as_secs() as i32;
         self.send_mon(&MOsdBeacon {
             paxos: self.paxos(),
@@ -383,6 +399,7 @@ impl Osd {
             let due = s.last_stats + s.period;
             s.last_stats = if now.since(due) < s.period { due } else { now };
         }
+
         let up_from = self.world.map.borrow().info(self.id).map_or(Epoch(0), |i| i.up_from);
         let secs = now.since(self.started).as_secs() as u32;
         let stats = build::report(self.id, up_from, secs, &self.world, now);
@@ -391,8 +408,10 @@ impl Osd {
             c.pgs_reported += stats.pg_stat.len() as u64;
         });
         self.send_mgr(&stats);
+
         let declared = std::mem::replace(&mut self.state.borrow_mut().declared, true);
         let declare_types = if declared { Vec::new() } else { build::declared() };
+
         // No slow requests.
         let metric = DaemonHealthMetric { kind: 0, value: 0 };
         self.send_mgr(&MMgrReport {
@@ -409,9 +428,11 @@ impl Dispatcher for Osd {
     fn server_auth(&self, _info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.link.get()?.client_auth(peer_type)
     }
+
     fn on_connect(&self, conn: &Connection) {
         match self.link.get().map(|l| l.on_connect(conn)) {
             Some(LinkEvent::Opened) => self.mon_opened(),
@@ -419,6 +440,7 @@ impl Dispatcher for Osd {
             _ => {}
         }
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
         if self.is_mgr(conn) {
             if let Ok(m) = msg.decode::<MMgrConfigure>() {
@@ -427,6 +449,7 @@ impl Dispatcher for Osd {
             }
             return;
         }
+
         match self.link.get().map(|l| l.on_message(conn, &msg)) {
             Some(LinkEvent::Opened) => self.mon_opened(),
             Some(LinkEvent::Pass) => self.on_mon_message(&msg),
@@ -434,11 +457,13 @@ impl Dispatcher for Osd {
             _ => {}
         }
     }
+
     fn on_reset(&self, conn: &Connection) {
         if self.is_mgr(conn) {
             self.state.borrow_mut().mgr_open = false;
             return self.world.count(|c| c.mgr_breaks += 1);
         }
+
         if self.link.get().is_some_and(|l| l.on_reset(conn) == LinkEvent::Closed) {
             self.world.count(|c| c.mon_breaks += 1);
         }

@@ -28,6 +28,7 @@ impl Placer {
                 while let Ok(newer) = from.try_recv() {
                     map = newer;
                 }
+
                 let ids = map.pools.iter().flat_map(|(pool, p)| {
                     let pool = *pool;
                     (0..p.pg_num).map(move |seed| PgId { pool, seed })
@@ -40,6 +41,7 @@ impl Placer {
         });
         (Placer(to), answers)
     }
+
     /// Asks for a map's placement.
     pub fn place(&self, map: OsdMap) {
         // It lives as long as we do.

@@ -129,6 +129,7 @@ impl World {
             }
             at
         };
+
         let known = self.epoch();
         if end(known) > known {
             let mut map = OsdMap::clone(&self.map.borrow());
@@ -142,6 +143,7 @@ impl World {
                         denc::from_bytes(&inc.fullmap).ok()
                     }
                 };
+
                 match full.or_else(inc) {
                     Some(next) => map = next,
                     // (In front of a full map.)
@@ -152,6 +154,7 @@ impl World {
                     }
                 }
             }
+
             let map = Rc::new(map);
             let stale = self.placed.borrow().as_ref().is_none_or(|p| placement::may_differ(p, &map));
             if stale && self.moved.get().is_none() {
@@ -159,6 +162,7 @@ impl World {
             }
             *self.map.borrow_mut() = map;
         }
+
         let at = end(from);
         (at > from).then_some(at)
     }
@@ -203,17 +207,20 @@ impl World {
                 pg.changed = now;
                 pg.at = at;
             }
+
             for o in &pg.at.acting {
                 if let Some(s) = shares.get_mut(o.0 as usize) {
                     s.holds += 1;
                     s.pools.insert(id.pool);
                 }
             }
+
             if let Some(s) = pg.at.acting_primary.and_then(|o| shares.get_mut(o.0 as usize)) {
                 s.leads.push(id);
             }
             pgs.insert(id, pg);
         }
+
         // Those of pools that this map does not know yet: someone was told to create them already.
         let map = self.map.borrow();
         pgs.extend(old.into_iter().filter(|(id, _)| map.pool(id.pool).is_some()));
@@ -235,6 +242,7 @@ impl World {
         let map = self.map.borrow();
         let up_thru = map.info(osd).map_or(Epoch(0), |i| i.up_thru);
         let shares = self.shares.borrow();
+
         let mut pgs = self.pgs.borrow_mut();
         let mut wanted = None;
         let mut news = Vec::new();
@@ -244,12 +252,14 @@ impl World {
                 wanted = wanted.max(Some(pg.since));
                 continue;
             }
+
             pg.active = true;
             pg.changed = now;
             if !std::mem::replace(&mut pg.announced, true) {
                 news.push(*id);
             }
         }
+
         (wanted, news)
     }
 }

@@ -23,15 +23,18 @@ impl World {
         if self.run_until(SETTLE_TIMEOUT, is_done)? {
             return Ok(());
         }
+
         let mut report = format!("not within {} s: {what}", SETTLE_TIMEOUT / SEC);
         for mount in self.mounts.values().filter(|mount| !mount.is_evicted && !mount.client.is_idle()) {
             report += &format!("\n  {}", mount.client.describe());
         }
+
         for (gid, daemon) in &self.daemons {
             let requests = daemon.core.rank().map(|rank| rank.ops_json().to_string());
             report +=
                 &format!("\n  mds {gid}: {} {requests:?}", types::mdsmap::state::name(daemon.core.state()));
         }
+
         Err(report)
     }
 
@@ -70,24 +73,29 @@ impl World {
         let healed_at = self.net.healed_at().max(self.osd.stalled_until).max(self.now);
         self.run_until(healed_at + SEC - self.now, |_| false)?;
         self.net.partitions.clear();
+
         let mut sync_at = 0;
         self.expect("all calls end and become safe", |world| {
             if world.now < sync_at {
                 return false;
             }
+
             sync_at = world.now + SEC / 2;
             for id in world.mounts.keys().copied().collect::<Vec<_>>() {
                 world.with_client(id, Client::sync);
             }
+
             let mut live = world.mounts.values().filter(|mount| !mount.is_evicted);
             world.active_daemon().is_some()
                 && live.all(|mount| mount.client.is_idle() && mount.locked.is_none())
         })?;
+
         self.commands.clear();
         for id in std::mem::take(&mut self.dead_clients) {
             self.kill_client(id);
             self.evict(id);
         }
+
         self.expect("evictions end", |world| world.commands.is_empty())
     }
 
@@ -100,15 +108,18 @@ impl World {
             if !is_dir(handle.node) {
                 continue;
             }
+
             let names = self.read(auditor, Call::Readdir(handle))?;
             let nodes = names.iter().map(|(_, node)| *node as Node).filter(|node| *node != 0);
             queue.extend(nodes.map(|node| Handle { ino: self.inos[&node], node }));
+
             let snapshots = self.read(auditor, Call::Lssnap(handle))?;
             for (_, serial) in snapshots.iter().filter(|(_, serial)| *serial != 0) {
                 self.read_snapshot(auditor, SnapPath { dir: handle, serial: *serial, names: Vec::new() })?;
             }
             tree.extend(names.into_iter().chain(snapshots));
         }
+
         self.model.resolve(&tree)?;
         self.count("audits");
         Ok(tree)
@@ -123,6 +134,7 @@ impl World {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -134,6 +146,7 @@ impl World {
                 self.complete(auditor, snapshot_removal(Handle { ino: self.inos[&node], node }, *serial))?;
             }
         }
+
         let entry = |key: &Key| match *key {
             Key::Name(node, name) => Some(DirEntry { dir: Handle { ino: self.inos[&node], node }, name }),
             _ => None,
@@ -143,6 +156,7 @@ impl World {
         while let Some(at) = entries.iter().position(|entry| removal(&self.model, *entry).2.is_none()) {
             self.complete(auditor, removal(&self.model, entries.swap_remove(at)))?;
         }
+
         Ok(())
     }
 
@@ -163,6 +177,7 @@ impl World {
 
     fn find_leak(&mut self, tree: &Tree, layout: &Layout) -> Option<String> {
         let nodes: BTreeMap<Ino, Node> = self.inos.iter().map(|(node, ino)| (*ino, *node)).collect();
+
         // A client may write to a file whose creation is then lost with it. No MDS can know of that data.
         let unknown: BTreeSet<Node> = self.model.doubtful_nodes().collect();
         for pool in [METADATA_POOL, DATA_POOL] {
@@ -172,6 +187,7 @@ impl World {
                 else {
                     continue;
                 };
+
                 let node = nodes.get(&Ino(ino)).copied();
                 if Ino(ino) < Ino::FIRST_ALLOCATED || node.is_some_and(|node| unknown.contains(&node)) {
                     continue;
@@ -184,6 +200,7 @@ impl World {
                 }
             }
         }
+
         let removed =
             self.monitor.core.osdmap().removed_snaps_queue.get(&DATA_POOL).cloned().unwrap_or_default();
         let kept = self.snap_ids.iter().find(|id| !removed.contains(**id))?;
@@ -194,6 +211,7 @@ impl World {
     pub fn scrub(&mut self) -> Result<(), String> {
         let daemon = self.active_daemon().ok_or("no MDS is active")?;
         self.command(r#"{"prefix":"scrub start","path":"/","scrubops":["recursive"]}"#.into());
+
         let is_scrubbing = |world: &World| {
             let rank = world.daemons.get(&daemon).and_then(|process| process.core.rank());
             !world.commands.is_empty() || rank.is_none_or(|rank| rank.store().scrub_status().is_some())

@@ -27,6 +27,7 @@ pub fn draw_options(rng: &mut Rng) -> Options {
     rank.reconnect_timeout = Duration::from_secs(10);
     rank.min_caps_per_client = *rng.pick(&[2, 8, 100]);
     rank.store.cache_bytes = *rng.pick(&[1, 8 << 10, 24 << 10, store.cache_bytes]);
+
     rank.store.events_per_segment = *rng.pick(&[2, 5, 20, store.events_per_segment]);
     rank.store.max_segments = *rng.pick(&[2, 4, 16]);
     rank.store.split_size = *rng.pick(&[2, 4, store.split_size]);
@@ -42,6 +43,7 @@ impl World {
         let addrs = AddrVec(vec![address(AddrType::Msgr2, gid)]);
         let identity = Identity { name: name.into(), addrs, metadata: BTreeMap::new() };
         let core = Daemon::new(identity, self.daemon_options.clone(), Rng::new(self.rng.next_u64()));
+
         let connections = BTreeMap::new();
         let process =
             MdsProcess { name, core, mon_session: 0, osd_session: None, connections, is_flush_due: false };
@@ -56,6 +58,7 @@ impl World {
         let session = 1 << 32 | self.number();
         let Some(process) = self.daemons.get_mut(&gid) else { return };
         process.mon_session = session;
+
         let peer = Peer {
             role: Role::Mon,
             entity: format!("mds.{}", process.name),
@@ -78,9 +81,11 @@ impl World {
         if !is_power_cut {
             self.send(gid, MONITOR, Ev::Monitor(MonEvent::Closed(process.mon_session)));
         }
+
         if self.rng.one_in(2) {
             self.lost_sessions.extend(process.osd_session.map(|session| (gid, session)));
         }
+
         self.after(restart_after, Ev::StartDaemon(process.name));
     }
 
@@ -113,14 +118,17 @@ impl World {
         let was_flush_due = std::mem::replace(&mut process.is_flush_due, !is_flush);
         let mut effects = Vec::new();
         process.core.handle(clock::utime(self.now), event, &mut effects);
+
         if is_tick {
             self.after(TICK, Ev::Daemon(gid, Event::Tick));
         }
+
         if !is_flush && !was_flush_due {
             // What arrives meanwhile is in the same batch.
             let wait = self.rng.below(300 * US);
             self.after(wait, Ev::Daemon(gid, Event::Flush));
         }
+
         for effect in effects {
             self.perform(gid, effect);
         }
@@ -178,12 +186,14 @@ impl World {
         if self.lost_sessions.contains(&(gid, session)) {
             return;
         }
+
         let reply = self.osd.serve(gid, tid, request);
         self.count("operations on objects");
         self.note(|| {
             let codes: Vec<_> = request.ops.iter().map(|op| op.code).collect();
             format!("mds {gid} > osd: {:?} {codes:?} = {}", request.oid, reply.result)
         });
+
         let message = Message::new(&reply, Features(SUPPORTED)).with_tid(tid);
         self.send(OSD, gid, Ev::Daemon(gid, Event::Osd(session, message)));
     }

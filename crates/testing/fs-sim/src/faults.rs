@@ -29,12 +29,14 @@ impl World {
         if self.calls_left == 0 {
             return;
         }
+
         let weighted: Vec<_> = FAULTS.iter().flat_map(|fault| std::iter::repeat_n(fault, fault.1)).collect();
         let (name, _, action) = *self.rng.pick(&weighted);
         self.note(|| format!("FAULT {name}"));
         if action(self).is_some() {
             self.count(name);
         }
+
         // Another one, perhaps during the recovery from this one.
         if self.rng.one_in(3) {
             let longest = *self.rng.pick(&[50 * MS, 2 * SEC, 5 * SEC]);
@@ -79,6 +81,7 @@ impl World {
         let duration = self.duration();
         let from = *self.rng.pick(&[None, Some(MONITOR), Some(OSD)]);
         self.net.partitions.push(Partition { process: daemon, from, until: self.now + duration });
+
         // It cannot tell whether it is its clients that are silent.
         self.mounts
             .values_mut()
@@ -136,6 +139,7 @@ impl World {
         if is_busy || mount.is_evicted || mount.client.is_unmounting() || mount.connection.is_none() {
             return None;
         }
+
         self.with_client(*id, Client::unmount);
         self.mount_for_load();
         Some(())

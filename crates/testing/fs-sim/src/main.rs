@@ -47,6 +47,7 @@ fn parse() -> Result<Args, String> {
             _ => return Err(format!("unknown argument {arg:?}")),
         }
     }
+
     Ok(Args { seeds: start..start.saturating_add(count), keep_going, options })
 }
 
@@ -54,6 +55,7 @@ fn main() -> ExitCode {
     let Ok(args) = parse().inspect_err(|why| eprintln!("{why}\n{USAGE}")) else { return ExitCode::from(2) };
     let began = Instant::now();
     let mut runs = 0;
+
     let mut seconds = 0;
     let mut counts = BTreeMap::<&str, u64>::new();
     let mut failed = Vec::new();
@@ -69,6 +71,7 @@ fn main() -> ExitCode {
             }
         }
     }
+
     let counts: Vec<String> = counts.iter().map(|(what, count)| format!("{what}: {count}")).collect();
     let hours = seconds as f64 / 3600.0;
     println!(
@@ -76,10 +79,12 @@ fn main() -> ExitCode {
         began.elapsed().as_secs(),
         counts.join(", ")
     );
+
     if args.options.planted.is_some() {
         println!("the injected bug was {}", if failed.is_empty() { "NOT found" } else { "found" });
         return ExitCode::from(u8::from(failed.is_empty()));
     }
+
     println!("{} failed", failed.len());
     let Some(first) = failed.first() else { return ExitCode::SUCCESS };
     println!("replay: cargo xtask sim --fs --seed {first} --trace");

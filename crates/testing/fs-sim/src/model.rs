@@ -140,6 +140,7 @@ impl Model {
         for (key, value) in &writes {
             self.histories.entry(*key).or_default().push((id, *value));
         }
+
         self.now += 1;
         let began = self.now;
         let fate = Fate::Unsafe;
@@ -152,6 +153,7 @@ impl Model {
             must_survive: false,
             buffered_after: None,
         };
+
         self.changes.push(change);
         self.open.insert(id);
         id
@@ -203,11 +205,13 @@ impl Model {
         let Some(at) = matches.next() else {
             return Err(format!("{key:?} is {value}, not one of {allowed:?}{}", self.describe(key)));
         };
+
         let all = self.histories.get(&key).into_iter().flatten().rev();
         let source = all.map(|(id, _)| *id).filter(|id| self.changes[*id].fate != Fate::Void).nth(at);
         if let Some(id) = source.filter(|id| matches.next().is_none() && self.changes[*id].author != reader) {
             self.changes[id].must_survive = true;
         }
+
         Ok(())
     }
 
@@ -242,6 +246,7 @@ impl Model {
                 return values;
             }
         }
+
         values.push(0);
         values
     }
@@ -283,12 +288,14 @@ impl Model {
                     last.map_or(0, |(_, value)| *value) == found(key)
                 })
             };
+
             if !(0..1 << own.len()).any(explains) {
                 let changes: Vec<_> = own.iter().map(|id| &self.changes[*id].writes).collect();
                 let found: Values = keys.iter().map(|key| (*key, found(key))).collect();
                 return Err(format!("no subset of the changes {changes:?} gives {found:?}"));
             }
         }
+
         let keys = open.iter().flat_map(|id| &self.changes[*id].writes).map(|(key, _)| *key);
         // The attributes of a file without a name stay in doubt.
         let known = keys.filter(|key| !key.is_attribute() || tree.contains_key(key));
@@ -317,6 +324,7 @@ mod tests {
         let change = model.begin(7, vec![(MODE, 6)]);
         let during = model.now();
         assert!(!model.is_free(8, &[(MODE, 9)]));
+
         model.complete(change);
         assert_eq!((model.allowed(MODE, during), model.allowed(MODE, model.now())), (vec![6, 5], vec![6]));
         model.doubt(7);

@@ -25,6 +25,7 @@ fn first_store() -> Disk {
     for pool in ["meta", "data"] {
         command(&mut monitor, &format!(r#"{{"prefix":"osd pool create","pool":"{pool}","pg_num":1}}"#));
     }
+
     command(&mut monitor, r#"{"prefix":"fs new","fs_name":"fs","metadata":"meta","data":"data"}"#);
     command(&mut monitor, r#"{"prefix":"fs set","fs_name":"fs","var":"session_timeout","val":"30"}"#);
     for name in DAEMONS {
@@ -33,6 +34,7 @@ fn first_store() -> Disk {
         );
         command(&mut monitor, &key);
     }
+
     monitor.disk
 }
 
@@ -46,6 +48,7 @@ pub fn start(with_standby_replay: bool) -> (Monitor, u64) {
             r#"{"prefix":"fs set","fs_name":"fs","var":"allow_standby_replay","val":"true"}"#,
         );
     }
+
     let session = monitor.open(Role::Mon, "client.admin", 9001, "allow *");
     monitor.subscribe(session, "mdsmap", 0);
     (monitor, session)
@@ -73,6 +76,7 @@ impl World {
         for line in std::mem::take(&mut self.monitor.lines) {
             self.note(|| format!("mon: {line}"));
         }
+
         for (session, message) in std::mem::take(&mut self.monitor.sent) {
             if let Some((gid, _)) = self.daemons.iter().find(|(_, daemon)| daemon.mon_session == session) {
                 self.send(MONITOR, *gid, Ev::Daemon(*gid, Event::Mon(message)));
@@ -81,10 +85,12 @@ impl World {
                 self.publish(map.expect("the monitor's map decodes"));
             }
         }
+
         let osdmap = self.monitor.core.osdmap();
         if std::mem::replace(&mut self.osdmap_epoch, osdmap.epoch) == osdmap.epoch {
             return;
         }
+
         let is_listed = |process: &Process| osdmap.is_blocklisted(&address(AddrType::Any, *process));
         for process in self.processes.clone().filter(is_listed).collect::<Vec<_>>() {
             self.osd.blocklisted.entry(process).or_insert(self.osdmap_epoch);
@@ -96,6 +102,7 @@ impl World {
         if !map.damaged.is_empty() {
             self.fail("the rank is marked as damaged".into());
         }
+
         self.mdsmap = Rc::new(map);
         for client in self.mounts.keys().copied().collect::<Vec<_>>() {
             self.send(MONITOR, client, Ev::Map(client, self.mdsmap.clone()));

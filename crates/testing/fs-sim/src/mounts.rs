@@ -71,6 +71,7 @@ impl World {
         client.is_like_linux = self.rng.one_in(2);
         client.cap_delay = *self.rng.pick(&[0, SEC, 5 * SEC]);
         client.page_size = *self.rng.pick(&[0, 0, 1, 3]);
+
         let mount = Mount {
             client,
             connection: None,
@@ -79,6 +80,7 @@ impl World {
             locked: None,
             next_call: None,
         };
+
         self.mounts.insert(id, mount);
         self.send(MONITOR, id, Ev::Map(id, self.mdsmap.clone()));
         self.after(SEC, Ev::ClientTick(id));
@@ -113,6 +115,7 @@ impl World {
         let Some(mount) = self.mounts.get_mut(&id) else { return };
         mount.client.now = self.now;
         act(&mut mount.client);
+
         for output in std::mem::take(&mut mount.client.out) {
             let Some(mount) = self.mounts.get_mut(&id) else { return };
             match output {
@@ -151,9 +154,11 @@ impl World {
         {
             self.send(id, mds, Ev::Daemon(mds, Event::ClientClosed(connection)));
         }
+
         let Some((mds, connection)) = new else { return };
         let Some(process) = self.daemons.get_mut(&mds) else { return };
         process.connections.insert(connection, id);
+
         let peer = ClientPeer {
             global_id: id,
             entity: "client.admin".into(),

@@ -42,6 +42,7 @@ impl World {
                 self.snapshots.insert(serial, change);
             }
         }
+
         self.pending.insert(id, Pending { client, call: call.clone(), since: self.model.now(), expected });
         self.with_client(client, |client| client.call(id, call));
         id
@@ -93,6 +94,7 @@ impl World {
             Output::Violation(what) => return Err(what),
             Output::Connect(_) | Output::Send(_) | Output::WriteBack(_) | Output::Ended => {}
         }
+
         Ok(())
     }
 
@@ -108,10 +110,12 @@ impl World {
             }
             _ => false,
         };
+
         let is_gone = (is_unlinked || is_removed) && [Errno::ENOENT, Errno::ESTALE].contains(&errno);
         if pending.expected != Some(errno) && !is_gone {
             return Err(format!("it fails with {errno:?}, not {:?}", pending.expected));
         }
+
         self.changes.remove(&id).into_iter().for_each(|change| self.model.cancel(change));
         self.last_read.clear();
         Ok(())
@@ -121,6 +125,7 @@ impl World {
         if let Some(errno) = pending.expected {
             return Err(format!("it does not fail with {errno:?}"));
         }
+
         match &pending.call {
             Call::StatSnapshot(path) | Call::ReaddirSnapshot(path) => {
                 self.check_snapshot(pending.client, path, &outcome)?;
@@ -137,15 +142,18 @@ impl World {
                 }
             }
         }
+
         self.last_read = outcome.values;
         let Some(change) = self.changes.get(&id) else { return Ok(()) };
         let mut nodes: Vec<Node> = self.model.complete(*change).into_iter().filter_map(Key::node).collect();
         nodes.dedup();
+
         let readers: Vec<Process> =
             self.mounts.iter().filter(|(_, m)| !m.is_evicted).map(|(id, _)| *id).collect();
         for ino in nodes.iter().filter_map(|node| self.inos.get(node).copied()).collect::<Vec<_>>() {
             readers.iter().try_for_each(|reader| self.check_cache(*reader, ino))?;
         }
+
         Ok(())
     }
 
@@ -161,16 +169,19 @@ impl World {
                 outcome.snap_id,
                 was_recovered,
             );
+
             if !allowed.contains(value) {
                 return Err(format!(
                     "{key:?} is {value}, not one of {allowed:?}{}",
                     self.model.describe(*key)
                 ));
             }
+
             if let (Key::Name(_, name), 1..) = (key, value) {
                 next_calls.extend(snapshot_calls(path, *name, *value as Node));
             }
         }
+
         let next_call = next_calls.get(self.rng.index(next_calls.len())).cloned();
         self.mounts.entry(client).and_modify(|mount| mount.next_call = next_call);
         Ok(())
@@ -184,6 +195,7 @@ impl World {
             let read = self.model.read(reader, key, value, self.model.now());
             read.map_err(|what| format!("client.{reader} has a stale cache of {ino}: {what}"))?;
         }
+
         Ok(())
     }
 
@@ -199,6 +211,7 @@ impl World {
                 return Err(format!("it holds {own} of {ino}, in conflict with {theirs} of client.{other}"));
             }
         }
+
         Ok(())
     }
 }

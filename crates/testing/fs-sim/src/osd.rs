@@ -57,17 +57,21 @@ impl Osd {
         if let Some(result) = self.written.get(&(from, tid)) {
             return MOsdOpReply::to(request, *result, self.epoch);
         }
+
         let outcome = self.run(request.locator.pool, &request.oid, request.snapc.clone(), &request.ops);
         if request.may_write() {
             self.written.insert((from, tid), outcome.result);
         }
+
         if request.locator.pool == DATA_POOL && request.ops.iter().any(|op| op.code == OpCode::STAT) {
             self.probed.insert(request.oid.clone());
         }
+
         let mut reply = MOsdOpReply::to(request, outcome.result, self.epoch);
         for (op, result) in reply.ops.iter_mut().zip(outcome.ops) {
             (op.rval, op.op.data) = (result.rval, result.out);
         }
+
         reply
     }
 

@@ -96,6 +96,7 @@ impl World {
         for name in &monitor::DAEMONS[..self.rng.range(1, 4) as usize] {
             self.start_daemon(name);
         }
+
         let stripe_unit = Layout::MIN_STRIPE_UNIT;
         let stripe_count = *self.rng.pick(&[1, 1, 2]);
         let object_size = stripe_unit * stripe_count;
@@ -111,10 +112,12 @@ impl World {
         for _ in 0..self.rng.range(2, 5) {
             self.mount_for_load();
         }
+
         for round in 1..=ROUNDS {
             self.calls_left = CALLS_PER_ROUND;
             self.run_until(ROUND_MAX, |world| world.calls_left == 0)?;
             self.settle()?;
+
             let auditor = self.mount_for_audit()?;
             let tree = self.audit(auditor)?;
             if round == ROUNDS {
@@ -123,12 +126,15 @@ impl World {
             }
             self.unmount(auditor)?;
         }
+
         for id in self.mounts.keys().copied().collect::<Vec<_>>() {
             self.unmount(id)?;
         }
+
         for daemon in self.daemons.keys().copied().collect::<Vec<_>>() {
             self.end_daemon(daemon, false, 0);
         }
+
         self.expect("a fresh MDS is active", |world| world.active_daemon().is_some())?;
         let auditor = self.mount_for_audit()?;
         let tree = self.audit(auditor)?;

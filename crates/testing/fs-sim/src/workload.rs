@@ -70,6 +70,7 @@ fn rename(model: &Model, from: DirEntry, to: DirEntry) -> Option<Plan> {
     if node == 0 || node == victim || (victim != 0 && (is_dir(victim) != is_dir(node) || is_loop)) {
         return None;
     }
+
     let mut writes = vec![(from.key(), 0), (to.key(), node.into())];
     writes.extend(is_dir(node).then_some((Key::Topology, 0)));
     let error =
@@ -83,11 +84,13 @@ impl World {
         else {
             return;
         };
+
         // Bursts with pauses, in which timers run.
         let pause = if self.calls_left == 0 || self.rng.one_in(12) { SEC } else { 4 * MS };
         let unlock = mount.locked.take_if(|_| self.calls_left == 0 || self.rng.one_in(8));
         let wait = self.rng.below(pause);
         self.after(wait, Ev::NextCall(id));
+
         if let Some(file) = unlock {
             self.begin_call(id, Call::Unlock(file), Vec::new(), None);
         } else if self.calls_left > 0 && self.pending.values().filter(|p| p.client == id).count() < CALLS_MAX
@@ -104,9 +107,11 @@ impl World {
         if !self.model.is_free(id, &writes) {
             return;
         }
+
         if let Some(node) = writes.last().and_then(|(key, _)| key.node()) {
             self.hot_nodes[self.rng.index(3)] = node;
         }
+
         self.calls_left -= 1;
         self.begin_call(id, call, writes, error);
         if !self.options.healthy && self.rng.one_in(40) {
@@ -142,6 +147,7 @@ impl World {
             let is_mounting = self.pending.values().any(|pending| pending.client == id);
             return (!is_mounting).then_some((Call::Stat(ROOT_HANDLE, Caps::ANY_SHARED), Vec::new(), None));
         }
+
         match self.rng.below(100) {
             0..38 => Some((self.draw_read(id)?, Vec::new(), None)),
             38..66 => self.draw_change_of_names(id),
@@ -163,6 +169,7 @@ impl World {
         if let Some(call) = self.mounts.get_mut(&id)?.next_call.take() {
             return Some(call);
         }
+
         Some(match self.rng.below(20) {
             0..4 => Call::Lookup(self.pick_entry(id)?),
             4..7 => Call::Readdir(self.pick(id, |_, node, _| is_dir(node))?),

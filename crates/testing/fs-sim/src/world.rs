@@ -186,6 +186,7 @@ impl World {
             if is_done(self) {
                 return Ok(true);
             }
+
             let Some((at, event)) = self.agenda.next_until(deadline) else {
                 self.now = deadline;
                 return Ok(false);

@@ -18,17 +18,20 @@ async fn compare(client: &Client, of: &'static str) -> Result<(), Error> {
     let usage = client.store.usage(&bucket).await?;
     assert_eq!(usage.objects, all.len() as u64, "the shards count other objects");
     *client.records.counts.borrow_mut().entry("splits").or_default() += usage.shards - 1;
+
     for (name, version) in all.iter().filter(|(_, version)| !version.is_marker) {
         client
             .verify(&bucket, name, &client.store.get(&bucket, name, Some(version.version_id())).await?)
             .await?;
     }
+
     for name in NAMES {
         let tokens = all.iter().filter(|(of, _)| of == name).map(|(_, version)| token(version)).collect();
         client.observe((of, name), Operation::Versions, began, Outcome::Tokens(tokens));
         let history = &client.records.histories.borrow()[&(of, name)];
         assert!(is_linearizable(history), "the history of {of}/{name:?} is not linearizable: {history:#?}");
     }
+
     Ok(())
 }
 
@@ -41,21 +44,25 @@ async fn expire(client: &Client, of: &str) -> Result<(), Error> {
         upload_days: Some(1),
         ..LifecycleRule::default()
     };
+
     let set = |bucket: &mut Bucket| {
         // As in any bucket with object lock.
         (bucket.lifecycle, bucket.versioning) = (vec![rule.clone()], bucket.versioning.and(Some(true)));
         Ok::<_, Error>(())
     };
     client.store.update_bucket(&*client.bucket(of).await?, &set).await?;
+
     let bucket = client.bucket(of).await?;
     let locked = |all: &[(String, Version)]| {
         Vec::from_iter(all.iter().filter(|(_, v)| v.attributes.retention.is_some()).map(|(_, v)| v.id))
     };
     let before = locked(&versions(client, &bucket).await?);
+
     for _ in 0..2 {
         client.world.jump(2 * DAY_MS / 1000);
         client.store.expire(&bucket).await?;
     }
+
     let left = versions(client, &bucket).await?;
     assert_eq!(locked(&left), before, "a locked version has gone");
     assert_eq!(
@@ -63,6 +70,7 @@ async fn expire(client: &Client, of: &str) -> Result<(), Error> {
         before.len(),
         "versions outlive their rules"
     );
+
     assert_eq!(client.store.list_uploads(&bucket, Query { max: 1, ..Query::default() }).await?.entries, []);
     Ok(())
 }
@@ -83,18 +91,22 @@ pub async fn audit(client: &Client) -> Result<(), Error> {
         report.damage.is_empty() && report.orphans.is_empty() && report.pending == 0,
         "the check finds {report:?}"
     );
+
     for of in BUCKETS {
         compare(client, of).await?;
     }
+
     for of in BUCKETS {
         expire(client, of).await?;
     }
+
     client.world.jump(LOCK_DAYS * DAY_MS / 1000);
     for of in BUCKETS.into_iter().chain([BRIEF]) {
         let Ok(bucket) = client.bucket(of).await else { continue };
         for (name, version) in versions(client, &bucket).await? {
             client.store.delete(&bucket, &name, &Deletion::of(Some(version.version_id()))).await?;
         }
+
         if of == BUCKETS[0] {
             settle(client).await?;
             assert_eq!(
@@ -102,8 +114,10 @@ pub async fn audit(client: &Client) -> Result<(), Error> {
                 s3_store::Usage { objects: 0, bytes: 0, shards: 1 }
             );
         }
+
         client.store.delete_bucket(&bucket).await?;
     }
+
     settle(client).await?;
     let mut left = [client.world.objects(INDEX_POOL), client.world.objects(DATA_POOL)].concat();
     left.retain(|name| {

@@ -61,9 +61,11 @@ fn apply(versions: &mut Versions, operation: &Operation) -> Outcome {
             (versions.iter().position(|old| token.map_or(old.is_null, |token| old.token == token)), None)
         }
     };
+
     if removed.is_some_and(|at| versions[at].is_locked) {
         return Outcome::Refused;
     }
+
     removed.map(|at| versions.remove(at));
     versions.extend(added);
     Outcome::Done
@@ -78,6 +80,7 @@ pub fn is_linearizable(events: &[Event]) -> bool {
         let Some(first_end) = open().filter_map(|(_, event)| Some(event.end.as_ref()?.0)).min() else {
             return true;
         };
+
         let mut steps = Vec::new();
         for (at, event) in open().filter(|(_, event)| event.began < first_end) {
             let mut done = done.clone();
@@ -87,15 +90,19 @@ pub fn is_linearizable(events: &[Event]) -> bool {
                 continue;
             }
             done[at] = true;
+
             // A read that fits now can always come first.
             if matches!(event.operation, Operation::Get | Operation::Versions) {
                 steps = vec![(done, next)];
                 break;
             }
+
             // Writes without an end are tried last.
             steps.insert(if event.end.is_some() { steps.len() } else { 0 }, (done, next));
         }
+
         stack.extend(steps.into_iter().filter(|step| seen.insert(step.clone())));
     }
+
     false
 }

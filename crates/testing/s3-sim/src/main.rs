@@ -29,11 +29,13 @@ fn main() -> ExitCode {
             }
         }
     }
+
     let seeds = start..start.saturating_add(count);
     let mut counts = BTreeMap::<&str, u64>::new();
     if !bugs.is_empty() {
         std::panic::set_hook(Box::new(|_| {}));
     }
+
     for (name, bug) in &bugs {
         let Some((seed, violation)) =
             seeds.clone().find_map(|seed| Some((seed, s3_sim::run(seed, Some(*bug)).violation?)))
@@ -43,6 +45,7 @@ fn main() -> ExitCode {
         };
         println!("{name} was found by seed {seed}: {:.100}", violation.lines().next().unwrap_or_default());
     }
+
     for seed in seeds.filter(|_| bugs.is_empty()) {
         let report = s3_sim::run(seed, None);
         report.counts.iter().for_each(|(what, count)| *counts.entry(what).or_default() += count);
@@ -55,6 +58,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
+
     counts.iter().for_each(|(what, count)| println!("{what}: {count}"));
     ExitCode::SUCCESS
 }

@@ -40,6 +40,7 @@ fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
     let working = Rc::new(Cell::new(CLIENTS_EACH));
     let store = Store::new(Rc::new(Handle(process.clone())), INDEX_POOL, auditor.store.tuning.clone());
     store.start_background();
+
     for _ in 0..CLIENTS_EACH {
         let client = Client { store: store.clone(), ..auditor.clone() };
         let working = working.clone();
@@ -48,6 +49,7 @@ fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
             working.set(working.get() - 1);
         }));
     }
+
     (process, working)
 }
 
@@ -58,11 +60,13 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
         Ok::<_, Error>(())
     };
     store.registry.update(add_user).await?;
+
     for name in BUCKETS {
         store.create_bucket(Bucket { name: name.into(), owner: USER.into(), ..Bucket::default() }).await?;
     }
     world.has_faults.set(true);
     let mut gateways = [(); GATEWAYS].map(|()| start(&auditor));
+
     // Faults come by the count of operations, so that stalls do not fill a run with them.
     let mut next_fault = OPERATIONS;
     while gateways.iter().any(|(_, working)| working.get() > 0) {
@@ -71,6 +75,7 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
         if records.operations_left.get() >= next_fault || next_fault == 0 {
             continue;
         }
+
         next_fault = records.operations_left.get().saturating_sub(world.below(40));
         let gateway = &mut gateways[world.below(GATEWAYS as u64) as usize];
         if world.below(3) == 0 {
@@ -82,6 +87,7 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
             records.count("crashes");
         }
     }
+
     gateways.iter().for_each(|(process, _)| world.kill(process));
     world.has_faults.set(false);
     store.io.pause(Duration::from_secs(DELAY_MAX + 1)).await;
@@ -92,6 +98,7 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
 pub fn run(seed: u64, bug: Option<Bug>) -> Report {
     let world = World::new(seed);
     let records = Rc::new(Records::default());
+
     // Large enough for payloads in a shard's data, or small enough for leases that must grow.
     let (inline_bytes, chunk_bytes) = if world.below(2) == 0 { (9000, 9001) } else { (16, 32) };
     let shard_rows = 4 + world.below(12);
@@ -108,6 +115,7 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
         bug,
         ..Tuning::default()
     };
+
     records.operations_left.set(OPERATIONS);
     let auditor = Client { world: world.clone(), store: world.store(tuning), records: records.clone() };
     let violation = match catch_unwind(AssertUnwindSafe(|| world.block_on(scenario(auditor)))) {

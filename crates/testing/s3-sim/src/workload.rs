@@ -84,6 +84,7 @@ impl Client {
             history.push(Event { operation, began: self.world.tick(), end: None });
             history.len() - 1
         };
+
         let outcome = work.await;
         let mut histories = self.records.histories.borrow_mut();
         let event = &mut histories.get_mut(&key).expect("it was begun")[at];
@@ -123,6 +124,7 @@ impl Client {
                 }
             }
         }
+
         let seed = object.version.etag.split('-').next_back().and_then(|seed| seed.parse().ok()).unwrap_or(0);
         assert!(read == bytes(seed, object.version.size), "{name} has other bytes");
         Ok(())
@@ -134,6 +136,7 @@ impl Client {
             Err(Error::NoSuchKey) => None,
             found => Some(found?).filter(|object| !object.version.is_marker),
         };
+
         self.observe(
             key,
             Operation::Get,
@@ -155,6 +158,7 @@ impl Client {
         for piece in data.chunks(1 + self.world.below(data.len() as u64 + 1) as usize) {
             writer.write(piece).await?;
         }
+
         let part = Part { number: number.unwrap_or(1), size: data.len() as u64, ..Part::default() };
         if number.is_some() { writer.finish_part(part).await } else { writer.finish(part).await }
     }
@@ -177,6 +181,7 @@ impl Client {
             retention,
             ..Attributes::default()
         };
+
         let mut new_version =
             Version { size: self.size(), etag: format!("{own}-{own}"), attributes, ..Version::default() };
         let mut condition = Condition::default();
@@ -187,6 +192,7 @@ impl Client {
             (condition.differs, condition.matches) =
                 (current.is_none().then(|| vec!["*".into()]), current.map(|current| vec![current.etag]));
         }
+
         let data = bytes(own, new_version.size);
         let mut upload = None;
         let mut pending = None;
@@ -198,12 +204,14 @@ impl Client {
                     .await?
                     .upload_id();
                 let (first, second) = data.split_at(data.len() / 2);
+
                 // The first is replaced, and the last is left out.
                 for (number, part) in [(1, second), (2, second), (1, first), (3, first)] {
                     self.store
                         .put_part(bucket, name, id, self.stage(bucket, name, part, Some(number)).await?)
                         .await?;
                 }
+
                 match self.world.below(6) {
                     0 => return self.store.abort_upload(bucket, name, id).await,
                     1 => return Ok(()),
@@ -226,12 +234,14 @@ impl Client {
             }
             _ => pending = Some(self.stage(bucket, name, &data, None).await?),
         }
+
         let modelled =
             Modelled { token: own, is_marker: false, is_null: bucket.versioning != Some(true), is_locked };
         let assemble = |_, parts: &mut Vec<Part>| {
             parts.truncate(2);
             Ok(new_version.clone())
         };
+
         let commit = async {
             let result = match (upload, pending) {
                 (Some(id), _) => self.store.complete_upload(bucket, name, id, &condition, &assemble).await,
@@ -278,12 +288,14 @@ impl Client {
         let own = self.world.tick();
         let mut deletion = Deletion::of(None);
         deletion.owner.id = own.to_string();
+
         let marker = Modelled {
             token: own,
             is_marker: true,
             is_null: bucket.versioning != Some(true),
             is_locked: false,
         };
+
         let work = async {
             let result = self.store.delete(bucket, key.1, &deletion).await;
             self.outcome(key, result.map(|version| version.filter(|version| version.is_marker)), false)
@@ -303,8 +315,10 @@ impl Client {
             .filter_map(of_key)
             .chain([(VersionId::Null, None)])
             .collect();
+
         let (id, token) = self.pick(&known);
         self.records.targeted.borrow_mut().extend(token);
+
         let work = async {
             self.outcome(
                 key,
@@ -321,6 +335,7 @@ impl Client {
         let delimiter = self.pick(&["", "", "/"]);
         let has_versions = self.world.below(2) == 0;
         let began = self.world.tick();
+
         let before = self.records.versions.borrow().clone();
         let mut marker = (String::new(), None);
         let mut all = Vec::new();
@@ -331,6 +346,7 @@ impl Client {
                 marker: (&marker.0, marker.1),
                 max: 1 + self.world.below(6) as usize,
             };
+
             let page = if has_versions {
                 self.store.list_versions(bucket, query).await
             } else {
@@ -340,6 +356,7 @@ impl Client {
             let Some(last) = all.last().filter(|_| page.is_truncated) else { break };
             marker = (last.name.clone(), last.item.as_ref().map(Version::position));
         }
+
         let order = |entry: &s3_store::Entry<Version>| {
             (entry.name.clone(), entry.item.as_ref().filter(|_| has_versions).map(|v| !v.sequence))
         };
@@ -347,6 +364,7 @@ impl Client {
             all.windows(2).all(|pair| order(&pair[0]) < order(&pair[1])),
             "a listing repeats or is out of order: {all:?}"
         );
+
         for name in NAMES.into_iter().filter(|name| name.starts_with(prefix)) {
             let common = name[prefix.len()..]
                 .find('/')
@@ -368,6 +386,7 @@ impl Client {
                 self.observe((of, name), Operation::Get, began, Outcome::Current(tokens.first().copied()));
             }
         }
+
         Ok(())
     }
 
@@ -383,6 +402,7 @@ impl Client {
             }
             bucket => bucket?,
         };
+
         if self.world.below(2) == 0 {
             return self
                 .store
@@ -390,6 +410,7 @@ impl Client {
                 .await
                 .inspect(|()| self.records.count("deleted buckets"));
         }
+
         let name = self.world.tick().to_string();
         let data = bytes(0, self.size());
         let version = Version { size: data.len() as u64, ..Version::default() };

@@ -81,6 +81,7 @@ impl World {
             ids,
             pools,
         });
+
         let store = world.store(Tuning::default());
         world.block_on(async move {
             let config = Config {
@@ -88,6 +89,7 @@ impl World {
                 classes: [(STANDARD.to_owned(), DATA_POOL.0)].into(),
                 ..Config::default()
             };
+
             let prepare = async |update: &mut Update<'_>| {
                 update.put(key::CONFIG, &config);
                 Ok::<_, s3_store::Error>(())
@@ -176,9 +178,11 @@ impl World {
                 ..Answer::default()
             };
         }
+
         let harness = &mut self.pools.borrow_mut()[pool.0 as usize - 1];
         (harness.now, harness.flags) =
             (Utime::from_nanos(START + self.jumped.get() + self.now.get()), request.flags);
+
         let outcome = harness.run(&String::from_utf8_lossy(&request.object.name), &request.ops);
         let reply =
             |(op, (rval, data)): (&OsdOp, (i32, Bytes))| OpReply { op: op.clone().with_data(data), rval };
@@ -210,11 +214,13 @@ impl World {
         let end = self.now.get() + 3600 * SECOND;
         let slot = result.clone();
         self.spawn(u64::MAX, Box::pin(async move { slot.set(Some(task.await)) }));
+
         loop {
             self.poll_ready();
             if let Some(result) = result.take() {
                 return result;
             }
+
             let (at, (process, event)) = self.agenda.borrow_mut().next_until(end).expect("the task ends");
             self.now.set(at);
             match process {

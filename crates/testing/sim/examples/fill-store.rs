@@ -30,6 +30,7 @@ impl Files {
     fn file(&self, dev: Dev) -> &File {
         &self.files[usize::from(dev == Dev::Journal)]
     }
+
     fn settle(&self, store: &mut Store) -> std::io::Result<()> {
         while let Some(batch) = store.poll_io() {
             for step in batch.steps {
@@ -39,6 +40,7 @@ impl Files {
             }
             store.handle_io_done(IoDone { id: batch.id, result: Ok(()) });
         }
+
         store.failure().map_or(Ok(()), |why| Err(std::io::Error::other(why)))
     }
 }
@@ -47,6 +49,7 @@ impl ReadDevice for Files {
     fn size(&self, dev: Dev) -> u64 {
         self.file(dev).metadata().ok().filter(|_| dev != Dev::Db).map_or(0, |m| m.len())
     }
+
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         self.reads.update(|(reads, bytes)| (reads + 1, bytes + len as u64));
         let mut buf = vec![0; len];
@@ -62,6 +65,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             "usage: fill-store OSD_FOLDER POOL_ID PG_NUM OBJECT_PREFIX FIRST_OBJECT END_OBJECT".into()
         );
     };
+
     let pool: i64 = pool.parse()?;
     let pg_num: u32 = pg_num.parse()?;
     let open = |name| File::options().read(true).write(true).open(format!("{dir}/{name}"));
@@ -73,6 +77,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let oid = HObject { name, hash, pool: PoolId(pool), snap: SnapId::HEAD, ..HObject::MIN };
         let coll = CollId::Pg(SpgId::replicated(PgId::new(pool, hash % pg_num)));
         synthetic::add_scattered(&mut store, coll, &oid, FIRST_UNIT + 2 * n * OBJECT_UNITS, OBJECT_UNITS)?;
+
         let info = ObjectInfo { size: OBJECT_UNITS * store_core::UNIT_BYTES, ..ObjectInfo::new(oid.clone()) };
         let attrs = [(OI_ATTR, info.to_attr()), (SS_ATTR, SnapSet::default().to_attr())];
         let set =
@@ -82,10 +87,12 @@ fn main() -> Result<(), Box<dyn Error>> {
             files.settle(&mut store)?;
         }
     }
+
     store.request_checkpoint();
     files.settle(&mut store)?;
     files.reads.take();
     Store::open(Box::new(files.clone()), StoreConfig::default())?;
+
     let (reads, bytes) = files.reads.get();
     println!("{reads} {bytes}");
     Ok(())

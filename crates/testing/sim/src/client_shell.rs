@@ -39,6 +39,7 @@ impl World {
         let now = self.utime();
         let client = &mut self.clients[c];
         client.core.set_near(near);
+
         let mut refused = Vec::new();
         for effect in client.core.handle(now, event) {
             match effect {
@@ -71,6 +72,7 @@ impl World {
                 Effect::Notified { .. } | Effect::WatchLost(..) => {}
             }
         }
+
         for id in refused {
             self.client_event(c, Event::Closed(id));
         }
@@ -89,6 +91,7 @@ impl World {
             pad: 0,
             crush_rule: -1,
         };
+
         let id = self.work.next_request_id();
         self.clients[c].pool_ops.insert(id, m.clone());
         self.client_event(c, Event::MonRequest(AskId(id), Message::new(&m, FEATURES)));
@@ -125,6 +128,7 @@ impl World {
             }
             return;
         }
+
         let id = client.sessions.iter().find(|(_, s)| **s == sid).map(|(id, _)| *id);
         if let Some(id) = id {
             client.sessions.remove(&id);
@@ -163,6 +167,7 @@ impl World {
                 }
                 None => self.oracle.answer_write(name, op.request_id, answer.result),
             };
+
             self.write_acknowledged();
             checked
         } else {
@@ -174,9 +179,11 @@ impl World {
                 a => self.oracle.answer_read(name, op.request_id, &a),
             }
         };
+
         if let Err(what) = checked {
             self.fail(format!("client {c} request {}: {what}\n  answer {answer:?}", op.request_id));
         }
+
         self.op_done(c);
     }
 }
@@ -200,5 +207,6 @@ fn read_result(answer: &Answer, range: (u64, u64)) -> Result<ReadResult, i32> {
             _ => return Err(-1000),
         }
     }
+
     Ok(out)
 }

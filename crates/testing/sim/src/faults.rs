@@ -19,6 +19,7 @@ impl World {
         if !self.nemesis.running || self.nemesis.kinds.is_empty() {
             return;
         }
+
         let wait = self.nemesis.rng.below(self.nemesis.gap) + 100 * MS;
         self.after(wait, Ev::Fault);
         let kinds = self.nemesis.kinds.clone();
@@ -26,6 +27,7 @@ impl World {
         *self.stats.faults.entry(kind.name()).or_default() += 1;
         self.trace.line(self.now, || format!("FAULT {}", kind.name()));
         self.trace.mix(self.now, 7, kind as u64, 0);
+
         let n = self.osds.len() as u64;
         let i = self.nemesis.rng.below(n) as usize;
         match kind {
@@ -57,6 +59,7 @@ impl World {
                 let others: Vec<Node> = all.chain([Node::Mon]).filter(|n| !ours.contains(n)).collect();
                 let pairs = ours.iter().flat_map(|a| others.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
                 self.block_for_a_while(pairs.collect());
+
                 if self.nemesis.rng.chance(300) {
                     // The operator knows before any heartbeat does: a new primary comes while the old one has
                     // leases.
@@ -120,6 +123,7 @@ impl World {
         if !self.nemesis.running {
             return;
         }
+
         if let Some(osds) = self.nemesis.ambush.take() {
             self.trace.line(self.now, || format!("FAULT ambush {osds:?}"));
             let wait = self.nemesis.rng.below(300_000);
@@ -160,6 +164,7 @@ impl World {
                 others = vec![one];
             }
         }
+
         let mode = self.nemesis.rng.below(3);
         let mut block = Vec::new();
         for o in others {
@@ -170,12 +175,14 @@ impl World {
                 block.push((o, me));
             }
         }
+
         self.block_for_a_while(block);
     }
 
     pub(crate) fn block_for_a_while(&mut self, block: Vec<(Node, Node)>) {
         self.trace.line(self.now, || format!("blocked: {block:?}"));
         self.net.blocked.extend(block.iter().copied());
+
         // Some lossy sessions over the cut time out before it heals.
         let lossy: Vec<u64> = self
             .net
@@ -188,12 +195,14 @@ impl World {
             })
             .map(|(id, _)| *id)
             .collect();
+
         for sid in lossy {
             if self.nemesis.rng.chance(300) {
                 let wait = self.nemesis.rng.range(SEC, 12 * SEC);
                 self.after(wait, Ev::Break(sid));
             }
         }
+
         let wait = match self.nemesis.rng.below(2) {
             0 => self.nemesis.rng.range(200 * MS, 3 * SEC),
             _ => self.nemesis.rng.range(3 * SEC, 20 * SEC),
@@ -230,10 +239,12 @@ impl World {
         self.net.spike_permille = 0;
         self.kick_network();
         self.after(1, Ev::MonStart);
+
         for i in 0..self.osds.len() {
             self.osds[i].slow = 1;
             self.after(1, Ev::OsdStart(i));
         }
+
         // Also those that the monitor took out by itself.
         self.nemesis.out.clear();
         let ids: Vec<String> = (0..self.osds.len()).map(|i| format!("\"{i}\"")).collect();

@@ -16,6 +16,7 @@ impl World {
         {
             s.source = self.osds[i].addrs.get(&net).copied().unwrap_or_default();
         }
+
         let wait = 2 * self.draw_delay();
         self.after(wait, Ev::Handshake(sid));
         Some(sid)
@@ -39,11 +40,13 @@ impl World {
             self.net.sessions.remove(&sid);
             return;
         }
+
         self.trace.mix(self.now, 1, sid, chan.code());
         if !self.net.reaches(a.node, b.node) || self.dark(b.node) {
             let wait = self.rng.range(200 * MS, SEC);
             return self.after(wait, Ev::Handshake(sid));
         }
+
         if !self.alive(b.node, b.inc) {
             // Nobody listens there.
             match chan {
@@ -66,11 +69,14 @@ impl World {
                     self.end_now(sid, 0);
                 }
             }
+
             return;
         }
+
         if let Some(s) = self.net.sessions.get_mut(&sid) {
             s.open = true;
         }
+
         self.trace.line(self.now, || format!("session {sid} {chan:?}: {:?} -> {:?} opens", a.node, b.node));
         self.accepted(sid, b.node, a.node, chan);
         self.connected(sid, a.node, chan);
@@ -94,6 +100,7 @@ impl World {
         if !s.open || d.scheduled {
             return;
         }
+
         if let Some((at, _)) = d.queue.front() {
             d.scheduled = true;
             let wait = at.saturating_sub(now).max(1);
@@ -109,6 +116,7 @@ impl World {
         if s.ended[end] || s.dirs[end].has_gap {
             return;
         }
+
         let d = &mut s.dirs[end];
         let at = (now + delay).max(d.last + 1);
         d.last = at;
@@ -119,6 +127,7 @@ impl World {
     pub(crate) fn on_arrive(&mut self, sid: Sid, dir: usize) {
         let Some(s) = self.net.sessions.get_mut(&sid) else { return };
         s.dirs[dir].scheduled = false;
+
         let from = s.ends[dir];
         let to = s.ends[1 - dir];
         let chan = s.chan;
@@ -127,6 +136,7 @@ impl World {
             // Held until the partition heals.
             return;
         }
+
         let Some(s) = self.net.sessions.get_mut(&sid) else { return };
         let Some((_, mut msg)) = s.dirs[dir].queue.pop_front() else { return };
         if !ended && self.alive(to.node, to.inc) {
@@ -140,6 +150,7 @@ impl World {
             });
             self.deliver(sid, to.node, chan, msg);
         }
+
         self.schedule(sid, dir);
     }
 
@@ -182,6 +193,7 @@ impl World {
         if !s.chan.is_lossy() {
             return;
         }
+
         self.trace.line(self.now, || format!("session {sid} breaks"));
         for end in 0..2 {
             self.cut(sid, end);
@@ -213,14 +225,17 @@ impl World {
         if s.ended[end] {
             return;
         }
+
         s.ended[end] = true;
         let me = s.ends[end];
         let chan = s.chan;
         self.trace.mix(self.now, 5, sid, end as u64);
         self.net.reap(sid);
+
         if !self.alive(me.node, me.inc) {
             return;
         }
+
         match me.node {
             Node::Mon => self.mon_event(mon_core::MonEvent::Closed(sid)),
             Node::Osd(i) => self.osd_session_ended(i, sid, chan, end),
@@ -259,6 +274,7 @@ impl World {
             let Some(end) = s.ends.iter().position(|e| *e == (End { node, inc })) else { continue };
             s.ended[end] = true;
             s.dirs[1 - end].queue.clear();
+
             let other = s.ends[1 - end].node;
             let lossy = s.chan.is_lossy();
             self.cut(sid, end);
@@ -266,6 +282,7 @@ impl World {
                 // The peer keeps trying until its map says that we are down.
                 continue;
             }
+
             let quick = !silent && self.net.passes(node, other);
             let within = if quick { 50 * MS } else { 25 * SEC };
             self.end_soon(sid, 1 - end, within);

@@ -52,6 +52,7 @@ fn parse() -> Result<Args, String> {
         small_disks: false,
         opts: Options::default(),
     };
+
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
         let mut number = |name: &str| {
@@ -89,9 +90,11 @@ fn parse() -> Result<Args, String> {
             other => return Err(format!("unknown argument {other:?}")),
         }
     }
+
     if a.opts.erasure && a.opts.upgrade {
         return Err("--erasure needs format level 3, and --upgrade begins at level 1".to_owned());
     }
+
     Ok(a)
 }
 
@@ -115,6 +118,7 @@ fn main() -> ExitCode {
         }
     };
     sim::quiet_panics();
+
     let began = Instant::now();
     let next = AtomicU64::new(args.start);
     let end = args.start.saturating_add(args.seeds);
@@ -122,6 +126,7 @@ fn main() -> ExitCode {
     let (tx, rx) = mpsc::channel::<Outcome>();
     let mut failed: Vec<Outcome> = Vec::new();
     let mut runs = 0u64;
+
     let mut secs = 0.0;
     let mut ops = 0;
     let mut reads = 0;
@@ -129,6 +134,7 @@ fn main() -> ExitCode {
     let mut resends = 0;
     let mut messages = 0;
     let mut compared = 0;
+
     let mut scrubs = 0;
     let mut repairs = 0;
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
@@ -150,6 +156,7 @@ fn main() -> ExitCode {
                 }
             });
         }
+
         drop(tx);
         for o in rx {
             runs += 1;
@@ -158,6 +165,7 @@ fn main() -> ExitCode {
             reads += o.stats.reads;
             replicas += o.stats.replica_reads;
             resends += o.stats.resends;
+
             messages += o.stats.messages;
             compared += o.stats.objects_compared;
             scrubs += o.stats.scrubs;
@@ -165,9 +173,11 @@ fn main() -> ExitCode {
             for (k, n) in &o.stats.faults {
                 *faults.entry(k).or_default() += n;
             }
+
             for (k, n) in &o.stats.blocking_reads {
                 *blocking.entry(k).or_default() += n;
             }
+
             if args.one {
                 println!(
                     "seed {}: trace {:016x}, {} events, {:.0} virtual s, {} ops, {} epochs, faults {:?}",
@@ -180,6 +190,7 @@ fn main() -> ExitCode {
                     o.stats.faults
                 );
             }
+
             if terminal && !args.one {
                 eprint!(
                     "\r{runs}/{} seeds, {} failed, {:.0} s ",
@@ -189,6 +200,7 @@ fn main() -> ExitCode {
                 );
                 let _ = std::io::stderr().flush();
             }
+
             if let Some((what, _)) = &o.violation {
                 if args.keep_going {
                     println!("seed {}: {}", o.seed, what.lines().next().unwrap_or_default());
@@ -199,19 +211,23 @@ fn main() -> ExitCode {
             }
         }
     });
+
     if terminal {
         eprintln!();
     }
+
     println!(
         "{runs} seeds in {:.0} s: {:.1} simulated hours, {ops} requests answered ({reads} reads, {replicas} of them by replicas, {resends} sent again), \
          {messages} messages, {compared} objects compared, {scrubs} clean scrubs, {repairs} copies repaired",
         began.elapsed().as_secs_f64(),
         secs / 3600.0
     );
+
     let list: Vec<String> = faults.iter().map(|(k, n)| format!("{k} {n}")).collect();
     println!("faults: {}", if list.is_empty() { "none".to_owned() } else { list.join(", ") });
     println!("blocking reads after the mount: {blocking:?}");
     failed.sort_by_key(|o| o.seed);
+
     if args.opts.inject.is_some() {
         return match failed.first() {
             Some(o) => {
@@ -224,10 +240,12 @@ fn main() -> ExitCode {
             }
         };
     }
+
     let Some(o) = failed.first() else {
         println!("0 failed");
         return ExitCode::SUCCESS;
     };
+
     if let Some((what, tail)) = &o.violation {
         if !args.opts.trace {
             println!("\nlast events of seed {}:", o.seed);
@@ -238,6 +256,7 @@ fn main() -> ExitCode {
         let load = if args.opts.thin_image { " --thin-image" } else { "" };
         println!("\nreplay: cargo xtask sim{pools}{load} --seed {} --trace", o.seed);
     }
+
     println!(
         "{} of {runs} seeds failed: {:?}",
         failed.len(),

@@ -73,6 +73,7 @@ impl State {
     pub fn absent() -> State {
         State { head: None, seq: 0, clones: BTreeMap::new(), hash: 0 }.with_hash()
     }
+
     fn with_hash(mut self) -> State {
         let mut h = DefaultHasher::new();
         self.head.hash(&mut h);
@@ -81,10 +82,12 @@ impl State {
         self.hash = h.finish();
         self
     }
+
     /// Identity of the contents.
     pub fn hash(&self) -> u64 {
         self.hash
     }
+
     /// What a read sees: the head, or as of a snapshot.
     pub fn at(&self, snap: Option<u64>) -> Option<&Rc<Obj>> {
         match snap {
@@ -93,6 +96,7 @@ impl State {
             Some(s) => self.clones.get(&s).and_then(Option::as_ref),
         }
     }
+
     /// Runs a request: its result, and the state behind it when that is another one.
     pub fn apply(&self, req: &WriteReq) -> (i32, Option<State>) {
         let mut head = self.head.as_ref().map(|o| (**o).clone());
@@ -101,24 +105,29 @@ impl State {
                 return (e, None);
             }
         }
+
         let mut next = State { head: head.map(Rc::new), ..self.clone() };
         // A request that found nothing to do (truncate of an absent object) makes no clone either.
         if next.head.is_none() && self.head.is_none() {
             return (0, None);
         }
+
         if req.snap_seq > self.seq {
             for s in req.snaps.iter().filter(|s| **s > self.seq) {
                 next.clones.insert(*s, self.head.clone());
             }
             next.seq = req.snap_seq;
         }
+
         let kept = next.clones.values().any(Option::is_some);
         if next.head.is_none() && !kept {
             next.seq = 0;
             next.clones.clear();
         }
+
         (0, Some(next.with_hash()))
     }
+
     /// For people: the version markers.
     pub fn brief(&self) -> String {
         let one = |o: &Option<Rc<Obj>>| match o {
@@ -134,10 +143,12 @@ impl State {
                 )
             }
         };
+
         let mut out = one(&self.head);
         for (s, o) in &self.clones {
             out += &format!("; @{s}: {}", one(o));
         }
+
         out
     }
 }
@@ -188,6 +199,7 @@ impl Act {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -218,6 +230,7 @@ impl ReadResult {
             && self.xattrs == o.xattrs
             && self.omap == o.omap
     }
+
     /// For people.
     pub fn brief(&self) -> String {
         let v =

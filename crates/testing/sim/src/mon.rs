@@ -20,6 +20,7 @@ const MGR_PORT: u16 = 6800;
 pub fn mon_address() -> EntityAddr {
     address(Node::Mon, 0, MON_PORT)
 }
+
 /// Where the manager's role of this incarnation listens.
 pub fn mgr_address(inc: u32) -> EntityAddr {
     address(Node::Mon, inc, MGR_PORT)
@@ -31,10 +32,12 @@ pub struct SimEnv {
     pub(crate) now: Cell<Utime>,
     rng: RefCell<Rng>,
 }
+
 impl Env for SimEnv {
     fn now(&self) -> Utime {
         self.now.get()
     }
+
     fn random(&self, buf: &mut [u8]) {
         self.rng.borrow_mut().fill(buf);
     }
@@ -68,21 +71,25 @@ impl MonNode {
             now: Cell::new(Utime::from_secs(1_795_354_800)),
             rng: RefCell::new(Rng::stream(seed, 2)),
         });
+
         let config = MonConfig {
             name: "a".to_owned(),
             settings: types::settings::Settings::new(options),
             version: "loligo sim".to_owned(),
             auth: AuthConfig::default(),
         };
+
         let monmap = MonMap::build(fsid, env.now(), [("a".to_owned(), AddrVec(vec![mon_address()]))]);
         let entity = |kind, id: String| {
             let key = cephx::CryptoKey::generate(cephx::KeyType::Aes, &*env);
             (AuthName::new(kind, id), EntityAuth::new(key, &[("mon", "allow *")]))
         };
+
         // Sessions of entities without a key are ended by the monitor.
         let mut keyring =
             vec![entity(EntityType::MON, String::new()), entity(EntityType::CLIENT, "admin".to_owned())];
         keyring.extend((0..16).map(|i| entity(EntityType::OSD, i.to_string())));
+
         let made = MkfsConfig { monmap, fsid, keyring, options: config.clone() };
         let disk = mon_core::mkfs(&made, &*env).expect("a new store");
         MonNode {

@@ -15,24 +15,29 @@ impl World {
         if self.mon.core.is_some() {
             return;
         }
+
         let now = self.utime();
         self.mon.env.now.set(now);
         self.mon.inc += 1;
+
         let inc = self.mon.inc;
         let core = match MonCore::new(self.mon.config.clone(), self.mon.disk.clone(), self.mon.env.clone()) {
             Ok(c) => c,
             Err(e) => return self.fail(format!("the monitor does not start: {e}")),
         };
         self.mon.core = Some(core);
+
         let end = End { node: Node::Mon, inc };
         self.net.book.insert(mon_address(), Listener { end, chan: Chan::Mon });
         self.net.book.insert(mgr_address(inc), Listener { end, chan: Chan::Mgr });
+
         // Sessions that were being opened to the former process find this one.
         for s in self.net.sessions.values_mut() {
             if s.chan == Chan::Mon && !s.open {
                 s.ends[1].inc = inc;
             }
         }
+
         self.trace.line(self.now, || format!("mon starts (incarnation {inc})"));
         self.mon_event(MonEvent::MemberReport(MemberReport {
             name: "a".to_owned(),
@@ -46,10 +51,12 @@ impl World {
             mgr_addrs: AddrVec(vec![mgr_address(inc)]),
             ..MemberReport::default()
         }));
+
         if let Some(p) = self.mon.logged.take() {
             self.persist(&p.batch);
             self.mon_event(MonEvent::Committed(p));
         }
+
         // One monitor leads by itself; the quorum of several has a simulation of its own (crate `quorum`).
         let epoch = 1 + 2 * u64::from(inc);
         self.mon_event(MonEvent::Quorum(QuorumInfo::alone("a", epoch, now)));
@@ -65,6 +72,7 @@ impl World {
         if self.mon.core.take().is_none() {
             return;
         }
+
         let inc = self.mon.inc;
         if let Some(p) = self.mon.in_flight.take()
             && self.rng.chance(500)
@@ -72,6 +80,7 @@ impl World {
             // It is in the log, and applied by the next process.
             self.mon.logged = Some(p);
         }
+
         self.trace.line(self.now, || "mon crashes".to_owned());
         self.process_gone(Node::Mon, inc, false);
     }
@@ -161,6 +170,7 @@ impl World {
         }
         let Some(command) = self.mon.commands.pop_front() else { return };
         self.mon.next_token += 1;
+
         let token = self.mon.next_token;
         self.mon.pending_command = Some((token, command.clone()));
         self.trace.line(self.now, || format!("operator: {command}"));
@@ -176,6 +186,7 @@ impl World {
         if ret != 0 && ret != -17 && !command.contains("pg_num_actual") && !primary_gone {
             self.fail(format!("operator's command {command} failed: {ret} {outs}"));
         }
+
         self.next_command();
     }
 
@@ -198,6 +209,7 @@ impl World {
             }
             Node::Mon => return,
         };
+
         let peer = Peer {
             role,
             entity,

@@ -59,6 +59,7 @@ impl Kind {
         Kind::OutIn,
         Kind::Rot,
     ];
+
     /// For the summary.
     pub fn name(self) -> &'static str {
         match self {
@@ -138,16 +139,20 @@ impl Nemesis {
         if kinds.is_empty() {
             kinds.push(Kind::OsdPower);
         }
+
         if seed % 16 == 5 {
             // Where no OSD fails, objects may rot that clients write.
             kinds = vec![Kind::SlowDisk, Kind::Rot];
         }
+
         if let Some(k) = only {
             kinds = vec![k];
         }
+
         if healthy {
             kinds.clear();
         }
+
         Nemesis {
             kinds,
             gap: *rng.pick(&[3 * SEC, 6 * SEC, 12 * SEC]),
@@ -163,6 +168,7 @@ impl Nemesis {
             rng,
         }
     }
+
     /// Options of the monitor.
     pub fn mon_options(&self) -> BTreeMap<String, String> {
         let o = |k: &str, v: String| (k.to_owned(), v);
@@ -179,6 +185,7 @@ impl Nemesis {
             o("mon_allow_pool_delete", "true".to_owned()),
         ])
     }
+
     /// Options of PGs.
     pub fn pg_config(&self) -> PgConfig {
         PgConfig {

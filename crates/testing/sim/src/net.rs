@@ -133,20 +133,24 @@ impl Net {
         self.sessions.insert(self.next, s);
         self.next
     }
+
     /// True when messages pass from `a` to `b`.
     pub fn passes(&self, a: Node, b: Node) -> bool {
         !self.blocked.contains(&(a, b))
     }
+
     /// True when messages pass both ways.
     pub fn reaches(&self, a: Node, b: Node) -> bool {
         self.passes(a, b) && self.passes(b, a)
     }
+
     /// Drops a session that both ends have left.
     pub fn reap(&mut self, sid: Sid) {
         if self.sessions.get(&sid).is_some_and(|s| s.ended == [true; 2]) {
             self.sessions.remove(&sid);
         }
     }
+
     /// Sessions with an end at a process.
     pub fn of(&self, node: Node) -> Vec<Sid> {
         let has = |s: &Session| s.ends.iter().any(|e| e.node == node);

@@ -40,12 +40,15 @@ impl Linearization {
             id.hash(&mut h);
             all.iter().for_each(|s| s.hash().hash(&mut h));
         }
+
         h.finish()
     }
+
     fn with(&self, id: RequestId, req: &WriteReq) -> Linearization {
         let (result, next) = self.state.apply(req);
         let mut linearization = self.clone();
         linearization.done.insert(id, result);
+
         if let Some(next) = next {
             linearization.state = Rc::new(next);
             for all in linearization.observed.values_mut() {
@@ -54,6 +57,7 @@ impl Linearization {
                 }
             }
         }
+
         linearization
     }
 }
@@ -85,12 +89,14 @@ impl Oracle {
             pending: BTreeMap::new(),
         })
     }
+
     /// Unanswered writes of an object.
     pub fn writes_open(&self, name: &str) -> usize {
         self.objects
             .get(name)
             .map_or(0, |h| h.pending.values().filter(|p| matches!(p, Pending::Write(_))).count())
     }
+
     /// Largest size that the object can have now.
     pub fn size_max(&self, name: &str) -> usize {
         let size = |s: &State| s.head.as_ref().map_or(0, |o: &Rc<Obj>| o.data.len());
@@ -99,14 +105,17 @@ impl Oracle {
             .and_then(|h| h.linearizations.iter().map(|w| size(&w.state)).max())
             .unwrap_or(0)
     }
+
     /// Value of an xattr in some possible state.
     pub fn some_xattr(&self, name: &str, xattr: &[u8]) -> Option<bytes::Bytes> {
         self.objects.get(name)?.linearizations.first()?.state.head.as_ref()?.xattrs.get(xattr).cloned()
     }
+
     /// A write leaves its client.
     pub fn begin_write(&mut self, name: &str, id: RequestId, req: Rc<WriteReq>) {
         self.object(name).pending.insert(id, Pending::Write(req));
     }
+
     /// A read leaves its client.
     pub fn begin_read(&mut self, name: &str, id: RequestId, snap: Option<u64>) {
         let h = self.object(name);
@@ -115,6 +124,7 @@ impl Oracle {
             w.observed.insert(id, vec![w.state.clone()]);
         }
     }
+
     /// A write was answered.
     pub fn answer_write(&mut self, name: &str, id: RequestId, result: i32) -> Result<(), String> {
         let h = self.object(name);
@@ -123,30 +133,35 @@ impl Oracle {
         let result = if guarded && result == ENOENT { ECANCELED } else { result };
         h.expand(|w| w.done.contains_key(&id))?;
         h.linearizations.retain(|w| w.done.get(&id) == Some(&result));
+
         for w in &mut h.linearizations {
             w.done.remove(&id);
         }
         h.pending.remove(&id);
         h.settle().map_err(|()| before.explain(name, id, &format!("answered {result}")))
     }
+
     /// A read was answered.
     pub fn answer_read(&mut self, name: &str, id: RequestId, answer: &ReadAnswer) -> Result<(), String> {
         let h = self.object(name);
         let Some(Pending::Read(snap)) = h.pending.get(&id).cloned() else {
             return Err(format!("{name}: a read was answered twice"));
         };
+
         let before = h.clone();
         let fits = |s: &State| match (s.at(snap), answer) {
             (None, Err(e)) => *e == crate::model::ENOENT,
             (Some(o), Ok(observed)) => observed.matches(o),
             _ => false,
         };
+
         let matched = |w: &Linearization| w.observed.get(&id).is_some_and(|all| all.iter().any(|s| fits(s)));
         h.expand(matched)?;
         h.linearizations.retain(matched);
         for w in &mut h.linearizations {
             w.observed.remove(&id);
         }
+
         h.pending.remove(&id);
         h.settle().map_err(|()| {
             let got = match answer {
@@ -171,6 +186,7 @@ impl History {
             if known.len() > LINEARIZATIONS_MAX {
                 return Err("oracle: too many ways; the workload has too many open writes".to_owned());
             }
+
             if !enough(&w) {
                 for (id, p) in &self.pending {
                     if let Pending::Write(req) = p
@@ -180,16 +196,20 @@ impl History {
                     }
                 }
             }
+
             out.push(w);
         }
+
         self.linearizations = out;
         Ok(())
     }
+
     fn settle(&mut self) -> Result<(), ()> {
         let mut known = BTreeSet::new();
         self.linearizations.retain(|w| known.insert(w.key()));
         if self.linearizations.is_empty() { Err(()) } else { Ok(()) }
     }
+
     fn explain(&self, name: &str, id: RequestId, what: &str) -> String {
         let mut out = format!("{name}: request {id} {what}; no order of effects explains it.");
         for (n, w) in self.linearizations.iter().take(6).enumerate() {
@@ -201,6 +221,7 @@ impl History {
                 }
             }
         }
+
         for (i, p) in &self.pending {
             match p {
                 Pending::Write(r) => {
@@ -210,6 +231,7 @@ impl History {
                 Pending::Read(s) => out += &format!("\n  open read {i} at {s:?}"),
             }
         }
+
         out
     }
 }
@@ -217,6 +239,7 @@ impl History {
 /// For people.
 pub fn act_brief(a: &crate::model::Act) -> String {
     use crate::model::{Act, digest};
+
     match a {
         Act::WriteFull(d) => format!("writefull {} ({})", d.len(), digest(d)),
         Act::Write(o, d) => format!("write {o}~{} ({})", d.len(), digest(d)),
@@ -238,6 +261,7 @@ mod tests {
             snaps: vec![],
         })
     }
+
     fn saw(text: &'static str) -> ReadAnswer {
         Ok(ReadResult {
             range: (0, 0),
@@ -256,9 +280,11 @@ mod tests {
         o.begin_read("x", 2, None);
         assert!(o.clone().answer_read("x", 2, &Err(-2)).is_err(), "lost");
         o.begin_write("x", 3, full("b"));
+
         // Either is fine while the write is open.
         o.clone().answer_read("x", 2, &saw("a")).unwrap();
         o.answer_read("x", 2, &saw("b")).unwrap();
+
         // But what one read has seen, a later one must see too.
         o.begin_read("x", 4, None);
         assert!(o.clone().answer_read("x", 4, &saw("a")).is_err(), "stale");
@@ -274,6 +300,7 @@ mod tests {
             snap_seq: 0,
             snaps: vec![],
         });
+
         o.begin_write("x", 1, req);
         o.answer_write("x", 1, 0).unwrap();
         o.begin_read("x", 2, None);
@@ -299,6 +326,7 @@ mod tests {
         let mut o = Oracle::default();
         o.begin_write("x", 1, full("a"));
         o.answer_write("x", 1, 0).unwrap();
+
         let req = WriteReq { snap_seq: 4, snaps: vec![4], ..(*full("b")).clone() };
         o.begin_write("x", 2, Rc::new(req));
         o.answer_write("x", 2, 0).unwrap();

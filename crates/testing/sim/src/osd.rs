@@ -78,15 +78,19 @@ impl ObjectStore for TapStore {
     fn level(&self) -> StorageLevel {
         self.store.level()
     }
+
     fn raise_level(&mut self, level: StorageLevel) {
         self.store.raise_level(level);
     }
+
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         self.store.stat(coll, oid)
     }
+
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<bytes::Bytes, StoreError> {
         self.store.read(coll, oid, off, len)
     }
+
     fn read_into(
         &self,
         coll: CollId,
@@ -98,6 +102,7 @@ impl ObjectStore for TapStore {
     ) -> Result<Option<u32>, StoreError> {
         self.store.read_into(coll, oid, off, len, out, seed)
     }
+
     fn extents(
         &self,
         coll: CollId,
@@ -107,24 +112,31 @@ impl ObjectStore for TapStore {
     ) -> Result<Vec<(u64, u64)>, StoreError> {
         self.store.extents(coll, oid, off, len)
     }
+
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<bytes::Bytes>, StoreError> {
         self.store.getattr(coll, oid, name)
     }
+
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<OmapEntry>, StoreError> {
         self.store.getattrs(coll, oid)
     }
+
     fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
         self.store.decoded(coll, oid)
     }
+
     fn keep_decoded(&self, coll: CollId, oid: &HObject, decoded: Rc<dyn Any>) {
         self.store.keep_decoded(coll, oid, decoded);
     }
+
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<bytes::Bytes, StoreError> {
         self.store.omap_header(coll, oid)
     }
+
     fn omap_get(&self, coll: CollId, oid: &HObject, key: &[u8]) -> Result<Option<bytes::Bytes>, StoreError> {
         self.store.omap_get(coll, oid, key)
     }
+
     fn omap_list(
         &self,
         coll: CollId,
@@ -134,36 +146,47 @@ impl ObjectStore for TapStore {
     ) -> Result<Vec<OmapEntry>, StoreError> {
         self.store.omap_list(coll, oid, after, max)
     }
+
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.store.list(coll, start, max)
     }
+
     fn begin_attempt(&self, fetch: &Fetch) {
         self.store.begin_attempt(fetch);
     }
+
     fn end_attempt(&self, fetch: &mut Fetch) -> bool {
         self.store.end_attempt(fetch)
     }
+
     fn prepare(&self, txn: &Transaction) {
         self.store.prepare(txn);
     }
+
     fn scrub_index(&mut self) {
         self.store.scrub_index();
     }
+
     fn repairs(&self) -> u64 {
         self.store.repairs()
     }
+
     fn collections(&self) -> Vec<CollId> {
         self.store.collections()
     }
+
     fn statfs(&self) -> StoreStatfs {
         self.store.statfs()
     }
+
     fn reclaim_space(&mut self) {
         self.store.reclaim_space();
     }
+
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         self.store.pool_usage()
     }
+
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.store.queue(txn, token)?;
         if self.tap {

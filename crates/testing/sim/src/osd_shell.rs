@@ -28,6 +28,7 @@ impl OsdNode {
         let dev = SimDevice::new(data_bytes, JOURNAL_BYTES);
         dev.run(&store_core::mkfs(uuid, data_bytes, JOURNAL_BYTES)).result.expect("an empty device");
         dev.set_hit_rate([0, 128, 240, 256][rng.below(4) as usize]);
+
         let mut store = Store::open(Box::new(dev.clone()), store_config()).expect("a made store opens");
         let txn = Superblock::mkfs(cluster, uuid, OsdId(i as i32));
         store.queue(txn, CommitToken(1)).expect("an empty store has room");
@@ -35,6 +36,7 @@ impl OsdNode {
             let done = dev.run(&batch);
             store.handle_io_done(done);
         }
+
         OsdNode {
             dev,
             uuid,
@@ -79,18 +81,22 @@ impl World {
         if self.osds[i].run.is_some() {
             return;
         }
+
         let now = self.utime();
         let mono = self.mono(i);
         let node = &mut self.osds[i];
         node.power_off = false;
         node.inc += 1;
         let inc = node.inc;
+
         // What a killed process left in the system's cache is synced before it is believed.
         for dev in [Dev::Data, Dev::Journal, Dev::Db] {
             node.dev.step(&IoStep::Sync { dev }).expect("the device works");
         }
+
         let planted = if let Some(Inject::Store(bug)) = self.opts.inject { Some(bug) } else { None };
         let mut config = StoreConfig { planted, ..store_config() };
+
         // Every third has a hard disk, and from its second start on flash for its index.
         if (i as u64 + self.seed).is_multiple_of(3) {
             config = StoreConfig { in_place_units_max: 16, ..config.on_hard_disk() };
@@ -98,16 +104,19 @@ impl World {
                 node.dev.grow_db(DATA_BYTES_MIN);
             }
         }
+
         // Every other OSD finds the clients' overwrites too fast to write them in place.
         if i % 2 == 1 {
             config.in_place_units_per_sec = 2;
         }
+
         let store = match Store::open(Box::new(node.dev.clone()), config) {
             Ok(s) => s,
             Err(e) => return self.fail(format!("osd.{i}: the store does not open after a crash: {e}")),
         };
         let mut store =
             TapStore { store, queued: Vec::new(), tap: self.opts.inject == Some(Inject::AckBeforeSync) };
+
         let mut addrs: BTreeMap<Net, EntityAddr> = BTreeMap::new();
         for net in [Net::Public, Net::Cluster, Net::HbBack, Net::HbFront] {
             let port = 6800 + (inc as u16 % 1000) * 8 + net as u16;
@@ -116,6 +125,7 @@ impl World {
             let end = End { node: Node::Osd(i), inc };
             self.net.book.insert(addr, Listener { end, chan: Chan::Osd(net) });
         }
+
         self.osds[i].addrs = addrs.clone();
         let at = |net: Net| AddrVec(vec![addrs[&net]]);
         let mut cfg = OsdConfig::new(OsdId(i as i32));
@@ -123,6 +133,7 @@ impl World {
         cfg.heartbeat.interval = Duration::from_millis(1000);
         cfg.heartbeat.grace = Duration::from_secs(self.nemesis.grace_secs);
         cfg.heartbeat.report_again = Duration::from_secs(2);
+
         cfg.beacon_interval = Duration::from_secs(60);
         cfg.pg = self.nemesis.pg_config();
         cfg.pacing = self.pacing();
@@ -146,6 +157,7 @@ impl World {
             Some(Inject::Shards(bug)) => Some(bug),
             Some(Inject::AckBeforeSync | Inject::Store(_)) | None => None,
         };
+
         let mut rng = Rng::stream(self.rng.next_u64(), 7);
         let random = Box::new(move || rng.next_u64());
         let mut core = match OsdCore::load(cfg, (now, mono), random, &mut store) {
@@ -160,12 +172,14 @@ impl World {
                 return self.fail(format!("osd.{i} does not load: {text}"));
             }
         };
+
         core.set_addrs(OsdAddrs {
             public: at(Net::Public),
             cluster: at(Net::Cluster),
             hb_back: at(Net::HbBack),
             hb_front: at(Net::HbFront),
         });
+
         self.trace.line(self.now, || format!("osd.{i} starts (incarnation {inc})"));
         self.osds[i].run = Some(OsdRun {
             core,
@@ -177,6 +191,7 @@ impl World {
             wake_at: self.now,
             store_ticked_at: self.now,
         });
+
         self.kick_disk(i);
         self.after(MS, Ev::OsdMonLink(i, inc));
         self.after(MS, Ev::OsdTick(i, inc));
@@ -190,6 +205,7 @@ impl World {
         if node.run.take().is_none() {
             return;
         }
+
         if power {
             node.dev.crash(&mut Rng::new(crash_seed));
             node.power_off = true;
@@ -207,17 +223,21 @@ impl World {
         let kind = event_kind(&event);
         let before = run.store.store.counters().blocking_reads;
         run.core.handle(now, event, &mut run.store, &mut effects);
+
         let blocked = run.store.store.counters().blocking_reads - before;
         if run.store.level() != level {
             self.store_raised(i);
         }
+
         if blocked > 0 {
             *self.stats.blocking_reads.entry(kind).or_default() += blocked;
             self.trace.line(self.now, || format!("osd.{i} blocks for {blocked} reads: {kind}"));
         }
+
         for e in effects {
             self.osd_effect(i, e);
         }
+
         self.check_reservations(i);
         self.early_commits(i);
         self.kick_disk(i);
@@ -304,11 +324,13 @@ impl World {
                 self.leave(sid, end);
             }
         }
+
         let Some(run) = self.osds[i].run.as_mut() else { return };
         run.conns.retain(|(_, net), _| *net != Net::Cluster);
         let Some(addr) = self.osds[i].addrs.get_mut(&Net::Cluster) else { return };
         self.net.book.remove(addr);
         addr.nonce += 1000;
+
         let addr = *addr;
         let end = End { node: me, inc };
         self.net.book.insert(addr, Listener { end, chan: Chan::Osd(Net::Cluster) });
@@ -348,6 +370,7 @@ impl World {
         if !self.alive(Node::Osd(i), inc) {
             return;
         }
+
         let sid = self.connect(End { node: Node::Osd(i), inc }, mon_address());
         if let Some(run) = self.osds[i].run.as_mut() {
             run.mon = sid;
@@ -376,6 +399,7 @@ impl World {
             Node::Client(c) => (EntityName::client(self.clients[c].gid), address(from, 1, 0)),
             Node::Mon => return,
         };
+
         let peer = Peer {
             name,
             entity: if matches!(from, Node::Client(_)) {
@@ -434,17 +458,20 @@ impl World {
         if !self.alive(Node::Osd(i), inc) {
             return;
         }
+
         let now = self.now;
         let Some(run) = self.osds[i].run.as_mut() else { return };
         if now < run.wake_at {
             // A later timer replaced this one.
             return;
         }
+
         if now / SEC != run.store_ticked_at / SEC {
             run.store_ticked_at = now;
             run.store.store.tick();
             run.store.store.trim();
         }
+
         self.osd_event(i, OsdEvent::Tick);
         if let Some(run) = self.osds[i].run.as_mut()
             && run.wake_at <= now
@@ -459,6 +486,7 @@ impl World {
         if self.opts.inject != Some(Inject::AckBeforeSync) {
             return;
         }
+
         let inc = self.osds[i].inc;
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let tokens = std::mem::take(&mut run.store.queued);
@@ -482,6 +510,7 @@ impl World {
             let lane = usize::from(batch.lane == Lane::Background);
             run.lanes[lane].queue.push_back(batch);
         }
+
         let reads: Vec<ReadRequest> = std::iter::from_fn(|| run.store.store.poll_read()).collect();
         for request in reads {
             // Now and then a sector is slow.
@@ -489,6 +518,7 @@ impl World {
             let cost = (50 * US + self.rng.below(most)) * self.osds[i].slow.min(10);
             self.after(cost, Ev::OsdRead(i, self.osds[i].inc, request));
         }
+
         for lane in 0..2 {
             self.start_step(i, lane);
         }
@@ -498,6 +528,7 @@ impl World {
         if !self.alive(Node::Osd(i), inc) {
             return;
         }
+
         let node = &mut self.osds[i];
         let Some(run) = node.run.as_mut() else { return };
         run.store.store.handle_read_done(node.dev.read(&request));
@@ -528,6 +559,7 @@ impl World {
             Some(IoStep::Sync { .. }) => 100 * US + self.rng.below(2 * MS),
             Some(IoStep::Discard { .. }) | None => US,
         };
+
         work.busy = true;
         self.after(cost * slow, Ev::OsdIo(i, inc, lane));
     }
@@ -542,10 +574,12 @@ impl World {
                 return self.crash_for_a_while(i, true);
             }
         }
+
         let node = &mut self.osds[i];
         let Some(run) = node.run.as_mut() else { return };
         let work = &mut run.lanes[lane];
         work.busy = false;
+
         let Some(batch) = work.queue.front() else { return };
         if let Some(step) = batch.steps.get(work.step) {
             if let Err(e) = node.dev.step(step) {
@@ -553,21 +587,25 @@ impl World {
             }
             work.step += 1;
         }
+
         if work.step >= batch.steps.len() {
             let id = batch.id;
             work.queue.pop_front();
             work.step = 0;
             run.store.store.handle_io_done(IoDone { id, result: Ok(()) });
             self.trace.mix(self.now, 6, i as u64, id);
+
             let mut tokens = Vec::new();
             while let Some(t) = run.store.store.poll_commit() {
                 tokens.push(t);
             }
+
             if !tokens.is_empty() && self.opts.inject != Some(Inject::AckBeforeSync) {
                 self.osd_event(i, OsdEvent::Committed(tokens));
             }
             self.report_fetched(i);
         }
+
         self.kick_disk(i);
     }
 

@@ -15,10 +15,12 @@ impl World {
             max_chunk: self.nemesis.chunk,
             ..Pacing::default()
         };
+
         pacing.max_active.any = *rng.pick(&[0, 1, 2]);
         for sleep in [&mut pacing.recovery_sleep, &mut pacing.snap_trim_sleep, &mut pacing.delete_sleep] {
             sleep.any = Duration::from_millis(*rng.pick(&[0, 0, 0, 20]));
         }
+
         pacing
     }
 
@@ -45,6 +47,7 @@ impl World {
             let undoable = core.pgs().filter(|pg| pg.undo_records() > 0);
             out.extend(undoable.map(|pg| format!("osd.{i} still has undo records in pg {}", pg.pgid())));
         }
+
         out
     }
 }

@@ -21,6 +21,7 @@ impl World {
             self.command(format!("{{{create}}}"));
             self.set_pool(name, "size", size);
         }
+
         self.set_pool(name, "min_size", min_size);
     }
 

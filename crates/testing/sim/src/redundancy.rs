@@ -27,16 +27,19 @@ impl Redundancy {
         if !is_erasure {
             return Redundancy { profile: None, size: 3, min_size: 2 };
         }
+
         let mut rng = Rng::stream(seed, 60);
         let &(k, m) = rng.pick(&PROFILES);
         let &(matrix, _) = rng.pick(&MATRICES);
         let min_size = k + usize::from(m > 1 && rng.chance(800));
         Redundancy { profile: Some(Profile { k, m, matrix }), size: k + m, min_size }
     }
+
     /// The copies of an object that may be lost.
     pub fn spare(&self) -> usize {
         self.profile.map_or(self.size - 1, |profile| profile.m)
     }
+
     /// True when the parity among an object's shards fits their data.
     pub fn has_right_parity(&self, shards: &[&[u8]]) -> bool {
         let Some(profile) = self.profile else { return true };

@@ -29,6 +29,7 @@ fn encode_acts(acts: &[Act]) -> Vec<OsdOp> {
         f(&mut e);
         e.finish()
     };
+
     acts.iter()
         .map(|a| match a {
             Act::WriteFull(d) => OsdOp::write_full(d.clone()),
@@ -50,6 +51,7 @@ fn read_ops(range: (u64, u64)) -> Vec<OsdOp> {
     e.blob(b"");
     e.u64(1000);
     e.blob(b"");
+
     vec![
         OsdOp::new(OpCode::STAT),
         OsdOp::read(range.0, range.1),
@@ -69,16 +71,19 @@ impl World {
             }
             return;
         }
+
         self.after(wait, Ev::ClientNext(c));
         if self.work.rng.chance(300) && self.delete_for_space(c) {
             return;
         }
+
         if self.clients[c].ops.len() >= self.work.depth {
             return self.read_behind_cut(c);
         }
         if self.work.snaps_on && self.work.rng.chance(15) && self.clients[c].pool_ops.is_empty() {
             return self.snap_next(c);
         }
+
         let (pool, name) = self.work.object();
         if self.work.rng.chance(350) {
             let snap = match self.work.rng.below(4) {
@@ -88,11 +93,13 @@ impl World {
                 }
                 _ => None,
             };
+
             let range = if self.work.rng.chance(300) {
                 (self.work.rng.below(20_000), self.work.rng.range(1, 10_000))
             } else {
                 (0, 0)
             };
+
             let any = match self.work.rng.below(6) {
                 0 => OsdFlags::LOCALIZE_READS,
                 1 | 2 => OsdFlags::BALANCE_READS,
@@ -100,9 +107,11 @@ impl World {
             };
             return self.submit_read(c, pool, name, snap, range, any);
         }
+
         if self.oracle.writes_open(&name) >= WRITES_OPEN_MAX || self.work.coming.is_some() {
             return;
         }
+
         self.submit_write(c, pool, name);
     }
 
@@ -114,6 +123,7 @@ impl World {
         if !cut || self.clients[c].ops.len() > 30 {
             return;
         }
+
         let (pool, name) = self.work.object();
         let Some(ua) = self.osds_of(c, pool, &name) else { return };
         let near = |o: &OsdId| self.net.reaches(me, Node::Osd(o.0 as usize));
@@ -133,9 +143,11 @@ impl World {
         {
             acts.insert(0, Act::CmpXattr(Bytes::from_static(b"v"), v));
         }
+
         let req = WriteReq { acts, snap_seq: self.work.snap_seq, snaps: self.work.snaps.clone() };
         self.submit_change(c, pool, name, request_id, req);
     }
+
     /// Sends a change to an object. `ask` is its number.
     pub(crate) fn submit_change(
         &mut self,
@@ -148,12 +160,14 @@ impl World {
         let ops = encode_acts(&req.acts);
         let snapc =
             SnapContext { seq: SnapId(req.snap_seq), snaps: req.snaps.iter().copied().map(SnapId).collect() };
+
         // Deletions make room, however full the cluster is.
         let deletes = matches!(ops[..], [OsdOp { code: OpCode::DELETE, .. }]);
         let force = if deletes { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
         let object = Object::new(pool, name.clone());
         let request = Ask { snapc, ..Ask::new(object, OsdFlags::WRITE | force, ops) };
         self.oracle.begin_write(&name, request_id, Rc::new(req));
+
         let op = Op { request_id, pool, name, write: true, snap: None, range: (0, 0), since: self.now };
         self.client_submit(c, op, request);
     }
@@ -170,6 +184,7 @@ impl World {
     ) {
         let request = self.work.next_request_id();
         self.oracle.begin_read(&name, request, snap);
+
         let object = Object::new(pool, name.clone());
         let rados_request = Ask {
             snap: snap.map_or(SnapId::HEAD, SnapId),
@@ -200,6 +215,7 @@ impl World {
         if m.reply_code != 0 {
             return self.fail(format!("client {c}: pool op {:#x} answered {}", request.op, m.reply_code));
         }
+
         if request.op == SNAP_CREATE {
             let id = m.response_data.as_ref().and_then(|b| Decoder::new(b).u64().ok());
             let Some(id) = id else {
@@ -219,6 +235,7 @@ impl World {
         if self.clients.iter().flat_map(|c| c.ops.values()).any(|o| o.write) {
             return;
         }
+
         self.work.coming = None;
         self.work.snap_seq = id;
         self.work.snaps.insert(0, id);
@@ -232,6 +249,7 @@ impl World {
     pub fn live_snaps(&self) -> Vec<u64> {
         self.work.snaps.clone()
     }
+
     /// A client removes a large image that was never written, while the others keep the disks full.
     pub(crate) fn remove_thin_image(&mut self) {
         let deadline = self.now + 600 * SEC;
@@ -259,6 +277,7 @@ impl World {
     /// Deletes an object when the pools are full; true when there was one to delete.
     pub(crate) fn delete_for_space(&mut self, c: usize) -> bool {
         let (pool, name) = self.work.object();
+
         // Once all is healed there must be room for backfill, too.
         let limit =
             if self.work.running { flag::FULL } else { flag::FULL | flag::BACKFILLFULL | flag::NEARFULL };
@@ -266,6 +285,7 @@ impl World {
         if !full || self.oracle.writes_open(&name) >= WRITES_OPEN_MAX {
             return false;
         }
+
         *self.stats.faults.entry("pool full").or_default() += 1;
         let request = self.work.next_request_id();
         self.submit_change(

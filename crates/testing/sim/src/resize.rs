@@ -42,6 +42,7 @@ impl Resizer {
                     | Inject::MergeTrustsOldCopy
             )
         );
+
         let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
         // A disk of a few MiB has no room for the many maps of a resize.
         let enabled = ((drawn || needed) && !crate::tight::is_tight(seed)) || opts.resize;
@@ -70,11 +71,13 @@ impl World {
             self.block_for_a_while((0..self.osds.len()).map(|i| (Node::Osd(i), client)).collect());
             return self.after(SEC / 2, Ev::Resize);
         }
+
         self.plan_resize();
         if !self.maybe_finalize() || !self.resizer.enabled {
             return;
         }
         let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
+
         let rng = &mut self.resizer.rng;
         let id = *rng.pick(&self.work.pools);
         let (Some(pool), Some(name)) = (map.pool(id), map.pool_name(id)) else { return };
@@ -83,6 +86,7 @@ impl World {
         let grows = now == 1 || (now < 8 && rng.chance(400));
         let wanted =
             if grows { rng.range(now + 1, now + 6) } else { rng.range(now.saturating_sub(4).max(1), now) };
+
         // The manager splits only PGs that are well. The operator need not wait for that, where there is
         // room.
         let forced = grows && rng.chance(600) && !self.work.large;
@@ -98,14 +102,17 @@ impl World {
         if !self.resizer.absence || self.osds.len() <= self.redundancy.size || self.work.large {
             return false;
         }
+
         let name = if self.resizer.gap { "osd returns across a gap" } else { "osd misses resizes" };
         *self.stats.faults.entry(name).or_default() += 1;
+
         let away = self.resizer.rng.below(self.osds.len() as u64) as usize;
         let missed = full_map_oid(self.newest_epoch().next());
         self.crash_osd(away, true);
         self.command(format!(r#"{{"prefix":"osd out","ids":["{away}"]}}"#));
         (self.work.running, self.resizer.enabled) = (true, true);
         (0..self.clients.len()).for_each(|c| self.after(SEC, Ev::ClientNext(c)));
+
         self.plan_resize();
         self.run_until(self.now + 30 * SEC, |_| false);
         self.work.running = false;
@@ -113,13 +120,16 @@ impl World {
         if self.resizer.gap {
             self.trim_maps();
         }
+
         self.start_osd(away);
         self.command(format!(r#"{{"prefix":"osd in","ids":["{away}"]}}"#));
         self.run_until(self.now + 10 * SEC, |_| false);
+
         let has_missed = |run: &OsdRun| run.store.stat(CollId::Meta, &missed).is_ok();
         if self.resizer.gap && self.osds[away].run.as_ref().is_some_and(has_missed) {
             self.fail(format!("osd.{away} has got the maps that the monitor should have trimmed"));
         }
+
         true
     }
 
@@ -129,16 +139,19 @@ impl World {
         // knows.
         self.crash_mon();
         self.start_mon();
+
         for pool in 0..self.work.pools.len() {
             let Redundancy { profile, min_size, .. } = self.redundancy;
             for n in [if profile.is_some() { min_size + 1 } else { 1 }, min_size] {
                 self.set_pool(&format!("p{pool}"), "min_size", n);
             }
         }
+
         self.run_until(self.now + 90 * SEC, |_| false);
         for verb in ["set", "unset"].iter().cycle().take(EPOCHS_KEPT + 20) {
             self.command(format!(r#"{{"prefix":"osd {verb}","key":"noin"}}"#));
         }
+
         self.run_until(self.now + 600 * SEC, |w| w.mon.commands.is_empty());
     }
 
@@ -162,10 +175,12 @@ impl World {
                 *self.stats.faults.entry(name).or_default() += u64::from(before.0.abs_diff(now.0));
             }
         }
+
         let rng = &mut self.resizer.rng;
         if !stepped || !self.nemesis.running || !rng.chance(200) {
             return;
         }
+
         *self.stats.faults.entry("fault in a split or merge").or_default() += 1;
         let osd = rng.below(self.osds.len() as u64) as usize;
         let wait = rng.below(20 * MS);
@@ -189,6 +204,7 @@ impl World {
                 Some(format!("pg {} on osd.{i}: {why}", p.pgid()))
             })
         });
+
         if let Some(fault) = fault {
             self.fail(fault);
         }
@@ -208,6 +224,7 @@ fn check_collection(
     if let Some(oid) = all.iter().find(|o| map.raw_pg_to_pg(PgId { pool, seed: o.hash }) != Some(pgid.pg)) {
         return Err(format!("{oid} belongs to another pg"));
     }
+
     let mapper = SnapMapper::new(coll);
     let mut entries = 0;
     for clone in all.iter().filter(|o| o.pool == pool && !o.is_head()) {
@@ -219,6 +236,7 @@ fn check_collection(
         }
         entries += 1 + snaps.map_or(0, |s| s.len());
     }
+
     match all.iter().filter(|o| o.pool.0 < i64::from(i32::MIN)).count() {
         // A primary that has not heard of the level removes entries only in the old form.
         found if found == entries || upgraded => Ok(()),

@@ -45,10 +45,12 @@ impl Rot {
     pub fn new(seed: u64) -> Rot {
         Rot { rng: Rng::stream(seed, 31), copies: BTreeMap::new(), pages: Vec::new() }
     }
+
     /// True once a bit has flipped.
     pub fn has_struck(&self) -> bool {
         !self.copies.is_empty() || !self.pages.is_empty()
     }
+
     /// True for a log line about a copy that has rotted.
     pub fn explains(&self, line: &str) -> bool {
         let names = |name: &str, osd| {
@@ -65,6 +67,7 @@ impl World {
         // A disk without room cannot be repaired.
         self.nemesis.kinds.contains(&Kind::Rot) && !self.work.large
     }
+
     fn cold_object(&self, n: u64) -> (PoolId, String) {
         (self.work.pools[n as usize % self.work.pools.len()], format!("cold{n}"))
     }
@@ -85,6 +88,7 @@ impl World {
         if !self.rots() {
             return;
         }
+
         let is_calm = self.nemesis.kinds.iter().all(|kind| matches!(kind, Kind::Rot | Kind::SlowDisk));
         for _ in 0..self.rot.rng.range(1, 4) {
             let n = self.rot.rng.below(COLD_OBJECTS);
@@ -107,15 +111,18 @@ impl World {
         let pgid = self.any_copy(map.pool(pool)?.raw_pg_to_pg(raw));
         let placed = map.pg_to_up_acting_osds(pgid.pg)?;
         let primary = self.osds[placed.acting_primary?.0 as usize].run.as_ref()?;
+
         // Only scrubs find all rot, and they need level 2.
         if primary.store.level() < StorageLevel::V2 {
             return None;
         }
+
         let pg = primary.core.pgs().find(|pg| pg.pgid().pg == pgid.pg && pg.is_primary())?;
         if pg.epoch() != map.epoch || pg.state_bits() & state::CLEAN == 0 || self.oracle.writes_open(name) > 0
         {
             return None;
         }
+
         let name_bytes = Bytes::copy_from_slice(name.as_bytes());
         let oid = HObject { name: name_bytes, pool, hash: raw.seed, snap: SnapId::HEAD, ..HObject::MIN };
         let members: Vec<pg::Member> = pg::members(pgid, &placed.acting).collect();
@@ -135,6 +142,7 @@ impl World {
             let in_data = is_affordable && self.rot.rng.chance(750);
             self.flip(osd.0 as usize, (CollId::Pg(SpgId { shard, ..pgid }), oid.clone()), name, in_data);
         }
+
         Some(pgid.pg)
     }
 
@@ -144,17 +152,21 @@ impl World {
         else {
             return;
         };
+
         let unit = match location.index[..] {
             _ if in_data && !location.data.is_empty() => *self.rot.rng.pick(&location.data),
             [first, second] if !in_data => [first, second][osd % 2],
             _ => return,
         };
+
         // Near its start, where every page and object has bytes that count.
         let (dev, off) = resolve(unit);
         node.dev.flip_bit(dev, off + self.rot.rng.below(64));
+
         let what = if in_data { "data units rotted" } else { "index pages rotted" };
         *self.stats.faults.entry(what).or_default() += 1;
         self.trace.line(self.now, || format!("FAULT {what}: {name} on osd.{osd}, at {unit}"));
+
         if in_data {
             self.rot.copies.entry(name.to_owned()).or_default().insert(osd as i32);
         } else {
@@ -183,6 +195,7 @@ impl World {
             };
             w.rot.pages.iter().find(is_bad).map(|page| (page.osd, page.offset))
         };
+
         if !self.run_until(self.now + HEALING, |w| unhealed(w).is_none())
             && let Some((osd, offset)) = unhealed(self)
         {

@@ -36,6 +36,7 @@ pub fn run(seed: u64, opts: Options) -> Outcome {
     w.whole_run();
     w.stats.epochs = u64::from(w.newest_epoch().0);
     w.stats.resends = w.clients.iter().map(|c| c.core.resends()).sum();
+
     let tail = w.trace.tail(120);
     Outcome {
         seed,
@@ -54,25 +55,30 @@ impl World {
         if self.violation.is_some() {
             return;
         }
+
         self.work.running = true;
         for c in 0..self.clients.len() {
             self.after(MS, Ev::ClientNext(c));
         }
+
         if !self.opts.healthy {
             self.start_faults();
         }
+
         self.plan_resize();
         let end = self.now + self.nemesis.lasts;
         self.run_until(end, |_| false);
         if self.violation.is_some() {
             return;
         }
+
         self.heal_all();
         let busy_until = self.now + 3 * SEC;
         self.run_until(busy_until, |_| false);
         if self.opts.thin_image && self.work.large {
             self.remove_thin_image();
         }
+
         self.work.running = false;
         self.settle_and_check();
         if self.violation.is_none() && self.long_absence() {
@@ -85,11 +91,13 @@ impl World {
         if !self.run_until(deadline, World::is_settled) {
             return self.unsettled();
         }
+
         self.check_collections();
         if self.rot.has_struck() {
             self.repair_all();
             self.check_pages_healed();
         }
+
         self.check_upgraded_stores();
         self.compare_replicas();
         self.read_all_back();
@@ -102,6 +110,7 @@ impl World {
             let wait = self.rng.below(500 * MS);
             self.after(wait, Ev::OsdStart(i));
         }
+
         let n = self.osds.len();
         let all_up =
             |w: &mut World| w.osds.iter().all(|o| o.run.as_ref().is_some_and(|r| r.core.map().num_up() == n));
@@ -110,21 +119,25 @@ impl World {
             let why = self.describe();
             return self.fail(format!("the OSDs did not come up in a healthy cluster\n{why}"));
         }
+
         for i in 0..n {
             self.command(format!(
                 r#"{{"prefix":"osd crush create-or-move","id":{i},"weight":1.0,"args":["host=h{i}","root=default"]}}"#
             ));
         }
+
         let pools = self.rng.range(1, 3);
         for p in 0..pools {
             let pg_num = *self.rng.pick(&[1, 2, 4, 8]);
             self.create_pool(&format!("p{p}"), pg_num);
         }
+
         for c in 0..clients {
             self.clients.push(Client::new(self.seed, c));
             self.after(MS, Ev::ClientMonLink(c));
             self.after(SEC, Ev::ClientTick(c));
         }
+
         let deadline = self.now + SETUP;
         let ready = |w: &mut World| {
             w.mon.commands.is_empty()
@@ -132,10 +145,12 @@ impl World {
                 && w.clients.iter().all(|c| c.core.map().pools.len() as u64 == pools)
                 && w.is_settled()
         };
+
         if !self.run_until(deadline, ready) {
             let why = self.describe();
             return self.fail(format!("a healthy cluster did not become active+clean\n{why}"));
         }
+
         self.work.pools = self.clients[0].core.map().pools.keys().copied().collect();
     }
 
@@ -146,6 +161,7 @@ impl World {
         if self.mon.pending_command.is_some() || !self.mon.commands.is_empty() || !self.is_resized() {
             return false;
         }
+
         for o in &self.osds {
             let Some(r) = &o.run else { return false };
             if r.core.map().epoch != newest || !r.store.store.is_idle() {
@@ -155,9 +171,11 @@ impl World {
                 return false;
             }
         }
+
         if self.clients.iter().any(|c| !c.ops.is_empty() || !c.pool_ops.is_empty()) {
             return false;
         }
+
         self.unclean().is_empty() && self.unfinished_jobs().is_empty()
     }
 
@@ -181,6 +199,7 @@ impl World {
                 let p = r.core.pgs().find(|p| p.pgid().pg == pg && p.is_primary())?;
                 Some((i, p))
             });
+
             match primary {
                 None => out.push(format!("pg {pg}: no OSD leads it")),
                 Some((i, p)) => {
@@ -193,6 +212,7 @@ impl World {
                 }
             }
         }
+
         out
     }
 
@@ -210,6 +230,7 @@ impl World {
             None => out += "mon is down\n",
             Some(m) => out += &format!("mon: osdmap e{}, {} up\n", m.osdmap().epoch, m.osdmap().num_up()),
         }
+
         for (id, p) in self.mon.core.iter().flat_map(|m| m.osdmap().pools.iter()) {
             let now = p.pg_num;
             let pending = p.pg_num_pending;
@@ -218,9 +239,11 @@ impl World {
             out +=
                 &format!("pool {id}: pg_num {now}, pending {pending}, pgp_num {placed}, target {target}\n");
         }
+
         if let Some(a) = &self.mon.pending_command {
             out += &format!("operator's command is not answered: {}\n", a.1);
         }
+
         for (i, o) in self.osds.iter().enumerate() {
             match &o.run {
                 None => out += &format!("osd.{i} is down\n"),
@@ -238,6 +261,7 @@ impl World {
                 }
             }
         }
+
         for (c, cl) in self.clients.iter().enumerate() {
             let epoch = cl.core.map().epoch;
             for (request_id, op) in &cl.ops {
@@ -245,17 +269,21 @@ impl World {
                 out +=
                     &format!("client {c} e{epoch}: request {request_id} on {} since {since:.3} s\n", op.name);
             }
+
             for r in cl.core.requests() {
                 out += &format!("client {c}: {r}\n");
             }
+
             if !cl.pool_ops.is_empty() {
                 out += &format!("client {c}: snapshot requests wait: {:?}\n", cl.pool_ops);
             }
         }
+
         for u in self.unclean().into_iter().chain(self.unfinished_jobs()) {
             out += &u;
             out.push('\n');
         }
+
         out
     }
 
@@ -268,16 +296,19 @@ impl World {
             }
         }
     }
+
     fn compare_copies(&self, pg: PgId) -> Result<usize, String> {
         let Some(placed) = self.mon.core.as_ref().and_then(|c| c.osdmap().pg_to_up_acting_osds(pg)) else {
             return Ok(0);
         };
+
         let mut all = Vec::new();
         for member in pg::members(self.any_copy(pg), &placed.acting) {
             let Some(run) = self.osds[member.osd.0 as usize].run.as_ref() else { continue };
             let copies = copies(&run.store, SpgId { pg, shard: member.shard });
             all.push((member, copies.map_err(|e| format!("osd.{member}: {e}"))?));
         }
+
         let names: Vec<String> = all.iter().take(1).flat_map(|(_, copies)| copies.keys().cloned()).collect();
         for name in names.iter().filter(|_| self.redundancy.profile.is_some()) {
             let take = |(_, copies): &mut (_, BTreeMap<String, Copy>)| {
@@ -288,6 +319,7 @@ impl World {
                 return Err(format!("the parity of {name} is wrong"));
             }
         }
+
         match all.iter().find(|(_, copies)| *copies != all[0].1) {
             Some((member, copies)) => {
                 Err(format!("osd.{} and osd.{member} differ: {}", all[0].0, difference(&all[0].1, copies)))
@@ -295,6 +327,7 @@ impl World {
             None => Ok(names.len()),
         }
     }
+
     /// The name of one copy of a PG.
     pub(crate) fn any_copy(&self, pg: PgId) -> SpgId {
         SpgId { pg, shard: self.redundancy.profile.map_or(ShardId::NO_SHARD, |_| ShardId(0)) }
@@ -314,6 +347,7 @@ impl World {
                 self.submit_read(c, pool, format!("o{o}"), *snap, (0, 0), any);
             }
         }
+
         let deadline = self.now + 60 * SEC;
         if !self.run_until(deadline, |w| w.clients.iter().all(|c| c.ops.is_empty())) {
             self.unsettled();
@@ -344,10 +378,12 @@ fn copies(store: &dyn ObjectStore, pg: SpgId) -> Result<BTreeMap<String, Copy>, 
             }
             any = true;
             from = oid.clone();
+
             // The PG's own records differ between copies: only what clients put there counts.
             if oid.pool != pg.pg.pool || oid.name.is_empty() {
                 continue;
             }
+
             let copy = Copy {
                 data: store.read(coll, &oid, 0, u64::MAX)?,
                 attrs: store.getattrs(coll, &oid)?,
@@ -356,6 +392,7 @@ fn copies(store: &dyn ObjectStore, pg: SpgId) -> Result<BTreeMap<String, Copy>, 
             };
             out.insert(format!("{oid}"), copy);
         }
+
         if !any {
             return Ok(out);
         }
@@ -372,9 +409,11 @@ fn difference(a: &BTreeMap<String, Copy>, b: &BTreeMap<String, Copy>) -> String 
                 if x.data != y.data {
                     what.push(format!("data ({} and {} bytes)", x.data.len(), y.data.len()));
                 }
+
                 if x.attrs != y.attrs {
                     what.push(format!("xattrs ({:?} and {:?})", x.attrs, y.attrs));
                 }
+
                 if x.header != y.header || x.omap != y.omap {
                     what.push("omap".to_owned());
                 }
@@ -384,5 +423,6 @@ fn difference(a: &BTreeMap<String, Copy>, b: &BTreeMap<String, Copy>) -> String 
             _ => return format!("{n} is missing in the first"),
         }
     }
+
     "nothing".to_owned()
 }

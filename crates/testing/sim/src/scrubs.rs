@@ -47,10 +47,12 @@ impl World {
             let facts = |pg: &pg::Pg| (pg.pgid(), pg.scrub_record().deep_stamp > began, pg.state_bits());
             pgs.filter(|pg| pg.is_primary()).map(facts).collect()
         };
+
         let is_done = |w: &mut World| {
             leaders(w).iter().all(|(_, scrubbed, bits)| *scrubbed && bits & state::INCONSISTENT == 0)
         };
         let deadline = self.now + REPAIRING;
+
         // A monitor that has just restarted may not reach an OSD, so the operator repeats the command.
         while self.now < deadline && self.violation.is_none() {
             self.command(r#"{"prefix":"osd repair","who":"all"}"#.to_owned());
@@ -58,6 +60,7 @@ impl World {
                 return;
             }
         }
+
         let states: Vec<_> =
             leaders(self).iter().map(|(pg, done, s)| (*pg, *done, state::name(*s))).collect();
         self.fail(format!("not all PGs are scrubbed and consistent after a repair: {states:?}"));

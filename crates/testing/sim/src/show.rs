@@ -16,6 +16,7 @@ pub fn message(m: &Message) -> String {
         pg::MSG_LOLIGO_ACKS => m.decode::<pg::PgAcks>().map(|o| format!("{o:?}")).ok(),
         _ => None,
     };
+
     match body {
         Some(b) => format!("{b} tid {}", m.header.tid),
         None => format!("{name}({:#x}) {} bytes tid {}", m.header.kind, m.len(), m.header.tid),
@@ -24,6 +25,7 @@ pub fn message(m: &Message) -> String {
 
 fn pg_message(m: &pg::PgMessage) -> String {
     let mut body = format!("{:?}", m.body);
+
     // Payloads make lines unreadable.
     if body.len() > 600 {
         let mut at = 600;
@@ -33,5 +35,6 @@ fn pg_message(m: &pg::PgMessage) -> String {
         body.truncate(at);
         body += "...";
     }
+
     format!("pg {} e{} {body}", m.pgid, m.epoch)
 }

@@ -11,6 +11,7 @@ const ROOMY_BYTES: u64 = 256 << 20;
 pub fn is_tight(seed: u64) -> bool {
     Rng::stream(seed, 9).chance(100)
 }
+
 /// Size of an OSD's disk. On the smallest, logs and maps must give way.
 pub fn disk_bytes(seed: u64, osd: usize) -> u64 {
     if !is_tight(seed) {

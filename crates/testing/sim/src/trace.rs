@@ -28,6 +28,7 @@ impl Trace {
     pub fn new(print: bool, keep: bool) -> Trace {
         Trace { print, keep, ..Trace::default() }
     }
+
     /// Adds numbers to the hash.
     pub fn mix(&mut self, at: u64, kind: u64, a: u64, b: u64) {
         self.events += 1;
@@ -35,27 +36,34 @@ impl Trace {
             self.hash = (self.hash ^ v).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(23);
         }
     }
+
     /// Adds a line; `text` is only made when someone may read it.
     pub fn line(&mut self, at: u64, text: impl FnOnce() -> String) {
         if !self.print && !self.keep {
             return;
         }
+
         let text = text();
         if self.print {
             println!("{} {text}", stamp(at));
         }
+
         if self.last.len() == KEPT {
             self.last.pop_front();
         }
+
         self.last.push_back(Line { at, text });
     }
+
     pub fn hash(&self) -> u64 {
         self.hash
     }
+
     /// Number of events.
     pub fn events(&self) -> u64 {
         self.events
     }
+
     /// The last lines.
     pub fn tail(&self, n: usize) -> Vec<String> {
         let skip = self.last.len().saturating_sub(n);

@@ -19,12 +19,14 @@ impl World {
         if !self.upgrade.enabled || self.upgrade.finalized {
             return true;
         }
+
         // Often later, so that there are clones in the old index.
         self.upgrade.finalized = self.upgrade.rng.chance(600);
         if self.upgrade.finalized {
             *self.stats.faults.entry("upgrade finalized").or_default() += 1;
             self.command(r#"{"prefix":"format-level finalize"}"#.to_owned());
         }
+
         self.upgrade.finalized
     }
 
@@ -33,10 +35,12 @@ impl World {
         let rng = &mut self.upgrade.rng;
         let node = &mut self.osds[i];
         let Some(run) = node.run.as_mut().filter(|_| self.nemesis.running) else { return };
+
         // The next checkpoint is a part of the conversion.
         if rng.chance(700) {
             run.store.store.request_checkpoint();
         }
+
         if rng.chance(600) {
             let steps = *rng.pick(&[6, 30, 120]);
             node.crash_in_steps = Some(rng.below(steps) as u32);
@@ -49,6 +53,7 @@ impl World {
         if !self.upgrade.enabled {
             return;
         }
+
         let expected = if self.upgrade.finalized { StorageLevel::NEWEST } else { StorageLevel::V1 };
         for i in 0..self.osds.len() {
             if self.osds[i].run.as_ref().is_some_and(|run| run.store.level() != expected) {

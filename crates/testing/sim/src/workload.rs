@@ -9,6 +9,7 @@ use types::PoolId;
 
 /// Objects stay below this.
 const SIZE_MAX: usize = 48 << 10;
+
 /// The load's state.
 pub struct Workload {
     pub(crate) rng: Rng,
@@ -59,11 +60,13 @@ impl Workload {
             rng,
         }
     }
+
     /// A name for a request.
     pub fn next_request_id(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id
     }
+
     fn bytes(&mut self, len: usize) -> Bytes {
         let mut v = Vec::with_capacity(len + 8);
         let tag = self.rng.next_u64();
@@ -72,15 +75,18 @@ impl Workload {
             v.extend_from_slice(&(tag.wrapping_add(i)).to_le_bytes());
             i += 1;
         }
+
         v.truncate(len);
         v.into()
     }
+
     /// One of the objects, with its pool.
     pub fn object(&mut self) -> (PoolId, String) {
         let n = self.rng.below(self.objects);
         let pool = self.pools[n as usize % self.pools.len()];
         (pool, format!("o{n}"))
     }
+
     fn len(&mut self) -> usize {
         match self.rng.below(6) {
             0 => self.rng.range(1, 200) as usize,
@@ -90,6 +96,7 @@ impl Workload {
             _ => self.rng.range(10_000, 30_000) as usize,
         }
     }
+
     /// Changes of one write request.
     pub(crate) fn acts(&mut self, id: u64, size: usize) -> Vec<Act> {
         let mut acts = self.any_acts(id, size);
@@ -98,6 +105,7 @@ impl Workload {
         }
         if acts.is_empty() { self.acts(id, size) } else { acts }
     }
+
     fn any_acts(&mut self, id: u64, size: usize) -> Vec<Act> {
         let marker = Bytes::from(format!("{id}"));
         let small = size + 9000 < SIZE_MAX;

@@ -242,6 +242,7 @@ impl World {
         let mut net = Net::default();
         net.delay = *rng.pick(&[(30 * US, 100 * US), (50 * US, 500 * US), (200 * US, 3 * MS)]);
         net.spike_permille = *rng.pick(&[0, 1, 5, 20]);
+
         let mut fsid = [0; 16];
         rng.fill(&mut fsid);
         let fsid = Fsid::from_random(fsid);
@@ -249,6 +250,7 @@ impl World {
             Redundancy::new(seed, opts.erasure || matches!(opts.inject, Some(Inject::Shards(_))));
         let is_erasure = redundancy.profile.is_some();
         let osds = redundancy.size + rng.range(0, if is_erasure { 2 } else { 4 }) as usize;
+
         let trace = Trace::new(opts.trace, opts.keep);
         World {
             seed,
@@ -279,10 +281,12 @@ impl World {
             opts,
         }
     }
+
     /// The clock as processes see it.
     pub fn utime(&self) -> Utime {
         Utime::from_nanos(EPOCH_SECS * SEC + self.now)
     }
+
     /// The monotonic clock of an OSD's host. Hosts were not started together, and their clocks do not run
     /// alike.
     pub fn mono(&self, osd: usize) -> Duration {
@@ -291,15 +295,18 @@ impl World {
         let at = if i % 2 == 0 { self.now + drift } else { self.now - drift };
         Duration::from_nanos(at + (i + 1) * 1000 * SEC)
     }
+
     /// Lets `ev` happen after a while.
     pub fn after(&mut self, wait: u64, ev: Ev) {
         self.agenda.add_with_tie(self.now + wait, self.rng.next_u64(), ev);
     }
+
     /// The first violation counts.
     pub fn fail(&mut self, what: String) {
         self.trace.line(self.now, || format!("VIOLATION {what}"));
         self.violation.get_or_insert(what);
     }
+
     /// Runs until `until` answers true or `deadline`; false when the deadline came first.
     pub fn run_until(&mut self, deadline: u64, mut until: impl FnMut(&mut World) -> bool) -> bool {
         let mut checked_at = self.now;
@@ -313,6 +320,7 @@ impl World {
                     return true;
                 }
             }
+
             let Some((at, ev)) = self.agenda.next_until(deadline) else {
                 self.now = self.now.max(deadline);
                 return until(self);
@@ -360,6 +368,7 @@ impl World {
             Node::Client(_) => true,
         }
     }
+
     /// True when nothing at all answers there.
     pub fn dark(&self, node: Node) -> bool {
         match node {

@@ -16,6 +16,7 @@ fn the_same_seed_gives_the_same_trace() {
         let c = run(seed, Options { keep: true, ..Options::default() });
         assert_eq!(a.trace_hash, c.trace_hash);
     }
+
     assert_ne!(run(3, Options::default()).trace_hash, run(4, Options::default()).trace_hash);
 }
 

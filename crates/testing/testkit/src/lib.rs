@@ -53,6 +53,7 @@ mod tests {
         a.add_with_tie(7, 1, "second");
         a.add(9, "too late");
         a.add(3, "soon");
+
         let until_8: Vec<_> = std::iter::from_fn(|| a.next_until(8)).collect();
         assert_eq!(until_8, [(3, "soon"), (7, "first"), (7, "second"), (7, "third")]);
         assert_eq!(a.next_until(9), Some((9, "too late")));

@@ -44,17 +44,20 @@ fn exchange(path: &str, command: &str) -> Result<Vec<u8>, String> {
         let mut sock = UnixStream::connect(escaped::to_path(path))?;
         sock.write_all(command.as_bytes())?;
         sock.write_all(b"\0")?;
+
         let mut len = [0; 4];
         sock.read_exact(&mut len).map_err(|_| std::io::Error::other("no data returned from admin socket"))?;
         let len = u32::from_be_bytes(len);
         if len > ANSWER_MAX {
             return Err(std::io::Error::other(format!("{len} bytes announced")));
         }
+
         let mut out = Vec::new();
         sock.take(u64::from(len)).read_to_end(&mut out)?;
         if out.len() < len as usize {
             return Err(std::io::Error::other(format!("the answer ends after {} of {len} bytes", out.len())));
         }
+
         Ok(out)
     };
     talk().map_err(|e| io_text(&e))
@@ -65,10 +68,12 @@ fn send_command(path: &str, words: &[String], format: Option<&str>) -> Result<Ve
         exchange(path, r#"{"prefix": "get_command_descriptions"}"#).map_err(AsokError::NoDescriptions)?;
     let found = matcher::find(&sigs::parse(&described)?, words);
     found.warnings.iter().for_each(|line| runtime::say::aside(line));
+
     let mut command = found.command.ok_or(AsokError::Invalid)?;
     if let Some(f) = format {
         command.insert("format".into(), json!(f));
     }
+
     exchange(path, &serde_json::Value::Object(command).to_string()).map_err(AsokError::Broken)
 }
 
@@ -96,10 +101,12 @@ pub fn run(globals: &Globals, words: &[String]) -> Option<i32> {
         },
         _ => return None,
     };
+
     if let Some(e) = words.iter().find_map(|word| escaped::require_utf8(word).err()) {
         runtime::say::aside(&format!("admin_socket: {e}"));
         return Some(EINVAL);
     }
+
     match send_command(&path, words, globals.format.as_deref()) {
         Ok(out) => Some(super::write_out(&out)),
         Err(e) => {
@@ -126,6 +133,7 @@ mod tests {
                 sock.write_all(b"{}").unwrap();
             }
         });
+
         let path = path.to_str().unwrap();
         assert_eq!(exchange(path, "{}"), Ok(b"{}".to_vec()));
         assert_eq!(exchange(path, "{}"), Err("the answer ends after 2 of 9 bytes".into()));

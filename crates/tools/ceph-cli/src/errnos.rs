@@ -31,6 +31,7 @@ mod tests {
         {
             assert_eq!(name(n), want);
         }
+
         assert_eq!((name(0), name(-2), name(133), name(4096)), ("Unknown", "Unknown", "Unknown", "Unknown"));
     }
 }

@@ -45,17 +45,21 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
             lines.push(format!("{lead}{}", rest.iter().collect::<String>()));
             break;
         }
+
         let mut at = width;
         while at > 0 && sticky(rest[at - 1]) {
             at -= 1;
         }
+
         let at = if at == 0 { width } else { at };
         if lines.is_empty() {
             width -= 1;
         }
+
         let line: String = rest.drain(..at).collect();
         lines.push(format!("{lead}{}", line.trim_start()));
     }
+
     lines
 }
 
@@ -68,6 +72,7 @@ pub fn commands(all: &[Command], words: &str, columns: usize) -> String {
         .filter(|(usage, _)| usage.starts_with(words))
         .collect();
     shown.sort_by(|a, b| a.0.cmp(&b.0));
+
     let width = columns.saturating_sub(1);
     let left = width / 2;
     let right = width / 2 + width % 2;
@@ -80,5 +85,6 @@ pub fn commands(all: &[Command], words: &str, columns: usize) -> String {
             out.push_str(&format!("{:left$} {}\n", cell(&usage), cell(&help)));
         }
     }
+
     out
 }

@@ -62,6 +62,7 @@ pub fn run(mut args: Vec<String>) -> i32 {
         Some(at) => drop(args.splice(at..at, more)),
         None => args.extend(more.filter(|a| !a.contains("--admin-socket"))),
     }
+
     let (globals, words) = match options::parse(args) {
         Ok(parsed) => parsed,
         Err(e) => {
@@ -69,12 +70,14 @@ pub fn run(mut args: Vec<String>) -> i32 {
             return 2;
         }
     };
+
     if globals.version {
         return write_out(format!("{}\n", runtime::VERSION).as_bytes());
     }
     if let Some(code) = asok::run(&globals, &words) {
         return code;
     }
+
     let rt = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(rt) => rt,
         Err(e) => {
@@ -82,6 +85,7 @@ pub fn run(mut args: Vec<String>) -> i32 {
             return 1;
         }
     };
+
     let result = tokio::task::LocalSet::new().block_on(&rt, cluster(&globals, words));
     result.unwrap_or_else(|e| {
         aside(&format!("{e:#}"));
@@ -94,6 +98,7 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
     if globals.help {
         write_out(help::general().as_bytes());
     }
+
     // Options behind `injectargs` are the daemon's.
     let injected = words.iter().position(|w| w == "injectargs").map(|at| words.split_off(at));
     let (options, mut words) = rados::take_options(words);
@@ -102,6 +107,7 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
         Err(e) => anyhow::bail!("Error initializing cluster client: {e:#}"),
     };
     let _logging = runtime::Log::on_this_thread(&conf.config());
+
     // A command travels as JSON.
     if let Some(e) =
         words.iter().chain(injected.iter().flatten()).find_map(|w| escaped::require_utf8(w).err())
@@ -109,18 +115,22 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
         aside(&format!("Error EINVAL: {e}"));
         return Ok(EINVAL);
     }
+
     drop_dashes(&mut words);
     if globals.block && matches!(&words[..], [osd, what, ..] if osd == "osd" && what.ends_with("scrub")) {
         aside("--block is not in loligo's ceph; stock's ceph has it");
         return Ok(EINVAL);
     }
+
     if globals.status {
         words.insert(0, "status".into());
     }
+
     let injected = injected.map(|mut i| {
         drop_dashes(&mut i);
         i
     });
+
     let is_ping = words.first().is_some_and(|w| w == "ping") && !globals.help;
     if is_ping && words.len() < 2 {
         anyhow::bail!("\"ping\" requires a monitor name as argument: \"ping mon.<id>\"");
@@ -129,11 +139,13 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
         aside("the interactive mode is not in loligo's ceph: give it a command (ceph -h lists them)");
         return Ok(EINVAL);
     }
+
     let timeout = match (globals.timeout_secs, globals.help, globals.completion) {
         (_, _, true) => Some(COMPLETION_SECS),
         (None, true, _) => Some(HELP_SECS),
         (given, _, _) => given,
     };
+
     let kind = words.get(1).and_then(|w| w.split_once('.')).map_or("", |(kind, _)| kind);
     let session = match Session::open(&conf, timeout, kind).await {
         Ok(s) => s,
@@ -142,9 +154,11 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
             return Ok(e.exit_code());
         }
     };
+
     if is_ping {
         return ping(&session, &words[1]).await;
     }
+
     let is_tell = words.first().is_some_and(|w| w == "tell");
     if globals.help || is_tell && words.get(2).is_some_and(|w| w == "help") {
         return commands_help(&session, globals, words).await;
@@ -152,6 +166,7 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
     if is_watch(globals) {
         return watch::run(&session, globals).await;
     }
+
     let input = match read_input(globals) {
         Ok(data) => data,
         Err((path, e)) => anyhow::bail!("Can't open input file {path}: {}", asok::file_text(&path, &e)),
@@ -159,6 +174,7 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
     let mut out_file = open_output(globals)?;
     let target =
         matcher::target(&words).map_err(|e| anyhow::anyhow!("error handling command target: {e}"))?;
+
     if is_tell {
         words.drain(..words.len().min(2));
         words = injected.unwrap_or(words);
@@ -171,12 +187,14 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
     } else {
         words.extend(injected.unwrap_or_default());
     }
+
     let targets: Vec<Target> = if target.id == "*" {
         let ids = session.all_of(&target.kind).await?;
         ids.into_iter().map(|id| Target { kind: target.kind.clone(), id }).collect()
     } else {
         vec![target]
     };
+
     let many = targets.len() > 1;
     let mut exit_code = 0;
     let mut has_output = false;
@@ -185,6 +203,7 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
             Step::Answer(answer) => answer,
             Step::Done => return Ok(0),
         };
+
         let prefix = if many && globals.out_file.is_none() {
             format!("{}.{}: ", target.kind, target.id)
         } else {
@@ -193,10 +212,12 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
         has_output |= !answer.outbl.is_empty();
         exit_code = show(globals, &answer, &prefix, &mut out_file)?.unwrap_or(exit_code);
     }
+
     // A command that failed leaves the file as it was.
     if let Some(file) = out_file.filter(|_| exit_code == 0 || has_output) {
         file.finish()?;
     }
+
     Ok(exit_code)
 }
 
@@ -214,6 +235,7 @@ async fn ping(session: &Session, name: &str) -> anyhow::Result<i32> {
     let Some(id) = name.strip_prefix("mon.") else {
         anyhow::bail!("\"ping\" expects a monitor to ping; try \"ping mon.<id>\"");
     };
+
     let all = if id == "*" { session.all_of("mon").await? } else { vec![id.to_owned()] };
     for one in all {
         let text = match session.ping(&one).await {
@@ -224,6 +246,7 @@ async fn ping(session: &Session, name: &str) -> anyhow::Result<i32> {
         let head = if id == "*" { format!("mon.{one}\n") } else { String::new() };
         write_out(format!("{head}{text}\n").as_bytes());
     }
+
     Ok(0)
 }
 
@@ -245,6 +268,7 @@ async fn commands_help(session: &Session, globals: &Globals, mut words: Vec<Stri
             ));
             return Ok(1);
         }
+
         let id = if target.id == "*" { ids.into_iter().next().unwrap_or_default() } else { target.id };
         words.drain(..2);
         if !globals.help {
@@ -255,6 +279,7 @@ async fn commands_help(session: &Session, globals: &Globals, mut words: Vec<Stri
         (Target { kind: "mon".into(), id: String::new() }, "Monitor commands".to_owned(), true)
     };
     write_out(help::headline(&format!("{title}{}", if colon { ":" } else { "" })).as_bytes());
+
     let answer = descriptions(session, &target).await?;
     if answer.code < 0 {
         aside(&format!(
@@ -263,6 +288,7 @@ async fn commands_help(session: &Session, globals: &Globals, mut words: Vec<Stri
         ));
         return Ok(-answer.code);
     }
+
     let text = help::commands(&sigs::parse(&answer.outbl)?, &words.join(" "), help::terminal_size().0);
     Ok(write_out(text.as_bytes()))
 }
@@ -305,6 +331,7 @@ fn open_output(globals: &Globals) -> anyhow::Result<Option<Output>> {
     if path == "-" {
         return Ok(Some(Output::Stdout));
     }
+
     let can_not =
         |e: &std::io::Error| anyhow::anyhow!("Can't open output file {path}: {}", asok::file_text(path, e));
     let file = OutputFile::create(&escaped::to_path(path)).map_err(|e| can_not(&e))?;
@@ -320,6 +347,7 @@ fn open_output(globals: &Globals) -> anyhow::Result<Option<Output>> {
             anyhow::anyhow!("Failed to change {what} ownership of {path} to {id}: {}", asok::io_text(&e))
         })?;
     }
+
     Ok(Some(Output::File(file)))
 }
 
@@ -354,37 +382,45 @@ async fn one(
         }
         return Ok(Step::Answer(answer));
     }
+
     let described = descriptions(session, target).await?;
     if described.code != 0 {
         let id = if target.kind == "mgr" && target.id.is_empty() { "None" } else { &target.id };
         let outs = format!("problem getting command descriptions from {}.{id}", target.kind);
         return Ok(Step::Answer(Answer { outs, outbl: Bytes::new(), ..described }));
     }
+
     let commands = sigs::parse(&described.outbl)?;
     if globals.completion {
         let lines: Vec<String> = matcher::complete(&commands, words);
         write_out(format!("{}\n", lines.join("\n")).as_bytes());
         return Ok(Step::Done);
     }
+
     if globals.verbose {
         write_out(commands.iter().map(|c| c.usage() + "\n").collect::<String>().as_bytes());
     }
+
     let found = matcher::find(&commands, words);
     found.warnings.iter().for_each(|line| aside(line));
     let Some(mut command) = found.command else { return Ok(local(EINVAL, "invalid command")) };
     if let Some(f) = &globals.format {
         command.insert("format".into(), json!(f));
     }
+
     if globals.verbose {
         aside(&format!("Submitting command:  {}", Value::Object(command.clone())));
     }
+
     if command.contains_key("poll") {
         return poll(session, globals, target, command, input).await;
     }
+
     let mut answer = session.send(target, command, input.clone()).await?;
     if answer.code == -ETIMEDOUT && answer.outs.is_empty() {
         answer.outs = "Connection timed out. Please check the client's permission and connection.".into();
     }
+
     Ok(Step::Answer(answer))
 }
 
@@ -407,17 +443,22 @@ async fn poll(
             aside(&format!("Error: {} {}", -answer.code, errnos::name(-answer.code)));
             return Ok(Step::Answer(answer));
         }
+
         if !answer.outbl.is_empty() {
             write_out(&[&answer.outbl[..], b"\n"].concat());
         }
+
         if !answer.outs.is_empty() {
             aside(&answer.outs);
         }
+
         if period <= 0.0 {
             break;
         }
+
         tokio::time::sleep(Duration::from_secs_f64(period.min(1e6))).await;
     }
+
     Ok(Step::Done)
 }
 
@@ -436,24 +477,29 @@ fn show(
             if globals.format.as_ref().is_some_and(|f| f.starts_with("json")) {
                 out.push(b'\n');
             }
+
             let body = if prefix.is_empty() { &answer.outbl[..] } else { answer.outbl.trim_ascii_end() };
             if !body.is_empty() {
                 out.extend_from_slice(prefix.as_bytes());
                 out.extend_from_slice(body);
                 out.extend((!prefix.is_empty()).then_some(b'\n'));
             }
+
             let code = write_out(&out);
             if code != 0 {
                 return Ok(Some(code));
             }
         }
     }
+
     if answer.code < 0 {
         aside(&format!("Error {}: {}", errnos::name(-answer.code), answer.outs));
         return Ok(Some(-answer.code));
     }
+
     if !answer.outs.is_empty() {
         aside(&format!("{prefix}{}", answer.outs));
     }
+
     Ok(None)
 }

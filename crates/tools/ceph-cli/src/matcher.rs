@@ -48,8 +48,10 @@ fn count_matches(words: &[String], sig: &[Desc], partial: bool) -> usize {
                 break;
             }
         }
+
         count += usize::from(desc.req);
     }
+
     count
 }
 
@@ -63,6 +65,7 @@ fn store(desc: &Desc, mut found: Vec<Value>, into: &mut Map<String, Value>) {
         }
         return;
     }
+
     let Some(value) = found.pop() else { return };
     let value = match (into.get(&desc.name), desc.is_prefix()) {
         (Some(Value::String(before)), true) => {
@@ -112,6 +115,7 @@ fn check(
 ) -> Result<Map<String, Value>, ArgError> {
     let mut rest: VecDeque<String> = words.iter().cloned().collect();
     let by_name = sig.iter().filter(|d| !d.is_prefix()).map(|d| (d.name.as_str(), d)).collect();
+
     // Options of daemons, in their old form.
     let injects = words.first().is_some_and(|w| w == "injectargs");
     let mut out = Map::new();
@@ -136,6 +140,7 @@ fn check(
                 count += 1;
                 continue;
             }
+
             if word.starts_with("--") {
                 let is_value = matches!(desc.kind, Kind::Choices(_))
                     || CONFIRMATIONS.contains(&word.as_str())
@@ -144,6 +149,7 @@ fn check(
                     return Err(ArgError::Value(format!("Unexpected argument '{word}'")));
                 }
             }
+
             match desc.values(&word, false, false) {
                 Ok(found) => {
                     store(desc, found, &mut out);
@@ -159,6 +165,7 @@ fn check(
             }
         }
     }
+
     if count < sig.iter().filter(|d| d.req).count() {
         return Err(ArgError::TooFew);
     }
@@ -168,6 +175,7 @@ fn check(
         }
         return Err(ArgError::Value(format!("unused arguments: {}", values::list(rest.make_contiguous()))));
     }
+
     Ok(out)
 }
 
@@ -182,16 +190,20 @@ pub fn find(commands: &[Command], words: &[String]) -> Found {
         if partly >= best_score / 2 && partly == count_matches(words, &c.sig, false) {
             score += 1;
         }
+
         if score > best_score {
             best_score = score;
             best.clear();
         }
+
         if score >= best_score {
             best.push(c);
         }
     }
+
     let mut by_length = best.clone();
     by_length.sort_by_key(|c| c.sig.iter().filter(|d| d.req).count());
+
     let mut warnings = Vec::new();
     let mut bad = None;
     for c in by_length {
@@ -218,6 +230,7 @@ pub fn find(commands: &[Command], words: &[String]) -> Found {
             }
         }
     }
+
     if let Some((c, e)) = bad {
         warnings.push(format!("Invalid command: {e}"));
         warnings.push(format!("{} :  {}", c.usage(), c.help));
@@ -227,6 +240,7 @@ pub fn find(commands: &[Command], words: &[String]) -> Found {
         warnings.push(format!("no valid command found; {} closest matches:", best.len()));
         warnings.extend(best.iter().map(|c| c.usage()));
     }
+
     Found { command: None, warnings }
 }
 
@@ -249,11 +263,13 @@ pub fn target(words: &[String]) -> Result<Target, ArgError> {
         let (kind, id) = parse_name(name)?;
         Ok(Target { kind: kind.unwrap_or("None").into(), id: id.unwrap_or_default().into() })
     };
+
     let second = |first: &str, kind: Kind| {
         let sig = [literal(first), parameter("it", kind)];
         let found = check(words, &sig, true, &mut Vec::new()).unwrap_or_default();
         found.get("it").and_then(Value::as_str).filter(|_| found.len() == 2).map(str::to_owned)
     };
+
     let pg = |id| Ok(Target { kind: "pg".into(), id });
     if let Some(name) = second("tell", Kind::Name) {
         return of_name(&name);
@@ -261,6 +277,7 @@ pub fn target(words: &[String]) -> Result<Target, ArgError> {
     if let Some(id) = second("tell", Kind::Pgid) {
         return pg(id);
     }
+
     if let [tell, name, ..] = words
         && tell == "tell"
     {
@@ -269,6 +286,7 @@ pub fn target(words: &[String]) -> Result<Target, ArgError> {
     if let Some(id) = second("pg", Kind::Pgid) {
         return pg(id);
     }
+
     Ok(Target { kind: "mon".into(), id: String::new() })
 }
 
@@ -286,14 +304,17 @@ pub fn complete(commands: &[Command], words: &[String]) -> Vec<String> {
             }
             at += usize::from(desc.times.is_some());
         }
+
         if let Some(desc) = c.sig.get(at) {
             out.extend(suggestions(desc, last));
         }
         matched.push(c);
     }
+
     if let ([only], true) = (&matched[..], out.is_empty()) {
         out.extend([" ".into(), format!("#{}", only.help)]);
     }
+
     out.into_iter().collect()
 }
 

@@ -69,6 +69,7 @@ struct Def {
 const fn switch(id: Id, shown: &'static str, spellings: &'static [&'static str], about: &'static str) -> Def {
     Def { id, shown, spellings, has_value: false, about }
 }
+
 const fn value(id: Id, shown: &'static str, spellings: &'static [&'static str], about: &'static str) -> Def {
     Def { id, shown, spellings, has_value: true, about }
 }
@@ -208,6 +209,7 @@ impl Globals {
             }
             Id::Period => self.period_secs = Some(super::values::float(&v).ok_or_else(|| number("float"))?),
         }
+
         Ok(())
     }
 }
@@ -217,10 +219,12 @@ fn lookup(word: &str) -> Result<Option<(&'static Def, Option<String>)>, OptionEr
     if !word.starts_with('-') || word.len() < 2 || word == "--" {
         return Ok(None);
     }
+
     let exact = |s: &str| DEFS.iter().find(|d| d.spellings.contains(&s));
     if let Some(d) = exact(word) {
         return Ok(Some((d, None)));
     }
+
     let (name, glued) = match word.split_once('=') {
         Some((name, v)) => (name, Some(v.to_owned())),
         None => (word, None),
@@ -228,16 +232,19 @@ fn lookup(word: &str) -> Result<Option<(&'static Def, Option<String>)>, OptionEr
     if let (Some(d), true) = (exact(name), glued.is_some()) {
         return Ok(Some((d, glued)));
     }
+
     if !word.starts_with("--") {
         // A short one with something glued to it.
         let short = word.char_indices().nth(2).map_or(word, |(i, _)| &word[..i]);
         return Ok(exact(short).map(|d| (d, Some(word[short.len()..].to_owned()))));
     }
+
     let begun: Vec<(&'static Def, &str)> = DEFS
         .iter()
         .flat_map(|d| d.spellings.iter().map(move |s| (d, *s)))
         .filter(|(_, s)| s.starts_with(name))
         .collect();
+
     match &begun[..] {
         [] => Ok(None),
         [(d, _)] => Ok(Some((d, glued))),
@@ -273,6 +280,7 @@ pub fn parse(args: Vec<String>) -> Result<(Globals, Vec<String>), OptionError> {
             words.push(arg);
             continue;
         };
+
         // Glued short switches: each takes itself off, the first with a value takes the rest.
         while let (false, Some(more)) = (def.has_value, &glued) {
             let next = format!("-{}", more.chars().next().unwrap_or('-'));
@@ -285,6 +293,7 @@ pub fn parse(args: Vec<String>) -> Result<(Globals, Vec<String>), OptionError> {
             globals.take(def, String::new())?;
             (def, glued) = (follower, Some(rest).filter(|r| !r.is_empty()));
         }
+
         let v = match (def.has_value, glued) {
             (false, _) => String::new(),
             (true, Some(v)) => v,
@@ -292,6 +301,7 @@ pub fn parse(args: Vec<String>) -> Result<(Globals, Vec<String>), OptionError> {
         };
         globals.take(def, v)?;
     }
+
     Ok((globals, words))
 }
 
@@ -302,6 +312,7 @@ pub fn help() -> String {
         let tail = if d.has_value { " VALUE" } else { "" };
         out.push_str(&format!("  {:<28}{}\n", format!("{}{tail}", d.spellings.join(", ")), d.about));
     }
+
     out.push_str(&format!("  {:<28}{}\n", "-m, --mon-host VALUE", "monitors' addresses"));
     out.push_str(&format!("  {:<28}{}\n", "-k, --keyring VALUE", "keyring file"));
     out.push_str(&format!("  {:<28}{}\n", "--OPTION VALUE", "any option of ceph.conf"));
@@ -326,6 +337,7 @@ mod tests {
             (Some("x"), Some("json"), Some("/c"))
         );
         assert_eq!((g.out_file.as_deref(), g.name.as_deref()), (Some("out"), Some("client.y")));
+
         let (g, w) = parsed("osd crush reweight osd.0 -1 -i - -- -f json").unwrap();
         assert_eq!(w, ["osd", "crush", "reweight", "osd.0", "-1", "--", "-f", "json"]);
         assert_eq!((g.in_file.as_deref(), g.format), (Some("-"), None));
@@ -339,6 +351,7 @@ mod tests {
             (g.format.as_deref(), g.level, g.in_file.as_deref(), g.timeout_secs),
             (Some("json"), Some("debug"), Some("x"), Some(7))
         );
+
         assert_eq!(
             parsed("--set x").unwrap_err().to_string(),
             "ambiguous option: --set could match --setuser, --setgroup"

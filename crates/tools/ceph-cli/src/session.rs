@@ -68,6 +68,7 @@ impl Session {
         (login.key, missing_keyring) = conf.login_key().map_err(unusable)?;
         login.services.extend((kind == "mds").then_some(EntityType::MDS));
         login.timeout = timeout_secs.map_or(login.timeout, Duration::from_secs);
+
         let daemons = TellClient::login(login, Rc::new(runtime::System)).await;
         let daemons = daemons.map_err(|e| match (e, missing_keyring) {
             (CommanderError::Denied, Some(cause)) => unusable(cause),
@@ -76,6 +77,7 @@ impl Session {
             }
             (e, _) => OpenError::TimedOut(e),
         })?;
+
         let limit = |option| conf.config().timeout(option);
         Ok(Session {
             daemons,
@@ -106,6 +108,7 @@ impl Session {
         if target.kind == "pg" {
             command.insert("pgid".into(), json!(target.id));
         }
+
         let text = Value::Object(command).to_string();
         let daemons = &self.daemons;
         let id = target.id.as_str();
@@ -147,16 +150,19 @@ impl Session {
             "mgr" => ("mgr dump", Some("json")),
             _ => anyhow::bail!("Bad target type '{kind}'"),
         };
+
         let mut command = json!({ "prefix": prefix });
         if let Some(f) = format {
             command["format"] = json!(f);
         }
+
         let answer = self.mon(command).await;
         anyhow::ensure!(answer.code == 0, "Can't contact mon for {kind} list");
         if kind == "osd" {
             let text = String::from_utf8_lossy(&answer.outbl).into_owned();
             return Ok(text.lines().filter(|l| !l.is_empty()).map(str::to_owned).collect());
         }
+
         let all: Value = serde_json::from_slice(&answer.outbl)?;
         let name = |v: &Value| v["name"].as_str().unwrap_or_default().to_owned();
         let list = |v: &Value| v.as_array().into_iter().flatten().map(name).collect::<Vec<_>>();

@@ -13,6 +13,7 @@ pub fn read(globals: &Globals, options: &[(String, String)]) -> anyhow::Result<C
         (None, Some(id)) => format!("client.{id}"),
         (None, None) => "client.admin".into(),
     };
+
     let conf = load(globals, &name)?;
     conf.read_env()?;
     conf.set_all(Source::CmdLine, options)?;

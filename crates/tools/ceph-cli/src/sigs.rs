@@ -127,6 +127,7 @@ impl Command {
     pub fn usage(&self) -> String {
         self.sig.iter().map(Desc::usage).collect::<Vec<_>>().join(" ")
     }
+
     /// True when one of these bits is set.
     pub fn has(&self, bits: u64) -> bool {
         self.flags & bits != 0
@@ -137,6 +138,7 @@ impl Command {
 pub fn parse(json: &[u8]) -> Result<Vec<Command>, SigError> {
     let Ok(Value::Object(all)) = serde_json::from_slice(json) else { return Err(SigError::NotAnObject) };
     let mut entries: Vec<(String, Value)> = all.into_iter().collect();
+
     // cmd999 stands before cmd1000.
     entries.sort_by(|a, b| (a.0.len(), &a.0).cmp(&(b.0.len(), &b.0)));
     let mut out = Vec::with_capacity(entries.len());
@@ -152,6 +154,7 @@ pub fn parse(json: &[u8]) -> Result<Vec<Command>, SigError> {
         let help = entry.get("help").and_then(Value::as_str).unwrap_or_default().to_owned();
         out.push(Command { sig, help, flags: entry.get("flags").and_then(Value::as_u64).unwrap_or(0) });
     }
+
     Ok(out)
 }
 
@@ -169,12 +172,14 @@ fn desc(word: Value) -> Option<Desc> {
         Value::Object(m) => m,
         _ => return None,
     };
+
     let kind = kind(map.get("type")?.as_str()?, |key| text_of(map.get(key)));
     let req = match map.get("req") {
         None => true,
         Some(Value::Bool(b)) => *b,
         Some(v) => matches!(v.as_str(), Some("true" | "True")),
     };
+
     let times = match map.get("n") {
         None => Some(1),
         Some(n) if matches!(n.as_str(), Some("N" | "n")) => None,
@@ -231,9 +236,11 @@ impl Desc {
             Kind::Float(_) => format!("<{name}:float>"),
             _ => format!("<{name}>"),
         };
+
         if self.times.is_none() {
             s.push_str("...");
         }
+
         if self.req { s } else { format!("[{s}]") }
     }
 
@@ -259,6 +266,7 @@ impl Desc {
             Kind::Uuid => "<uuid>".into(),
             Kind::Other(t) => format!("<{t}>"),
         };
+
         let bare = self.is_prefix() || matches!(&self.kind, Kind::Choices(c) if c.len() == 1);
         let dots = if self.times.is_none() && !bare { "..." } else { "" };
         let s = if bare { kind } else { format!("{}({kind}){dots}", self.name) };
@@ -291,6 +299,7 @@ fn within<T: PartialOrd>(v: T, range: &[T], show: impl Fn(&T) -> String) -> Resu
     if low && high {
         return Ok(v);
     }
+
     let all: Vec<String> = range.iter().map(&show).collect();
     wrong(format!("{} not in range [{}]", show(&v), all.join(", ")))
 }
@@ -342,6 +351,7 @@ impl Kind {
             Kind::Uuid => uuid(s)?,
             Kind::OsdName | Kind::PoolName | Kind::ObjectName | Kind::Other(_) => {}
         }
+
         Ok(s.into())
     }
 }
@@ -355,6 +365,7 @@ fn is_good(class: &str, c: char) -> bool {
         None => (false, inner),
     };
     let chars: Vec<char> = inner.chars().filter(|c| *c != '\\').collect();
+
     let mut i = 0;
     let mut inside = false;
     while i < chars.len() {
@@ -366,6 +377,7 @@ fn is_good(class: &str, c: char) -> bool {
             i += 1;
         }
     }
+
     printable && inside != negated
 }
 
@@ -377,6 +389,7 @@ fn ip_addr(s: &str) -> Result<String, ArgError> {
     } else {
         (!s.starts_with('[') && s.contains('.'), s)
     };
+
     if v4 {
         let (addr, port) = s.split_once(':').map_or((s, None), |(a, p)| (a, Some(p)));
         if port.is_some_and(|p| values::int_in(p, 10).is_none_or(|p| p > 65535)) {
@@ -387,12 +400,14 @@ fn ip_addr(s: &str) -> Result<String, ArgError> {
             Err(_) => wrong(format!("{addr}: invalid IPv4 address")),
         };
     }
+
     let addr = match s.strip_prefix('[') {
         None => s,
         Some(rest) => {
             let Some((addr, port)) = rest.split_once(']') else {
                 return wrong(format!("{s} missing terminating ]"));
             };
+
             if let Some(p) = port.strip_prefix(':') {
                 match values::int_in(p, 10) {
                     None => return wrong(format!("{s}: bad port number")),
@@ -400,9 +415,11 @@ fn ip_addr(s: &str) -> Result<String, ArgError> {
                     Some(_) => {}
                 }
             }
+
             addr
         }
     };
+
     match addr.parse::<Ipv6Addr>() {
         Ok(_) => Ok(s.into()),
         Err(_) => wrong(format!("{s} not valid IPv6 address")),
@@ -416,9 +433,11 @@ fn entity_addr(s: &str) -> Result<(), ArgError> {
         None => (ip.to_owned(), nonce),
     };
     ip_addr(&ip)?;
+
     if !nonce.is_empty() && values::int_in(nonce, 10).is_none_or(|n| n < 0) {
         return wrong(format!("{s}: invalid entity, nonce {nonce} not integer > 0"));
     }
+
     Ok(())
 }
 
@@ -429,9 +448,11 @@ fn pgid(s: &str) -> Result<(), ArgError> {
         Some(n) if n < 0 => return wrong(format!("pool {n} < 0")),
         Some(_) => {}
     }
+
     if values::int_in(seed, 16).is_none() {
         return wrong(format!("pgnum {seed} not hex integer"));
     }
+
     Ok(())
 }
 
@@ -443,6 +464,7 @@ pub fn parse_name(s: &str) -> Result<(Option<&str>, Option<&str>), ArgError> {
     if s == "mgr" || s == "mon" {
         return Ok((Some(s), None));
     }
+
     let Some((kind, id)) = s.split_once('.') else { return wrong(format!("CephName: no . in {s}")) };
     if !["osd", "mon", "client", "mds", "mgr"].contains(&kind) {
         return wrong(format!("unknown type {kind}"));
@@ -450,6 +472,7 @@ pub fn parse_name(s: &str) -> Result<(Option<&str>, Option<&str>), ArgError> {
     if kind == "osd" && id != "*" && values::int_in(id, 10).is_none() {
         return wrong(format!("osd id {id} not integer"));
     }
+
     Ok((Some(kind), Some(id)))
 }
 
@@ -459,6 +482,7 @@ fn osd_name(s: &str) -> Result<i64, ArgError> {
         Some((kind, _)) => return wrong(format!("unknown type {kind}")),
         None => s,
     };
+
     match values::int_in(id, 10) {
         None => wrong(format!("osd id {id} not integer")),
         Some(n) if n < 0 => wrong(format!("osd id {n} is less than 0")),
@@ -476,6 +500,7 @@ fn uuid(s: &str) -> Result<(), ArgError> {
         let what = values::quoted(&hex);
         return wrong(format!("invalid UUID {s}: invalid literal for int() with base 16: {what}"));
     }
+
     Ok(())
 }
 
@@ -485,11 +510,13 @@ fn fragment(s: &str) -> Result<(), ArgError> {
     if !value.starts_with("0x") {
         return wrong(format!("{value} not a hex integer"));
     }
+
     for (text, radix) in [(value, 16), (bits, 10)] {
         if values::int_in(text, radix).is_none() {
             return wrong(format!("can't convert {text} to integer"));
         }
     }
+
     Ok(())
 }
 
@@ -511,5 +538,6 @@ fn file_path(s: &str) -> Result<String, ArgError> {
             return wrong(format!("cannot create file in {}", full.parent().unwrap_or(&full).display()));
         }
     }
+
     Ok(shown.to_string())
 }

@@ -50,8 +50,10 @@ fn every_line_becomes_what_stock_makes_of_it() {
         if !same(&got, &want) || lines != expected_stderr {
             wrong.push(format!("{}\n  stock: {want} {expected_stderr:?}\n  ours:  {got} {lines:?}", case[0]));
         }
+
         tried += 1;
     }
+
     assert!(tried > 1500, "{tried} lines only");
     assert!(wrong.is_empty(), "{} of {tried}:\n{}", wrong.len(), wrong[..wrong.len().min(20)].join("\n"));
 }
@@ -69,11 +71,13 @@ fn the_target_is_read_off_the_first_words() {
         Err(e) => e.to_string(),
     };
     assert_eq!(of("osd tree"), "mon ");
+
     assert_eq!(of("tell osd.3 version"), "osd 3");
     assert_eq!(of("tell osd.* version"), "osd *");
     assert_eq!(of("tell mgr version"), "mgr ");
     assert_eq!(of("tell mon version"), "mon ");
     assert_eq!(of("tell mds.a.b version"), "mds a.b");
+
     assert_eq!(of("tell 1.2f query"), "pg 1.2f");
     assert_eq!(of("pg 1.2f query"), "pg 1.2f");
     assert_eq!(of("pg stat"), "mon ");
@@ -91,10 +95,12 @@ fn descriptions_that_are_none_are_refused_and_unknown_types_are_words() {
         sigs::parse(b"{\"cmd000\": {\"sig\": [{\"name\": \"x\"}]}}"),
         Err(sigs::SigError::NoType("cmd000".into()))
     );
+
     let all = br#"{"cmd1000": {"sig": ["b"], "help": "h"}, "cmd999": {"sig": ["a", {"name": "x", "type": "CephNew"}], "help": "h"},
         "cmd001": {"sig": ["rest"], "avail": "rest"}}"#;
     let all = sigs::parse(all).unwrap();
     assert_eq!(all.iter().map(sigs::Command::usage).collect::<Vec<_>>(), ["a <x>", "b"]);
+
     let found = matcher::find(&all, &words("a anything!")).command.unwrap();
     assert_eq!(Value::Object(found), json!({ "prefix": "a", "x": "anything!" }));
 }

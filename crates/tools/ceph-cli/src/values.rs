@@ -10,11 +10,13 @@ pub fn int(text: &str) -> Option<i64> {
         Some("0b") => (2, &body[2..]),
         _ => (10, body),
     };
+
     let digits = if radix == 10 { digits } else { digits.strip_prefix('_').unwrap_or(digits) };
     let plain = digits_of(digits, radix)?;
     if radix == 10 && plain.len() > 1 && plain.starts_with('0') && plain.bytes().any(|b| b != b'0') {
         return None;
     }
+
     let n = i128::from_str_radix(&plain, radix).ok()?;
     i64::try_from(if negative { -n } else { n }).ok()
 }
@@ -38,6 +40,7 @@ pub fn float(text: &str) -> Option<f64> {
             return None;
         }
     }
+
     text.replace('_', "").parse().ok().filter(|f: &f64| f.is_finite())
 }
 
@@ -61,6 +64,7 @@ fn digits_of(text: &str, radix: u32) -> Option<String> {
             _ => return None,
         }
     }
+
     last_was_digit.then_some(out)
 }
 
@@ -85,6 +89,7 @@ pub fn quoted(word: &str) -> String {
             c => out.push(c),
         }
     }
+
     out.push(quote);
     out
 }
@@ -107,6 +112,7 @@ mod tests {
         ] {
             assert_eq!(int(text), Some(want), "{text}");
         }
+
         for text in ["", "-", "012", "1__0", "_1", "1_", "0x", "1.0", "ten", "99999999999999999999", "é"] {
             assert_eq!(int(text), None, "{text}");
         }

@@ -17,9 +17,11 @@ pub async fn run(session: &Session, globals: &Globals) -> anyhow::Result<i32> {
         runtime::say::aside(&format!("status query failed:  {}", status.outs));
         return Ok(-status.code);
     }
+
     super::write_out(&[&status.outbl[..], b"\n"].concat());
     let channel = globals.channel.as_deref().unwrap_or("cluster");
     session.daemons.monitors.subscribe(&format!("log-{}", globals.level.unwrap_or("info")));
+
     let lines = async {
         loop {
             let new =
@@ -32,6 +34,7 @@ pub async fn run(session: &Session, globals: &Globals) -> anyhow::Result<i32> {
             }
         }
     };
+
     tokio::select! {
         code = lines => Ok(code),
         interrupted = tokio::signal::ctrl_c() => interrupted.map(|()| 0).map_err(Into::into),

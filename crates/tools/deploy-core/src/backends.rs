@@ -34,12 +34,15 @@ fn complete(name: &str, table: toml::Table) -> Result<BTreeMap<String, String>, 
         if !is_name(&key) || text.contains(|c: char| c.is_control() || "\"\\".contains(c)) {
             return Err(format!("{key} has quotes, backslashes or control characters"));
         }
+
         options.insert(key, text);
     }
+
     let has_files = [CEPH_CONF, KEYRING].map(|key| options.contains_key(key));
     if has_files[0] != has_files[1] {
         return Err(format!("another cluster needs both {CEPH_CONF} and {KEYRING}, and this one neither"));
     }
+
     let is_usual = name == DEFAULT || has_files[0];
     options.entry(POOL.into()).or_insert_with(|| if is_usual { "volumes" } else { name }.into());
     let user = options
@@ -47,6 +50,7 @@ fn complete(name: &str, table: toml::Table) -> Result<BTreeMap<String, String>, 
         .or_insert_with(|| if is_usual { "cinder".into() } else { format!("cinder-{name}") });
     let keyring = files::keyring(user);
     options.entry(KEYRING.into()).or_insert(keyring);
+
     match [POOL, USER, CEPH_CONF, KEYRING]
         .into_iter()
         .find(|key| options.get(*key).is_some_and(|v| !is_name(v)))
@@ -147,6 +151,7 @@ mod tests {
             "volume_backend_name = \"a\\n[b]\"",
             "rbd_pool = \"--help\"",
         ];
+
         for line in wrong {
             assert!(parse(&format!("[backends.b]\n{line}")).unwrap_err().contains("backend b: "), "{line}");
         }

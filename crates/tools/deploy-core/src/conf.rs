@@ -54,11 +54,13 @@ impl Conf {
         if global.insert(key.into(), value.into()).as_deref() == Some(value) {
             return;
         }
+
         let new = format!("{key} = {value}");
         let mut kept = Vec::new();
         let mut old_position = None;
         let mut end = None;
         let mut is_global = true;
+
         let mut is_old = false;
         let mut goes_on = false;
         let text = self.text.replace("\r\n", "\n").replace('\r', "\n");
@@ -69,20 +71,24 @@ impl Conf {
                 }
                 is_old = is_global && line.split_once('=').is_some_and(|(k, _)| normalize_key(k) == key);
             }
+
             goes_on = line.ends_with('\\') && !line.trim_start().starts_with(['#', ';']);
             if is_old {
                 old_position = Some(kept.len());
                 continue;
             }
+
             kept.push(line);
             if is_global && !line.trim().is_empty() && !line.trim().starts_with(['#', ';']) {
                 end = Some(kept.len());
             }
         }
+
         match old_position.or(end) {
             Some(at) => kept.insert(at, &new),
             None => kept.extend(["[global]", &new]),
         }
+
         self.text = kept.join("\n") + "\n";
     }
 

@@ -11,6 +11,7 @@ pub(crate) fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>
         Text(String),
         List(Vec<String>),
     }
+
     Ok(Some(match Names::deserialize(from)? {
         Names::Text(text) => text,
         Names::List(list) => list.join(","),
@@ -23,12 +24,14 @@ pub fn advice(report: &CpuReport, is_in_file: bool) -> Vec<(bool, String)> {
     if is_in_file || report.choice != CpuChoice::default() {
         return lines;
     }
+
     for CpuProposal { hosts, choice, hosts_differ } in &report.proposals {
         let hosts = hosts.join(", ");
         let why = match hosts_differ {
             true => format!("the processors of {hosts} differ, so not every guest can move live among them"),
             false => format!("guests on {hosts} get their host's CPU model, which a later host may lack"),
         };
+
         // No guest moves live between vendors, so each needs its own model.
         let (location, prefix) = match report.proposals.len() {
             1 => ("at the top of the file", ""),
@@ -38,5 +41,6 @@ pub fn advice(report: &CpuReport, is_in_file: bool) -> Vec<(bool, String)> {
         let values = CPU_KEYS.into_iter().zip(choice.values()).filter(|(_, value)| !value.is_empty());
         lines.extend(values.map(|(key, value)| (*hosts_differ, format!("  {prefix}{key} = \"{value}\""))));
     }
+
     lines
 }

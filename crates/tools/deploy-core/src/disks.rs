@@ -98,9 +98,11 @@ impl fmt::Display for Disks {
         if self.is_encrypted {
             f.write_str(" --dmcrypt")?;
         }
+
         if self.osds_per_device > 1 {
             write!(f, " --osds-per-device {}", self.osds_per_device)?;
         }
+
         Ok(())
     }
 }
@@ -125,6 +127,7 @@ impl Table {
         if journal.is_some() && self.journal.is_some() {
             return Err(format!("data = {:?} names a journal, and so does the key journal", self.data));
         }
+
         Ok(Disks {
             journal: self.journal.as_deref().map(path).transpose()?.or(journal).filter(|j| *j != data),
             db: self.block_db.as_deref().map(path).transpose()?,

@@ -55,6 +55,7 @@ impl ErasureCode {
         if self.k < 2 || self.m < 1 || shards > SHARDS_MAX {
             return Err(format!("k must be at least 2, m at least 1, and their sum at most {SHARDS_MAX}"));
         }
+
         let (domains, what) = match self.failure_domain {
             FailureDomain::Osd => (osds, "OSDs"),
             FailureDomain::Host | FailureDomain::Rack => (hosts, "hosts with OSDs"),

@@ -108,12 +108,14 @@ impl Host {
             _ => None,
         });
         let own = own.chain(&self.cloud_member);
+
         let mons = self.cluster.iter().flat_map(|c| &c.mons).map(|(name, _)| name);
         let in_crush = |c: &'_ Cluster| {
             let of_osds = c.osds.iter().filter_map(|o| o.host.clone());
             of_osds.chain(c.buckets.iter().cloned()).collect::<Vec<_>>()
         };
         let buckets = self.cluster.as_ref().map(in_crush).unwrap_or_default();
+
         // CRUSH lets a name begin with any of these characters. Such a host is never reached.
         let is_bucket = |name: &&String| is_word(&format!("x{name}"), "-_.");
         let bad = own.chain(mons).find(|name| !is_word(name, "-_."));

@@ -81,6 +81,7 @@ pub fn check_openrc(text: &str) -> Result<(), String> {
         }
         None => line.is_empty() || line.starts_with('#'),
     };
+
     match text.split('\n').position(|line| !is_harmless(line)) {
         Some(at) => Err(format!("line {} of its {OPENRC} is no `export OS_NAME=value`", at + 1)),
         None => Ok(()),

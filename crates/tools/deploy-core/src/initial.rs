@@ -65,6 +65,7 @@ impl FirstNetworks {
                 "gateway: {gateway} is no host's address with its prefix, as 192.0.2.1/24 is"
             ));
         }
+
         if let Some((first, last)) = *floating {
             if first > last || !is_host(first) || !is_host(last) {
                 return Err(format!(
@@ -76,6 +77,7 @@ impl FirstNetworks {
                 return Err(format!("floating: the range includes the gateway {}", gateway.addr()));
             }
         }
+
         if *private != private.trunc() || !(1..=29).contains(&private.prefix_len()) {
             return Err(format!(
                 "private: {private} is no subnet with room for guests, as {PRIVATE_RANGE} is"
@@ -84,6 +86,7 @@ impl FirstNetworks {
         if private.contains(&gateway.addr()) || gateway.contains(&private.addr()) {
             return Err(format!("private: {private} overlaps {}; choose another subnet", gateway.trunc()));
         }
+
         Ok(())
     }
 }

@@ -74,6 +74,7 @@ impl Layout {
         let journal =
             journal.map_err(|_| Failure::new("osd_journal_size is no number of MiB", Failure::AGAIN))?;
         let journal = journal.map_or(JOURNAL_MIB, u64::from) + header;
+
         let db = osd_paths.db.as_ref().filter(|db| db.kind == PathKind::Disk);
         let db = db.map(|_| db_extent(conf, own.end - own.start, requested.is_encrypted)).transpose()?;
         let anywhere = |mib| Extent { start_mib: None, mib: Some(mib) };
@@ -83,9 +84,11 @@ impl Layout {
             block: Extent { start_mib: None, mib: None },
             db,
         };
+
         if requested.osds_per_device == 1 {
             return Ok(layout);
         }
+
         // Each share has a fixed place, so that a successor fits between the OSDs that stay.
         layout.home.start_mib = Some(own.start);
         let mut next = own.start + HOME_MIB + header;
@@ -93,10 +96,12 @@ impl Layout {
             layout.journal.start_mib = Some(next);
             next += journal;
         }
+
         if next + BLOCK_MIB_MIN > own.end {
             let why = format!("a share of {} has no room beside a journal of {journal} MiB", requested.data);
             return Err(Failure::new(why, "ask for fewer OSDs, or lower osd_journal_size"));
         }
+
         layout.block = Extent { start_mib: Some(next), mib: Some(own.end - next) };
         Ok(layout)
     }

@@ -38,6 +38,7 @@ impl OpenId {
         if !self.issuer.starts_with("https://") {
             return Err("[openid]: issuer must begin with https://".into());
         }
+
         self.section("secret", "ca").map(drop)
     }
 
@@ -57,6 +58,7 @@ impl OpenId {
             ("scope", self.scope.as_deref()),
             ("other_clients", others.as_deref()),
         ];
+
         let line = |(key, value): (&str, &str)| match value.is_empty() || value.contains(char::is_control) {
             true => Err(format!("[openid]: {key} is not one line of text")),
             false => Ok(format!("{key} = \"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\""))),
@@ -85,6 +87,7 @@ mod tests {
         let section = table.section("a#\"\\b\r\n", "").unwrap();
         let own = "[token]\nexpiration = 60\n";
         assert!(section.contains(r##"client_secret = "a#\"\\b""##), "{section}");
+
         let conf = with_section(own.trim(), &section);
         assert_eq!((with_section(&conf, &section), with_section(&conf, "")), (conf, own.to_owned()));
         assert!(table.section("a\n[token]", "").is_err());

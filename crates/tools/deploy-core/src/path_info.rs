@@ -91,6 +91,7 @@ impl PathInfo {
             let next = redividing(Failure::HOST, path, self.osds.iter().filter_map(|r| r.id));
             return Err(Failure::new(format!("{path} is in use, with --osds-per-device {count}"), next));
         }
+
         match self.osd(share).and_then(|r| Some((r.ready()?, r))) {
             Some((id, record)) if requested.is_encrypted && !record.requested.is_encrypted => {
                 let next = format!("ceph-deploy osd remove {id}, and zap the disk; or take another one");
@@ -124,12 +125,14 @@ impl PathInfo {
         if self.is_device() && self.bytes < bytes_min {
             return self.wrong(&format!("has insufficient space (<{} MiB)", bytes_min >> 20));
         }
+
         if let Some(closed) = CLOSED.iter().find(|c| format!("{}/", self.real).starts_with(**c)) {
             return Err(Failure::new(
                 format!("{path}: an OSD cannot write in {closed}"),
                 "take a path in /srv",
             ));
         }
+
         let begun = self.owners.first().map(|r| format!("an OSD on {} is half made", r.requested));
         let Some(content) = begun.or(self.content.clone()) else { return Ok(()) };
         let next = match self.is_device() {
@@ -144,6 +147,7 @@ impl PathInfo {
         if used.is_empty() {
             return Ok(());
         }
+
         let why = format!("share {} of {} is not empty: Has partitions", share + 1, self.path);
         let next = format!("if their data may go: ceph-deploy disk zap {} {}", Failure::HOST, used.join(" "));
         Err(Failure::new(why, next))
@@ -218,6 +222,7 @@ impl OsdPaths {
         };
         let begun: Vec<&Record> = data.osds.iter().filter(|r| !r.is_ready && is_same(r)).collect();
         let is_begun = |path_info: &PathInfo| begun.iter().any(|r| path_info.owners.contains(r));
+
         let is_divided =
             !data.osds.is_empty() && data.osds.iter().all(|r| r.requested.osds_per_device == count);
         match data.kind {
@@ -228,11 +233,13 @@ impl OsdPaths {
             PathKind::Other => data.wrong("is no disk, no partition and no folder"),
             _ => self.check_kinds(requested),
         }?;
+
         match data.osd(share) {
             Some(osd) if begun.contains(&osd) => {}
             None if is_divided => data.check_share(count, share)?,
             _ => data.check_blank(DATA_BYTES_MIN * u64::from(count))?,
         }
+
         if let Some(journal) = journal {
             match journal.kind {
                 _ if journal.real == data.real => journal.wrong("is the place of the data, too"),
@@ -244,6 +251,7 @@ impl OsdPaths {
                 _ => journal.check_blank(JOURNAL_BYTES_MIN),
             }?;
         }
+
         let Some(db) = db else { return Ok(()) };
         match db.kind {
             _ if db.real == data.real => db.wrong("is the place of the data, too"),
@@ -266,6 +274,7 @@ impl OsdPaths {
                 return path_info.wrong("cannot serve several OSDs: it is no whole disk");
             }
         }
+
         Ok(())
     }
 }

@@ -45,6 +45,7 @@ impl Config<'_> {
         if let Some(mib) = self.file.of_daemon(kind, id, option).and_then(mib) {
             return mib;
         }
+
         let sections = ["global", kind, &format!("{kind}.{id}")];
         let own_mask = format!("host:{host}");
         let mut certain = Vec::new();
@@ -59,6 +60,7 @@ impl Config<'_> {
                 possible.push(mib);
             }
         }
+
         let most_specific = certain.into_iter().max().map_or(DEFAULT_TARGET_MIB, |(_, _, mib)| mib);
         possible.into_iter().fold(most_specific, u64::max)
     }
@@ -77,6 +79,7 @@ fn of_daemons(
     let osd = |id: &Option<u32>| {
         config.mib(name, "osd", &id.map(|id| id.to_string()).unwrap_or_default(), osd_option)
     };
+
     let mut mds: Vec<&str> = Vec::new();
     if has(Role::Mds) {
         mds.extend(host.daemons.iter().filter_map(|(daemon, _)| match daemon {
@@ -85,10 +88,12 @@ fn of_daemons(
         }));
         mds.extend(mds.is_empty().then_some(name));
     }
+
     // The limit is that of the cache, and the process is up to half as large again.
     let caches = mds.iter().map(|id| config.mib(name, "mds", id, mds_option) * 3 / 2);
     let fixed = FIXED_MIB.into_iter().filter(|(role, _)| has(*role)).map(|(_, mib)| mib);
     let memory = osds.iter().map(osd).chain(caches).chain(fixed).fold(SYSTEM_MIB, u64::saturating_add);
+
     // Each has one busy thread. A monitor and the cloud are mostly idle, and share one.
     let others: usize =
         [has(Role::Iscsi), has(Role::S3), has(Role::Mon) || has(Role::Cloud)].map(usize::from).iter().sum();
@@ -118,6 +123,7 @@ pub fn reservation(
             host.memory_mib
         ));
     }
+
     if spec.reserved_host_cpus.is_none() && cpus > cpus_max {
         warnings.push(format!(
             "its daemons may take {cpus} processors of {}, but only {cpus_max} are kept from servers: see \
@@ -125,6 +131,7 @@ pub fn reservation(
             host.cpus
         ));
     }
+
     let reservation = Reservation {
         host: name.to_owned(),
         memory_mib: spec.reserved_host_memory_mb.unwrap_or(memory_mib.min(memory_max)),

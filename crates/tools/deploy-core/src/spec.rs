@@ -184,18 +184,21 @@ impl Spec {
         })?;
         spec.targets()?;
         spec.check_steward()?;
+
         let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);
         let is_name = |name: &String| !name.is_empty() && !name.starts_with('-') && is_plain(name);
         if let Some(bad) = bridges.find(|(net, bridge)| !is_name(net) || !is_name(bridge)) {
             return Err(format!("{bad:?} are no names of a network and a bridge"));
         }
+
         if let Some(bad) = spec.iscsi_pools.iter().find(|pool| pool.is_empty() || !is_plain(pool)) {
             return Err(format!("{bad:?} in iscsi_pools is no name of a pool"));
         }
         if spec.iscsi_pools.is_empty() != spec.with(Role::Iscsi).next().is_none() {
             return Err("the role \"iscsi\" and iscsi_pools, the pools of its images, need each other".into());
         }
+
         let osds = |host: &HostSpec| host.osds.iter().map(|disks| disks.osds_per_device as usize).sum();
         let osds: Vec<usize> = spec.hosts.values().map(osds).filter(|count| *count > 0).collect();
         for (pool, code) in &spec.erasure_codes {
@@ -205,6 +208,7 @@ impl Spec {
             code.check(osds.len(), osds.iter().sum())
                 .map_err(|why| format!("erasure_codes.{pool}: {why}"))?;
         }
+
         spec.s3.iter().try_for_each(|s3| s3.check(spec.with(Role::S3).count()))?;
         spec.initial.check()?;
         spec.openid.iter().try_for_each(|openid| openid.check())?;
@@ -212,6 +216,7 @@ impl Spec {
         if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {
             return Err("a CPU model needs a host with the role \"compute\"".into());
         }
+
         spec.hosts.iter().try_for_each(|(name, host)| spec.check_guests(name, host))?;
         match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
             [0, _, _] => Err("no host has the role \"mon\"".into()),
@@ -255,16 +260,19 @@ impl Spec {
         if let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set && !host.runs_guests()) {
             return Err(format!("{name} has {key}, but runs no guests"));
         }
+
         let reserves = host.reserved_host_memory_mb.is_some() || host.reserved_host_cpus.is_some();
         if reserves && !host.roles.contains(&Role::Compute) {
             return Err(format!("{name} reserves memory or processors, but lacks the role \"compute\""));
         }
+
         if host.console_address.is_some() && self.consoles == Some(false) {
             return Err(format!("{name} has console_address, but the file says consoles = false"));
         }
         if self.initial.networks.is_some() && host.runs_guests() && !host.bridges.contains_key(PUBLIC) {
             return Err(format!("initial.networks needs bridges = {{ {PUBLIC} = \"BRIDGE\" }} of {name}"));
         }
+
         Ok(())
     }
 

@@ -36,9 +36,11 @@ impl FromStr for Target {
             }
             _ => (machine.split('.').next().unwrap_or_default(), text),
         };
+
         if !is_word(name, "-_") || !is_word(ssh, "-_.@:") {
             return Err(format!("{text:?} is no name of a host"));
         }
+
         Ok(Target { name: name.into(), ssh: ssh.into() })
     }
 }

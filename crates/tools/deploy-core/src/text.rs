@@ -9,6 +9,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
         let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>());
         text.ok().filter(|_| rest.is_empty()).ok_or("the file is damaged UTF-16: save it as UTF-8")
     };
+
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes)?,
         [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes)?,
@@ -16,6 +17,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
         [0, _, ..] => wide(bytes, u16::from_be_bytes)?,
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
     };
+
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     match text.lines().position(|line| without_comment(line).contains(char::REPLACEMENT_CHARACTER)) {
         Some(at) => Err(format!("line {} is not UTF-8: save the file in that encoding", at + 1)),
@@ -35,6 +37,7 @@ fn without_comment(line: &str) -> &str {
         }
         is_escaped = quote == Some('"') && c == '\\' && !is_escaped;
     }
+
     line
 }
 

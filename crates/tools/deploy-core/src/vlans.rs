@@ -17,6 +17,7 @@ struct Range(u16, u16);
 
 impl TryFrom<Vec<u16>> for Range {
     type Error = &'static str;
+
     fn try_from(ids: Vec<u16>) -> Result<Range, Self::Error> {
         match ids[..] {
             [first @ 1..=4094, last @ 1..=4094] if first <= last => Ok(Range(first, last)),
@@ -46,6 +47,7 @@ impl VlanRanges {
                 ));
             }
         }
+
         Ok(())
     }
 }

@@ -14,6 +14,7 @@ pub fn users() -> [(&'static str, [String; 4]); 2] {
         ["mon".into(), format!("profile rbd{mon}"), "osd".into(), osd]
     };
     let cinder = "allow rwx pool=volumes, allow rwx pool=vms, allow rwx pool=backups, allow rx pool=images";
+
     // Only the user whose key no compute host has may lift a host's fence.
     let lift = r#", allow command "osd blocklist" with blocklistop=rm"#;
     [("client.glance", caps(lift, "allow rwx pool=images")), ("client.cinder", caps("", cinder))]

@@ -18,6 +18,7 @@ pub fn make(
     for command in code.commands(pool, PGS) {
         run("ceph", &command.iter().map(String::as_str).collect::<Vec<_>>())?;
     }
+
     let mut changed = Vec::new();
     for user in users {
         let found: Value = serde_json::from_str(&run("ceph", &["auth", "get", user, "--format=json"])?)?;
@@ -34,6 +35,7 @@ pub fn make(
             changed.push(user.clone());
         }
     }
+
     run("rbd", &["config", "pool", "set", pool, "rbd_default_data_pool", &data_pool(pool)])?;
     Ok(changed)
 }

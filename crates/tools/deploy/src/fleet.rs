@@ -38,6 +38,7 @@ impl<'a> Fleet<'a> {
     fn gather_from(&self, target: &Target, request: &Request) -> Result<(Link, Host), Failure> {
         let mut link = Link::open(target, self.user, &self.script)?;
         self.report.say(&target.name, Level::Progress, &format!("connected to host: {}", target.ssh));
+
         let Reply::Facts(mut host) = link.request(request, self.report)? else {
             return Err(Failure::new("it answers out of turn", Failure::AGAIN).on(&target.name));
         };
@@ -52,6 +53,7 @@ impl<'a> Fleet<'a> {
         let responses = side_by_side(requests.into_iter(), |(target, request)| {
             (self.gather_from(&target, &request), target)
         });
+
         let mut keep = |target: Target, (link, host)| {
             self.links.insert(target.name.clone(), (target, link));
             host
@@ -68,6 +70,7 @@ impl<'a> Fleet<'a> {
             let (target, _) = self.links.get(name).expect("steps are planned only for hosts that answered");
             self.folder.note_host(name, Some(target))?;
         }
+
         let work = self.links.iter_mut().filter_map(|(name, (_, link))| Some((name, link, stage.get(name)?)));
         let report = self.report;
         let folder = self.folder;
@@ -78,12 +81,14 @@ impl<'a> Fleet<'a> {
             });
             done.err().map(|e| wire::failure(e).on(name))
         });
+
         let mut failures: Vec<Failure> = ends.into_iter().flatten().collect();
         if let Some((name, _)) =
             stage.iter().find(|(_, steps)| failures.is_empty() && steps.contains(&Step::Reboot))
         {
             failures.extend(self.await_boot(name).err().map(|failure| failure.on(name)));
         }
+
         Ok(failures)
     }
 
@@ -115,9 +120,11 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
         let text = folder.read(&name)?.with_context(|| format!("{name} has left the working folder"))?;
         files.insert(name, text);
     }
+
     let Reply::Done(given) = link.request(&Request::Take(step.clone(), files), report)? else {
         bail!("it answers out of turn");
     };
+
     // Only a cloud with TLS has them. They come first, since the other files name them.
     let cas = [client_files::CA, client_files::CONSOLE_CA].map(str::to_owned);
     let cas = cas.into_iter().filter(|name| *step == Step::FetchLogin && given.contains_key(name));
@@ -128,9 +135,11 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
         if name == files::OPENRC {
             files::check_openrc(&text).map_err(anyhow::Error::msg)?;
         }
+
         if [files::OPENRC, files::CLOUDS].contains(&name.as_str()) {
             text = client_files::moved(&text, &crate::host::cloud_home(), &std::env::current_dir()?);
         }
+
         if folder.store(&name, &text)? {
             report.say(OWN, Level::Info, &format!("Storing {name}"));
             if name == files::S3_MASTER_KEY || files::is_of_encrypted_osd(&name) {
@@ -140,5 +149,6 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
             }
         }
     }
+
     Ok(())
 }

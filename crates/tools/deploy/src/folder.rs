@@ -26,6 +26,7 @@ impl Folder {
                 Failure::new("another command works in this folder", "wait until it has ended").into()
             );
         }
+
         Ok(Folder { conf: conf.into(), _lock: lock })
     }
 
@@ -57,10 +58,12 @@ impl Folder {
             }
             None => {}
         }
+
         write_secret(path, text)?;
         if name == files::CONF {
             fs::set_permissions(path, Permissions::from_mode(0o644))?;
         }
+
         Ok(true)
     }
 
@@ -75,6 +78,7 @@ impl Folder {
         if hosts.iter().find(|t| t.name == name) == target {
             return Ok(());
         }
+
         let lines =
             hosts.iter().filter(|t| t.name != name).chain(target).map(|t| format!("{}:{}\n", t.name, t.ssh));
         write_secret(Path::new(HOSTS), &lines.collect::<String>())

@@ -52,6 +52,7 @@ pub async fn flavors(api: &Api) -> anyhow::Result<()> {
             api.create::<Flavor>(flavor).await?;
         }
     }
+
     Ok(())
 }
 
@@ -99,6 +100,7 @@ async fn security_group(api: &Api) -> anyhow::Result<()> {
         });
         have::<Rule>(api, rule).await?;
     }
+
     Ok(())
 }
 
@@ -161,6 +163,7 @@ pub(crate) fn create(resource: &Resource) -> anyhow::Result<()> {
             Resource::Image { name, file } => image(&api, name, file, || read_image(file)).await,
         }
     };
+
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     tokio::task::LocalSet::new().block_on(&rt, work).map_err(|e| {
         let next = "mend that and apply again, or take it out of [initial]; the hosts are ready";
@@ -185,6 +188,7 @@ mod tests {
         let path = dir.path().join("disk").to_string_lossy().into_owned();
         let refusal = || open_image(&path).unwrap_err().to_string();
         assert!(refusal().contains("cannot read"));
+
         let file = File::create(&path).unwrap();
         assert!(refusal().contains("is empty"));
         file.set_len(IMAGE_BYTES_MAX + 1).unwrap();

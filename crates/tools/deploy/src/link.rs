@@ -88,11 +88,13 @@ impl Link {
             command = Command::new("ssh");
             command.args(SSH_OPTIONS).args(user.iter().flat_map(|u| ["-l", u])).args(["--", &target.ssh]);
         }
+
         let child =
             command.arg(script).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut child = child
             .map_err(|e| Failure::new(format!("cannot run ssh: {e}"), "apt-get install openssh-client"))?;
         let to = child.stdin.take().expect("piped");
+
         let from = BufReader::new(child.stdout.take().expect("piped"));
         let complaints = child.stderr.take().map(|e| std::thread::spawn(|| read_complaints(e)));
         let mut link = Link { target: target.clone(), child, to, from, complaints };
@@ -102,6 +104,7 @@ impl Link {
             let next = format!("`ssh {ssh}` must need no password, nor must sudo there: ssh-copy-id {ssh}");
             return Err(Failure::new(why, next).on(&target.name));
         }
+
         Ok(link)
     }
 
@@ -117,6 +120,7 @@ impl Link {
                 return Ok(());
             }
         }
+
         Err(io::Error::other("the login prints without end"))
     }
 
@@ -141,6 +145,7 @@ impl Link {
                 }
             }
         };
+
         let failure = match talk() {
             Ok(Reply::Failed(failure)) => failure,
             Ok(reply) => return Ok(reply),

@@ -68,18 +68,21 @@ pub fn build(
 ) -> anyhow::Result<PathBuf> {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     fs::create_dir_all(out).with_context(|| out.display().to_string())?;
+
     let work = tempfile::tempdir_in(out)?;
     let root = work.path().join("root");
     let inside = |path: &str| {
         let path = root.join(path.trim_start_matches('/'));
         fs::create_dir_all(path.parent().unwrap_or(&root)).map(|()| path)
     };
+
     let executable = || Permissions::from_mode(0o755);
     let mut bytes = fs::copy(THIS_PROGRAM, inside(INSTALLED)?)?;
     fs::set_permissions(inside(INSTALLED)?, executable())?;
     for link in LINKS {
         symlink("../bin/loligo", inside(link)?)?;
     }
+
     if let Some(folder) = library {
         let from = folder.join(client_lib::FILE);
         let to = inside(&format!("{CLIENT_LIB}/{}", client_lib::FILE))?;
@@ -89,9 +92,11 @@ pub fn build(
             symlink(client_lib::FILE, to.with_file_name(name))?;
         }
     }
+
     let version = env!("CARGO_PKG_VERSION");
     let arch = output_of(Command::new("dpkg").arg("--print-architecture"))?;
     let shared = FILES.iter().map(|(path, _)| *path).chain(LINKS).filter(|p| p.contains("/ceph"));
+
     // Debian 12 has its units in /lib, and 13 in /usr/lib. These are one folder, but dpkg compares names.
     let aliases: Vec<&str> = shared.clone().filter(|p| p.starts_with("/usr/lib/")).collect();
     let shared: Vec<&str> =
@@ -105,14 +110,17 @@ pub fn build(
             .replace("@ALIASES@", &aliases.join(" "))
             .replace("@ROTATED@", &daemons::rotated_units())
             .replace("@HARDENING@", include_str!("../debian/hardening"));
+
         fs::write(inside(path)?, &text)?;
         if text.starts_with("#!") {
             fs::set_permissions(inside(path)?, executable())?;
         }
     }
+
     for (path, page) in pages {
         fs::write(inside(path)?, page)?;
     }
+
     output_of(Command::new("gzip").arg("-9nr").arg(inside("/usr/share/man")?))?;
     let deb = out.join(format!("loligo_{version}_{arch}.deb"));
     let packing = if is_compressed { "-Zxz" } else { "-Znone" };

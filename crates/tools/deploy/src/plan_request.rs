@@ -116,6 +116,7 @@ fn new_osds(new: NewOsds, activates: bool) -> Result<PlanRequest, String> {
         (Some(data), [host]) => vec![parse_host_path(host, data, new.journal.as_deref())?],
         _ => return Err("--data takes one HOST".into()),
     };
+
     Ok(at(with_flags(host_paths, &new.flags), move |p, host, disks| {
         if new.zap_disk {
             p.zap_for(host, disks)?;
@@ -144,6 +145,7 @@ fn apply(file: &Path) -> Result<PlanRequest, String> {
         initial::open_image(image)
             .map_err(|e| format!("{}: initial.images.{name}: {e:#}", file.display()))?;
     }
+
     let paths = spec.hosts.values().map(|h| h.osds.iter().flat_map(Disks::paths).cloned().collect());
     let named = spec.targets()?.into_iter().zip(paths).collect();
     let mons = spec.with(Role::Mon).map(|(name, _)| name.to_owned()).collect();
@@ -156,6 +158,7 @@ fn mds(command: Mds) -> Result<PlanRequest, String> {
         Mds::Switch { daemons, stock: true } => (daemons, Some(MdsProgram::Stock)),
         Mds::Switch { daemons, stock: false } => (daemons, Some(MdsProgram::Loligo)),
     };
+
     let both = |word: &String| {
         let (host, name) = word.split_once(':').unwrap_or((word, word));
         Ok((host.parse()?, name.parse::<Target>()?.name))
@@ -309,6 +312,7 @@ mod tests {
         ] {
             assert_eq!((named(old), named(new)), (Ok(meant.into()), Ok(meant.into())));
         }
+
         for bad in [
             "disk zap a",
             "osd create a",

@@ -37,6 +37,7 @@ impl Report {
             Level::Warning => "WARNING",
             Level::Error => "ERROR ",
         };
+
         let now = runtime::System::now().to_string().replace('T', " ").replace('.', ",");
         for line in text.lines() {
             let line = harmless(&format!("[{name}][{label}] {line}")) + "\n";

@@ -30,11 +30,13 @@ pub fn main(mut args: Args) -> i32 {
         Some(Command::Serve) => return host::serve().is_err().into(),
         Some(command) => command,
     };
+
     match &command {
         Command::New { fsid: Some(fsid), .. } => new_fsid = fsid.to_string(),
         Command::Install { release, .. } => names_release = !release.is_empty(),
         _ => {}
     }
+
     let plan_request = plan_request::of(command)
         .unwrap_or_else(|e| Args::command().error(clap::error::ErrorKind::InvalidValue, e).exit());
     let least = match (args.verbose, args.quiet) {
@@ -42,9 +44,11 @@ pub fn main(mut args: Args) -> i32 {
         (_, true) => Level::Warning,
         _ => Level::Progress,
     };
+
     let report = Report::new(least, !args.dry_run);
     let line: Vec<String> = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
     report.say("ceph_deploy.cli", Level::Debug, &format!("Invoked ({CEPH_DEPLOY}): {}", line.join(" ")));
+
     if names_release {
         report.say(
             OWN,
@@ -52,9 +56,11 @@ pub fn main(mut args: Args) -> i32 {
             "releases and repositories are not used: hosts get this very program",
         );
     }
+
     let failures =
         plan_and_execute(&args, plan_request, new_fsid, &report).unwrap_or_else(|e| vec![wire::failure(e)]);
     failures.iter().for_each(|failure| report.failure(failure));
+
     let Some(first) = failures.first() else { return 0 };
     report.say(OWN, Level::Error, &format!("RuntimeError: {}", first.why.lines().next().unwrap_or_default()));
     1
@@ -77,11 +83,13 @@ fn plan_and_execute(
         may_overwrite_conf: args.overwrite_conf,
         new_fsid,
     };
+
     // The cluster's maps may name hosts that the folder does not know. They are asked in a second round.
     for _ in 0..2 {
         let requests = hosts_to_query(&plan_request, &world, &folder.hosts()?);
         world.hosts.extend(fleet.gather(requests));
     }
+
     let mut planner = Planner::new(&world);
     match plan_request.work {
         Work::Plan(plan) => plan(&mut planner)?,
@@ -94,19 +102,23 @@ fn plan_and_execute(
             return Ok(world.hosts.into_values().filter_map(Result::err).collect());
         }
     }
+
     let plan = planner.finish();
     plan.warnings.iter().for_each(|(host, text)| report.say(host, Level::Warning, text));
     plan.losses.iter().for_each(|loss| report.say(OWN, Level::Warning, &format!("this goes: {loss}")));
     if plan.stages.is_empty() {
         report.say(OWN, Level::Info, "nothing is left to do");
     }
+
     if args.dry_run {
         print_plan(&plan)?;
         return Ok(vec![]);
     }
+
     if !plan.losses.is_empty() && !args.yes {
         confirm(plan_request.needs_yes)?;
     }
+
     let failures = execute(&plan, &mut fleet, &folder, report)?;
     if failures.is_empty()
         && plan.runs_cloud()
@@ -114,6 +126,7 @@ fn plan_and_execute(
     {
         report.say(OWN, Level::Info, &format!("the web page is at {url}; the login is in {}", files::OPENRC));
     }
+
     Ok(failures)
 }
 
@@ -123,11 +136,13 @@ fn hosts_to_query(plan_request: &PlanRequest, world: &World, known: &[Target]) -
     if plan_request.reach >= Reach::Monitors {
         names.extend(world.conf.iter().flat_map(|conf| conf.list("mon_initial_members")));
     }
+
     if plan_request.reach == Reach::All {
         let mapped =
             world.cluster().into_iter().flat_map(|c| c.mons.iter().map(|(n, _)| n).chain(&c.buckets));
         names.extend(mapped.chain(known.iter().map(|t| &t.name)).map(String::as_str));
     }
+
     names.retain(|name| plan_request.old_name.as_deref() != Some(name));
     let others = names.into_iter().filter_map(|name| Some((name.parse::<Target>().ok()?, vec![])));
     let mut all: BTreeMap<String, (Target, Vec<String>)> = BTreeMap::new();
@@ -137,6 +152,7 @@ fn hosts_to_query(plan_request: &PlanRequest, world: &World, known: &[Target]) -
             known.iter().find(|k| k.name == target.name && k.name == target.ssh).cloned().unwrap_or(target);
         all.entry(target.name.clone()).or_insert((target, vec![])).1.extend(paths);
     }
+
     all.retain(|name, _| !world.hosts.contains_key(name));
     let plans = matches!(plan_request.work, Work::Plan(_));
     all.into_values().map(|(target, paths)| (target, Request::GatherFacts(plans.then_some(paths)))).collect()
@@ -178,6 +194,7 @@ fn confirm(needs_yes: bool) -> anyhow::Result<()> {
         eprint!("Type the cluster's name, ceph, to go on: ");
         is_agreed = stdin().lines().next().transpose()?.is_some_and(|answer| answer.trim() == "ceph");
     }
+
     let refusal = Failure::new("nothing was changed", "if these things may go, run the command with --yes");
     if is_agreed { Ok(()) } else { Err(refusal.into()) }
 }
@@ -205,7 +222,9 @@ fn execute(plan: &Plan, fleet: &mut Fleet, folder: &Folder, report: &Report) -> 
             Stage::SetVlanRanges(ranges) => crate::vlans::apply(ranges)?,
             Stage::Create(resource) => initial::create(resource)?,
         }
+
         describe_steps(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));
     }
+
     Ok(vec![])
 }

@@ -26,6 +26,7 @@ pub fn status(host: &Host) -> Vec<String> {
         Package::Other => "another build of loligo is installed",
         Package::Same => "this build of loligo is installed",
     };
+
     [package.into()]
         .into_iter()
         .chain(host.daemons.iter().map(|(d, _)| format!("{d}: {}", state(host, d))))

@@ -83,12 +83,14 @@ async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result
         let mode = (status.mode == Mode::Off).then_some(Mode::Optional);
         status = update(&api, Update { mode, names: Some(names), certificate: None }).await?;
     }
+
     let roots = status.ca.context("the cloud names no CA")?;
     for (name, text) in [(client_files::CA, &roots.api), (client_files::CONSOLE_CA, &roots.console)] {
         let path = openrc.with_file_name(name);
         let is_free = std::fs::read(&path).ok().is_none_or(|old| old == text.as_bytes());
         ensure!(is_free, "{} holds something else: move it away, and repeat this", path.display());
     }
+
     client_files::secure(openrc, &roots)?;
     let login = Openrc::read(openrc)?;
     let began = Instant::now();
@@ -120,6 +122,7 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result
         client_files::secure(openrc, status.ca.as_ref().context("the cloud names no CA")?)?;
         anyhow::Ok(status)
     };
+
     if !finish {
         let status = take("prepare").await?;
         say::line(
@@ -128,6 +131,7 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result
         )?;
         return Ok(status);
     }
+
     let began = Instant::now();
     let is_prepared =
         show(&Openrc::read(openrc)?.open().await?).await?.ca.and_then(|ca| ca.other_fingerprint);
@@ -136,6 +140,7 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result
         ensure!(began.elapsed() < AGENTS, "{e:#}\nStart that agent, or give --force");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
+
     tokio::time::sleep(SWITCH).await;
     take("forget").await
 }
@@ -156,20 +161,24 @@ async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
             set_certificate(&openrc, cert.as_deref(), key.as_deref()).await?
         }
     };
+
     say::line(match status.mode {
         Mode::Off => "mode: off, only plain HTTP is served",
         Mode::Optional => "mode: optional, plain HTTP is served too",
         Mode::Required => "mode: required, plain HTTP is refused",
     })?;
+
     if let Some(roots) = &status.ca {
         say::line(&format!("CA: SHA-256 {}", roots.fingerprint))?;
         if let Some(other) = &roots.other_fingerprint {
             say::line(&format!("also trusted until `replace-cas --finish`: SHA-256 {other}"))?;
         }
     }
+
     if !status.names.is_empty() {
         say::line(&format!("extra names: {}", status.names.join(", ")))?;
     }
+
     if let Some(validity) = &status.certificate {
         say::line(&format!(
             "your certificate: {}; until {}",
@@ -177,5 +186,6 @@ async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
             pem::expiry(validity)
         ))?;
     }
+
     Ok(())
 }

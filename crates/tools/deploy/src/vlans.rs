@@ -21,6 +21,7 @@ async fn replace(api: &Api, desired: &VlanRanges) -> anyhow::Result<()> {
         let id = old["id"].as_str().context("a range has no id")?;
         api.send_untyped(Method::Delete, &format!("{RANGES}/{id}"), json!({})).await?;
     }
+
     for (physical, first, last) in desired.iter().filter(|range| !present.iter().any(|old| is(old, *range))) {
         let range = json!({
             "name": NAME, "shared": true, "network_type": "vlan", "physical_network": physical,
@@ -28,6 +29,7 @@ async fn replace(api: &Api, desired: &VlanRanges) -> anyhow::Result<()> {
         });
         api.send_untyped(Method::Post, RANGES, json!({"network_segment_range": range})).await?;
     }
+
     Ok(())
 }
 

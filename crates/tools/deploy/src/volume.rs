@@ -114,6 +114,7 @@ fn steps(all: &[Disks]) -> anyhow::Result<Vec<Step>> {
         }
         steps.push(Step::Activate(disks.data.clone()));
     }
+
     Ok(steps)
 }
 
@@ -126,6 +127,7 @@ fn create(all: &[Disks]) -> anyhow::Result<()> {
              working folder, or `ceph config-key dump dm-crypt/` and `ceph auth export`."
         );
     }
+
     steps(all)?.iter().try_for_each(|step| host::take(step, &files).map(drop))
 }
 
@@ -154,6 +156,7 @@ fn run(command: Command) -> anyhow::Result<()> {
                 devices[..*n].iter().chain(&journal_devices).chain(&db_devices).any(|other| other == *data)
             });
             anyhow::ensure!(twice.is_none(), "{} is named twice", twice.map_or("", |(_, data)| data));
+
             let disks = |(n, data)| Disks {
                 data,
                 journal: journal_devices.iter().cycle().nth(n).cloned(),
@@ -161,6 +164,7 @@ fn run(command: Command) -> anyhow::Result<()> {
                 is_encrypted: flags.dmcrypt,
                 osds_per_device,
             };
+
             let all: Vec<Disks> = devices.into_iter().enumerate().map(disks).collect();
             if report {
                 steps(&all)?.iter().for_each(|step| println!("{step}"));
@@ -169,6 +173,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             }
         }
     }
+
     Ok(())
 }
 

@@ -35,6 +35,7 @@ pub fn parse(text: &str, secure: Option<&str>, name: Option<&str>) -> Result<Clo
             None => "it has no `clouds:`".to_owned(),
         })
     };
+
     let mut clouds = read(text)?.clouds;
     let names = clouds.keys().cloned().collect::<Vec<_>>();
     let name = match (name, &names[..]) {
@@ -42,6 +43,7 @@ pub fn parse(text: &str, secure: Option<&str>, name: Option<&str>) -> Result<Clo
         (None, [only]) => only,
         (None, _) => return Err(format!("name one of its clouds with --os-cloud: {}", names.join(", "))),
     };
+
     let mut cloud =
         clouds.remove(name).ok_or_else(|| format!("it has no cloud {name}, but {}", names.join(", ")))?;
     let secrets = secure
@@ -49,6 +51,7 @@ pub fn parse(text: &str, secure: Option<&str>, name: Option<&str>) -> Result<Clo
         .transpose()
         .map_err(|why| format!("secure.yaml: {why}"))?
         .and_then(|mut file| file.clouds.remove(name));
+
     cloud.auth.extend(secrets.into_iter().flat_map(|secrets| secrets.auth));
     check(cloud.verify != Some(false), "`verify: false` would send the password to anybody: give `cacert`")?;
     cloud.login().and(cloud.keystone())?;
@@ -59,6 +62,7 @@ impl Cloud {
     fn get(&self, key: &str) -> Option<&str> {
         self.auth.get(key)?.as_deref()
     }
+
     fn need(&self, key: &str) -> Result<&str, String> {
         self.get(key).ok_or_else(|| format!("`auth` has no `{key}`"))
     }
@@ -73,6 +77,7 @@ impl Cloud {
         if let Some(id) = self.get(&format!("{what}_id")) {
             return Ok(json!({"id": id}));
         }
+
         let of_domain = |by: &str| {
             let value =
                 self.get(&format!("{what}_domain_{by}")).or_else(|| self.get(&format!("domain_{by}")));

@@ -23,6 +23,7 @@ fn disable_all_but_admin(plan: &mut Plan, kind: Kind) -> Option<String> {
             record["enabled"] = false.into();
         }
     }
+
     admin
 }
 

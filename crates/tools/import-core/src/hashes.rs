@@ -19,6 +19,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
         }
         hashes.insert(id.to_owned(), hash.to_owned());
     }
+
     check(!hashes.is_empty(), "it has no line with an id and a hash")?;
     Ok(hashes)
 }
@@ -30,6 +31,7 @@ mod tests {
     #[test]
     fn each_client_s_form_gives_the_same() {
         const HASH: &str = "$scrypt$ln=16,r=8,p=1$a/b$c+d";
+
         for form in [
             "id\thash\nab\t$2b$old\nab\tHASH\ncd\tNULL",
             "+--+\n| id | hash |\n+--+\n| ab | HASH |\n+--+\n",
@@ -39,6 +41,7 @@ mod tests {
             let text = crate::text(form.replace("HASH", HASH).as_bytes()).unwrap();
             assert_eq!(parse(&text).unwrap(), [("ab".to_owned(), HASH.to_owned())].into(), "{form}");
         }
+
         for (text, cause) in
             [("", "no line"), ("x\nname ab $2b$x", "line 2"), ("ab $2b$x cd $2b$y", "line 1")]
         {

@@ -35,6 +35,7 @@ pub fn are_usual_default_rules(rules: &[Value]) -> bool {
             && rule["used_in_default_sg"] == true
             && is_in_all_groups == remote.is_empty()
     };
+
     // Each direction has one for IPv4 and one for IPv6.
     rules.len() == 4 && rules.iter().all(is_usual)
 }
@@ -52,6 +53,7 @@ pub fn close_firewalled(plan: &mut Plan, groups: &[Value]) {
             );
             plan.findings.push(Finding::new(true, "firewall group", group, message));
         }
+
         guarded.extend(ports);
     }
 
@@ -96,6 +98,7 @@ fn drop_machinery(plan: &mut Plan, amphorae: &[Value]) {
     let guests: BTreeSet<&str> = amphorae.iter().map(|amphora| field(amphora, "compute_id")).collect();
     let their_ports: BTreeSet<&str> = amphorae.iter().map(|amphora| field(amphora, "vrrp_port_id")).collect();
     plan.of_mut(Kind::Server).retain(|server| !guests.contains(field(server, "id")));
+
     let is_for_ha = |network: &&Value| {
         field(network, "project_id").is_empty() && field(network, "name").starts_with("HA network")
     };
@@ -103,6 +106,7 @@ fn drop_machinery(plan: &mut Plan, amphorae: &[Value]) {
         plan.of(Kind::Network).iter().filter(is_for_ha).map(|n| field(n, "id").to_owned()).collect();
     plan.of_mut(Kind::Network).retain(|network| !networks.contains(field(network, "id")));
     plan.of_mut(Kind::Subnet).retain(|subnet| !networks.contains(field(subnet, "network_id")));
+
     plan.of_mut(Kind::Port).retain(|port| {
         let is_of_amphora =
             field(port, "device_owner").starts_with("compute:") && guests.contains(field(port, "device_id"));
@@ -110,6 +114,7 @@ fn drop_machinery(plan: &mut Plan, amphorae: &[Value]) {
             && !their_ports.contains(field(port, "id"))
             && !networks.contains(field(port, "network_id"))
     });
+
     for group in plan.of_mut(Kind::SecurityGroup) {
         group["security_group_rules"].take();
     }
@@ -148,6 +153,7 @@ fn sort_records(plan: &mut Plan) {
             .take(parents.len())
             .count()
     });
+
     plan.of_mut(Kind::Server)
         .sort_by_cached_key(|server| field(server, "OS-EXT-SRV-ATTR:instance_name").to_owned());
     plan.of_mut(Kind::Aggregate).sort_by_key(|aggregate| aggregate["number"].as_u64());
@@ -174,6 +180,7 @@ fn add_hashes(plan: &mut Plan, hashes: &BTreeMap<String, String>) {
                 None => {}
             }
         }
+
         plan.findings.extend(notes);
     }
 }
@@ -202,17 +209,20 @@ fn locate(plan: &mut Plan, pools: &Pools) {
     for image in plan.of_mut(Kind::Image) {
         image["rbd"] = images.contains(field(image, "id")).into();
     }
+
     for server in plan.of_mut(Kind::Server) {
         let prefix = format!("{}_disk", field(server, "id"));
         server["rbd"] =
             disks.range(prefix.clone()..).take_while(|name| name.starts_with(&prefix)).cloned().collect();
     }
+
     for volume in plan.of_mut(Kind::Volume) {
         // A volume that has migrated keeps the name of its temporary copy.
         let image = format!(
             "volume-{}",
             volume["os-vol-mig-status-attr:name_id"].as_str().unwrap_or(field(volume, "id"))
         );
+
         let section = field(volume, "os-vol-host-attr:host").split(['@', '#']).nth(1);
         let holders = pools.iter().filter(|(_, names)| names.contains(&image));
         let backends = holders.filter_map(|(role, _)| role.strip_prefix("backend:"));
@@ -230,15 +240,18 @@ pub fn complete(plan: &mut Plan, amphorae: &[Value], hashes: &BTreeMap<String, S
     sort_records(plan);
     add_hashes(plan, hashes);
     locate(plan, pools);
+
     let mut groups = BTreeMap::new();
     for group in plan.of_mut(Kind::ServerGroup) {
         let members = group["members"].take();
         let ids = members.as_array().into_iter().flatten().filter_map(Value::as_str);
         groups.extend(ids.map(|server| (server.to_owned(), group["id"].clone())));
     }
+
     for server in plan.of_mut(Kind::Server) {
         server["server_group"] = groups.remove(field(server, "id")).into();
     }
+
     for kind in Kind::ALL {
         // These name the host that was asked, or repeat other records.
         for record in plan.of_mut(*kind).iter_mut().filter_map(Value::as_object_mut) {
@@ -289,12 +302,14 @@ mod tests {
                 |(name, domain)| json!({"id": format!("{prefix}{name}"), "name": name, "domain_id": domain});
             Value::from_iter(names.map(record))
         };
+
         let assignments = json!([
             {"id": "own", "user": {"id": "admin"}, "scope": {"project": {"id": "p-admin"}}},
             {"id": "on-admin", "user": {"id": "bob"}, "scope": {"project": {"id": "p-admin"}}},
             {"id": "on-domain", "group": {"id": "all"}, "scope": {"domain": {"id": "default"}}},
             {"id": "on-disabled", "user": {"id": "bob"}, "scope": {"project": {"id": "p-ann"}}},
         ]);
+
         let credentials = json!([{"id": "admins", "user_id": "admin"}, {"id": "anns", "user_id": "ann"}]);
         completed(&[
             (
@@ -371,6 +386,7 @@ mod tests {
             vec![json!({"id": "b", "parent_id": "a"}), json!({"id": "a", "parent_id": "d"})];
         *plan.of_mut(Kind::Volume) =
             vec![json!({"id": "v", "os-vol-mig-status-attr:name_id": "w", "os-vol-host-attr:host": "h@b#x"})];
+
         let pools =
             [("disks", "s_disk s_disk.swap t_disk"), ("backend:a", "volume-w"), ("backend:b", "volume-w")];
         let pools =

@@ -37,6 +37,7 @@ impl Finding {
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = format!("{}: {}", self.subject, self.message);
+
         // Names are tenants' text, and this is an operator's terminal.
         write!(
             f,
@@ -59,10 +60,12 @@ impl Plan {
     pub fn of(&self, kind: Kind) -> &[Value] {
         self.records.get(kind.as_str()).map_or(&[], Vec::as_slice)
     }
+
     /// The same, to change them.
     pub fn of_mut(&mut self, kind: Kind) -> &mut Vec<Value> {
         self.records.entry(kind.as_str()).or_default()
     }
+
     pub fn ids(&self, kind: Kind) -> Vec<String> {
         self.of(kind).iter().map(|record| field(record, "id").to_owned()).collect()
     }

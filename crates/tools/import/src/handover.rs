@@ -63,6 +63,7 @@ fn line(unit: &Unit) -> String {
         (false, true) => "starting",
         (false, false) => "here",
     };
+
     let Unit { id, name, .. } = unit;
     let kind = unit.kind.as_str();
     let reason = unit.reason.as_deref().unwrap_or_default();
@@ -98,6 +99,7 @@ async fn turn(
         let outcome = target.call(direction(&target.api, &ids)).await?;
         refused.extend(findings(outcome, "", &records(batch)));
     }
+
     let mut reported = BTreeSet::new();
     let mut since = Instant::now();
     let now = loop {
@@ -106,6 +108,7 @@ async fn turn(
         if busy.is_empty() || selection.no_wait {
             break now;
         }
+
         // The operator may have to stop a guest, so this is said without a terminal, too.
         let held = busy.iter().filter(|unit| unit.reason.is_some() && reported.insert(unit.id.clone()));
         held.for_each(|unit| say::aside(&line(unit)));
@@ -117,14 +120,17 @@ async fn turn(
             ));
             since = Instant::now();
         }
+
         tokio::time::sleep(Duration::from_millis(250 + now.len() as u64 / 4)).await;
     };
+
     print(&now)?;
     for unit in now.iter().filter(|unit| !unit.is_busy) {
         if let Some(reason) = &unit.reason {
             refused.push(Finding::new(true, unit.kind.as_str(), &record(unit), reason));
         }
     }
+
     report(refused)
 }
 

@@ -80,9 +80,11 @@ async fn lists(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
             },
         ))
     };
+
     for (kind, records) in each("reading lists", LISTS, read).await? {
         plan.of_mut(kind).extend(records);
     }
+
     for &(kind, parent, link, service, path, key) in CHILDREN {
         let read = async |id: String| {
             let mut records = source.list(service, &path.replace("{}", &encoded(&id)), key).await?;
@@ -93,6 +95,7 @@ async fn lists(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
             each(&format!("reading each {}'s {key}", parent.as_str()), plan.ids(parent), read).await?;
         plan.of_mut(kind).extend(found.into_iter().flatten());
     }
+
     Ok(())
 }
 
@@ -101,6 +104,7 @@ async fn federated_links(source: &Source, plan: &mut Plan) -> anyhow::Result<()>
     if source.list(IDENTITY, "/OS-FEDERATION/identity_providers", "identity_providers").await?.is_empty() {
         return Ok(());
     }
+
     amend(plan, Kind::User, async |user| {
         let mut shown =
             source.get(IDENTITY, &format!("/users/{}", encoded(field(user, "id"))), "user").await?;
@@ -124,11 +128,13 @@ async fn identity(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
                 .push(json!({"id": format!("{prior}/{implied}"), "prior": prior, "implied": implied}));
         }
     }
+
     for member in plan.of_mut(Kind::Membership) {
         let user = field(member, "id");
         let group = field(member, "group_id");
         *member = json!({"id": format!("{user}/{group}"), "user_id": user, "group_id": group});
     }
+
     for a in plan.of_mut(Kind::Assignment) {
         let scope = &a["scope"];
         let parts = [
@@ -141,12 +147,14 @@ async fn identity(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
         let parts = parts.into_iter().chain([&scope["OS-INHERIT:inherited_to"]]).filter_map(Value::as_str);
         a["id"] = parts.collect::<Vec<_>>().join("/").into();
     }
+
     for listed in plan.of_mut(Kind::KeyPair) {
         let mut key = listed["keypair"].take();
         key["user_id"] = listed["user_id"].take();
         key["id"] = format!("{}/{}", field(&key, "user_id"), field(&key, "name")).into();
         *listed = key;
     }
+
     Ok(())
 }
 
@@ -165,6 +173,7 @@ async fn quotas(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
             [json!({"id": "defaults", "limits": own_limits(&defaults, &Value::Null)})].into_iter().chain(own);
         plan.of_mut(kind).extend(all.filter(|quota| quota["limits"] != json!({})));
     }
+
     for (kind, service, path) in
         [(Kind::NetworkQuota, NETWORK, "/v2.0/quotas"), (Kind::BalancerQuota, BALANCER, "/v2/lbaas/quotas")]
     {
@@ -176,6 +185,7 @@ async fn quotas(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
             each(&format!("reading each {}", kind.as_str()), &projects, read).await?.into_iter().flatten(),
         );
     }
+
     Ok(())
 }
 
@@ -193,6 +203,7 @@ async fn compute(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
     let old = source.main_list(OLD_COMPUTE, SERVERS, "servers").await?.into_iter();
     let flavors: BTreeMap<String, Value> =
         old.map(|mut s| (field(&s, "id").to_owned(), s["flavor"]["id"].take())).collect();
+
     let mut servers = match source.pages(NEW_COMPUTE, SERVERS, "servers").await? {
         Some(servers) => servers,
         None => source.main_list(COMPUTE, SERVERS, "servers").await?,
@@ -201,6 +212,7 @@ async fn compute(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
         server["flavor"]["id"] = flavors.get(field(server, "id")).cloned().into();
     }
     *plan.of_mut(Kind::Server) = servers;
+
     // This list has no links, and ends at Nova's largest page.
     loop {
         let path = format!("/os-server-groups?all_projects=True&offset={}", plan.of(Kind::ServerGroup).len());
@@ -210,9 +222,11 @@ async fn compute(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
         }
         plan.of_mut(Kind::ServerGroup).extend(page);
     }
+
     for aggregate in plan.of_mut(Kind::Aggregate) {
         (aggregate["number"], aggregate["id"]) = (aggregate["id"].take(), aggregate["uuid"].take());
     }
+
     amend(plan, Kind::Flavor, async |flavor| {
         if flavor["os-flavor-access:is_public"] == false {
             let path = format!("/flavors/{}/os-flavor-access", encoded(field(flavor, "id")));
@@ -223,6 +237,7 @@ async fn compute(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
                 .map(|a| a["tenant_id"].clone())
                 .collect();
         }
+
         Ok(())
     })
     .await
@@ -251,6 +266,7 @@ async fn details(source: &Source, target: &Target, plan: &mut Plan) -> anyhow::R
         member["id"] = format!("{}/{}", field(&member, "image_id"), field(&member, "member_id")).into();
         plan.of_mut(Kind::ImageMember).push(member);
     }
+
     amend(plan, Kind::FloatingIp, async |ip| {
         if ip["port_forwardings"].as_array().is_some_and(|some| !some.is_empty()) {
             let path = format!("/v2.0/floatingips/{}/port_forwardings", encoded(field(ip, "id")));
@@ -259,20 +275,24 @@ async fn details(source: &Source, target: &Target, plan: &mut Plan) -> anyhow::R
         Ok(())
     })
     .await?;
+
     let default = source.get(VOLUME, "/types/default", "volume_type").await?;
     amend(plan, Kind::VolumeType, async |kind| {
         let path = format!("/types/{}", encoded(field(kind, "id")));
         kind["encrypted"] =
             source.get(VOLUME, &format!("{path}/encryption"), "provider").await?.is_string().into();
         kind["is_default"] = (kind["id"] == default["id"]).into();
+
         if kind["os-volume-type-access:is_public"] == false {
             let access =
                 source.list(VOLUME, &format!("{path}/os-volume-type-access"), "volume_type_access").await?;
             kind["projects"] = access.iter().map(|a| a["project_id"].clone()).collect();
         }
+
         Ok(())
     })
     .await?;
+
     amend(plan, Kind::Backup, async |backup| {
         if backup["status"] == "available" {
             let path = format!("/backups/{}/export_record", encoded(field(backup, "id")));
@@ -282,10 +302,12 @@ async fn details(source: &Source, target: &Target, plan: &mut Plan) -> anyhow::R
             let all: Value = serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default();
             let keys = ["project_id", "user_id", "parent_id", "service_metadata", "encryption_key_id"];
             backup["exported"] = keys.into_iter().map(|key| (key, all[key].clone())).collect();
+
             if let Some(image) = target.image("backups", &backup_image(backup)).await? {
                 locate_backup(backup, &image.snapshots);
             }
         }
+
         Ok(())
     })
     .await
@@ -301,6 +323,7 @@ pub async fn import(
     let mut plan = Plan::default();
     let progress = Progress::start();
     progress.step("reading the source");
+
     lists(source, &mut plan).await?;
     left_behind::name_all(source, &mut plan).await?;
     compute(source, &mut plan).await?;
@@ -308,11 +331,13 @@ pub async fn import(
     identity(source, &mut plan).await?;
     quotas(source, &mut plan).await?;
     details(source, target, &mut plan).await?;
+
     for kind in Kind::ALL {
         // A list whose order changes between its pages can have a record twice.
         let mut seen = BTreeSet::new();
         plan.of_mut(*kind).retain(|record| seen.insert(field(record, "id").to_owned()));
     }
+
     let supposed = || [Kind::User, Kind::ApplicationCredential].into_iter().flat_map(|kind| plan.ids(kind));
     let hashes = hashes.unwrap_or_else(|| supposed().map(|id| (id, "$2b$".to_owned())).collect());
     let amphorae = source.list(BALANCER, "/v2/octavia/amphorae", "amphorae").await?;

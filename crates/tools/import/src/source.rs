@@ -53,12 +53,14 @@ pub async fn with_retries(
             Ok(answer) => refusal(&answer),
             Err(e) => e,
         };
+
         tries += 1;
         if tries == TRIES {
             return Err(failure.context(format!("{what}, after {TRIES} tries")));
         } else if tries == 3 {
             say::aside(&format!("{what}: {failure:#}; trying again"));
         }
+
         tokio::time::sleep(PAUSE * (1 << (tries - 1))).await;
     }
 }
@@ -106,6 +108,7 @@ impl Source {
             .as_ref()
             .map(|path| crate::files::read(path.as_ref(), |text| Ok(text.to_owned())))
             .transpose()?;
+
         let keystone = cloud.keystone().map_err(anyhow::Error::msg)?;
         let region = cloud.region_name.clone();
         let mut source = Source {
@@ -117,9 +120,11 @@ impl Source {
             unused_endpoints: BTreeSet::new(),
         };
         source.add("identity", &keystone)?;
+
         let about = source.log_in().await?;
         let is_admin = about["roles"].as_array().into_iter().flatten().any(|role| role["name"] == "admin");
         ensure!(is_admin, "the source's login lacks the role admin, so it would see only one project");
+
         let interface =
             source.cloud.interface.as_deref().unwrap_or("public").trim_end_matches("URL").to_owned();
         let mut regions = BTreeSet::new();
@@ -134,6 +139,7 @@ impl Source {
                 }
             }
         }
+
         ensure!(regions.len() < 2, "the source has the regions {regions:?}: give region_name");
         ensure!(
             source.endpoints.len() > 1,
@@ -163,6 +169,7 @@ impl Source {
         let client =
             Client::foreign(&parsed, self.cas.as_deref(), TIMEOUT).with_context(|| url.to_owned())?;
         let path = parsed.path().trim_end_matches('/');
+
         // Some catalogs have the version that these services' paths begin with.
         let path = if matches!(kind, "image" | "network" | "load-balancer") {
             path.trim_end_matches(".0").trim_end_matches("/v2")
@@ -178,6 +185,7 @@ impl Source {
         let body = Bytes::from(self.cloud.login().map_err(anyhow::Error::msg)?.to_string());
         let path = format!("{base}/auth/tokens");
         let headers = [("content-type", "application/json")];
+
         let what = format!("the login at {}", client.authority());
         let answer =
             with_retries(&what, async || Ok(client.request("POST", &path, &headers, body.clone()).await?))
@@ -203,6 +211,7 @@ impl Source {
         let Some((client, base)) = service.0.iter().find_map(|kind| self.endpoints.get(*kind)) else {
             return Ok(None);
         };
+
         let what = format!("{method} {path} at the source's {}", service.0[0]);
         let path = format!("{base}{path}");
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
@@ -214,18 +223,22 @@ impl Source {
                 ("content-type", "application/json"),
                 ("openstack-api-version", service.1),
             ];
+
             let answer = client
                 .request(method, &path, &headers[..3 + usize::from(!service.1.is_empty())], body.clone())
                 .await?;
+
             // A proxy's page, or a list that broke off, must not pass for an empty list.
             ensure!(answer.status != 200 || answer.value().is_object(), "the answer is no JSON");
             Ok(answer)
         };
+
         let mut answer = with_retries(&what, once).await?;
         if answer.status == 401 {
             self.log_in().await?;
             answer = with_retries(&what, once).await?;
         }
+
         match answer.status {
             200..300 => Ok(Some(answer.value())),
             404 | 406 | 501 => Ok(None),
@@ -257,11 +270,13 @@ impl Source {
                 return Ok(None);
             };
             ensure!(page["truncated"] != true, "Keystone cuts {first} short: remove its list_limit");
+
             let Value::Array(items) = page[key].take() else {
                 bail!("the source's answer to {path} has no {key}")
             };
             let next = next_query(&page, key).filter(|_| !items.is_empty());
             all.extend(items);
+
             let Some(query) = next else { return Ok(Some(all)) };
             path = format!("{}?{query}", first.split('?').next().unwrap_or(first));
             ensure!(visited.insert(query), "the source's pages of {first} go in a circle");

@@ -150,10 +150,12 @@ fn run() -> anyhow::Result<()> {
     let words: Vec<String> = std::env::args_os().map(escaped::from_os).collect();
     let called_as = words.first().cloned().unwrap_or_default();
     let rest = || words.iter().skip(1).cloned().collect();
+
     // Only the clients take arguments that are not UTF-8.
     let rest_as_text = || -> Result<Vec<String>, escaped::NotUtf8> {
         words.iter().skip(1).map(|word| escaped::require_utf8(word).map(str::to_owned)).collect()
     };
+
     // Before clap sees it: every word is the client's, `--` and `--help` too.
     match words.get(1).map(String::as_str) {
         Some("ceph") => std::process::exit(ceph_cli::run(words[2..].to_vec())),
@@ -161,6 +163,7 @@ fn run() -> anyhow::Result<()> {
         Some("rbd") => std::process::exit(rbd_cli::run(words[2..].to_vec())),
         _ => {}
     }
+
     match called_as.rsplit('/').next() {
         Some("ceph") => std::process::exit(ceph_cli::run(rest())),
         Some("rados") => std::process::exit(rados_cli::run(rest())),
@@ -174,6 +177,7 @@ fn run() -> anyhow::Result<()> {
         Some("ceph-mds") => return mds_main(rest_as_text()?),
         _ => {}
     }
+
     match Cli::parse().command {
         Command::Up(args) => up::main(args),
         Command::Down(args) => up::down(args),
@@ -247,6 +251,7 @@ fn mon_main(mut args: Vec<String>) -> anyhow::Result<()> {
     if args.first().is_some_and(|a| a == "import-keys") {
         return up::rebuild::import_keys(args.split_off(1));
     }
+
     heap::give_back_soon();
     mon::main(args)
 }

@@ -33,6 +33,7 @@ pub fn run(args: &PackageArgs, all: Command) -> anyhow::Result<()> {
     all.build();
     let mut pages = Vec::new();
     add_manuals(&all, "loligo", &mut pages)?;
+
     for mut command in [all, deploy::Args::command()] {
         let name = command.get_name().to_owned();
         for (shell, start) in
@@ -43,12 +44,14 @@ pub fn run(args: &PackageArgs, all: Command) -> anyhow::Result<()> {
             pages.push((format!("/usr/share/{start}{name}"), script));
         }
     }
+
     let library = args.client_lib.clone().or_else(deploy::client_lib::installed);
     if library.is_none() {
         runtime::say::aside(
             "the package has no client library: none is installed, and --client-lib names none",
         );
     }
+
     let deb = deploy::package::build(&args.out, library.as_deref(), &pages, !args.uncompressed)?;
     Ok(runtime::say::line(&deb.to_string_lossy())?)
 }

@@ -38,6 +38,7 @@ impl Spread {
     fn new(min: f64) -> Spread {
         Spread { min, max: 0.0, mean: 0.0, squares: 0.0, count: 0 }
     }
+
     fn add(&mut self, v: f64) {
         (self.min, self.max) = (self.min.min(v), self.max.max(v));
         self.count += 1;
@@ -45,6 +46,7 @@ impl Spread {
         self.mean += delta / f64::from(self.count);
         self.squares += delta * (v - self.mean);
     }
+
     fn deviation(&self) -> f64 {
         if self.count > 1 { (self.squares / f64::from(self.count - 1)).sqrt() } else { 0.0 }
     }
@@ -75,12 +77,14 @@ impl Watcher {
                 let now = System::now();
                 writeln!(out, "{now} min lat: {} max lat: {} avg lat: {}", lat[0], lat[1], lat[2])?;
             }
+
             let heading = ["sec", "Cur ops", "started", "finished", "avg MB/s", "cur MB/s"];
             let [a, b, c, d, e, f] = heading;
             let last = "last lat(s)";
             let mean = "avg lat(s)";
             writeln!(out, "{time}{a:>5}{b:>8}{c:>10}{d:>10}{e:>10}{f:>10}{last:>12}{mean:>12}")?;
         }
+
         let new = c.finished - self.last_finished;
         let mut now = 0.0;
         if self.since_change > 0 {
@@ -89,14 +93,17 @@ impl Watcher {
             self.bandwidth.add(now);
             self.iops.add(rate.trunc());
         }
+
         let mean = if elapsed > 0.0 { c.finished as f64 * self.op_size / elapsed / MIB } else { 0.0 };
         let flying = c.started - c.finished;
         let last = if new > 0 { c.last } else { 0.0 };
+
         if new == 0 {
             now = 0.0;
         } else {
             (self.last_finished, self.since_change) = (c.finished, 0);
         }
+
         let sec = self.row;
         match &mut self.rows {
             Some(rows) => rows.push(json!({
@@ -122,6 +129,7 @@ impl Watcher {
                 )?;
             }
         }
+
         self.row += 1;
         self.since_change += 1;
         out.flush()
@@ -132,6 +140,7 @@ impl Watcher {
 fn g(v: f64) -> String {
     fmt_g(v, 6)
 }
+
 /// As `%f` does.
 fn f(v: f64) -> String {
     format!("{v:.6}")
@@ -143,12 +152,14 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     let Ok(seconds) = seconds.text()?.parse::<u32>() else {
         return Err(Fail::Message(format!("Invalid value for seconds: '{seconds}'")));
     };
+
     let kind = match kind.text()? {
         "write" => Kind::Write,
         "seq" => Kind::Sequential,
         "rand" => Kind::Random,
         _ => return Err(Fail::Usage),
     };
+
     let o = &w.options;
     let to = [o.write_object, o.write_omap, o.write_xattr];
     if kind != Kind::Write {
@@ -161,12 +172,15 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             return Err(Fail::Message(text.into()));
         }
     }
+
     if o.output.is_some() && w.format.is_none() {
         return Err(Fail::Message("-o|--output option can only be used with '--format' option".into()));
     }
+
     writeln!(w.out, "hints = {}", u8::from(!o.no_hints))?;
     let failed = |e: Errno| Fail::Number(format!("error during benchmark: {}", why(e)), e);
     let ios = w.ios();
+
     let run_name = o.run_name.clone().unwrap_or_else(|| LAST_RUN.to_owned());
     let object_size = o.object_size.filter(|n| *n > 0).unwrap_or(w.op_size());
     let op_size = w.op_size().min(object_size);
@@ -174,6 +188,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     if ios == 0 {
         return Err(failed(Errno::EINVAL));
     }
+
     if kind != Kind::Write || o.reuse {
         last = Last::read(&pool, &run_name).await.map_err(|e| {
             if e == Errno::ENOENT {
@@ -183,12 +198,14 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             failed(e)
         })?;
     }
+
     let max_objects = o.max_objects.unwrap_or(0);
     let ops_max = match kind {
         Kind::Write if max_objects == 0 => u64::MAX,
         Kind::Write => max_objects.saturating_mul(per_object(last.object_size, last.op_size)),
         _ => last.ops.into(),
     };
+
     let plan = Plan {
         kind,
         ios,
@@ -204,6 +221,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         hints: !o.no_hints,
         verify: !o.no_verify,
     };
+
     let mut watcher = Watcher {
         op_size: last.op_size as f64,
         show_time: o.show_time,
@@ -214,6 +232,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         last_finished: 0,
         since_change: 0,
     };
+
     let no_cleanup = o.no_cleanup;
     let mut document = json!({});
     if kind == Kind::Write {
@@ -238,12 +257,14 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             writeln!(w.out, "{}Object prefix: {object_prefix}", watcher.prefix())?;
         }
     }
+
     let counts = Arc::new(Mutex::new(Counts::default()));
     let begun = Instant::now();
     let shared = counts.clone();
     let of_client = pool.clone();
     let load = w.cluster.run(move |local| load::run(of_client.over(local), plan, shared));
     tokio::pin!(load);
+
     let mut seconds = tokio::time::interval(Duration::from_secs(1));
     let snapshot = || counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
     loop {
@@ -256,9 +277,11 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             }
         }
     }
+
     let elapsed = begun.elapsed().as_secs_f64();
     let counts = snapshot();
     summary(w, &watcher, &counts, &last, elapsed, kind, &mut document)?;
+
     if kind == Kind::Write {
         last.ops = u32::try_from(counts.finished).unwrap_or(u32::MAX);
         last.write(&pool, &run_name).await.map_err(failed)?;
@@ -272,6 +295,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             pool.remove(run_name).await.map_err(failed)?;
         }
     }
+
     // (Stock writes JSON and the lines above through each other.)
     if let Some(format) = w.format {
         let text = format.document(&document) + "\n";
@@ -281,6 +305,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             None => w.out.write_all(text.as_bytes())?,
         }
     }
+
     if counts.wrong > 0 { Err(failed(Errno::EIO)) } else { Ok(()) }
 }
 
@@ -298,8 +323,10 @@ fn summary(
     let rate = c.finished as f64 / elapsed;
     let b = &watcher.bandwidth;
     let i = &watcher.iops;
+
     // A run that ended within its first second was never measured.
     let (iops_max, iops_min) = if i.count == 0 { (rate.trunc(), rate.trunc()) } else { (i.max, i.min) };
+
     // For people, for programs, in the summary of reads, and whether it is a whole number.
     let rows: [(&str, &str, bool, bool, f64); 16] = [
         ("Total time run", "total_time_run", true, false, elapsed),
@@ -331,13 +358,16 @@ fn summary(
         ("Max latency(s)", "max_latency", true, false, c.max),
         ("Min latency(s)", "min_latency", true, false, c.min),
     ];
+
     if let Some(rows) = &watcher.rows {
         document["datas"] = json!(rows);
     }
+
     let width = if is_write { 24 } else { 22 };
     if w.format.is_none() {
         write!(w.out, "{}", watcher.prefix())?;
     }
+
     for (text, member, _, is_whole, v) in rows.into_iter().filter(|r| is_write || r.2) {
         match w.format {
             Some(Format::Compact | Format::Pretty) => {
@@ -349,5 +379,6 @@ fn summary(
             }
         }
     }
+
     Ok(())
 }

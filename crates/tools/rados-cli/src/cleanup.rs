@@ -28,6 +28,7 @@ impl Removals {
         // (Stock's refuses 0, too.)
         if ios == 0 { Err(Errno::EINVAL) } else { Ok(Removals { ios, waiting: VecDeque::new(), count: 0 }) }
     }
+
     async fn add(&mut self, pool: &Pool<Cluster>, name: Bytes) -> Result<(), Errno> {
         if self.waiting.len() >= self.ios {
             self.settle().await?;
@@ -36,6 +37,7 @@ impl Removals {
         self.count += 1;
         Ok(())
     }
+
     async fn settle(&mut self) -> Result<(), Errno> {
         match self.waiting.pop_front() {
             Some(oldest) => match oldest.await {
@@ -48,6 +50,7 @@ impl Removals {
             None => Ok(()),
         }
     }
+
     async fn finish(mut self) -> Result<u64, Errno> {
         while !self.waiting.is_empty() {
             self.settle().await?;
@@ -70,6 +73,7 @@ async fn remove_listed(
     let failed = |e| Fail::Number(String::new(), e);
     let mut removals = Removals::new(ios).map_err(failed)?;
     writeln!(out, "Warning: using slow linear search")?;
+
     let mut objects = Objects::of(pool.clone(), None);
     while let Some(page) = objects.next().await.map_err(cannot_list)? {
         for x in page.into_iter().filter(|x| x.name.starts_with(prefix)) {
@@ -78,6 +82,7 @@ async fn remove_listed(
             removals.add(&at, x.name).await.map_err(failed)?;
         }
     }
+
     let count = removals.finish().await.map_err(failed)?;
     Ok(report(out, count)?)
 }
@@ -89,10 +94,12 @@ pub async fn purge(w: &mut Work<'_>) -> Result<(), Fail> {
         aside("  This will PERMANENTLY DESTROY all objects from a pool with no way back.");
         return Err(Fail::Message("  To confirm, follow pool with --yes-i-really-really-mean-it".into()));
     }
+
     let pool = w.cluster.pool(name.text()?).await;
     let mut pool = pool.map_err(|e| Fail::with(format_args!("error pool {name}"), e))?;
     pool.nspace = Bytes::from_static(ALL_NAMESPACES);
     pool.flags = OsdFlags::FULL_TRY;
+
     let ios = w.ios();
     remove_listed(w.out, &pool, b"", ios).await.inspect_err(|_| {
         aside(&format!("pool {name} could not be purged"));
@@ -112,10 +119,12 @@ pub async fn remove_run(
     for n in 0..run.objects() {
         removals.add(pool, object_name(run.pid, n).into()).await.map_err(failed)?;
     }
+
     let count = removals.finish().await.map_err(failed)?;
     if count > 0 {
         report(out, count)?;
     }
+
     Ok(())
 }
 
@@ -129,10 +138,12 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         aside(&format!("Specified --prefix invalid, it must begin with \"{PREFIX}\""));
         return Err(failed(Errno::EINVAL));
     }
+
     let mut listed = pool.clone();
     if o.all && !o.default && o.nspace.is_none() {
         listed.nspace = Bytes::from_static(ALL_NAMESPACES);
     }
+
     // Namespaces with a run, and those that say what it was.
     let mut with_data = BTreeSet::new();
     let mut with_run = BTreeSet::new();
@@ -147,6 +158,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             }
         }
     }
+
     let ios = w.ios();
     for nspace in with_data {
         let pool = pool.in_namespace(nspace.clone());
@@ -158,5 +170,6 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             remove_listed(w.out, &pool, prefix.as_bytes(), ios).await?;
         }
     }
+
     Ok(())
 }

@@ -58,6 +58,7 @@ fn write_section(out: &mut dyn Write, kind: u8, body: Option<&dyn Fn(&mut Encode
     if let Some(body) = body {
         e.versioned(if kind == section::OBJECT_BEGIN { 3 } else { 1 }, 1, |e| body(e));
     }
+
     let bytes = e.finish();
     let mut header = Encoder::new(Features::ALL);
     header.versioned(1, 1, |e| {
@@ -65,9 +66,11 @@ fn write_section(out: &mut dyn Write, kind: u8, body: Option<&dyn Fn(&mut Encode
         e.i64(bytes.len() as i64);
     });
     out.write_all(&header.finish())?;
+
     if bytes.is_empty() {
         return Ok(());
     }
+
     out.write_all(&bytes)?;
     let mut footer = Encoder::new(Features::ALL);
     footer.versioned(1, 1, |e| e.u32(END_MAGIC));
@@ -93,6 +96,7 @@ async fn export_pool(out: &mut dyn Write, pool: &Pool<Cluster>) -> Result<(), Fa
     for n in [MAGIC, VERSION, HEADER as u32, FOOTER as u32] {
         out.write_all(&n.to_le_bytes())?;
     }
+
     write_section(out, section::POOL_BEGIN, None)?;
     let mut objects = Objects::of(pool.in_namespace(ALL_NAMESPACES), None);
     while let Some(page) = objects.next().await.map_err(cannot_list)? {
@@ -102,6 +106,7 @@ async fn export_pool(out: &mut dyn Write, pool: &Pool<Cluster>) -> Result<(), Fa
             export_object(out, &at, x.name).await?;
         }
     }
+
     write_section(out, section::POOL_END, None)?;
     Ok(out.flush()?)
 }
@@ -114,6 +119,7 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
         snap: SnapId::HEAD,
         ..HObject::MIN
     };
+
     write_section(
         out,
         section::OBJECT_BEGIN,
@@ -125,6 +131,7 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
             e.put(&ObjectInfo::new(HObject { pool: types::PoolId(i64::MIN), ..HObject::MIN }));
         }),
     )?;
+
     let failed = |e| Fail::with("error from export", e);
     let mut offset = 0;
     loop {
@@ -132,6 +139,7 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
         if piece.is_empty() {
             break;
         }
+
         write_section(
             out,
             section::DATA,
@@ -141,15 +149,18 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
                 e.blob(&piece);
             }),
         )?;
+
         offset += piece.len() as u64;
         if (piece.len() as u64) < PIECE {
             break;
         }
     }
+
     let attrs = pool.get_xattrs(name.clone()).await.map_err(failed)?;
     // As an OSD stores them.
     let attrs: Pairs = attrs.into_iter().map(|(k, v)| ([b"_", &k[..]].concat().into(), v)).collect();
     write_section(out, section::ATTRS, Some(&|e| e.put(&attrs)))?;
+
     let header = pool.operate(name.clone(), Op::read().omap_get_header()).await.map_err(failed)?.output(0);
     write_section(out, section::OMAP_HEADER, Some(&|e| e.blob(&header)))?;
     let mut after = Bytes::new();
@@ -163,6 +174,7 @@ async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -
             break;
         }
     }
+
     Ok(write_section(out, section::OBJECT_END, None)?)
 }
 
@@ -178,6 +190,7 @@ fn damaged(text: impl Into<String>) -> Errno {
     aside(&text.into());
     Errno::new(14)
 }
+
 fn unreadable(e: DencError) -> Errno {
     damaged(e.to_string())
 }
@@ -203,6 +216,7 @@ impl Sections {
         let magic = number()?;
         let version = number()?;
         let header = number()?;
+
         let footer = number()?;
         if magic != MAGIC {
             return Err(damaged(format!("Invalid magic number: 0x{magic:x} vs. 0x{MAGIC:x}")));
@@ -211,6 +225,7 @@ impl Sections {
             aside(&format!("Can't handle export format version={version}"));
             return Err(Errno::EINVAL);
         }
+
         (sections.header, sections.footer) = (header as usize, footer as usize);
         Ok(sections)
     }
@@ -225,6 +240,7 @@ impl Sections {
         let (kind, length) = parse().map_err(unreadable)?;
         let length = u64::try_from(length).map_err(|_| damaged("Unexpected EOF"))?;
         let bytes = self.read(length)?;
+
         if length > 0 {
             let footer = self.read(self.footer as u64)?;
             let parse = || Decoder::new(&footer).open("section footer", 1)?.1.u32();
@@ -232,6 +248,7 @@ impl Sections {
                 return Err(damaged("Bad footer magic"));
             }
         }
+
         Ok(((kind >> 24) as u8, bytes))
     }
 }
@@ -259,6 +276,7 @@ pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
     if let Some(bad) = flags.iter().find(|f| *f != "--no-overwrite" && *f != "--dry-run") {
         return Err(Fail::Message(format!("Invalid argument '{bad}'")));
     }
+
     let has = |flag: &str| flags.iter().any(|f| f == flag);
     let from: Box<dyn Read> = if path == "-" {
         Box::new(io::stdin().lock())
@@ -266,6 +284,7 @@ pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
         let cannot = |e: io::Error| Fail::Message(format!("Error opening '{path}': {}", why(errno(&e))));
         Box::new(BufReader::new(File::open(path.path()).map_err(cannot)?))
     };
+
     let failed = |e| Fail::with("error from import", e);
     let sections = Sections::open(from).map_err(failed)?;
     let is_dry = has("--dry-run");
@@ -288,6 +307,7 @@ impl Import<'_> {
             }
             (other, _) => return Err(damaged(format!("Invalid initial section code {other}"))),
         }
+
         loop {
             match self.sections.next()? {
                 (section::OBJECT_BEGIN, bytes) => self.object(&bytes).await.inspect_err(|e| {

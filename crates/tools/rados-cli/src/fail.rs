@@ -27,10 +27,12 @@ impl Fail {
     pub fn with(text: impl std::fmt::Display, e: Errno) -> Fail {
         Fail::Message(format!("{text}: {}", why(e)))
     }
+
     /// The same, and the number once more.
     pub fn number(text: impl std::fmt::Display, e: Errno) -> Fail {
         Fail::Number(format!("{text}: {}", why(e)), e)
     }
+
     /// Something that stock's program has, and ours not.
     pub fn absent(what: &str) -> Fail {
         Fail::Number(format!("{what} is not in loligo's rados; stock's rados has it"), Errno::EINVAL)
@@ -56,6 +58,7 @@ impl Fail {
             Fail::Output(e) if e.kind() == ErrorKind::BrokenPipe => return 0,
             Fail::Output(e) => aside(&format!("error writing output: {e}")),
         }
+
         1
     }
 }

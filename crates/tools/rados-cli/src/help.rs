@@ -73,5 +73,6 @@ pub fn text() -> String {
         out.push_str(line.trim_end());
         out.push('\n');
     }
+
     out
 }

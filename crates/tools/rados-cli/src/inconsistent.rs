@@ -25,6 +25,7 @@ pub async fn list(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
         aside(&format!("bad pg: {text}"));
         return Ok(());
     };
+
     let mut epoch = 0;
     let mut after = ObjectId::default();
     let mut all = Vec::new();
@@ -41,6 +42,7 @@ pub async fn list(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
             };
             Fail::Number(text, e)
         })?;
+
         for bytes in &page {
             let found = match snapsets {
                 true => denc::from_bytes(bytes).map(|f: InconsistentSnapset| (snapset_finding(&f), f.object)),
@@ -50,10 +52,12 @@ pub async fn list(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
             all.push(value);
             after = object;
         }
+
         if page.len() < PAGE {
             break;
         }
     }
+
     let document =
         w.format.unwrap_or(Format::Compact).document(&json!({"epoch": epoch, "inconsistents": all}));
     Ok(w.out.write_all(&raw_json(&document))?)
@@ -65,6 +69,7 @@ fn object_id(id: &ObjectId) -> Value {
         SnapId::SNAPDIR => json!("snapdir"),
         snap => json!(snap.0),
     };
+
     let [name, nspace, locator] = [&id.name, &id.nspace, &id.locator].map(|text| raw_string(text));
     json!({"name": name, "nspace": nspace, "locator": locator, "snap": snap})
 }
@@ -94,6 +99,7 @@ fn object_info(bytes: &Bytes) -> Value {
         "uses_tmap",
         "redirect_has_reference",
     ];
+
     let Ok(info) = denc::from_bytes::<ObjectInfo>(bytes) else { return json!(printable(bytes).0) };
     let oid = &info.soid;
     let flags: Vec<&str> =
@@ -104,6 +110,7 @@ fn object_info(bytes: &Bytes) -> Value {
         let addr = watch.addr.to_string();
         (who.to_string(), json!({"cookie": cookie, "timeout_seconds": timeout, "addr": addr}))
     });
+
     json!({
         "oid": {
             "oid": raw_string(&oid.name), "key": raw_string(&oid.key), "snapid": oid.snap.0 as i64,
@@ -143,10 +150,12 @@ fn shard(shard: &Shard, found: &InconsistentObject) -> Value {
     if let Some(position) = shard.position {
         out["shard"] = json!(position);
     }
+
     out["errors"] = json!(shard_error::names(shard.errors));
     if shard.errors & shard_error::MISSING != 0 {
         return out;
     }
+
     let differs =
         |of_shards, of_object| found.shard_errors() & of_shards != 0 || found.errors & of_object != 0;
     let shows_info = shard.errors & shard_error::OBJ_SIZE_INFO_MISMATCH != 0
@@ -154,11 +163,13 @@ fn shard(shard: &Shard, found: &InconsistentObject) -> Value {
     let of_snapset = shard_error::SNAPSET_MISSING | shard_error::SNAPSET_CORRUPTED;
     let shows_snapset = differs(of_snapset, object_error::SNAPSET_INCONSISTENCY);
     let shows_attrs = differs(0, object_error::ATTR_NAME_MISMATCH | object_error::ATTR_VALUE_MISMATCH);
+
     let user_attr = |(name, value): (&Bytes, &Bytes)| {
         let name = name.strip_prefix(b"_").filter(|name| !name.is_empty())?;
         let (value, is_base64) = printable(value);
         Some(json!({"name": raw_string(name), "value": value, "Base64": is_base64}))
     };
+
     for (key, value) in [
         ("size", (shard.errors & shard_error::STAT_ERROR == 0).then(|| json!(shard.size))),
         ("omap_digest", shard.omap_digest.map(hex)),
@@ -171,6 +182,7 @@ fn shard(shard: &Shard, found: &InconsistentObject) -> Value {
             out[key] = value;
         }
     }
+
     out
 }
 
@@ -180,6 +192,7 @@ fn object_finding(found: &InconsistentObject) -> Value {
         "errors": object_error::names(found.errors),
         "union_shard_errors": shard_error::names(found.shard_errors()),
     });
+
     out["object"]["version"] = json!(found.version);
     if let Some(info) = found.shards.iter().find(|s| s.selected).and_then(|s| s.attrs.get(OI_ATTR)) {
         out["selected_object_info"] = object_info(info);
@@ -193,11 +206,13 @@ fn snapset_finding(found: &InconsistentSnapset) -> Value {
     if !found.snapset.is_empty() {
         out["snapset"] = snapset(&found.snapset);
     }
+
     out["errors"] = json!(snapset_error::names(found.errors));
     for (key, snaps) in [("extra clones", &found.extra), ("missing", &found.missing)] {
         if !snaps.is_empty() {
             out[key] = numbers(snaps);
         }
     }
+
     out
 }

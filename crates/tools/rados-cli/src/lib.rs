@@ -54,6 +54,7 @@ const ABSENT: &[&str] = &[
 pub fn run(args: Vec<String>) -> i32 {
     let mut out = BufWriter::new(std::io::stdout().lock());
     let result = start(args, &mut out);
+
     // Whatever there was is seen before the error.
     let flushed = out.flush().map_err(Fail::from);
     match result.and(flushed) {
@@ -69,6 +70,7 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
     if args.iter().any(|a| a == "-h" || a == "--help") {
         return Ok(out.write_all(help::text().as_bytes())?);
     }
+
     let words = [runtime::escaped::env_words("CEPH_ARGS"), args].concat();
     let (of_conf, words) = rados::take_options(words);
     let mut options = Options::default();
@@ -76,19 +78,23 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
     if options.version {
         return Ok(writeln!(out, "{}", runtime::VERSION)?);
     }
+
     if words.is_empty() {
         return Err(Fail::Message("rados: you must give an action. Try --help".into()));
     }
+
     let format = match options.format.as_deref() {
         None | Some("plain") => None,
         Some("json") => Some(Format::Compact),
         Some("json-pretty") => Some(Format::Pretty),
         Some(other) => return Err(Fail::Option(format!("unrecognized format: {other}"))),
     };
+
     let absent = ABSENT.iter().copied().find(|c| words[0] == **c);
     if let Some(what) = absent.or(options.absent.as_deref()) {
         return Err(Fail::absent(what));
     }
+
     let conf = configuration(&options, &of_conf)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -107,6 +113,7 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
             words,
             out,
         };
+
         open(&mut work).await?;
         command(&mut work).await
     })
@@ -119,6 +126,7 @@ fn configuration(options: &Options, given: &[(String, String)]) -> Result<Conf, 
         }
         e => Fail::Message(format!("rados: {e}")),
     };
+
     let id = options.id.as_ref().map(|id| format!("client.{id}"));
     let name = options.name.clone().or(id).unwrap_or_else(|| "client.admin".into());
     let conf = Conf::new(&name, options.cluster.as_deref().unwrap_or("ceph")).map_err(to_fail)?;
@@ -140,6 +148,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
         let made = monitors::create_pool(&work.cluster, name, None).await;
         made.map_err(|e| Fail::with(format_args!("error creating pool {name}"), e))?;
     }
+
     let opened = match &o.pool {
         Some(name) => {
             let pool = work.cluster.pool(name).await;
@@ -147,6 +156,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
         }
         None => None,
     };
+
     if let Some(text) = &o.pg {
         let pg: Option<PgId> = text.parse().ok();
         let pg = pg.filter(|pg| opened.as_ref().is_none_or(|p| p.id == pg.pool));
@@ -156,6 +166,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
         }
         work.pg = Some(pg);
     }
+
     let Some(mut pool) = opened else {
         let lacks = |option| Err(Fail::Message(format!("pool name must be specified with --{option}")));
         return match o {
@@ -166,6 +177,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
             _ => Ok(()),
         };
     };
+
     let name = o.pool.clone().unwrap_or_default();
     if let Some(snap) = &o.snap {
         let found = pool.snap_named(snap);
@@ -173,6 +185,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
     } else if let Some(id) = o.snap_id {
         pool.snap = SnapId(id);
     }
+
     pool.key = bytes_of(o.locator.as_ref());
     pool.nspace = bytes_of(o.nspace.as_ref());
     if pool.snap != SnapId::HEAD {
@@ -181,6 +194,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
         let missing = || Fail::Message(format!("snapid {} doesn't exist in pool {name}", pool.snap.0));
         writeln!(work.out, "selected snap {} '{}'", pool.snap.0, snap.ok_or_else(missing)?.name)?;
     }
+
     work.align_op_size(pool.id);
     work.pool = Some((name, pool));
     Ok(())

@@ -29,6 +29,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     let o = &w.options;
     let duration = o.lock_duration.as_deref().map_or(Ok(0), size);
     let seconds = duration.map_err(|why| Fail::Number(invalid("lock-duration", &why), Errno::EINVAL))?;
+
     let is_shared = match o.lock_type.as_deref() {
         None | Some("exclusive") => false,
         Some("shared") => true,
@@ -37,6 +38,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             return Err(Fail::Number(text, Errno::EINVAL));
         }
     };
+
     let shown = match (command.text()?, args) {
         ("list", _) => list(&pool, object).await?,
         ("info", [name, ..]) => info(&pool, object, name.text()?).await?,
@@ -49,6 +51,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
                 duration: Duration::from_secs(seconds),
                 ..Lock::default()
             };
+
             let done = if is_shared {
                 pool.lock_shared(object, &lock).await
             } else {
@@ -61,6 +64,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
                 .text()?
                 .split_once('.')
                 .and_then(|(kind, num)| Some(EntityName::new(EntityType::parse(kind)?, num.parse().ok()?)));
+
             let lacking = || {
                 let text = format!("ERROR: failed to parse locker name ({holder})");
                 Fail::Number(text, Errno::EINVAL)
@@ -94,6 +98,7 @@ async fn info(pool: &Pool<Cluster>, object: Bytes, name: &str) -> Result<Value, 
             "addr": bare(&locker.addr),
         })
     });
+
     let lockers: Value = lockers.collect();
     Ok(
         json!({"name": raw_string(name.as_bytes()), "type": kind_name(info.kind), "tag": raw_string(&info.tag), "lockers": lockers}),

@@ -52,6 +52,7 @@ async fn copy_out(
     out: &mut dyn Write,
 ) -> Result<(), Fail> {
     let read = |offset| send(pool, object.clone(), Op::read().read_at(offset, size));
+
     // (Most objects are one piece: nothing is asked ahead before there is a second one.)
     let mut next = size;
     let mut waiting = VecDeque::from([read(0)]);
@@ -65,8 +66,10 @@ async fn copy_out(
         } else {
             waiting.clear();
         }
+
         out.write_all(&piece)?;
     }
+
     Ok(())
 }
 
@@ -139,6 +142,7 @@ impl Input {
             waiting += piece.len();
             self.ahead.push_back(piece);
         }
+
         Ok(false)
     }
 }
@@ -242,11 +246,13 @@ async fn copy_in(
         if piece.is_empty() {
             break;
         }
+
         if waiting.len() == AHEAD
             && let Some(oldest) = waiting.pop_front()
         {
             oldest.await?;
         }
+
         let length = piece.len() as u64;
         waiting.push_back(send(pool, object.clone(), Op::write().write_at(at, piece)));
         at = at.saturating_add(length);
@@ -262,6 +268,7 @@ pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
     let (object, args) = w.object(1)?;
     let failed = |e| Fail::with(format_args!("error appending {name}/{}", shown(&object)), e);
     let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
+
     // (One after the other: a piece behind one that failed would stand in its place.)
     let mut piece = input.piece().map_err(failed)?;
     loop {
@@ -307,6 +314,7 @@ pub async fn touch(w: &mut Work<'_>) -> Result<(), Fail> {
         // (Times on the wire have 32 bits.)
         op.mtime = Some(Utime::from_secs(seconds as u32));
     }
+
     let done = pool.operate(object.clone(), op).await;
     done.map(drop).map_err(|e| Fail::with(format_args!(" error touch-ing {name}/{}", shown(&object)), e))
 }
@@ -318,6 +326,7 @@ pub async fn rm(w: &mut Work<'_>) -> Result<(), Fail> {
     if objects.is_empty() {
         return Err(Fail::Usage);
     }
+
     let force =
         if w.options.force_full { OsdFlags::FULL_FORCE | OsdFlags::FULL_TRY } else { OsdFlags::default() };
     for object in objects {
@@ -328,6 +337,7 @@ pub async fn rm(w: &mut Work<'_>) -> Result<(), Fail> {
             Fail::with(format_args!("error removing {name}>{nspace}{}", shown(&object)), e)
         })?;
     }
+
     Ok(())
 }
 
@@ -338,17 +348,20 @@ pub async fn cp(w: &mut Work<'_>) -> Result<(), Fail> {
         [source, copy] => (source, Some(copy)),
         _ => return Err(Fail::Usage),
     };
+
     let o = &w.options;
     let to = o.target_pool.as_deref().unwrap_or(&name);
     if copy.is_none() && to == name {
         return Err(Fail::Message("cannot copy object into itself".into()));
     }
+
     let copy = copy.unwrap_or(source);
     let id = pool_named(&w.cluster, to).await;
     let id = id.map_err(|e| Fail::with(format_args!("error opening target pool {to}"), e))?;
     let mut target = Pool::new(w.cluster.clone(), id);
     target.key = bytes_of(o.target_locator.as_ref());
     target.nspace = bytes_of(o.target_nspace.as_ref());
+
     let done = copy_object(&pool, source.bytes(), &target, copy.bytes()).await;
     done.map_err(|e| Fail::with(format_args!("error copying {name}/{source} => {to}/{copy}"), e))
 }
@@ -374,6 +387,7 @@ pub async fn stat(w: &mut Work<'_>, with_fraction: bool) -> Result<(), Fail> {
     if !with_fraction {
         mtime.nsec = 0;
     }
+
     Ok(writeln!(w.out, "{at} mtime {mtime}, size {size}")?)
 }
 
@@ -387,6 +401,7 @@ pub async fn mapext(w: &mut Work<'_>) -> Result<(), Fail> {
     for (offset, length) in extents {
         writeln!(w.out, "{offset:x}\t{length:x}")?;
     }
+
     Ok(())
 }
 
@@ -399,6 +414,7 @@ pub async fn alloc_hint(w: &mut Work<'_>) -> Result<(), Fail> {
             Fail::Usage
         })
     };
+
     let size = number("expected_object_size", args[0].text()?)?;
     let write = number("expected_write_size", args[1].text()?)?;
     let done = pool.operate(object.clone(), Op::write().alloc_hint(size, write, 0)).await;

@@ -45,10 +45,12 @@ fn show(out: &mut dyn Write, what: &str, bytes: &Bytes, file: Option<&Word>) -> 
     if path == "-" {
         return Ok(out.write_all(bytes)?);
     }
+
     // (Stock says so and ends without an error.)
     if let Err(e) = std::fs::write(path.path(), bytes) {
         aside(&format!("failed to open file: {}", why(errno(&e))));
     }
+
     Ok(())
 }
 
@@ -65,6 +67,7 @@ pub async fn keys(w: &mut Work<'_>) -> Result<(), Fail> {
         for key in &keys {
             w.out.write_all(&[key, &b"\n"[..]].concat())?;
         }
+
         match keys.last() {
             Some(last) if more => after.clone_from(last),
             _ => return Ok(()),
@@ -91,6 +94,7 @@ pub async fn values(w: &mut Work<'_>) -> Result<(), Fail> {
             w.out.write_all(b"\n")?;
             show(w.out, "value", value, None)?;
         }
+
         match pairs.last_key_value() {
             Some((last, _)) if more => after.clone_from(last),
             _ => return Ok(()),
@@ -104,6 +108,7 @@ pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
     if args.len() > 1 {
         return Err(Fail::Usage);
     }
+
     let found = pool.operate(object.clone(), Op::read().omap_get_by_keys(&key_set([&key]))).await;
     let found = found.and_then(|a| op::pairs(&a.output(0)));
     let found = found.map_err(failed_at("getting omap value", &name, &object, &key))?;
@@ -131,6 +136,7 @@ pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
         (None, [value]) => value.bytes(),
         _ => return Err(Fail::Usage),
     };
+
     let done = pool.operate(object.clone(), Op::write().omap_set(&[(key.clone(), value)].into())).await;
     done.map(drop).map_err(failed_at("setting omap value", &name, &object, &key))
 }
@@ -141,6 +147,7 @@ pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
     if !args.is_empty() {
         return Err(Fail::Usage);
     }
+
     let done = pool.operate(object.clone(), Op::write().omap_remove(&key_set([&key]))).await;
     done.map(drop).map_err(failed_at("removing omap key", &name, &object, &key))
 }
@@ -152,11 +159,13 @@ pub async fn clear(w: &mut Work<'_>) -> Result<(), Fail> {
     if objects.is_empty() {
         return Err(Fail::Usage);
     }
+
     for object in objects {
         let done = pool.operate(object.clone(), Op::write().omap_clear()).await;
         let at = format!("{name}/{}", shown(&object));
         done.map_err(|e| Fail::Message(format!("error clearing omap keys {at}/{}", why(e))))?;
     }
+
     Ok(())
 }
 

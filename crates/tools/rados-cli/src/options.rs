@@ -147,6 +147,7 @@ impl Options {
                 rest.extend(words.map(Word::new));
                 break;
             }
+
             let (option, glued) = match word.split_once('=') {
                 Some((o, v)) if o.starts_with("--") => (o.to_owned(), Some(v.to_owned())),
                 _ => (word.clone(), None),
@@ -156,6 +157,7 @@ impl Options {
                 rest.push(Word::new(word));
                 continue;
             };
+
             let mut value = || {
                 let lacking = || Fail::Message(format!("Option {word} requires an argument."));
                 glued.clone().or_else(|| words.next()).ok_or_else(lacking)
@@ -183,6 +185,7 @@ impl Options {
                 }
             }
         }
+
         Ok(rest)
     }
 }
@@ -197,6 +200,7 @@ pub fn size(text: &str) -> Result<u64, String> {
     if text.is_empty() {
         return Err("strict_iecstrtoll: value not specified".into());
     }
+
     let at = text.find(|c: char| !c.is_ascii_digit() && c != '-' && c != '+').unwrap_or(text.len());
     let (digits, unit) = text.split_at(at);
     let shift = match unit {
@@ -208,6 +212,7 @@ pub fn size(text: &str) -> Result<u64, String> {
             None => return Err("strict_iecstrtoll: unit prefix not recognized".into()),
         },
     };
+
     let n: u64 = digits.parse().map_err(|_| not_integer(digits))?;
     n.checked_mul(1 << shift).ok_or_else(|| "strict_iecstrtoll: the option value is too large".to_owned())
 }

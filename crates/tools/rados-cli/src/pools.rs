@@ -34,6 +34,7 @@ fn figures(p: &PoolStat, per_pool: bool) -> [(&'static str, i64, bool); 13] {
     } else {
         sum.num_bytes.wrapping_add(sum.num_bytes_hit_set_archive).wrapping_add(sum.num_omap_bytes)
     };
+
     [
         ("size_bytes", used, true),
         ("num_objects", sum.num_objects, false),
@@ -75,6 +76,7 @@ pub async fn df(w: &mut Work<'_>) -> Result<(), Fail> {
     };
     let stats = monitors::pool_stats(&w.cluster, names).await;
     let stats = stats.map_err(|e| Fail::with("error fetching pool stats", e))?;
+
     let total = monitors::statfs(&w.cluster, None).await;
     let total = total.map_err(|e| Fail::with("error getting total cluster usage", e))?;
     let pools = stats.pool_stats.iter().map(|(name, p)| (name, figures(p, stats.per_pool)));
@@ -89,6 +91,7 @@ pub async fn df(w: &mut Work<'_>) -> Result<(), Fail> {
             }
             pool
         });
+
         let all = json!({
             "pools": pools.collect::<Value>(),
             "total_objects": total.num_objects,
@@ -98,6 +101,7 @@ pub async fn df(w: &mut Work<'_>) -> Result<(), Fail> {
         });
         return Ok(w.out.write_all(format.document(&all).as_bytes())?);
     }
+
     let mut table = TextTable::new().column("POOL_NAME", Align::Left, Align::Left);
     HEADINGS.iter().for_each(|h| table.define(h, Align::Right, Align::Right));
     for (name, figures) in pools {
@@ -107,6 +111,7 @@ pub async fn df(w: &mut Work<'_>) -> Result<(), Fail> {
         });
         table.row(std::iter::once(name.clone()).chain(shown));
     }
+
     let kib = |n: u64| byte_u(n.saturating_mul(1024));
     write!(w.out, "{table}\ntotal_objects    {}\n", total.num_objects)?;
     writeln!(w.out, "total_used       {}", kib(total.kb_used))?;
@@ -122,9 +127,11 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
         (None, Some(pg)) => Pool::new(w.cluster.clone(), pg.pool),
         (None, None) => return Err(Fail::Message("either pool name or pg id needs to be specified".into())),
     };
+
     if all {
         pool.nspace = Bytes::from_static(ALL_NAMESPACES);
     }
+
     let mut file = o.output.as_ref().map(|path| OutputFile::create(&path.path())).transpose()?;
     let out: &mut dyn Write = match &mut file {
         Some(file) => file,
@@ -133,6 +140,7 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
         }
         None => &mut *w.out,
     };
+
     let mut list = w.format.map(|f| List::begin(f, out)).transpose()?;
     let mut objects = Objects::of(pool, w.pg);
     while let Some(page) = objects.next().await.map_err(cannot_list)? {
@@ -152,12 +160,14 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
             }
         }
     }
+
     if let Some(list) = list {
         list.end(out)?;
         if o.pretty {
             out.write_all(b"\n")?;
         }
     }
+
     out.flush()?;
     Ok(file.map_or(Ok(()), OutputFile::finish)?)
 }
@@ -190,11 +200,13 @@ impl Objects {
         let at = pg.map_or(Cursor::BEGIN, Cursor::of_pg);
         Objects { pool, pg, at }
     }
+
     /// The next ones. There may be none on a page; `None` is the end.
     pub async fn next(&mut self) -> Result<Option<Vec<Listed>>, Errno> {
         if self.at.is_end() {
             return Ok(None);
         }
+
         let mut page = self.pool.list(&mut self.at, PAGE).await?;
         if let Some(pg) = self.pg {
             let map = self.pool.rados.map();
@@ -205,6 +217,7 @@ impl Objects {
                 self.at = Cursor::END;
             }
         }
+
         Ok(Some(page))
     }
 }
@@ -217,9 +230,11 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
         }
         _ => return Err(Fail::Usage),
     };
+
     if from == to {
         return Err(Fail::Message("cannot copy pool into itself".into()));
     }
+
     aside("WARNING: pool copy does not preserve user_version, which some     apps may rely on.");
     let source = pool_named(&w.cluster, &from).await;
     let source = source
@@ -232,11 +247,13 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
             return Err(Fail::Message(text.into()));
         }
     }
+
     let failed = |e| Fail::with(format_args!("error copying pool {from} => {to}"), e);
     let target = pool_named(&w.cluster, &to).await.map_err(|e| {
         aside(&format!("cannot open target pool: {to}"));
         failed(e)
     })?;
+
     let mut source = Pool::new(w.cluster.clone(), source);
     let mut target = Pool::new(w.cluster.clone(), target);
     let mut objects = Objects::of(source.in_namespace(ALL_NAMESPACES), None);
@@ -248,6 +265,7 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
             let line: [&[u8]; 9] =
                 [from.as_bytes(), b":", &name, &key, b" => ", to.as_bytes(), b":", &name, b"\n"];
             w.out.write_all(&line.concat())?;
+
             (source.key, source.nspace, target.nspace) = (x.key, x.nspace.clone(), x.nspace);
             copy_object(&source, x.name.clone(), &target, x.name).await.map_err(|e| {
                 aside(&format!("error copying object: {}", why(e)));
@@ -255,6 +273,7 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
             })?;
         }
     }
+
     Ok(writeln!(w.out, "successfully copied pool {from}")?)
 }
 
@@ -268,6 +287,7 @@ pub async fn inconsistent_pgs(w: &mut Work<'_>) -> Result<(), Fail> {
         return Err(Fail::Number(answer.text, Errno::new(-answer.code)));
     }
     let found: Value = serde_json::from_slice(&answer.output).unwrap_or_default();
+
     // (Older releases answer the list alone.)
     let found = found.get("pg_stats").unwrap_or(&found);
     let pgs: Value = found.as_array().into_iter().flatten().map(|pg| pg["pgid"].clone()).collect();

@@ -43,6 +43,7 @@ impl List {
         out.write_all(b"[")?;
         Ok(List { format, is_empty: true })
     }
+
     /// One more item, whose strings are [`raw_string`]s.
     pub fn item(&mut self, v: &Value, out: &mut dyn Write) -> io::Result<()> {
         let comma = if self.is_empty { "" } else { "," };
@@ -53,6 +54,7 @@ impl List {
         };
         out.write_all(&raw_json(&text))
     }
+
     pub fn end(self, out: &mut dyn Write) -> io::Result<()> {
         match self.format {
             Format::Compact => out.write_all(b"]"),
@@ -91,17 +93,21 @@ pub fn hexdump(bytes: &[u8]) -> String {
             left_out = true;
             continue;
         }
+
         (above, left_out) = (uniform, false);
         let mut hex = String::new();
         for (i, b) in row.iter().enumerate() {
             hex.push_str(&format!("{} {b:02x}", if i == ROW / 2 { " " } else { "" }));
         }
+
         let text = row.iter().map(|b| if is_printable(&[*b]) { char::from(*b) } else { '.' });
         out.push_str(&format!("{:08x} {hex:<49}  |{}|\n", n * ROW, text.collect::<String>()));
     }
+
     if !bytes.is_empty() {
         out.push_str(&format!("{:08x}\n", bytes.len()));
     }
+
     out
 }
 

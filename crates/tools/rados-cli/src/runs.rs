@@ -34,6 +34,7 @@ impl Last {
         if notes.is_empty() {
             return Err(Errno::ENOENT);
         }
+
         let read = || {
             let mut d = Decoder::new(&notes);
             let object_size = d.u64()?;
@@ -44,6 +45,7 @@ impl Last {
         };
         read().map_err(|_: denc::DencError| Errno::EIO)
     }
+
     pub async fn write(&self, pool: &Pool<Cluster>, name: &str) -> Result<(), Errno> {
         let mut e = Encoder::new(Features::ALL);
         e.u64(self.object_size);
@@ -52,6 +54,7 @@ impl Last {
         e.u64(self.op_size);
         pool.write_full(name.to_owned(), e.finish()).await
     }
+
     /// Number of its objects.
     pub fn objects(&self) -> u64 {
         u64::from(self.ops).div_ceil(per_object(self.object_size, self.op_size))

@@ -20,6 +20,7 @@ pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
         let addr = command::print::bare(&x.addr);
         writeln!(w.out, "watcher={addr} client.{} cookie={}", x.name.num, x.cookie)?;
     }
+
     Ok(())
 }
 
@@ -27,14 +28,17 @@ pub async fn notify(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((_, pool), [_, object, message, ..]) = (w.pool()?, &w.words[..]) else { return Err(Fail::Usage) };
     let mut payload = Encoder::new(Features::ALL);
     payload.blob(&message.bytes());
+
     let (done, replies) = pool.notify(object.bytes(), payload.finish(), REPLIES).await;
     for ((client, cookie), reply) in &replies.replies {
         let length = reply.len();
         write!(w.out, "reply client.{client} cookie {cookie} : {length} bytes\n{}", hexdump(reply))?;
     }
+
     for (client, cookie) in &replies.missing {
         writeln!(w.out, "timeout client.{client} cookie {cookie}")?;
     }
+
     done.map_err(|e| Fail::number("error calling notify", e))
 }
 
@@ -44,12 +48,14 @@ pub async fn watch(w: &mut Work<'_>) -> Result<(), Fail> {
     let watch = watch.map_err(|e| Fail::number("error calling watch", e))?;
     w.out.write_all(b"press enter to exit...\n")?;
     w.out.flush()?;
+
     let (enter, mut entered) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {
         // (Its end is a key, too.)
         let _ = std::io::stdin().lock().read(&mut [0]);
         let _ = enter.send(());
     });
+
     loop {
         let event = tokio::select! {
             _ = &mut entered => break,
@@ -71,8 +77,10 @@ pub async fn watch(w: &mut Work<'_>) -> Result<(), Fail> {
                 break;
             }
         }
+
         w.out.flush()?;
     }
+
     // (A watch that was lost is no more there.)
     let _ = pool.unwatch(object.bytes(), watch.id).await;
     Ok(())

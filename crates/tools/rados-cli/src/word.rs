@@ -15,12 +15,15 @@ impl Word {
     pub fn new(escaped: String) -> Word {
         Word(escaped)
     }
+
     pub fn bytes(&self) -> Bytes {
         escaped::to_bytes(&self.0).into()
     }
+
     pub fn path(&self) -> PathBuf {
         escaped::to_path(&self.0)
     }
+
     /// For numbers, and for the names of pools, snapshots and locks. Refused unless it is UTF-8.
     pub fn text(&self) -> Result<&str, Fail> {
         escaped::require_utf8(&self.0).map_err(|e| Fail::Message(format!("rados: {e}")))

@@ -38,6 +38,7 @@ impl Work<'_> {
     pub fn pool(&self) -> Result<(String, Pool<Cluster>), Fail> {
         self.pool.clone().ok_or(Fail::Usage)
     }
+
     /// The object, and the arguments behind it: at least `min`.
     pub fn object(&self, min: usize) -> Result<(Bytes, Vec<Word>), Fail> {
         let args = self.words.get(1..).unwrap_or_default();
@@ -48,6 +49,7 @@ impl Work<'_> {
         };
         if args.len() < min { Err(Fail::Usage) } else { Ok((object, args.to_vec())) }
     }
+
     pub fn op_size(&self) -> u64 {
         // (Stock's has 32 bits.)
         self.aligned_op_size
@@ -56,6 +58,7 @@ impl Work<'_> {
             .unwrap_or(OP_SIZE)
             .min(u32::MAX.into())
     }
+
     /// Rounds the size of requests up to whole stripes, in a pool that takes only such appends.
     pub fn align_op_size(&mut self, pool: PoolId) {
         let map = self.cluster.map();
@@ -65,8 +68,10 @@ impl Work<'_> {
         if self.options.op_size.is_some_and(|given| given != rounded) {
             aside(&format!("INFO: op_size has been rounded to {rounded}"));
         }
+
         self.aligned_op_size = Some(rounded);
     }
+
     /// Requests at once.
     pub fn ios(&self) -> usize {
         self.options.ios.map_or(16, |n| usize::try_from(n).unwrap_or(usize::MAX)).min(65_536)

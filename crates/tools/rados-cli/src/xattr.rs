@@ -33,6 +33,7 @@ pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
     for attr in found.map_err(failed)?.keys() {
         w.out.write_all(&[attr, &b"\n"[..]].concat())?;
     }
+
     Ok(())
 }
 

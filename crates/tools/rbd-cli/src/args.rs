@@ -65,6 +65,7 @@ fn option_in(word: &str) -> Option<(Option<&'static Opt>, Option<&str>)> {
         let (name, value) = long.split_once('=').map_or((long, None), |(n, v)| (n, Some(v)));
         return Some((table::option(name), value));
     }
+
     let mut letters = word.strip_prefix('-').filter(|l| !l.is_empty())?.chars();
     let first = letters.next()?;
     let rest = letters.as_str();
@@ -81,6 +82,7 @@ fn plain_words(words: &[String]) -> Vec<String> {
             plain.extend(words.cloned());
             break;
         }
+
         match option_in(word) {
             None => plain.push(word.clone()),
             Some((Some(o), _)) if o.kind == Kind::Switch => {}
@@ -88,6 +90,7 @@ fn plain_words(words: &[String]) -> Vec<String> {
             Some((_, None)) => drop(words.next()),
         }
     }
+
     plain
 }
 
@@ -123,6 +126,7 @@ impl Args {
                     rest = format!("-{more}");
                     continue;
                 }
+
                 let missing = || {
                     Fail::usage(format!("the required argument for option '--{}' is missing", option.name))
                 };
@@ -134,10 +138,12 @@ impl Args {
                 break;
             }
         }
+
         // Commands with files check their other words where they read them as names.
         if !self.command.has("path") && self.command.words != "encryption format" {
             self.positionals.iter().try_for_each(|word| require_utf8(word))?;
         }
+
         match self.command.max_positionals() {
             Some(max_positionals) if self.positionals.len() > max_positionals => {
                 Err(Fail::usage("too many arguments"))
@@ -150,6 +156,7 @@ impl Args {
         if option.name != "path" {
             require_utf8(&text)?;
         }
+
         let Some(number) = option.kind.read(&text) else {
             let shown = if option.kind == Kind::Number { format!("('{text}') ") } else { String::new() };
             return Err(Fail::usage(format!(
@@ -157,6 +164,7 @@ impl Args {
                 option.name
             )));
         };
+
         match self.options.get_mut(option.name) {
             Some((list, _)) if option.name == "options" => *list = format!("{list},{text}"),
             // Features add up.
@@ -167,6 +175,7 @@ impl Args {
             }
             None => drop(self.options.insert(option.name, (text, number))),
         }
+
         Ok(())
     }
 
@@ -174,22 +183,27 @@ impl Args {
     pub fn is(&self, name: &str) -> bool {
         self.options.contains_key(name)
     }
+
     /// An option's text.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(|(text, _)| text.as_str())
     }
+
     /// An option's number.
     pub fn number(&self, name: &str) -> Option<u64> {
         self.options.get(name).map(|(_, number)| *number)
     }
+
     /// The word at a place behind the command; an empty one counts as none.
     pub fn positional(&self, at: usize) -> Option<&str> {
         self.positionals.get(at).map(String::as_str).filter(|w| !w.is_empty())
     }
+
     /// All words from a place on.
     pub fn positionals_from(&self, at: usize) -> &[String] {
         self.positionals.get(at..).unwrap_or_default()
     }
+
     /// The word at a place, or stock's complaint.
     pub fn need(&self, at: usize, what: &str) -> Result<&str, Fail> {
         self.positional(at).ok_or_else(|| Fail::wrong(format!("{what} was not specified")))
@@ -210,12 +224,14 @@ mod tests {
     fn options_stand_anywhere_in_all_their_forms() {
         let a = line("ls -la rbd --format=json").unwrap_err();
         assert_eq!(a.text, "rbd: unrecognised option '-la'");
+
         let a = line("trash -prbd ls -la --format json x").unwrap();
         assert_eq!(
             (a.command.words, a.text("pool"), a.is("long"), a.is("all")),
             ("trash list", Some("rbd"), true, true)
         );
         assert_eq!((a.number("format"), a.positional(0), a.positional(1)), (Some(1), Some("x"), None));
+
         let a = line("create --size 5 a --image-feature layering,exclusive-lock --image-feature journaling")
             .unwrap();
         assert_eq!((a.number("size"), a.number("image-feature")), (Some(5 << 20), Some(0x45)));
@@ -227,6 +243,7 @@ mod tests {
         let message = |text| line(text).unwrap_err().text;
         assert_eq!(message("create a --size x"), "rbd: the argument for option '--size' is invalid");
         assert_eq!(message("create a --size"), "rbd: the required argument for option '--size' is missing");
+
         assert_eq!(message("create a --objct 4M"), "rbd: unrecognised option '--objct'");
         assert_eq!(message("info a b"), "rbd: too many arguments");
         assert_eq!(

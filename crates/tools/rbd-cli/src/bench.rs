@@ -21,6 +21,7 @@ mod kind {
     pub const READ: u64 = 0;
     pub const WRITE: u64 = 1;
 }
+
 /// Numbers of `--io-pattern`.
 mod pattern {
     pub const RANDOM: u64 = 1;
@@ -53,32 +54,39 @@ impl Plan {
                 _ => args.number("rw-mix-read").unwrap_or(50),
             },
         };
+
         for (name, value) in [("io-size", plan.size), ("io-threads", plan.threads)] {
             if value == 0 {
                 return Err(Fail::wrong(format!("--{name} should be greater than zero.")));
             }
         }
+
         if plan.reads > 100 {
             return Err(Fail::wrong("--rw-mix-read should not be larger than 100."));
         }
+
         Ok(plan)
     }
+
     fn headline(&self) -> String {
         let kind = match self.kind {
             kind::READ => "read".to_owned(),
             kind::WRITE => "write".to_owned(),
             _ => format!("readwrite read:write={}:{}", self.reads, 100 - self.reads),
         };
+
         let pattern = match self.pattern {
             pattern::RANDOM => "random",
             pattern::ONE_AFTER_THE_OTHER => "full sequential",
             _ => "sequential",
         };
+
         let size = self.size;
         let threads = self.threads;
         let total = self.total;
         format!("bench  type {kind} io_size {size} io_threads {threads} bytes {total} pattern {pattern}")
     }
+
     /// Where each thread begins.
     fn starts(&self, image: &LocalImage, blocks: u64) -> Vec<u64> {
         let rados = &image.pool().rados;
@@ -107,6 +115,7 @@ pub async fn bench(call: &Call) -> Done {
         if plan.size > u64::from(u32::MAX) {
             return Err(Fail::wrong("io-size should be less than 4G").and("bench failed"));
         }
+
         run(image, &plan).await
     })
     .await
@@ -115,6 +124,7 @@ pub async fn bench(call: &Call) -> Done {
 /// Requests and bytes of the last seconds.
 #[derive(Default)]
 struct Rates(VecDeque<(Duration, u64)>);
+
 impl Rates {
     fn add(&mut self, time: Duration, requests: u64) {
         self.0.push_back((time, requests));
@@ -122,6 +132,7 @@ impl Rates {
             self.0.pop_front();
         }
     }
+
     fn per_second(&self) -> f64 {
         let time: Duration = self.0.iter().map(|(t, _)| *t).sum();
         self.0.iter().map(|(_, n)| *n).sum::<u64>() as f64 / time.as_secs_f64().max(1e-9)
@@ -136,6 +147,7 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
     let bytes = Bytes::from(vec![rados.random() as u8; plan.size as usize]);
     let mut positions = plan.starts(image, blocks);
     let start = Instant::now();
+
     let mut last = Duration::ZERO;
     let mut since = 0;
     let mut rates = Rates::default();
@@ -143,10 +155,12 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
     let mut reads = 0u64;
     let mut writes = 0u64;
     let step = if plan.pattern == pattern::ONE_AFTER_THE_OTHER { plan.threads } else { 1 };
+
     for i in 0..plan.total.div_ceil(plan.size) {
         if running.len() as u64 >= plan.threads {
             done(running.join_next().await, plan)?;
         }
+
         let position = &mut positions[(i % plan.threads) as usize];
         let offset = *position * plan.size;
         *position = if plan.pattern == pattern::RANDOM {
@@ -154,6 +168,7 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
         } else {
             (*position + step) % blocks
         };
+
         let image = image.clone();
         let bytes = bytes.clone();
         let size = plan.size;
@@ -164,6 +179,7 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
             writes += 1;
             running.spawn_local(async move { image.write(offset, bytes).await });
         }
+
         since += 1;
         let now = start.elapsed();
         if now.as_secs() != last.as_secs() {
@@ -175,20 +191,24 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
             say(&format!("{:5}  {ops:8}  {:>8}  {speed:>8}/s", now.as_secs(), fmt_g(rate, 6)))?;
         }
     }
+
     while !running.is_empty() {
         done(running.join_next().await, plan)?;
     }
+
     let time = start.elapsed();
     let line = |name: &str, ops: u64| {
         let rate = ops as f64 / time.as_secs_f64().max(1e-9);
         let speed = byte_u((rate * plan.size as f64) as u64);
         format!("{name}ops: {ops}   {name}ops/sec: {}   {name}bytes/sec: {speed}/s", fmt_g(rate, 6))
     };
+
     say(&format!("elapsed: {}   {}", time.as_secs(), line("", reads + writes)))?;
     if plan.kind > kind::WRITE {
         say(&line("read_", reads))?;
         say(&line("write_", writes))?;
     }
+
     Ok(())
 }
 

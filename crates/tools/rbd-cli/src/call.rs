@@ -45,6 +45,7 @@ impl Call {
         if let Some(local) = self.local.get() {
             return Ok(local.clone());
         }
+
         let local = Local::connect(&self.conf).await.map_err(|e| {
             aside(&format!("rbd: {e}"));
             Fail::new(e.errno(), "rbd: couldn't connect to the cluster!")
@@ -65,6 +66,7 @@ impl Call {
                 format!("rbd: {prefix} failed: {}: {}", errno_text(errno), answer.outs),
             ));
         }
+
         Ok(serde_json::from_slice(&answer.outbl).unwrap_or_default())
     }
 
@@ -73,12 +75,14 @@ impl Call {
         let own = self.of_pool.borrow().get(name).cloned();
         own.or_else(|| self.conf.get(name)).unwrap_or_default()
     }
+
     /// From now on, options are those for new images of a pool.
     pub async fn follow_pool(&self, pool: &Pool<Local>) -> Result<(), Fail> {
         let own = overrides::of_pool(pool).await.tried("rbd: failed to read the pool's options")?;
         *self.of_pool.borrow_mut() = own;
         Ok(())
     }
+
     /// The same as a number; 0 for anything else.
     pub fn option_number(&self, name: &str) -> u64 {
         args::bytes(&self.option(name)).unwrap_or(0)
@@ -96,17 +100,21 @@ impl Call {
             }
             Fail::at(&format!("rbd: error opening pool '{name}'"), e)
         })?;
+
         if FREES_SPACE.contains(&self.args.command.words) {
             pool.flags |= OsdFlags::FULL_TRY;
         }
+
         if names.namespace.is_empty() {
             return Ok(pool);
         }
+
         let exists = directory::namespace_exists(&pool, &names.namespace).await;
         if !exists.tried("rbd: error asserting namespace")? {
             let text = format!("rbd: namespace '{}' does not exist.", names.namespace);
             return Err(Fail::new(Errno::ENOENT, text));
         }
+
         Ok(pool.in_namespace(names.namespace.clone()))
     }
 
@@ -118,6 +126,7 @@ impl Call {
         work: impl AsyncFnOnce(&LocalImage) -> Result<T, Fail>,
     ) -> Result<T, Fail> {
         let pool = self.pool(names).await?;
+
         // (`closed` flushes it.)
         let how = Open { read_only, cache: true, ..Open::default() };
         let (what, opened) = match self.args.text("image-id").filter(|_| names.image.is_empty()) {
@@ -149,6 +158,7 @@ async fn interrupted() -> i32 {
     let interrupt = signal(SignalKind::interrupt());
     let terminate = signal(SignalKind::terminate());
     let (Ok(mut interrupt), Ok(mut terminate)) = (interrupt, terminate) else { return pending().await };
+
     // (As a shell shows them.)
     tokio::select! {
         _ = interrupt.recv() => 130,

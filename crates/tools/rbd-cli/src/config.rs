@@ -22,12 +22,14 @@ fn key(call: &Call, arg_index: usize) -> Result<Opt, Fail> {
     }
     options::find(key).ok_or_else(|| Fail::wrong(format!("invalid config key: {key}")))
 }
+
 fn not_set(key: &str) -> impl Fn(Errno) -> Fail {
     move |e| match e {
         Errno::ENOENT => Fail::new(e, format!("rbd: {key} is not set")),
         e => Fail::at(&format!("rbd: failed to get {key}"), e),
     }
 }
+
 fn text(value: &Bytes) -> String {
     String::from_utf8_lossy(value).into_owned()
 }
@@ -43,12 +45,14 @@ fn show(call: &Call, in_image: bool, form: Form, maps: &[(&str, BTreeMap<String,
             [o.name.to_owned(), value, source.to_owned()]
         })
         .collect();
+
     let nodes = rows.iter().map(|[name, value, source]| {
         Fields::new()
             .with("name", name.as_str())
             .with("value", value.as_str())
             .with("source", source.as_str())
     });
+
     form.show("config", Node::array("option", nodes), || {
         let head = if in_image { format!("There are {} values:\n", rows.len()) } else { String::new() };
         let mut t = table(&["Name", "Value", "Source"], &[]);
@@ -86,6 +90,7 @@ async fn global_options(call: &Call, who: &str) -> Result<BTreeMap<String, (Stri
         own if own == who => Some(2),
         _ => None,
     };
+
     let mut all = BTreeMap::<String, (String, String)>::new();
     for entry in dump.as_array().into_iter().flatten() {
         let field = |name: &str| entry[name].as_str().unwrap_or_default().to_owned();
@@ -96,6 +101,7 @@ async fn global_options(call: &Call, who: &str) -> Result<BTreeMap<String, (Stri
             all.insert(name, (field("value"), section));
         }
     }
+
     Ok(all)
 }
 
@@ -108,6 +114,7 @@ pub async fn global_get(call: &Call) -> Done {
         _ => Err(not_set(key.name)(Errno::ENOENT)),
     }
 }
+
 /// `rbd config global set`
 pub async fn global_set(call: &Call) -> Done {
     let who = who(call)?;
@@ -116,6 +123,7 @@ pub async fn global_set(call: &Call) -> Done {
     let set = json!({"prefix": "config set", "who": who, "name": key.name, "value": value});
     command(&call.cluster().await?, set, &format!("rbd: error setting {}", key.name)).await.map(drop)
 }
+
 /// `rbd config global remove`
 pub async fn global_remove(call: &Call) -> Done {
     let who = who(call)?;
@@ -123,6 +131,7 @@ pub async fn global_remove(call: &Call) -> Done {
     let remove = json!({"prefix": "config rm", "who": who, "name": key.name});
     command(&call.cluster().await?, remove, &format!("rbd: error removing {}", key.name)).await.map(drop)
 }
+
 /// `rbd config global list`
 pub async fn global_list(call: &Call) -> Done {
     let who = who(call)?;
@@ -134,6 +143,7 @@ pub async fn global_list(call: &Call) -> Done {
             .with("value", value.as_str())
             .with("section", section.as_str())
     });
+
     form.show("config", Node::array("option", nodes), || {
         let mut t = table(&["Name", "Value", "Section"], &[]);
         all.iter().for_each(|(name, (value, section))| t.row([name.clone(), value.clone(), section.clone()]));
@@ -147,6 +157,7 @@ async fn pool(call: &Call) -> Result<Pool<Local>, Fail> {
     let pool = call.args.need(0, "pool name")?.to_owned();
     call.pool(&Names { pool, ..Names::default() }).await
 }
+
 /// Tells all clients that a pool's options changed.
 async fn notify_clients(pool: &Pool<Local>, failed: &str) -> Done {
     let now = overrides::changed_at(pool.rados.now(), &pool.rados.option(CHANGED));
@@ -161,6 +172,7 @@ pub async fn pool_get(call: &Call) -> Done {
     let value = metadata::get(&pool(call).await?, rbd::names::INFO, &format!("{PREFIX}{}", key.name)).await;
     say(&text(&value.map_err(not_set(key.name))?))
 }
+
 /// `rbd config pool set`
 pub async fn pool_set(call: &Call) -> Done {
     call.args.need(0, "pool name")?;
@@ -168,12 +180,14 @@ pub async fn pool_set(call: &Call) -> Done {
     let failed = format!("rbd: failed to set {}", key.name);
     let pool = pool(call).await?;
     check_level(&key, false)?;
+
     let value = checked(&key, call.args.positional(2).unwrap_or_default()).tried(&failed)?;
     metadata::set(&pool, rbd::names::INFO, &format!("{PREFIX}{}", key.name), value.as_bytes())
         .await
         .tried(&failed)?;
     notify_clients(&pool, &failed).await
 }
+
 /// `rbd config pool remove`
 pub async fn pool_remove(call: &Call) -> Done {
     call.args.need(0, "pool name")?;
@@ -183,6 +197,7 @@ pub async fn pool_remove(call: &Call) -> Done {
     metadata::remove(&pool, rbd::names::INFO, &format!("{PREFIX}{}", key.name)).await.tried(&failed)?;
     notify_clients(&pool, &failed).await
 }
+
 /// `rbd config pool list`
 pub async fn pool_list(call: &Call) -> Done {
     call.args.need(0, "pool name")?;
@@ -190,6 +205,7 @@ pub async fn pool_list(call: &Call) -> Done {
     let own = pool_metadata(&pool(call).await?).await.tried("rbd: failed to list config")?;
     show(call, false, form, &[("pool", own)])
 }
+
 async fn pool_metadata(pool: &Pool<Local>) -> Result<BTreeMap<String, Bytes>, Errno> {
     match metadata::list(&pool.in_namespace(""), rbd::names::INFO).await {
         Err(Errno::ENOENT) => Ok(BTreeMap::new()),
@@ -230,6 +246,7 @@ pub async fn image_get(call: &Call) -> Done {
     })
     .await
 }
+
 /// `rbd config image set`
 pub async fn image_set(call: &Call) -> Done {
     let (names, arg_index) = image(call)?;
@@ -243,6 +260,7 @@ pub async fn image_set(call: &Call) -> Done {
     })
     .await
 }
+
 /// `rbd config image remove`
 pub async fn image_remove(call: &Call) -> Done {
     let (names, arg_index) = image(call)?;
@@ -253,6 +271,7 @@ pub async fn image_remove(call: &Call) -> Done {
     })
     .await
 }
+
 /// `rbd config image list`
 pub async fn image_list(call: &Call) -> Done {
     let (names, _) = image(call)?;

@@ -22,11 +22,13 @@ pub async fn clone(call: &Call) -> Done {
     let snap = std::mem::take(&mut from.snap);
     let pool = call.pool(&to).await?;
     call.follow_pool(&pool).await?;
+
     let version = match call.option("rbd_default_clone_format").as_str() {
         "1" => 1,
         "2" => 2,
         _ => 0,
     };
+
     call.with_image(&from, true, async |image| {
         let like = Create { data_pool: None, ..image.like() };
         let how = how(call, &pool, Some(like)).await?;

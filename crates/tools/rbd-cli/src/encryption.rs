@@ -17,11 +17,13 @@ pub async fn format(call: &Call) -> Done {
         return Err(Fail::wrong("must specify format."));
     };
     let Some(file) = file else { return Err(Fail::wrong("must specify passphrase-file.")) };
+
     let version = match kind {
         "luks1" => Version::One,
         "luks2" => Version::Two,
         _ => return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: unsupported encryption format")),
     };
+
     let cipher = if call.args.number("cipher-alg") == Some(0) { Cipher::Aes128 } else { Cipher::Aes256 };
     let passphrase = read(file)?;
     call.with_image(&names, false, async |image| {
@@ -35,6 +37,7 @@ fn read(path: &str) -> Result<Passphrase, Fail> {
     let failed =
         |e: std::io::Error| Fail::at(&format!("rbd: unable to open passphrase file {path}"), io_errno(&e));
     let file = std::fs::File::open(runtime::escaped::to_path(path)).map_err(failed)?;
+
     // (Room that grew would leave copies behind.)
     let size = file.metadata().map_or(0, |m| m.len()).clamp(4096, PASSPHRASE_MAX);
     let mut passphrase = Passphrase::new(Vec::with_capacity(size as usize + 1));
@@ -42,5 +45,6 @@ fn read(path: &str) -> Result<Passphrase, Fail> {
     if passphrase.last() == Some(&b'\n') {
         passphrase.pop();
     }
+
     Ok(passphrase)
 }

@@ -44,6 +44,7 @@ impl Target {
         }
         File::create_new(to_path(path)).map(Target::File).map_err(|e| io_errno(&e))
     }
+
     /// Writes bytes behind the others.
     pub fn put(&mut self, bytes: &[u8]) -> Result<(), Errno> {
         let written = match self {
@@ -52,6 +53,7 @@ impl Target {
         };
         written.map_err(|e| io_errno(&e))
     }
+
     /// The same. Zeros become a hole where there can be one.
     fn put_sparse(&mut self, bytes: &[u8]) -> Result<(), Errno> {
         match self {
@@ -61,6 +63,7 @@ impl Target {
             _ => self.put(bytes),
         }
     }
+
     /// All is written.
     pub fn finish(&mut self) -> Result<(), Errno> {
         let done = match self {
@@ -116,14 +119,17 @@ async fn with_snaps(image: &LocalImage, to: &mut Target, progress: &Progress) ->
     to.put(&Property::Features(header.features).write())?;
     to.put(&Property::StripeUnit(unit).write())?;
     to.put(&Property::StripeCount(count).write())?;
+
     for (key, value) in image.metadata().await? {
         to.put(&rbd::stream::metadata_record(&key, &value))?;
     }
+
     to.put(&Property::End.write())?;
     let snaps = header.snaps.values().filter(|s| s.info.namespace.kind == snap_ns::USER);
     let snaps: Vec<_> = snaps.map(|s| (s.info.id, s.info.name.clone())).collect();
     let all = snaps.len() as u64 + 1;
     to.put(&[DIFFS, &all.to_le_bytes()].concat())?;
+
     let mut from = None;
     for (i, (id, name)) in snaps.iter().enumerate() {
         image.set_snap(*id).await?;
@@ -131,6 +137,7 @@ async fn with_snaps(image: &LocalImage, to: &mut Target, progress: &Progress) ->
         progress.step(i as u64, all);
         from = Some(name.as_str());
     }
+
     image.set_snap(SnapId::HEAD).await?;
     diff(image, from, None, false, Version::Two, to, &|_, _| ()).await
 }
@@ -148,6 +155,7 @@ pub async fn export_diff(call: &Call) -> Done {
         let from = args.text("from-snap");
         let snap = Some(names.snap.as_str()).filter(|s| !s.is_empty());
         let step = |done, all| progress.step(done, all);
+
         let whole = args.is("whole-object");
         let exported = diff(image, from, snap, whole, Version::One, &mut to, &step).await;
         let done = progress.end(exported.and_then(|()| to.finish()));
@@ -155,6 +163,7 @@ pub async fn export_diff(call: &Call) -> Done {
             // (A part of a diff must not be taken for one. That it cannot be removed changes nothing.)
             let _ = std::fs::remove_file(to_path(&path));
         }
+
         done.tried(failed)
     })
     .await
@@ -182,10 +191,12 @@ async fn diff(
     } else if let Some(from) = from {
         header.user_snap(from)?;
     }
+
     to.put(version.banner())?;
     if let Some(from) = from {
         to.put(&Record::From(from.to_owned()).write(version))?;
     }
+
     if let Some(snap) = snap {
         to.put(&Record::To(snap.to_owned()).write(version))?;
         if version == Version::Two {
@@ -193,6 +204,7 @@ async fn diff(
             to.put(&Record::Protected(is_protected).write(version))?;
         }
     }
+
     to.put(&Record::Size(size).write(version))?;
     let read = async |c: Changed| {
         let bytes = if c.exists { image.read(c.offset, c.length).await? } else { Bytes::new() };
@@ -207,5 +219,6 @@ async fn diff(
         to.put(&bytes)
     })
     .await?;
+
     to.put(&Record::End.write(version))
 }

@@ -25,23 +25,28 @@ impl Fail {
     pub fn new(e: Errno, text: impl Into<String>) -> Fail {
         Fail { text: text.into(), code: e.code() }
     }
+
     /// The errno behind what was tried.
     pub fn at(what: &str, e: Errno) -> Fail {
         Fail::new(e, format!("{what}: {}", errno_text(e)))
     }
+
     /// A command line that cannot be read.
     pub fn usage(text: impl Into<String>) -> Fail {
         Fail { text: format!("rbd: {}", text.into()), code: 1 }
     }
+
     /// The words are there, but do not make sense.
     pub fn wrong(text: impl Into<String>) -> Fail {
         Fail::new(Errno::EINVAL, format!("rbd: {}", text.into()))
     }
+
     /// Another line follows.
     pub fn and(self, what: &str) -> Fail {
         let line = format!("{what}: {}", errno_text(Errno::new(self.code.max(1))));
         Fail { text: if self.text.is_empty() { line } else { format!("{}\n{line}", self.text) }, ..self }
     }
+
     /// The errno, for a caller that must know it.
     pub fn errno(&self) -> Errno {
         Errno::new(self.code.max(1))
@@ -53,6 +58,7 @@ pub trait Tried<T> {
     /// `what: (2) No such file or directory`.
     fn tried(self, what: &str) -> Result<T, Fail>;
 }
+
 impl<T> Tried<T> for Result<T, Errno> {
     fn tried(self, what: &str) -> Result<T, Fail> {
         self.map_err(|e| Fail::at(what, e))

@@ -50,6 +50,7 @@ pub async fn rename(call: &Call) -> Done {
         );
         return Err(Fail::wrong(text));
     }
+
     let pool = call.pool(&from).await?;
     group::rename(&pool, &from.image, &to.image).await.tried("rbd: failed to rename group")
 }
@@ -62,6 +63,7 @@ fn member(call: &Call, by_id: bool) -> Result<(Names, Names), Fail> {
         let image = Names::default().read_over(&call.args, MEMBER, &mut arg_index, Strict::No)?;
         return Ok((of, image));
     }
+
     Ok((of, Names::read(&call.args, MEMBER, &mut arg_index, Snap::None, Strict::No)?))
 }
 
@@ -85,6 +87,7 @@ pub async fn image_remove(call: &Call) -> Done {
     if id.is_some() && !image.image.is_empty() {
         return Err(Fail::wrong("trying to access image using both name and id. "));
     }
+
     let pool = call.pool(&of).await?;
     let from = call.pool(&image).await?;
     let remove = async || {
@@ -111,6 +114,7 @@ pub async fn image_list(call: &Call) -> Done {
             .with("namespace", names.namespace.as_str())
             .with("state", u64::from(*state))
     });
+
     let line =
         |(names, state): &(Names, u8)| format!("{names} {}\n", if *state == 0 { "" } else { "incomplete" });
     form.show("images", Node::array("image", nodes), || images.iter().map(line).collect())
@@ -121,6 +125,7 @@ async fn members(pool: &Pool<Local>, name: &str) -> Result<Vec<(Names, u8)>, Err
         Err(Errno::ENOENT) => return Ok(Vec::new()),
         id => id?,
     };
+
     let mut all = Vec::new();
     for m in group::members(pool, &id).await? {
         let of = Pool { id: PoolId(m.pool), ..pool.clone() };
@@ -132,6 +137,7 @@ async fn members(pool: &Pool<Local>, name: &str) -> Result<Vec<(Names, u8)>, Err
         };
         all.push((names, m.state));
     }
+
     Ok(all)
 }
 
@@ -161,6 +167,7 @@ pub async fn snap_list(call: &Call) -> Done {
         Err(Errno::ENOENT) => Vec::new(),
         Err(e) => return Err(Fail::at(failed, e)),
     };
+
     let state = |s: &group::GroupSnap| if s.is_complete() { "ok" } else { "incomplete" };
     let nodes = snaps.iter().map(|s| Fields::new().with("snapshot", s.name.as_str()).with("state", state(s)));
     form.show("group_snaps", Node::array("group_snap", nodes), || {
@@ -198,6 +205,7 @@ pub async fn snap_rename(call: &Call) -> Done {
     if to.contains(['/', '@']) {
         return Err(Fail::wrong(format!("invalid snap name '{to}'")));
     }
+
     let pool = call.pool(&names).await?;
     let rename = async || {
         let id = group::id_of(&pool, &names.image).await?;

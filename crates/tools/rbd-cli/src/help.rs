@@ -12,6 +12,7 @@ pub fn show(words: Vec<String>) -> Done {
     if words.is_empty() {
         return put(all().as_bytes());
     }
+
     match args::command(&words) {
         Some((command, _)) => put(one(command).as_bytes()),
         None => Err(Fail { text: format!("error: unknown option '{}'", words.join(" ")), code: 1 }),
@@ -25,6 +26,7 @@ fn all() -> String {
         out.push_str(&format!("  {name:<WIDTH$}  {}\n", c.about));
     }
     out.push_str("\noptions of all commands:\n");
+
     let options = [
         ("-c, --conf FILE", "configuration file"),
         ("--cluster NAME", "cluster's name, for $cluster in paths"),
@@ -35,9 +37,11 @@ fn all() -> String {
         ("-K, --keyfile FILE", "file with the key alone"),
         ("--OPTION VALUE", "any option of ceph.conf"),
     ];
+
     for (form, about) in options {
         out.push_str(&format!("  {form:<WIDTH$}  {about}\n"));
     }
+
     out + "\n`rbd help <command>` shows the command's own options.\n"
 }
 
@@ -65,9 +69,11 @@ fn one(c: &Command) -> String {
             format!("  {short}--{}{value}\n", o.name)
         })
         .collect();
+
     if !options.is_empty() {
         out.push_str("\noptions:\n");
         out.extend(options);
     }
+
     out
 }

@@ -30,32 +30,39 @@ pub async fn how(call: &Call, pool: &Pool<Local>, like: Option<Create>) -> Resul
         Some(like) => like,
         None => defaults(call)?,
     };
+
     let format = args.number("image-format").unwrap_or_else(|| call.option_number("rbd_default_format"));
     if format == 1 && !args.is("new-format") {
         aside("rbd: image format 1 is deprecated");
         return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: images of format 1 cannot be made"));
     }
+
     if let Some(mode) = args.text("mirror-image-mode") {
         mirror::check_new(call, pool, mode).await?;
     }
+
     let by_size = || args.number("object-size").map(|size| (size as f64).log2().round() as u64);
     if let Some(order) = args.number("order").or_else(by_size) {
         how.order = u8::try_from(order).unwrap_or(u8::MAX).max(1);
     }
+
     how.features = args.number("image-feature").unwrap_or(how.features);
     if args.is("image-shared") {
         how.features &= !ONE_WRITER;
     }
+
     if args.is("stripe-unit") || args.is("stripe-count") {
         how.stripe_unit = args.number("stripe-unit").unwrap_or(0);
         how.stripe_count = args.number("stripe-count").unwrap_or(0);
     }
+
     let default_data_pool = call.option("rbd_default_data_pool");
     if let Some(name) = args.text("data-pool") {
         how.data_pool = Some(data_pool(call, name).await?);
     } else if how.data_pool.is_none() && !default_data_pool.is_empty() {
         how.data_pool = Some(data_pool(call, &default_data_pool).await?);
     }
+
     warn_of_pool_snaps(&pool.rados, how.data_pool.unwrap_or(pool.id));
     warn_of_erasure_code(&pool.rados, pool.id, how.data_pool.unwrap_or(pool.id));
     Ok(how)
@@ -70,6 +77,7 @@ fn warn_of_erasure_code(rados: &Local, own: types::PoolId, data: types::PoolId) 
             "rbd: pool '{name}' is erasure coded: make the image in a replicated pool, with --data-pool {name}"
         ));
     }
+
     if let Some((_, name)) = coded(data).filter(|(pool, _)| !pool.has_flag(types::pool::flag::EC_OVERWRITES))
     {
         aside(&format!(
@@ -116,9 +124,11 @@ pub async fn create(call: &Call) -> Done {
     let how = how(call, &pool, None).await?;
     directory::create(&pool, &names.image, size, &how).await.tried("rbd: create error")?;
     mirror::enable_new(call, &names).await?;
+
     if !args.is("thick-provision") {
         return Ok(());
     }
+
     let progress = Progress::new(args, "Thick provisioning");
     call.with_image(&names, false, async |image| {
         let zeros = bytes::Bytes::from(vec![0; CHUNK.min(size) as usize]);
@@ -177,6 +187,7 @@ pub async fn rename(call: &Call) -> Done {
         Snap::None,
         Strict::All,
     )?;
+
     if from.pool != to.pool {
         let text = format!(
             "mv/rename across pools not supported\nsource pool: {} dest pool: {}",
@@ -184,6 +195,7 @@ pub async fn rename(call: &Call) -> Done {
         );
         return Err(Fail::wrong(text));
     }
+
     if from.namespace != to.namespace {
         let a = &from.namespace;
         let b = &to.namespace;
@@ -191,6 +203,7 @@ pub async fn rename(call: &Call) -> Done {
             format!("mv/rename across namespaces not supported\nsource namespace: {a} dest namespace: {b}");
         return Err(Fail::wrong(text));
     }
+
     let pool = call.pool(&from).await?;
     directory::rename(&pool, &from.image, &to.image).await.tried("rbd: rename error")
 }
@@ -222,6 +235,7 @@ pub async fn feature(call: &Call, on: bool) -> Done {
     if wanted.is_empty() {
         return Err(Fail::wrong("at least one feature name must be specified"));
     }
+
     let bits =
         feature::named(&wanted.join(",")).ok_or_else(|| Fail::usage("the argument for option is invalid"))?;
     call.with_image(&names, false, async |image| {
@@ -246,6 +260,7 @@ pub async fn object_map(call: &Call, check: bool) -> Done {
         if !check {
             return progress.end(image.rebuild_object_map(at, step).await).tried(failed);
         }
+
         let wrong = progress.end(image.check_object_map(at, step).await).tried(failed)?;
         if let Some(first) = wrong.first() {
             let count = wrong.len();

@@ -37,6 +37,7 @@ struct Source {
 
 /// Counts what is read.
 struct Counted<R>(R, Arc<AtomicU64>);
+
 impl<R: Read> Read for Counted<R> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         let n = self.0.read(buf)?;
@@ -52,6 +53,7 @@ impl Source {
             let from = Some(Box::new(Counted(io::stdin(), read.clone())) as Box<dyn Read + Send>);
             return Ok(Source { from, length: None, read });
         }
+
         let open = || -> io::Result<(File, u64)> {
             let mut file = File::open(escaped::to_path(path))?;
             if file.metadata()?.is_dir() {
@@ -66,6 +68,7 @@ impl Source {
         let from = io::BufReader::with_capacity(1 << 16, Counted(file, read.clone()));
         Ok(Source { from: Some(Box::new(from)), length: Some(length), read })
     }
+
     fn position(&self) -> u64 {
         self.read.load(Ordering::Relaxed)
     }
@@ -81,6 +84,7 @@ impl Source {
         });
         let (from, done) = task.await.map_err(|_| Errno::EIO)?;
         self.from = Some(from);
+
         done.map_err(|e| match e.kind() {
             // The file ends too early, or says something else than it should.
             io::ErrorKind::UnexpectedEof => Errno::EDOM,
@@ -88,6 +92,7 @@ impl Source {
             _ => io_errno(&e),
         })
     }
+
     /// So many bytes, or all that are left.
     async fn chunk(&mut self, length: u64) -> Result<Bytes, Errno> {
         self.with(move |from| {
@@ -97,6 +102,7 @@ impl Source {
         })
         .await
     }
+
     /// So many bytes, and no fewer.
     async fn exact(&mut self, length: u64) -> Result<Bytes, Errno> {
         let bytes = self.chunk(length).await?;
@@ -117,16 +123,19 @@ impl Writes {
     fn new(image: &LocalImage, piece: u64) -> Writes {
         Writes { image: image.clone(), running: JoinSet::new(), piece: piece as usize, has_begun: false }
     }
+
     async fn next(&mut self) -> Result<(), Errno> {
         match self.running.join_next().await {
             Some(done) => done.unwrap_or(Err(Errno::EIO)),
             None => Ok(()),
         }
     }
+
     async fn wait_for_slot(&mut self) -> Result<(), Errno> {
         self.has_begun = true;
         if self.running.len() >= AT_ONCE { self.next().await } else { Ok(()) }
     }
+
     /// Writes what is not zero, and with `zeros` also those.
     async fn write(&mut self, offset: u64, bytes: &Bytes, zeros: bool) -> Result<(), Errno> {
         for (start, end, is_zero) in runs(bytes, self.piece) {
@@ -140,19 +149,23 @@ impl Writes {
                 self.zero(at, (end - start) as u64).await?;
             }
         }
+
         Ok(())
     }
+
     async fn zero(&mut self, offset: u64, length: u64) -> Result<(), Errno> {
         self.wait_for_slot().await?;
         let image = self.image.clone();
         self.running.spawn_local(async move { image.write_zeroes(offset, length).await });
         Ok(())
     }
+
     async fn grow(&mut self, size: u64) -> Result<(), Errno> {
         self.finish().await?;
         self.has_begun = true;
         self.image.resize(size, false, |_, _| ()).await
     }
+
     /// Waits for all writes, also after one has failed.
     async fn finish(&mut self) -> Result<(), Errno> {
         let mut result = Ok(());
@@ -175,6 +188,7 @@ fn new_names(call: &Call, path: &str, arg_index: &mut usize) -> Result<Names, Fa
         let unfit = |e| Fail::wrong(format!("{e}: name the destination image"));
         escaped::require_utf8(old).map_err(unfit)?.clone_into(&mut names.image);
     }
+
     names.checked(DEST, Snap::None, Strict::All)
 }
 
@@ -187,6 +201,7 @@ pub async fn import(call: &Call) -> Done {
     let pool = call.pool(&names).await?;
     let how = how(call, &pool, None).await?;
     let failed = "rbd: import failed";
+
     let mut source = Source::open(&path).map_err(|e| {
         let text = if e == Errno::EISDIR {
             "rbd: cannot import a directory".into()
@@ -195,6 +210,7 @@ pub async fn import(call: &Call) -> Done {
         };
         Fail::new(e, text).and(failed)
     })?;
+
     let progress = Progress::new(args, "Importing image");
     let piece = args.number("sparse-size").unwrap_or(PIECE);
     let work = Import { call, pool: &pool, name: &names.image, progress: &progress, piece };
@@ -226,6 +242,7 @@ impl Import<'_> {
             aside("rbd: image creation failed");
             return Err(e);
         }
+
         let image = LocalImage::open(self.pool, self.name, &Open::default()).await?;
         let done = closed(&image, async |image| work(image).await.tried("")).await.map_err(|f| f.errno());
         if done.is_err() {
@@ -233,6 +250,7 @@ impl Import<'_> {
             // (The first error is the one that matters.)
             let _ = directory::remove(self.pool, self.name, |_, _| ()).await;
         }
+
         done
     }
 
@@ -248,17 +266,20 @@ impl Import<'_> {
                 if bytes.is_empty() {
                     break;
                 }
+
                 let end = at + bytes.len() as u64;
                 if end > image.size() {
                     writes.finish().await?;
                     image.resize(end.max(image.size() * 2), false, |_, _| ()).await?;
                 }
+
                 writes.write(at, &bytes, false).await?;
                 at = end;
                 if let Some(all) = source.length {
                     self.progress.step(at, all);
                 }
             }
+
             writes.finish().await?;
             if at == image.size() { Ok(()) } else { image.resize(at, true, |_, _| ()).await }
         })
@@ -272,6 +293,7 @@ impl Import<'_> {
             aside("rbd: invalid or unexpected diff banner\nrbd: import header failed.");
             return Err(Errno::EINVAL);
         }
+
         let mut meta = Vec::new();
         loop {
             let property = match source.with(stream::HeaderRecord::read).await? {
@@ -281,6 +303,7 @@ impl Import<'_> {
                 }
                 stream::HeaderRecord::Property(property) => property,
             };
+
             // The command line counts more.
             match property {
                 Property::Order(n) if !args.is("order") && !args.is("object-size") => {
@@ -294,14 +317,17 @@ impl Import<'_> {
                 _ => {}
             }
         }
+
         how.features &= !(types::rbd::feature::INTERNAL | types::rbd::feature::DATA_POOL);
         self.fill(0, &how, async |image| {
             for (key, value) in &meta {
                 image.metadata_set(key, value).await?;
             }
+
             if !source.with(|from| stream::is_next(DIFFS, from)).await? {
                 return Err(Errno::EINVAL);
             }
+
             let all = source.with(stream::number).await?;
             for i in 0..all {
                 let mut writes = Writes::new(image, self.piece);
@@ -311,6 +337,7 @@ impl Import<'_> {
                 end.take_snapshot(image).await?;
                 self.progress.step(i + 1, all);
             }
+
             Ok(())
         })
         .await
@@ -332,6 +359,7 @@ pub async fn import_diff(call: &Call) -> Done {
     let mut arg_index = 0;
     let path = path(args, &mut arg_index)?;
     let names = Names::read(args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
+
     let failed = "rbd: import-diff failed";
     let piece = args.number("sparse-size").unwrap_or(PIECE);
     call.with_image(&names, false, async |image| {
@@ -345,6 +373,7 @@ pub async fn import_diff(call: &Call) -> Done {
             aside("rbd: invalid or unexpected diff banner");
             return Err(Fail::at(failed, Errno::EINVAL));
         }
+
         progress.end(done).map_err(|e| Fail::at(failed, if e == Errno::EDOM { Errno::EBADMSG } else { e }))
     })
     .await
@@ -470,6 +499,7 @@ async fn read_diff(
             }
             Record::End => return Ok(end),
         }
+
         if let Some(all) = source.length {
             progress(source.position(), all);
         }
@@ -483,5 +513,6 @@ async fn write(writes: &mut Writes, source: &mut Source, mut offset: u64, length
         writes.write(offset, &bytes, true).await?;
         offset += bytes.len() as u64;
     }
+
     Ok(())
 }

@@ -37,6 +37,7 @@ impl Origin {
             name = directory::trash_entry(pool, parent.id()).await?.name;
             in_trash = true;
         }
+
         let snap = parent.header().snap(parent.snap()).map(|s| s.info.name.clone()).unwrap_or_default();
         let names = Names {
             pool: pool_name(&pool.rados, pool.id).unwrap_or_default(),
@@ -69,11 +70,13 @@ struct Sheet {
     fields: Fields,
     text: String,
 }
+
 impl Sheet {
     fn add(&mut self, name: &str, value: impl Into<Node>, line: impl std::fmt::Display) {
         self.fields = std::mem::take(&mut self.fields).with(name, value);
         self.text.push_str(&format!("\t{line}\n"));
     }
+
     fn list(&mut self, name: &'static str, element: &'static str, all: Vec<&'static str>) {
         let line = format!("{name}: {}", all.join(", "));
         self.add(name, Node::array(element, all), line);
@@ -92,6 +95,7 @@ pub async fn info(call: &Call) -> Done {
     } else {
         Names::read(args, IMAGE, &mut arg_index, Snap::Maybe, Strict::No)?
     };
+
     let form = Form::read(args)?;
     call.with_image(&names, true, async |image| {
         let sheet = describe(image, &names).await.tried("rbd: info")?;
@@ -108,9 +112,11 @@ async fn describe(image: &LocalImage, names: &Names) -> Result<Sheet, Errno> {
     } else {
         names.image.clone()
     };
+
     let mut s =
         Sheet { fields: Fields::new().with("name", name.as_str()), text: format!("rbd image '{name}':\n") };
     s.fields = s.fields.with("id", image.id());
+
     let size = image.size();
     let order = h.layout.order();
     let objects = h.layout.objects(size);
@@ -118,6 +124,7 @@ async fn describe(image: &LocalImage, names: &Names) -> Result<Sheet, Errno> {
     s.fields = s.fields.with("object_size", h.layout.object_size());
     s.text.push_str(&format!("\tsize {} in {objects} objects\n", byte_u(size)));
     s.text.push_str(&format!("\torder {order} ({} objects)\n", byte_u(h.layout.object_size())));
+
     let snaps = h.snaps.len();
     s.add("snapshot_count", snaps as u64, format!("snapshot_count: {snaps}"));
     s.text.push_str(&format!("\tid: {}\n", image.id()));
@@ -125,17 +132,20 @@ async fn describe(image: &LocalImage, names: &Names) -> Result<Sheet, Errno> {
         let name = pool_name(&pool.rados, id).unwrap_or_else(|| format!("<missing data pool {}>", id.0));
         s.add("data_pool", name.as_str(), format!("data_pool: {name}"));
     }
+
     s.add("block_name_prefix", h.prefix.as_str(), format!("block_name_prefix: {}", h.prefix));
     s.add("format", 2u64, "format: 2");
     s.list("features", "feature", named(h.features, feature::NAMES));
     s.list("op_features", "op_feature", named(h.op_features, OP_FEATURES));
     s.list("flags", "flag", named(h.flags_at(image.snap()), FLAGS));
+
     if let Some(group) = &h.group {
         let name =
             rbd::group::name_of(&rados::Pool { id: PoolId(group.pool), ..pool.clone() }, &group.id).await?;
         let name = format!("{}/{name}", pool_name(&pool.rados, PoolId(group.pool)).unwrap_or_default());
         s.add("group", name.as_str(), format!("group: {name}"));
     }
+
     for (name, time) in
         [("create_timestamp", h.created), ("access_timestamp", h.accessed), ("modify_timestamp", h.modified)]
     {
@@ -143,20 +153,24 @@ async fn describe(image: &LocalImage, names: &Names) -> Result<Sheet, Errno> {
             s.add(name, time.ctime(), format!("{name}: {}", time.ctime()));
         }
     }
+
     if let Ok(snap) = h.snap(image.snap()) {
         let is_protected = snap.protection != protection::UNPROTECTED;
         let shown = if is_protected { "True" } else { "False" };
         s.add("protected", truth(is_protected), format!("protected: {shown}"));
     }
+
     if let Some(limit) = image.snap_limit().await? {
         s.add("snapshot_limit", limit, format!("snapshot_limit: {limit}"));
     }
+
     origin(image, &mut s).await?;
     if h.has(feature::STRIPINGV2) {
         let (unit, count) = h.layout.stripe();
         s.add("stripe_unit", unit, format!("stripe unit: {}", byte_u(unit)));
         s.add("stripe_count", count, format!("stripe count: {count}"));
     }
+
     if h.has(feature::JOURNALING) {
         s.add("journal", image.id(), format!("journal: {}", image.id()));
     }
@@ -175,6 +189,7 @@ async fn origin(image: &LocalImage, s: &mut Sheet) -> Result<(), Errno> {
         .with("snapshot", o.names.snap.as_str())
         .with("trash", o.in_trash)
         .with("overlap", overlap);
+
     let trash = if o.in_trash { format!(" (trash {})", o.id) } else { String::new() };
     s.add("parent", fields, format!("parent: {}{trash}", o.names));
     s.text.push_str(&format!("\toverlap: {}\n", byte_u(overlap)));
@@ -186,11 +201,13 @@ async fn mirroring(image: &LocalImage, s: &mut Sheet) -> Result<(), Errno> {
     let Some(m) = image.mirror().await?.or_else(|| has(feature::JOURNALING).then(Mirror::default)) else {
         return Ok(());
     };
+
     let by_snapshots = m.is_by_snapshots();
     let mode = if by_snapshots { "snapshot" } else { "journal" };
     let state = rbd::mirror::ImageState::of(m.state).map_or("unknown", |state| state.word());
     let mut fields = Fields::new().with("mode", mode).with("state", state);
     s.text.push_str(&format!("\tmirroring state: {state}\n"));
+
     if state != "disabled" {
         // (With journals, only the journal itself knows which side is the primary one.)
         let primary = by_snapshots.then(|| !has(feature::NON_PRIMARY));
@@ -200,6 +217,7 @@ async fn mirroring(image: &LocalImage, s: &mut Sheet) -> Result<(), Errno> {
             s.text.push_str(&format!("\tmirroring primary: {}\n", truth(primary)));
         }
     }
+
     s.fields = std::mem::take(&mut s.fields).with("mirroring", fields);
     Ok(())
 }

@@ -60,20 +60,24 @@ fn tried(words: Vec<String>) -> Done {
     {
         return print::say(runtime::VERSION);
     }
+
     let wants_help = words.iter().take_while(|w| *w != "--").any(|w| w == "-h" || w == "--help");
     if wants_help || words.is_empty() || words[0] == "help" {
         let about = words.iter().filter(|w| !w.starts_with('-') && *w != "help").cloned().collect();
         return help::show(about);
     }
+
     let args = match args::parse(&words) {
         Ok(args) => args?,
         Err(plain) => return refuse(&plain),
     };
     warnings.iter().for_each(|line| aside(line));
+
     let _logging = runtime::Log::on_this_thread(&conf.config());
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let rt = rt.map_err(|e| Fail { text: format!("rbd: {e}"), code: 1 })?;
     let done = tokio::task::LocalSet::new().block_on(&rt, dispatch(&Call::new(args, conf)));
+
     // (A thread may still wait for input that nobody needs any more.)
     rt.shutdown_background();
     runtime::asok::remove_files();

@@ -25,10 +25,12 @@ pub async fn list(call: &Call) -> Done {
         let plain = || all.iter().map(|n| format!("{n}\n")).collect();
         return form.show("images", Node::array("name", all.iter().copied()), plain);
     }
+
     let mut rows = Rows {
         nodes: Vec::new(),
         table: table(&["NAME", "SIZE", "PARENT", "FMT", "PROT", "LOCK"], &["SIZE", "FMT"]),
     };
+
     for (name, id) in &images {
         let how = Open { read_only: true, ..Open::default() };
         let listed = match LocalImage::open_id(&pool, id, &how).await {
@@ -37,10 +39,12 @@ pub async fn list(call: &Call) -> Done {
             Err(Errno::ENOENT) => continue,
             Err(e) => Err(Fail::new(e, String::new())),
         };
+
         if let Err(fail) = listed {
             aside(&format!("rbd: error opening {name}: {}", errno_text(fail.errno())));
         }
     }
+
     let Rows { nodes, table } = rows;
     let plain = || if images.is_empty() { String::new() } else { table.to_string() };
     form.show("images", Node::Array(nodes), plain)
@@ -69,6 +73,7 @@ impl Rows {
             (false, kind::SHARED) => Some(("shared", "shr")),
             (false, _) => Some(("exclusive", "excl")),
         };
+
         let parent = Origin::of(image).await?;
         let fields = Fields::new()
             .with("image", name)
@@ -78,9 +83,11 @@ impl Rows {
             .with("format", 2u64)
             .maybe("lock_type", lock.map(|l| l.0));
         self.nodes.push(("image", fields.into()));
+
         let origin = |p: &Option<Origin>| p.as_ref().map(|p| p.names.to_string()).unwrap_or_default();
         let short = lock.map_or("", |l| l.1).to_owned();
         self.table.row([name.into(), byte_u(header.size), origin(&parent), "2".into(), String::new(), short]);
+
         for (id, snap) in header.snaps.iter().filter(|(_, s)| s.info.namespace.kind == snap_ns::USER) {
             image.set_snap(*id).await?;
             let parent = Origin::of(image).await?;
@@ -95,11 +102,13 @@ impl Rows {
                 .with("format", 2u64)
                 .with("protected", truth(is_protected));
             self.nodes.push(("snapshot", fields.into()));
+
             let shown = if is_protected { "yes" } else { "" }.to_owned();
             let name = format!("{name}@{}", snap.info.name);
             let size = byte_u(snap.info.image_size);
             self.table.row([name, size, origin(&parent), "2".into(), shown, String::new()]);
         }
+
         Ok(())
     }
 }
@@ -112,6 +121,7 @@ pub async fn children(call: &Call) -> Done {
     if args.is("snap-id") && !names.snap.is_empty() {
         return Err(Fail::wrong("trying to access snapshot using both name and id."));
     }
+
     let form = Form::read(args)?;
     let head = Names { snap: String::new(), ..names.clone() };
     call.with_image(&head, true, async |image| {
@@ -121,6 +131,7 @@ pub async fn children(call: &Call) -> Done {
             (None, "") => Ok(SnapId::HEAD),
             (None, name) => header.user_snap(name).map(|s| s.info.id),
         };
+
         let snap = snap.map_err(|e| Fail::new(e, "rbd: snapshot does not exist."))?;
         let mut found = image.clones(snap, args.is("descendants")).await.tried(failed)?;
         found.retain(|f| args.is("all") || !f.in_trash);
@@ -138,6 +149,7 @@ fn show_children(found: &[Relative], all: bool, form: Form) -> Done {
             .maybe("id", Some(f.id.as_str()).filter(|_| all))
             .maybe("trash", Some(f.in_trash).filter(|_| all))
     });
+
     let line = |f: &Relative| {
         let trash = if f.in_trash { format!(" (trash {})", f.id) } else { String::new() };
         let pool = f.pool_name.clone();
@@ -152,25 +164,30 @@ fn show_children(found: &[Relative], all: bool, form: Form) -> Done {
 pub async fn status(call: &Call) -> Done {
     let names = named(call)?;
     let form = Form::read(&call.args)?;
+
     // (The image is not opened: that is refused in some states of a migration.)
     let pool = call.pool(&names).await?;
     let id = directory::id_of(&pool, &names.image).await;
     let id = id.tried(&format!("rbd: error opening image {}", names.image))?;
     let watchers = pool.watchers(rbd::names::header(&id)).await.tried("rbd: show status failed")?;
+
     let address = |w: &rados::op::Watcher| command::print::bare(&w.addr);
     let nodes = watchers.iter().map(|w| {
         Fields::new().with("address", address(w)).with("client", w.name.num as u64).with("cookie", w.cookie)
     });
     let mut fields = Fields::new().with("watchers", Node::array("watcher", nodes));
+
     let mut text = if watchers.is_empty() { "Watchers: none\n" } else { "Watchers:\n" }.to_owned();
     text.extend(
         watchers
             .iter()
             .map(|w| format!("\twatcher={} client.{} cookie={}\n", address(w), w.name.num, w.cookie)),
     );
+
     if let Some((more, lines)) = super::migration::describe(&pool, &names.image, &id).await? {
         fields = fields.with("migration", more);
         text.push_str(&lines);
     }
+
     form.show("status", fields, || text)
 }

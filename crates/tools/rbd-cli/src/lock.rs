@@ -19,12 +19,14 @@ pub async fn list(call: &Call) -> Done {
             .iter()
             .map(|(id, facts)| [id.entity.to_string(), text(&id.cookie), command::print::bare(&facts.addr)])
             .collect();
+
         let nodes = rows.iter().map(|[locker, id, address]| {
             Fields::new()
                 .with("id", id.as_str())
                 .with("locker", locker.as_str())
                 .with("address", address.as_str())
         });
+
         form.show("locks", Node::array("lock", nodes), || {
             let Some(count) = Some(rows.len()).filter(|n| *n > 0) else { return String::new() };
             let is_shared = lock.kind == kind::SHARED;
@@ -34,6 +36,7 @@ pub async fn list(call: &Call) -> Done {
             if is_shared {
                 out.push_str(&format!("Lock tag: {}\n", text(&lock.tag)));
             }
+
             let mut t = table(&["Locker", "ID", "Address"], &[]);
             rows.iter().for_each(|r| t.row(r.clone()));
             out + &t.to_string()

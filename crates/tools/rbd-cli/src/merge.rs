@@ -53,11 +53,13 @@ impl Diff {
         let at = (0, 0, Piece::Gone);
         Ok(Diff { from, snaps: Default::default(), size: 0, at, next: None, ended: false })
     }
+
     /// Reads up to the first range.
     fn begin(&mut self) -> Result<(), Errno> {
         if !is_next(Version::One.banner(), &mut self.from).map_err(|e| broken(&e))? {
             return Err(Errno::EINVAL);
         }
+
         loop {
             match self.record()? {
                 Record::From(name) => self.snaps.0 = name,
@@ -70,12 +72,14 @@ impl Diff {
             }
         }
     }
+
     fn record(&mut self) -> Result<Record, Errno> {
         match self.next.take() {
             Some(r) => Ok(r),
             None => Record::read(Version::One, &mut self.from).map_err(|e| broken(&e)),
         }
     }
+
     /// Gets the next range. Behind the last one comes what the other diff's size means.
     fn advance(&mut self, end: (u64, u64, Piece)) -> Result<(), Errno> {
         let before = self.at.0;
@@ -88,23 +92,28 @@ impl Diff {
             }
             _ => return Err(Errno::EOPNOTSUPP),
         };
+
         // Ranges out of order cannot be merged on the way.
         if self.at.0 < before { Err(Errno::EOPNOTSUPP) } else { Ok(()) }
     }
+
     /// Takes bytes off the present range, and writes them or not.
     fn take(&mut self, length: u64, to: Option<&mut Target>) -> Result<(), Errno> {
         let (offset, _, piece) = self.at;
         self.at.0 += length;
         self.at.1 -= length;
+
         let head = match piece {
             Piece::Data => Record::Write(offset, length),
             Piece::Zero => Record::Zero(offset, length),
             Piece::Gone => return Ok(()),
         };
+
         let mut to = to;
         if let Some(to) = &mut to {
             to.put(&head.write(Version::One))?;
         }
+
         let mut left = if piece == Piece::Data { length } else { 0 };
         let mut bytes = vec![0; CHUNK.min(left) as usize];
         while left > 0 {
@@ -115,6 +124,7 @@ impl Diff {
             }
             left -= part.len() as u64;
         }
+
         Ok(())
     }
 }
@@ -138,6 +148,7 @@ fn merge(first: &str, second: &str, path: &str, progress: &Progress) -> Result<(
         // (A part of a diff must not be taken for one.)
         let _ = std::fs::remove_file(to_path(path));
     }
+
     merged
 }
 
@@ -148,6 +159,7 @@ fn join(a: &mut Diff, b: &mut Diff, to: &mut Target, progress: &Progress) -> Res
         aside("The first TO snapshot must be equal with the second FROM snapshot, aborting");
         return Err(Errno::EINVAL);
     }
+
     to.put(Version::One.banner())?;
     for (name, record) in [(&a.snaps.0, Record::From as fn(String) -> Record), (&b.snaps.1, Record::To)] {
         if !name.is_empty() {
@@ -155,6 +167,7 @@ fn join(a: &mut Diff, b: &mut Diff, to: &mut Target, progress: &Progress) -> Res
         }
     }
     to.put(&Record::Size(b.size).write(Version::One))?;
+
     // An image that grew has zeros there. One that shrank has lost what the first diff brought.
     let grown = (a.size, b.size.saturating_sub(a.size), Piece::Zero);
     let cut = (b.size, a.size.saturating_sub(b.size), Piece::Gone);
@@ -163,9 +176,11 @@ fn join(a: &mut Diff, b: &mut Diff, to: &mut Target, progress: &Progress) -> Res
         if !a.ended && a.at.1 == 0 {
             a.advance(grown)?;
         }
+
         if !b.ended && b.at.1 == 0 {
             b.advance(cut)?;
         }
+
         let before = if b.at.1 == 0 { a.at.1 } else { b.at.0.saturating_sub(a.at.0).min(a.at.1) };
         let b_end = b.at.0.saturating_add(b.at.1);
         if before > 0 {
@@ -177,6 +192,7 @@ fn join(a: &mut Diff, b: &mut Diff, to: &mut Target, progress: &Progress) -> Res
             b.take(b.at.1, Some(to))?;
         }
     }
+
     to.put(&Record::End.write(Version::One))
 }
 
@@ -190,6 +206,7 @@ mod tests {
         if !snaps.0.is_empty() {
             out.push(record(Record::From(snaps.0.into())));
         }
+
         out.extend([record(Record::To(snaps.1.into())), record(Record::Size(size))]);
         for (offset, text) in ranges {
             out.extend([record(Record::Write(*offset, text.len() as u64)), text.as_bytes().to_vec()]);
@@ -204,6 +221,7 @@ mod tests {
         for d in diffs {
             let from = &mut &**d;
             assert!(is_next(Version::One.banner(), from).unwrap());
+
             loop {
                 match Record::read(Version::One, from).unwrap() {
                     Record::Size(size) => image.resize(size as usize, 0),
@@ -214,6 +232,7 @@ mod tests {
                 }
             }
         }
+
         image
     }
 
@@ -229,6 +248,7 @@ mod tests {
             diff(("a", "b"), 30, &[(25, "XX")]),
             diff(("a", "b"), 20, &[]),
         ];
+
         std::fs::write(file("1"), &first).unwrap();
         for (i, second) in seconds.iter().enumerate() {
             let to = file(&format!("merged{i}"));
@@ -238,6 +258,7 @@ mod tests {
             assert_eq!(applied(&[&merged]), applied(&[&first, second]), "{i}");
             assert_eq!(merge(&file("1"), &file("2"), &to, &progress), Err(Errno::EEXIST));
         }
+
         let other = diff(("x", "y"), 1, &[]);
         std::fs::write(file("2"), other).unwrap();
         assert_eq!(merge(&file("1"), &file("2"), &file("no"), &progress), Err(Errno::EINVAL));

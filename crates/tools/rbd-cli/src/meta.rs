@@ -24,6 +24,7 @@ pub async fn list(call: &Call) -> Done {
         if pairs.is_empty() && form != Form::Plain {
             return Ok(());
         }
+
         let fields = pairs.iter().fold(Fields::new(), |f, (k, v)| f.with(k, v.as_str()));
         form.show("metadatas", fields, || {
             let mut t = table(&["Key", "Value"], &[]);

@@ -19,11 +19,13 @@ pub async fn prepare(call: &Call) -> Done {
         let text = "rbd: imports by migration are not in loligo's rbd (`rbd import` and `rbd deep cp` are)";
         return Err(Fail::new(Errno::EOPNOTSUPP, text));
     }
+
     let mut arg_index = 0;
     let from = Names::read(args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
     let to = Names::default().read_over(args, DEST, &mut arg_index, Strict::All)?;
     let to = to.checked(DEST, Snap::None, Strict::All)?;
     let source = call.pool(&from).await?;
+
     let target = call.pool(&to).await?;
     let failed = explain("rbd: preparing migration failed");
     let like = migration::like(&source, &from.image).await.map_err(&failed)?;
@@ -56,12 +58,14 @@ pub async fn commit(call: &Call) -> Done {
     let names = named(call)?;
     let pool = call.pool(&names).await?;
     let progress = Progress::new(&call.args, "Commit image migration");
+
     // (A commit that was interrupted may have left no status. Without a migration, the commit says so.)
     match migration::status(&pool, &names.image).await {
         Ok(status) if status.import.is_empty() => warn_of_clones(call, &pool, &status.target).await?,
         Err(e) if e.errno != Errno::EINVAL => return Err(explain("rbd: getting migration status failed")(e)),
         _ => {}
     }
+
     let done = migration::commit(&pool, &names.image, |done, all| progress.step(done, all)).await;
     progress.end(done).map_err(explain("rbd: committing migration failed"))
 }
@@ -75,10 +79,12 @@ async fn warn_of_clones(call: &Call, like: &Pool<Local>, target: &Location) -> D
     if clones.is_empty() {
         return Ok(());
     }
+
     aside(&format!(
         "rbd: the image has {}: ",
         if clones.len() == 1 { "a descendant" } else { "descendants" }
     ));
+
     for clone in clones {
         let trash = if clone.in_trash { format!(" (trash {})", clone.id) } else { String::new() };
         let names = Names {
@@ -89,11 +95,13 @@ async fn warn_of_clones(call: &Call, like: &Pool<Local>, target: &Location) -> D
         };
         aside(&format!("  {names}{trash}"));
     }
+
     aside("Warning: in-use, read-only descendant images will not detect the parent update.");
     if !call.args.is("force") {
         let text = "Ensure no descendant images are opened read-only and run again with force flag.";
         return Err(Fail::new(Errno::EBUSY, text));
     }
+
     aside("Proceeding anyway due to force flag set.");
     Ok(())
 }
@@ -103,6 +111,7 @@ pub async fn describe(pool: &Pool<Local>, name: &str, id: &str) -> Result<Option
     if Header::load(pool, id, true).await.tried("rbd: show status failed")?.migration.is_none() {
         return Ok(None);
     }
+
     let status =
         migration::status(pool, name).await.map_err(explain("rbd: getting migration status failed"))?;
     let add = |fields: Fields, keys: [&'static str; 4], at: &Location| {
@@ -114,12 +123,14 @@ pub async fn describe(pool: &Pool<Local>, name: &str, id: &str) -> Result<Option
             Names { pool, namespace: at.namespace.clone(), image: at.name.clone(), ..Names::default() };
         (fields, format!("{names}{}", in_brackets(&at.id)))
     };
+
     let (fields, source) = if status.import.is_empty() {
         let keys = ["source_pool_name", "source_pool_namespace", "source_image_name", "source_image_id"];
         add(Fields::new(), keys, &status.source)
     } else {
         (Fields::new().with("source_spec", status.import.as_str()), status.import.clone())
     };
+
     let keys = ["dest_pool_name", "dest_pool_namespace", "dest_image_name", "dest_image_id"];
     let (fields, target) = add(fields, keys, &status.target);
     let state = status.state.name();

@@ -20,6 +20,7 @@ pub async fn init(call: &Call) -> Done {
     if call.args.is("force") {
         command["yes_i_really_mean_it"] = true.into();
     }
+
     let answer = monitors::command(&pool.rados, &command.to_string(), bytes::Bytes::new()).await;
     match answer.code {
         0.. => {}
@@ -30,6 +31,7 @@ pub async fn init(call: &Call) -> Done {
         }
         e => return Err(Fail::at("rbd: error registered application", Errno::new(-e))),
     }
+
     super::image::warn_of_pool_snaps(&pool.rados, pool.id);
     directory::validate(&pool).await.tried("rbd: error initializing the pool")
 }
@@ -97,6 +99,7 @@ pub async fn namespace_list(call: &Call) -> Done {
     let pool = call.pool(&names).await?;
     let mut all = directory::namespaces(&pool).await.tried("rbd: failed to list namespaces")?;
     all.sort();
+
     let nodes = all.iter().map(|n| Fields::new().with("name", n.as_str()));
     form.show("namespaces", Node::array("namespace", nodes), || {
         let mut t = table(&["NAME"], &[]);

@@ -17,6 +17,7 @@ pub fn put(bytes: &[u8]) -> Done {
         _ => Ok(()),
     }
 }
+
 /// Writes a line to stdout.
 pub fn say(line: &str) -> Done {
     put(format!("{line}\n").as_bytes())
@@ -40,16 +41,19 @@ impl From<&str> for Node {
         Node::Text(text.to_owned())
     }
 }
+
 impl From<String> for Node {
     fn from(text: String) -> Node {
         Node::Text(text)
     }
 }
+
 impl From<u64> for Node {
     fn from(n: u64) -> Node {
         Node::Number(n)
     }
 }
+
 impl From<bool> for Node {
     fn from(b: bool) -> Node {
         Node::Bool(b)
@@ -59,16 +63,19 @@ impl From<bool> for Node {
 /// Fields one after the other: `Fields::new().with("name", "a")`.
 #[derive(Default)]
 pub struct Fields(Vec<(String, Node)>);
+
 impl Fields {
     /// None yet.
     pub fn new() -> Fields {
         Fields::default()
     }
+
     /// Adds one.
     pub fn with(mut self, name: &str, value: impl Into<Node>) -> Fields {
         self.0.push((name.to_owned(), value.into()));
         self
     }
+
     /// Adds one if there is a value.
     pub fn maybe(self, name: &str, value: Option<impl Into<Node>>) -> Fields {
         match value {
@@ -77,6 +84,7 @@ impl Fields {
         }
     }
 }
+
 impl From<Fields> for Node {
     fn from(fields: Fields) -> Node {
         Node::Object(fields.0)
@@ -93,6 +101,7 @@ impl Node {
     pub fn array(element: &'static str, nodes: impl IntoIterator<Item = impl Into<Node>>) -> Node {
         Node::Array(nodes.into_iter().map(|n| (element, n.into())).collect())
     }
+
     fn json(&self) -> Value {
         match self {
             Node::Text(t) => Value::from(t.as_str()),
@@ -102,12 +111,14 @@ impl Node {
             Node::Array(all) => all.iter().map(|(_, n)| n.json()).collect(),
         }
     }
+
     fn xml(&self, name: &str, depth: Option<usize>, out: &mut String) {
         let indent = |depth: usize| " ".repeat(depth);
         let (before, after) = match depth {
             Some(d) => (indent(d), "\n"),
             None => (String::new(), ""),
         };
+
         let children: Vec<(&str, &Node)> = match self {
             Node::Object(fields) => fields.iter().map(|(k, v)| (k.as_str(), v)).collect(),
             Node::Array(all) => all.iter().map(|(element, v)| (*element, v)).collect(),
@@ -120,10 +131,12 @@ impl Node {
                 return;
             }
         };
+
         out.push_str(&format!("{before}<{name}>{after}"));
         for (name, child) in children {
             child.xml(name, depth.map(|d| d + 1), out);
         }
+
         out.push_str(&format!("{before}</{name}>{after}"));
     }
 }
@@ -140,6 +153,7 @@ fn escaped(text: &str) -> String {
             c => out.push(c),
         }
     }
+
     out
 }
 
@@ -165,6 +179,7 @@ impl Form {
             _ => Ok(Form::Plain),
         }
     }
+
     /// Shows a node; its name is for XML. For people, `plain` is shown instead.
     pub fn show(self, name: &str, node: impl Into<Node>, plain: impl FnOnce() -> String) -> Done {
         let text = match self {
@@ -201,17 +216,20 @@ impl Progress {
     pub fn new(args: &Args, what: &'static str) -> Progress {
         Progress { what, on: !args.is("no-progress"), last: Cell::new(0) }
     }
+
     /// One that says nothing.
     #[cfg(test)]
     pub fn silent() -> Progress {
         Progress { what: "", on: false, last: Cell::new(0) }
     }
+
     fn tell(&self, text: &str) {
         if self.on {
             // (That nobody can hear it changes nothing.)
             let _ = io::stderr().lock().write_all(format!("\r{}: {text}", self.what).as_bytes());
         }
     }
+
     /// So much of all is done.
     pub fn step(&self, done: u64, all: u64) {
         let percent = (u128::from(done) * 100).checked_div(u128::from(all)).unwrap_or(0) as u64;
@@ -220,6 +238,7 @@ impl Progress {
             self.tell(&format!("{percent}% complete..."));
         }
     }
+
     /// Says how it ended, and gives the result on.
     pub fn end<T, E>(&self, result: Result<T, E>) -> Result<T, E> {
         match result {
@@ -240,6 +259,7 @@ mod tests {
         let mut out = String::new();
         node.xml("image", None, &mut out);
         assert_eq!(out, "<image><id>4</id><tags><tag>a&lt;b</tag></tags></image>");
+
         out.clear();
         node.xml("image", Some(0), &mut out);
         assert_eq!(out, "<image>\n <id>4</id>\n <tags>\n  <tag>a&lt;b</tag>\n </tags>\n</image>\n");

@@ -35,16 +35,19 @@ impl Line {
                 rest.extend(words);
                 break;
             }
+
             let (name, glued) =
                 word.split_once('=').map_or((word.as_str(), None), |(n, v)| (n, Some(v.to_owned())));
             let Some((key, _)) = WHO.iter().find(|(_, forms)| forms.contains(&name)) else {
                 rest.push(word);
                 continue;
             };
+
             if let Some(value) = glued.or_else(|| words.next()) {
                 who.insert(*key, value);
             }
         }
+
         Line { who, options, rest }
     }
 }
@@ -56,11 +59,13 @@ pub fn read(words: Vec<String>) -> Result<(Conf, Vec<String>, Vec<String>), Fail
     for (key, value) in env.who {
         line.who.entry(key).or_insert(value);
     }
+
     let who = |key: &str| line.who.get(key).map(String::as_str);
     let name = match who("id") {
         Some(id) => format!("client.{id}"),
         None => who("name").unwrap_or("client.admin").to_owned(),
     };
+
     let bad = |e: ConfError| Fail { text: format!("rbd: {e}"), code: 1 };
     let conf = Conf::new(&name, who("cluster").unwrap_or("ceph")).map_err(bad)?;
     let warnings = conf.read_optional_file(who("conf")).map_err(|e| match e {
@@ -69,6 +74,7 @@ pub fn read(words: Vec<String>) -> Result<(Conf, Vec<String>, Vec<String>), Fail
         }
         e => bad(e),
     })?;
+
     conf.read_env().map_err(bad)?;
     conf.set_all(Source::CmdLine, &line.options).map_err(bad)?;
     Ok((conf, warnings, line.rest))

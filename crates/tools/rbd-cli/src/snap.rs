@@ -16,9 +16,11 @@ fn named_snap(call: &Call, strict: Strict) -> Result<(Names, String), Fail> {
     let snap = std::mem::take(&mut names.snap);
     Ok((names, snap))
 }
+
 fn id_of(image: &LocalImage, snap: &str) -> Result<SnapId, Errno> {
     image.header().user_snap(snap).map(|s| s.info.id)
 }
+
 /// The image, by its name or by `--image-id`.
 fn image_or_id(call: &Call) -> Result<Names, Fail> {
     if !call.args.is("image-id") {
@@ -27,6 +29,7 @@ fn image_or_id(call: &Call) -> Result<Names, Fail> {
     if call.args.is("image") || call.args.positional(0).is_some() {
         return Err(Fail::wrong("trying to access image using both name and id. "));
     }
+
     Names::default().read_over(&call.args, IMAGE, &mut 0, Strict::No)
 }
 
@@ -39,6 +42,7 @@ pub async fn list(call: &Call) -> Done {
         let header = image.header();
         let mut headings = vec!["SNAPID", "NAME", "SIZE", "PROTECTED", "TIMESTAMP"];
         headings.extend(all.then_some("NAMESPACE"));
+
         let mut nodes = Vec::new();
         let mut t = table(&headings, &["SNAPID"]);
         for (id, snap) in header.snaps.iter().filter(|(_, s)| all || s.info.namespace.kind == snap_ns::USER) {
@@ -48,12 +52,14 @@ pub async fn list(call: &Call) -> Done {
             } else {
                 snap.info.timestamp.ctime()
             };
+
             let mut fields = Fields::new()
                 .with("id", id.0)
                 .with("name", snap.info.name.as_str())
                 .with("size", snap.info.image_size)
                 .with("protected", truth(is_protected))
                 .with("timestamp", time.as_str());
+
             let yes = if is_protected { "yes" } else { "" }.to_owned();
             let mut row =
                 vec![id.0.to_string(), snap.info.name.clone(), byte_u(snap.info.image_size), yes, time];
@@ -63,9 +69,11 @@ pub async fn list(call: &Call) -> Done {
                 fields = fields.with("namespace", namespace);
                 row.push(text);
             }
+
             nodes.push(fields);
             t.row(row);
         }
+
         let plain = || if t.is_empty() { String::new() } else { t.to_string() };
         form.show("snapshots", Node::array("snapshot", nodes), plain)
     })
@@ -108,6 +116,7 @@ pub async fn create(call: &Call) -> Done {
     if skip && ignore {
         return Err(Fail::wrong("ignore-quiesce-error cannot be used together with skip-quiesce"));
     }
+
     call.with_image(&names, false, async |image| {
         let progress = Progress::new(args, "Creating snap");
         progress.end(image.snap_create(&snap).await).tried("rbd: failed to create snapshot")
@@ -125,11 +134,13 @@ pub async fn remove(call: &Call) -> Done {
             (names, Ok(snap))
         }
     };
+
     let progress = Progress::new(args, "Removing snap");
     call.with_image(&names, false, async |image| {
         if let Err(id) = snap {
             image.header().snap(id).tried("rbd: failed to remove snapshot")?;
         }
+
         let remove = async || {
             let id = match &snap {
                 Ok(name) => id_of(image, name)?,
@@ -140,6 +151,7 @@ pub async fn remove(call: &Call) -> Done {
             }
             image.snap_remove(id).await
         };
+
         progress.end(remove().await).map_err(|e| match (&snap, e) {
             (Ok(name), Errno::EBUSY) => {
                 Fail::new(e, format!("rbd: snapshot '{name}' is protected from removal."))
@@ -161,6 +173,7 @@ async fn free(image: &LocalImage, id: SnapId) -> Result<(), Errno> {
         let flat = closed(&open, async |child| child.flatten(|_, _| ()).await.tried("flatten")).await;
         flat.map_err(|f| f.errno())?;
     }
+
     image.refresh().await?;
     let header = image.header();
     // (One that was removed already goes with its last clone.)
@@ -183,6 +196,7 @@ pub async fn purge(call: &Call) -> Done {
         if all == 0 {
             return Ok(());
         }
+
         let progress = Progress::new(&call.args, "Removing all snapshots");
         for (i, snap) in free.iter().enumerate() {
             if let Err(e) = image.snap_remove(snap.info.id).await {
@@ -190,9 +204,11 @@ pub async fn purge(call: &Call) -> Done {
             }
             progress.step(i as u64 + 1, all);
         }
+
         if kept.is_empty() {
             return progress.end(Ok(()));
         }
+
         let _ = progress.end::<(), ()>(Err(()));
         let kept: Vec<String> = kept.iter().map(|s| format!("'{}'", s.info.name)).collect();
         let verb = if kept.len() == 1 { "is" } else { "are" };
@@ -253,6 +269,7 @@ pub async fn rename(call: &Call) -> Done {
         Snap::Needed,
         Strict::Snap,
     )?;
+
     for (what, a, b) in [
         ("pool", &from.pool, &to.pool),
         ("namespace", &from.namespace, &to.namespace),
@@ -262,6 +279,7 @@ pub async fn rename(call: &Call) -> Done {
             return Err(Fail::wrong(format!("source and destination {what} must be the same")));
         }
     }
+
     let old = std::mem::take(&mut from.snap);
     call.with_image(&from, false, async |image| {
         let failed = "rbd: renaming snap failed";
@@ -278,6 +296,7 @@ pub async fn limit(call: &Call, clear: bool) -> Done {
     if limit.is_none() && !clear {
         return Err(Fail::new(Errno::ERANGE, "rbd: must specify --limit <num>"));
     }
+
     let failed =
         if clear { "rbd: clearing snapshot limit failed" } else { "rbd: setting snapshot limit failed" };
     call.with_image(&names, false, async |image| image.set_snap_limit(limit).await.tried(failed)).await

@@ -86,6 +86,7 @@ fn split(spec: &str, strict: Strict) -> Option<[Option<&str>; 4]> {
         let good_snap = snap.is_none_or(|s| !s.is_empty() && (strict == Strict::No || is_plain(s)));
         (good_image && good_snap).then_some((image, snap))
     };
+
     let in_pool = || {
         let (pool, rest) = spec.split_once('/')?;
         let good = !pool.is_empty() && (strict != Strict::All || is_plain(pool));
@@ -110,6 +111,7 @@ impl Names {
                 part.clone_into(field);
             }
         }
+
         Ok(())
     }
 
@@ -123,6 +125,7 @@ impl Names {
     ) -> Result<Names, Fail> {
         Names::default().read_over(args, keys, arg_index, strict)?.named(keys, snap, strict)
     }
+
     /// The names, if there is an image, and they are allowed.
     pub fn named(self, keys: Keys, snap: Snap, strict: Strict) -> Result<Names, Fail> {
         if self.image.is_empty() {
@@ -141,12 +144,14 @@ impl Names {
     ) -> Result<Names, Fail> {
         let mut names = self;
         let option = |key: &str, or: &str| args.text(key).unwrap_or(or).to_owned();
+
         // (Where group and image have pools of their own, `--pool` stands for both.)
         names.pool =
             option(keys.pool, args.text("pool").filter(|_| keys.prefix.is_empty()).unwrap_or(&names.pool));
         names.namespace = option(keys.namespace, &names.namespace);
         names.image = option(keys.image, &names.image);
         names.snap = option(keys.snap, &names.snap);
+
         let given = names.image.clone();
         if !given.is_empty() {
             if keys.what == "image" {
@@ -159,6 +164,7 @@ impl Names {
                 names.set(spec, strict)?;
             }
         }
+
         Ok(names)
     }
 
@@ -171,6 +177,7 @@ impl Names {
         if self.namespace.contains(['/', '@']) {
             return wrong("namespace", &self.namespace);
         }
+
         let prefix = keys.prefix;
         match snap {
             Snap::None if !self.snap.is_empty() => {
@@ -182,9 +189,11 @@ impl Names {
             }
             _ => {}
         }
+
         if strict == Strict::Snap && self.snap.contains(['/', '@']) {
             return wrong("snap", &self.snap);
         }
+
         Ok(self)
     }
 
@@ -204,9 +213,11 @@ impl Names {
                 None => spec.clone_into(&mut names.pool),
             }
         }
+
         if names.namespace.contains(['/', '@']) {
             return Err(Fail::wrong(format!("invalid namespace '{}'", names.namespace)));
         }
+
         Ok(names)
     }
 }
@@ -226,6 +237,7 @@ mod tests {
         assert_eq!(no("a").unwrap(), "- - a -");
         assert_eq!(no("p/a@s").unwrap(), "p - a s");
         assert_eq!(no("p/n/a@s").unwrap(), "p n a s");
+
         // Old images may have a slash in their names, and old snapshots anything.
         assert_eq!(no("p/n/a/b@s/t@u").unwrap(), "p n a/b s/t@u");
         assert_eq!(no("a/").unwrap(), "- - a/ -");
@@ -241,6 +253,7 @@ mod tests {
         let a = names("info p/n/a@s", Snap::Maybe, Strict::No).unwrap();
         let b = names("info --pool p --namespace n --image a --snap s", Snap::Maybe, Strict::No).unwrap();
         assert_eq!(a, b);
+
         let message = |text, snap| names(text, snap, Strict::All).unwrap_err().text;
         assert_eq!(message("create", Snap::None), "rbd: image name was not specified");
         assert_eq!(

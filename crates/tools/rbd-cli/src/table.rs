@@ -155,14 +155,17 @@ impl Command {
     pub fn options(&self) -> impl Iterator<Item = &'static str> {
         self.options.iter().flat_map(|o| o.split_whitespace())
     }
+
     /// True when this is one of its options.
     pub fn has(&self, name: &str) -> bool {
         self.options().any(|o| o == name)
     }
+
     /// Words that may stand behind the command; `None` for any number.
     pub fn max_positionals(&self) -> Option<usize> {
         (!self.positionals.ends_with("...")).then(|| self.positionals.split_whitespace().count())
     }
+
     /// True when a command line begins with it, by either of its names. Gives the words that it took.
     pub fn matches(&self, words: &[String]) -> Option<usize> {
         [self.words, self.alias].into_iter().filter(|w| !w.is_empty()).find_map(|name| {
@@ -590,6 +593,7 @@ mod tests {
                 assert!(option(o).is_some(), "{}: --{o}", c.words);
             }
         }
+
         for o in OPTIONS {
             assert_eq!(OPTIONS.iter().filter(|x| x.name == o.name).count(), 1, "{}", o.name);
             let conf = types::options::find(&types::options::normalize(o.name));

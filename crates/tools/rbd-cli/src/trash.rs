@@ -68,12 +68,14 @@ pub async fn list(call: &Call) -> Done {
     let pool = call.pool(&names).await?;
     let mut entries = directory::trash(&pool).await.tried(failed)?;
     entries.retain(|_, e| args.is("all") || BY_USER.contains(&e.source));
+
     if !args.is("long") {
         let nodes =
             entries.iter().map(|(id, e)| Fields::new().with("id", id.as_str()).with("name", e.name.as_str()));
         let plain = || entries.iter().map(|(id, e)| format!("{id} {}\n", e.name)).collect();
         return form.show("trash", Node::array("image", nodes), plain);
     }
+
     let mut nodes = Vec::new();
     let mut t = table(&["ID", "NAME", "SOURCE", "DELETED_AT", "STATUS", "PARENT"], &[]);
     for (id, e) in &entries {
@@ -86,6 +88,7 @@ pub async fn list(call: &Call) -> Done {
                 continue;
             }
         };
+
         let source = SOURCES.get(usize::from(e.source)).unwrap_or(&"UNKNOWN");
         let deleted = e.deletion_time.ctime();
         let status = status(e, pool.rados.now());
@@ -96,10 +99,12 @@ pub async fn list(call: &Call) -> Done {
             .with("deleted_at", deleted.as_str())
             .with("status", status.as_str())
             .maybe("parent", parent.as_ref().map(super::list::parent_fields));
+
         nodes.push(fields);
         let parent = parent.map(|p| p.names.to_string()).unwrap_or_default();
         t.row([id.clone(), e.name.clone(), (*source).to_owned(), deleted, status, parent]);
     }
+
     let plain = || if entries.is_empty() { String::new() } else { t.to_string() };
     form.show("trash", Node::array("image", nodes), plain)
 }
@@ -124,6 +129,7 @@ pub async fn remove(call: &Call) -> Done {
         }
         e => not_removed(e, "rbd: remove error"),
     });
+
     // (Here stock's gives the reason first.)
     failed
         .inspect_err(|f| aside(&f.text))
@@ -137,11 +143,13 @@ pub async fn purge(call: &Call) -> Done {
     if args.is("threshold") {
         return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: --threshold is not in loligo's rbd"));
     }
+
     let pool = call.pool(&names).await?;
     let before = match args.text("expired-before") {
         Some(text) => Utime { sec: time(text)?.try_into().unwrap_or(u32::MAX), nsec: 0 },
         None => pool.rados.now(),
     };
+
     let progress = Progress::new(args, "Removing images");
     progress.end(directory::trash_purge(&pool, before, |done, all| progress.step(done, all)).await).map_err(|e| match e {
         Errno::ENOTEMPTY | Errno::EBUSY | Errno::EMLINK => {

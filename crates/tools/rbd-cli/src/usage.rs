@@ -28,6 +28,7 @@ pub async fn disk_usage(call: &Call) -> Done {
     if names.image.is_empty() && args.is("from-snap") {
         return Err(Fail::wrong("image name was not specified"));
     }
+
     let form = Form::read(args)?;
     let pool = call.pool(&names).await?;
     let failed = "rbd: du failed";
@@ -36,6 +37,7 @@ pub async fn disk_usage(call: &Call) -> Done {
         let text = format!("specified image {} is not found.", names.image);
         return Err(Fail::new(Errno::ENOENT, text).and(failed));
     }
+
     let table = table(&["NAME", "PROVISIONED", "USED"], &["PROVISIONED", "USED"]);
     let mut report = Report { call, nodes: Vec::new(), table, provisioned: 0, used: 0 };
     for (name, id) in images.iter().filter(|(n, _)| names.image.is_empty() || **n == names.image) {
@@ -46,6 +48,7 @@ pub async fn disk_usage(call: &Call) -> Done {
             Err(e) => aside(&format!("rbd: error opening {name}: {}", errno_text(e))),
         }
     }
+
     report.show(form, names.image.is_empty())
 }
 
@@ -57,6 +60,7 @@ impl Report<'_> {
         if !header.has(feature::FAST_DIFF) {
             aside(&format!("warning: fast-diff map is not enabled for {name}. operation may be slow."));
         }
+
         let mut last = args.text("from-snap").map(str::to_owned);
         let mut merged = 0;
         let mut begun = last.is_none();
@@ -64,6 +68,7 @@ impl Report<'_> {
             let found = header.user_snap(snap);
             found.map_err(|e| Fail::new(e, "specified snapshot is not found.").and("rbd: du failed"))?;
         }
+
         for (id, snap) in header.snaps.iter().filter(|(_, s)| s.info.namespace.kind == snap_ns::USER) {
             let snap_name = &snap.info.name;
             if begun {
@@ -78,15 +83,18 @@ impl Report<'_> {
             } else if last.as_ref() == Some(snap_name) {
                 begun = true;
             }
+
             if snap_name == until {
                 break;
             }
         }
+
         if until.is_empty() {
             let used = merged + self.used(name, image, SnapId::HEAD, last.as_deref()).await?;
             self.line(name, image, None, header.size, used);
             self.provisioned += header.size;
         }
+
         Ok(())
     }
 
@@ -105,6 +113,7 @@ impl Report<'_> {
             let snap = header.snap(at).map(|s| format!("@{}", s.info.name)).unwrap_or_default();
             aside(&format!("warning: fast-diff map is invalid for {name}{snap}. operation may be slow."));
         }
+
         let mut used = 0;
         let whole = !self.call.args.is("exact");
         let count = |c: Changed| {
@@ -114,6 +123,7 @@ impl Report<'_> {
         if image.size() > 0 {
             image.diff(from, 0, image.size(), false, whole, count).await.tried(failed)?;
         }
+
         Ok(used)
     }
 
@@ -133,6 +143,7 @@ impl Report<'_> {
             .with("provisioned_size", size)
             .with("used_size", used);
         self.nodes.push(fields.into());
+
         let full = snap.map_or_else(|| name.to_owned(), |(_, s)| format!("{name}@{s}"));
         self.table.row([full, byte_u(size), byte_u(used)]);
         self.used += used;
@@ -144,6 +155,7 @@ impl Report<'_> {
         if self.table.len() > 1 {
             self.table.row(["<TOTAL>".to_owned(), byte_u(provisioned), byte_u(used)]);
         }
+
         let fields = Fields::new()
             .with("images", Node::array("image", self.nodes))
             .maybe("total_provisioned_size", whole_pool.then_some(provisioned))
@@ -163,11 +175,13 @@ pub async fn diff(call: &Call) -> Done {
             all.push(c);
             Ok(())
         };
+
         let from = args.text("from-snap");
         let whole = args.is("whole-object");
         if image.size() > 0 {
             image.diff(from, 0, image.size(), true, whole, tell).await.tried("rbd: diff error")?;
         }
+
         let nodes = all.iter().map(|c| {
             let exists = super::print::truth(c.exists);
             Fields::new().with("offset", c.offset).with("length", c.length).with("exists", exists)

@@ -18,6 +18,7 @@ pub async fn watch(call: &Call) -> Done {
         let header = rbd::names::header(image.id());
         let watched = pool.watch(header.clone(), Duration::ZERO).await.tried("rbd: watch failed")?;
         say("press enter to exit...")?;
+
         // (On another thread, or nothing would be heard.)
         let enter = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
         tokio::select! {
@@ -50,5 +51,6 @@ async fn receive_notifies(image: &LocalImage, name: &str, watched: &Watched) -> 
             }
         }
     }
+
     Ok(())
 }

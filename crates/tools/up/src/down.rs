@@ -36,6 +36,7 @@ async fn run(args: DirArgs) -> anyhow::Result<()> {
         Some(cloud) => up_cloud::down(&layout, &Progress::start(), &cloud).await?,
         None => 0,
     };
+
     for daemon in daemons(&layout) {
         stopped += usize::from(process::stop(&layout, &daemon));
     }
@@ -60,6 +61,7 @@ pub fn status(args: DirArgs) -> anyhow::Result<()> {
             }
         }
     }
+
     anyhow::ensure!(dead.is_empty(), "not running: {}", dead.join(" "));
     Ok(())
 }

@@ -36,9 +36,11 @@ async fn statuses(mon: Option<&Commander>, api: Option<&Api>) -> anyhow::Result<
             mon_command(mon, "format-level status").await.context("do the monitors run this program?")?;
         all.push(("storage", serde_json::from_slice(&status)?));
     }
+
     if let Some(api) = api {
         all.push(("cloud", api.format_level().await.context("does the cloud run this program?")?));
     }
+
     Ok(all)
 }
 
@@ -52,6 +54,7 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
     let cloud = Settings::load(&layout)?;
     let mut mon = None;
     let mut api = None;
+
     // A cluster that is not the folder's own is its operator's to finalize.
     if cloud.as_ref().is_none_or(|c| c.ceph_conf.is_none()) {
         let runs =
@@ -59,10 +62,12 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
         ensure!(runs, "no monitor runs in {0}: loligo up --dir {0}", crate::shell::quote(&layout.dir));
         mon = Some(monitors::connect(&layout, &layout.conf()).await?);
     }
+
     if let Some(cloud) = &cloud {
         let login = Api::log_in(cloud.listen, &layout.dir.join("openrc")).await;
         api = Some(login.context("cannot log in to the cloud")?);
     }
+
     if !args.dry_run {
         for (part, status) in statuses(mon.as_ref(), api.as_ref()).await? {
             status.check().with_context(|| format!("nothing is finalized: {part}"))?;
@@ -74,8 +79,10 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
             api.finalize().await?;
         }
     }
+
     for (part, status) in statuses(mon.as_ref(), api.as_ref()).await? {
         say::line(&format!("{part}: {status}"))?;
     }
+
     Ok(())
 }

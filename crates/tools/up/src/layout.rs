@@ -35,11 +35,13 @@ impl Layout {
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         Layout::open(dir)
     }
+
     /// The layout under an existing `dir`.
     pub fn open(dir: &Path) -> anyhow::Result<Layout> {
         let dir = dir.canonicalize().with_context(|| format!("no cluster folder {}", dir.display()))?;
         Ok(Layout { dir })
     }
+
     /// True when a new cluster can be made here, false when there is one of `loligo up`. Every other folder
     /// is refused: its files would be mixed with ours. What an `up` left that was cut off before it had
     /// written the configuration counts as nothing.
@@ -47,6 +49,7 @@ impl Layout {
         if [self.conf(), self.monmap(), self.mon_keyring()].iter().all(|f| f.is_file()) {
             return Ok(false);
         }
+
         let mut strange: Vec<String> = Vec::new();
         for entry in fs::read_dir(&self.dir).with_context(|| self.dir.display().to_string())? {
             let entry = entry?;
@@ -61,22 +64,27 @@ impl Layout {
                     .iter()
                     .any(|file| path == *file || path == runtime::secret::unfinished(file))
             };
+
             if !ours {
                 strange.push(name);
             }
         }
+
         if strange.is_empty() {
             return Ok(true);
         }
+
         strange.sort();
         let more = if strange.len() > 3 { ", ..." } else { "" };
         strange.truncate(3);
+
         bail!(
             "{} is neither empty nor a cluster of loligo up (it has {}{more}): name another folder",
             self.dir.display(),
             strange.join(", ")
         )
     }
+
     /// Refuses a folder that `ceph.conf` cannot name: `#` and `;` begin comments, and `,` parts keyrings.
     pub fn check_name(&self) -> anyhow::Result<()> {
         let name =
@@ -88,34 +96,42 @@ impl Layout {
             None => Ok(()),
         }
     }
+
     /// The cluster's configuration file.
     pub fn conf(&self) -> PathBuf {
         self.dir.join("ceph.conf")
     }
+
     /// The administrator's keyring.
     pub fn admin_keyring(&self) -> PathBuf {
         self.dir.join("ceph.client.admin.keyring")
     }
+
     /// The monitors' shared keyring, used once at `--mkfs`.
     pub fn mon_keyring(&self) -> PathBuf {
         self.dir.join("ceph.mon.keyring")
     }
+
     /// The initial monitor map.
     pub fn monmap(&self) -> PathBuf {
         self.dir.join("monmap")
     }
+
     /// A daemon's data folder.
     pub fn data(&self, kind: &str, id: &str) -> PathBuf {
         self.dir.join(kind).join(format!("ceph-{id}"))
     }
+
     /// The folder of a member of the cloud, or of an agent.
     pub fn home(&self, daemon: &str) -> PathBuf {
         self.dir.join(daemon)
     }
+
     /// The choices of the cloud's first start. A folder without this file has no cloud.
     pub fn cloud_settings(&self) -> PathBuf {
         self.dir.join("cloud.json")
     }
+
     /// A daemon's pid file.
     pub fn pid_file(&self, daemon: &str) -> PathBuf {
         let in_home = self.home(daemon).join("pid");
@@ -126,6 +142,7 @@ impl Layout {
             _ => self.dir.join("run").join(format!("{daemon}.pid")),
         }
     }
+
     /// Makes the place where release 0.4 keeps the pid file of a stopped S3 gateway or steward a link into
     /// `run`. So that release still finds the daemon.
     pub fn link_former_pid_file(&self, daemon: &str) -> anyhow::Result<()> {
@@ -133,20 +150,25 @@ impl Layout {
         if former.is_symlink() {
             return Ok(());
         }
+
         if former.exists() {
             fs::remove_file(&former)?;
         }
+
         Ok(std::os::unix::fs::symlink(format!("../run/{daemon}.pid"), former)?)
     }
+
     /// Which process `up` has last started as this daemon. The pid file is the daemon's own, and has only a
     /// pid.
     pub fn start_record(&self, daemon: &str) -> PathBuf {
         self.pid_file(daemon).with_extension("start")
     }
+
     /// A daemon's log.
     pub fn log(&self, daemon: &str) -> PathBuf {
         self.dir.join("log").join(format!("{daemon}.log"))
     }
+
     /// Ids of the daemons of `kind` that have a data folder, ascending (numbers as numbers).
     pub fn ids(&self, kind: &str) -> Vec<String> {
         let mut ids: Vec<String> = fs::read_dir(self.dir.join(kind))
@@ -158,6 +180,7 @@ impl Layout {
         ids.sort_by_key(|id| (id.parse::<u64>().unwrap_or(u64::MAX), id.clone()));
         ids
     }
+
     /// Creates the folders.
     pub fn make_folders(&self) -> anyhow::Result<()> {
         for d in FOLDERS {
@@ -165,6 +188,7 @@ impl Layout {
         }
         Ok(())
     }
+
     /// Writes `ceph.conf` whole or not at all.
     pub fn write_conf(&self, text: &str) -> anyhow::Result<()> {
         let tmp = self.dir.join(CONF_NEW);
@@ -193,6 +217,7 @@ admin socket = {d}/run/$name.asok
         let names: Vec<&str> = mons.iter().map(|(n, _, _)| n.as_str()).collect();
         let addrs: Vec<String> =
             mons.iter().map(|(_, v2, v1)| format!("[v2:127.0.0.1:{v2},v1:127.0.0.1:{v1}]")).collect();
+
         // Without OSDs yet (their owner will add some), stock's sizes.
         let size = if osds == 0 { 3 } else { osds.min(3) };
         let min_size = if size == 3 { 2 } else { 1 };
@@ -262,14 +287,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let l = Layout::create(dir.path()).unwrap();
         assert!(l.is_new().unwrap(), "empty");
+
         // As far as an `up` can have come without a configuration.
         l.make_folders().unwrap();
         for file in [l.admin_keyring(), l.mon_keyring(), l.monmap()] {
             fs::write(file, "x").unwrap();
         }
+
         assert!(l.is_new().unwrap(), "cut off");
         l.write_conf("x").unwrap();
         assert!(!l.is_new().unwrap(), "a cluster");
+
         // Somebody else's configuration, as in /etc/ceph.
         fs::remove_file(l.mon_keyring()).unwrap();
         let message = l.is_new().unwrap_err().to_string();
@@ -277,6 +305,7 @@ mod tests {
             message.contains("neither empty nor a cluster") && message.contains("ceph.conf"),
             "{message}"
         );
+
         fs::remove_file(l.conf()).unwrap();
         fs::write(dir.path().join("log/syslog"), "x").unwrap();
         assert!(l.is_new().unwrap_err().to_string().contains("(it has log)"), "a folder of ours, but in use");

@@ -36,6 +36,7 @@ pub async fn connect(layout: &Layout, conf: &Path) -> anyhow::Result<Commander> 
                 ensure!(Instant::now() < deadline, "no monitor answers: {e:#}");
             }
         }
+
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

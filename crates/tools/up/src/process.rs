@@ -160,12 +160,14 @@ pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Co
         progress.step(&format!("{daemon} runs already (pid {pid})"));
         return Ok(());
     }
+
     wait_for_end(layout, daemon, TIMEOUT);
     let path = layout.dir.join("log").join(format!("{daemon}.out"));
     let out = fs::OpenOptions::new().create(true).append(true).open(&path)?;
     command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out).process_group(0);
     let pid = command.spawn().with_context(|| format!("cannot start {daemon}"))?.id();
     fs::write(layout.pid_file(daemon), format!("{pid}\n"))?;
+
     // The child is never reaped, so the pid is still its own, even if it has ended already.
     let process = ProcessId::of(pid).with_context(|| format!("/proc does not show {daemon} (pid {pid})"))?;
     StartRecord::new(layout, process).save(layout, daemon)?;
@@ -207,6 +209,7 @@ pub fn log_tail(layout: &Layout, daemon: &str) -> String {
         let lines: Vec<&str> = text.lines().rev().take(5).collect();
         (!lines.is_empty()).then(|| lines.into_iter().rev().collect::<Vec<_>>().join("\n"))
     };
+
     tail(layout.dir.join("log").join(format!("{daemon}.out")))
         .or_else(|| tail(layout.log(daemon)))
         .unwrap_or_else(|| "(it left no log)".to_owned())
@@ -218,6 +221,7 @@ pub fn stop(layout: &Layout, daemon: &str) -> bool {
     let Some(process) = running else { return false };
     process.signal(Signal::TERM);
     let deadline = Instant::now() + GRACE;
+
     // The process itself, not its pid file, which goes a little earlier: it holds its device until it is
     // gone.
     while process.state() != ProcessState::Gone {
@@ -226,6 +230,7 @@ pub fn stop(layout: &Layout, daemon: &str) -> bool {
         }
         std::thread::sleep(Duration::from_millis(10));
     }
+
     let _ = fs::remove_file(layout.pid_file(daemon));
     let _ = fs::remove_file(layout.start_record(daemon));
     true
@@ -259,6 +264,7 @@ mod tests {
         assert!(gone(&layout, OSD), "no file");
         fs::write(layout.pid_file(OSD), "").unwrap();
         assert!(!gone(&layout, OSD));
+
         // (No process has this number: it is above the kernel's bound.)
         fs::write(layout.pid_file(OSD), "4194305\n").unwrap();
         assert!(gone(&layout, OSD));
@@ -270,10 +276,12 @@ mod tests {
         let mut command = Command::new("env");
         command.args(["env"; 20]).args(["sleep", "600"]);
         start(&layout, &Progress::start(), OSD, command).unwrap();
+
         let pid = alive(&layout, OSD).unwrap();
         while !command_line(pid).unwrap().starts_with(b"sleep") {
             assert_eq!((alive(&layout, OSD), gone(&layout, OSD)), (Some(pid), false));
         }
+
         let (_copy_dir, copy) = folder();
         fs::copy(layout.pid_file(OSD), copy.pid_file(OSD)).unwrap();
         fs::copy(layout.start_record(OSD), copy.start_record(OSD)).unwrap();
@@ -323,6 +331,7 @@ mod tests {
             stale.save(&layout, OSD).unwrap();
             assert!(gone(&layout, OSD) && !stop(&layout, OSD));
         }
+
         other.wait().unwrap();
     }
 }

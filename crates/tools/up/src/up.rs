@@ -98,15 +98,18 @@ impl UpArgs {
             ensure!(n > 0, "--osds 0 would keep no data; for monitors alone say --no-osds");
             ensure!(n <= OSDS_MAX, "--osds {n}: at most {OSDS_MAX} on one machine");
         }
+
         self.osd_bytes()?;
         if let Some(p) = self.port {
             let last = usize::from(p) + 2 * mons - 1;
             ensure!(p > 0 && last <= usize::from(u16::MAX), "--port {p}: {mons} monitors need {p} to {last}");
         }
+
         if let Some(j) = &self.journal {
             let bad = j.as_os_str().is_empty() || (j.exists() && !j.is_dir());
             ensure!(!bad, "--journal {:?} is no folder", j.display().to_string());
         }
+
         Ok(())
     }
 
@@ -117,13 +120,16 @@ impl UpArgs {
         if let Some(n) = self.mons {
             ensure!(n == mons, "--mons {n}: the cluster has {mons} already, and `up` does not change that");
         }
+
         if let Some(n) = self.requested_osds() {
             ensure!(n >= osds, "{n} OSDs are wanted: the cluster has {osds}, and `up` takes none away");
         }
+
         if let Some(p) = self.port {
             let conf = fs::read_to_string(layout.conf())?;
             ensure!(conf.contains(&format!(":{p},")), "--port {p}: the cluster has other ports already");
         }
+
         Ok(())
     }
 }
@@ -154,6 +160,7 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     let env = runtime::System;
     let mut random = [0u8; 16];
     runtime::System::random(&mut random);
+
     let fsid = Fsid::from_random(random);
     let mut mons = Vec::new();
     let first = args.port.map_or_else(|| free_ports(2 * args.new_mons() as u16), Ok)?;
@@ -165,20 +172,24 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
         }
         mons.push((mon_name(n), v2, v1));
     }
+
     layout.make_folders()?;
     let mon_key = CryptoKey::generate(KeyType::Aes, &env);
     let admin_key = CryptoKey::generate(KeyType::Aes, &env);
     let all = [("mds", "allow *"), ("mgr", "allow *"), ("mon", "allow *"), ("osd", "allow *")];
     let admin = keyring_section("client.admin", &admin_key, &all);
     write_secret(&layout.admin_keyring(), &admin)?;
+
     let mon = keyring_section("mon.", &mon_key, &[("mon", "allow *")]);
     write_secret(&layout.mon_keyring(), &format!("{mon}{admin}"))?;
+
     let at = |kind, port| EntityAddr::new(kind, ([127, 0, 0, 1], port).into(), 0);
     let members = mons.iter().map(|(name, v2, v1)| {
         (name.clone(), AddrVec(vec![at(AddrType::Msgr2, *v2), at(AddrType::Legacy, *v1)]))
     });
     let map = types::monmap::MonMap::build(fsid, runtime::System::now(), members);
     fs::write(layout.monmap(), denc::to_bytes(&map, denc::Features::ALL))?;
+
     // The configuration comes last: where it exists, the cluster was laid down whole.
     layout.write_conf(&layout.conf_text(&fsid.to_string(), &mons, osds))?;
     for (name, _, _) in &mons {
@@ -190,6 +201,7 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
         let args: [&OsStr; 4] = ["--monmap".as_ref(), map.as_ref(), "--keyring".as_ref(), keys.as_ref()];
         process::mkfs(layout, "mon", name, &args)?;
     }
+
     Ok(())
 }
 
@@ -207,16 +219,19 @@ async fn add_osd(layout: &Layout, args: &UpArgs, mon: &Commander, size_bytes: u6
     let env = runtime::System;
     let mut random = [0u8; 16];
     runtime::System::random(&mut random);
+
     let uuid = Fsid::from_random(random).to_string();
     let key = CryptoKey::generate(KeyType::Aes, &env);
     let secret = serde_json::json!({ "cephx_secret": key.to_base64() }).to_string();
     let answer = mon.command(serde_json::json!({ "prefix": "osd new", "uuid": uuid }), secret.into()).await?;
     ensure!(answer.code == 0, "osd new: {}", answer.outs);
+
     let id = String::from_utf8_lossy(&answer.outbl).trim().to_owned();
     ensure!(id.parse::<u32>().is_ok(), "osd new answered {id:?}");
     let data = layout.data("osd", &id);
     fs::create_dir_all(&data)?;
     write_secret(&data.join("keyring"), &keyring_section(&format!("osd.{id}"), &key, &[]))?;
+
     let journal = match &args.journal {
         Some(dir) => {
             fs::create_dir_all(dir)?;
@@ -226,12 +241,14 @@ async fn add_osd(layout: &Layout, args: &UpArgs, mon: &Commander, size_bytes: u6
         }
         None => None,
     };
+
     let size = size_bytes.to_string();
     let mut flags: Vec<&OsStr> =
         vec!["--osd-uuid".as_ref(), uuid.as_ref(), "--bluestore-block-size".as_ref(), size.as_ref()];
     if let Some(j) = &journal {
         flags.extend([OsStr::new("--osd-journal"), j.as_ref()]);
     }
+
     process::mkfs(layout, "osd", &id, &flags)?;
     Ok(id)
 }
@@ -252,26 +269,31 @@ async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> 
             .await?;
         let status: serde_json::Value = serde_json::from_slice(&answer.outbl).unwrap_or_default();
         let up = status["osdmap"]["num_up_osds"].as_u64().unwrap_or(0);
+
         let health = status["health"]["status"].as_str().unwrap_or("?").to_owned();
         let line = format!("{up} of {expected} OSDs up, {health}");
         if line != output {
             progress.step(&line);
             output = line;
         }
+
         let passing = PASSING.iter().any(|check| !status["health"]["checks"][*check].is_null());
         if up as usize >= expected && health != "?" && !passing {
             return Ok(());
         }
+
         for id in layout.ids("osd") {
             let daemon = format!("osd.{id}");
             if process::gone(layout, &daemon) {
                 bail!("{daemon} died:\n{}", process::log_tail(layout, &daemon));
             }
         }
+
         if Instant::now() > deadline {
             let checks = serde_json::to_string(&status["health"]["checks"]).unwrap_or_default();
             bail!("after {TIMEOUT:?}: {output}: {checks}");
         }
+
         tokio::time::sleep(Duration::from_millis(15)).await;
     }
 }
@@ -284,9 +306,11 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
     } else {
         args.check_against(layout)?;
     }
+
     for id in layout.ids("mon") {
         process::start_daemon(layout, progress, "mon", &id)?;
     }
+
     let mon = monitors::connect(layout, &layout.conf()).await?;
     progress.step("the monitors answer");
     let there = layout.ids("osd").len();
@@ -294,6 +318,7 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
     for id in layout.ids("osd") {
         process::start_daemon(layout, progress, "osd", &id)?;
     }
+
     if desired > there {
         let size = osd_size_bytes(args, layout, desired - there)?;
         for _ in there..desired {
@@ -301,16 +326,20 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
             process::start_daemon(layout, progress, "osd", &id)?;
         }
     }
+
     if args.fs {
         up_fs::create(layout, &mon).await?;
     }
+
     for id in layout.ids("mds") {
         process::start_daemon(layout, progress, "mds", &id)?;
     }
+
     if !args.no_wait {
         wait_healthy(layout, progress, &mon).await?;
         up_fs::wait_active(layout, progress, &mon).await?;
     }
+
     Ok(())
 }
 
@@ -327,6 +356,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         code.check(1, args.osds.or(there).unwrap_or(3))
             .map_err(|why| anyhow::anyhow!("--erasure-code: {why}"))?;
     }
+
     let mut cloud = Settings::desired(&layout, &args.cloud)?;
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
@@ -335,44 +365,54 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         !args.steward || other_cluster.is_none(),
         "--steward: this folder has a cloud on another cluster"
     );
+
     if let Some(settings) = &cloud {
         up_cloud::install(settings)?;
     }
+
     if other_cluster.is_none() {
         storage(&layout, &progress, &args).await?;
     }
+
     if let Some(settings) = &mut cloud {
         up_cloud::up(&layout, &progress, settings, &args.cloud).await?;
     }
+
     let mut gateway = None;
     if args.s3 || up_s3::is_enabled(&layout) {
         gateway = Some(up_s3::start(&layout, &progress, cloud.is_some()).await?);
     }
+
     let mut page = None;
     if cloud.is_none() {
         // The storage does not need its page.
         let started = up_dashboard::start(&layout, &progress).await;
         page = started.inspect_err(|e| progress.step(&format!("no web page: {e:#}"))).ok();
     }
+
     if args.steward || up_steward::is_enabled(&layout) {
         let servers = [(S3, gateway.as_deref()), (DASHBOARD, page.as_deref())];
         up_steward::start(&layout, &progress, cloud.is_some(), &servers).await?;
     }
+
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
     say::line(&format!(
         "  export CEPH_CONF={}",
         shell::quote(other_cluster.unwrap_or_else(|| layout.conf()))
     ))?;
+
     say::line("  ceph -s")?;
     up_fs::print_next_steps(&layout)?;
     up_s3::print_next_steps(&layout)?;
+
     if let Some(settings) = &cloud {
         up_cloud::print_next_steps(&layout, settings, &args.cloud)?;
     } else if let Some(url) = page {
         let login = "as client.admin, with the key of `ceph auth get-key client.admin`";
         say::line(&format!("  # in a browser: {url} {login}"))?;
     }
+
     say::line(&format!("  loligo down --dir {}", shell::quote(relative(&layout.dir))))?;
     Ok(())
 }
@@ -407,6 +447,7 @@ mod tests {
             let args = ["up", "--dir", "/nowhere"].into_iter().chain(line.split_whitespace());
             Cli::try_parse_from(args).map_err(|e| e.to_string())?.up.check().map_err(|e| e.to_string())
         };
+
         for good in [
             "",
             "--mons 2 --osds 1 --osd-size 1G",
@@ -417,6 +458,7 @@ mod tests {
         ] {
             assert_eq!(check(good), Ok(()), "{good}");
         }
+
         for (bad, why) in [
             ("--mons 0", "from 1 to 9"),
             ("--mons 10", "from 1 to 9"),

@@ -26,6 +26,7 @@ pub async fn start(layout: &Layout, progress: &Progress) -> anyhow::Result<Strin
         command.arg("--dir").arg(&home).arg("--end-with").arg(layout.dir.join("run"));
         process::start_service(layout, progress, DASHBOARD, command)?;
     }
+
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match url() {

@@ -30,6 +30,7 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
     if !conf.lines().any(|line| line.trim() == "[mds]") {
         layout.write_conf(&format!("{conf}\n{}", layout.mds_section()))?;
     }
+
     if !mds_maps(&fs_dump(mon).await?).any(|map| map["fs_name"] == NAME) {
         for (pool, pgs) in POOLS {
             mon_command(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": pgs})).await?;
@@ -40,6 +41,7 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
         )
         .await?;
     }
+
     for id in DAEMONS {
         let home = layout.data("mds", id);
         if !home.join("keyring").exists() {
@@ -52,6 +54,7 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
             write_secret(&home.join("keyring"), &keyring)?;
         }
     }
+
     Ok(())
 }
 
@@ -64,6 +67,7 @@ pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) 
     if ids.is_empty() {
         return Ok(());
     }
+
     loop {
         let dump = fs_dump(mon).await?;
         let ranked = mds_maps(&dump).filter_map(|map| map["info"].as_object()).flat_map(|all| all.values());
@@ -71,6 +75,7 @@ pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) 
         let is_settled = |info: &&Value| SETTLED.iter().any(|state| info["state"] == *state);
         let has_booted =
             |id: &String| infos.iter().any(|info| info["name"] == **id && info.get("laggy_since").is_none());
+
         // A rank that the operator took down, or that is damaged, gets no daemon.
         let wants_daemon = |map: &Value| {
             let is_joinable =
@@ -78,11 +83,13 @@ pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) 
             let is_empty = map["up"].as_object().is_some_and(|up| up.is_empty());
             is_joinable && is_empty && map["max_mds"] == 1 && map["damaged"] == json!([])
         };
+
         let is_assigning = mds_maps(&dump).any(wants_daemon) && dump["standbys"] != json!([]);
         if ids.iter().all(has_booted) && infos.iter().all(is_settled) && !is_assigning {
             progress.step(mon_command(mon, json!({"prefix": "mds stat"})).await?.trim());
             return Ok(());
         }
+
         for daemon in ids.iter().map(|id| format!("mds.{id}")) {
             ensure!(
                 !process::gone(layout, &daemon),
@@ -90,6 +97,7 @@ pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) 
                 process::log_tail(layout, &daemon)
             );
         }
+
         ensure!(Instant::now() < deadline, "after {TIMEOUT:?}, no MDS is active: see `ceph fs status`");
         tokio::time::sleep(Duration::from_millis(15)).await;
     }

@@ -31,6 +31,7 @@ async fn restore_master_key(
     if cluster.open().await.is_ok() {
         return Ok(());
     }
+
     let path = master_key_file(layout);
     let key =
         fs::read_to_string(&path).with_context(|| format!("S3 needs its master key: {}", path.display()))?;
@@ -51,6 +52,7 @@ async fn create(layout: &Layout, cluster: &s3::Cluster) -> anyhow::Result<()> {
     let keyring =
         monitors::mon_command(&mon, json!({"prefix": "auth get", "entity": s3::GATEWAY_USER})).await?;
     write_secret(&layout.home(S3).join("keyring"), &keyring)?;
+
     let user = match session.admin("user info", &[("uid", USER)]).await {
         Ok(user) => user,
         Err(_) => session.admin("user create", &[("uid", USER), ("display-name", USER)]).await?,
@@ -70,6 +72,7 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
     let home = layout.home(S3);
     let cluster = s3::Cluster::of(&layout.conf());
     fs::create_dir_all(&home)?;
+
     if !rc(layout).exists() {
         create(layout, &cluster).await?;
         progress.step("S3 has its pools and its first user");
@@ -77,6 +80,7 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
     } else if process::running(layout, S3).is_none() {
         restore_master_key(layout, progress, &cluster).await?;
     }
+
     let text = fs::read_to_string(rc(layout))?;
     let url =
         tls::client_files::variable(&text, "AWS_ENDPOINT_URL").context("s3rc exports no AWS_ENDPOINT_URL")?;
@@ -91,6 +95,7 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         command.arg("--keyring").arg(home.join("keyring")).arg("--access-log").arg(layout.log("s3-access"));
         process::start_service(layout, progress, S3, command)?;
     }
+
     let client = http::Client::new(url, TIMEOUT).context("s3rc names no port")?;
     let deadline = Instant::now() + TIMEOUT;
     while client.request("HEAD", "/", &[], Vec::new().into()).await.is_err() {
@@ -98,10 +103,12 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         ensure!(Instant::now() < deadline, "the S3 gateway does not answer after {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     // The administrator's password may be another by now, and the gateway serves without the cloud.
     if has_cloud && let Err(e) = cluster.open().await?.join_cloud(&layout.dir.join("openrc"), url).await {
         say::aside(&format!("S3's link to the cloud is as it was: {e:#}"));
     }
+
     Ok(url.to_owned())
 }
 

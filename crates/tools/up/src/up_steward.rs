@@ -33,19 +33,23 @@ pub async fn start(
 ) -> anyhow::Result<()> {
     let home = layout.home(STEWARD);
     let cluster = ClusterArgs::of(&layout.conf()).connect().await?;
+
     // The administrator's password may be another by now.
     if has_cloud && let Err(e) = join_cloud(layout, &cluster).await {
         say::aside(&format!("the steward's link to the cloud is as it was: {e:#}"));
     }
+
     for (daemon, url) in servers {
         cluster.watch(&format!("{daemon}.up"), url.and_then(address_of)).await?;
     }
+
     std::os::unix::fs::DirBuilderExt::mode(std::fs::DirBuilder::new().recursive(true), 0o700)
         .create(&home)?;
     if process::running(layout, STEWARD).is_none() {
         process::wait_for_end(layout, STEWARD, TIMEOUT);
         layout.link_former_pid_file(STEWARD)?;
         let mut command = process::this_program()?;
+
         // It is the only one, and must tell of a lost quorum whichever monitors run.
         command
             .args([STEWARD, "run", "--id", "up", "--interval", "1s", "--conf"])
@@ -54,11 +58,13 @@ pub async fn start(
             .arg(&home);
         process::start_service(layout, progress, STEWARD, command)?;
     }
+
     let deadline = Instant::now() + TIMEOUT;
     while !cluster.has_steward().await? {
         ensure!(!process::gone(layout, STEWARD), "the steward died:\n{}", process::log_tail(layout, STEWARD));
         ensure!(Instant::now() < deadline, "the steward does not lead after {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     Ok(())
 }

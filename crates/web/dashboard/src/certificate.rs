@@ -22,6 +22,7 @@ pub fn refresh(acceptor: &Acceptor, dir: &Path, address: IpAddr) -> anyhow::Resu
         fs::write(dir.join(CA), &ca.chain).with_context(|| format!("cannot write into {}", dir.display()))?;
         write_secret(&dir.join(CA_KEY), &(ca.chain + &ca.key))?;
     }
+
     let read = |name: &str| {
         let checked = pem::read(&dir.join(name), None).and_then(|given| pem::check(&given, tls::now()));
         checked.map(|checked| checked.identity).with_context(|| dir.join(name).display().to_string())

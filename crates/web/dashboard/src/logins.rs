@@ -99,18 +99,21 @@ impl Logins {
         if id.is_empty() || id.len() > 255 || key.is_empty() || !key.chars().all(is_base64) {
             return Err(REFUSED.into());
         }
+
         let name = format!("client.{id}");
         let conf = self.conf(&name).map_err(|e| {
             tracing::error!("{e:#}");
             "The cluster's configuration cannot be read. The page's log says why."
         })?;
         conf.set("key", key).map_err(|_| REFUSED)?;
+
         let _permit = self.permits.acquire().await;
         let local = Local::connect(&conf).await.map_err(|e| match e {
             ConnectError::Denied(_) | ConnectError::Conf(_) => REFUSED,
             _ => "The monitors do not answer, or this user may not read their maps.",
         })?;
         tracing::info!("{name:?} has logged in");
+
         let mut users = self.users.borrow_mut();
         users.retain(|_, user| user.upgrade().is_some_and(|user| !user.is_revoked()));
         let shared = users.entry((name.clone(), key.to_owned())).or_default();

@@ -87,6 +87,7 @@ pub async fn route(rados: Local, visit: &mut Visit, path: &[&str]) -> Result<Res
                 let delete = Action::link("Delete", format!("{}/keys/{}", url(id), escape(access))).danger();
                 Row::new(access, [Cell::code(access), Cell::code(key.text("secret_key"))]).action(delete)
             });
+
             let page =
                 Page::new(*id).under("S3 users", ROOT).action(Action::post("Create key", url(id)).primary());
             let table = Table::new("keys", &[Column("Access key", ""), Column("Secret key", "")], rows);

@@ -45,6 +45,7 @@ impl StorageSite {
     fn begin(&self, user: Rc<User>) -> String {
         let mut random = [0; 32];
         System::random(&mut random);
+
         let session = URL_SAFE_NO_PAD.encode(random);
         let mut all = self.sessions.borrow_mut();
         let own =
@@ -52,6 +53,7 @@ impl StorageSite {
         if let Some((_, oldest)) = own.clone().min().filter(|_| own.count() >= USER_SESSIONS_MAX) {
             all.remove(&oldest);
         }
+
         all.insert(digest(&session), (Instant::now(), user));
         session
     }
@@ -62,6 +64,7 @@ impl StorageSite {
                 .hint("Such as client.admin. Its caps say what you see and change."),
             Field::password("key", "Key").hint("\"ceph auth get-key USER\" prints it."),
         ];
+
         let mut form = Form::new(visit, "Log in", fields);
         if form.is_valid() {
             match self.logins.log_in(form.get("user"), form.get("key")).await {
@@ -69,6 +72,7 @@ impl StorageSite {
                 Err(why) => form = form.refused(&Fault::new(401, why)),
             }
         }
+
         Page::new("Log in").with(form).into()
     }
 }
@@ -83,12 +87,14 @@ impl Site for Shared {
         if visit.request.path == LOGIN {
             return Ok(site.login(visit).await);
         }
+
         site.expire();
         let key = digest(visit.session.as_deref().ok_or_else(Fault::unauthorized)?);
         let user = site.sessions.borrow().get(&key).ok_or_else(Fault::unauthorized)?.1.clone();
         (visit.chrome.user, visit.chrome.user_id) = (user.name.clone(), user.name.clone());
         visit.chrome.nav =
             [storage::nav(), manage::nav()].into_iter().chain(object_store::nav(&user.rados())).collect();
+
         match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
             [] => Ok(Response::Redirect(storage::ROOT.into())),
             ["logout"] if visit.is_post() => {

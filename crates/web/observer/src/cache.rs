@@ -43,6 +43,7 @@ impl<T: 'static> Cache<T> {
         if let Some(fresh) = self.not_older(max_age) {
             return fresh;
         }
+
         let finished = self.finished.notified();
         let requested = self.requested.get().unwrap_or_else(|| {
             let this = self.clone();
@@ -56,6 +57,7 @@ impl<T: 'static> Cache<T> {
         });
         self.requested.set(Some(requested));
         let _ = timeout_at(requested + WAIT, finished).await;
+
         // What an earlier viewer left long ago must not pass for the present.
         self.not_older(max_age + 2 * TIMEOUT).unwrap_or(Err(Error::Waiting))
     }
@@ -76,6 +78,7 @@ mod tests {
             let requests = requests.clone();
             cache.get(max_age, async move { Ok(requests.replace(requests.get() + 1)) })
         };
+
         let viewers = async {
             assert_eq!(tokio::join!(get(HOUR), get(HOUR)), (Ok(0.into()), Ok(0.into())));
             assert_eq!(get(HOUR).await, Ok(0.into()));

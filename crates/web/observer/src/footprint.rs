@@ -52,6 +52,7 @@ fn cover(wanted: &IntervalSet, object_bytes: u64, exists: impl Fn(u64) -> bool) 
             }
         }
     }
+
     (objects, holes)
 }
 
@@ -131,6 +132,7 @@ impl Footprint {
             pool = Pool { id: PoolId(parent.pool), nspace: parent.namespace.into(), ..pool };
             (id, snap) = (parent.image_id, parent.snap);
         }
+
         Ok(footprint)
     }
 }
@@ -143,9 +145,11 @@ mod tests {
     fn a_parents_object_counts_while_the_clone_reads_a_part_of_it() {
         let mut all = IntervalSet::new();
         all.insert_range(0, 30);
+
         // The clone has objects of 4 bytes, and its parent objects of 8.
         let (own, holes) = cover(&all, 4, |n| [0, 1, 2, 7].contains(&n));
         assert_eq!((own, Vec::from_iter(holes.iter())), (vec![0, 1, 2, 7], vec![(12, 16)]));
+
         let (inherited, holes) = cover(&holes, 8, |n| n != 2);
         assert_eq!((inherited, Vec::from_iter(holes.iter())), (vec![1, 3], vec![(16, 8)]));
     }

@@ -32,6 +32,7 @@ impl Sample {
             let ms = all.iter().map(|osd| osd.perf_stats.commit_latency_ns as f32 / 1e6);
             [ms.clone().sum::<f32>() / all.len().max(1) as f32, ms.fold(0.0, f32::max)]
         });
+
         Sample {
             time,
             iops: [rates.read_op_per_sec as f32, rates.write_op_per_sec as f32],

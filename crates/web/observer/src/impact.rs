@@ -55,8 +55,10 @@ pub struct Server {
 pub trait Servers {
     /// All servers, from a copy of the state.
     fn all(&self) -> Pending<Vec<Server>>;
+
     /// One of them.
     fn get(&self, id: &str) -> Option<Server>;
+
     /// Reads a disk's image. The work ends when the future is dropped.
     fn footprint(&self, disk: &Disk) -> Pending<Footprint>;
 }
@@ -114,6 +116,7 @@ impl Impact {
             self.footprints.borrow_mut().insert(disk.clone(), meanwhile);
             let _ = timeout(WAIT, spawn_local(self.clone().read(disk.clone()))).await;
         }
+
         last()
     }
 
@@ -124,6 +127,7 @@ impl Impact {
             servers.retain(|server| !server.disks.is_empty());
             let servers = Rc::new(servers);
             self.servers.replace(Some(servers.clone()));
+
             let disks: BTreeSet<&Disk> = servers.iter().flat_map(|server| &server.disks).collect();
             self.footprints.borrow_mut().retain(|disk, _| disks.contains(disk));
             let mut reads = JoinSet::new();
@@ -133,8 +137,10 @@ impl Impact {
                 }
                 reads.spawn_local(self.clone().read(disk.clone()));
             }
+
             reads.join_all().await;
         }
+
         let pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
         self.next_scan.set(Some(Instant::now() + pause));
     }
@@ -179,10 +185,12 @@ impl Scan<'_> {
                     None => {}
                 }
             }
+
             if !disks.is_empty() {
                 touched.push(Touched { server, disks, condition });
             }
         }
+
         touched
             .sort_by_key(|t| (std::cmp::Reverse(t.condition.unwrap_or(Condition::Blocked)), &t.server.name));
         touched

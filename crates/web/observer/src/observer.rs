@@ -72,6 +72,7 @@ where
 {
     const SMALL: usize = 64 << 10;
     command["format"] = "json".into();
+
     let output = ceph.command(command.clone()).await?;
     let is_small = output.len() < SMALL;
     let parse = move || {
@@ -123,44 +124,54 @@ impl Observer {
     ) -> Shared<T> {
         cache.get(MAX_AGE, report(self.ceph.clone(), command)).await
     }
+
     /// The summary.
     pub async fn status(&self) -> Shared<Status> {
         self.get(&self.caches.status, json!({"prefix": "status"})).await
     }
+
     /// The checks that fail, with details.
     pub async fn health(&self) -> Shared<Health> {
         self.get(&self.caches.health, json!({"prefix": "health", "detail": "detail"})).await
     }
+
     /// The space of device classes and pools.
     pub async fn df(&self) -> Shared<Df> {
         self.get(&self.caches.df, json!({"prefix": "df", "detail": "detail"})).await
     }
+
     /// The traffic of pools.
     pub async fn pool_rates(&self) -> Shared<Vec<PoolRates>> {
         self.get(&self.caches.pool_rates, json!({"prefix": "osd pool stats"})).await
     }
+
     /// The space of OSDs.
     pub async fn osd_df(&self) -> Shared<OsdDf> {
         self.get(&self.caches.osd_df, json!({"prefix": "osd df"})).await
     }
+
     /// The latency of OSDs.
     pub async fn osd_perf(&self) -> Shared<OsdPerf> {
         self.get(&self.caches.osd_perf, json!({"prefix": "osd perf"})).await
     }
+
     /// The monitors.
     pub async fn quorum(&self) -> Shared<Quorum> {
         self.get(&self.caches.quorum, json!({"prefix": "quorum_status"})).await
     }
+
     /// The file systems. This alone needs more than `profile rbd`.
     pub async fn fs_dump(&self) -> Shared<FsDump> {
         self.get(&self.caches.fs_dump, json!({"prefix": "fs dump"})).await
     }
+
     /// The end of a log, oldest first.
     pub async fn log(&self, channel: Channel) -> Shared<Vec<LogEntry>> {
         let name = if channel == Channel::Audit { "audit" } else { "cluster" };
         let command = json!({"prefix": "log last", "num": LOG_ENTRIES, "level": "info", "channel": name});
         self.get(&self.caches.logs[channel as usize], command).await
     }
+
     /// The newest OSD map.
     pub async fn map(&self) -> Shared<OsdMap> {
         self.caches.map.get(MAX_AGE, fetch_map(self.ceph.clone(), None)).await
@@ -188,12 +199,14 @@ impl Observer {
         if map.is_up(osd) {
             return Ok(Rc::new(self.pgs().await?.by_osd().get(&osd.0).cloned().unwrap_or_default()));
         }
+
         let down_at = |osd| map.info(osd).map(|info| info.down_at).unwrap_or_default();
         let cache = {
             let mut all = self.caches.former_pgs.borrow_mut();
             all.retain(|(osd, at), _| map.is_down(*osd) && down_at(*osd) == *at);
             all.entry((osd, down_at(osd))).or_default().clone()
         };
+
         let ceph = self.ceph.clone();
         let last_up = down_at(osd).0.checked_sub(1);
         let now = OsdMap::clone(&map);

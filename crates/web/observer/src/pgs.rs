@@ -16,33 +16,40 @@ impl Bits {
     fn new(pg_num: u32) -> Bits {
         Bits { pg_num, words: vec![0; pg_num.div_ceil(64) as usize] }
     }
+
     /// The PG of this set that has the objects of a PG of a larger pool.
     fn fold(&self, seed: u32) -> usize {
         stable_mod(seed, self.pg_num, stable_mask(self.pg_num)) as usize
     }
+
     fn contains(&self, seed: u32) -> bool {
         let at = self.fold(seed);
         self.words[at / 64] & 1 << (at % 64) != 0
     }
+
     fn insert(&mut self, seed: u32) -> bool {
         let at = self.fold(seed);
         let is_new = !self.contains(seed);
         self.words[at / 64] |= 1 << (at % 64);
         is_new
     }
+
     fn seeds(&self) -> impl Iterator<Item = u32> {
         (0..self.pg_num).filter(|seed| self.contains(*seed))
     }
+
     /// In terms of the larger `pg_num`: a PG that was split stands for all its parts.
     fn intersection(&self, other: &Bits) -> Bits {
         if self.pg_num == other.pg_num {
             let words = self.words.iter().zip(&other.words).map(|(a, b)| a & b).collect();
             return Bits { pg_num: self.pg_num, words };
         }
+
         let mut both = Bits::new(self.pg_num.max(other.pg_num));
         for seed in (0..both.pg_num).filter(|seed| self.contains(*seed) && other.contains(*seed)) {
             both.insert(seed);
         }
+
         both
     }
 }
@@ -56,26 +63,32 @@ impl PgSet {
     pub(crate) fn insert(&mut self, pg: PgId, pg_num: u32) -> bool {
         self.0.entry(pg.pool).or_insert_with(|| Bits::new(pg_num.max(1))).insert(pg.seed)
     }
+
     /// Adds all PGs of a pool.
     pub(crate) fn fill(&mut self, pool: PoolId, pg_num: u32) {
         (0..pg_num).for_each(|seed| _ = self.insert(PgId { pool, seed }, pg_num));
     }
+
     /// True if it has objects of this PG.
     pub fn contains(&self, pg: PgId) -> bool {
         self.0.get(&pg.pool).is_some_and(|bits| bits.contains(pg.seed))
     }
+
     /// Its PGs.
     pub fn iter(&self) -> impl Iterator<Item = PgId> {
         self.0.iter().flat_map(|(pool, bits)| bits.seeds().map(|seed| PgId { pool: *pool, seed }))
     }
+
     /// Their number.
     pub fn len(&self) -> usize {
         self.0.values().flat_map(|bits| &bits.words).map(|word| word.count_ones() as usize).sum()
     }
+
     /// True without any.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
+
     /// Those that both have.
     pub fn intersection(&self, other: &PgSet) -> PgSet {
         let both = |(pool, bits): (&PoolId, &Bits)| Some((*pool, bits.intersection(other.0.get(pool)?)));
@@ -93,6 +106,7 @@ impl PgSet {
                 }
             }
         }
+
         set
     }
 }
@@ -165,6 +179,7 @@ impl PgTable {
             for osd in pg.up.iter().chain(&pg.acting).filter(|osd| OsdId(**osd) != OsdId::NONE) {
                 table.by_osd.entry(*osd).or_default().insert(pg.pgid, pg_num);
             }
+
             // Reports lag seconds behind the map.
             let has_lost_copy = pg.acting.iter().any(|osd| !map.is_up(OsdId(*osd)));
             match Condition::of(&pg.state) {
@@ -173,6 +188,7 @@ impl PgTable {
                 _ => _ = table.degraded.insert(pg.pgid, pg_num),
             }
         }
+
         PgTable { pgs, ..table }
     }
 
@@ -200,12 +216,14 @@ mod tests {
             set.insert(PgId { pool: PoolId(1), seed: hash }, pg_num);
             set
         };
+
         for (hash, before, after) in
             (0..200).map(|n: u32| (n.wrapping_mul(2_654_435_761), 1 + n % 40, 41 + n))
         {
             assert_eq!(set(hash, before).intersection(&set(hash, after)), set(hash, after));
             assert_eq!(set(hash, after).intersection(&set(hash, before)), set(hash, after));
         }
+
         assert!(set(1, 8).intersection(&set(2, 100)).is_empty());
     }
 

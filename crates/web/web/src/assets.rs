@@ -25,6 +25,7 @@ pub fn file(name: &str, query: &str) -> Answer {
     let Some((_, media_type, content)) = FILES.iter().find(|file| file.0 == name) else {
         return Answer::empty(404);
     };
+
     // During an upgrade, a page of one member may ask another for its files.
     let keep = if query == *VERSION { "max-age=31536000, immutable" } else { "no-store" };
     Answer::text(200, media_type, *content)

@@ -60,6 +60,7 @@ impl Buckets<'_> {
         {
             body.extend(piece);
         }
+
         serde_json::from_slice(&body).map_err(|_| Fault::new(502, "The S3 gateway's listing broke off."))
     }
 
@@ -102,6 +103,7 @@ impl Buckets<'_> {
             ];
             Row::new(name, cells).action(Action::link("Delete", self.url(name) + "/delete").danger())
         });
+
         let table = Table::new("buckets", &BUCKET_COLUMNS, rows)
             .paged(visit)
             .empty("No buckets yet. A new one is private.");
@@ -132,6 +134,7 @@ impl Buckets<'_> {
             escape(&prefix),
             escape(&marker)
         );
+
         let entries = self.list(&format!("/{}?{query}", escape(bucket))).await?;
         let url = self.url(bucket);
         let key = |entry: &Value| [entry.text("subdir"), entry.text("name")].concat();
@@ -144,6 +147,7 @@ impl Buckets<'_> {
                     [Cell::link(name, self.folder_url(bucket, &key)), Cell::text(""), Cell::text("")],
                 );
             }
+
             let link = Cell::link(name, format!("{url}/download?key={}", escape(&key)));
             Row::new(
                 &key,
@@ -151,6 +155,7 @@ impl Buckets<'_> {
             )
             .action(Action::link("Delete", format!("{url}/delete?key={}", escape(&key))).danger())
         });
+
         let next = entries.get(PAGE_ROWS).map(|_| key(&entries[PAGE_ROWS - 1]));
         let first = (!marker.is_empty()).then(String::new);
         let current = folder(&prefix);
@@ -160,11 +165,13 @@ impl Buckets<'_> {
         };
         let page =
             page.action(Action::link("Upload", format!("{url}/upload?key={}", escape(current))).primary());
+
         let table = Table::new(
             "objects",
             &[Column("Name", ""), Column("Size", ""), Column("Modified", "")],
             rows.collect::<Vec<_>>(),
         );
+
         Ok(page
             .with(table.page_of(ListQuery { search: prefix, marker, ..ListQuery::default() }, first, next))
             .into())
@@ -178,6 +185,7 @@ impl Buckets<'_> {
         let form = Form::new(visit, "Upload", fields).cancel(self.url(bucket));
         let file = &mut visit.file;
         *file = file.take().map(|body| body.draining(REFUSED_UPLOAD));
+
         submit(Page::new("Upload").under(bucket, self.url(bucket)), form, async |form| {
             let key = form.get("key");
             self.call("PUT", &format!("/{}/{}", escape(bucket), escape(key)), file.take())
@@ -193,6 +201,7 @@ impl Buckets<'_> {
             "" => ("bucket", bucket, self.root.to_owned()),
             _ => ("object", key, self.folder_url(bucket, key)),
         };
+
         let form = Form::new(visit, "Delete", [])
             .confirm(format!("Delete this {what}?"), vec![Cell::text(name)])
             .danger()

@@ -66,29 +66,37 @@ impl Cell {
     pub fn text(text: impl Into<String>) -> Cell {
         Cell::Text(text.into())
     }
+
     pub fn code(text: impl Into<String>) -> Cell {
         Some(text.into()).filter(|t| !t.is_empty()).map_or(Cell::text(""), Cell::Code)
     }
+
     pub fn number(n: u64) -> Cell {
         Cell::Number(format::count(n), n)
     }
+
     pub fn bytes(n: u64) -> Cell {
         Cell::Number(format::bytes(n), n)
     }
+
     pub fn link(text: impl Into<String>, url: impl Into<String>) -> Cell {
         Cell::Link(text.into(), url.into())
     }
+
     pub fn badge(text: impl Into<String>, tone: Tone) -> Cell {
         Cell::Badge(text.into(), tone)
     }
+
     pub fn time(iso: &str) -> Cell {
         iso.get(..19).map_or(Cell::text(""), |seconds| Cell::Time(format!("{seconds}Z")))
     }
+
     pub fn list(cells: impl IntoIterator<Item = Cell>) -> Cell {
         let (html, plain): (Vec<_>, Vec<_>) =
             cells.into_iter().map(|c| (Html::of(&c), c.plain().to_owned())).unzip();
         if html.is_empty() { Cell::text("") } else { Cell::List(html, plain.join(" ")) }
     }
+
     /// Its text without markup, to search and sort by.
     pub fn plain(&self) -> &str {
         match self {
@@ -96,6 +104,7 @@ impl Cell {
             Cell::Number(t, _) | Cell::Link(t, _) | Cell::Badge(t, _) => t,
         }
     }
+
     pub(crate) fn sort_key(&self) -> (u64, String) {
         match self {
             Cell::Number(_, n) => (*n, String::new()),

@@ -38,18 +38,22 @@ impl Field {
         let (choices, values, hint, error) = Default::default();
         Field { name, label, input: Input::Text, choices, values, is_required: true, hint, terms: &[], error }
     }
+
     /// Its value is never sent back.
     pub fn password(name: &'static str, label: &'static str) -> Field {
         Field { input: Input::Password, ..Field::text(name, label) }
     }
+
     /// A whole number of at least `min`.
     pub fn number(name: &'static str, label: &'static str, min: i64) -> Field {
         Field { input: Input::Number(min), ..Field::text(name, label) }
     }
+
     /// Several lines.
     pub fn area(name: &'static str, label: &'static str) -> Field {
         Field { input: Input::Area, ..Field::text(name, label) }
     }
+
     /// One of some values, each with its label.
     pub fn select<V: Into<String>, L: Into<String>>(
         name: &'static str,
@@ -59,6 +63,7 @@ impl Field {
         let choices = choices.into_iter().map(|(value, label)| (value.into(), label.into())).collect();
         Field { input: Input::Select, choices, ..Field::text(name, label) }
     }
+
     /// Any number of some values.
     pub fn checks<V: Into<String>, L: Into<String>>(
         name: &'static str,
@@ -67,23 +72,28 @@ impl Field {
     ) -> Field {
         Field { input: Input::Checks, ..Field::select(name, label, choices) }.optional()
     }
+
     /// A file. The script sends it as the body of a PUT, with the other fields in the query.
     pub fn file(name: &'static str, label: &'static str) -> Field {
         Field { input: Input::File, ..Field::text(name, label) }
     }
+
     /// It may stay empty.
     pub fn optional(self) -> Field {
         Field { is_required: false, ..self }
     }
+
     /// With a default.
     pub fn value(mut self, value: impl ToString) -> Field {
         self.values.push(value.to_string());
         self
     }
+
     /// With an explanation.
     pub fn hint(self, hint: impl Into<String>) -> Field {
         Field { hint: hint.into(), ..self }
     }
+
     /// A refusal that has one of these terms, in lower case, is about this field. The default is its name.
     pub fn about(self, terms: &'static [&'static str]) -> Field {
         Field { terms, ..self }
@@ -92,9 +102,11 @@ impl Field {
     fn first(&self) -> &str {
         self.values.first().map_or("", String::as_str)
     }
+
     fn has(&self, value: &str) -> bool {
         self.values.iter().any(|v| v == value)
     }
+
     fn check(&self, visit: &Visit) -> Result<(), String> {
         match self.input {
             Input::File if visit.file.is_none() => Err("Choose a file. Uploads need JavaScript.".into()),
@@ -141,11 +153,13 @@ impl Form {
                 };
                 field.values = given.into_iter().map(clean).collect();
             }
+
             if is_posted {
                 field.error = field.check(visit).err().unwrap_or_default();
             }
             field
         };
+
         let csrf = visit.csrf.clone();
         let submit = submit.into();
         let fields = fields.into_iter().map(fill).collect();
@@ -164,38 +178,47 @@ impl Form {
             is_login,
         }
     }
+
     /// Asks a question about some things, which it names.
     pub fn confirm(self, question: impl Into<String>, subjects: Vec<Cell>) -> Form {
         Form { question: question.into(), subjects, ..self }
     }
+
     /// It destroys something.
     pub fn danger(self) -> Form {
         Form { class: "danger solid", ..self }
     }
+
     /// With a way back.
     pub fn cancel(self, url: impl Into<String>) -> Form {
         Form { cancel: Some(url.into()), ..self }
     }
+
     /// True when it was posted, and no field is wrong.
     pub fn is_valid(&self) -> bool {
         self.is_posted && self.fields.iter().all(|field| field.error.is_empty())
     }
+
     /// The values of a field.
     pub fn all(&self, name: &str) -> &[String] {
         self.fields.iter().find(|field| field.name == name).map_or(&[], |field| &field.values)
     }
+
     /// The value of a field; empty without one.
     pub fn get(&self, name: &str) -> &str {
         self.all(name).first().map_or("", String::as_str)
     }
+
     /// The value of a field, unless it is empty.
     pub fn given(&self, name: &str) -> Option<&str> {
         Some(self.get(name)).filter(|value| !value.is_empty())
     }
+
     /// The value of a number's field.
     pub fn number(&self, name: &str) -> Option<i64> {
         self.get(name).parse().ok()
     }
+
     /// Shows a refusal at the field that it names first, or else above the form.
     pub fn refused(mut self, fault: &Fault) -> Form {
         let message = fault.message.to_lowercase();
@@ -208,12 +231,14 @@ impl Form {
             Some((_, field)) => field.error.clone_from(&fault.message),
             None => self.error.clone_from(&fault.message),
         }
+
         self
     }
 
     fn is_upload(&self) -> bool {
         self.fields.iter().any(|field| field.input == Input::File)
     }
+
     /// The first wrong field, or else the first.
     fn has_focus(&self, field: &Field) -> bool {
         let wrong = self.fields.iter().find(|field| !field.error.is_empty());

@@ -71,6 +71,7 @@ impl From<Page> for Response {
 pub trait Site: 'static {
     /// Answers a visit. A GET must change nothing. A fault becomes an error page; 401 leads to [`LOGIN`].
     fn handle(&self, visit: &mut Visit) -> impl Future<Output = Result<Response, Fault>>;
+
     /// A number that changes when a page with [`Live::OnChange`] may have changed.
     fn revision(&self) -> u64 {
         0
@@ -131,19 +132,23 @@ impl<S: Site> Frame<S> {
         if !request.path.starts_with(ROOT) {
             return redirect(ROOT).into();
         }
+
         let sent = self.cookie_of(&request);
         let cookie = sent.clone().unwrap_or_else(anonymous);
         let mut visit = visit(request, &cookie, file);
         if !visit.is_post() && visit.request.header("accept") == Some("text/event-stream") {
             return self.stream(visit);
         }
+
         let response = match check_encoding(&visit.request).and_then(|()| check_csrf(&visit)) {
             Ok(()) => self.site.handle(&mut visit).await,
             Err(fault) => Err(fault),
         };
+
         if let Some(unread) = visit.file.take() {
             unread.refuse().await;
         }
+
         let (answer, cookie) = match response {
             Ok(Response::Page(page)) => (render(200, &page, &visit), cookie),
             Ok(Response::Redirect(url)) => (redirect(&url), cookie),
@@ -158,10 +163,12 @@ impl<S: Site> Frame<S> {
             }
             Err(fault) => (render(fault.status, &error_page(&fault), &visit), cookie),
         };
+
         // Another site's POST comes without the cookie. Its refusal must not replace the session.
         if sent.map_or(visit.is_post(), |sent| sent == cookie) {
             return answer.into();
         }
+
         let secure = if visit.request.host.starts_with("https:") { "; Secure" } else { "" };
         let name = self.cookie_name(&visit.request);
         let value = URL_SAFE_NO_PAD.encode(cookie);
@@ -194,6 +201,7 @@ impl<S: Site> Frame<S> {
                 _ = is_closed.wait_for(|is| *is) => {}
             }
         });
+
         let answer = Answer::text(200, "text/event-stream", "").with("x-accel-buffering", "no");
         Reply { answer: protect(answer, None), file: Some(Source { length: Source::UNKNOWN_LENGTH, pieces }) }
     }
@@ -216,6 +224,7 @@ impl<S: Site> Frame<S> {
                 let main = Html::of(&Main { page: &page, chrome: &visit.chrome });
                 Ok((revision, page.live, event("page", &main.to_string())))
             };
+
             let (revision, live, content) = match self.streams.pace(rendering).await {
                 Ok(rendered) => rendered,
                 Err(last) => return send(last).await,
@@ -223,10 +232,12 @@ impl<S: Site> Frame<S> {
             send(if content == shown { ":\n\n".to_owned() } else { content.clone() }).await?;
             shown = content;
             permit = permit.or_else(|| self.streams.admit(&visit.chrome.user_id));
+
             if permit.is_none() || live == Live::No {
                 // The browser comes again, so the page is still updated, only slowly.
                 return send("retry: 15000\n\n".to_owned()).await;
             }
+
             let due = Instant::now() + if let Live::Every(period) = live { period } else { LIVE_IDLE };
             loop {
                 sleep(LIVE_POLL).await;
@@ -269,11 +280,13 @@ fn check_encoding(request: &Request) -> Result<(), Fault> {
 
 fn check_csrf(visit: &Visit) -> Result<(), Fault> {
     let token = visit.request.header("x-csrf-token").unwrap_or(visit.value("csrf"));
+
     // Another port of this host could have planted a cookie whose token it knows.
     let is_ours = visit.request.header("sec-fetch-site").is_none_or(|site| site == "same-origin");
     if !visit.is_post() || is_ours && bool::from(token.as_bytes().ct_eq(visit.csrf.as_bytes())) {
         return Ok(());
     }
+
     Err(Fault::forbidden("This form belongs to another session. Load its page again."))
 }
 
@@ -318,6 +331,7 @@ fn protect(answer: Answer, framed: Option<&str>) -> Answer {
         Some(origin) if origin.contains('[') => origin.split_inclusive(':').next().unwrap_or("'none'"),
         origin => origin.unwrap_or("'none'"),
     };
+
     answer
         .with("content-security-policy", format!("{POLICY}; frame-src {frames}"))
         .with("x-content-type-options", "nosniff")

@@ -40,6 +40,7 @@ impl Streams {
         while let Some(until) = self.paused_until.get().filter(|until| *until > Instant::now()) {
             sleep_until(until).await;
         }
+
         drop(turn);
         let mut rendering = pin!(rendering);
         let timed = poll_fn(|cx| {

@@ -108,6 +108,7 @@ impl Window {
                 let _ = if n == 0 { write!(path, "M{x} {y}h0") } else { write!(path, "L{x} {y}") };
             }
         }
+
         path
     }
 
@@ -124,6 +125,7 @@ impl Window {
                 path: self.path(points, top),
             }
         });
+
         let lines = lines.collect();
         Plot { title, top: unit.show(top), middle: unit.show(top / 2.0), peak: unit.show(peak), lines }
     }

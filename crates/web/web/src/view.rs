@@ -34,14 +34,17 @@ impl Action {
     pub fn link(label: impl Into<String>, url: impl Into<String>) -> Action {
         Action { label: label.into(), url: url.into(), class: "", is_post: false }
     }
+
     /// Posts to a URL at once.
     pub fn post(label: impl Into<String>, url: impl Into<String>) -> Action {
         Action { is_post: true, ..Action::link(label, url) }
     }
+
     /// The main one of its page.
     pub fn primary(self) -> Action {
         Action { class: "primary", ..self }
     }
+
     /// It destroys something.
     pub fn danger(self) -> Action {
         Action { class: "danger", ..self }
@@ -66,6 +69,7 @@ impl Meter {
         let share = |limit: u64| (u128::from(self.used) * 100).div_ceil(limit.max(1).into()).min(100) as u64;
         self.limit.map_or(0, share)
     }
+
     fn tone(&self) -> &'static str {
         match self.percent() {
             0..80 => "",
@@ -73,9 +77,11 @@ impl Meter {
             _ => "bad",
         }
     }
+
     fn amount(&self) -> String {
         (self.format)(self.used)
     }
+
     fn bound(&self) -> String {
         self.limit.map_or("no limit".to_owned(), |limit| format!("of {}", (self.format)(limit)))
     }
@@ -121,11 +127,13 @@ impl Section {
     pub fn new(title: impl Into<String>) -> Section {
         Section { title: title.into(), actions: Vec::new(), blocks: Vec::new() }
     }
+
     /// With a button beside the heading.
     pub fn action(mut self, action: Action) -> Section {
         self.actions.push(action);
         self
     }
+
     /// With one more block.
     pub fn with(mut self, block: impl Into<Block>) -> Section {
         self.blocks.push(block.into());
@@ -157,33 +165,40 @@ impl Page {
     pub fn new(title: impl Into<String>) -> Page {
         Page { title: title.into(), ..Page::default() }
     }
+
     /// With a link up, above the title.
     pub fn under(self, label: impl Into<String>, url: impl Into<String>) -> Page {
         Page { parent: Some(Cell::link(label, url)), ..self }
     }
+
     /// With a badge beside the title.
     pub fn state(self, badge: Cell) -> Page {
         Page { state: Some(badge), ..self }
     }
+
     /// With a button.
     pub fn action(mut self, action: Action) -> Page {
         self.actions.push(action);
         self
     }
+
     /// With entries in the menu "More".
     pub fn menu(mut self, actions: impl IntoIterator<Item = Action>) -> Page {
         self.menu.extend(actions);
         self
     }
+
     /// With one more block.
     pub fn with(mut self, block: impl Into<Block>) -> Page {
         self.blocks.push(block.into());
         self
     }
+
     /// It updates itself.
     pub fn live(self, live: Live) -> Page {
         Page { live, ..self }
     }
+
     /// It may show this origin in an `iframe`.
     pub fn framing(self, origin: impl Into<String>) -> Page {
         Page { framed: Some(origin.into()), ..self }

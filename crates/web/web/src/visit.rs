@@ -68,30 +68,36 @@ impl Visit {
     pub fn is_post(&self) -> bool {
         !matches!(self.request.method, Method::Get | Method::Head)
     }
+
     /// The path below [`ROOT`], decoded: `["servers", ID]`.
     pub fn path(&self) -> Vec<String> {
         let segments = self.request.path.split('/').filter(|s| !s.is_empty()).skip(1);
         segments.map(|s| percent_encoding::percent_decode_str(s).decode_utf8_lossy().into_owned()).collect()
     }
+
     /// The last value of this name in the query or the form; empty without one.
     pub fn value(&self, name: &str) -> &str {
         self.values.iter().rfind(|(n, _)| n == name).map_or("", |(_, value)| value)
     }
+
     /// All values of this name.
     pub fn values(&self, name: &str) -> Vec<&str> {
         self.values.iter().filter(|(n, _)| n == name).map(|(_, value)| value.as_str()).collect()
     }
+
     /// The values for a form's field. A form posts to its own URL, whose query a stranger's link may have
     /// chosen. Only an upload has its fields there.
     pub(crate) fn entered(&self, name: &str) -> Vec<&str> {
         let first = if self.request.method == Method::Post { self.queried } else { 0 };
         self.values[first..].iter().filter(|(n, _)| n == name).map(|(_, value)| value.as_str()).collect()
     }
+
     /// The page that was wanted before the login. It is never one of another site.
     pub fn next(&self) -> String {
         let is_ours = |url: &&str| url.starts_with(ROOT) && url.bytes().all(|b| b.is_ascii_graphic());
         Some(self.value("next")).filter(is_ours).unwrap_or(ROOT).to_owned()
     }
+
     /// The path with its query.
     pub(crate) fn url(&self) -> String {
         match self.request.query.as_str() {

@@ -68,12 +68,14 @@ impl TicketStore {
             server_challenge: 0,
         }
     }
+
     /// For a cluster without authentication.
     pub fn none(name: AuthName) -> TicketStore {
         let mut s = TicketStore::new(name, CryptoKey::default(), &[]);
         s.method = METHOD_NONE;
         s
     }
+
     /// A shared handle.
     pub fn shared(self) -> Rc<RefCell<TicketStore>> {
         Rc::new(RefCell::new(self))
@@ -83,29 +85,35 @@ impl TicketStore {
     pub fn name(&self) -> &AuthName {
         &self.name
     }
+
     /// METHOD_* in use.
     pub fn method(&self) -> u32 {
         self.method
     }
+
     /// Session identity given by the monitors; 0 before the first login.
     pub fn global_id(&self) -> u64 {
         self.global_id
     }
+
     /// Forgets identity and tickets: the next login is a new one.
     pub fn forget(&mut self) {
         self.global_id = 0;
         self.tickets.clear();
         self.server_challenge = 0;
     }
+
     /// The ticket for a service, if it still holds at `now`.
     pub fn ticket(&self, service: EntityType, now: Utime) -> Option<&Ticket> {
         self.tickets.get(&u32::from(service.0)).filter(|t| t.expires.is_zero() || now < t.expires)
     }
+
     /// Bits of the wanted tickets that are missing, or due for renewal.
     pub fn need(&self, now: Utime) -> u32 {
         if self.method == METHOD_NONE {
             return 0;
         }
+
         let mut need = 0;
         for bit in (0..32).map(|i| 1u32 << i).filter(|b| self.want & b != 0) {
             let fresh = self.tickets.get(&bit).is_some_and(|t| t.expires.is_zero() || now < t.renew_after);
@@ -113,21 +121,26 @@ impl TicketStore {
                 need |= bit;
             }
         }
+
         need
     }
+
     /// The next moment at which [`TicketStore::need`] will name something; `None` without tickets.
     pub fn next_renewal(&self) -> Option<Utime> {
         self.tickets.values().filter(|t| !t.expires.is_zero()).map(|t| t.renew_after).min()
     }
+
     /// A daemon's rotating secrets, once fetched.
     pub fn rotating(&self) -> Option<&RotatingSecrets> {
         self.rotating.as_ref()
     }
+
     /// True when a daemon should ask for rotating secrets (again).
     pub fn need_rotating(&self, now: Utime) -> bool {
         self.method != METHOD_NONE
             && (self.is_rotating_stale || self.rotating.as_ref().is_none_or(|r| now >= r.renew_at()))
     }
+
     /// Makes all service tickets due for renewal, because a service has refused one. They stay in use
     /// meanwhile.
     pub fn renew_service_tickets(&mut self) {
@@ -154,6 +167,7 @@ impl TicketStore {
             old_ticket: old.map(|t| t.blob.clone()).unwrap_or_default(),
             other_keys: self.want,
         };
+
         let mut e = Encoder::new(Features::default());
         e.u16(request::AUTH_SESSION_KEY);
         e.put(&req);
@@ -173,6 +187,7 @@ impl TicketStore {
             } else {
                 d.blob()?
             };
+
             let validity = Duration::from_nanos(a.validity.as_nanos());
             let mut expires = Utime::ZERO;
             let mut renew_after = Utime::ZERO;
@@ -180,10 +195,12 @@ impl TicketStore {
                 expires = now + validity;
                 renew_after = now + validity.mul_f64(0.75);
             }
+
             let ticket =
                 Ticket { session_key: a.session_key, blob: denc::from_bytes(&blob)?, expires, renew_after };
             self.tickets.insert(service, ticket);
         }
+
         Ok(())
     }
 
@@ -194,8 +211,10 @@ impl TicketStore {
         if header.request_type != request::AUTH_SESSION_KEY || header.status != 0 {
             return Err(CephxError::Refused("login refused"));
         }
+
         let key = self.key.clone();
         self.take_tickets(&key, &mut d, now)?;
+
         let session_key =
             self.tickets.get(&AUTH).ok_or(CephxError::Refused("no AUTH ticket"))?.session_key.clone();
         let mut connection_secret = Bytes::new();
@@ -210,6 +229,7 @@ impl TicketStore {
                 self.take_tickets(&session_key, &mut Decoder::new(&extra), now)?;
             }
         }
+
         Ok(SessionKeys { session_key: Bytes::copy_from_slice(session_key.secret()), connection_secret })
     }
 
@@ -222,9 +242,11 @@ impl TicketStore {
         if need & AUTH != 0 {
             return self.login_request(env).map(Some);
         }
+
         let auth = self.tickets.get(&AUTH).ok_or(CephxError::Refused("no AUTH ticket"))?;
         let mut e = Encoder::new(Features::default());
         e.u16(request::PRINCIPAL_SESSION_KEY);
+
         let a = CephXAuthorize { nonce: random_u64(env), server_challenge_plus_one: None };
         put_authorizer(&mut e, self.global_id, AUTH, auth, &a, env)?;
         e.put(&CephXServiceTicketRequest { keys: need });
@@ -293,9 +315,11 @@ impl ServiceSecrets for RefCell<TicketStore> {
         if service != u32::from(s.name.kind.0) {
             return None;
         }
+
         if s.rotating.as_ref().is_some_and(|r| secret_id > r.max_ver) {
             s.is_rotating_stale = true;
         }
+
         s.rotating.as_ref()?.get(secret_id).cloned()
     }
 }
@@ -318,6 +342,7 @@ fn put_authorizer(
 fn fail(reason: &'static str) -> AuthError {
     AuthError { reason }
 }
+
 fn fail_with(e: &CephxError) -> AuthError {
     fail(match e {
         CephxError::Sealed => "the other side does not have our key, or its answer is damaged",
@@ -335,6 +360,7 @@ fn check_mode(offered: &[u32], mode: u32, secret: &[u8]) -> Result<(), AuthError
     if mode == MODE_SECURE && secret.len() < crate::service::CONNECTION_SECRET_LEN {
         return Err(fail("no connection secret for secure mode"));
     }
+
     Ok(())
 }
 
@@ -370,11 +396,13 @@ impl ClientAuth for MonClientAuth {
         if !allowed_methods.contains(&s.method) {
             return Err(fail("server does not allow our method"));
         }
+
         // Perhaps only our old identity is not accepted any more; the next connection tries as a new one.
         if s.global_id != 0 {
             s.forget();
             return Err(fail("old global id refused; identity forgotten"));
         }
+
         Err(fail("access denied: wrong key or unknown entity"))
     }
 
@@ -391,6 +419,7 @@ impl ClientAuth for MonClientAuth {
             s.global_id = global_id;
             return Ok(SessionKeys::default());
         }
+
         let keys = s.login_reply(&payload, self.env.now()).map_err(|e| fail_with(&e))?;
         check_mode(&self.modes, mode, &keys.connection_secret)?;
         s.global_id = global_id;
@@ -423,6 +452,7 @@ impl ServiceClientAuth {
         if ticket.is_none() && s.method != METHOD_NONE {
             return Err(CephxError::Refused("no ticket for the service"));
         }
+
         let nonce = random_u64(&*env);
         Ok(ServiceClientAuth {
             env,
@@ -448,11 +478,13 @@ impl ServiceClientAuth {
         let mut ticket =
             AuthTicket { name: name.clone(), created: env.now(), expires, ..AuthTicket::default() };
         ticket.caps.allow_all = true;
+
         let info = CephXServiceTicketInfo { ticket, session_key: session_key.clone() };
         let blob = CephXTicketBlob {
             secret_id: SECRET_ID_MON_KEY,
             blob: mon_key.seal(usage::TICKET_INFO, &info, &*env)?,
         };
+
         let nonce = random_u64(&*env);
         Ok(ServiceClientAuth {
             env,
@@ -480,6 +512,7 @@ impl ServiceClientAuth {
                 e.u64(self.global_id);
             }
         }
+
         Ok(e.finish())
     }
 }
@@ -515,6 +548,7 @@ impl ClientAuth for ServiceClientAuth {
         if reply.nonce_plus_one != self.nonce.wrapping_add(1) {
             return Err(fail("service did not open our nonce"));
         }
+
         check_mode(&self.modes, mode, &reply.connection_secret)?;
         Ok(SessionKeys {
             session_key: Bytes::copy_from_slice(t.session_key.secret()),

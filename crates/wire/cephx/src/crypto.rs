@@ -82,6 +82,7 @@ impl KeyType {
             KeyType::Aes256k => 2,
         }
     }
+
     /// From the wire.
     pub const fn from_code(code: u16) -> Option<KeyType> {
         match code {
@@ -91,6 +92,7 @@ impl KeyType {
             _ => None,
         }
     }
+
     /// Stock's name for it.
     pub const fn name(self) -> &'static str {
         match self {
@@ -99,10 +101,12 @@ impl KeyType {
             KeyType::Aes256k => "aes256k",
         }
     }
+
     /// From stock's name.
     pub fn parse(name: &str) -> Option<KeyType> {
         [KeyType::None, KeyType::Aes, KeyType::Aes256k].into_iter().find(|t| t.name() == name)
     }
+
     /// Bytes of a secret of this type.
     pub const fn secret_len(self) -> usize {
         match self {
@@ -132,6 +136,7 @@ impl PartialEq for CryptoKey {
         self.kind == other.kind && self.created == other.created && self.same_secret(other)
     }
 }
+
 impl Eq for CryptoKey {}
 
 impl Default for CryptoKey {
@@ -161,6 +166,7 @@ impl CryptoKey {
         // As stock: either alphabet, any spare bits, line ends inside, and anything behind the padding.
         const LENIENT: GeneralPurpose =
             GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
+
         let text = text.trim();
         let end = text.find("==").map_or(text.len(), |padding| padding + 2);
         let standard = text[..end].bytes().filter(|byte| *byte != b'\n').map(|byte| match byte {
@@ -168,6 +174,7 @@ impl CryptoKey {
             b'_' => b'/',
             byte => byte,
         });
+
         let standard = Zeroizing::new(standard.collect::<Vec<u8>>());
         let raw = Zeroizing::new(LENIENT.decode(&*standard).map_err(|_| CephxError::Key)?);
         let bytes = Bytes::copy_from_slice(&raw);
@@ -184,18 +191,22 @@ impl CryptoKey {
     pub fn kind(&self) -> KeyType {
         self.kind
     }
+
     /// When it was made.
     pub fn created(&self) -> Utime {
         self.created
     }
+
     /// True without a secret.
     pub fn is_empty(&self) -> bool {
         self.secret.is_empty()
     }
+
     /// The raw secret: key of the session's signatures.
     pub fn secret(&self) -> &[u8] {
         &self.secret
     }
+
     /// Compares the secrets in constant time.
     pub fn same_secret(&self, other: &CryptoKey) -> bool {
         self.secret.ct_eq(&other.secret).into()
@@ -262,12 +273,14 @@ impl CryptoKey {
         // A copy without wiping: `Decoder` reads shared buffers. It lives as long as this call.
         let bytes = Bytes::copy_from_slice(&plain);
         let mut d = Decoder::new(&bytes);
+
         // A value that does not decode under a right key and one under a wrong key must look the same.
         let parsed = (|| {
             let _version = d.u8()?;
             let magic = d.u64()?;
             Ok::<_, DencError>((magic, d.get::<T>()?))
         })();
+
         match parsed {
             Ok((AUTH_ENC_MAGIC, value)) => Ok(value),
             _ => Err(CephxError::Sealed),
@@ -297,6 +310,7 @@ impl CryptoKey {
         let mut blob = [0u8; 16];
         blob[..8].copy_from_slice(&server_challenge.to_le_bytes());
         blob[8..].copy_from_slice(&client_challenge.to_le_bytes());
+
         let folded = match self.kind {
             KeyType::None => return Err(CephxError::Key),
             KeyType::Aes => {
@@ -313,6 +327,7 @@ impl CryptoKey {
             // Its ciphertext is random, so the proof is a MAC of the bare challenges.
             KeyType::Aes256k => self.hmac_sha256(&blob).to_vec(),
         };
+
         Ok(folded.chunks_exact(8).fold(0, |k, w| {
             let mut a = [0u8; 8];
             a.copy_from_slice(w);
@@ -331,8 +346,10 @@ impl Encode for CryptoKey {
         e.raw(&self.secret);
     }
 }
+
 impl Decode for CryptoKey {
     const MIN_SIZE: usize = 12;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let code = d.u16()?;
         let created = d.get()?;
@@ -354,6 +371,7 @@ fn cbc_encrypt(key: &[u8; 16], plain: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(plain.len() + pad);
     out.extend_from_slice(plain);
     out.resize(plain.len() + pad, pad as u8);
+
     let mut prev = *AES_IV;
     for chunk in out.chunks_exact_mut(16) {
         for (x, y) in chunk.iter_mut().zip(&prev) {
@@ -362,6 +380,7 @@ fn cbc_encrypt(key: &[u8; 16], plain: &[u8]) -> Vec<u8> {
         cipher.encrypt_block(GenericArray::from_mut_slice(chunk));
         prev.copy_from_slice(chunk);
     }
+
     out
 }
 
@@ -369,6 +388,7 @@ fn cbc_decrypt(key: &[u8; 16], sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     if sealed.is_empty() || !sealed.len().is_multiple_of(16) {
         return None;
     }
+
     let cipher = Aes128::new(GenericArray::from_slice(key));
     let mut out = Zeroizing::new(sealed.to_vec());
     let mut prev = *AES_IV;
@@ -381,11 +401,13 @@ fn cbc_decrypt(key: &[u8; 16], sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         }
         prev = this;
     }
+
     let pad = usize::from(*out.last()?);
     let len = out.len();
     if pad == 0 || pad > 16 || out[len - pad..].iter().any(|b| usize::from(*b) != pad) {
         return None;
     }
+
     out.truncate(len - pad);
     Some(out)
 }

@@ -7,6 +7,7 @@ use types::Utime;
 pub trait Env {
     /// The wall clock.
     fn now(&self) -> Utime;
+
     /// Fills `buf` with random bytes that nobody can guess.
     fn random(&self, buf: &mut [u8]);
 }
@@ -37,11 +38,13 @@ pub mod testing {
         pub fn new(seed: u64) -> TestEnv {
             TestEnv { rng: RefCell::new(Rng::new(seed)), now: Cell::new(Utime::from_secs(1_795_354_800)) }
         }
+
         /// Moves the clock on.
         pub fn advance(&self, secs: u32) {
             let t = self.now.get();
             self.now.set(Utime { sec: t.sec + secs, nsec: t.nsec });
         }
+
         /// Sets the clock back.
         pub fn set_back(&self, secs: u32) {
             let t = self.now.get();
@@ -53,6 +56,7 @@ pub mod testing {
         fn now(&self) -> Utime {
             self.now.get()
         }
+
         fn random(&self, buf: &mut [u8]) {
             self.rng.borrow_mut().fill(buf);
         }

@@ -34,6 +34,7 @@ pub fn fuzz_decoders(data: &[u8]) {
     round_trip::<CephXServerChallenge>(&b);
     round_trip::<CephXTicketBlob>(&b);
     round_trip::<CephXServiceTicketRequest>(&b);
+
     round_trip::<CephXServiceTicket>(&b);
     round_trip::<CephXServiceTicketInfo>(&b);
     round_trip::<CephXAuthorizeChallenge>(&b);
@@ -41,6 +42,7 @@ pub fn fuzz_decoders(data: &[u8]) {
     if let Ok(v) = denc::from_bytes::<CephXAuthenticate>(&b) {
         denc::to_bytes(&v, Features::default());
     }
+
     round_trip::<CephXAuthorize>(&b);
     round_trip::<CephXAuthorizeReply>(&b);
     round_trip::<AuthCapsInfo>(&b);
@@ -59,12 +61,15 @@ pub fn fuzz_text(data: &[u8]) {
     if let Ok(c) = MonCap::parse(text) {
         assert_eq!(MonCap::parse(&c.to_string()).as_ref(), Ok(&c));
     }
+
     if let Ok(c) = OsdCap::parse(text) {
         assert_eq!(OsdCap::parse(&c.to_string()).as_ref(), Ok(&c));
     }
+
     if let Ok(c) = MgrCap::parse(text) {
         assert_eq!(MgrCap::parse(&c.to_string()).as_ref(), Ok(&c));
     }
+
     if let Ok(c) = MdsCap::parse(text) {
         assert_eq!(MdsCap::parse(&c.to_string()).as_ref(), Ok(&c));
     }
@@ -117,8 +122,10 @@ pub fn fuzz_client_exchange(data: &[u8]) {
         let mut c = MonClientAuth::new(store.clone(), env.clone(), &[MODE_SECURE, MODE_CRC]);
         let _ = c.handle_reply_more(b.clone());
         assert!(c.handle_done(1, MODE_SECURE, b.clone()).is_err(), "a stranger was believed");
+
         let _ = store.borrow_mut().handle_reply(&b, types::Utime::ZERO);
         assert!(ServiceClientAuth::new(&store, EntityType::OSD, env.clone(), &[MODE_CRC]).is_err());
+
         let key = CryptoKey::generate(kind, &*env);
         let Ok(mut c) = ServiceClientAuth::mon_peer(&key, env.clone(), &[MODE_CRC]) else { continue };
         let _ = c.handle_reply_more(b.clone());

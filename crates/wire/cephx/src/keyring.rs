@@ -62,6 +62,7 @@ impl Keyring {
         let mut ring = Keyring::default();
         let mut current = None;
         let mut in_global = false;
+
         // The last of equal fields counts, so an earlier one may be malformed.
         let mut fields = BTreeMap::new();
         for (line, statement) in conf::statements(text)? {
@@ -82,10 +83,12 @@ impl Keyring {
                 }
             }
         }
+
         for ((name, field), (line, value)) in fields {
             let auth = ring.entries.entry(name).or_default();
             set_field(auth, &field, &value).map_err(|what| KeyringError { line, what })?;
         }
+
         Ok(ring)
     }
 }
@@ -101,6 +104,7 @@ fn set_field(auth: &mut EntityAuth, field: &str, value: &str) -> Result<(), &'st
         }
         _ => return Err("unknown field"),
     }
+
     Ok(())
 }
 
@@ -118,6 +122,7 @@ impl fmt::Display for Keyring {
                 writeln!(f, "\tcaps {service} = \"{}\"", caps.replace('\\', "\\\\").replace('"', "\\\""))?;
             }
         }
+
         Ok(())
     }
 }
@@ -162,6 +167,7 @@ mod tests {
         ] {
             assert_eq!(Keyring::from_bytes(text.as_bytes()).as_ref(), Ok(&ring), "{text:?}");
         }
+
         let binary = [&[1][..], &denc::to_bytes(&ring.entries, denc::Features::default())[..]].concat();
         assert_eq!(Keyring::from_bytes(&binary), Ok(ring));
     }

@@ -45,6 +45,7 @@ impl EntityAuth {
     pub fn proof_of_use(key: &CryptoKey) -> [u8; 32] {
         key.hmac_sha256(b"loligo: this pending key was used")
     }
+
     /// The pending key replaces the key; only when it is the one that was used.
     pub fn take_pending(&mut self, proof: &[u8; 32]) -> bool {
         if self.pending_key.is_empty() || EntityAuth::proof_of_use(&self.pending_key) != *proof {
@@ -53,20 +54,24 @@ impl EntityAuth {
         self.key = std::mem::take(&mut self.pending_key);
         true
     }
+
     /// From plain strings.
     pub fn new(key: CryptoKey, caps: &[(&str, &str)]) -> EntityAuth {
         let caps = caps.iter().map(|(s, c)| ((*s).to_owned(), AuthCapsInfo::from_text(c).caps)).collect();
         EntityAuth { key, caps, pending_key: CryptoKey::default() }
     }
+
     /// The plain capability string for a service, if any.
     pub fn caps_text(&self, service: &str) -> Option<String> {
         self.caps.get(service).map(|c| AuthCapsInfo { allow_all: false, caps: c.clone() }.text())
     }
+
     /// Capabilities as they go into a ticket.
     pub fn caps_info(&self, service: &str) -> AuthCapsInfo {
         AuthCapsInfo { allow_all: false, caps: self.caps.get(service).cloned().unwrap_or_default() }
     }
 }
+
 impl Encode for EntityAuth {
     fn encode(&self, e: &mut Encoder) {
         // Version 3 has the pending key; without one the older form keeps older readers happy.
@@ -75,21 +80,26 @@ impl Encode for EntityAuth {
         e.u64(u64::MAX);
         e.put(&self.key);
         e.put(&self.caps);
+
         if v >= 3 {
             e.put(&self.pending_key);
         }
     }
 }
+
 impl Decode for EntityAuth {
     const MIN_SIZE: usize = 17;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let v = d.u8()?;
         if v >= 2 {
             let _auid = d.u64()?;
         }
+
         let key = d.get()?;
         let caps = d.get()?;
         let pending_key = if v >= 3 { d.get()? } else { CryptoKey::default() };
+
         // A key without a secret is no key, whatever else it says.
         let pending_key = if pending_key.is_empty() { CryptoKey::default() } else { pending_key };
         Ok(EntityAuth { key, caps, pending_key })
@@ -104,6 +114,7 @@ pub struct ExpiringCryptoKey {
     /// When the next one takes over.
     pub expiration: Utime,
 }
+
 impl Encode for ExpiringCryptoKey {
     fn encode(&self, e: &mut Encoder) {
         e.u8(1);
@@ -111,8 +122,10 @@ impl Encode for ExpiringCryptoKey {
         e.put(&self.expiration);
     }
 }
+
 impl Decode for ExpiringCryptoKey {
     const MIN_SIZE: usize = 21;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let _v = d.u8()?;
         Ok(ExpiringCryptoKey { key: d.get()?, expiration: d.get()? })
@@ -127,6 +140,7 @@ pub struct RotatingSecrets {
     /// Highest id given so far.
     pub max_ver: u64,
 }
+
 impl RotatingSecrets {
     /// The secret that seals new tickets: second to oldest, or the next one when that has expired.
     pub fn current(&self, now: Utime) -> Option<(u64, &CryptoKey)> {
@@ -138,20 +152,25 @@ impl RotatingSecrets {
         {
             return Some((*id, &k.key));
         }
+
         Some((*id, &k.key))
     }
+
     /// One secret by id.
     pub fn get(&self, id: u64) -> Option<&CryptoKey> {
         self.secrets.get(&id).map(|k| &k.key)
     }
+
     /// True when there are too few, or the current one has ended.
     pub fn need_new(&self, now: Utime) -> bool {
         self.secrets.len() < ROTATE_NUM || self.secrets.values().nth(1).is_some_and(|k| k.expiration <= now)
     }
+
     /// A daemon asks again before this moment: when the current secret ends.
     pub fn renew_at(&self) -> Utime {
         self.secrets.values().nth(1).or(self.secrets.values().next()).map_or(Utime::ZERO, |k| k.expiration)
     }
+
     fn add(&mut self, key: ExpiringCryptoKey) {
         self.max_ver += 1;
         self.secrets.insert(self.max_ver, key);
@@ -159,6 +178,7 @@ impl RotatingSecrets {
             self.secrets.pop_first();
         }
     }
+
     /// The rotation is overdue: the monitors were down, or the clock was set ahead. In the second case the
     /// holders of tickets have not aged, and catching up would void their tickets. So the current secret gets
     /// another `ttl`. If it has had that before, one secret goes, so that rotation cannot be put off for
@@ -168,10 +188,12 @@ impl RotatingSecrets {
         if self.renew_at().since(previous_end) > ttl + OVERDUE {
             self.add(ExpiringCryptoKey { key: CryptoKey::generate(kind, env), expiration: Utime::ZERO });
         }
+
         for (periods, secret) in (1u32..).zip(self.secrets.values_mut().skip(1)) {
             secret.expiration = env.now() + ttl * periods;
         }
     }
+
     /// Adds what is missing; true when something changed.
     pub fn rotate(&mut self, kind: KeyType, ttl: Duration, env: &dyn Env) -> bool {
         let now = env.now();
@@ -179,6 +201,7 @@ impl RotatingSecrets {
             self.postpone(kind, ttl, env);
             return true;
         }
+
         let mut added = false;
         while self.need_new(now) {
             let from = match self.secrets.values().next_back() {
@@ -188,9 +211,11 @@ impl RotatingSecrets {
             self.add(ExpiringCryptoKey { key: CryptoKey::generate(kind, env), expiration: from + ttl });
             added = true;
         }
+
         added
     }
 }
+
 impl Encode for RotatingSecrets {
     fn encode(&self, e: &mut Encoder) {
         e.u8(1);
@@ -198,8 +223,10 @@ impl Encode for RotatingSecrets {
         e.u64(self.max_ver);
     }
 }
+
 impl Decode for RotatingSecrets {
     const MIN_SIZE: usize = 13;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let _v = d.u8()?;
         Ok(RotatingSecrets { secrets: d.get()?, max_ver: d.u64()? })
@@ -218,6 +245,7 @@ pub struct KeyServerData {
     /// Rotating secrets by service bit.
     pub rotating_secrets: BTreeMap<u32, RotatingSecrets>,
 }
+
 impl KeyServerData {
     /// Rotates every service; true when something changed (the caller then commits it to the quorum).
     pub fn rotate(&mut self, config: &AuthConfig, env: &dyn Env) -> bool {
@@ -231,17 +259,21 @@ impl KeyServerData {
             let r = self.rotating_secrets.entry(u32::from(service.0)).or_default();
             changed |= r.rotate(kind, ttl, env);
         }
+
         if changed {
             self.rotating_ver += 1;
         }
+
         changed
     }
+
     /// Only the rotating part, as stock stores it beside the database (`encode_rotating`).
     pub fn encode_rotating(&self, e: &mut Encoder) {
         e.u8(1);
         e.u64(self.rotating_ver);
         e.put(&self.rotating_secrets);
     }
+
     /// Reads what [`KeyServerData::encode_rotating`] wrote.
     pub fn decode_rotating(&mut self, d: &mut Decoder<'_>) -> Result<(), DencError> {
         let _v = d.u8()?;
@@ -250,6 +282,7 @@ impl KeyServerData {
         Ok(())
     }
 }
+
 impl Encode for KeyServerData {
     fn encode(&self, e: &mut Encoder) {
         e.u8(1);
@@ -259,8 +292,10 @@ impl Encode for KeyServerData {
         e.put(&self.rotating_secrets);
     }
 }
+
 impl Decode for KeyServerData {
     const MIN_SIZE: usize = 25;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let _v = d.u8()?;
         Ok(KeyServerData {
@@ -288,6 +323,7 @@ pub struct AuthConfig {
     /// Cipher of rotating secrets other than AUTH's. `aes` while stock 16.2 daemons take part.
     pub service_key_type: KeyType,
 }
+
 impl Default for AuthConfig {
     fn default() -> Self {
         AuthConfig {
@@ -300,6 +336,7 @@ impl Default for AuthConfig {
         }
     }
 }
+
 impl AuthConfig {
     /// The methods that a peer of this kind may use.
     pub fn methods_for(&self, peer: EntityType) -> &[u32] {
@@ -308,6 +345,7 @@ impl AuthConfig {
             _ => &self.client_methods,
         }
     }
+
     /// The first mode of the peer's list that is allowed here. An empty list is a v1 session: crc, where that
     /// is allowed.
     pub fn pick_mode(&self, wanted: &[u32]) -> Option<u32> {
@@ -320,10 +358,13 @@ impl AuthConfig {
 pub trait MonAuthDb {
     /// A principal.
     fn entity(&self, name: &AuthName) -> Option<EntityAuth>;
+
     /// A service's rotating secrets, by its entity type bit.
     fn rotating(&self, service: u32) -> Option<RotatingSecrets>;
+
     /// A global id that nobody had before; `None` while none can be given (no quorum).
     fn new_global_id(&self) -> Option<u64>;
+
     /// A principal logged in with its pending key, which is to replace its key now (`MMonUsedPendingKeys` of
     /// Ceph 17).
     fn pending_key_used(&self, name: &AuthName, key: &CryptoKey);
@@ -337,18 +378,22 @@ pub struct KeyServer {
     /// Last global id given.
     pub last_global_id: u64,
 }
+
 impl MonAuthDb for RefCell<KeyServer> {
     fn entity(&self, name: &AuthName) -> Option<EntityAuth> {
         self.borrow().data.secrets.get(name).cloned()
     }
+
     fn rotating(&self, service: u32) -> Option<RotatingSecrets> {
         self.borrow().data.rotating_secrets.get(&service).cloned()
     }
+
     fn new_global_id(&self) -> Option<u64> {
         let mut k = self.borrow_mut();
         k.last_global_id += 1;
         Some(k.last_global_id)
     }
+
     fn pending_key_used(&self, name: &AuthName, key: &CryptoKey) {
         if let Some(e) = self.borrow_mut().data.secrets.get_mut(name) {
             e.take_pending(&EntityAuth::proof_of_use(key));

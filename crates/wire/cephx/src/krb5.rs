@@ -27,6 +27,7 @@ fn hmac_sha384(key: &[u8], parts: &[&[u8]]) -> Zeroizing<[u8; 48]> {
     for p in parts {
         mac.update(p);
     }
+
     let mut out = Zeroizing::new([0u8; 48]);
     out.copy_from_slice(&mac.finalize().into_bytes());
     out
@@ -57,6 +58,7 @@ fn xor(a: &mut [u8], b: &[u8]) {
 fn cts_encrypt(cipher: &Aes256, data: &mut Vec<u8>) {
     let len = data.len();
     assert!(len >= BLOCK, "CTS needs a whole block; the confounder is one");
+
     let blocks = len.div_ceil(BLOCK);
     data.resize(blocks * BLOCK, 0);
     let mut prev = [0u8; BLOCK];
@@ -65,10 +67,12 @@ fn cts_encrypt(cipher: &Aes256, data: &mut Vec<u8>) {
         cipher.encrypt_block(GenericArray::from_mut_slice(chunk));
         prev.copy_from_slice(chunk);
     }
+
     if blocks > 1 {
         let (head, last) = data.split_at_mut((blocks - 1) * BLOCK);
         head[(blocks - 2) * BLOCK..].swap_with_slice(last);
     }
+
     data.truncate(len);
 }
 
@@ -76,6 +80,7 @@ fn cts_encrypt(cipher: &Aes256, data: &mut Vec<u8>) {
 fn cts_decrypt(cipher: &Aes256, data: &mut [u8]) {
     let len = data.len();
     assert!(len >= BLOCK, "checked by the caller");
+
     let blocks = len.div_ceil(BLOCK);
     let mut prev = [0u8; BLOCK];
     let plain_blocks = if blocks == 1 { 1 } else { blocks - 2 };
@@ -86,15 +91,19 @@ fn cts_decrypt(cipher: &Aes256, data: &mut [u8]) {
         xor(chunk, &prev);
         prev = this;
     }
+
     if blocks == 1 {
         return;
     }
+
     let at = plain_blocks * BLOCK;
     let tail = len - at - BLOCK;
+
     // `last` becomes D(C_n): its head hides P_n, its tail is the stolen tail of C_{n-1}.
     let mut last = [0u8; BLOCK];
     last.copy_from_slice(&data[at..at + BLOCK]);
     cipher.decrypt_block(GenericArray::from_mut_slice(&mut last));
+
     let mut before = last;
     before[..tail].copy_from_slice(&data[at + BLOCK..]);
     xor(&mut data[at + BLOCK..], &last[..tail]);
@@ -114,6 +123,7 @@ pub fn encrypt(
     out.extend_from_slice(confounder);
     out.extend_from_slice(plaintext);
     cts_encrypt(&ke(key, usage), &mut out);
+
     let m = mac(key, usage, &out);
     out.extend_from_slice(&m[..MAC_LEN]);
     out
@@ -124,11 +134,13 @@ pub fn decrypt(key: &[u8; KEY_LEN], usage: u32, ciphertext: &[u8]) -> Option<Zer
     if ciphertext.len() < CONFOUNDER_LEN + MAC_LEN {
         return None;
     }
+
     let (body, tag) = ciphertext.split_at(ciphertext.len() - MAC_LEN);
     let m = mac(key, usage, body);
     if !bool::from(m[..MAC_LEN].ct_eq(tag)) {
         return None;
     }
+
     let mut plain = Zeroizing::new(body.to_vec());
     cts_decrypt(&ke(key, usage), &mut plain);
     plain.drain(..CONFOUNDER_LEN);
@@ -142,6 +154,7 @@ mod tests {
     fn hex(s: &str) -> Vec<u8> {
         (0..s.len() / 2).map(|i| u8::from_str_radix(&s[2 * i..2 * i + 2], 16).unwrap()).collect()
     }
+
     fn key() -> [u8; 32] {
         hex("6D404D37FAF79F9DF0D33568D320669800EB4836472EA8A026D16B7182460C52").try_into().unwrap()
     }
@@ -175,6 +188,7 @@ mod tests {
             assert_eq!(c.len(), 40 + len);
             assert_eq!(*decrypt(&key(), 0x30, &c).unwrap(), plain);
             assert!(decrypt(&key(), 0x31, &c).is_none(), "another usage must not open it");
+
             for i in 0..c.len() {
                 c[i] ^= 0x40;
                 assert!(decrypt(&key(), 0x30, &c).is_none());

@@ -110,14 +110,17 @@ pub struct CephXResponseHeader {
     /// 0 or a negative errno.
     pub status: i32,
 }
+
 impl Encode for CephXResponseHeader {
     fn encode(&self, e: &mut Encoder) {
         e.u16(self.request_type);
         e.i32(self.status);
     }
 }
+
 impl Decode for CephXResponseHeader {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(CephXResponseHeader { request_type: d.u16()?, status: d.i32()? })
     }
@@ -137,6 +140,7 @@ pub struct CephXAuthenticate {
     /// Service tickets wanted with the answer (bits of entity types).
     pub other_keys: u32,
 }
+
 impl Encode for CephXAuthenticate {
     fn encode(&self, e: &mut Encoder) {
         e.u8(self.version);
@@ -148,8 +152,10 @@ impl Encode for CephXAuthenticate {
         }
     }
 }
+
 impl Decode for CephXAuthenticate {
     const MIN_SIZE: usize = 30;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let version = version(d)?;
         Ok(CephXAuthenticate {
@@ -170,6 +176,7 @@ pub struct CephXAuthorize {
     /// The answer to the service's challenge, once there is one.
     pub server_challenge_plus_one: Option<u64>,
 }
+
 impl Encode for CephXAuthorize {
     fn encode(&self, e: &mut Encoder) {
         e.u8(2);
@@ -178,8 +185,10 @@ impl Encode for CephXAuthorize {
         e.u64(self.server_challenge_plus_one.unwrap_or(0));
     }
 }
+
 impl Decode for CephXAuthorize {
     const MIN_SIZE: usize = 9;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let v = version(d)?;
         let nonce = d.u64()?;
@@ -189,6 +198,7 @@ impl Decode for CephXAuthorize {
             let value = d.u64()?;
             answer = have.then_some(value);
         }
+
         Ok(CephXAuthorize { nonce, server_challenge_plus_one: answer })
     }
 }
@@ -201,11 +211,13 @@ pub struct CephXAuthorizeReply {
     /// Secret for secure mode; empty otherwise.
     pub connection_secret: Bytes,
 }
+
 impl fmt::Debug for CephXAuthorizeReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "CephXAuthorizeReply({} secret bytes)", self.connection_secret.len())
     }
 }
+
 impl Encode for CephXAuthorizeReply {
     fn encode(&self, e: &mut Encoder) {
         e.u8(if self.connection_secret.is_empty() { 1 } else { 2 });
@@ -215,8 +227,10 @@ impl Encode for CephXAuthorizeReply {
         }
     }
 }
+
 impl Decode for CephXAuthorizeReply {
     const MIN_SIZE: usize = 9;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let v = version(d)?;
         Ok(CephXAuthorizeReply {
@@ -234,11 +248,13 @@ pub struct AuthCapsInfo {
     /// Encoded capability string.
     pub caps: Bytes,
 }
+
 impl AuthCapsInfo {
     /// From the plain string.
     pub fn from_text(caps: &str) -> AuthCapsInfo {
         AuthCapsInfo { allow_all: false, caps: denc::to_bytes(caps, denc::Features::default()) }
     }
+
     /// The plain string; empty when there is none or it is damaged.
     pub fn text(&self) -> String {
         if self.caps.is_empty() {
@@ -247,6 +263,7 @@ impl AuthCapsInfo {
         denc::from_bytes::<String>(&self.caps).unwrap_or_default()
     }
 }
+
 impl Encode for AuthCapsInfo {
     fn encode(&self, e: &mut Encoder) {
         e.u8(1);
@@ -254,8 +271,10 @@ impl Encode for AuthCapsInfo {
         e.put(&self.caps);
     }
 }
+
 impl Decode for AuthCapsInfo {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         version(d)?;
         Ok(AuthCapsInfo { allow_all: d.bool()?, caps: d.get()? })
@@ -278,6 +297,7 @@ pub struct AuthTicket {
     /// Unused by stock.
     pub flags: u32,
 }
+
 impl Encode for AuthTicket {
     fn encode(&self, e: &mut Encoder) {
         e.u8(2);
@@ -290,8 +310,10 @@ impl Encode for AuthTicket {
         e.u32(self.flags);
     }
 }
+
 impl Decode for AuthTicket {
     const MIN_SIZE: usize = 50;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let v = version(d)?;
         let name = d.get()?;
@@ -299,6 +321,7 @@ impl Decode for AuthTicket {
         if v >= 2 {
             let _auid = d.u64()?;
         }
+
         Ok(AuthTicket {
             name,
             global_id,

@@ -51,6 +51,7 @@ fn put_tickets(
         e.u8(1);
         let a = CephXServiceTicket { session_key: info.session_key.clone(), validity: info.validity };
         principal_key.put_sealed(e, usage::TICKET_SESSION_KEY, &a, env)?;
+
         let b = CephXServiceTicketInfo { ticket: info.ticket.clone(), session_key: info.session_key.clone() };
         let blob = CephXTicketBlob {
             secret_id: info.secret_id,
@@ -58,11 +59,13 @@ fn put_tickets(
         };
         let blob = denc::to_bytes(&blob, Features::default());
         e.bool(wrap_with.is_some());
+
         match wrap_with {
             Some(old) => old.put_sealed(e, usage::TICKET_BLOB, &blob, env)?,
             None => e.blob(&blob),
         }
     }
+
     Ok(())
 }
 
@@ -179,16 +182,19 @@ impl MonAuthenticator {
         if !login.reclaim {
             return if ticket.blob.is_empty() { Ok(None) } else { Err(Errno::EINVAL) };
         }
+
         let secret = self
             .db
             .rotating(u32::from(EntityType::AUTH.0))
             .and_then(|r| r.get(ticket.secret_id).cloned())
             .ok_or(Errno::EACCES)?;
+
         let info: CephXServiceTicketInfo =
             secret.open(usage::TICKET_INFO, &ticket.blob).map_err(|_| Errno::EACCES)?;
         if info.ticket.global_id != login.global_id || info.ticket.name != login.name {
             return Err(Errno::EACCES);
         }
+
         Ok(Some(info.session_key))
     }
 
@@ -205,6 +211,7 @@ impl MonAuthenticator {
                 return Ok(key.clone());
             }
         }
+
         Err(Errno::EPERM)
     }
 
@@ -255,6 +262,7 @@ impl MonAuthenticator {
                     .put_sealed(&mut sealed, usage::CONNECTION_SECRET, &secret, env)
                     .map_err(|_| Errno::EIO)?;
             }
+
             e.blob(sealed.as_slice());
             let infos = self.service_tickets(req.other_keys, &ticket, &entity);
             let mut extra = Encoder::new(Features::default());
@@ -292,6 +300,7 @@ impl MonAuthenticator {
             }
             let Some(rotating) = self.db.rotating(bit) else { continue };
             let Some((secret_id, secret)) = rotating.current(env.now()) else { continue };
+
             // The service must be able to use the session key too: never stronger than its own secret's type.
             let kind = if secret.kind() == KeyType::Aes256k { entity.key.kind() } else { KeyType::Aes };
             out.push(SessionAuthInfo {
@@ -310,6 +319,7 @@ impl MonAuthenticator {
                 validity: span(self.config.service_ticket_ttl),
             });
         }
+
         out
     }
 
@@ -322,6 +332,7 @@ impl MonAuthenticator {
             return Err(Errno::EPERM);
         }
         let req: CephXServiceTicketRequest = d.get().map_err(|_| Errno::EPERM)?;
+
         // A principal that was removed meanwhile gets nothing more.
         let entity = self.db.entity(&a.info.ticket.name).ok_or(Errno::EPERM)?;
         let infos = self.service_tickets(req.keys, &a.info.ticket, &entity);
@@ -336,6 +347,7 @@ impl MonAuthenticator {
         if !matches!(login.name.kind, EntityType::OSD | EntityType::MDS | EntityType::MGR | EntityType::MON) {
             return Err(Errno::EPERM);
         }
+
         let entity = self.db.entity(&login.name).ok_or(Errno::EPERM)?;
         let secrets = self.db.rotating(u32::from(login.name.kind.0)).ok_or(Errno::EPERM)?;
         let mut e = Encoder::new(Features::default());
@@ -375,13 +387,16 @@ impl MonServerAuth {
         if d.u8().ok()? != MODE_MON {
             return None;
         }
+
         let name: AuthName = d.get().ok()?;
         let claimed = d.u64().ok()?;
+
         // What the principal calls itself decides too, so that a daemon's name cannot use the clients'
         // methods.
         if !self.shared.config.methods_for(name.kind).contains(&method) {
             return None;
         }
+
         let login = match self.shared.begin(name, claimed) {
             Ok(l) => l,
             Err(result) => {
@@ -394,11 +409,13 @@ impl MonServerAuth {
                 return Some(ServerStep::Bad { result, allowed_methods, allowed_modes });
             }
         };
+
         if method == METHOD_NONE {
             self.state = State::Over;
             if self.mode != MODE_CRC {
                 return None;
             }
+
             return Some(ServerStep::Done {
                 mode: self.mode,
                 payload: Bytes::new(),
@@ -413,6 +430,7 @@ impl MonServerAuth {
                 },
             });
         }
+
         let mut e = Encoder::new(Features::default());
         e.put(&CephXServerChallenge { server_challenge: login.challenge });
         self.state = State::Challenged(login);
@@ -434,6 +452,7 @@ impl ServerAuth for MonServerAuth {
         }
         let Some(mode) = self.shared.config.pick_mode(modes) else { return self.bad() };
         self.mode = mode;
+
         if peer_type == EntityType::MON && payload.first().is_some_and(|b| *b < MODE_MON) {
             let mut inner = Box::new(ServiceServerAuth::new(
                 EntityType::MON,
@@ -445,9 +464,11 @@ impl ServerAuth for MonServerAuth {
             self.state = State::Peer(inner);
             return step;
         }
+
         if !matches!(method, METHOD_NONE | METHOD_CEPHX) {
             return self.bad();
         }
+
         self.start(method, &payload).unwrap_or_else(|| self.bad())
     }
 
@@ -461,6 +482,7 @@ impl ServerAuth for MonServerAuth {
                 if self.mode != MODE_CRC && g.connection_secret.is_empty() {
                     return self.bad();
                 }
+
                 ServerStep::Done {
                     mode: self.mode,
                     payload: g.reply,
@@ -524,6 +546,7 @@ impl V1MonLogin {
         let einval = Errno::EINVAL.negated();
         let mut d = Decoder::new(payload);
         let _v = d.u8().map_err(|_| einval)?;
+
         let supported: Vec<u32> = d.get().map_err(|_| einval)?;
         let name: AuthName = d.get().map_err(|_| einval)?;
         let claimed = d.u64().map_err(|_| einval)?;
@@ -531,6 +554,7 @@ impl V1MonLogin {
         let Some(method) = allowed.iter().copied().find(|m| supported.contains(m)) else {
             return Err(Errno::EOPNOTSUPP.negated());
         };
+
         let login = self.shared.begin(name, claimed)?;
         self.method = method;
         let challenge = login.challenge;
@@ -542,6 +566,7 @@ impl V1MonLogin {
             expires: Utime::ZERO,
             login_challenge: 0,
         };
+
         self.login = Some(login);
         if method == METHOD_NONE {
             self.peer = Some(peer.clone());
@@ -549,6 +574,7 @@ impl V1MonLogin {
             r.authenticated = Some(peer);
             return Ok(r);
         }
+
         let mut e = Encoder::new(Features::default());
         e.put(&CephXServerChallenge { server_challenge: challenge });
         Ok(self.reply(0, e.finish()))
@@ -565,15 +591,18 @@ impl V1MonLogin {
         if self.method != METHOD_CEPHX || protocol == 0 {
             return self.reply(Errno::EINVAL.negated(), Bytes::new());
         }
+
         let first = self.peer.is_none();
         let is_login = payload.get(..2) == Some(&request::AUTH_SESSION_KEY.to_le_bytes());
         if first && !is_login {
             return self.reply(Errno::EPERM.negated(), Bytes::new());
         }
+
         let (r, granted) = self.shared.handle_request(login, payload, None);
         if granted.is_some() {
             login.reclaim = true;
         }
+
         let mut reply = self.reply(r.result, r.payload);
         if let Some(g) = granted
             && first
@@ -581,6 +610,7 @@ impl V1MonLogin {
             self.peer = Some(g.peer.clone());
             reply.authenticated = Some(g.peer);
         }
+
         reply
     }
 }

@@ -32,12 +32,14 @@ const CLOCK_SKEW: Duration = Duration::from_secs(300);
 pub trait ServiceSecrets {
     /// The rotating secret `secret_id` of `service` (an entity type bit).
     fn service_secret(&self, service: u32, secret_id: u64) -> Option<CryptoKey>;
+
     /// An authorizer was refused. The peer is not told why, so this is the only place to log it.
     fn refused(&self, _why: &CephxError) {}
 }
 
 /// A monitor's view: rotating secrets of any service, and the key `mon.` among monitors.
 pub struct MonSecrets(pub Rc<dyn MonAuthDb>);
+
 impl ServiceSecrets for MonSecrets {
     fn service_secret(&self, service: u32, secret_id: u64) -> Option<CryptoKey> {
         if secret_id == SECRET_ID_MON_KEY {
@@ -46,6 +48,7 @@ impl ServiceSecrets for MonSecrets {
             }
             return self.0.entity(&AuthName::new(EntityType::MON, "")).map(|e| e.key);
         }
+
         self.0.rotating(service)?.get(secret_id).cloned()
     }
 }
@@ -71,6 +74,7 @@ pub(crate) fn open_authorizer(
     if service_id != u32::from(service.0) {
         return Err(CephxError::Refused("ticket for another service"));
     }
+
     let secret = secrets
         .service_secret(service_id, blob.secret_id)
         .filter(|k| !k.is_empty())
@@ -79,14 +83,17 @@ pub(crate) fn open_authorizer(
     if info.ticket.global_id != global_id {
         return Err(CephxError::Refused("ticket of another global id"));
     }
+
     if now > info.ticket.expires + CLOCK_SKEW {
         return Err(CephxError::Refused("ticket has expired by this host's clock"));
     }
+
     // Only monitors among themselves say "everything"; no ticket that we hand out does, so nowhere else is it
     // believed.
     if info.ticket.caps.allow_all && blob.secret_id != SECRET_ID_MON_KEY {
         return Err(CephxError::Refused("ticket claims everything"));
     }
+
     let msg = info.session_key.get_sealed(d, usage::AUTHORIZE)?;
     Ok(Authorizer { info, msg })
 }
@@ -144,6 +151,7 @@ impl ServiceServerAuth {
         let a = open_authorizer(&*self.secrets, self.service, self.env.now(), &mut Decoder::new(payload))?;
         let server_challenge = random_u64(&*self.env);
         self.challenge = Some(server_challenge);
+
         let sealed = a.info.session_key.seal(
             usage::AUTHORIZE_CHALLENGE,
             &CephXAuthorizeChallenge { server_challenge },
@@ -159,6 +167,7 @@ impl ServiceServerAuth {
         if a.msg.server_challenge_plus_one != Some(challenge.wrapping_add(1)) {
             return Err(CephxError::Refused("challenge not answered"));
         }
+
         let secret = Bytes::copy_from_slice(&connection_secret(self.mode, &*self.env));
         let reply = CephXAuthorizeReply {
             nonce_plus_one: a.msg.nonce.wrapping_add(1),
@@ -166,6 +175,7 @@ impl ServiceServerAuth {
         };
         let mut e = Encoder::new(Features::default());
         a.info.session_key.put_sealed(&mut e, usage::AUTHORIZE_REPLY, &reply, &*self.env)?;
+
         let ticket = a.info.ticket;
         Ok(ServerStep::Done {
             mode: self.mode,
@@ -195,6 +205,7 @@ impl ServiceServerAuth {
         if d.u8()? != MODE_AUTHORIZER {
             return Err(CephxError::Refused("not an authorizer"));
         }
+
         let name: AuthName = d.get()?;
         let global_id = d.u64()?;
         Ok(ServerStep::Done {
@@ -228,6 +239,7 @@ impl ServerAuth for ServiceServerAuth {
             return self.refusal(&CephxError::Refused("its method or connection modes are not allowed here"));
         };
         self.mode = mode;
+
         let step = match method {
             METHOD_CEPHX => self.first(&payload),
             // Without keys there is no secret for secure mode.

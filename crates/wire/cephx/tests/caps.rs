@@ -126,6 +126,7 @@ fn what_stock_takes_parses_and_prints_to_the_same_meaning() {
             assert_eq!(MonCap::parse(&c.to_string()), Ok(c));
         }
     }
+
     for (text, ok) in OSD {
         let c = OsdCap::parse(text);
         assert_eq!(c.is_ok(), *ok, "osd '{text}'");
@@ -133,6 +134,7 @@ fn what_stock_takes_parses_and_prints_to_the_same_meaning() {
             assert_eq!(OsdCap::parse(&c.to_string()), Ok(c));
         }
     }
+
     for (text, ok) in MGR {
         let c = MgrCap::parse(text);
         assert_eq!(c.is_ok(), *ok, "mgr '{text}'");
@@ -140,6 +142,7 @@ fn what_stock_takes_parses_and_prints_to_the_same_meaning() {
             assert_eq!(MgrCap::parse(&c.to_string()), Ok(c));
         }
     }
+
     for (text, ok) in MDS {
         let c = MdsCap::parse(text);
         assert_eq!(c.is_ok(), *ok, "mds '{text}'");
@@ -164,6 +167,7 @@ fn monitor_rights_add_up_and_stay_inside_their_service() {
     };
     assert!(may("allow *", "config-key", "config-key get", true, true, true));
     assert!(may("allow r, allow w", "osd", "osd pool create", true, true, false));
+
     assert!(!may("allow r", "osd", "osd pool create", true, true, false));
     assert!(!may("allow rwx", "config-key", "config-key get", true, false, false), "blanket caps do not");
     assert!(may("allow service config-key r", "config-key", "config-key get", true, false, false));
@@ -171,6 +175,7 @@ fn monitor_rights_add_up_and_stay_inside_their_service() {
     assert!(may("allow command \"auth get\"", "auth", "auth get", true, true, true));
     assert!(!may("allow command \"auth get\"", "auth", "auth ls", true, false, false));
     assert!(!may("profile nonsense", "mon", "", true, false, false));
+
     assert!(may("profile osd", "osd", "osd crush create-or-move", true, true, true));
     assert!(!may("profile osd", "auth", "auth get", true, false, false));
     assert!(may("profile bootstrap-osd", "osd", "osd new", true, true, false));
@@ -192,6 +197,7 @@ fn profiles_constrain_commands_by_their_arguments() {
     for profile in ["profile rbd", "profile rbd-mirror", "profile rbd-mirror-peer", "profile rbd-read-only"] {
         assert!(may(profile, "client.c", "osd", "osd blocklist", &block("add", "1.2.3.4:0/77")), "{profile}");
     }
+
     assert!(!may(
         "profile simple-rados-client",
         "client.c",
@@ -199,9 +205,11 @@ fn profiles_constrain_commands_by_their_arguments() {
         "osd blocklist",
         &block("add", "1.2.3.4:0/77")
     ));
+
     assert!(!may("profile rbd", "client.c", "osd", "osd blocklist", &block("rm", "1.2.3.4:0/77")));
     assert!(!may("profile rbd", "client.c", "osd", "osd blocklist", &block("add", "1.2.3.4")));
     assert!(!may("profile rbd", "client.c", "osd", "osd blocklist", &[]));
+
     let mds = [
         ("entity", "mds.a"),
         ("caps_mon", "allow profile mds"),
@@ -209,6 +217,7 @@ fn profiles_constrain_commands_by_their_arguments() {
         ("caps_mds", "allow"),
     ];
     assert!(may("profile bootstrap-mds", "client.b", "auth", "auth get-or-create", &mds));
+
     let other = [
         ("entity", "client.admin"),
         ("caps_mon", "allow profile mds"),
@@ -216,12 +225,15 @@ fn profiles_constrain_commands_by_their_arguments() {
         ("caps_mds", "allow"),
     ];
     assert!(!may("profile bootstrap-mds", "client.b", "auth", "auth get-or-create", &other));
+
     let key = [("key", "daemon-private/osd.1/x")];
     assert!(may("profile osd", "osd.1", "config-key", "config-key get", &key));
     assert!(!may("profile osd", "osd.2", "config-key", "config-key get", &key));
+
     let keys = |profile: &str, verb: &str, key: &str| {
         may(profile, "client.p", "config-key", &format!("config-key {verb}"), &[("key", key)])
     };
+
     // The daemon reads the keys of all peers; a peer leaves its own there, and reads none.
     assert!(keys("profile rbd-mirror", "get", "rbd/mirror/peer/1/a"));
     assert!(!keys("profile rbd-mirror", "set", "rbd/mirror/peer/1/a"));
@@ -230,8 +242,10 @@ fn profiles_constrain_commands_by_their_arguments() {
     assert!(keys("profile rbd-mirror-peer", "get", "rbd/mirror/site_name"));
     assert!(!keys("profile rbd-mirror-peer", "set", "rbd/mirror/site_name"));
     assert!(!keys("profile rbd", "get", "rbd/mirror/site_name"));
+
     let rbd = [("entity", "client.a"), ("caps_mon", "profile rbd"), ("caps_osd", "profile rbd pool=a")];
     assert!(may("profile bootstrap-rbd", "client.b", "auth", "auth get-or-create", &rbd));
+
     let more = [("entity", "client.a"), ("caps_mon", "profile rbd"), ("caps_osd", "allow *")];
     assert!(!may("profile bootstrap-rbd", "client.b", "auth", "auth get-or-create", &more));
 }
@@ -255,6 +269,7 @@ fn osd_may(
             allowed_list: *class != "unlisted",
         })
         .collect();
+
     let (pool, namespace, object, may_read, may_write) = op;
     let info =
         OsdOpInfo { pool, namespace, app_metadata: apps, object, may_read, may_write, classes: &classes };
@@ -299,6 +314,7 @@ fn one_osd_grant_must_cover_an_operation_but_class_calls_may_share() {
     let op = ("p", "", "o", true, true);
     assert!(!osd_may("allow r, allow w", &none, op, &[]), "rights do not add up");
     assert!(osd_may("allow rw", &none, op, &[]));
+
     let calls = [("rbd", "a", true, false), ("unlisted", "b", false, true)];
     let nothing = ("p", "", "o", false, false);
     assert!(!osd_may("allow x", &none, nothing, &calls), "unlisted classes take their name");
@@ -317,6 +333,7 @@ fn osd_grants_match_by_namespace_tag_prefix_and_network() {
     assert!(at("allow r namespace=x*", "xyz", "o") && !at("allow r namespace=x*", "yz", "o"));
     assert!(at("allow r object_prefix ab", "", "abc") && !at("allow r object_prefix ab", "", "xab"));
     assert!(at("allow r tag cephfs data=a", "", "o"));
+
     assert!(at("allow r tag cephfs data=*", "", "o") && at("allow r tag cephfs *=a", "", "o"));
     assert!(at("allow r tag cephfs *=*", "", "o"));
     assert!(!at("allow r tag cephfs data=b", "", "o") && !at("allow r tag rbd *=*", "", "o"));
@@ -346,6 +363,7 @@ fn profiles_at_an_osd_allow_and_refuse_what_stock_does() {
             "child_attach" => (false, false, call(op, true)),
             _ => (false, false, call(op, false)),
         };
+
         let ours: String = caps
             .iter()
             .map(|(letter, cap)| {
@@ -360,6 +378,7 @@ fn profiles_at_an_osd_allow_and_refuse_what_stock_does() {
         assert_eq!(ours, may, "{line}");
         rows += 1;
     }
+
     assert!(rows > 200 && caps.len() > 15);
 }
 
@@ -369,6 +388,7 @@ fn who_writes_in_one_namespace_takes_snapshots_in_the_pool() {
     for cap in ["profile rbd pool=own namespace=mine", "profile rbd", "allow rwx pool=own", "allow *"] {
         assert!(may(cap), "{cap}");
     }
+
     for cap in
         ["profile rbd pool=other", "profile rbd-read-only pool=own", "allow r", "allow rw object_prefix x"]
     {
@@ -382,6 +402,7 @@ fn profile_rbd_is_held_to_its_pool_but_for_children() {
     let cap = "profile rbd pool=vms, profile rbd-read-only pool=images";
     let rw = |pool, w| osd_may(cap, &none, (pool, "", "rbd_data.1", true, w), &[]);
     assert!(rw("vms", true) && rw("images", false) && !rw("images", true) && !rw("x", false));
+
     let cls = |pool, obj, m, r, w| osd_may(cap, &none, (pool, "", obj, false, false), &[("rbd", m, r, w)]);
     assert!(cls("x", "rbd_children", "get_children", true, false));
     assert!(cls("images", "rbd_header.1", "child_attach", true, true));

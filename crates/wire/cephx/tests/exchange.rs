@@ -34,6 +34,7 @@ fn world(config: AuthConfig, kind: KeyType) -> World {
         ks.data.secrets.insert(AuthName::parse(name).unwrap(), EntityAuth::new(key, caps));
     }
     assert!(ks.data.rotate(&config, &*env));
+
     let ks = Rc::new(RefCell::new(ks));
     let config = Rc::new(config);
     let auth = MonAuthenticator::new(ks.clone(), env.clone(), config.clone());
@@ -47,12 +48,14 @@ impl World {
         let key = key.unwrap_or_else(|| CryptoKey::generate(KeyType::Aes, &*self.env));
         TicketStore::new(n, key, &[EntityType::MON, EntityType::OSD, EntityType::MGR]).shared()
     }
+
     fn login(&self, store: &Rc<RefCell<TicketStore>>, modes: &[u32]) -> Result<(AuthedPeer, u32), i32> {
         let mut c = MonClientAuth::new(store.clone(), self.env.clone(), modes);
         let mut s = self.auth.server_auth();
         let kind = store.borrow().name().kind;
         run(&mut c, &mut s, kind)
     }
+
     fn osd(&self) -> Rc<RefCell<TicketStore>> {
         let osd = self.store("osd.0");
         let (peer, _) = self.login(&osd, &BOTH).unwrap();
@@ -61,6 +64,7 @@ impl World {
         osd.borrow_mut().handle_reply(&r.payload, self.env.now()).unwrap();
         osd
     }
+
     fn service(&self, daemon: &Rc<RefCell<TicketStore>>) -> ServiceServerAuth {
         ServiceServerAuth::new(EntityType::OSD, daemon.clone(), self.env.clone(), self.config.clone())
     }
@@ -98,6 +102,7 @@ fn worlds() -> Vec<World> {
             out.push(world(AuthConfig { service_key_type, ..AuthConfig::default() }, kind));
         }
     }
+
     out
 }
 
@@ -169,6 +174,7 @@ fn wrong_key_unknown_entity_and_missing_mon_caps_all_answer_as_stock() {
             ServerStep::Bad { result: -13, allowed_methods: vec![2], allowed_modes: vec![1, 2] }
         );
     }
+
     let mut s = w.auth.server_auth();
     let step = s.handle_request(EntityType::CLIENT, METHOD_NONE, &[1], Bytes::new());
     assert!(matches!(step, ServerStep::Bad { result: -13, .. }));
@@ -218,6 +224,7 @@ fn raw_login(w: &World, who: &str, global_id: u64, old: CephXTicketBlob, version
     e.u8(10);
     e.put(&name);
     e.u64(global_id);
+
     let mut s = w.auth.server_auth();
     let ServerStep::More(p) = s.handle_request(EntityType::CLIENT, METHOD_CEPHX, &BOTH, e.finish()) else {
         panic!()
@@ -230,9 +237,11 @@ fn raw_login(w: &World, who: &str, global_id: u64, old: CephXTicketBlob, version
         old_ticket: old,
         other_keys: 0x20,
     };
+
     let mut e = Encoder::new(Features::default());
     e.u16(request::AUTH_SESSION_KEY);
     e.put(&req);
+
     match s.handle_more(e.finish()) {
         ServerStep::Done { .. } => Ok(()),
         ServerStep::Bad { result, .. } => Err(result),
@@ -245,6 +254,7 @@ fn a_login_cannot_be_replayed() {
     let w = world(AuthConfig::default(), KeyType::Aes);
     let mut c = MonClientAuth::new(w.store("client.admin"), w.env.clone(), &BOTH);
     let r = c.start().unwrap();
+
     let mut s = w.auth.server_auth();
     let ServerStep::More(p) = s.handle_request(EntityType::CLIENT, 2, &r.modes, r.payload.clone()) else {
         panic!()
@@ -252,9 +262,11 @@ fn a_login_cannot_be_replayed() {
     let proof = c.handle_reply_more(p).unwrap();
     assert!(matches!(s.handle_more(proof.clone()), ServerStep::Done { .. }));
     assert!(matches!(s.handle_more(proof.clone()), ServerStep::Bad { .. }), "twice on one connection");
+
     let mut s = w.auth.server_auth();
     assert!(matches!(s.handle_request(EntityType::CLIENT, 2, &r.modes, r.payload), ServerStep::More(_)));
     assert!(matches!(s.handle_more(proof.clone()), ServerStep::Bad { .. }), "on another connection");
+
     let mut s = w.auth.server_auth();
     assert!(matches!(s.handle_more(proof), ServerStep::Bad { .. }), "without a challenge");
 }
@@ -265,6 +277,7 @@ fn an_authorizer_without_or_with_anothers_challenge_is_refused() {
         let osd = w.osd();
         let c = w.store("client.admin");
         w.login(&c, &BOTH).unwrap();
+
         let mut a = ServiceClientAuth::new(&c, EntityType::OSD, w.env.clone(), &BOTH).unwrap();
         let first = a.start().unwrap();
         let mut s1 = w.service(&osd);
@@ -273,6 +286,7 @@ fn an_authorizer_without_or_with_anothers_challenge_is_refused() {
             panic!()
         };
         let answer = a.handle_reply_more(p).unwrap();
+
         // Replayed on a second connection, which has another challenge.
         let mut s2 = w.service(&osd);
         assert!(matches!(
@@ -280,10 +294,12 @@ fn an_authorizer_without_or_with_anothers_challenge_is_refused() {
             ServerStep::More(_)
         ));
         assert!(matches!(s2.handle_more(answer.clone()), ServerStep::Bad { result: -13, .. }));
+
         // The challenge ignored.
         let mut s3 = w.service(&osd);
         s3.handle_request(EntityType::CLIENT, 2, &BOTH, first.payload.clone());
         assert!(matches!(s3.handle_more(first.payload), ServerStep::Bad { .. }));
+
         // No second try on the same challenge.
         assert!(matches!(s1.handle_more(answer.clone()), ServerStep::Done { .. }));
         assert!(matches!(s1.handle_more(answer), ServerStep::Bad { .. }));
@@ -297,6 +313,7 @@ fn every_bit_flip_in_an_authorizer_or_auth_ticket_is_refused() {
     let osd = w.osd();
     let c = w.store("client.admin");
     w.login(&c, &BOTH).unwrap();
+
     let mut a = ServiceClientAuth::new(&c, EntityType::OSD, w.env.clone(), &BOTH).unwrap();
     let good = a.start().unwrap().payload;
     for i in 1..good.len() {
@@ -308,17 +325,20 @@ fn every_bit_flip_in_an_authorizer_or_auth_ticket_is_refused() {
             assert!(matches!(step, ServerStep::Bad { .. }) || i == 13, "byte {i}");
         }
     }
+
     // AUTH tickets are authenticated whatever the principal's key type.
     let w = world(AuthConfig::default(), KeyType::Aes);
     let c = w.store("client.admin");
     let (peer, _) = w.login(&c, &BOTH).unwrap();
     let t = c.borrow().ticket(EntityType::AUTH, w.env.now()).unwrap().blob.clone();
+
     for i in 0..t.blob.len() {
         let mut bad = t.blob.to_vec();
         bad[i] ^= 4;
         let bad = CephXTicketBlob { secret_id: t.secret_id, blob: bad.into() };
         assert_eq!(raw_login(&w, "client.admin", peer.global_id, bad, 3), Err(-13));
     }
+
     assert_eq!(raw_login(&w, "client.admin", peer.global_id, t, 3), Ok(()));
 }
 
@@ -341,14 +361,17 @@ fn tickets_are_renewed_in_the_session_before_they_end_and_survive_rotation() {
                     c.borrow_mut().handle_reply(&r.payload, w.env.now()).unwrap();
                     assert_eq!(c.borrow().need(w.env.now()), 0);
                 }
+
                 if osd.borrow().need_rotating(w.env.now()) {
                     osd = w.osd();
                 }
+
                 let mut a = ServiceClientAuth::new(&c, EntityType::OSD, w.env.clone(), &BOTH).unwrap();
                 let (p, _) = run(&mut a, &mut w.service(&osd), EntityType::CLIENT).unwrap();
                 assert_eq!(p.global_id, peer.global_id);
             }
         }
+
         assert!(renewals > 200, "{renewals}");
     }
 }
@@ -361,10 +384,12 @@ impl World {
         self.login(&client, &BOTH).unwrap();
         client
     }
+
     fn reaches(&self, client: &Rc<RefCell<TicketStore>>, osd: &Rc<RefCell<TicketStore>>) -> bool {
         let mut auth = ServiceClientAuth::new(client, EntityType::OSD, self.env.clone(), &BOTH).unwrap();
         run(&mut auth, &mut self.service(osd), EntityType::CLIENT).is_ok()
     }
+
     fn set_clock_ahead(&self) {
         self.env.advance(JUMP);
         assert!(self.ks.borrow_mut().data.rotate(&self.config, &*self.env));
@@ -377,6 +402,7 @@ fn all_tickets_outlast_a_clock_that_is_set_ahead_and_back() {
     let osd_before = w.osd();
     let client_before = w.client();
     w.set_clock_ahead();
+
     let client_ahead = w.client();
     w.env.set_back(JUMP);
     for osd in [osd_before, w.osd()] {
@@ -415,10 +441,12 @@ fn a_session_renews_its_auth_ticket_without_the_monitor_remembering_its_login() 
     w.env.advance(60 * 3600);
     w.ks.borrow_mut().data.rotate(&w.config, &*w.env);
     let request = c.borrow_mut().renewal_request(&*w.env).unwrap().unwrap();
+
     // Any table of logins is bounded, and a mounted image is the oldest entry of all.
     let forgetful = MonAuthenticator::new(w.ks.clone(), w.env.clone(), w.config.clone());
     let other_session = AuthedPeer { login_challenge: peer.login_challenge ^ 1, ..peer.clone() };
     assert_eq!(forgetful.handle_message(&other_session, &request).result, -1);
+
     let reply = forgetful.handle_message(&peer, &request);
     assert_eq!(reply.result, 0);
     c.borrow_mut().handle_reply(&reply.payload, w.env.now()).unwrap();
@@ -431,6 +459,7 @@ fn an_expired_ticket_is_refused() {
     let osd = w.osd();
     let c = w.store("client.admin");
     w.login(&c, &BOTH).unwrap();
+
     let mut a = ServiceClientAuth::new(&c, EntityType::OSD, w.env.clone(), &BOTH).unwrap();
     w.env.advance(3600 + 301);
     assert!(ServiceClientAuth::new(&c, EntityType::OSD, w.env.clone(), &BOTH).is_err());
@@ -472,6 +501,7 @@ fn one_session_cannot_renew_with_anothers_ticket() {
     let w = world(AuthConfig::default(), KeyType::Aes);
     let a = w.store("client.admin");
     w.login(&a, &BOTH).unwrap();
+
     let b = w.store("client.glance");
     let (peer_b, _) = w.login(&b, &BOTH).unwrap();
     w.env.advance(2800);
@@ -485,16 +515,19 @@ fn a_v1_session_logs_in_by_messages() {
         let c = w.store("client.admin");
         let mut s = w.auth.v1_login();
         assert_eq!(s.handle(2, &Bytes::new()).result, -22, "a protocol before any was chosen");
+
         let start = c.borrow().v1_start();
         let r = s.handle(0, &start);
         assert_eq!((r.protocol, r.result), (2, 0));
         assert!(r.authenticated.is_none() && s.peer().is_none());
+
         let p = c.borrow_mut().v1_challenge(r.global_id, &r.payload, &*w.env).unwrap();
         let r = s.handle(2, &p);
         assert_eq!(r.result, 0);
         assert_eq!(r.authenticated.unwrap().entity, "client.admin");
         c.borrow_mut().handle_reply(&r.payload, w.env.now()).unwrap();
         assert_eq!(c.borrow().need(w.env.now()), 0);
+
         // And renews in it, both kinds.
         for secs in [3000, 72 * 3600 - 4000] {
             w.env.advance(secs);
@@ -505,6 +538,7 @@ fn a_v1_session_logs_in_by_messages() {
             assert!(r.authenticated.is_none());
             c.borrow_mut().handle_reply(&r.payload, w.env.now()).unwrap();
         }
+
         // Nothing but a login before the login.
         let mut s = w.auth.v1_login();
         s.handle(0, &start);
@@ -520,9 +554,11 @@ fn monitors_trust_each_other_by_the_mon_key() {
         let (peer, _) = run(&mut c, &mut w.auth.server_auth(), EntityType::MON).unwrap();
         assert_eq!(peer.entity, "mon.");
         assert!(peer.allow_all);
+
         let wrong = CryptoKey::generate(key.kind(), &*w.env);
         let mut c = ServiceClientAuth::mon_peer(&wrong, w.env.clone(), &BOTH).unwrap();
         assert_eq!(run(&mut c, &mut w.auth.server_auth(), EntityType::MON), Err(-13));
+
         // Not a way into an OSD.
         let osd = w.osd();
         let mut c = ServiceClientAuth::mon_peer(&key, w.env.clone(), &BOTH).unwrap();
@@ -537,10 +573,12 @@ fn without_authentication_both_sides_work_in_crc_mode_only() {
         client_methods: vec![METHOD_NONE],
         ..AuthConfig::default()
     };
+
     let w = world(cfg, KeyType::Aes);
     let c = TicketStore::none(AuthName::parse("client.admin").unwrap()).shared();
     let (peer, mode) = w.login(&c, &BOTH).unwrap();
     assert!(peer.allow_all && mode == MODE_CRC);
+
     let osd = TicketStore::none(AuthName::parse("osd.0").unwrap()).shared();
     let mut a = ServiceClientAuth::new(&c, EntityType::OSD, w.env.clone(), &BOTH).unwrap();
     let (p, _) = run(&mut a, &mut w.service(&osd), EntityType::CLIENT).unwrap();

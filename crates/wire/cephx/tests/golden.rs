@@ -16,12 +16,14 @@ fn files(name: &str) -> Vec<Bytes> {
 fn check<T: Decode + Encode>(name: &str) {
     let files = files(name);
     assert!(!files.is_empty());
+
     for b in files {
         let v: T = denc::from_bytes_exact(&b).unwrap_or_else(|e| panic!("{name}: {e}"));
         assert_eq!(denc::to_bytes(&v, Features::default()), b, "{name}");
         for n in 0..b.len() {
             assert!(denc::from_bytes::<T>(&b.slice(..n)).is_err(), "{name} cut at {n}");
         }
+
         for i in 0..b.len() {
             let mut x = b.to_vec();
             x[i] = !x[i];
@@ -35,6 +37,7 @@ fn stocks_objects_survive() {
     check::<AuthCapsInfo>("AuthCapsInfo");
     check::<AuthTicket>("AuthTicket");
     check::<CephXAuthenticate>("CephXAuthenticate");
+
     check::<CephXAuthorize>("CephXAuthorize");
     check::<CephXAuthorizeChallenge>("CephXAuthorizeChallenge");
     check::<CephXAuthorizeReply>("CephXAuthorizeReply");
@@ -42,6 +45,7 @@ fn stocks_objects_survive() {
     check::<CephXServerChallenge>("CephXServerChallenge");
     check::<CephXServiceTicket>("CephXServiceTicket");
     check::<CephXServiceTicketInfo>("CephXServiceTicketInfo");
+
     check::<CephXServiceTicketRequest>("CephXServiceTicketRequest");
     check::<CephXTicketBlob>("CephXTicketBlob");
     check::<CryptoKey>("CryptoKey");

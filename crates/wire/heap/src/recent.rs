@@ -159,8 +159,10 @@ mod tests {
                 all[i].resize(rng.below(most) as usize, i as u8);
                 all[i].shrink_to_fit();
             }
+
             all
         };
+
         (0..3).fold(vec![Vec::new(); 400], |all, seed| {
             std::thread::spawn(move || churn(seed, all)).join().unwrap()
         });

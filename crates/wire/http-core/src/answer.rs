@@ -26,23 +26,28 @@ impl Answer {
     pub fn empty(status: u16) -> Answer {
         Answer { status, headers: Vec::new(), body: Bytes::new() }
     }
+
     pub fn json(status: u16, body: &Value) -> Answer {
         // `to_string` would pass each small piece through a formatter.
         Answer::text(status, "application/json", serde_json::to_vec(body).expect("a value is JSON"))
     }
+
     /// Text of this type.
     pub fn text(status: u16, kind: &str, body: impl Into<Bytes>) -> Answer {
         Answer { body: body.into(), ..Answer::empty(status) }.with("content-type", kind)
     }
+
     /// With one more header.
     pub fn with(mut self, name: &str, value: impl Into<String>) -> Answer {
         self.headers.push((name.to_owned(), value.into()));
         self
     }
+
     /// The first header of this name.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
+
     /// The body as JSON; null when it is none.
     pub fn value(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or(Value::Null)
@@ -62,6 +67,7 @@ impl Encode for Answer {
         });
     }
 }
+
 impl Decode for Answer {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("answer", 1)?;
@@ -70,6 +76,7 @@ impl Decode for Answer {
         for _ in 0..d.count("headers of an answer", 8)? {
             headers.push((d.get()?, d.get()?));
         }
+
         Ok(Answer { status, headers, body: d.get()? })
     }
 }

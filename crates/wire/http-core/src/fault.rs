@@ -22,38 +22,47 @@ impl Fault {
     pub fn new(status: u16, message: impl Into<String>) -> Fault {
         Fault { status, message: message.into(), kind: "", headers: Vec::new() }
     }
+
     /// The request is wrong in itself.
     pub fn bad_request(message: impl Into<String>) -> Fault {
         Fault::new(400, message)
     }
+
     /// Nobody is logged in. There is one text for all reasons.
     pub fn unauthorized() -> Fault {
         Fault::new(401, "The request you have made requires authentication.")
     }
+
     /// The caller may not do this.
     pub fn forbidden(message: impl Into<String>) -> Fault {
         Fault::new(403, message)
     }
+
     /// It is not there.
     pub fn not_found(message: impl Into<String>) -> Fault {
         Fault::new(404, message)
     }
+
     /// It does not fit to what is there.
     pub fn conflict(message: impl Into<String>) -> Fault {
         Fault::new(409, message)
     }
+
     /// Stock has it, and this release does not.
     pub fn absent(what: &str) -> Fault {
         Fault::new(501, format!("This cloud does not have {what} yet."))
     }
+
     /// Not now; the client may ask again.
     pub fn busy(message: impl Into<String>) -> Fault {
         Fault::new(503, message).with("retry-after", "1")
     }
+
     pub fn kind(mut self, kind: &'static str) -> Fault {
         self.kind = kind;
         self
     }
+
     /// With a header.
     pub fn with(mut self, name: &str, value: impl Into<String>) -> Fault {
         self.headers.push((name.to_owned(), value.into()));
@@ -167,6 +176,7 @@ impl Form {
                 Answer::json(status, &json!({"errors": [error]}))
             }
         };
+
         if status == 401 {
             answer = answer.with("www-authenticate", format!("Keystone uri=\"{login}\""));
         }
@@ -183,6 +193,7 @@ impl Form {
             let body = json!({"message": message, "code": code, "title": title(fault.status)});
             return Answer::json(fault.status, &body);
         }
+
         if accept.contains("*/*") || accept.contains("text/html") {
             let text = escaped(message);
             let html = format!(
@@ -190,6 +201,7 @@ impl Form {
             );
             return Answer::text(fault.status, "text/html; charset=UTF-8", html);
         }
+
         Answer::text(fault.status, "text/plain; charset=UTF-8", format!("{code}\n\n{message}\n"))
     }
 }
@@ -207,10 +219,13 @@ mod tests {
         let render = |form: Form, r: &Request| form.answer(&fault, r, "http://h/v3");
         let error = json!({"code": 404, "message": "No x.", "title": "Not Found"});
         assert_eq!(render(Form::Identity, &r).value(), json!({"error": error}));
+
         let item = json!({"itemNotFound": {"code": 404, "message": "No x."}});
         assert_eq!(render(Form::Keyed, &r).value(), item);
+
         let error = json!({"type": "XNotFound", "message": "No x.", "detail": ""});
         assert_eq!(render(Form::Network, &r).value(), json!({"NeutronError": error}));
+
         let error = json!({"status": 404, "title": "Not Found", "detail": "No x.", "request_id": "req-1"});
         assert_eq!(render(Form::Placement, &r).value(), json!({"errors": [error]}));
         assert!(render(Form::Image, &r).body.starts_with(b"404 Not Found\n\nNo x."));
@@ -226,6 +241,7 @@ mod tests {
             assert_eq!(a.header("www-authenticate"), Some("Keystone uri=\"http://h/v3\""));
             assert_eq!(a.value()["error"]["code"], 401);
         }
+
         let full = Form::Keyed.answer(&Fault::new(413, "full").with("retry-after", "0"), &r, "");
         assert_eq!(full.value()["overLimit"]["retryAfter"], "0");
     }

@@ -29,6 +29,7 @@ fn shown(value: &Value) -> String {
         Value::Bool(false) => "False".to_owned(),
         other => other.to_string(),
     };
+
     if text.chars().count() <= CHARS_MAX {
         text
     } else {
@@ -50,6 +51,7 @@ impl<'a> Fields<'a> {
             Some(other) => Err(invalid(name, format!("{} is not of type 'object'", shown(&other)))),
         }
     }
+
     /// The whole body.
     pub fn whole(request: &Request) -> Result<Map<String, Value>, Fault> {
         object(request)
@@ -59,12 +61,14 @@ impl<'a> Fields<'a> {
     pub fn get(self, name: &str) -> Option<&'a Value> {
         self.0.get(name).filter(|v| !v.is_null())
     }
+
     fn is(self, name: &str, kind: &str, fits: impl Fn(&Value) -> bool) -> Result<Option<&'a Value>, Fault> {
         match self.get(name) {
             Some(v) if !fits(v) => Err(invalid(name, format!("{} is not of type '{kind}'", shown(v)))),
             v => Ok(v),
         }
     }
+
     /// Text whose length in characters is within these bounds, and which is not blank if it must have any.
     pub fn text(self, name: &str, length: RangeInclusive<usize>) -> Result<Option<&'a str>, Fault> {
         let Some(value) = self.is(name, "string", Value::is_string)? else { return Ok(None) };
@@ -73,29 +77,36 @@ impl<'a> Fields<'a> {
         if n < *length.start() {
             return Err(invalid(name, format!("{} is too short", shown(value))));
         }
+
         if n > *length.end() {
             return Err(invalid(name, format!("{} is too long", shown(value))));
         }
         if *length.start() > 0 && text.trim().is_empty() {
             return Err(invalid(name, format!("{} does not match '[\\\\S]+'", shown(value))));
         }
+
         Ok(Some(text))
     }
+
     /// As [`Fields::text`], and it must be there.
     pub fn need_text(self, name: &str, length: RangeInclusive<usize>) -> Result<&'a str, Fault> {
         self.text(name, length)?.ok_or_else(|| missing(name))
     }
+
     /// True or false.
     pub fn flag(self, name: &str) -> Result<Option<bool>, Fault> {
         Ok(self.is(name, "boolean", Value::is_boolean)?.and_then(Value::as_bool))
     }
+
     pub fn object(self, name: &str) -> Result<Option<Fields<'a>>, Fault> {
         Ok(self.is(name, "object", Value::is_object)?.and_then(Value::as_object).map(Fields))
     }
+
     /// An object that must be there.
     pub fn need_object(self, name: &str) -> Result<Fields<'a>, Fault> {
         self.object(name)?.ok_or_else(|| missing(name))
     }
+
     /// A list of at most so many values.
     pub fn list(self, name: &str, max: usize) -> Result<Option<&'a [Value]>, Fault> {
         let list = self.is(name, "array", Value::is_array)?.and_then(Value::as_array);
@@ -104,6 +115,7 @@ impl<'a> Fields<'a> {
             l => Ok(l.map(Vec::as_slice)),
         }
     }
+
     /// All fields but these.
     pub fn unknown_fields(self, known: &[&str]) -> Map<String, Value> {
         let unknown = self.0.iter().filter(|(k, _)| !known.contains(&k.as_str()));
@@ -132,6 +144,7 @@ mod tests {
         let f = Fields(&map);
         let render = |r: Result<_, Fault>| r.map(|_: Option<&str>| ()).unwrap_err().message;
         assert_eq!(render(f.text("name", 1..=64)), "Invalid input for field 'name': '' is too short");
+
         assert!(render(f.text("blank", 1..=64)).ends_with("' ' does not match '[\\\\S]+'"));
         assert_eq!(
             f.flag("enabled").unwrap_err().message,

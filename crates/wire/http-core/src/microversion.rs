@@ -44,6 +44,7 @@ impl Microversions {
         if requested == "latest" {
             return Ok(self.max);
         }
+
         let number = |t: &str| t.bytes().all(|b| b.is_ascii_digit()).then(|| t.parse().ok()).flatten();
         let version = requested.split_once('.').and_then(|(a, b)| Some(Microversion(number(a)?, number(b)?)));
         let Some(version) = version else {
@@ -52,6 +53,7 @@ impl Microversions {
             );
             return Err(Fault::bad_request(message));
         };
+
         if !(self.min..=self.max).contains(&version) {
             let message = format!(
                 "Version {version} is not supported by the API. Minimum is {} and maximum is {}.",
@@ -59,6 +61,7 @@ impl Microversions {
             );
             return Err(Fault::new(406, message));
         }
+
         Ok(version)
     }
 
@@ -102,9 +105,11 @@ mod tests {
         assert_eq!(of(&[(NEW, "volume 3.70")]), Ok(Microversion(2, 1)));
         assert_eq!(of(&[("x-openstack-nova-api-version", "2.9")]), Ok(Microversion(2, 9)));
         assert_eq!((of(&[(NEW, "compute 2.999")]), of(&[(NEW, "compute 1.9")])), (Err(406), Err(406)));
+
         for nonsense in ["compute x", "compute 2", "compute +2.1", "compute 2.99999", "compute 2.1.1"] {
             assert_eq!(of(&[(NEW, nonsense)]), Err(400), "{nonsense}");
         }
+
         let marked = COMPUTE.mark(Microversion(2, 9), Answer::empty(200));
         assert_eq!(marked.header(NEW), Some("compute 2.9"));
     }

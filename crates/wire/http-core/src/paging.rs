@@ -83,6 +83,7 @@ mod tests {
             target = Request::new(Method::Get, &target).next_page(seen.last().unwrap());
             assert!(target.starts_with("/x?limit=2&name=%C3%BC&marker="), "{target}");
         }
+
         assert_eq!(seen, ["a", "b", "c", "d"]);
         assert_eq!(pages("/x?limit=9").unwrap().items.len(), 3, "the service's own bound");
         assert!(!pages("/x?marker=d").unwrap().more);

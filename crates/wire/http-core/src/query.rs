@@ -40,14 +40,17 @@ impl Request {
     pub fn flag(&self, name: &str) -> Option<bool> {
         self.query(name).map(|v| parse_bool(&v).unwrap_or(true))
     }
+
     /// A boolean in the query. Any other value is refused.
     pub fn boolean(&self, name: &str) -> Result<Option<bool>, Fault> {
         self.query(name).map(|v| boolean(name, &v)).transpose()
     }
+
     /// As [`Request::boolean`], but the key alone (`?all_tenants`) is true, and its absence false.
     pub fn switch(&self, name: &str) -> Result<bool, Fault> {
         self.query(name).map_or(Ok(false), |v| if v.is_empty() { Ok(true) } else { boolean(name, &v) })
     }
+
     /// Refuses a query whose escapes are not UTF-8: it could only be read as another text.
     pub fn check_query(&self) -> Result<(), Fault> {
         let decoded = percent_decode_str(&self.query).decode_utf8();
@@ -80,6 +83,7 @@ impl Comparison {
         };
         Ok((operator, timestamp(name, time)?))
     }
+
     /// Whether `value` stands in this relation to `bound`.
     pub fn holds<T: Ord>(self, value: T, bound: T) -> bool {
         match self {
@@ -107,6 +111,7 @@ impl TagFilter {
             |key| request.query_all(key).iter().flat_map(|l| l.split(',')).map(str::to_owned).collect();
         TagFilter(TagFilter::KEYS.map(tags))
     }
+
     /// Whether a resource passes; `has` says whether it has a tag.
     pub fn matches(&self, has: impl Fn(&str) -> bool) -> bool {
         let [all, any, not_all, not_any] = &self.0;

@@ -27,6 +27,7 @@ pub fn requested_range(request: &Request, size: u64, etag: &str) -> Result<Optio
     if request.header("if-range").is_some_and(|validator| validator != etag) {
         return Ok(None);
     }
+
     let spec = match (request.header("range"), request.header("content-range")) {
         (Some(range), _) => match range.split_once('=') {
             Some((unit, spec)) if unit.trim().eq_ignore_ascii_case("bytes") => spec,
@@ -37,11 +38,13 @@ pub fn requested_range(request: &Request, size: u64, etag: &str) -> Result<Optio
         (None, Some(range)) => range.strip_prefix("bytes ").and_then(|r| r.split('/').next()).unwrap_or(""),
         (None, None) => return Ok(None),
     };
+
     if spec.contains(',') {
         return Err(Fault::bad_request(
             "Requests with multiple ranges are not supported. Ask for one at a time.",
         ));
     }
+
     let unsatisfiable = || {
         Fault::new(416, format!("The range is invalid, or begins behind the file's {size} bytes."))
             .with("content-range", format!("bytes */{size}"))
@@ -80,6 +83,7 @@ mod tests {
         ] {
             assert_eq!(range(&[("range", header)]), expected, "{header}");
         }
+
         assert_eq!(range(&[("content-range", "bytes 1-2/*")]), Ok(Some(1..3)));
     }
 

@@ -60,6 +60,7 @@ impl Method {
     pub fn parse(name: &str) -> Option<Method> {
         METHODS.iter().find(|(_, n)| *n == name).map(|(m, _)| *m)
     }
+
     pub fn name(self) -> &'static str {
         METHODS.iter().find(|(m, _)| *m == self).map_or("", |(_, n)| n)
     }
@@ -110,23 +111,28 @@ impl Request {
             port_of: String::new(),
         }
     }
+
     /// The first header of this name (in lower case).
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
+
     /// All of the query, in order.
     pub fn queries(&self) -> impl Iterator<Item = (String, String)> {
         form_urlencoded::parse(self.query.as_bytes()).map(|(k, v)| (k.into_owned(), v.into_owned()))
     }
+
     /// All values of a query key, in order.
     pub fn query_all(&self, name: &str) -> Vec<String> {
         let pairs = form_urlencoded::parse(self.query.as_bytes());
         pairs.filter(|(k, _)| k == name).map(|(_, v)| v.into_owned()).collect()
     }
+
     /// The value of a query key: of several the last, as in WebOb. A key without a value has an empty one.
     pub fn query(&self, name: &str) -> Option<String> {
         self.query_all(name).pop()
     }
+
     /// Bytes that it holds.
     pub fn len_bytes(&self) -> usize {
         let headers: usize = self.headers.iter().map(|(k, v)| k.len() + v.len()).sum();
@@ -148,16 +154,19 @@ impl Encode for Request {
             e.put(&self.path);
             e.put(&self.query);
             e.count(self.headers.len());
+
             for (k, v) in &self.headers {
                 e.put(k);
                 e.put(v);
             }
+
             e.put(&self.body);
             e.put(&self.host);
             e.put(&self.port_of);
         });
     }
 }
+
 impl Decode for Request {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("request", 1)?;
@@ -166,6 +175,7 @@ impl Decode for Request {
         let random = random[..]
             .try_into()
             .map_err(|_| DencError::Invalid { what: "dice of a request", value: random.len() as u64 })?;
+
         let method: String = d.get()?;
         let method =
             Method::parse(&method).ok_or(DencError::Invalid { what: "method of a request", value: 0 })?;
@@ -175,6 +185,7 @@ impl Decode for Request {
         for _ in 0..d.count("headers of a request", 8)? {
             headers.push((d.get()?, d.get()?));
         }
+
         let body = d.get()?;
         let host = d.get()?;
         let port_of = d.get()?;
@@ -198,6 +209,7 @@ mod tests {
         };
         let bytes = denc::to_bytes(&r, denc::Features::ALL);
         assert_eq!(denc::from_bytes_exact::<Request>(&bytes).unwrap(), r);
+
         for n in 0..bytes.len() {
             assert!(denc::from_bytes_exact::<Request>(&bytes.slice(..n)).is_err());
         }

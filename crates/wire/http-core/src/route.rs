@@ -69,6 +69,7 @@ pub fn find<'a, T>(routes: &'a [Route<T>], method: Method, path: &str) -> Found<
             None => {}
         }
     }
+
     if other_methods.is_empty() { Found::Nothing } else { Found::OtherMethod(other_methods) }
 }
 
@@ -97,6 +98,7 @@ mod tests {
         assert_eq!(entry(Method::Head, "/v3/users"), Some(1));
         assert_eq!(entry(Method::Get, "/v3/users/me"), Some(3));
         assert_eq!(entry(Method::Get, "/v3/users/x"), Some(5));
+
         for no in ["/v3", "/v3/users//groups/1", "/v3/users/a/b", "/v3/users/a/groups/b/c", "/"] {
             assert_eq!(entry(Method::Get, no), None, "{no}");
         }

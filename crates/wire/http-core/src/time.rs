@@ -36,14 +36,17 @@ impl<'a> Cursor<'a> {
     fn skip(&mut self, any: &[char]) -> bool {
         self.0.strip_prefix(any).map(|rest| self.0 = rest).is_some()
     }
+
     fn digits(&mut self, max: usize) -> &'a str {
         let digits;
         (digits, self.0) = self.0.split_at(self.0.bytes().take(max).take_while(u8::is_ascii_digit).count());
         digits
     }
+
     fn number(&mut self, digits: RangeInclusive<usize>) -> Option<i64> {
         Some(self.digits(*digits.end())).filter(|d| digits.contains(&d.len()))?.parse().ok()
     }
+
     /// The next part of a date or a time of day: `-1`, `-01` or `01`. Parts at the end may be missing.
     fn part(&mut self, separator: char, missing: i64) -> Option<i64> {
         if self.skip(&[separator]) {
@@ -54,6 +57,7 @@ impl<'a> Cursor<'a> {
             Some(missing)
         }
     }
+
     /// Days since 1970.
     fn date(&mut self) -> Option<i64> {
         let year = self.number(4..=4)?;
@@ -62,6 +66,7 @@ impl<'a> Cursor<'a> {
         let next_month = if month == 12 { days(year + 1, 1, 1) } else { days(year, month + 1, 1) };
         Some(days(year, month, day)).filter(|at| (1..=12).contains(&month) && day >= 1 && *at < next_month)
     }
+
     /// Seconds since midnight UTC, and nanoseconds.
     fn time_of_day(&mut self) -> Option<(i64, u32)> {
         let hour = self.number(1..=2)?;
@@ -73,9 +78,11 @@ impl<'a> Cursor<'a> {
             }
             false => 0,
         };
+
         let seconds = hour * 3600 + minute * 60 + second - self.offset()?;
         (hour < 24 && minute < 60 && second < 60).then_some((seconds, nanos))
     }
+
     /// Seconds east of UTC.
     fn offset(&mut self) -> Option<i64> {
         let sign = if self.0.starts_with('-') { -1 } else { 1 };
@@ -83,6 +90,7 @@ impl<'a> Cursor<'a> {
             self.skip(&['Z']);
             return Some(0);
         }
+
         let hours = self.number(2..=2)?;
         let minutes = self.part(':', 0)?;
         (hours < 24 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
@@ -140,6 +148,7 @@ mod tests {
             assert_eq!(parse(text).map(plain).as_deref(), Some(utc), "{text}");
             assert_eq!(parse_bound(text), parse(text));
         }
+
         assert_eq!(parse_bound("0001-01-01T00:00:00Z"), Some(Utime::from_secs(0)));
         assert_eq!(parse_bound("9999-12-31T23:59:59Z"), Some(Utime::from_secs(u32::MAX)));
     }

@@ -90,6 +90,7 @@ impl Server {
     ) -> std::io::Result<Server> {
         Server::serve(TcpListener::bind(at).await?, port_of, limits, is_file, handler, tls)
     }
+
     /// The same, with a listener that exists.
     pub fn serve(
         listener: TcpListener,
@@ -109,6 +110,7 @@ impl Server {
             linger,
             plain_refusal: || refuse(&Fault::bad_request(PLAIN_REFUSED)).answer,
         };
+
         let api = Rc::new(Api { limits, port_of, is_file, handler });
         let responder: Responder =
             Rc::new(move |head, body, peer| Box::pin(serve(api.clone(), head, body, peer)));
@@ -123,10 +125,12 @@ async fn serve(api: Rc<Api>, head: Parts, body: Body, peer: Peer) -> Reply {
         Err(answer) => return answer.into(),
     };
     request.headers.push((CLIENT_HEADER.to_owned(), peer.client.to_string()));
+
     let is_agents = (api.limits.is_agents)(&request);
     if is_agents {
         peer.park();
     }
+
     let id = request.id.clone();
     let global = request.header(REQUEST_ID).unwrap_or("-").to_owned();
     let has_file = file.is_some();
@@ -137,6 +141,7 @@ async fn serve(api: Rc<Api>, head: Parts, body: Body, peer: Peer) -> Reply {
             refuse(&Fault::busy("The cloud is busy, or has no majority. Ask again later."))
         }),
     };
+
     let us = began.elapsed().as_micros();
     let status = reply.answer.status;
     tracing::debug!("{id} ({global}) {} {}: {status} after {us} us", head.method, head.uri.path());
@@ -144,6 +149,7 @@ async fn serve(api: Rc<Api>, head: Parts, body: Body, peer: Peer) -> Reply {
     if is_agents && status >= 400 {
         reply.answer.headers.push(("connection".to_owned(), "close".to_owned()));
     }
+
     reply
 }
 
@@ -159,6 +165,7 @@ fn host(&Peer { is_tls, server, .. }: &Peer, r: &Parts) -> String {
             && h.len() <= HOST_BYTES_MAX
             && h.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b':' | b'[' | b']'))
     };
+
     // (A proxy in front may speak TLS. Links without it would send tokens over the wire in the clear.)
     let is_secure = is_tls || r.headers.get("x-forwarded-proto").is_some_and(|p| p == "https");
     let scheme = if is_secure { "https" } else { "http" };
@@ -172,23 +179,29 @@ async fn request(api: &Api, peer: &Peer, r: &Parts, body: Body) -> Result<(Reque
     let Some(method) = Method::parse(r.method.as_str()) else {
         return Err(refuse(&Fault::new(405, "The method is not allowed for the requested URL.")).answer);
     };
+
     let header = |name: &&str| {
         let value = r.headers.get(*name)?;
+
         // A condition must reach the service whole, also in several lines or with bytes beyond ASCII.
         if name.starts_with("if-") {
             let lines = r.headers.get_all(*name).iter().map(|v| String::from_utf8_lossy(v.as_bytes()));
             return Some(((*name).to_owned(), lines.collect::<Vec<_>>().join(", ")));
         }
+
         // Other programs on this host may have set cookies with any bytes.
         if *name == "cookie" {
             return Some(((*name).to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned()));
         }
+
         Some(((*name).to_owned(), value.to_str().ok()?.to_owned()))
     };
+
     let headers =
         KEPT_HEADERS.iter().chain((api.limits.more_headers)(r.uri.path())).filter_map(header).collect();
     let mut random = [0; 48];
     System::random(&mut random);
+
     let (id, random_bytes) = random.split_at(16);
     let request = Request {
         id: format!("req-{}", uuid(id)),
@@ -199,9 +212,11 @@ async fn request(api: &Api, peer: &Peer, r: &Parts, body: Body) -> Result<(Reque
         query: r.uri.query().unwrap_or_default().to_owned(),
         ..Request::new(method, r.uri.path())
     };
+
     if (api.is_file)(&request) {
         return Ok((request, Some(body)));
     }
+
     let whole = timeout(api.limits.body_time, body.whole(api.limits.body_bytes));
     let fault = match peer.while_idle(whole).await {
         Ok(Ok(body)) => return Ok((Request { body, ..request }, None)),

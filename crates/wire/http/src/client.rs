@@ -65,6 +65,7 @@ impl Client {
         let rest = url.strip_prefix("http://")?.trim_end_matches('/');
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
+
         let authority = authority.to_owned();
         let base = base.to_owned();
         let host = authority.clone();
@@ -121,6 +122,7 @@ impl Client {
                 break;
             }
         }
+
         let tcp = tcp?;
         tcp.set_nodelay(true)?;
         if self.detects_dead_peers {
@@ -129,6 +131,7 @@ impl Client {
             sockopt::set_tcp_keepintvl(&tcp, KEEPALIVE)?;
             sockopt::set_tcp_user_timeout(&tcp, SILENCE_MAX.as_millis() as u32)?;
         }
+
         Ok(tcp)
     }
 
@@ -184,12 +187,14 @@ impl Client {
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         tokio::spawn(connection);
+
         let upload = async {
             if let Some(file) = file {
                 file.forward(to).await;
             }
             tokio::time::sleep(self.timeout).await;
         };
+
         let (head, body) = tokio::select! {
             response = sender.send_request(request) => response.map_err(io::Error::other)?.into_parts(),
             () = upload => return Err(ErrorKind::TimedOut.into()),
@@ -199,6 +204,7 @@ impl Client {
             let whole = timeout(self.timeout, body.whole(BODY_MAX)).await?;
             return Ok(answer(&head, whole.map_err(io::Error::other)?).into());
         };
+
         let (to, pieces) = mpsc::channel(1);
         tokio::spawn(async move { body.forward(to).await });
         Ok(Reply { answer: answer(&head, Bytes::new()), file: Some(Source { length, pieces }) })
@@ -222,8 +228,10 @@ impl Client {
                 Err(mut e) => request = e.take_message().ok_or_else(|| io::Error::other(e.into_error()))?,
             }
         }
+
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(self.open().await?)).await.map_err(io::Error::other)?;
+
         // It ends with the sender, or with a request that is given up. The answer tells how.
         tokio::spawn(connection);
         let response = sender.send_request(request).await.map_err(io::Error::other)?;
@@ -238,6 +246,7 @@ impl Client {
         if let Some(pool) = self.pool.as_ref().filter(|_| status < 400) {
             pool.idle().push((sender, Instant::now()));
         }
+
         Ok(answer(&head, body))
     }
 }

@@ -33,8 +33,10 @@ pub async fn get(
     let head = head.header(USER_AGENT, "loligo").header(ACCEPT_ENCODING, "identity");
     let request = head.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+
     // It ends with the body.
     tokio::spawn(connection);
+
     let (head, body) =
         timeout(idle, sender.send_request(request)).await?.map_err(io::Error::other)?.into_parts();
     let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());

@@ -66,6 +66,7 @@ impl Activity {
         if self.is_parked.load(Ordering::Relaxed) {
             return None;
         }
+
         match *self.phase() {
             Phase::Idle(since) if since.elapsed() >= GRACE => Some(since),
             _ => None,

@@ -30,6 +30,7 @@ pub(crate) async fn close(Connection { mut stream, is_tls }: Connection, limit: 
         }
         copy(&mut stream.take(limit.bytes), &mut sink()).await
     };
+
     // The connection ends, whatever the result.
     let _ = timeout(limit.time, discard).await;
 }
@@ -51,6 +52,7 @@ impl AsyncWrite for KeepOpen<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(cx, bytes)
     }
+
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -58,14 +60,17 @@ impl AsyncWrite for KeepOpen<'_> {
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write_vectored(cx, slices)
     }
+
     fn is_write_vectored(&self) -> bool {
         self.0.is_write_vectored()
     }
+
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.0).poll_flush(cx))?;
         self.1.flushed();
         Poll::Ready(Ok(()))
     }
+
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.poll_flush(cx)
     }

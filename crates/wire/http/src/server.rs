@@ -136,6 +136,7 @@ impl Permit {
         {
             *held = permit;
         }
+
         Arc::ptr_eq(held.semaphore(), other)
     }
 }
@@ -150,6 +151,7 @@ impl Server {
     ) -> std::io::Result<Server> {
         // As long a queue as the kernel allows: all agents of a cloud may connect at once.
         SockRef::from(&listener).listen(i32::MAX)?;
+
         let addr = listener.local_addr()?;
         let tls = tls.clone();
         let is_draining = watch::Sender::new(false);
@@ -160,10 +162,12 @@ impl Server {
         let task = tokio::task::spawn_local(accept(listener.clone(), context.clone())).abort_handle();
         Ok(Server { listener, context, task })
     }
+
     /// Where it listens.
     pub fn addr(&self) -> SocketAddr {
         self.context.addr
     }
+
     /// Answers the requests of connected clients, and closes their connections. Parked ones are not awaited.
     ///
     /// New connections are ignored, not refused. So their clients keep trying, and reach whoever has the
@@ -173,6 +177,7 @@ impl Server {
             tracing::warn!("{} takes new connections until it stops: {e}", self.context.addr);
         }
         self.context.is_draining.send_replace(true);
+
         // The acceptor holds one permit while it waits.
         let is_idle = || self.context.clients.available_permits() + 1 >= self.context.limits.connections;
         loop {
@@ -261,12 +266,14 @@ async fn connection(
     let Ok(Ok(mut accepted)) = timeout(head_time, context.tls.accept(tcp, permit.clone())).await else {
         return;
     };
+
     let context = &*context;
     let is_tls = accepted.is_tls;
     let peer =
         &Peer { client, server: context.addr, is_tls, permit, parked: context.parked.clone(), activity };
     let has_request = &watch::Sender::new(false);
     let unread = &Unread::default();
+
     let service = service_fn(|r: hyper::Request<Incoming>| async move {
         has_request.send_replace(true);
         peer.activity.set_serving();
@@ -292,14 +299,17 @@ async fn connection(
         };
         Ok::<_, Infallible>(response.map(|body| body.map_err(holding_guard)))
     });
+
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(context.limits.buffer_bytes);
+
     // A new connection's first request is on its way.
     let may_close = async {
         drop(context.is_draining.subscribe().wait_for(|is| *is).await);
         drop(has_request.subscribe().wait_for(|has| *has).await);
         sleep(DRAIN_GRACE).await;
     };
+
     let end = {
         let stream = TokioIo::new(KeepOpen(&mut *accepted.stream, &peer.activity));
         let mut serving = pin!(http.serve_connection(stream, service));
@@ -311,9 +321,11 @@ async fn connection(
             }
         }
     };
+
     if let Err(e) = &end {
         tracing::debug!("a connection ended: {e}");
     }
+
     // Hyper itself answers a head that is too large or malformed.
     if unread.get() || end.is_err_and(|e| e.is_parse()) {
         linger::close(accepted, context.limits.linger).await;
@@ -324,10 +336,12 @@ fn response(Reply { answer, file }: Reply) -> Response<Out> {
     let value = Some(answer.body).filter(|b| !b.is_empty());
     let mut response = Response::new(file.map_or(Out::Value(value), Out::File));
     *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+
     for (name, value) in answer.headers {
         if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
             response.headers_mut().append(name, value);
         }
     }
+
     response
 }

@@ -25,6 +25,7 @@ impl Unread {
     pub(crate) fn set(&self, is_unread: bool) {
         self.0.store(is_unread, Ordering::Relaxed);
     }
+
     pub(crate) fn get(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -46,27 +47,32 @@ impl Body {
     pub(crate) fn new(incoming: Incoming, time: Duration, unread: Unread) -> Body {
         Body { incoming, time, unread, drain: None }
     }
+
     /// Lets [`Body::refuse`] read on within this limit: a browser shows no response to an upload that was cut
     /// short. Only for a client that has logged in.
     pub fn draining(self, limit: DiscardLimit) -> Body {
         Body { drain: Some(limit), ..self }
     }
+
     /// Its length, if the client said it.
     pub fn length(&self) -> Option<u64> {
         self.incoming.size_hint().exact()
     }
+
     /// All of it, if it has at most so many bytes.
     pub(crate) async fn whole(self, max: usize) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
         let bytes = Limited::new(self.incoming, max).collect().await?.to_bytes();
         self.unread.set(false);
         Ok(bytes)
     }
+
     /// Passes it on, until it ends or nobody takes more.
     pub(crate) async fn forward(&mut self, to: mpsc::Sender<Bytes>) {
         while let Ok(Some(piece)) = self.next().await
             && to.send(piece).await.is_ok()
         {}
     }
+
     /// The next piece; nothing behind the last one.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Fault> {
         loop {
@@ -86,6 +92,7 @@ impl Body {
             }
         }
     }
+
     /// Gives the body up. One that is [`Body::draining`] is read first, unless it cannot fit the limit.
     pub async fn refuse(mut self) {
         let fits = |limit: &DiscardLimit| self.length().is_none_or(|rest| rest <= limit.bytes);
@@ -123,6 +130,7 @@ pub struct Reply {
     pub answer: Answer,
     pub file: Option<Source>,
 }
+
 impl From<Answer> for Reply {
     fn from(answer: Answer) -> Reply {
         Reply { answer, file: None }
@@ -150,6 +158,7 @@ impl hyper::body::Body for Out {
         if file.length == 0 {
             return Poll::Ready(None);
         }
+
         file.pieces.poll_recv(cx).map(|piece| match piece {
             _ if file.length == Source::UNKNOWN_LENGTH => piece.map(|piece| Ok(Frame::data(piece))),
             Some(piece) if piece.len() as u64 <= file.length => {
@@ -159,12 +168,14 @@ impl hyper::body::Body for Out {
             _ => Some(Err(std::io::Error::other("the file has another length than was said"))),
         })
     }
+
     fn is_end_stream(&self) -> bool {
         match self {
             Out::Value(bytes) => bytes.is_none(),
             Out::File(file) => file.length == 0,
         }
     }
+
     fn size_hint(&self) -> SizeHint {
         SizeHint::with_exact(match self {
             Out::File(file) if file.length == Source::UNKNOWN_LENGTH => return SizeHint::default(),

@@ -18,12 +18,14 @@ fn mirror() -> Handler {
             if r.path.ends_with("/hangs") {
                 std::future::pending::<()>().await;
             }
+
             if r.path == "/events" {
                 let (to, pieces) = tokio::sync::mpsc::channel(2);
                 ["one", "two"].into_iter().for_each(|piece| to.try_send(piece.into()).unwrap());
                 let source = Source { length: Source::UNKNOWN_LENGTH, pieces };
                 return Reply { answer: Answer::empty(200), file: Some(source) };
             }
+
             if let Some(mut file) = file {
                 return match r.path.as_str() {
                     "/file/refused" => {
@@ -42,6 +44,7 @@ fn mirror() -> Handler {
                     _ => echo(&mut file).await,
                 };
             }
+
             let headers: Vec<&String> = r.headers.iter().map(|(k, _)| k).collect();
             Answer::json(
                 201,
@@ -67,6 +70,7 @@ async fn echo(file: &mut http::Body) -> Reply {
             Err(fault) => return Answer::empty(fault.status).into(),
         }
     }
+
     tokio::task::spawn_local(async move {
         for piece in all {
             let _ = to.send(piece).await;
@@ -118,6 +122,7 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
              X-Auth-Token: t\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}",
         )
         .await;
+
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let body: serde_json::Value = serde_json::from_str(body).unwrap();
         assert!(head.starts_with("HTTP/1.1 201 "), "{head}");
@@ -127,6 +132,7 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
             (&json!("/v3/x"), &json!("a=b"), &json!(2))
         );
         assert_eq!((&body["host"], &body["dice"]), (&json!("http://h:1"), &json!(true)));
+
         let id = body["id"].as_str().unwrap();
         assert!(id.len() == 40 && head.contains(&format!("x-openstack-request-id: {id}")), "{head}");
     });
@@ -161,6 +167,7 @@ fn a_draining_server_answers_its_clients_and_ignores_new_ones() {
         let mut idle = TcpStream::connect(server.addr()).await.unwrap();
         idle.write_all(request).await.unwrap();
         idle.readable().await.unwrap();
+
         let mut late = TcpStream::connect(server.addr()).await.unwrap();
         let clients = async {
             // The idle connection is closed only after the drain has begun.
@@ -190,20 +197,25 @@ fn nobody_can_make_it_wait_or_hold_much() {
                 .await
                 .starts_with("HTTP/1.1 408 ")
         );
+
         assert!(
             send_raw(&server, "GET /hangs HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
                 .await
                 .starts_with("HTTP/1.1 503 ")
         );
+
         assert!(
             send_raw(&server, "BREW / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
                 .await
                 .starts_with("HTTP/1.1 405 ")
         );
+
         let strange = send_raw(&server, &format!("{head}\r\n")).await;
         assert!(strange.contains("\"host\":\"http://127.0.0.1:"), "{strange}");
+
         let endless = format!("GET / HTTP/1.1\r\nhost: h\r\nx: {}", "x".repeat(200 << 10));
         assert!(!send_raw(&server, &endless).await.contains(" 201 "));
+
         // Connections that say nothing take all places, and lose them.
         let idle = [TcpStream::connect(server.addr()).await, TcpStream::connect(server.addr()).await];
         assert!(
@@ -211,6 +223,7 @@ fn nobody_can_make_it_wait_or_hold_much() {
                 .await
                 .starts_with("HTTP/1.1 201 ")
         );
+
         drop(idle);
     });
 }
@@ -227,6 +240,7 @@ fn a_file_has_no_bound_and_is_never_held_whole() {
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("content-length: 160000"), "{head}");
         assert_eq!(body.as_bytes(), file);
+
         // The client is told that it sent for nothing, though it sent all.
         let refused = format!(
             "PUT /file/refused HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{}",
@@ -234,9 +248,11 @@ fn a_file_has_no_bound_and_is_never_held_whole() {
             "x".repeat(300_000)
         );
         assert!(send_raw(&server, &refused).await.starts_with("HTTP/1.1 403 "));
+
         // A piece that does not come, and a file that is shorter than it should be.
         let cut = "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: 9\r\n\r\n1";
         assert!(send_raw(&server, cut).await.starts_with("HTTP/1.1 408 "));
+
         let chunked = "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
         let response = send_raw(&server, chunked).await;
         assert!(
@@ -270,14 +286,17 @@ fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too()
             assert_eq!(body["host"], format!("{scheme}://{}", server.addr()));
             assert_eq!(answer.header(OFFER_HEADER), offer.as_deref());
         }
+
         let mut old = TcpStream::connect(server.addr()).await.unwrap();
         old.write_all(b"HEAD / HTTP/1.1\r\nhost: h\r\n\r\n").await.unwrap();
         old.read_u8().await.unwrap();
         tls.refuse_plain(true);
         old.write_all(b"GET / HTTP/1.1\r\nhost: h\r\nx-forwarded-proto: https\r\n\r\n").await.unwrap();
+
         let mut response = String::new();
         old.read_to_string(&mut response).await.unwrap();
         assert!(response.contains("HTTP/1.1 400 ") && response.contains("Use https://"), "{response}");
+
         let file = Bytes::from("0123456789abcdef".repeat(100_000));
         assert!(secure.request("PUT", "/file", &[], file.clone()).await.unwrap().body == file);
     });
@@ -305,6 +324,7 @@ fn agents_wait_apart_from_other_clients_and_a_tls_client_keeps_its_connection() 
             agent.write_all(b"GET /agent/hangs HTTP/1.1\r\nhost: h\r\n\r\n").await.unwrap();
             waiting.push(agent);
         }
+
         // A second connection would wait for the first one's permit.
         let secure = client(&server).pinned(ca.into());
         for _ in 0..3 {
@@ -342,10 +362,12 @@ async fn send_then_read(mut stream: &mut dyn Stream, start: &str, length: usize)
     stream.write_all(format!("{start}\r\nhost: h\r\ncontent-length: {length}\r\n\r\n").as_bytes()).await?;
     stream.write_all(&vec![0; length]).await?;
     stream.flush().await?;
+
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         head.push(AsyncReadExt::read_u8(&mut stream).await?.into());
     }
+
     Ok(head)
 }
 
@@ -353,6 +375,7 @@ async fn send_then_read(mut stream: &mut dyn Stream, start: &str, length: usize)
 async fn flood(mut stream: Box<dyn Stream>, start: &str, chunk_bytes: usize, pause: Duration) -> usize {
     let head = format!("{start} HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
+
     let chunk = format!("{chunk_bytes:x}\r\n{}\r\n", "x".repeat(chunk_bytes));
     let mut sent = 0;
     let sending = async {
@@ -396,6 +419,7 @@ fn a_refused_body_is_read_within_bounds_of_bytes_and_time() {
     let (tls, ca) = with_certificate();
     let drained =
         |bytes: u64, time: Duration| format!("PUT /file/drained?bytes={bytes}&ms={}", time.as_millis());
+
     // In each round only one of the two bounds can end it.
     let rounds = [(1 << 20, HOUR, 1 << 20), (u64::MAX, Duration::from_millis(100), 101)];
     for (bytes, time, chunk_bytes) in rounds {

@@ -24,9 +24,11 @@ impl Endpoint {
             _ => (EntityType::default(), None),
         }
     }
+
     fn required(&self, policy: &Policy) -> u64 {
         self.cfg.features_required | policy.features_required | features::MSG_ADDR2
     }
+
     /// The session registered under the peer's addresses; a v1 one makes room for v2 and the other way round.
     fn existing(&mut self, addrs: &AddrVec, is_v1: bool) -> Option<SessionId> {
         let sid = *self.by_addr.get(addrs)?;
@@ -36,6 +38,7 @@ impl Endpoint {
         }
         Some(sid)
     }
+
     fn same_entity(&self, sid: SessionId, entity: &Option<String>) -> bool {
         let known = self.sessions.get(&sid).and_then(|s| s.authed.as_ref());
         match (known, entity) {
@@ -51,16 +54,19 @@ impl Endpoint {
         if !self.my_addrs.0.contains(&i.target) {
             return Err(MsgrError::WrongPeer);
         }
+
         let (peer_type, entity) = self.claims(t);
         let policy = self.cfg.policy(peer_type);
         let missing = self.required(&policy) & !i.supported;
         if missing != 0 {
             return self.v2_control(t, tag::IDENT_MISSING_FEATURES, payload(|e| e.u64(missing)));
         }
+
         let lacking = i.required & !self.cfg.features_supported;
         if lacking != 0 {
             return Err(MsgrError::MissingFeatures(lacking));
         }
+
         let known = if policy.registered { self.existing(&i.addrs, false) } else { None };
         let Some(sid) = known else {
             return self.new_session(now, t, peer_type, policy, i);
@@ -68,6 +74,7 @@ impl Endpoint {
         if !self.same_entity(sid, &entity) {
             return Err(MsgrError::Stale);
         }
+
         let me = self.my_addrs.msgr2().copied().unwrap_or_default();
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         if s.peer_global_seq > i.global_seq {
@@ -77,6 +84,7 @@ impl Endpoint {
             self.end_session(sid, MsgrError::Replaced, true);
             return self.new_session(now, t, peer_type, policy, i);
         }
+
         if s.server_cookie != 0 && s.client_cookie != 0 && s.client_cookie != i.cookie {
             // The peer started anew.
             if policy.resetcheck {
@@ -85,12 +93,14 @@ impl Endpoint {
             }
             return self.take_over(now, t, sid, i);
         }
+
         let peer = i.addrs.msgr2().copied().unwrap_or_default();
         let establishing_again = s.client_cookie == i.cookie;
         let settled = matches!(s.state, State::Ready | State::Standby);
         if establishing_again || settled || sort_key(&peer) < sort_key(&me) || s.policy.server {
             return self.take_over(now, t, sid, i);
         }
+
         // Both sides are connecting and ours goes first; see that it really happens.
         s.keepalive_wanted = true;
         self.v2_control(t, tag::WAIT, bytes::Bytes::new())
@@ -106,10 +116,12 @@ impl Endpoint {
     ) -> Result<(), MsgrError> {
         let mut s = Session::new(policy, EntityName::new(peer_type, i.gid), i.addrs.clone());
         s.registered = policy.registered;
+
         // The transport's number becomes the session's, as AcceptInfo promised.
         if s.registered {
             self.by_addr.insert(i.addrs.clone(), t);
         }
+
         self.sessions.insert(t, s);
         self.open(now, t, t, i)?;
         self.events.push_back(Event::Accepted(t));
@@ -124,16 +136,19 @@ impl Endpoint {
         self.events.push_back(if known { Event::Resumed(sid) } else { Event::Accepted(sid) });
         Ok(())
     }
+
     fn detach(&mut self, sid: SessionId) {
         let old = self.sessions.get_mut(&sid).and_then(|s| s.transport.take());
         if let Some(old) = old {
             self.close_transport(old, MsgrError::Replaced);
         }
+
         if let Some(s) = self.sessions.get_mut(&sid) {
             s.requeue_sent();
             s.next_attempt = None;
         }
     }
+
     /// Sends our identification: the session is ready.
     fn open(&mut self, now: Utime, t: TransportId, sid: SessionId, i: Ident) -> Result<(), MsgrError> {
         let cookie = self.cookie();
@@ -143,6 +158,7 @@ impl Endpoint {
         let supported = self.cfg.features_supported;
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         let policy = s.policy;
+
         s.discard_requeued_up_to(0);
         s.in_seq = 0;
         s.client_cookie = i.cookie;
@@ -150,6 +166,7 @@ impl Endpoint {
         s.peer_global_seq = i.global_seq;
         s.peer_name.num = i.gid;
         s.features = i.supported & supported;
+
         let ident = Ident {
             addrs,
             target: EntityAddr::default(),
@@ -160,11 +177,13 @@ impl Endpoint {
             flags: if policy.lossy { FLAG_LOSSY } else { 0 },
             cookie: s.server_cookie,
         };
+
         let ident = Ident { required: self.required(&policy), ..ident };
         self.v2_control(t, tag::SERVER_IDENT, ident.encode(false))?;
         if let Some(tr) = self.transports.get_mut(&t) {
             tr.session = Some(sid);
         }
+
         self.ready(now, sid, t)
     }
 
@@ -178,6 +197,7 @@ impl Endpoint {
         if !self.same_entity(sid, &entity) {
             return Err(MsgrError::Stale);
         }
+
         let me = self.my_addrs.msgr2().copied().unwrap_or_default();
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         if s.client_cookie != r.client_cookie {
@@ -187,6 +207,7 @@ impl Endpoint {
             // We were the client and never saw the identification that the peer sent: establish again.
             return self.v2_control(t, tag::SESSION_RESET, reset(false));
         }
+
         if s.peer_global_seq > r.global_seq {
             let gs = s.peer_global_seq;
             return self.v2_control(t, tag::SESSION_RETRY_GLOBAL, payload(|e| e.u64(gs)));
@@ -195,21 +216,25 @@ impl Endpoint {
             let cs = s.connect_seq;
             return self.v2_control(t, tag::SESSION_RETRY, payload(|e| e.u64(cs)));
         }
+
         let peer = s.peer_addrs.msgr2().copied().unwrap_or_default();
         let racing = matches!(s.state, State::Connecting | State::Backoff);
         if s.connect_seq == r.connect_seq && racing && sort_key(&peer) > sort_key(&me) && !s.policy.server {
             return self.v2_control(t, tag::WAIT, bytes::Bytes::new());
         }
+
         self.detach(sid);
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         s.connect_seq = r.connect_seq;
         s.peer_global_seq = r.global_seq;
         s.discard_requeued_up_to(r.msg_seq);
+
         let seq = s.in_seq;
         self.v2_control(t, tag::SESSION_RECONNECT_OK, payload(|e| e.u64(seq)))?;
         if let Some(tr) = self.transports.get_mut(&t) {
             tr.session = Some(sid);
         }
+
         self.ready(now, sid, t)?;
         self.events.push_back(Event::Resumed(sid));
         Ok(())
@@ -221,12 +246,14 @@ impl Endpoint {
         let policy = Policy { lossy: policy.lossy || !policy.server, server: true, ..policy };
         let resumes = c.resumes && !policy.lossy;
         let required = self.cfg.features_required | policy.features_required;
+
         // MSG_ADDR2 is a v2 matter; v1 peers may lack it.
         let missing = required & !features::MSG_ADDR2 & !c.features;
         let supported = self.cfg.features_supported;
         let name_type = self.cfg.name.kind;
         let needs_authorizer = self.cfg.require_authorizer;
         let global_seq = self.next_global_seq(0);
+
         let Some(tr) = self.transports.get_mut(&t) else { return Ok(()) };
         let Proto::V1(v) = &mut tr.proto else { return Ok(()) };
         if missing != 0 {
@@ -235,6 +262,7 @@ impl Endpoint {
         if v.peer.is_none() && (needs_authorizer && name_type != EntityType::MON) {
             return v.answer(&mut tr.out, Verdict::BadAuthorizer, supported, required, global_seq);
         }
+
         let entity = v.peer.as_ref().map(|p| p.entity.clone());
         let addrs = AddrVec(vec![c.addr]);
         if policy.registered
@@ -248,24 +276,29 @@ impl Endpoint {
             }
             self.end_session(sid, MsgrError::Replaced, true);
         }
+
         let Some(tr) = self.transports.get_mut(&t) else { return Ok(()) };
         let Proto::V1(v) = &mut tr.proto else { return Ok(()) };
         if resumes {
             return v.answer(&mut tr.out, Verdict::Reset, supported, required, global_seq);
         }
+
         let mut s = Session::new(policy, EntityName::new(c.peer_type, -1), addrs.clone());
         if let Some(p) = &v.peer {
             s.peer_name.num = p.global_id as i64;
         }
+
         s.is_v1 = true;
         s.registered = policy.registered && !c.addr.is_blank();
         s.features = c.features & supported;
+
         let verdict = if policy.lossy { Verdict::Ready } else { Verdict::Stateful(0) };
         v.answer(&mut tr.out, verdict, supported, required, global_seq)?;
         tr.session = Some(t);
         if s.registered {
             self.by_addr.insert(addrs, t);
         }
+
         self.sessions.insert(t, s);
         self.ready(now, t, t)?;
         self.events.push_back(Event::Accepted(t));
@@ -311,5 +344,6 @@ fn sort_key(a: &EntityAddr) -> (u32, u32, Vec<u8>) {
             b.extend_from_slice(&s.ip().octets());
         }
     }
+
     (a.kind as u32, a.nonce, b)
 }

@@ -55,6 +55,7 @@ pub struct AuthRequest {
 pub trait ClientAuth {
     /// The first request.
     fn start(&mut self) -> Result<AuthRequest, AuthError>;
+
     /// The server refused the method; either another request or the end.
     fn handle_bad_method(
         &mut self,
@@ -63,8 +64,10 @@ pub trait ClientAuth {
         allowed_methods: &[u32],
         allowed_modes: &[u32],
     ) -> Result<AuthRequest, AuthError>;
+
     /// The server wants more: the answer to its payload.
     fn handle_reply_more(&mut self, payload: Bytes) -> Result<Bytes, AuthError>;
+
     /// The server is satisfied.
     fn handle_done(&mut self, global_id: u64, mode: u32, payload: Bytes) -> Result<SessionKeys, AuthError>;
 }
@@ -123,6 +126,7 @@ pub trait ServerAuth {
         modes: &[u32],
         payload: Bytes,
     ) -> ServerStep;
+
     /// The client's answer to a `More`.
     fn handle_more(&mut self, payload: Bytes) -> ServerStep;
 }

@@ -36,6 +36,7 @@ impl ClientAuth for NoneClient {
         e.u64(self.global_id);
         Ok(AuthRequest { method: METHOD_NONE, modes: vec![MODE_CRC], payload: e.finish() })
     }
+
     fn handle_bad_method(
         &mut self,
         _method: u32,
@@ -45,9 +46,11 @@ impl ClientAuth for NoneClient {
     ) -> Result<AuthRequest, AuthError> {
         Err(AuthError { reason: "server does not allow method none" })
     }
+
     fn handle_reply_more(&mut self, _payload: Bytes) -> Result<Bytes, AuthError> {
         Err(AuthError { reason: "method none has one round" })
     }
+
     fn handle_done(&mut self, global_id: u64, mode: u32, _payload: Bytes) -> Result<SessionKeys, AuthError> {
         if mode != MODE_CRC {
             return Err(AuthError { reason: "method none has no secure mode" });
@@ -77,10 +80,12 @@ impl ServerAuth for NoneServer {
             allowed_methods: vec![METHOD_NONE],
             allowed_modes: vec![MODE_CRC],
         };
+
         // An empty list of modes is a v1 authorizer.
         if method != METHOD_NONE || !(modes.is_empty() || modes.contains(&MODE_CRC)) {
             return bad(-95);
         }
+
         match decode(&payload) {
             Ok((kind, id, global_id)) => ServerStep::Done {
                 mode: MODE_CRC,
@@ -98,6 +103,7 @@ impl ServerAuth for NoneServer {
             Err(_) => bad(-22),
         }
     }
+
     fn handle_more(&mut self, _payload: Bytes) -> ServerStep {
         ServerStep::Bad { result: -22, allowed_methods: vec![METHOD_NONE], allowed_modes: vec![MODE_CRC] }
     }

@@ -25,12 +25,14 @@ impl Endpoint {
         s.global_seq = global_seq;
         s.next_attempt = None;
         s.transport = Some(t);
+
         let addr = s.target;
         let sock = s.target.sock;
         self.add_transport(now, t, Proto::Opening, Some(sid), OutBuf::default(), sock);
         if sock.is_none_or(|a| a.port() == 0) {
             return self.fault(now, t, MsgrError::NoAddress);
         }
+
         self.events.push_back(Event::Open { transport: t, addr });
     }
 
@@ -46,6 +48,7 @@ impl Endpoint {
     pub(crate) fn fault(&mut self, now: Utime, t: TransportId, why: MsgrError) {
         let Some(sid) = self.transports.get(&t).map(|tr| tr.session) else { return };
         self.close_transport(t, why.clone());
+
         let Some(sid) = sid else { return };
         let keep = self.cfg.session_keep;
         let backoff_min = self.cfg.backoff_min;
@@ -54,13 +57,16 @@ impl Endpoint {
         if s.transport != Some(t) {
             return;
         }
+
         s.transport = None;
         if s.policy.lossy {
             return self.end_session(sid, why, true);
         }
+
         let was_ready = s.state == State::Ready;
         (s.ack_left, s.ack_bytes) = (0, 0);
         s.requeue_sent();
+
         let idle = s.queue.is_empty() && !s.keepalive_wanted && why != MsgrError::Wait;
         if s.policy.server || (s.policy.standby && idle) {
             s.state = State::Standby;
@@ -71,19 +77,23 @@ impl Endpoint {
             }
             return;
         }
+
         if was_ready || s.server_cookie != 0 {
             s.connect_seq += 1;
         }
+
         // A peer that lets us in and drops us at once is not hammered.
         if was_ready && now.since(s.ready_since) > Duration::from_secs(1) {
             s.backoff = Duration::ZERO;
             return self.start_connect(now, sid);
         }
+
         s.backoff = match why {
             MsgrError::Wait => backoff_max,
             _ if s.backoff.is_zero() => backoff_min,
             _ => (s.backoff * 2).min(backoff_max),
         };
+
         s.state = State::Backoff;
         let at = now + s.backoff;
         s.next_attempt = Some(at);
@@ -139,6 +149,7 @@ impl Endpoint {
             V2Event::MissingFeatures(bits) => return Err(MsgrError::MissingFeatures(bits)),
             _ => {}
         }
+
         Ok(())
     }
 
@@ -152,6 +163,7 @@ impl Endpoint {
         if !s.policy.lossy && s.client_cookie == 0 {
             s.client_cookie = cookie;
         }
+
         let ident = Ident {
             addrs,
             target: s.target,
@@ -192,19 +204,23 @@ impl Endpoint {
         if !i.addrs.0.contains(&s.target) {
             return Err(MsgrError::WrongPeer);
         }
+
         let missing = (required | s.policy.features_required | MSGR2_REQUIRED) & !i.supported;
         if missing != 0 {
             return Err(MsgrError::MissingFeatures(missing));
         }
+
         if s.registered && s.peer_addrs != i.addrs {
             if self.by_addr.get(&s.peer_addrs) == Some(&sid) {
                 self.by_addr.remove(&s.peer_addrs);
             }
             self.by_addr.entry(i.addrs.clone()).or_insert(sid);
         }
+
         s.server_cookie = i.cookie;
         s.peer_addrs = i.addrs;
         s.peer_name.num = i.gid;
+
         s.features = i.supported & supported;
         s.peer_global_seq = i.global_seq;
         s.policy.lossy = i.flags & FLAG_LOSSY != 0;
@@ -226,6 +242,7 @@ impl Endpoint {
                 {
                     s.peer_name = m.src;
                 }
+
                 self.message_in(t, m, 0);
             }
             V1Event::NeedAuth => self.need_auth(t),
@@ -253,6 +270,7 @@ impl Endpoint {
                 }
             }
         }
+
         Ok(())
     }
 }

@@ -39,6 +39,7 @@ pub struct Hello {
     /// The receiver's address as the sender sees it.
     pub peer_addr: EntityAddr,
 }
+
 impl Hello {
     pub(crate) fn encode(&self) -> Bytes {
         payload(|e| {
@@ -46,6 +47,7 @@ impl Hello {
             e.put(&self.peer_addr);
         })
     }
+
     pub(crate) fn decode(b: &Bytes) -> Result<Hello, DencError> {
         let mut d = Decoder::new(b);
         Ok(Hello { kind: EntityType(d.u8()?), peer_addr: d.get()? })
@@ -59,6 +61,7 @@ pub(crate) fn encode_auth_request(r: &crate::auth::AuthRequest) -> Bytes {
         e.blob(&r.payload);
     })
 }
+
 pub(crate) fn decode_auth_request(b: &Bytes) -> Result<crate::auth::AuthRequest, DencError> {
     let mut d = Decoder::new(b);
     Ok(crate::auth::AuthRequest { method: d.u32()?, modes: list(&mut d)?, payload: d.blob()? })
@@ -76,6 +79,7 @@ pub struct BadMethod {
     /// Modes that would do.
     pub modes: Vec<u32>,
 }
+
 impl BadMethod {
     pub(crate) fn encode(&self) -> Bytes {
         payload(|e| {
@@ -85,6 +89,7 @@ impl BadMethod {
             put_list(e, &self.modes);
         })
     }
+
     pub(crate) fn decode(b: &Bytes) -> Result<BadMethod, DencError> {
         let mut d = Decoder::new(b);
         Ok(BadMethod { method: d.u32()?, result: d.i32()?, methods: list(&mut d)?, modes: list(&mut d)? })
@@ -98,6 +103,7 @@ pub(crate) fn encode_auth_done(global_id: u64, mode: u32, blob: &[u8]) -> Bytes 
         e.blob(blob);
     })
 }
+
 pub(crate) fn decode_auth_done(b: &Bytes) -> Result<(u64, u32, Bytes), DencError> {
     let mut d = Decoder::new(b);
     Ok((d.u64()?, d.u32()?, d.blob()?))
@@ -123,6 +129,7 @@ pub struct Ident {
     /// Sender's cookie; 0 on lossy sessions.
     pub cookie: u64,
 }
+
 impl Ident {
     pub(crate) fn encode(&self, is_client: bool) -> Bytes {
         payload(|e| {
@@ -136,6 +143,7 @@ impl Ident {
             }
         })
     }
+
     pub(crate) fn decode(b: &Bytes, is_client: bool) -> Result<Ident, DencError> {
         let mut d = Decoder::new(b);
         Ok(Ident {
@@ -167,6 +175,7 @@ pub struct Reconnect {
     /// Last message that the sender received.
     pub msg_seq: u64,
 }
+
 impl Reconnect {
     pub(crate) fn encode(&self) -> Bytes {
         payload(|e| {
@@ -177,6 +186,7 @@ impl Reconnect {
             }
         })
     }
+
     pub(crate) fn decode(b: &Bytes) -> Result<Reconnect, DencError> {
         let mut d = Decoder::new(b);
         Ok(Reconnect {
@@ -193,12 +203,15 @@ impl Reconnect {
 pub(crate) fn decode_u64(b: &Bytes) -> Result<u64, DencError> {
     Decoder::new(b).u64()
 }
+
 pub(crate) fn decode_bool(b: &Bytes) -> Result<bool, DencError> {
     Decoder::new(b).bool()
 }
+
 pub(crate) fn decode_time(b: &Bytes) -> Result<Utime, DencError> {
     Decoder::new(b).get()
 }
+
 pub(crate) fn decode_blob(b: &Bytes) -> Result<Bytes, DencError> {
     Decoder::new(b).blob()
 }
@@ -207,12 +220,14 @@ pub(crate) fn decode_blob(b: &Bytes) -> Result<Bytes, DencError> {
 pub(crate) fn encode_msg_header(h: &MsgHeader, ack_seq: u64) -> Bytes {
     /// CEPH_MSG_FOOTER_COMPLETE | CEPH_MSG_FOOTER_NOCRC, as stock sends over v2.
     const FLAGS: u8 = 3;
+
     let mut e = Encoder::with_capacity(Features::ALL, crate::frame::MSG_HEADER_LEN as usize);
     e.u64(h.seq);
     e.u64(h.tid);
     e.u16(h.kind);
     e.u16(h.priority);
     e.u16(h.version);
+
     e.u32(0);
     e.u16(h.data_off);
     e.u64(ack_seq);
@@ -234,10 +249,12 @@ pub(crate) fn decode_message(f: crate::frame::Frame) -> Result<(Message, u64), M
         version: d.u16()?,
         ..MsgHeader::default()
     };
+
     let pre_padding = d.u32()?;
     if pre_padding != 0 {
         return Err(DencError::Invalid { what: "data pre-padding", value: pre_padding.into() }.into());
     }
+
     h.data_off = d.u16()?;
     let ack = d.u64()?;
     d.u8()?;

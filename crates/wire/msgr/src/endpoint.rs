@@ -200,6 +200,7 @@ impl Endpoint {
         {
             return sid;
         }
+
         let sid = self.new_id();
         let mut s = Session::new(policy, EntityName::new(peer, -1), addrs.clone());
         if addrs.msgr2().is_none() && addrs.legacy().is_some() {
@@ -207,14 +208,17 @@ impl Endpoint {
             // ours.
             s.policy.lossy = true;
         }
+
         s.registered = !s.policy.lossy;
         if s.registered {
             self.by_addr.insert(addrs.clone(), sid);
         }
+
         self.sessions.insert(sid, s);
         self.start_connect(now, sid);
         sid
     }
+
     /// Sends, or keeps until there is a transport. False when the session is gone.
     pub fn send(&mut self, now: Utime, sid: SessionId, mut msg: Message) -> bool {
         let max = self.cfg.out_bytes_max;
@@ -228,38 +232,46 @@ impl Endpoint {
             }
             return true;
         }
+
         let t = s.transport;
         s.out_seq += 1;
         msg.header.seq = s.out_seq;
         let Some(tr) = t.and_then(|t| self.transports.get_mut(&t)) else { return false };
         let ack = s.in_seq;
+
         // Only a message of v2 carries the acknowledgement.
         if !s.is_v1 {
             (s.ack_left, s.ack_bytes) = (0, 0);
         }
+
         let r = match &mut tr.proto {
             Proto::V2(v) => v.message(&mut tr.out, &msg, ack),
             Proto::V1(v) => v.message(&mut tr.out, self.cfg.name, &msg),
             Proto::Opening => Ok(()),
         };
+
         let mut full = tr.out.len() as u64 > max;
         if !s.policy.lossy {
             s.held_bytes += msg.len() as u64;
             full |= s.held_bytes > max;
             s.sent.push_back(msg);
         }
+
         if full {
             self.end_session(sid, MsgrError::QueueFull, true);
             return true;
         }
+
         if let Some(t) = t {
             match r {
                 Ok(()) => self.mark_dirty(t),
                 Err(e) => self.fault(now, t, e),
             }
         }
+
         true
     }
+
     /// Sends a keepalive.
     pub fn keepalive(&mut self, now: Utime, sid: SessionId) {
         let Some(s) = self.sessions.get_mut(&sid) else { return };
@@ -270,6 +282,7 @@ impl Endpoint {
             }
             return;
         };
+
         let Some(tr) = self.transports.get_mut(&t) else { return };
         let r = match &mut tr.proto {
             Proto::V2(v) => v.control(&mut tr.out, tag::KEEPALIVE2, payload(|e| e.put(&now))),
@@ -279,43 +292,52 @@ impl Endpoint {
             }
             Proto::Opening => Ok(()),
         };
+
         match r {
             Ok(()) => self.mark_dirty(t),
             Err(e) => self.fault(now, t, e),
         }
     }
+
     /// Ends a session without an event to its owner.
     pub fn mark_down(&mut self, sid: SessionId) {
         self.end_session(sid, MsgrError::PeerClosed, false);
     }
+
     /// From now on a break ends the session.
     pub fn mark_disposable(&mut self, sid: SessionId) {
         if let Some(s) = self.sessions.get_mut(&sid) {
             s.policy.lossy = true;
         }
     }
+
     /// A session, if it still exists.
     pub fn session(&self, sid: SessionId) -> Option<&Session> {
         self.sessions.get(&sid)
     }
+
     /// A session that never was: for handles of attempts that failed on the spot.
     pub fn dead_session(policy: Policy, peer: EntityName, addrs: AddrVec) -> Session {
         Session::new(policy, peer, addrs)
     }
+
     /// Completes the peer's name (v1 monitor sessions learn it from the login above them).
     pub fn set_peer_name(&mut self, sid: SessionId, name: EntityName) {
         if let Some(s) = self.sessions.get_mut(&sid) {
             s.peer_name = name;
         }
     }
+
     /// All sessions.
     pub fn session_ids(&self) -> impl Iterator<Item = SessionId> {
         self.sessions.keys().copied()
     }
+
     /// Number of transports.
     pub fn transport_count(&self) -> usize {
         self.transports.len()
     }
+
     /// Sessions with a peer that announced (or is known under) one of `addrs`.
     pub fn sessions_at(&self, addrs: &AddrVec) -> Vec<SessionId> {
         let hit = |s: &Session| s.peer_addrs.0.iter().any(|a| addrs.0.contains(a));
@@ -336,10 +358,12 @@ impl Endpoint {
             let addr = EntityAddr::new(AddrType::Msgr2, from, 0);
             Proto::V2(Box::new(V2::server(self.cfg.name.kind, addr, limits, &mut out)))
         };
+
         self.add_transport(now, t, proto, None, out, Some(from));
         self.mark_dirty(t);
         t
     }
+
     /// A socket that [`Event::Open`] asked for is open; `local` is our end.
     pub fn connected(&mut self, now: Utime, t: TransportId, local: SocketAddr) {
         let limits = self.limits();
@@ -351,10 +375,12 @@ impl Endpoint {
                 self.cfg.nonce,
             ));
         }
+
         let Some(tr) = self.transports.get_mut(&t) else { return };
         let Some(s) = tr.session.and_then(|s| self.sessions.get_mut(&s)) else { return };
         tr.last_rx = now;
         s.sock = s.target.sock;
+
         let want = s.peer_name.kind;
         tr.proto = if s.target.kind == AddrType::Legacy {
             s.is_v1 = true;
@@ -370,6 +396,7 @@ impl Endpoint {
         };
         self.mark_dirty(t);
     }
+
     /// A socket could not be opened.
     pub fn connect_failed(&mut self, now: Utime, t: TransportId, refused: bool) {
         if refused && let Some(sid) = self.transports.get(&t).and_then(|tr| tr.session) {
@@ -377,20 +404,24 @@ impl Endpoint {
         }
         self.fault(now, t, MsgrError::Lost);
     }
+
     /// A socket ended or broke.
     pub fn lost(&mut self, now: Utime, t: TransportId) {
         self.fault(now, t, MsgrError::Lost);
     }
+
     /// Bytes arrived: takes from `buf` what is complete.
     pub fn received(&mut self, now: Utime, t: TransportId, buf: &mut BytesMut) {
         loop {
             let Some(tr) = self.transports.get_mut(&t) else { return };
             tr.last_rx = now;
+
             let step = match &mut tr.proto {
                 Proto::Opening => return,
                 Proto::V2(v) => v.handle(buf, &mut tr.out).map(|e| e.map(Ok)),
                 Proto::V1(v) => v.handle(buf, &mut tr.out).map(|e| e.map(Err)),
             };
+
             let done = match step {
                 Ok(None) => break,
                 Ok(Some(Ok(event))) => self.on_v2(now, t, event),
@@ -401,6 +432,7 @@ impl Endpoint {
                 return self.fault(now, t, e);
             }
         }
+
         let Some(tr) = self.transports.get(&t) else { return };
         let unsent = !tr.out.is_empty();
         let session = tr.session;
@@ -408,6 +440,7 @@ impl Endpoint {
             self.mark_dirty(t);
         }
     }
+
     /// True when an acknowledgement has to leave now. Else one is due soon, unless a message carries it
     /// before: answers mostly do, and an extra frame costs both sides a system call and the peer a wake-up.
     fn wants_ack(&mut self, now: Utime, sid: Option<SessionId>) -> bool {
@@ -420,13 +453,16 @@ impl Endpoint {
         if s.ack_left >= ACK_MESSAGES_MAX || s.ack_bytes >= ACK_BYTES_MAX {
             return true;
         }
+
         if s.ack_due.is_none() {
             let at = now + ACK_DELAY;
             s.ack_due = Some(at);
             self.timers.insert((at, Timer::Session(sid)));
         }
+
         false
     }
+
     /// How many bytes a transport needs in its buffer before it can go on.
     pub fn need(&self, t: TransportId) -> usize {
         match self.transports.get(&t).map(|tr| &tr.proto) {
@@ -435,6 +471,7 @@ impl Endpoint {
             _ => 0,
         }
     }
+
     /// Where in its buffer the data of a frame under way begins, for one whose sizes are known and that is
     /// not encrypted.
     pub fn data_at(&self, t: TransportId) -> Option<usize> {
@@ -443,6 +480,7 @@ impl Endpoint {
             _ => None,
         }
     }
+
     /// The owner's answer to [`Event::NeedServerAuth`].
     pub fn provide_server_auth(&mut self, now: Utime, t: TransportId, auth: Option<Box<dyn ServerAuth>>) {
         let Some(tr) = self.transports.get_mut(&t) else { return };
@@ -452,6 +490,7 @@ impl Endpoint {
             _ => self.fault(now, t, MsgrError::NoAuth),
         }
     }
+
     /// The owner's answer to [`Event::NeedClientAuth`].
     pub fn provide_client_auth(&mut self, now: Utime, t: TransportId, auth: Option<Box<dyn ClientAuth>>) {
         let Some(tr) = self.transports.get_mut(&t) else { return };
@@ -460,6 +499,7 @@ impl Endpoint {
             (auth, Proto::V1(v)) => v.set_client_auth(auth, &mut tr.out),
             _ => Err(MsgrError::NoAuth),
         };
+
         match r {
             Ok(()) => self.mark_dirty(t),
             Err(e) => self.fault(now, t, e),
@@ -485,10 +525,12 @@ impl Endpoint {
             }
         }
     }
+
     /// A session that ended by itself still delivers what came before its end.
     fn ended_later(&self, sid: SessionId) -> bool {
         self.events.iter().any(|e| matches!(e, Event::Reset(s, _) if *s == sid))
     }
+
     /// Transports that have something to write.
     pub fn take_dirty(&mut self) -> Vec<TransportId> {
         for t in &self.dirty {
@@ -498,14 +540,17 @@ impl Endpoint {
         }
         std::mem::take(&mut self.dirty)
     }
+
     /// True when [`Endpoint::poll_event`] has something.
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()
     }
+
     /// True when a transport has something to write.
     pub fn has_dirty(&self) -> bool {
         !self.dirty.is_empty()
     }
+
     /// The bytes that a transport has to write, with acks that nothing else carried.
     pub fn out(&mut self, t: TransportId) -> Option<&mut OutBuf> {
         let tr = self.transports.get_mut(&t)?;
@@ -523,21 +568,26 @@ impl Endpoint {
                 Proto::Opening => {}
             }
         }
+
         Some(&mut tr.out)
     }
+
     /// True when messages received on this transport count against the throttle.
     pub fn is_throttled(&self, t: TransportId) -> bool {
         let sid = self.transports.get(&t).and_then(|tr| tr.session);
         sid.and_then(|s| self.sessions.get(&s)).is_some_and(|s| s.policy.throttled)
     }
+
     /// The session that a transport carries.
     pub fn session_of(&self, t: TransportId) -> Option<SessionId> {
         self.transports.get(&t).and_then(|tr| tr.session)
     }
+
     /// When [`Endpoint::handle_timeout`] is due.
     pub fn next_timeout(&self) -> Option<Utime> {
         self.timers.first().map(|(at, _)| *at)
     }
+
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Utime) {
         while let Some(&(at, timer)) = self.timers.first() {
@@ -558,10 +608,12 @@ impl Endpoint {
         if tr.deadline != Some(at) {
             return;
         }
+
         let ready = tr.session.and_then(|s| self.sessions.get(&s)).is_some_and(|s| s.state == State::Ready);
         if !ready || now.since(tr.last_rx) >= idle {
             return self.fault(now, t, MsgrError::Timeout);
         }
+
         let next = tr.last_rx + idle;
         tr.deadline = Some(next);
         self.timers.insert((next, Timer::Transport(t)));
@@ -577,6 +629,7 @@ impl Endpoint {
                 self.mark_dirty(t);
             }
         }
+
         let Some(s) = self.sessions.get_mut(&sid) else { return };
         if s.next_attempt == Some(at) && s.state == State::Backoff {
             s.next_attempt = None;
@@ -595,18 +648,22 @@ impl Endpoint {
             data_bytes_max: self.cfg.data_bytes_max,
         }
     }
+
     pub(crate) fn new_id(&mut self) -> u64 {
         let id = self.next_id;
         self.next_id += 1;
         id
     }
+
     pub(crate) fn cookie(&mut self) -> u64 {
         (self.random)().max(1)
     }
+
     pub(crate) fn next_global_seq(&mut self, above: u64) -> u64 {
         self.global_seq = self.global_seq.max(above) + 1;
         self.global_seq
     }
+
     pub(crate) fn mark_dirty(&mut self, t: TransportId) {
         if let Some(tr) = self.transports.get_mut(&t)
             && !tr.dirty
@@ -615,6 +672,7 @@ impl Endpoint {
             self.dirty.push(t);
         }
     }
+
     pub(crate) fn add_transport(
         &mut self,
         now: Utime,
@@ -630,19 +688,23 @@ impl Endpoint {
         self.transports
             .insert(t, Transport { proto, session, out, sock, deadline, last_rx: now, dirty: false });
     }
+
     /// Removes a session and its transport.
     pub(crate) fn end_session(&mut self, sid: SessionId, why: MsgrError, tell: bool) {
         let Some(s) = self.sessions.remove(&sid) else { return };
         if s.registered && self.by_addr.get(&s.peer_addrs) == Some(&sid) {
             self.by_addr.remove(&s.peer_addrs);
         }
+
         if let Some(t) = s.transport {
             self.close_transport(t, why.clone());
         }
+
         if tell {
             self.events.push_back(Event::Reset(sid, why));
         }
     }
+
     pub(crate) fn close_transport(&mut self, t: TransportId, why: MsgrError) {
         if let Some(tr) = self.transports.remove(&t) {
             self.events.push_back(Event::Close { transport: t, rest: tr.out, why });
@@ -673,6 +735,7 @@ impl Endpoint {
             }
             Proto::Opening => {}
         }
+
         if s.peer_name.num < 0
             && s.peer_name.kind == EntityType::CLIENT
             && let Some(p) = &s.authed
@@ -680,16 +743,19 @@ impl Endpoint {
             // A client that logs in at a monitor does not know its number when it identifies.
             s.peer_name.num = p.global_id as i64;
         }
+
         tr.session = Some(sid);
         if tr.sock.is_some() {
             s.sock = tr.sock;
         }
+
         s.transport = Some(t);
         s.state = State::Ready;
         s.ready_since = now;
         s.expires = None;
         s.next_attempt = None;
         (s.ack_left, s.ack_bytes) = (0, 0);
+
         let wanted = std::mem::take(&mut s.keepalive_wanted);
         if idle.is_zero() {
             tr.deadline = None;
@@ -698,6 +764,7 @@ impl Endpoint {
             tr.deadline = Some(at);
             self.timers.insert((at, Timer::Transport(t)));
         }
+
         let waiting = std::mem::take(&mut s.queue);
         for m in waiting {
             let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
@@ -709,6 +776,7 @@ impl Endpoint {
                 s.queue.push_back(m);
             }
         }
+
         if wanted {
             self.keepalive(now, sid);
         }
@@ -722,6 +790,7 @@ impl Endpoint {
         if !s.policy.lossy {
             s.acked(ack);
         }
+
         if s.take_in(msg.header.seq, msg.len() as u64) {
             msg.src = s.peer_name;
             self.events.push_back(Event::Message(sid, msg));
@@ -740,6 +809,7 @@ impl Endpoint {
                 return self.on_v2_client(now, t, sid, other);
             }
         }
+
         Ok(())
     }
 

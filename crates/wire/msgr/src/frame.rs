@@ -99,6 +99,7 @@ impl Head {
         if crc32c(0, &b[..28]) != word(28) {
             return Err(MsgrError::PreambleCrc);
         }
+
         let tag = b[0];
         let count = b[1];
         let flags = b[26];
@@ -108,13 +109,16 @@ impl Head {
         if !(1..=4).contains(&count) {
             return Err(MsgrError::SegmentCount(count));
         }
+
         let mut lens = [0usize; 4];
         for (i, len) in lens.iter_mut().enumerate().take(count as usize) {
             *len = word(2 + 6 * i) as usize;
         }
+
         if count > 1 && lens[count as usize - 1] == 0 {
             return Err(MsgrError::SegmentCount(count));
         }
+
         let over = |what, len: usize, max: u32| {
             if len as u64 > u64::from(max) {
                 Err(MsgrError::TooLarge { what, len: len as u64, max: max.into() })
@@ -122,6 +126,7 @@ impl Head {
                 Ok(())
             }
         };
+
         if limits.ready && tag == tag::MESSAGE {
             if lens[0] != MSG_HEADER_LEN as usize {
                 return Err(MsgrError::TooLarge {
@@ -130,6 +135,7 @@ impl Head {
                     max: MSG_HEADER_LEN.into(),
                 });
             }
+
             over("front", lens[1], limits.front_bytes_max)?;
             over("middle", lens[2], limits.front_bytes_max)?;
             over("data", lens[3], limits.data_bytes_max)?;
@@ -139,8 +145,10 @@ impl Head {
             }
             over("control frame", lens[0], CONTROL_BYTES_MAX)?;
         }
+
         Ok(Head { tag, count: count.into(), lens, inline: Bytes::new() })
     }
+
     /// Bytes that follow the preamble (crc mode) or the first block (secure mode).
     fn rest_len(&self, secure: bool) -> usize {
         let tail: usize = self.lens[1..self.count].iter().sum();
@@ -169,25 +177,30 @@ impl FrameReader {
     pub fn new(limits: FrameLimits) -> FrameReader {
         FrameReader { opener: None, head: None, limits, capture: Some(Vec::new()) }
     }
+
     /// Switches to secure mode for the frames to come.
     pub fn set_secure(&mut self, opener: Opener) {
         assert!(self.head.is_none(), "mode changes between frames only");
         self.opener = Some(opener);
     }
+
     /// Ends the handshake's limits.
     pub fn set_ready(&mut self) {
         self.limits.ready = true;
     }
+
     /// Adds consumed bytes that were not a frame (the banner) to the capture.
     pub fn capture(&mut self, bytes: &[u8]) {
         if let Some(c) = &mut self.capture {
             c.extend_from_slice(bytes);
         }
     }
+
     /// Ends capturing and answers all consumed bytes.
     pub fn take_capture(&mut self) -> Vec<u8> {
         self.capture.take().unwrap_or_default()
     }
+
     /// How many bytes must be in the buffer for the next step.
     pub fn need(&self) -> usize {
         match (&self.head, &self.opener) {
@@ -196,17 +209,20 @@ impl FrameReader {
             (None, None) => PREAMBLE_LEN,
         }
     }
+
     /// Where in the buffer the last segment of the frame under way begins, when it has four.
     pub fn data_at(&self) -> Option<usize> {
         let h = self.head.as_ref().filter(|h| h.count == 4 && self.opener.is_none())?;
         Some(h.lens[0] + 4 + h.lens[1] + h.lens[2])
     }
+
     /// Takes the next frame out of `buf`, if it is all there. Frames that their sender aborted are skipped.
     pub fn next(&mut self, buf: &mut BytesMut) -> Result<Option<Frame>, MsgrError> {
         loop {
             if self.head.is_none() && !self.read_head(buf)? {
                 return Ok(None);
             }
+
             let need = self.need();
             if buf.len() < need {
                 return Ok(None);
@@ -214,11 +230,13 @@ impl FrameReader {
             let Some(head) = self.head.take() else { return Ok(None) };
             let rest = buf.split_to(need);
             self.capture(&rest);
+
             let captured = self.capture.as_ref().map_or(0, Vec::len);
             if captured > HANDSHAKE_BYTES_MAX {
                 let max = HANDSHAKE_BYTES_MAX as u64;
                 return Err(MsgrError::TooLarge { what: "handshake", len: captured as u64, max });
             }
+
             let frame = match &mut self.opener {
                 Some(o) => open_secure(o, &head, rest)?,
                 None => open_crc(&head, rest.freeze())?,
@@ -228,11 +246,13 @@ impl FrameReader {
             }
         }
     }
+
     fn read_head(&mut self, buf: &mut BytesMut) -> Result<bool, MsgrError> {
         if buf.len() < self.need() {
             return Ok(false);
         }
         self.capture(&buf[..self.need()]);
+
         let head = match &mut self.opener {
             None => {
                 let head = Head::parse(buf, &self.limits)?;
@@ -274,6 +294,7 @@ fn open_crc(head: &Head, rest: Bytes) -> Result<Option<Frame>, MsgrError> {
     let mut segs: [Bytes; 4] = Default::default();
     let mut at = 0;
     let mut data_crc = None;
+
     if head.lens[0] > 0 {
         segs[0] = rest.slice(..head.lens[0]);
         at = head.lens[0];
@@ -282,6 +303,7 @@ fn open_crc(head: &Head, rest: Bytes) -> Result<Option<Frame>, MsgrError> {
         }
         at += 4;
     }
+
     if head.count > 1 {
         let epilogue = rest.len() - EPILOGUE_CRC_LEN;
         for i in 1..head.count {
@@ -294,10 +316,12 @@ fn open_crc(head: &Head, rest: Bytes) -> Result<Option<Frame>, MsgrError> {
             known_crc::remember(&segs[i], crc);
             data_crc = (i == 3).then_some(crc);
         }
+
         if !late_status(rest[epilogue])? {
             return Ok(None);
         }
     }
+
     Ok(Some(Frame { tag: head.tag, segs, data_crc }))
 }
 
@@ -314,6 +338,7 @@ fn open_secure(opener: &mut Opener, head: &Head, mut rest: BytesMut) -> Result<O
     } else {
         segs[0] = head.inline.slice(..head.lens[0]);
     }
+
     if head.count > 1 {
         opener.open(&mut rest)?;
         let rest = rest.freeze();
@@ -322,10 +347,12 @@ fn open_secure(opener: &mut Opener, head: &Head, mut rest: BytesMut) -> Result<O
             *seg = own_if_front(i, &rest, at..at + len);
             at += pad16(len);
         }
+
         if !late_status(rest[at])? {
             return Ok(None);
         }
     }
+
     Ok(Some(Frame { tag: head.tag, segs, data_crc: None }))
 }
 
@@ -340,6 +367,7 @@ impl FrameWriter {
     pub fn set_secure(&mut self, sealer: Sealer) {
         self.sealer = Some(sealer);
     }
+
     /// Writes one frame. `data_crc` saves computing the checksum of the fourth segment.
     pub fn write(
         &mut self,
@@ -352,6 +380,7 @@ impl FrameWriter {
         let mut pre = [0u8; PREAMBLE_LEN];
         pre[0] = tag;
         pre[1] = count as u8;
+
         for (i, seg) in segs.iter().enumerate().take(count) {
             let len = u32::try_from(seg.len()).map_err(|_| MsgrError::TooLarge {
                 what: SEGMENT_NAMES[i],
@@ -362,6 +391,7 @@ impl FrameWriter {
             pre[2 + 6 * i..6 + 6 * i].copy_from_slice(&len.to_le_bytes());
             pre[6 + 6 * i..8 + 6 * i].copy_from_slice(&align.to_le_bytes());
         }
+
         let crc = crc32c(0, &pre[..28]);
         pre[28..].copy_from_slice(&crc.to_le_bytes());
         match &mut self.sealer {
@@ -380,9 +410,11 @@ fn write_crc(out: &mut OutBuf, pre: &[u8], segs: [Bytes; 4], count: usize, data_
         out.put(&segs[0]);
         out.put(&crc32c(u32::MAX, &segs[0]).to_le_bytes());
     }
+
     if count == 1 {
         return;
     }
+
     let mut epilogue = [0u8; EPILOGUE_CRC_LEN];
     epilogue[0] = LATE_COMPLETE;
     for (i, seg) in segs.into_iter().enumerate().take(count).skip(1) {
@@ -393,6 +425,7 @@ fn write_crc(out: &mut OutBuf, pre: &[u8], segs: [Bytes; 4], count: usize, data_
         epilogue[1 + 4 * (i - 1)..5 + 4 * (i - 1)].copy_from_slice(&crc.to_le_bytes());
         out.push(seg);
     }
+
     out.put(&epilogue);
 }
 
@@ -410,12 +443,14 @@ fn write_secure(
     b.extend_from_slice(&segs[0][..inline]);
     b.resize(PREAMBLE_LEN + INLINE_LEN, 0);
     sealer.seal(&mut b, 0)?;
+
     if segs[0].len() > INLINE_LEN {
         let from = b.len();
         b.extend_from_slice(&segs[0][INLINE_LEN..]);
         b.resize(from + pad16(segs[0].len()) - INLINE_LEN, 0);
         sealer.seal(&mut b, from)?;
     }
+
     if count > 1 {
         let from = b.len();
         for seg in &segs[1..count] {
@@ -425,6 +460,7 @@ fn write_secure(
         b.extend_from_slice(&[LATE_COMPLETE, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
         sealer.seal(&mut b, from)?;
     }
+
     out.push(b.freeze());
     Ok(())
 }
@@ -458,6 +494,7 @@ mod tests {
         let (_, opener) = onwire::pair(&secret, false).unwrap();
         let mut w = FrameWriter::default();
         w.set_secure(sealer);
+
         let mut r = FrameReader::new(LIMITS);
         r.set_secure(opener);
         vec![(FrameWriter::default(), FrameReader::new(LIMITS)), (w, r)]
@@ -470,6 +507,7 @@ mod tests {
             for (tag, segs) in cases() {
                 w.write(&mut out, tag, segs, None).unwrap();
             }
+
             let all = out.take_all();
             let mut buf = BytesMut::new();
             let mut got = Vec::new();
@@ -481,6 +519,7 @@ mod tests {
                     }
                 }
             }
+
             while let Some(f) = r.next(&mut buf).unwrap() {
                 got.push((f.tag, f.segs));
             }
@@ -501,6 +540,7 @@ mod tests {
                 Bytes::from_static(&[5; 33]),
             ];
             w.write(&mut out, tag::MESSAGE, segs.clone(), None).unwrap();
+
             let all = out.take_all();
             for bit in 0..all.len() * 8 {
                 let mut bad = BytesMut::from(&all[..]);
@@ -523,6 +563,7 @@ mod tests {
         FrameWriter::default()
             .write(&mut out, tag::HELLO, [seg, Bytes::new(), Bytes::new(), Bytes::new()], None)
             .unwrap();
+
         let mut buf = BytesMut::from(&out.take_all()[..PREAMBLE_LEN]);
         let mut r = FrameReader::new(FrameLimits { ready: false, ..LIMITS });
         assert!(matches!(r.next(&mut buf), Err(MsgrError::TooLarge { .. })));
@@ -534,6 +575,7 @@ mod tests {
         let mut out = OutBuf::default();
         let segs = [Bytes::from_static(&[3; 41]), Bytes::new(), Bytes::new(), data.clone()];
         FrameWriter::default().write(&mut out, tag::MESSAGE, segs, None).unwrap();
+
         let mut buf = BytesMut::from(&out.take_all()[..]);
         let range = buf.as_ptr() as usize..buf.as_ptr() as usize + buf.len();
         let f = FrameReader::new(LIMITS).next(&mut buf).unwrap().unwrap();

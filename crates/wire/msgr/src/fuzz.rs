@@ -51,6 +51,7 @@ fn feed(ep: &mut Endpoint, t: u64, data: &[u8]) {
         at += n;
         drive(ep, t, &mut buf);
     }
+
     ep.lost(NOW, t);
     while ep.poll_event().is_some() {}
     ep.handle_timeout(NOW + Duration::from_secs(10_000));
@@ -78,6 +79,7 @@ fn drive(ep: &mut Endpoint, t: u64, buf: &mut BytesMut) {
             _ => {}
         }
     }
+
     if let Some(out) = ep.out(t) {
         let n = out.len();
         out.advance(n);
@@ -106,6 +108,7 @@ fn client(data: &[u8], kind: AddrType) {
     let to = AddrVec(addrs().0.into_iter().filter(|a| a.kind == kind).collect());
     let s = ep.connect(NOW, EntityType::OSD, &to, Policy::lossless_peer());
     ep.send(NOW, s, messages::Message::default());
+
     while let Some(e) = ep.poll_event() {
         if let Event::Open { transport, .. } = e {
             ep.connected(NOW, transport, SocketAddr::from(([127, 0, 0, 1], 50000)));
@@ -133,6 +136,7 @@ pub fn fuzz_frames(data: &[u8]) {
     {
         r.set_secure(opener);
     }
+
     let mut buf = BytesMut::from(data);
     while let Ok(Some(f)) = r.next(&mut buf) {
         if f.tag == crate::frame::tag::MESSAGE {

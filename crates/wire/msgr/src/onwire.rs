@@ -30,10 +30,12 @@ impl Nonces {
         let counter = u64::from_le_bytes(counter);
         Nonces { fixed, counter, first: counter, used: false }
     }
+
     fn next(&mut self) -> Result<[u8; 12], MsgrError> {
         if self.used && self.counter == self.first {
             return Err(MsgrError::NonceExhausted);
         }
+
         self.used = true;
         let mut n = [0; 12];
         n[..4].copy_from_slice(&self.fixed);
@@ -60,6 +62,7 @@ pub fn pair(secret: &[u8], is_client: bool) -> Result<(Sealer, Opener), MsgrErro
     if secret.len() < SECRET_LEN_MIN {
         return Err(MsgrError::BadMode(crate::auth::MODE_SECURE));
     }
+
     let key = || {
         let k = UnboundKey::new(&AES_128_GCM, &secret[..16]).map_err(|_| MsgrError::Decrypt)?;
         Ok::<_, MsgrError>(LessSafeKey::new(k))
@@ -81,6 +84,7 @@ impl Sealer {
         buf.extend_from_slice(tag.as_ref());
         Ok(())
     }
+
     /// The nonce of the next seal. Public so that a test can show that none repeats.
     pub fn next_nonce(&mut self) -> Result<[u8; 12], MsgrError> {
         self.nonces.next()
@@ -114,6 +118,7 @@ mod tests {
             srx.open(&mut b).unwrap();
             assert_eq!(&b[..], &[i; 33]);
         }
+
         let mut b = BytesMut::from(&[0; 32][..]);
         assert_eq!(srx.open(&mut b), Err(MsgrError::Decrypt));
     }

@@ -20,10 +20,12 @@ impl OutBuf {
     pub fn len(&self) -> usize {
         self.len
     }
+
     /// True when nothing waits.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
+
     /// Appends a copy.
     pub fn put(&mut self, bytes: &[u8]) {
         if self.tail.capacity() - self.tail.len() < bytes.len() {
@@ -32,6 +34,7 @@ impl OutBuf {
         self.tail.extend_from_slice(bytes);
         self.len += bytes.len();
     }
+
     /// Appends shared bytes; short ones are copied.
     pub fn push(&mut self, bytes: Bytes) {
         if bytes.len() < GATHER_MAX {
@@ -41,16 +44,19 @@ impl OutBuf {
         self.len += bytes.len();
         self.chunks.push_back(bytes);
     }
+
     fn flush_tail(&mut self) {
         if !self.tail.is_empty() {
             self.chunks.push_back(self.tail.split().freeze());
         }
     }
+
     /// The chunks to write, in order.
     pub fn chunks(&mut self) -> impl Iterator<Item = &[u8]> {
         self.flush_tail();
         self.chunks.iter().map(|b| &b[..])
     }
+
     /// Forgets `n` bytes that were written.
     pub fn advance(&mut self, mut n: usize) {
         assert!(n <= self.len, "wrote more than there was");
@@ -64,10 +70,12 @@ impl OutBuf {
                 front.advance(n);
                 return;
             }
+
             n -= front.len();
             self.chunks.pop_front();
         }
     }
+
     /// Takes all as one buffer (tests).
     pub fn take_all(&mut self) -> Vec<u8> {
         let all: Vec<u8> = self.chunks().flatten().copied().collect();
@@ -91,9 +99,11 @@ mod tests {
             o.push(big.clone());
             want.extend_from_slice(&big);
         }
+
         o.put(b"end");
         want.extend_from_slice(b"end");
         assert!(o.chunks().any(|c| c.as_ptr() == big.as_ptr()));
+
         let mut got = Vec::new();
         while !o.is_empty() {
             let first = o.chunks().next().unwrap();
@@ -101,6 +111,7 @@ mod tests {
             got.extend_from_slice(&first[..n]);
             o.advance(n);
         }
+
         assert_eq!(got, want);
     }
 }

@@ -49,39 +49,48 @@ impl Policy {
             features_required: 0,
         }
     }
+
     /// We connect; a break ends the session (client to anything, OSD to monitor, heartbeats).
     pub const fn lossy_client() -> Policy {
         Policy::new(true, false, false, false)
     }
+
     /// We connect; a break is healed by reconnecting to the same session.
     pub const fn lossless_client() -> Policy {
         Policy::new(false, false, false, true)
     }
+
     /// Both may connect; the session outlives its transports (OSD to OSD).
     pub const fn lossless_peer() -> Policy {
         Policy::new(false, false, true, false)
     }
+
     /// The same with reset detection (monitor to monitor).
     pub const fn lossless_peer_reuse() -> Policy {
         Policy::new(false, false, true, true)
     }
+
     /// We accept; a break ends the session, and a peer may have several (monitor and mgr for all of theirs).
     pub const fn stateless_server() -> Policy {
         Policy::new(true, true, false, false)
     }
+
     /// We accept; a break ends the session, and so does a new one of the same peer (OSD for its clients).
     pub const fn stateless_registered_server() -> Policy {
         Policy { registered: true, ..Policy::stateless_server() }
     }
+
     /// We accept; the peer may come back to the session (MDS to client).
     pub const fn stateful_server() -> Policy {
         Policy::new(false, true, true, true)
     }
+
     /// The same policy, counted against the messenger's throttle.
     pub const fn with_throttle(mut self) -> Policy {
         self.throttled = true;
         self
     }
+
     /// The same policy with required features.
     pub const fn with_required(mut self, bits: u64) -> Policy {
         self.features_required = bits;
@@ -189,15 +198,18 @@ impl Session {
             keepalive_wanted: false,
         }
     }
+
     /// Messages sent and not acknowledged, or waiting for a transport.
     pub fn pending(&self) -> usize {
         self.queue.len() + self.sent.len()
     }
+
     pub(crate) fn enqueue(&mut self, mut m: Message) {
         m.header.seq = 0;
         self.held_bytes += m.len() as u64;
         self.queue.push_back(m);
     }
+
     /// Puts what was written but not acknowledged back in front, to be sent again under the same numbers.
     pub(crate) fn requeue_sent(&mut self) {
         self.out_seq -= self.sent.len() as u64;
@@ -205,6 +217,7 @@ impl Session {
             self.queue.push_front(m);
         }
     }
+
     /// Forgets requeued messages that the peer has.
     pub(crate) fn discard_requeued_up_to(&mut self, seq: u64) {
         while self.queue.front().is_some_and(|m| m.header.seq != 0 && m.header.seq <= seq) {
@@ -214,6 +227,7 @@ impl Session {
             self.out_seq += 1;
         }
     }
+
     pub(crate) fn acked(&mut self, seq: u64) {
         while self.sent.front().is_some_and(|m| m.header.seq <= seq) {
             if let Some(m) = self.sent.pop_front() {
@@ -221,12 +235,14 @@ impl Session {
             }
         }
     }
+
     /// The peer lost its side: so do we.
     pub(crate) fn reset(&mut self) {
         self.queue.clear();
         self.sent.clear();
         self.held_bytes = 0;
         self.out_seq = 0;
+
         self.in_seq = 0;
         self.client_cookie = 0;
         self.server_cookie = 0;
@@ -235,16 +251,19 @@ impl Session {
         self.ack_left = 0;
         self.ack_bytes = 0;
     }
+
     /// True when a message with this number is new.
     pub(crate) fn take_in(&mut self, seq: u64, bytes: u64) -> bool {
         if seq <= self.in_seq {
             return false;
         }
+
         self.in_seq = seq;
         if !self.policy.lossy {
             self.ack_left += 1;
             self.ack_bytes += bytes;
         }
+
         true
     }
 }

@@ -158,6 +158,7 @@ fn protocol(me: EntityType, peer: EntityType, server: EntityType) -> u32 {
     if me == peer {
         return if me == EntityType::OSD { 10 } else { 0 };
     }
+
     match server {
         EntityType::OSD => 24,
         EntityType::MDS => 32,
@@ -202,6 +203,7 @@ impl V1 {
             keys: SessionKeys::default(),
         }
     }
+
     /// The accepting side; writes banner and addresses.
     pub fn server(
         kind: EntityType,
@@ -216,6 +218,7 @@ impl V1 {
         put_addr(out, &peer);
         V1::new(Stage::ServerBanner, kind, me, peer, limits)
     }
+
     /// The connecting side; waits for the server's banner.
     pub fn client(
         me: EntityType,
@@ -230,6 +233,7 @@ impl V1 {
         v.global_seq = global_seq;
         v
     }
+
     /// How many bytes the next step needs.
     pub fn need(&self) -> usize {
         match self.stage {
@@ -242,10 +246,12 @@ impl V1 {
             Stage::Open => 1 + HEADER_LEN,
         }
     }
+
     /// The owner's answer to `NeedAuth` on the accepting side.
     pub fn set_server_auth(&mut self, auth: Box<dyn ServerAuth>) {
         self.auth = Auth::Server(auth);
     }
+
     /// The owner's answer to `NeedAuth` on the connecting side; `None` connects without authorizer.
     pub fn set_client_auth(
         &mut self,
@@ -262,8 +268,10 @@ impl V1 {
             self.authorizer = r.payload;
             self.auth = Auth::Client(a);
         }
+
         self.send_connect(out)
     }
+
     fn send_connect(&mut self, out: &mut OutBuf) -> Result<(), MsgrError> {
         self.round()?;
         let mut e = Encoder::new(Features(0));
@@ -272,6 +280,7 @@ impl V1 {
         e.u32(self.global_seq as u32);
         e.u32(0);
         e.u32(protocol(self.my_type, self.peer_type, self.peer_type));
+
         e.u32(self.method);
         e.count(self.authorizer.len());
         e.u8(FLAG_LOSSY);
@@ -280,6 +289,7 @@ impl V1 {
         self.stage = Stage::ClientReply;
         Ok(())
     }
+
     fn round(&mut self) -> Result<(), MsgrError> {
         self.rounds += 1;
         if self.rounds > ROUNDS_MAX { Err(MsgrError::TooManyRounds) } else { Ok(()) }
@@ -294,6 +304,7 @@ impl V1 {
                 }
                 return Ok(None);
             }
+
             match self.stage {
                 Stage::ServerBanner => {
                     check_banner(buf)?;
@@ -305,6 +316,7 @@ impl V1 {
                         a.sock = ip.map(|ip| SocketAddr::new(ip, port));
                         a.kind = AddrType::Legacy;
                     }
+
                     self.peer_addr = a;
                     self.stage = Stage::ServerConnect;
                 }
@@ -341,9 +353,11 @@ impl V1 {
                     {
                         return Err(MsgrError::WrongPeer);
                     }
+
                     if self.my_addr.is_blank() {
                         self.my_addr = addr_from_peer;
                     }
+
                     out.put(BANNER);
                     put_addr(out, &self.my_addr);
                     if self.peer_type == EntityType::MON && self.my_type != EntityType::MON {
@@ -374,30 +388,37 @@ impl V1 {
         let features = d.u64()?;
         let host_type = d.u32()?;
         d.u32()?;
+
         let connect_seq = d.u32()?;
         let protocol_version = d.u32()?;
         let auth_protocol = d.u32()?;
         let auth_len = d.u32()?;
         too_large("authorizer", auth_len, CONTROL_BYTES_MAX)?;
+
         if buf.len() < CONNECT_LEN + auth_len as usize {
             return Ok(None);
         }
+
         self.round()?;
         buf.advance(CONNECT_LEN);
         self.authorizer = buf.split_to(auth_len as usize).freeze();
         self.connect = ConnectMsg { features, protocol: protocol_version, auth_protocol, connect_seq };
+
         let kind = u8::try_from(host_type)
             .map_err(|_| denc::DencError::Invalid { what: "host type", value: host_type.into() })?;
         self.peer_type = EntityType(kind);
+
         let want = protocol(self.my_type, self.peer_type, self.my_type);
         if self.connect.protocol != want {
             self.reply(out, TAG_BADPROTOVER, 0, 0, 0);
             return Ok(Some(None));
         }
+
         let mut required = ALWAYS_REQUIRED;
         if auth_protocol == METHOD_CEPHX {
             required |= CEPHX_V2;
         }
+
         if required & !features != 0 {
             self.reply(out, TAG_FEATURES, types::features::SUPPORTED & features | required, 0, 0);
             return Ok(Some(None));
@@ -406,9 +427,11 @@ impl V1 {
             self.stage = Stage::ServerVerdict;
             return Ok(Some(Some(self.connect_event())));
         }
+
         self.stage = Stage::ServerAuth;
         Ok(Some(matches!(self.auth, Auth::None).then_some(V1Event::NeedAuth)))
     }
+
     fn connect_event(&self) -> V1Event {
         V1Event::Connect(Connect {
             addr: self.peer_addr,
@@ -417,6 +440,7 @@ impl V1 {
             resumes: self.connect.connect_seq > 0,
         })
     }
+
     fn server_authorize(&mut self, out: &mut OutBuf) -> Result<Option<V1Event>, MsgrError> {
         let Auth::Server(auth) = &mut self.auth else { return Err(MsgrError::NoAuth) };
         let payload = std::mem::take(&mut self.authorizer);
@@ -425,6 +449,7 @@ impl V1 {
         } else {
             auth.handle_request(self.peer_type, self.connect.auth_protocol, &[], payload)
         };
+
         match step {
             ServerStep::More(challenge) => {
                 self.challenged = true;
@@ -448,6 +473,7 @@ impl V1 {
             }
         }
     }
+
     fn set_keys(&mut self, keys: SessionKeys) -> Result<(), MsgrError> {
         if !keys.session_key.is_empty() {
             let key = aes::Aes128::new_from_slice(&keys.session_key).map_err(|_| MsgrError::BadSignature)?;
@@ -456,6 +482,7 @@ impl V1 {
         self.keys = keys;
         Ok(())
     }
+
     /// Answers a [`V1Event::Connect`].
     pub fn answer(
         &mut self,
@@ -489,18 +516,22 @@ impl V1 {
                     global_seq as u32,
                     self.connect.connect_seq.wrapping_add(1),
                 );
+
                 out.put(&in_seq.unwrap_or(0).to_le_bytes());
                 self.stage = Stage::ServerSeq;
             }
         }
+
         Ok(())
     }
+
     fn reply(&mut self, out: &mut OutBuf, tag: u8, features: u64, global_seq: u32, connect_seq: u32) {
         let blob = std::mem::take(&mut self.reply_blob);
         let mut e = Encoder::new(Features(0));
         e.u8(tag);
         e.u64(features);
         e.u32(global_seq);
+
         e.u32(connect_seq);
         e.u32(protocol(self.my_type, self.peer_type, self.my_type));
         e.count(blob.len());
@@ -520,13 +551,16 @@ impl V1 {
         let tag = d.u8()?;
         let features = d.u64()?;
         d.skip(8)?;
+
         let version = d.u32()?;
         let len = d.u32()?;
         too_large("authorizer reply", len, CONTROL_BYTES_MAX)?;
+
         let whole = REPLY_LEN + len as usize + if tag == TAG_SEQ { 8 } else { 0 };
         if buf.len() < whole {
             return Ok(None);
         }
+
         buf.advance(REPLY_LEN);
         let blob = buf.split_to(len as usize).freeze();
         match tag {
@@ -544,19 +578,23 @@ impl V1 {
                     let keys = a.handle_done(0, MODE_CRC, blob)?;
                     self.set_keys(keys)?;
                 }
+
                 self.auth = Auth::None;
                 let mut required = ALWAYS_REQUIRED;
                 if self.signer.is_some() {
                     required |= CEPHX_V2;
                 }
+
                 let missing = required & !features;
                 if missing != 0 {
                     return Err(MsgrError::MissingFeatures(missing));
                 }
+
                 if tag == TAG_SEQ {
                     buf.advance(8);
                     out.put(&0u64.to_le_bytes());
                 }
+
                 self.features = features & types::features::SUPPORTED;
                 self.stage = Stage::Open;
                 Ok(Some(Some(V1Event::Ready { features: self.features })))
@@ -581,6 +619,7 @@ impl V1 {
                     if buf.len() < 9 {
                         return Ok(None);
                     }
+
                     let mut word = [0; 8];
                     word.copy_from_slice(&buf[1..9]);
                     buf.advance(9);
@@ -604,6 +643,7 @@ impl V1 {
                 _ => return Err(MsgrError::Unexpected { tag, during: "open" }),
             }
         }
+
         Ok(None)
     }
 
@@ -611,6 +651,7 @@ impl V1 {
         if buf.len() < 1 + HEADER_LEN {
             return Ok(None);
         }
+
         let head = Bytes::copy_from_slice(&buf[1..1 + HEADER_LEN]);
         let mut d = Decoder::new(&head);
         let mut h = MsgHeader {
@@ -621,20 +662,25 @@ impl V1 {
             version: d.u16()?,
             ..MsgHeader::default()
         };
+
         let front = d.u32()?;
         let middle = d.u32()?;
         let data = d.u32()?;
         h.data_off = d.u16()?;
+
         let src = d.get::<EntityName>()?;
         h.compat = d.u16()?;
         d.u16()?;
+
         let header_crc = d.u32()?;
         if crc32c(0, &head[..HEADER_LEN - 4]) != header_crc {
             return Err(MsgrError::Crc("header"));
         }
+
         too_large("front", front, self.limits.front_bytes_max)?;
         too_large("middle", middle, self.limits.front_bytes_max)?;
         too_large("data", data, self.limits.data_bytes_max)?;
+
         let f = front as usize;
         let m = middle as usize;
         let l = data as usize;
@@ -644,9 +690,11 @@ impl V1 {
             buf.reserve(body + FOOTER_LEN - buf.len());
             return Ok(None);
         }
+
         let all = buf.split_to(body + FOOTER_LEN).freeze();
         let mut d = Decoder::new(&all);
         d.skip(1 + HEADER_LEN)?;
+
         let front = d.take(f)?;
         let middle = d.take(m)?;
         let data = d.take(l)?;
@@ -656,12 +704,14 @@ impl V1 {
         if crc32c(0, &front) != crcs[0] {
             return Err(MsgrError::Crc("front"));
         }
+
         if crc32c(0, &middle) != crcs[1] {
             return Err(MsgrError::Crc("middle"));
         }
         if flags & FOOTER_NOCRC == 0 && crc32c(0, &data) != crcs[2] {
             return Err(MsgrError::Crc("data"));
         }
+
         if let Some(k) = &self.signer
             && signature(k, header_crc, crcs, [f as u32, m as u32, l as u32], h.seq) != sig
         {
@@ -671,6 +721,7 @@ impl V1 {
             // The sender gave up in the middle of it; its bytes mean nothing.
             return Err(MsgrError::LateStatus(flags));
         }
+
         Ok(Some(Message { header: h, src, front, middle, data, data_crc: None }))
     }
 
@@ -683,10 +734,12 @@ impl V1 {
             u32::try_from(b.len()).map_err(|_| MsgrError::TooLarge { what, len: b.len() as u64, max })
         };
         let lens = [len("front", &msg.front)?, len("middle", &msg.middle)?, len("data", &msg.data)?];
+
         let mut e = Encoder::with_capacity(Features(0), HEADER_LEN);
         e.u64(h.seq);
         e.u64(h.tid);
         e.u16(h.kind);
+
         e.u16(h.priority);
         e.u16(h.version);
         lens.iter().for_each(|&l| e.u32(l));
@@ -694,14 +747,17 @@ impl V1 {
         e.put(&src);
         e.u16(h.compat);
         e.u16(0);
+
         let header_crc = crc32c(0, e.as_slice());
         e.u32(header_crc);
         out.put(&[TAG_MSG]);
         out.put(&e.finish());
+
         let crcs = [crc32c(0, &msg.front), crc32c(0, &msg.middle), crc32c(0, &msg.data)];
         out.push(msg.front.clone());
         out.push(msg.middle.clone());
         out.push(msg.data.clone());
+
         let mut e = Encoder::with_capacity(Features(0), FOOTER_LEN);
         crcs.iter().for_each(|&c| e.u32(c));
         match &self.signer {
@@ -714,15 +770,18 @@ impl V1 {
                 e.u8(FOOTER_COMPLETE);
             }
         }
+
         out.put(&e.finish());
         Ok(())
     }
+
     /// Writes a keepalive.
     pub fn keepalive(&mut self, out: &mut OutBuf, now: Utime) {
         out.put(&[TAG_KEEPALIVE2]);
         out.put(&now.sec.to_le_bytes());
         out.put(&now.nsec.to_le_bytes());
     }
+
     /// Writes an ack.
     pub fn ack(&mut self, out: &mut OutBuf, seq: u64) {
         out.put(&[TAG_ACK]);
@@ -763,6 +822,7 @@ fn signature(key: &aes::Aes128, header_crc: u32, crcs: [u32; 3], lens: [u32; 3],
     for (i, w) in words.iter().enumerate() {
         plain[4 * i..4 * i + 4].copy_from_slice(&w.to_le_bytes());
     }
+
     let mut sig = 0;
     let mut prev = *IV;
     for chunk in plain.chunks_exact(16) {
@@ -771,11 +831,13 @@ fn signature(key: &aes::Aes128, header_crc: u32, crcs: [u32; 3], lens: [u32; 3],
         let mut b = aes::Block::from(block);
         key.encrypt_block(&mut b);
         prev.copy_from_slice(&b);
+
         for half in prev.chunks_exact(8) {
             let mut w = [0; 8];
             w.copy_from_slice(half);
             sig ^= u64::from_le_bytes(w);
         }
     }
+
     sig
 }

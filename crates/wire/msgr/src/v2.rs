@@ -134,10 +134,12 @@ impl V2 {
     ) -> V2 {
         Self::new(true, my_type, Some(want), target, limits, out)
     }
+
     /// A transport of the accepting side; writes the banner.
     pub fn server(my_type: EntityType, from: EntityAddr, limits: FrameLimits, out: &mut OutBuf) -> V2 {
         Self::new(false, my_type, None, from, limits, out)
     }
+
     fn new(
         is_client: bool,
         my_type: EntityType,
@@ -152,6 +154,7 @@ impl V2 {
             e.u64(REVISION_1);
             e.u64(0);
         });
+
         out.put(&banner);
         V2 {
             is_client,
@@ -172,6 +175,7 @@ impl V2 {
             global_id: 0,
         }
     }
+
     /// How many bytes the next step needs in the buffer.
     pub fn need(&self) -> usize {
         match self.stage {
@@ -180,26 +184,31 @@ impl V2 {
             _ => self.reader.need(),
         }
     }
+
     /// Where in the buffer the data of the frame under way begins.
     pub fn data_at(&self) -> Option<usize> {
         self.reader.data_at()
     }
+
     /// True once messages may flow.
     pub fn is_ready(&self) -> bool {
         self.stage == Stage::Ready
     }
+
     /// The session is open: messages may flow.
     pub fn set_ready(&mut self) {
         assert_eq!(self.stage, Stage::Session, "only an authenticated transport gets ready");
         self.stage = Stage::Ready;
         self.reader.set_ready();
     }
+
     /// Writes a control frame.
     pub fn control(&mut self, out: &mut OutBuf, tag: u8, payload: Bytes) -> Result<(), MsgrError> {
         let segs = [payload, Bytes::new(), Bytes::new(), Bytes::new()];
         let Some(sent) = &mut self.sent else {
             return self.writer.write(out, tag, segs, None);
         };
+
         let mut frame = OutBuf::default();
         self.writer.write(&mut frame, tag, segs, None)?;
         let frame = frame.take_all();
@@ -207,6 +216,7 @@ impl V2 {
         out.put(&frame);
         Ok(())
     }
+
     /// Writes a message; its header carries the sequence number already.
     pub fn message(&mut self, out: &mut OutBuf, msg: &Message, ack: u64) -> Result<(), MsgrError> {
         assert!(self.is_ready(), "messages only on a ready transport");
@@ -214,12 +224,14 @@ impl V2 {
         let segs = [head, msg.front.clone(), msg.middle.clone(), msg.data.clone()];
         self.writer.write(out, tag::MESSAGE, segs, msg.data_crc)
     }
+
     /// Answers a `NeedAuth` of the accepting side.
     pub fn set_server_auth(&mut self, auth: Box<dyn ServerAuth>) {
         assert!(!self.is_client && self.stage == Stage::NeedAuth);
         self.auth = Auth::Server(auth);
         self.stage = Stage::Auth;
     }
+
     /// Answers a `NeedAuth` of the connecting side; sends the first request.
     pub fn set_client_auth(
         &mut self,
@@ -231,11 +243,13 @@ impl V2 {
         self.auth = Auth::Client(auth);
         self.send_request(request, out)
     }
+
     fn send_request(&mut self, request: AuthRequest, out: &mut OutBuf) -> Result<(), MsgrError> {
         self.rounds += 1;
         if self.rounds > AUTH_ROUNDS_MAX {
             return Err(MsgrError::TooManyRounds);
         }
+
         let payload = control::encode_auth_request(&request);
         self.request = Some(request);
         self.stage = Stage::Auth;
@@ -277,9 +291,11 @@ impl V2 {
                 && buf.get(6) == Some(&b'0');
             return Err(if v1 { MsgrError::PeerIsV1 } else { MsgrError::BadBanner });
         }
+
         if buf.len() < BANNER_PREFIX.len() + 2 {
             return Ok(false);
         }
+
         let len = u16::from_le_bytes([buf[8], buf[9]]) as usize;
         if !(16..=BANNER_PAYLOAD_MAX).contains(&len) {
             return Err(MsgrError::TooLarge {
@@ -288,6 +304,7 @@ impl V2 {
                 max: BANNER_PAYLOAD_MAX as u64,
             });
         }
+
         self.reader.capture(&buf[..BANNER_PREFIX.len() + 2]);
         buf.advance(BANNER_PREFIX.len() + 2);
         self.stage = Stage::BannerPayload(len);
@@ -302,6 +319,7 @@ impl V2 {
         if required & !REVISION_1 != 0 || supported & REVISION_1 == 0 {
             return Err(MsgrError::BannerFeatures { supported, required });
         }
+
         self.stage = Stage::Hello;
         let hello = Hello { kind: self.my_type, peer_addr: self.target };
         self.control(out, tag::HELLO, hello.encode())
@@ -336,6 +354,7 @@ impl V2 {
             _ if self.is_client => return self.client_frame(&f, unexpected, out),
             _ => return self.server_frame(&f, unexpected, out),
         }
+
         Ok(None)
     }
 
@@ -348,6 +367,7 @@ impl V2 {
             }
             _ => self.peer_type = Some(hello.kind),
         }
+
         self.stage = Stage::NeedAuth;
         Ok(V2Event::NeedAuth)
     }
@@ -386,6 +406,7 @@ impl V2 {
                 if !self.request.as_ref().is_some_and(|r| r.modes.contains(&mode)) {
                     return Err(MsgrError::BadMode(mode));
                 }
+
                 self.keys = auth.handle_done(global_id, mode, blob)?;
                 self.global_id = global_id;
                 self.mode = mode;
@@ -403,10 +424,12 @@ impl V2 {
             (Stage::Session, tag::WAIT) => V2Event::Wait,
             _ => return Err(unexpected),
         };
+
         self.rounds += 1;
         if self.rounds > 2 * AUTH_ROUNDS_MAX {
             return Err(MsgrError::TooManyRounds);
         }
+
         Ok(Some(event))
     }
 
@@ -421,6 +444,7 @@ impl V2 {
         if self.rounds > AUTH_ROUNDS_MAX {
             return Err(MsgrError::TooManyRounds);
         }
+
         match (self.stage, f.tag) {
             (Stage::Auth, tag::AUTH_REQUEST) => {
                 let Auth::Server(auth) = &mut self.auth else { return Err(unexpected) };
@@ -480,10 +504,12 @@ impl V2 {
             }
             other => return Err(MsgrError::BadMode(other)),
         }
+
         let signature = signature(&self.keys.session_key, &self.reader.take_capture());
         self.stage = Stage::Sign;
         self.auth = Auth::None;
         let segs = [Bytes::copy_from_slice(&signature), Bytes::new(), Bytes::new(), Bytes::new()];
+
         // Not through `control`: our signature is not part of what the peer's covers.
         self.writer.write(out, tag::AUTH_SIGNATURE, segs, None)
     }

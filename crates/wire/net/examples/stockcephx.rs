@@ -15,10 +15,12 @@ use std::time::{Duration, SystemTime};
 use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Utime};
 
 struct Real;
+
 impl Env for Real {
     fn now(&self) -> Utime {
         Utime::ZERO + SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970")
     }
+
     fn random(&self, buf: &mut [u8]) {
         getrandom::fill(buf).expect("random");
     }
@@ -35,10 +37,12 @@ impl Dispatcher for Talk {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer_type: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         if peer_type == EntityType::MON {
             return Some(Box::new(MonClientAuth::new(self.store.clone(), Rc::new(Real), &self.modes)));
         }
+
         match ServiceClientAuth::new(&self.store, peer_type, Rc::new(Real), &self.modes) {
             Ok(a) => Some(Box::new(a)),
             Err(e) => {
@@ -47,11 +51,13 @@ impl Dispatcher for Talk {
             }
         }
     }
+
     fn on_connect(&self, c: &Connection) {
         println!("connected {c:?} v1={} keys={}", c.is_v1(), c.session_keys().session_key.len());
         self.connected.set(self.connected.get() + 1);
         c.keepalive();
     }
+
     fn on_message(&self, c: &Connection, msg: Message, _: MsgHold) {
         let text: String =
             msg.data.iter().map(|&b| b as char).filter(|c| !c.is_control()).take(120).collect();
@@ -64,6 +70,7 @@ impl Dispatcher for Talk {
         );
         self.replies.set(self.replies.get() + 1);
     }
+
     fn on_reset(&self, c: &Connection) {
         println!("reset {c:?}");
     }
@@ -86,11 +93,13 @@ fn main() {
         .chunks(2)
         .map(|c| u8::from_str_radix(std::str::from_utf8(c).expect("hex"), 16).expect("hex"))
         .collect();
+
     let services = [EntityType::MON, EntityType::OSD, EntityType::MGR];
     let store =
         TicketStore::new(AuthName { kind: EntityType::CLIENT, id: "admin".into() }, key, &services).shared();
     let modes = if mode == "secure" { vec![MODE_SECURE] } else { vec![MODE_CRC] };
     let talk = Rc::new(Talk { store, modes, connected: Cell::new(0), replies: Cell::new(0) });
+
     let mon = AddrVec(vec![parse(mon)]);
     let osd = AddrVec(vec![parse(osd)]);
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
@@ -102,11 +111,13 @@ fn main() {
             ..Message::default()
         });
         tokio::time::sleep(Duration::from_millis(700)).await;
+
         let c = m.connect(EntityType::OSD, &osd);
         let mut e = denc::Encoder::new(denc::Features::ALL);
         e.raw(&fsid);
         e.count(1);
         e.blob(br#"{"prefix":"version"}"#);
+
         let header =
             MsgHeader { tid: 1, kind: 97, priority: 127, version: 1, compat: 1, ..MsgHeader::default() };
         c.send(Message { header, front: e.finish(), ..Message::default() });

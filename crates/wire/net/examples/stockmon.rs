@@ -21,10 +21,12 @@ impl Dispatcher for Talk {
         println!("auth wanted by {info:?}");
         Some(Box::new(NoneServer { next_global_id: 4242 }))
     }
+
     fn client_auth(&self, peer_type: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         let to_mon = peer_type == EntityType::MON;
         Some(Box::new(NoneClient { kind: EntityType::CLIENT, id: "admin".into(), global_id: 0, to_mon }))
     }
+
     fn on_connect(&self, c: &Connection) {
         println!("connected {c:?} v1={} features={:#x}", c.is_v1(), c.features().0);
         let header = MsgHeader { kind: 5, priority: 127, version: 1, compat: 1, ..MsgHeader::default() };
@@ -35,6 +37,7 @@ impl Dispatcher for Talk {
             e.u16(u16::MAX);
             e.u64(0);
             e.u32(0);
+
             let mut b = denc::Encoder::new(denc::Features::ALL);
             b.u8(1);
             b.u32(1);
@@ -44,15 +47,19 @@ impl Dispatcher for Talk {
             b.u64(0);
             e.blob(&b.finish());
             e.u32(0);
+
             let header = MsgHeader { kind: 17, ..header };
             c.send(Message { header, front: e.finish(), ..Message::default() });
         }
+
         c.send(Message { header, ..Message::default() });
         c.keepalive();
     }
+
     fn on_accept(&self, c: &Connection) {
         println!("accepted {c:?} v1={} peer={:?}", c.is_v1(), c.peer());
     }
+
     fn on_message(&self, c: &Connection, msg: Message, _: MsgHold) {
         println!(
             "message {:?} from {:?}: {} front, {} data",
@@ -61,14 +68,18 @@ impl Dispatcher for Talk {
             msg.front.len(),
             msg.data.len()
         );
+
         if msg.header.kind == 17 && c.is_v1() {
             println!("  {:02x?}", &msg.front[..msg.front.len().min(64)]);
         }
+
         let _: Bytes = msg.data;
     }
+
     fn on_reset(&self, c: &Connection) {
         println!("reset {c:?}");
     }
+
     fn on_refused(&self, c: &Connection) {
         println!("refused {c:?}");
     }
@@ -94,6 +105,7 @@ fn main() {
             m.shutdown();
             return;
         }
+
         let cfg = MessengerConfig::new(EntityName::new(EntityType::CLIENT, -1), 1234);
         let m = Messenger::new(cfg, Rc::new(Talk));
         let c = m.connect(EntityType::MON, &AddrVec(args.iter().map(|a| parse(a)).collect()));

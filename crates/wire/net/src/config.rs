@@ -96,6 +96,7 @@ impl MessengerConfig {
             }
             _ => Policy::lossy_client(),
         };
+
         MessengerConfig {
             name,
             nonce,
@@ -115,6 +116,7 @@ impl MessengerConfig {
             timeouts: Timeouts::default(),
         }
     }
+
     pub(crate) fn endpoint(&self) -> EndpointConfig {
         EndpointConfig {
             name: self.name,

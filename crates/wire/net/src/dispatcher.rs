@@ -27,17 +27,21 @@ pub struct AcceptInfo {
 pub trait Dispatcher {
     /// Makes the accepting side's authentication for one attempt; `None` refuses.
     fn server_auth(&self, info: &AcceptInfo) -> Option<Box<dyn ServerAuth>>;
+
     /// Makes the connecting side's authentication for one attempt; `None` means not now (no ticket yet): the
     /// attempt fails and, on a stateful session, is repeated after the backoff.
     fn client_auth(&self, peer_type: EntityType, peer: &AddrVec) -> Option<Box<dyn ClientAuth>>;
+
     /// A session that we opened is ready (also after each successful reconnect).
     fn on_connect(&self, _conn: &Connection) {}
     /// A session that the peer opened is ready (once per session, not on its reconnects). Also when both
     /// opened at once and the peer's attempt won: then `conn` is the one that our `connect` answered, and
     /// `on_connect` is not called.
     fn on_accept(&self, _conn: &Connection) {}
+
     /// A message came. Dropping `hold` gives its share of the throttle back.
     fn on_message(&self, conn: &Connection, msg: Message, hold: MsgHold);
+
     /// A session ended by itself: lossy and broken, failed to authenticate, or its state expired. Not called
     /// after our own `mark_down`. Also called when connecting on a lossy policy failed.
     fn on_reset(&self, _conn: &Connection) {}

@@ -47,6 +47,7 @@ pub(crate) async fn background(m: Rc<MsgrInner>) {
                 }
             }
         }
+
         m.unkick();
         let now = m.now();
         m.ep.borrow_mut().handle_timeout(now);
@@ -63,6 +64,7 @@ pub(crate) async fn accept_loop(m: Rc<MsgrInner>, listener: TcpListener, is_v1: 
                     m.count(|n| n.accepts_refused += 1);
                     continue;
                 }
+
                 m.count(|n| n.accepted += 1);
                 let now = m.now();
                 let t = m.ep.borrow_mut().accept(now, is_v1, from);
@@ -95,6 +97,7 @@ async fn connect(m: Rc<MsgrInner>, t: TransportId, addr: SocketAddr) {
     if !m.socks.borrow().contains_key(&t) {
         return;
     }
+
     match r {
         Ok((stream, local)) => {
             m.ep.borrow_mut().connected(now, t, local);
@@ -105,6 +108,7 @@ async fn connect(m: Rc<MsgrInner>, t: TransportId, addr: SocketAddr) {
             m.ep.borrow_mut().connect_failed(now, t, refused);
         }
     }
+
     pump(&m);
     flush(&m);
     m.kick();
@@ -113,8 +117,10 @@ async fn connect(m: Rc<MsgrInner>, t: TransportId, addr: SocketAddr) {
 async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
     let mut buf = BytesMut::new();
     let mut capacity = READ_BYTES_MIN;
+
     // `buf` was made for one big frame.
     let mut is_own = false;
+
     // A lean reader waits outside of `LowWater::read`, so nothing would lower its mark.
     let mut low_water = LowWater::new(if m.lean { Duration::ZERO } else { m.ack_read_delay });
     loop {
@@ -122,6 +128,7 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             is_own = false;
             m.spares.keep(std::mem::take(&mut buf));
         }
+
         let (need, data_at, throttled) = {
             let ep = m.ep.borrow();
             (ep.need(t), ep.data_at(t), ep.is_throttled(t))
@@ -129,15 +136,18 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
         if throttled && !m.throttle.is_open() {
             m.throttle.wait_open().await;
         }
+
         if m.lean && buf.is_empty() {
             buf = BytesMut::new();
             // (An error shows at the read.)
             let _ = read.readable().await;
         }
+
         if buf.is_empty() && need < OWN_BUFFER_BYTES {
             // The buffer's start is still in the cache. It is used again unless a message holds it.
             let _ = buf.try_reclaim(buf.capacity() + 1);
         }
+
         let missing = need.saturating_sub(buf.len());
         let free = buf.capacity() - buf.len();
         let big = missing >= OWN_BUFFER_BYTES;
@@ -149,6 +159,7 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             // The begun frame moves to the new buffer. So either it is short, or it has to move in any case.
             buf.reserve(missing.max(capacity));
         }
+
         // The buffer of a big frame takes nothing of the next one: it lives as long as the frame's data.
         let space = if big { missing } else { buf.capacity() - buf.len() };
         let n = low_water.read(&mut read, &mut (&mut buf).limit(space)).await;
@@ -157,10 +168,12 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
         } else if n < READ_BYTES_MIN / 2 {
             capacity = (capacity / 2).max(READ_BYTES_MIN);
         }
+
         m.count(|c| {
             c.reads += 1;
             c.bytes_in += n as u64;
         });
+
         let now = m.now();
         let messages_before = m.stats.get().messages_in;
         if n == 0 {
@@ -175,15 +188,18 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
                 }
             }
         }
+
         pump(&m);
         if !m.is_held() {
             flush(&m);
         }
+
         if !m.socks.borrow().contains_key(&t) {
             // Timers and standby sessions may have changed.
             m.kick();
             return;
         }
+
         let has_messages = m.stats.get().messages_in > messages_before;
         low_water.adjust(&read, Arrival { bytes: n, has_messages, ends_within_frame: !buf.is_empty() });
         if big {
@@ -214,6 +230,7 @@ pub(crate) fn pump(m: &Rc<MsgrInner>) {
     if m.pumping.replace(true) {
         return;
     }
+
     let mut any = false;
     loop {
         let event = m.ep.borrow_mut().poll_event();
@@ -228,10 +245,12 @@ pub(crate) fn pump(m: &Rc<MsgrInner>) {
         if m.dispatcher.borrow().is_none() {
             break;
         }
+
         any = true;
         handle(m, &*dispatcher, event);
     }
     m.pumping.set(false);
+
     // A callback may have started something with a deadline before the one that the background task waits
     // for.
     let next = m.ep.borrow().next_timeout();
@@ -340,10 +359,12 @@ fn close(m: &Rc<MsgrInner>, t: TransportId, mut rest: OutBuf, why: &MsgrError) {
             tracing::debug!(transport = t, %why, "transport closed");
         }
     }
+
     let Some(s) = m.socks.borrow_mut().remove(&t) else { return };
     if let Some(w) = &s.write {
         let _ = write_some(m, w, &mut rest);
     }
+
     // Dropping our halves closes the socket. A reader that is running right now sees that it is gone.
     s.task.abort();
 }
@@ -355,12 +376,14 @@ fn write_some(m: &MsgrInner, w: &OwnedWriteHalf, out: &mut OutBuf) -> std::io::R
         if written >= WRITE_BYTES_MAX {
             return Ok(false);
         }
+
         let mut iov = [IoSlice::new(&[]); IOVEC_MAX];
         let mut n = 0;
         for chunk in out.chunks().take(IOVEC_MAX) {
             iov[n] = IoSlice::new(chunk);
             n += 1;
         }
+
         // `send` is a shorter way through the kernel than `writev`.
         match if n == 1 { w.try_write(&iov[0]) } else { w.try_write_vectored(&iov[..n]) } {
             Ok(len) => {
@@ -379,6 +402,7 @@ fn write_some(m: &MsgrInner, w: &OwnedWriteHalf, out: &mut OutBuf) -> std::io::R
             Err(e) => return Err(e),
         }
     }
+
     Ok(true)
 }
 
@@ -387,6 +411,7 @@ pub(crate) fn flush(m: &Rc<MsgrInner>) {
     if !m.ep.borrow().has_dirty() {
         return;
     }
+
     let dirty = m.ep.borrow_mut().take_dirty();
     for t in dirty {
         flush_one(m, t);
@@ -398,11 +423,13 @@ fn flush_one(m: &Rc<MsgrInner>, t: TransportId) {
         Some(Sock { write: Some(w), blocked: false, .. }) => w.clone(),
         _ => return,
     };
+
     let r = {
         let mut ep = m.ep.borrow_mut();
         let Some(out) = ep.out(t) else { return };
         write_some(m, &write, out)
     };
+
     match r {
         Ok(true) => {}
         Ok(false) => {

@@ -46,6 +46,7 @@ impl LowWater {
                 () = until => self.lower(socket),
             }
         }
+
         socket.read_buf(buf).await.unwrap_or_default()
     }
 

@@ -52,6 +52,7 @@ impl Messenger {
             started_wall: Utime::ZERO + since,
         }))
     }
+
     /// The task that does what happens outside of reading: timers, and sends from elsewhere.
     fn start(&self) {
         if !self.0.background.replace(true) {
@@ -59,12 +60,14 @@ impl Messenger {
             self.0.tasks.borrow_mut().push(task.abort_handle());
         }
     }
+
     /// Opens listeners: one for each address, v1 or v2 by its kind (v2 unless `Legacy`); port 0 lets the
     /// system choose. Answers the addresses as they are announced (with the real ports and our nonce), which
     /// become [`Messenger::my_addrs`]. Must be called inside the `LocalSet`.
     pub fn bind(&self, addrs: &[EntityAddr]) -> io::Result<AddrVec> {
         self.bind_within(addrs, 0..=0)
     }
+
     /// The same, but port 0 means the first free one of `ports`.
     pub fn bind_within(&self, addrs: &[EntityAddr], ports: RangeInclusive<u16>) -> io::Result<AddrVec> {
         self.start();
@@ -78,33 +81,41 @@ impl Messenger {
             let task = tokio::task::spawn_local(driver::accept_loop(self.0.clone(), listener, is_v1));
             self.0.tasks.borrow_mut().push(task.abort_handle());
         }
+
         self.set_my_addrs(bound.clone());
         Ok(bound)
     }
+
     /// Addresses that we announce.
     pub fn my_addrs(&self) -> AddrVec {
         self.0.ep.borrow().my_addrs.clone()
     }
+
     /// Changes the addresses that we announce.
     pub fn set_my_addrs(&self, addrs: AddrVec) {
         self.0.ep.borrow_mut().my_addrs = addrs;
     }
+
     /// Our name.
     pub fn my_name(&self) -> EntityName {
         self.0.ep.borrow().cfg.name
     }
+
     /// Changes our name (a client learns its number when it authenticates).
     pub fn set_my_name(&self, name: EntityName) {
         self.0.ep.borrow_mut().cfg.name = name;
     }
+
     /// Sets the policy for a type of peer; sessions that exist keep theirs.
     pub fn set_policy(&self, peer: EntityType, policy: Policy) {
         self.0.ep.borrow_mut().cfg.policies.insert(peer, policy);
     }
+
     /// Sets the features that every peer must have, from the next handshake on.
     pub fn set_features_required(&self, bits: u64) {
         self.0.ep.borrow_mut().cfg.features_required = bits;
     }
+
     /// A session with the peer at `addrs`, by the policy for its type. On a stateful policy the session that
     /// exists is found again by address; on a lossy one each call makes a new one. v2 is used when `addrs`
     /// has such an address. Answers at once; messages may be queued. Must be called inside the `LocalSet`.
@@ -112,6 +123,7 @@ impl Messenger {
         let policy = self.0.ep.borrow().cfg.policy(peer_type);
         self.connect_with(peer_type, addrs, policy)
     }
+
     /// [`Messenger::connect`] with a policy of its own.
     pub fn connect_with(&self, peer_type: EntityType, addrs: &AddrVec, policy: Policy) -> Connection {
         self.start();
@@ -119,6 +131,7 @@ impl Messenger {
         let mut ep = self.0.ep.borrow_mut();
         let supported = ep.cfg.features_supported;
         let id = ep.connect(now, peer_type, addrs, policy);
+
         let weak = Rc::downgrade(&self.0);
         let mut conns = self.0.conns.borrow_mut();
         let conn = conns.entry(id).or_insert_with(|| match ep.session(id) {
@@ -129,14 +142,17 @@ impl Messenger {
                 Connection::new(id, weak, &Endpoint::dead_session(policy, name, addrs.clone()))
             }
         });
+
         conn.assume_features(supported);
         self.0.kick();
         conn.clone()
     }
+
     /// Every session that is not closed.
     pub fn connections(&self) -> Vec<Connection> {
         self.0.conns.borrow().values().cloned().collect()
     }
+
     /// Ends every session with a peer at one of these addresses (a peer that the map marked down).
     pub fn mark_down_addrs(&self, addrs: &AddrVec) {
         let ids = self.0.ep.borrow().sessions_at(addrs);
@@ -147,17 +163,20 @@ impl Messenger {
             }
         }
     }
+
     /// Ends every session; listeners stay.
     pub fn mark_down_all(&self) {
         for c in self.connections() {
             c.mark_down();
         }
     }
+
     /// From now to [`Messenger::flush`], which must follow soon, sends wake nobody, and ends of batches write
     /// nothing.
     pub fn hold(&self) {
         self.0.held.set(true);
     }
+
     /// Writes what is queued now, without waiting for the end of a batch or the next turn. Calls nothing
     /// back.
     pub fn flush(&self) {
@@ -168,14 +187,17 @@ impl Messenger {
             self.0.kick();
         }
     }
+
     /// The throttle of received messages.
     pub fn throttle(&self) -> Rc<Throttle> {
         self.0.throttle.clone()
     }
+
     /// Counters.
     pub fn stats(&self) -> MessengerStats {
         self.0.stats.get()
     }
+
     /// Ends sessions, closes listeners, stops all tasks and drops the dispatcher; no callback follows.
     pub fn shutdown(&self) {
         self.mark_down_all();
@@ -183,9 +205,11 @@ impl Messenger {
         for t in self.0.tasks.borrow_mut().drain(..) {
             t.abort();
         }
+
         for (_, s) in std::mem::take(&mut *self.0.socks.borrow_mut()) {
             s.task.abort();
         }
+
         self.0.dispatcher.take();
     }
 }
@@ -198,6 +222,7 @@ fn listen_within(mut addr: SocketAddr, ports: RangeInclusive<u16>) -> io::Result
             other => return other,
         }
     }
+
     let text = format!("no port from {} to {} is free", ports.start(), ports.end());
     Err(io::Error::new(io::ErrorKind::AddrInUse, text))
 }

@@ -73,27 +73,32 @@ impl MsgrInner {
     pub(crate) fn now(&self) -> Utime {
         self.started_wall + self.started.elapsed()
     }
+
     pub(crate) fn count(&self, f: impl FnOnce(&mut MessengerStats)) {
         let mut n = self.stats.get();
         f(&mut n);
         self.stats.set(n);
     }
+
     /// Something may be waiting to be written or told; inside a batch its end sees to that.
     pub(crate) fn kick(&self) {
         if !self.pumping.get() && !self.kicked.replace(true) {
             self.work.notify_one();
         }
     }
+
     /// True while the owner flushes itself.
     pub(crate) fn is_held(&self) -> bool {
         self.held.get()
     }
+
     /// The same after a send: who holds the messenger flushes it.
     pub(crate) fn kick_unless_held(&self) {
         if !self.held.get() {
             self.kick();
         }
     }
+
     pub(crate) fn unkick(&self) {
         self.kicked.set(false);
     }

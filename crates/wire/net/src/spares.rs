@@ -34,21 +34,25 @@ impl Spares {
         let found = (0..all.len()).rev().find(|i| fits(&mut all[*i]));
         found.and_then(|i| all.remove(i)).unwrap_or_else(|| BytesMut::with_capacity(capacity))
     }
+
     /// Keeps a buffer whose frame was handed out.
     pub(crate) fn keep(self: &Rc<Self>, buffer: BytesMut) {
         let mut all = self.all.borrow_mut();
         if all.len() == COUNT_MAX {
             all.pop_front();
         }
+
         all.push_back(buffer);
         if !self.is_watched.replace(true) {
             spawn_local(self.clone().release_when_idle());
         }
     }
+
     /// True for a size that is worth keeping.
     pub(crate) fn wants(capacity: usize) -> bool {
         capacity <= BYTES_MAX
     }
+
     async fn release_when_idle(self: Rc<Self>) {
         while self.is_used.replace(false) {
             tokio::time::sleep(IDLE).await;
@@ -69,12 +73,14 @@ mod tests {
             let spares = Rc::new(Spares::default());
             let mut buffer = spares.take(1 << 20);
             buffer.extend_from_slice(b"frame");
+
             let address = buffer.as_ptr();
             let frame = buffer.split().freeze();
             spares.keep(buffer);
             assert_ne!(spares.take(1 << 20).as_ptr(), address, "it is still read");
             drop(frame);
             assert!(spares.take(1 << 10).capacity() < 1 << 12, "far too large");
+
             let again = spares.take(1 << 20);
             assert_eq!((again.as_ptr(), again.len()), (address, 0));
             spares.keep(again);

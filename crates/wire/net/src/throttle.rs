@@ -28,34 +28,41 @@ impl Throttle {
             freed: Notify::new(),
         })
     }
+
     /// Bytes in flight.
     pub fn bytes(&self) -> u64 {
         self.bytes.get()
     }
+
     /// Messages in flight.
     pub fn messages(&self) -> u64 {
         self.messages.get()
     }
+
     /// Times a reader had to wait.
     pub fn waits(&self) -> u64 {
         *self.waiters.borrow()
     }
+
     /// Changes the limits.
     pub fn set_limits(&self, bytes_max: u64, messages_max: u64) {
         self.bytes_max.set(bytes_max);
         self.messages_max.set(messages_max);
         self.freed.notify_waiters();
     }
+
     /// True when one more message may be read. One message larger than the limit passes alone.
     pub(crate) fn is_open(&self) -> bool {
         self.bytes.get() < self.bytes_max.get() && self.messages.get() < self.messages_max.get()
     }
+
     pub(crate) async fn wait_open(&self) {
         while !self.is_open() {
             *self.waiters.borrow_mut() += 1;
             self.freed.notified().await;
         }
     }
+
     pub(crate) fn hold(self: &Rc<Self>, bytes: u64) -> MsgHold {
         self.bytes.set(self.bytes.get() + bytes);
         self.messages.set(self.messages.get() + 1);
@@ -76,6 +83,7 @@ impl MsgHold {
     pub fn none() -> MsgHold {
         MsgHold::default()
     }
+
     /// Gives the share back now.
     pub fn release(&mut self) {
         if let Some((t, bytes)) = self.of.take() {

@@ -37,10 +37,12 @@ impl Node {
             received: tokio::sync::Notify::new(),
         })
     }
+
     fn note(&self, what: &'static str) {
         self.log.borrow_mut().push(what);
         self.received.notify_waiters();
     }
+
     async fn until(&self, what: impl Fn(&Node) -> bool) {
         let wait = async {
             while !what(self) {
@@ -55,6 +57,7 @@ impl Dispatcher for Node {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         Some(Box::new(NoneServer { next_global_id: 4242 }))
     }
+
     fn client_auth(&self, peer_type: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         Some(Box::new(NoneClient {
             kind: self.name.kind,
@@ -63,26 +66,32 @@ impl Dispatcher for Node {
             to_mon: peer_type == EntityType::MON,
         }))
     }
+
     fn on_connect(&self, _: &Connection) {
         self.note("connect");
     }
+
     fn on_accept(&self, c: &Connection) {
         self.conns.borrow_mut().push(c.clone());
         self.note("accept");
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, hold: MsgHold) {
         if self.echo {
             conn.send(Message { src: EntityName::default(), ..msg.clone() });
         }
+
         if self.hold.get() {
             self.held.borrow_mut().push(hold);
         }
         self.got.borrow_mut().push(msg);
         self.received.notify_waiters();
     }
+
     fn on_reset(&self, _: &Connection) {
         self.note("reset");
     }
+
     fn on_refused(&self, _: &Connection) {
         self.note("refused");
     }
@@ -127,22 +136,26 @@ fn echoes_over_both_transports_up_to_large_data() {
         for only in [AddrType::Msgr2, AddrType::Legacy] {
             let (c, cm) = client();
             let to = AddrVec(addrs.0.iter().filter(|a| a.kind == only).copied().collect());
+
             // The server announces both; a v2 client checks that the one it used is among them.
             let conn = cm.connect(EntityType::OSD, &to);
             let sizes = [0, 1, 4096, 65536, 1 << 20, 20 << 20, 3];
             for (n, &len) in sizes.iter().enumerate() {
                 conn.send(msg(n as u64, len));
             }
+
             c.until(|c| c.got.borrow().len() == sizes.len()).await;
             for (n, m) in c.got.borrow().iter().enumerate() {
                 assert_eq!(m.header.tid, n as u64);
                 assert_eq!(m.data, msg(n as u64, sizes[n]).data);
                 assert_eq!(m.data_crc.is_some(), only == AddrType::Msgr2 && sizes[n] > 0);
             }
+
             assert_eq!(conn.is_v1(), only == AddrType::Legacy);
             assert_eq!(conn.features().0, types::features::SUPPORTED);
             cm.shutdown();
         }
+
         sm.shutdown();
     });
 }
@@ -155,10 +168,12 @@ fn the_server_knows_its_clients_and_hears_of_their_end() {
         let conn = cm.connect(EntityType::OSD, &addrs);
         conn.send(msg(1, 0));
         c.until(|c| c.got.borrow().len() == 1).await;
+
         let accepted = s.conns.borrow()[0].clone();
         assert_eq!(accepted.peer_name(), EntityName::client(4242));
         assert_eq!(accepted.peer().unwrap().entity, "client.x");
         assert_eq!(s.got.borrow()[0].src, EntityName::client(4242));
+
         cm.shutdown();
         s.until(|s| s.log.borrow().contains(&"reset")).await;
         assert!(accepted.is_closed());
@@ -203,9 +218,11 @@ fn stateful_peers_find_each_other_again() {
         bm.bind(&[any(AddrType::Msgr2)]).unwrap();
         let conn = bm.connect(EntityType::OSD, &aaddr);
         assert_eq!(conn, bm.connect(EntityType::OSD, &aaddr));
+
         for n in 0..100 {
             conn.send(msg(n, 1000));
         }
+
         node.until(|n| n.got.borrow().len() == 100).await;
         assert_eq!(a.got.borrow().len(), 100);
         assert_eq!(a.conns.borrow().len(), 1);
@@ -220,14 +237,17 @@ fn the_throttle_stops_reading_and_releases_start_it_again() {
         let (s, sm, addrs) = server(EntityType::OSD);
         s.hold.set(true);
         sm.throttle().set_limits(1 << 20, 5);
+
         let (_c, cm) = client();
         let conn = cm.connect(EntityType::OSD, &addrs);
         for n in 0..400 {
             conn.send(msg(n, 60_000));
         }
+
         tokio::time::sleep(Duration::from_millis(300)).await;
         let stopped = s.got.borrow().len();
         assert!(stopped < 60, "{stopped}");
+
         s.hold.set(false);
         s.held.borrow_mut().clear();
         s.until(|s| s.got.borrow().len() == 400).await;
@@ -246,11 +266,13 @@ fn a_batch_costs_one_write() {
         let conn = cm.connect(EntityType::OSD, &addrs);
         conn.send(msg(0, 0));
         c.until(|c| c.got.borrow().len() == 1).await;
+
         let before_c = cm.stats();
         let before_s = sm.stats();
         for n in 0..20 {
             conn.send(msg(n, 100));
         }
+
         cm.flush();
         c.until(|c| c.got.borrow().len() == 21).await;
         assert_eq!(cm.stats().writes - before_c.writes, 1);
@@ -277,6 +299,7 @@ async fn behind_low_water_mark(delay: Duration) -> (Rc<Node>, Connection, [Messe
 async fn keepalive_is_answered(conn: &Connection) {
     let before = conn.last_keepalive_ack();
     conn.keepalive();
+
     let answer = async {
         while conn.last_keepalive_ack() == before {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -293,6 +316,7 @@ fn a_short_frame_is_read_together_with_the_next_message() {
         let before = conn.last_keepalive_ack();
         conn.keepalive();
         client.flush();
+
         // Time for the server to do what it must not.
         tokio::time::sleep(Duration::from_millis(20)).await;
         conn.send(msg(1, 0));

@@ -34,9 +34,11 @@ impl Dispatcher for Mon {
         println!("login begins: {:?} from {} v1={}", info.peer_type, info.from, info.is_v1);
         Some(Box::new(self.auth.server_auth()))
     }
+
     fn client_auth(&self, _: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         None
     }
+
     fn on_accept(&self, c: &Connection) {
         println!(
             "accepted {:?} v1={} secret={}",
@@ -45,11 +47,13 @@ impl Dispatcher for Mon {
             c.session_keys().connection_secret.len()
         );
     }
+
     fn on_message(&self, c: &Connection, msg: Message, _: MsgHold) {
         println!("message {} from {:?}", msg.header.kind, c.peer_name());
         if msg.header.kind != MAuth::KIND {
             return;
         }
+
         let Ok(m) = msg.decode::<MAuth>() else { return };
         let mut reply = MAuthReply { protocol: METHOD_CEPHX, ..MAuthReply::default() };
         if let Some(peer) = c.peer() {
@@ -66,9 +70,11 @@ impl Dispatcher for Mon {
                 c.set_authed(peer, SessionKeys::default());
             }
         }
+
         println!("auth reply {} with {} bytes", reply.result, reply.payload.len());
         c.send(Message::new(&reply, Features::ALL));
     }
+
     fn on_reset(&self, c: &Connection) {
         println!("gone: {:?}", c.peer_name());
     }
@@ -82,10 +88,12 @@ impl Dispatcher for Requester {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, _: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         let env = Rc::new(System);
         Some(Box::new(MonClientAuth::new(self.store.clone(), env, &[MODE_SECURE, MODE_CRC])))
     }
+
     fn on_connect(&self, c: &Connection) {
         let s = self.store.borrow();
         println!("logged in: id {} need {:#x}", s.global_id(), s.need(System::now()));
@@ -94,22 +102,27 @@ impl Dispatcher for Requester {
             payloads.push(s.rotating_request());
         }
         drop(s);
+
         // As if three quarters of an hour had gone by.
         struct Later;
+
         impl cephx::Env for Later {
             fn now(&self) -> types::Utime {
                 System::now() + Duration::from_secs(2800)
             }
+
             fn random(&self, buf: &mut [u8]) {
                 System::random(buf);
             }
         }
+
         payloads.extend(self.store.borrow_mut().renewal_request(&Later).expect("renewal"));
         for payload in payloads {
             let m = MAuth { protocol: METHOD_CEPHX, payload, ..MAuth::default() };
             c.send(Message::new(&m, Features::ALL));
         }
     }
+
     fn on_message(&self, _: &Connection, msg: Message, _: MsgHold) {
         if msg.header.kind != MAuthReply::KIND {
             println!("message {}", msg.header.kind);
@@ -121,6 +134,7 @@ impl Dispatcher for Requester {
         println!("auth reply {} taken {taken:?}, rotating {:?}", r.result, s.rotating());
         println!("next renewal {:?}", s.next_renewal());
     }
+
     fn on_reset(&self, _: &Connection) {
         println!("refused or lost");
     }
@@ -143,15 +157,19 @@ impl Dispatcher for Visitor {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer: EntityType, _: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         let a = ServiceClientAuth::new(&self.store, peer, Rc::new(System), &[self.mode]).expect("ticket");
         Some(Box::new(a))
     }
+
     fn on_connect(&self, c: &Connection) {
         let secret = c.session_keys().connection_secret.len();
         println!("the stock service opened our ticket: mode {} v1={} secret {secret}", self.mode, c.is_v1());
     }
+
     fn on_message(&self, _: &Connection, _: Message, _: MsgHold) {}
+
     fn on_reset(&self, _: &Connection) {
         println!("the stock service refused our ticket");
     }
@@ -168,6 +186,7 @@ fn our_tickets(secrets: RotatingSecrets) -> Rc<RefCell<TicketStore>> {
     ks.data
         .secrets
         .insert(name.clone(), EntityAuth::new(key.clone(), &[("mon", "allow *"), ("osd", "allow *")]));
+
     let auth = MonAuthenticator::new(Rc::new(RefCell::new(ks)), Rc::new(System), Rc::new(config));
     let store = TicketStore::new(name, key, &[EntityType::OSD]).shared();
     let mut client = MonClientAuth::new(store.clone(), Rc::new(System), &[MODE_SECURE]);
@@ -177,6 +196,7 @@ fn our_tickets(secrets: RotatingSecrets) -> Rc<RefCell<TicketStore>> {
     while let ServerStep::More(p) = step {
         step = server.handle_more(client.handle_reply_more(p).expect("more"));
     }
+
     let ServerStep::Done { mode, payload, peer, .. } = step else { panic!("refused") };
     client.handle_done(peer.global_id, mode, payload).expect("done");
     store
@@ -197,6 +217,7 @@ fn main() {
             m.connect(EntityType::MON, &AddrVec(vec![parse(&args[2])]));
             tokio::time::sleep(Duration::from_secs(1)).await;
             m.shutdown();
+
             let store = our_tickets(store.borrow().rotating().expect("rotating secrets").clone());
             for mode in [MODE_CRC, MODE_SECURE] {
                 let config = MessengerConfig::new(EntityName::new(EntityType::CLIENT, -1), 78);
@@ -208,11 +229,13 @@ fn main() {
         });
         return;
     }
+
     if args[0] == "ask" {
         let ring = Keyring::parse(&std::fs::read_to_string(&args[1]).expect("keyring")).expect("keyring");
         let name = AuthName::parse(&args[2]).expect("name");
         let key = ring.get(&name).map_or_else(Default::default, |e: &EntityAuth| e.key.clone());
         let services = [EntityType::MON, EntityType::OSD, EntityType::MGR];
+
         let kind = name.kind;
         let store = TicketStore::new(name, key, &services).shared();
         local.block_on(&rt, async move {
@@ -226,6 +249,7 @@ fn main() {
         });
         return;
     }
+
     let ring = Keyring::parse(&std::fs::read_to_string(&args[0]).expect("keyring")).expect("keyring");
     let mut config = AuthConfig::default();
     match args.last().map(String::as_str) {
@@ -233,9 +257,11 @@ fn main() {
         Some("secure") => config.modes = vec![MODE_SECURE],
         _ => {}
     }
+
     let mut ks = KeyServer { last_global_id: 4100, ..KeyServer::default() };
     ks.data.secrets = ring.entries;
     ks.data.rotate(&config, &System);
+
     let auth = MonAuthenticator::new(Rc::new(RefCell::new(ks)), Rc::new(System), Rc::new(config));
     let addrs: Vec<EntityAddr> = args[1..].iter().filter(|a| a.contains(':')).map(|a| parse(a)).collect();
     local.block_on(&rt, async move {

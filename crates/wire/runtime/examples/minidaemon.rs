@@ -20,6 +20,7 @@ async fn serve(mut daemon: Daemon) -> anyhow::Result<()> {
     let perf = PerfCounters::new();
     perf.counter("mini", "ticks", "Nothing").inc();
     daemon.process.register_common(Rc::new(move || perf.clone()), ConfigObserver::of_table());
+
     let mut open = daemon.open()?;
     while open.signals.next().await == DaemonSignal::Reopen {
         daemon.process.log.reopen();

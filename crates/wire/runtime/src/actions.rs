@@ -34,6 +34,7 @@ pub(crate) fn check(args: &DaemonArgs, kind: &str, actions: &[Action]) -> Result
     if let Some((name, _)) = args.options.iter().find(|(name, value)| has_no_effect(name, value)) {
         return Err(FlagError::NoEffect(spelled(name)));
     }
+
     let given = args.switches.iter().chain(args.values.keys()).map(String::as_str);
     let given: Vec<&str> = given.filter(|flag| *flag != NO_MON_CONFIG).collect();
     let actions = || actions.iter().chain([&SHOW_CONFIG]);
@@ -43,6 +44,7 @@ pub(crate) fn check(args: &DaemonArgs, kind: &str, actions: &[Action]) -> Result
     if let Some(chosen) = chosen.filter(|_| actions().any(|action| action.flag == flag)) {
         return Err(FlagError::Conflict(spelled(chosen.flag), spelled(flag)));
     }
+
     Err(match actions().find(|action| action.with.contains(&flag)) {
         Some(action) => FlagError::Needs(spelled(flag), spelled(action.flag)),
         None => FlagError::Unsupported(spelled(flag)),
@@ -90,6 +92,7 @@ mod tests {
         ] {
             assert_eq!(check(&parse(line), "osd", ACTIONS).unwrap_err().to_string(), error);
         }
+
         assert_eq!(check(&parse("--mkfs"), "cloud", &[]), Err(FlagError::Unsupported("--mkfs".into())));
     }
 

@@ -55,6 +55,7 @@ pub struct BoundSocket {
     path: PathBuf,
     task: tokio::task::JoinHandle<()>,
 }
+
 impl Drop for BoundSocket {
     fn drop(&mut self) {
         self.task.abort();
@@ -86,6 +87,7 @@ pub struct CommandGuard {
     socket: AdminSocket,
     prefix: String,
 }
+
 impl Drop for CommandGuard {
     fn drop(&mut self) {
         let gone = self.socket.commands.borrow_mut().remove(&self.prefix);
@@ -107,15 +109,18 @@ impl AdminSocket {
             let rows: Map<String, Value> = rows.collect();
             (0, pretty(&Value::Object(rows)))
         });
+
         let me = Rc::downgrade(&s.commands);
         s.register("get_command_descriptions", "list available commands", move |_| {
             let Some(c) = me.upgrade() else { return (0, "{}".into()) };
             (0, descriptions(&c.borrow()).to_string())
         });
+
         let v = pretty(&json!({"version": version, "release": "pacific", "release_type": "stable"}));
         s.register("version", "get ceph version", move |_| (0, v.clone()));
         let v = pretty(&json!({ "git_version": version }));
         s.register("git_version", "get git sha1", move |_| (0, v.clone()));
+
         // The version of the admin socket protocol itself.
         s.register("0", "", |_| (0, "2".into()));
         s
@@ -154,6 +159,7 @@ impl AdminSocket {
             // The oldest clients send the bare command.
             _ => json!({"prefix": request.trim()}),
         };
+
         let prefix = request.get("prefix").and_then(Value::as_str).unwrap_or("").to_owned();
         let handler = self.commands.borrow().get(&prefix).map(|c| c.handler.clone());
         (request, handler.ok_or_else(|| (22, format!("unknown command '{prefix}'"))))
@@ -183,6 +189,7 @@ impl AdminSocket {
         if path.is_empty() {
             return Ok(None);
         }
+
         let bound = self.bind(Path::new(&path)).map_err(|e| {
             let kind = e.kind();
             io::Error::new(kind, format!("admin socket {path}: {e}"))
@@ -191,6 +198,7 @@ impl AdminSocket {
         if let Ok(mode) = u32::from_str_radix(&mode, 8) {
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode & 0o777))?;
         }
+
         Ok(Some(bound))
     }
 
@@ -202,6 +210,7 @@ impl AdminSocket {
                 io::Error::new(e.kind(), format!("cannot make its folder {} ({hint}): {e}", dir.display()))
             })?;
         }
+
         // A file left by a dead process is in the way; one that answers belongs to a living one.
         if path.exists() {
             if std::os::unix::net::UnixStream::connect(path).is_ok() {
@@ -209,9 +218,11 @@ impl AdminSocket {
             }
             std::fs::remove_file(path)?;
         }
+
         let listener = UnixListener::bind(path)?;
         files().insert((std::process::id(), path.to_owned()));
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?;
+
         let me = self.clone();
         let task = tokio::task::spawn_local(async move {
             loop {
@@ -244,6 +255,7 @@ async fn serve(me: &AdminSocket, mut stream: UnixStream) -> io::Result<()> {
             if n == 0 || request.len() + n > MAX_REQUEST {
                 return Err(io::Error::from(io::ErrorKind::InvalidData));
             }
+
             match buf[..n].iter().position(|b| *b == 0 || *b == b'\n') {
                 Some(end) => {
                     request.extend_from_slice(&buf[..end]);
@@ -254,6 +266,7 @@ async fn serve(me: &AdminSocket, mut stream: UnixStream) -> io::Result<()> {
         }
     };
     tokio::time::timeout(REQUEST_TIMEOUT, read).await.map_err(|_| io::ErrorKind::TimedOut)??;
+
     let answer = to_bytes(me.run(&String::from_utf8_lossy(&request)).await);
     let len = u32::try_from(answer.len()).map_err(|_| io::ErrorKind::InvalidData)?;
     stream.write_all(&len.to_be_bytes()).await?;
@@ -282,6 +295,7 @@ pub fn pretty(v: &Value) -> String {
         out.push_str(line);
         out.push('\n');
     }
+
     out
 }
 
@@ -316,6 +330,7 @@ mod tests {
         assert_eq!(send(r#"{"prefix":"echo it"}"#), b"ERROR: (22) Invalid argument\nsay what?");
         assert!(send(r#"{"prefix":"nope"}"#).starts_with(b"ERROR: (22)"));
         assert_eq!(send("0"), b"2");
+
         let d: Value = serde_json::from_slice(&send(r#"{"prefix":"get_command_descriptions"}"#)).unwrap();
         let sigs: Vec<&Value> = d.as_object().unwrap().values().map(|c| &c["sig"]).collect();
         assert!(sigs.contains(&&json!(["echo", "it", {"name": "what", "type": "CephString"},
@@ -331,6 +346,7 @@ mod tests {
                 let s = socket();
                 let bound = s.bind(&path).unwrap();
                 assert!(s.bind(&path).is_err());
+
                 let send = async |request: &str| {
                     let mut c = UnixStream::connect(&path).await.unwrap();
                     c.write_all(request.as_bytes()).await.unwrap();
@@ -340,12 +356,14 @@ mod tests {
                 };
                 let answer = send("{\"prefix\":\"echo it\",\"what\":\"hello\"}\0").await;
                 assert_eq!(answer, b"\0\0\0\x05hello");
+
                 let later = s.lend("disk flush a/b", "", async |_: Value| {
                     tokio::task::yield_now().await;
                     (0, "done".to_owned())
                 });
                 assert_eq!(s.answer("disk flush a/b").0, 95);
                 assert_eq!(send("disk flush a/b\n").await, b"\0\0\0\x04done");
+
                 drop(later);
                 assert_eq!(s.answer("disk flush a/b").0, 22, "it went with its part");
                 drop(bound);

@@ -67,6 +67,7 @@ pub fn load_own_key(config: &Config) -> Result<(AuthName, EntityAuth), KeyError>
     if let Some(key) = given_key(config)? {
         return Ok((name, EntityAuth { key, ..EntityAuth::default() }));
     }
+
     let (ring, path) = load_keyring(config)?;
     match ring.get(&name) {
         Some(e) => Ok((name, e.clone())),
@@ -164,11 +165,13 @@ mod tests {
         let c = Config::new(Identity::new("mon", "a"));
         assert_eq!(auth_config(&c).modes, [MODE_SECURE, MODE_CRC]);
         assert_eq!(auth_config(&c).client_methods, [METHOD_CEPHX]);
+
         let mut c = Config::new(Identity::new("osd", "1"));
         assert_eq!(auth_config(&c).modes, [MODE_CRC, MODE_SECURE]);
         assert_eq!(connect_modes(&c, EntityType::MON), [MODE_SECURE, MODE_CRC]);
         assert_eq!(connect_modes(&c, EntityType::OSD), [MODE_CRC, MODE_SECURE]);
         assert!(uses_cephx(&c));
+
         c.set(Source::CmdLine, "auth_supported", "none").unwrap();
         assert!(!uses_cephx(&c));
         assert_eq!(auth_config(&c).cluster_methods, [METHOD_NONE]);
@@ -180,9 +183,11 @@ mod tests {
         let path = dir.path().join("ring");
         let text = "[osd.1]\n\tkey = AQDFNHRgiR3ENRAAxoYCw8frWxZlyZysFK4PSg==\n";
         std::fs::write(&path, text).unwrap();
+
         let mut c = Config::new(Identity::new("osd", "1"));
         c.set(Source::CmdLine, "keyring", &format!("/none,{}", path.display())).unwrap();
         assert_eq!(load_own_key(&c).unwrap().0.to_string(), "osd.1");
+
         let mut d = Config::new(Identity::new("osd", "2"));
         d.set(Source::CmdLine, "keyring", &path.display().to_string()).unwrap();
         assert!(matches!(load_own_key(&d), Err(KeyError::NoEntry { .. })));

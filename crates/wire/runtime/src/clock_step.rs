@@ -23,6 +23,7 @@ impl StepDetector {
             let direction = if step < 0.0 { "back" } else { "ahead" };
             tracing::warn!("the clock was set {direction} by {:.0} s", step.abs());
         }
+
         has_stepped
     }
 }

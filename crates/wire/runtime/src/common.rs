@@ -56,6 +56,7 @@ fn checked(name: &str, value: &str, by: SetCommand) -> Result<(String, String), 
             });
         }
     };
+
     Err(match by {
         SetCommand::Set => (22, format!("error setting '{name}' to '{value}': (22) Invalid argument: {why}")),
         SetCommand::Injectargs => {
@@ -78,6 +79,7 @@ pub fn set_all(
             Err(refusal) => return refusal,
         }
     }
+
     let mut output = String::new();
     for (name, value) in &all {
         config.borrow_mut().set_checked(name, value);
@@ -86,6 +88,7 @@ pub fn set_all(
             output.push_str("(not observed, change may require restart) ");
         }
     }
+
     let names: Vec<String> = all.into_iter().map(|(name, _)| name).collect();
     match (observer.on_change)(&names) {
         Ok(()) => (0, output),
@@ -141,10 +144,12 @@ pub fn register_common(
         });
         ConfigObserver { on_change, is_live: observer.is_live }
     };
+
     let c = config.clone();
     socket.register("config show", "dump current config settings", move |_| {
         (0, pretty(&json!(shown(&c.borrow()))))
     });
+
     let c = config.clone();
     socket.register(
         "config get name=var,type=CephString",
@@ -162,10 +167,12 @@ pub fn register_common(
             }
         },
     );
+
     let c = config.clone();
     socket.register("config diff", "dump diff of current config and default config", move |_| {
         (0, pretty(&json!({"diff": c.borrow().diff()})))
     });
+
     let c = config.clone();
     socket.register(
         "config diff get name=var,type=CephString",
@@ -176,6 +183,7 @@ pub fn register_common(
             (0, pretty(&json!({"diff": {var: row}})))
         },
     );
+
     socket.register(
         "config help name=var,type=CephString,req=false",
         "get config setting schema and descriptions",
@@ -193,6 +201,7 @@ pub fn register_common(
             }
         },
     );
+
     let c = config.clone();
     let w = observer.clone();
     socket.register(
@@ -206,6 +215,7 @@ pub fn register_common(
             }
         },
     );
+
     let c = config.clone();
     let w = observer.clone();
     socket.register(
@@ -220,6 +230,7 @@ pub fn register_common(
             }
         },
     );
+
     let c = config.clone();
     socket.register(
         "injectargs name=injected_args,type=CephString,n=N",
@@ -229,6 +240,7 @@ pub fn register_common(
             Err(why) => (22, why),
         },
     );
+
     for schema in [false, true] {
         let p = perf.clone();
         let (name, help) = if schema {
@@ -236,6 +248,7 @@ pub fn register_common(
         } else {
             ("perf dump", "dump perfcounters value")
         };
+
         let signature =
             format!("{name} name=logger,type=CephString,req=false name=counter,type=CephString,req=false");
         socket.register(&signature, help, move |v| {
@@ -245,6 +258,7 @@ pub fn register_common(
             (0, pretty(&if schema { p.schema(g, c) } else { p.dump(g, c) }))
         });
     }
+
     let l = log.clone();
     socket.register("log reopen", "reopen log file", move |_| {
         if let Some(l) = &l {
@@ -252,6 +266,7 @@ pub fn register_common(
         }
         (0, "{}".into())
     });
+
     // Lines are written as they come.
     socket.register("log flush", "flush log entries to log file", |_| (0, "{}".into()));
 }
@@ -281,20 +296,24 @@ mod tests {
                 ..ConfigObserver::of_table()
             },
         );
+
         let send = |q: &str| String::from_utf8(crate::asok::to_bytes(s.answer(q))).unwrap();
         let get = r#"{"prefix":"config get","var":"osd_max_backfills"}"#;
         assert_eq!(send(get), "{\n    \"osd_max_backfills\": \"1\"\n}\n");
+
         send(r#"{"prefix":"config set","var":"osd_max_backfills","val":["3"]}"#);
         assert!(send(get).contains("\"3\""));
         assert!(
             send(r#"{"prefix":"injectargs","injected_args":["--osd-max-backfills","4","--osd-data","x"]}"#)
                 .contains("osd_data = 'x' (not observed, change may require restart)")
         );
+
         assert!(send(r#"{"prefix":"config set","var":"nope","val":"3"}"#).starts_with("ERROR: (2)"));
         assert!(
             send(r#"{"prefix":"config set","var":"osd_max_backfills","val":"x"}"#).starts_with("ERROR: (22)")
         );
         assert!(send(r#"{"prefix":"config diff"}"#).contains("override"));
+
         send(r#"{"prefix":"config unset","var":"osd_max_backfills"}"#);
         assert!(send(get).contains("\"1\""));
         assert_eq!(changes.borrow().len(), 4);
@@ -311,25 +330,30 @@ mod tests {
         };
         let observer = ConfigObserver { on_change: Rc::new(refuses), ..ConfigObserver::of_table() };
         register_common(&s, &config, Rc::new(PerfCounters::new), None, observer);
+
         let inject =
             |text: &str| s.answer(&json!({"prefix": "injectargs", "injected_args": [text]}).to_string());
         let get = |var: &str| s.answer(&json!({"prefix": "config get", "var": var}).to_string()).1;
         assert!(get("osd_enable_op_tracker").contains("true"), "stock's default");
+
         let output = inject("--no-osd_enable_op_tracker --osd-op-history-duration 500").1;
         let kept = "(not observed, change may require restart) ";
         assert_eq!(output, format!("osd_enable_op_tracker = 'false' {kept}osd_op_history_duration = '500' "));
         assert!(
             get("osd-enable-op-tracker").contains("false") && get("osd_op_history_duration").contains("500")
         );
+
         // One that is wrong, and nothing of the others happens.
         let (errno, text) = inject("--mon-lease 6 --osd-scrub-auto-repair-num-errors -1");
         assert_eq!(errno, 22);
+
         let expected = "Parse error setting osd_scrub_auto_repair_num_errors to '-1' using injectargs";
         assert!(text.starts_with(expected), "{text}");
         assert!(get("mon_lease").contains("\"5.000000\""));
         assert_eq!(inject("--nope 3"), (22, " failed to parse arguments: --nope,3".into()));
         assert_eq!(inject("--osd_op_history_duration").0, 22);
         assert_eq!(inject("--osd_heartbeat_grace 5"), (22, "not that".into()));
+
         // What is logged is changed at once.
         assert_eq!(inject("--debug-osd 5/20").1, "debug_osd = '5/20' ");
     }

@@ -28,6 +28,7 @@ pub enum Source {
     /// `config set`, `injectargs`.
     Override,
 }
+
 impl Source {
     /// Stock's number for it (`CONF_*`).
     pub fn level(self) -> i32 {
@@ -40,6 +41,7 @@ impl Source {
             Source::Override => 5,
         }
     }
+
     /// Stock's word for it (`config diff`).
     pub fn name(self) -> &'static str {
         match self {
@@ -90,6 +92,7 @@ pub struct Identity {
     /// Short host name.
     pub host: String,
 }
+
 impl Identity {
     /// Of a daemon or client on this machine.
     pub fn new(kind: &str, id: &str) -> Identity {
@@ -97,6 +100,7 @@ impl Identity {
         let host = host.split('.').next().unwrap_or("").to_owned();
         Identity { cluster: "ceph".into(), kind: kind.into(), id: id.into(), host }
     }
+
     /// `type.id`.
     pub fn name(&self) -> String {
         format!("{}.{}", self.kind, self.id)
@@ -140,6 +144,7 @@ impl Config {
             let data = format!("${}_data/keyring", c.identity.kind);
             c.defaults.insert("keyring".into(), data);
         }
+
         c
     }
 
@@ -153,6 +158,7 @@ impl Config {
         let monitors = file.sections.keys().filter_map(|section| section.strip_prefix("mon."));
         self.mon_addrs =
             monitors.filter_map(|id| file.get("mon", id, "mon_addr")).map(str::to_owned).collect();
+
         let mut bad = Vec::new();
         for section in ["global".to_owned(), self.identity.kind.clone(), self.identity.name()] {
             for (k, v) in file.sections.get(&section).into_iter().flatten() {
@@ -163,6 +169,7 @@ impl Config {
                 }
             }
         }
+
         bad
     }
 
@@ -182,12 +189,14 @@ impl Config {
         for v in self.values.values_mut() {
             v.remove(&Source::Mon);
         }
+
         // Some say how the monitors are reached, and as whom.
         let is_ours = |name: &str| stock::find(name).is_some_and(|o| o.flags.contains("no_mon_update"));
         for (k, v) in values.iter().filter(|(k, _)| !is_ours(k)) {
             // What this release does not know or cannot read, it ignores, as stock does.
             let _ = self.set(Source::Mon, k, v);
         }
+
         let after = self.show();
         let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
         names.into_iter().filter(|n| before.get(*n) != after.get(*n)).cloned().collect()
@@ -201,6 +210,7 @@ impl Config {
         if escaped::require_utf8(value).is_err() && !BYTE_PATHS.contains(&name.as_str()) {
             return Err(invalid("UTF-8 text"));
         }
+
         let has_variables = value.contains('$');
         let kept = match options::find(&name) {
             Some(o) if !has_variables && !o.kind.admits(value) => return Err(invalid(o.kind.name())),
@@ -277,22 +287,27 @@ impl Config {
         Self::def(name);
         self.get(name).unwrap_or_default()
     }
+
     /// A switch.
     pub fn bool(&self, name: &str) -> bool {
         self.typed(name, options::parse_bool)
     }
+
     /// A signed number.
     pub fn int(&self, name: &str) -> i64 {
         self.typed(name, |t| t.trim().parse().ok().or_else(|| options::parse_size(t)?.try_into().ok()))
     }
+
     /// An unsigned number or a size.
     pub fn uint(&self, name: &str) -> u64 {
         self.typed(name, options::parse_size)
     }
+
     /// A decimal number.
     pub fn float(&self, name: &str) -> f64 {
         self.typed(name, |t| t.trim().parse().ok())
     }
+
     /// A span of time, from an option of type secs, float, int or uint that counts seconds.
     pub fn secs(&self, name: &str) -> std::time::Duration {
         let secs: f64 = self.typed(name, options::parse_secs);
@@ -319,11 +334,13 @@ impl Config {
                     (&rest[..n], n)
                 }
             };
+
             match self.variable(name) {
                 Some(v) => out.replace_range(at..at + 1 + len, &v),
                 None => from = at + 1,
             }
         }
+
         out
     }
 
@@ -354,6 +371,7 @@ impl Config {
                 all.insert(k.clone(), v);
             }
         }
+
         all.insert("name".into(), self.identity.name());
         all.insert("cluster".into(), self.identity.cluster.clone());
         all
@@ -373,6 +391,7 @@ impl Config {
             row.insert("final", self.get(name).unwrap_or_default());
             out.insert(name.clone(), row);
         }
+
         out
     }
 
@@ -385,6 +404,7 @@ impl Config {
             let row: BTreeMap<i32, String> = layers.iter().map(|(s, v)| (s.level(), v.clone())).collect();
             out.insert(name.clone(), row);
         }
+
         out
     }
 
@@ -428,11 +448,13 @@ mod tests {
         assert_eq!(c.uint("osd_pool_default_size"), 3);
         c.set_mon_values(&BTreeMap::from([("osd_pool_default_size".into(), "4".into())]));
         assert_eq!(c.uint("osd_pool_default_size"), 4);
+
         c.load_text("[global]\nosd pool default size = 5\n[osd]\nosd pool default size = 6\n").unwrap();
         assert_eq!(c.uint("osd_pool_default_size"), 6);
         c.set(Source::CmdLine, "osd-pool-default-size", "7").unwrap();
         c.set(Source::Override, "osd_pool_default_size", "8").unwrap();
         assert_eq!(c.uint("osd_pool_default_size"), 8);
+
         c.unset("osd_pool_default_size");
         assert_eq!(c.uint("osd_pool_default_size"), 7);
         assert_eq!(c.diff()["osd_pool_default_size"]["file"], "6");
@@ -444,10 +466,12 @@ mod tests {
         assert_eq!(c.str("osd_data"), "/var/lib/ceph/osd/ceph-3");
         assert_eq!(c.str("keyring"), "/var/lib/ceph/osd/ceph-3/keyring");
         assert_eq!(c.str("admin_socket"), "/var/run/ceph/ceph-osd.3.asok");
+
         c.set(Source::CmdLine, "run_dir", "/tmp/${name}/$host/$nothing").unwrap();
         assert_eq!(c.str("admin_socket"), "/tmp/osd.3/h1/$nothing/ceph-osd.3.asok");
         c.set(Source::File, "host", "named").unwrap();
         assert_eq!(c.expand("$host"), "named");
+
         c.set(Source::CmdLine, "run_dir", "$pid_file").unwrap();
         c.set(Source::CmdLine, "pid_file", "$run_dir").unwrap();
         c.str("pid_file");
@@ -458,6 +482,7 @@ mod tests {
         let mut c = osd();
         assert!(matches!(c.set(Source::Override, "osd_heartbeat_grace", "x"), Err(SetError::Invalid { .. })));
         assert!(matches!(c.set(Source::Override, "no_such_thing", "x"), Err(SetError::Unknown(_))));
+
         let bad = c.load_text("osd heartbeat grace = x\nrbd cache = true\n").unwrap();
         assert_eq!(bad.len(), 1);
         assert_eq!(c.int("osd_heartbeat_grace"), 20);
@@ -472,11 +497,13 @@ mod tests {
         c.set(Source::CmdLine, "rbd_cache_size", "1M").unwrap();
         assert_eq!(c.get("rbd_cache_size").as_deref(), Some("1048576"));
         assert!(matches!(c.set(Source::Override, "rbd_cache", "maybe"), Err(SetError::Invalid { .. })));
+
         let output =
             [("mon_host", "1.2.3.4"), ("keyring", "/x"), ("rbd_cache", "false"), ("rbd_cache_size", "2M")];
         let output = output.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
         assert_eq!(c.set_mon_values(&output), ["rbd_cache"]);
         assert_eq!(c.str("mon_host"), "");
+
         let other = Config::new(Identity::new("client", "x"));
         assert_ne!(c.expand("$cctid"), other.expand("$cctid"), "clients of a process have different sockets");
     }
@@ -490,6 +517,7 @@ mod tests {
             "{refusal}"
         );
         assert_eq!(c.load_text("osd idle poll us = 1G\n").unwrap().len(), 1);
+
         let central = |value: &str| BTreeMap::from([("osd_idle_poll_us".to_owned(), value.to_owned())]);
         assert!(c.set_mon_values(&central("99999")).is_empty());
         assert_eq!(c.set_mon_values(&central("10000")), ["osd_idle_poll_us"]);
@@ -502,6 +530,7 @@ mod tests {
         assert_eq!(c.set_mon_values(&m), ["osd_max_backfills"]);
         assert!(c.set_mon_values(&m).is_empty());
         assert_eq!(c.set_mon_values(&BTreeMap::new()), ["osd_max_backfills"]);
+
         let debug = BTreeMap::from([("debug_osd".to_owned(), "20/20".to_owned())]);
         assert_eq!(
             (c.set_mon_values(&debug), c.set_mon_values(&BTreeMap::new())),

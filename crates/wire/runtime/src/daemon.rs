@@ -57,12 +57,14 @@ pub enum Role {
 pub struct Ready {
     child: bool,
 }
+
 impl Ready {
     /// Lets the parent exit with success and leaves the terminal.
     pub fn ready(self) {
         if !self.child {
             return;
         }
+
         let _ = io::stdout().write_all(b"ready\n").and_then(|()| io::stdout().flush());
         if let Ok(null) = std::fs::OpenOptions::new().read(true).write(true).open("/dev/null") {
             let _ = rustix::stdio::dup2_stdout(&null);
@@ -82,6 +84,7 @@ pub fn daemonize(config: &Config) -> Result<Role, StartError> {
     if !config.bool("daemonize") {
         return Ok(Role::Daemon(Ready { child: false }));
     }
+
     let exe = std::env::current_exe().map_err(io_err("cannot find the own program"))?;
     let mut args = std::env::args_os();
     let mut command = Command::new(exe);
@@ -89,6 +92,7 @@ pub fn daemonize(config: &Config) -> Result<Role, StartError> {
         // The program looks at the name it was called by.
         command.arg0(name);
     }
+
     let mut child = command
         .args(args)
         .env(CHILD_ENV, std::process::id().to_string())
@@ -96,6 +100,7 @@ pub fn daemonize(config: &Config) -> Result<Role, StartError> {
         .stdout(Stdio::piped())
         .spawn()
         .map_err(io_err("cannot start in the background"))?;
+
     let out = child.stdout.take().expect("stdout was piped");
     for line in BufReader::new(out).lines().map_while(Result::ok) {
         if line == "ready" {
@@ -103,6 +108,7 @@ pub fn daemonize(config: &Config) -> Result<Role, StartError> {
         }
         println!("{line}");
     }
+
     let status = child.wait().map_err(io_err("cannot wait for the daemon"))?;
     Ok(Role::Parent(status.code().unwrap_or(1)))
 }
@@ -133,6 +139,7 @@ pub struct PidFile {
     /// Kept open, which tells its owner from a later process with the same pid.
     _file: std::fs::File,
 }
+
 impl PidFile {
     /// Writes the process id, unless a living process holds the file.
     pub fn create(path: &Path) -> Result<PidFile, StartError> {
@@ -142,18 +149,22 @@ impl PidFile {
         {
             return Err(StartError::Running(pid));
         }
+
         if let Some(dir) = path.parent() {
             std::fs::create_dir_all(dir).map_err(io_err("cannot make the pid file's folder"))?;
         }
+
         // (Whoever started us may have written it already, and look at it: it is never empty in between.)
         if read_pid(path) != Some(std::process::id()) {
             std::fs::write(path, format!("{}\n", std::process::id()))
                 .map_err(io_err("cannot write the pid file"))?;
         }
+
         let file = std::fs::File::open(path).map_err(io_err("cannot open the pid file"))?;
         Ok(PidFile { path: path.to_owned(), _file: file })
     }
 }
+
 impl Drop for PidFile {
     fn drop(&mut self) {
         if read_pid(&self.path) == Some(std::process::id()) {
@@ -202,11 +213,13 @@ pub fn become_user(config: &Config) -> Result<(), StartError> {
             lookup(&read("/etc/passwd"), &user).ok_or(StartError::NoUser { what: "user", name: user })?;
         (uid, gid) = (Some(u), g);
     }
+
     if !group.is_empty() {
         let (g, _) =
             lookup(&read("/etc/group"), &group).ok_or(StartError::NoUser { what: "group", name: group })?;
         gid = Some(g);
     }
+
     let refused = |e: rustix::io::Errno| StartError::Io { what: "cannot change the user", source: e.into() };
     if let Some(g) = gid
         && rustix::process::getgid().as_raw() != g
@@ -215,11 +228,13 @@ pub fn become_user(config: &Config) -> Result<(), StartError> {
         rustix::thread::set_thread_groups(&[g]).map_err(refused)?;
         rustix::thread::set_thread_gid(g).map_err(refused)?;
     }
+
     if let Some(u) = uid
         && rustix::process::getuid().as_raw() != u
     {
         rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(u)).map_err(refused)?;
     }
+
     Ok(())
 }
 
@@ -252,15 +267,18 @@ pub struct Signals {
     int: Signal,
     hup: Signal,
 }
+
 impl Signals {
     /// Takes the signals over; inside a tokio runtime.
     pub fn new() -> io::Result<Signals> {
         Signals::with_hangups(hangups()?)
     }
+
     /// The same for a daemon that has caught SIGHUP since its start. One that came meanwhile is reported.
     pub(crate) fn with_hangups(hup: Signal) -> io::Result<Signals> {
         Ok(Signals { term: signal(SignalKind::terminate())?, int: signal(SignalKind::interrupt())?, hup })
     }
+
     /// Waits for the next one.
     pub async fn next(&mut self) -> DaemonSignal {
         tokio::select! {
@@ -280,6 +298,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("pid");
         std::fs::write(&path, "4194399\n").unwrap();
+
         let p = PidFile::create(&path).unwrap();
         assert_eq!(read_pid(&path), Some(std::process::id()));
         drop(p);
@@ -290,6 +309,7 @@ mod tests {
     fn a_pid_counts_only_while_its_process_holds_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("pid");
+
         // A thread's id looks like another process of this program.
         let check = || {
             std::fs::write(&path, format!("{}\n", rustix::thread::gettid().as_raw_nonzero())).unwrap();

@@ -45,6 +45,7 @@ fn pieces(mut text: &str) -> impl Iterator<Item = (&str, Option<u8>)> {
         let Some((plain, rest)) = text.split_once(MARK) else {
             return Some((std::mem::take(&mut text), None));
         };
+
         let escaped = rest.chars().next().and_then(|c| Some((u8::try_from(c).ok()?, c.len_utf8())));
         let (byte, length) = escaped.unwrap_or_default();
         text = &rest[length..];

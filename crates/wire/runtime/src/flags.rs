@@ -122,6 +122,7 @@ impl DaemonArgs {
             {
                 arg = format!("{arg}={value}");
             }
+
             if arg == "--" {
                 out.rest.extend(args);
                 break;
@@ -130,11 +131,13 @@ impl DaemonArgs {
                 out.rest.push(arg);
                 continue;
             };
+
             match flag.strip_prefix('-') {
                 Some(long) => out.long(&arg, long, &mut args)?,
                 None => out.short(&arg, flag, &mut args)?,
             }
         }
+
         Ok(out)
     }
 
@@ -168,6 +171,7 @@ impl DaemonArgs {
             }
             _ => return Err(FlagError::Unknown(arg.into())),
         }
+
         Ok(())
     }
 
@@ -193,14 +197,17 @@ impl DaemonArgs {
             self.switches.push(name);
             return Ok(());
         }
+
         if name == "foreground" && glued.is_none() {
             self.foreground = true;
             return Ok(());
         }
+
         let mut value = |glued: Option<String>| match glued {
             Some(v) => Ok(v),
             None => args.next().ok_or(FlagError::NoValue(arg.into())),
         };
+
         match name.as_str() {
             "id" | "user" => self.id = Some(value(glued)?),
             "name" => {
@@ -235,6 +242,7 @@ impl DaemonArgs {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -252,6 +260,7 @@ impl DaemonArgs {
         if let Some(c) = self.cluster.clone().or(env.cluster.clone()) {
             identity.cluster = c;
         }
+
         let mut config = Config::new(identity);
         let mut bad = Vec::new();
         let named = self.conf.clone().or(env.conf.clone()).or_else(|| crate::escaped::env("CEPH_CONF"));
@@ -263,18 +272,23 @@ impl DaemonArgs {
             (Err(missing), Some(path)) => return Err(FlagError::Conf { path, what: missing.to_string() }),
             (Err(_), None) => {}
         }
+
         for (k, v) in &env.options {
             config.set(Source::Env, k, v)?;
         }
+
         for (k, v) in &self.options {
             config.set(Source::CmdLine, k, v)?;
         }
+
         if self.foreground {
             config.set(Source::CmdLine, "daemonize", "false")?;
         }
+
         if self.stderr {
             config.set(Source::CmdLine, "log_to_stderr", "true")?;
         }
+
         Ok((config, bad))
     }
 
@@ -303,6 +317,7 @@ fn split_args(text: &str) -> Vec<String> {
             None => word.get_or_insert_default().push(c),
         }
     }
+
     out.extend(word);
     out
 }
@@ -320,6 +335,7 @@ mod tests {
         let a = parse("-f --cluster ceph --id a --setuser ceph --setgroup ceph").unwrap();
         assert_eq!((a.foreground, a.id.as_deref(), a.cluster.as_deref()), (true, Some("a"), Some("ceph")));
         assert_eq!(a.options[0], ("setuser".into(), "ceph".into()));
+
         let a = parse(
             "--cluster ceph --mkfs -i 3 --monmap /m --osd-data /d --osd-journal /d/journal --osd-uuid \
              8f1f0d6c-0000-4000-8000-000000000001 --keyring /d/keyring --setuser ceph",
@@ -328,10 +344,12 @@ mod tests {
         assert!(a.has("mkfs"));
         assert_eq!(a.values["monmap"], "/m");
         assert!(a.options.contains(&("osd_data".into(), "/d".into())));
+
         let a = parse("-i a -d --public-addr 1.2.3.4:6789 --debug_ms=1/5 --debug-mon 20 -m 1.2.3.4").unwrap();
         assert!(a.stderr && a.foreground);
         assert!(a.options.contains(&("debug_ms".into(), "1/5".into())));
         assert!(a.options.contains(&("mon_host".into(), "1.2.3.4".into())));
+
         let a = parse("-n osd.7 --log-to-stderr --no-ms-bind-ipv6 --daemonize=false x -- -y").unwrap();
         assert_eq!((a.kind.as_deref(), a.id.as_deref()), (Some("osd"), Some("7")));
         assert!(a.options.contains(&("log_to_stderr".into(), "true".into())));

@@ -32,6 +32,7 @@ impl IdleMemory {
     pub fn event(&mut self) {
         self.events += 1;
     }
+
     /// A second or so has passed. Gives memory back at the end of the first quiet time after work.
     pub fn tick(&mut self) {
         if self.due()
@@ -40,6 +41,7 @@ impl IdleMemory {
             give_back();
         }
     }
+
     fn due(&mut self) -> bool {
         if std::mem::take(&mut self.events) > IDLE_EVENTS {
             (self.quiet, self.worked) = (0, true);
@@ -65,6 +67,7 @@ mod tests {
                 })
                 .count()
         };
+
         assert_eq!(seconds(&mut i, 100, 5), 0, "never worked");
         assert_eq!(seconds(&mut i, 5, 1000), 0, "works");
         assert_eq!(seconds(&mut i, 9, 5), 0, "a short rest");

@@ -22,16 +22,19 @@ pub fn chosen(config: &Config, side: &str, own: &[IpAddr]) -> anyhow::Result<Opt
         let ip = text.parse().or_else(|_| text.parse::<SocketAddr>().map(|s| s.ip()));
         return ip.map(Some).with_context(|| format!("{side}_addr = {text:?} is no address"));
     }
+
     let list = config.str(&format!("{side}_network"));
     let mut found = Vec::new();
     for text in list.split([',', ';', ' ', '\t']).filter(|n| !n.is_empty()) {
         let net: IpNet = text.parse().with_context(|| format!("{side}_network: {text:?} is no network"))?;
         found.extend(own.iter().copied().find(|ip| net.contains(ip)));
     }
+
     anyhow::ensure!(
         list.trim().is_empty() || !found.is_empty(),
         "this host has no address in {side}_network = {list}"
     );
+
     let allowed = found.iter().copied().filter(|ip| ip.is_ipv6() || config.bool("ms_bind_ipv4"));
     // Stock refuses an IPv6 network without `ms_bind_ipv6`. Here it only comes last.
     let first = allowed.min_by_key(|ip| ip.is_ipv6() && !config.bool("ms_bind_ipv6"));
@@ -76,11 +79,13 @@ mod tests {
             config.load_text(text).unwrap();
             chosen(&config, "public", &own).map_err(|e| e.to_string())
         };
+
         assert_eq!(with("cluster_network = 10.0.1.0/24"), Ok(None));
         assert_eq!(with("public_network = 10.9.0.0/16, 10.0.2.0/24"), Ok(Some(own[2])));
         assert_eq!(with("public_network = 10.0.2.0/24\npublic_addr = 10.0.1.5"), Ok(Some(own[1])));
         assert!(with("public_network = 10.9.0.0/16").unwrap_err().contains("no address in"));
         assert!(with("public_network = lan").unwrap_err().contains("no network"));
+
         let both = "public_network = fd00::/64, 10.0.1.0/24\n";
         assert_eq!(with(both), Ok(Some(own[1])));
         assert_eq!(with(&format!("{both}ms_bind_ipv6 = true")), Ok(Some(own[3])));

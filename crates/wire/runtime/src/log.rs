@@ -73,6 +73,7 @@ fn filter(config: &Config) -> EnvFilter {
         let limit = if config.bool("err_to_stderr") { LevelFilter::ERROR } else { LevelFilter::OFF };
         return EnvFilter::default().add_directive(limit.into());
     }
+
     // (A client's messages are many.)
     let mut directives = vec!["info".to_owned(), "messages=warn".to_owned()];
     for (subsystem, crates) in SUBSYSTEMS {
@@ -81,10 +82,12 @@ fn filter(config: &Config) -> EnvFilter {
             directives.extend(crates.iter().map(|c| format!("{c}={l}")));
         }
     }
+
     EnvFilter::new(directives.join(","))
 }
 
 struct Stamp;
+
 impl FormatTime for Stamp {
     fn format_time(&self, w: &mut Writer<'_>) -> std::fmt::Result {
         write!(w, "{}", crate::system::System::now())
@@ -126,6 +129,7 @@ struct Line {
     output: Output,
     level: Level,
 }
+
 impl Write for Line {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         let mut s = self.output.sinks();
@@ -133,20 +137,26 @@ impl Write for Line {
             // A log that cannot be written must not stop the process.
             let _ = io::stderr().write_all(buf);
         }
+
         if let Some(f) = &mut s.file {
             let _ = f.write_all(buf);
         }
+
         Ok(buf.len())
     }
+
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }
+
 impl<'a> MakeWriter<'a> for Output {
     type Writer = Line;
+
     fn make_writer(&'a self) -> Line {
         Line { output: self.clone(), level: Level::INFO }
     }
+
     fn make_writer_for(&'a self, meta: &Metadata<'_>) -> Line {
         Line { output: self.clone(), level: *meta.level() }
     }
@@ -179,10 +189,12 @@ impl Log {
         if config.borrow().identity().kind != "client" {
             crate::no_effect::warn(&config.borrow(), changed.iter().map(String::as_str));
         }
+
         if changed.iter().any(|n| is_of_log(n)) {
             self.configure(&config.borrow());
         }
     }
+
     /// Installs the process's logger as configured. A file that cannot be opened is reported, and stderr used
     /// in its place.
     pub fn start(config: &Config) -> Log {
@@ -207,6 +219,7 @@ impl Log {
     fn make(config: &Config, is_guest: bool) -> (Log, impl Subscriber + Send + Sync + 'static) {
         let output = Output::default();
         output.sinks().is_guest = is_guest;
+
         let (layer, handle) = reload::Layer::new(filter(config));
         let fmt =
             tracing_subscriber::fmt::layer().with_writer(output.clone()).with_ansi(false).with_timer(Stamp);
@@ -222,6 +235,7 @@ impl Log {
         let mut s = self.output.sinks();
         (s.stderr, s.errors) = (config.bool("log_to_stderr"), s.is_guest && config.bool("err_to_stderr"));
         s.has_levels = SUBSYSTEMS.iter().any(|(name, _)| config.get(&format!("debug_{name}")).is_some());
+
         if s.path != path || (s.file.is_none() && !s.is_guest) {
             s.path = path;
             drop(s);
@@ -260,6 +274,7 @@ mod tests {
             c.set(Source::File, "log_file", file).unwrap();
             c
         };
+
         let guest = |config: Config, after: &'static str| {
             let run = move || {
                 let logging = Log::of_guest(&config);
@@ -272,6 +287,7 @@ mod tests {
             };
             std::thread::spawn(run).join().expect("it goes on");
         };
+
         guest(client(path.to_str().unwrap()), "a");
         guest(client("/proc/none/x.log"), "b");
         let text = std::fs::read_to_string(&path).unwrap();
@@ -286,12 +302,14 @@ mod tests {
         let mut c = Config::new(Identity::new("osd", "1"));
         c.set(Source::CmdLine, "log_file", path.to_str().unwrap()).unwrap();
         c.set(Source::CmdLine, "debug_osd", "20").unwrap();
+
         let log = Log::start(&c);
         tracing::trace!(target: "osd_core", "first");
         std::fs::rename(&path, dir.join("a.log.1")).unwrap();
         log.reopen();
         tracing::info!("second");
         tracing::debug!("silent");
+
         let old = std::fs::read_to_string(dir.join("a.log.1")).unwrap();
         let new = std::fs::read_to_string(&path).unwrap();
         assert!(old.contains("first") && old.contains("TRACE"), "{old}");

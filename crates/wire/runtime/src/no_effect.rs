@@ -50,6 +50,7 @@ mod tests {
                     ms bind msgr1 = false\nosd class load list = rbd\nosd heartbeat grace = 5\n\
                     auth cluster required = cephx\nauth service required = none\n";
         assert_eq!(config.load_text(text).unwrap(), []);
+
         let names = set_in_vain(&config, options::OPTIONS.iter().map(|o| o.name));
         assert_eq!(names, ["auth_service_required", "cephx_require_version", "osd_class_load_list"]);
     }

@@ -45,6 +45,7 @@ impl Kind {
             Kind::Addr => "addr",
         }
     }
+
     /// True when `text` is a value of this kind.
     pub fn admits(self, text: &str) -> bool {
         match self {

@@ -11,15 +11,18 @@ use std::time::Duration;
 /// Counts up.
 #[derive(Clone, Debug, Default)]
 pub struct Counter(Arc<AtomicU64>);
+
 impl Counter {
     /// Adds one.
     pub fn inc(&self) {
         self.add(1);
     }
+
     /// Adds `n`.
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Relaxed);
     }
+
     /// Its value.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)
@@ -29,17 +32,21 @@ impl Counter {
 /// Goes up and down.
 #[derive(Clone, Debug, Default)]
 pub struct Gauge(Arc<AtomicU64>);
+
 impl Gauge {
     pub fn set(&self, n: u64) {
         self.0.store(n, Relaxed);
     }
+
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Relaxed);
     }
+
     /// Subtracts; stays at zero.
     pub fn sub(&self, n: u64) {
         let _ = self.0.fetch_update(Relaxed, Relaxed, |v| Some(v.saturating_sub(n)));
     }
+
     /// Its value.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)
@@ -49,16 +56,19 @@ impl Gauge {
 /// Count and sum: stock's `LONGRUNAVG`. Times are in nanoseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Average(Arc<(AtomicU64, AtomicU64)>);
+
 impl Average {
     /// Adds a value.
     pub fn add(&self, v: u64) {
         self.0.0.fetch_add(1, Relaxed);
         self.0.1.fetch_add(v, Relaxed);
     }
+
     /// Adds a time.
     pub fn time(&self, d: Duration) {
         self.add(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX));
     }
+
     /// Count and sum.
     pub fn get(&self) -> (u64, u64) {
         (self.0.0.load(Relaxed), self.0.1.load(Relaxed))
@@ -110,22 +120,26 @@ impl PerfCounters {
         self.put(group, name, about, Slot::Counter(c.clone()));
         c
     }
+
     /// Registers a gauge.
     pub fn gauge(&self, group: &str, name: &'static str, about: &'static str) -> Gauge {
         let c = Gauge::default();
         self.put(group, name, about, Slot::Gauge(c.clone()));
         c
     }
+
     /// Registers an average of plain values.
     pub fn average(&self, group: &str, name: &'static str, about: &'static str) -> Average {
         let c = Average::default();
         self.show(group, name, about, &c);
         c
     }
+
     /// Shows an average of plain values that somebody keeps already.
     pub fn show(&self, group: &str, name: &'static str, about: &'static str, c: &Average) {
         self.put(group, name, about, Slot::Average(c.clone()));
     }
+
     /// Registers an average of times.
     pub fn time(&self, group: &str, name: &'static str, about: &'static str) -> Average {
         let c = Average::default();
@@ -176,6 +190,7 @@ impl PerfCounters {
                 .collect();
             out.insert(g.clone(), Value::Object(row));
         }
+
         Value::Object(out)
     }
 }
@@ -193,6 +208,7 @@ mod tests {
         ops.add(3);
         lat.time(Duration::from_millis(1500));
         lat.time(Duration::from_millis(500));
+
         wip.add(2);
         wip.sub(5);
         assert_eq!(

@@ -125,6 +125,7 @@ mod tests {
         let process = ProcessId::of(child.id()).unwrap();
         let earlier = ProcessId { start_ticks: process.start_ticks - 1, ..process };
         assert_eq!(earlier.state(), ProcessState::Gone);
+
         earlier.signal(Signal::KILL);
         assert_eq!(process.state(), ProcessState::Running);
         process.signal(Signal::KILL);

@@ -55,6 +55,7 @@ impl Program {
             println!("{VERSION}");
             return Ok(None);
         }
+
         let args = DaemonArgs::parse(args)?;
         actions::check(&args, self.kind, actions)?;
         let (config, refused) = args.config(self.kind).context(self.usage)?;
@@ -63,6 +64,7 @@ impl Program {
             std::io::stdout().write_all(lines.concat().as_bytes())?;
             return Ok(None);
         }
+
         Ok(Some(Start { args, config, refused }))
     }
 }
@@ -89,11 +91,13 @@ impl Start {
         };
         daemon::raise_file_limit();
         daemon::become_user(&config)?;
+
         let log = Log::start(&config);
         for e in refused {
             tracing::warn!("configuration: {e}");
         }
         no_effect::warn(&config, OPTIONS.iter().map(|o| o.name));
+
         // A `LocalSet` would poll `serve`, with its signals and timers, whenever any task wakes.
         let rt = tokio::runtime::Builder::new_current_thread().enable_all().build_local(Default::default())?;
         let result = rt.block_on(async {
@@ -103,9 +107,11 @@ impl Start {
             let pid = if path.is_empty() { None } else { Some(PidFile::create(Path::new(&path))?) };
             serve(Daemon { process: Process::new(config, log), ready: Some(ready), hangups, _pid: pid }).await
         });
+
         if let Err(e) = &result {
             tracing::error!("{e:#}");
         }
+
         result
     }
 }
@@ -128,6 +134,7 @@ impl Daemon {
         if let Some(ready) = self.ready.take() {
             ready.ready();
         }
+
         Ok(Open { signals, _socket: socket })
     }
 }
@@ -203,16 +210,20 @@ mod tests {
         let pid = dir.path().join("pid");
         let asok = dir.path().join("asok");
         std::fs::write(&conf, "[osd]\nosd_max_backfills = 3\nlog_to_file = false\n").unwrap();
+
         let line = format!("-f -i 1 -c {} --pid-file {}", conf.display(), pid.display());
         let mut start = PROGRAM.start(args(&line)).unwrap().unwrap();
         let socket = asok.to_str().unwrap();
         start.config.set(crate::Source::CmdLine, "admin_socket", socket).unwrap();
+
         let serve = async |mut daemon: Daemon| -> anyhow::Result<()> {
             assert!(pid.exists());
             assert_eq!(answer_tell(None, "help").r, -11, "it is not ready yet");
+
             let process = daemon.process.clone();
             process.register_common(Rc::new(PerfCounters::new), ConfigObserver::of_table());
             rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::HUP)?;
+
             let mut open = daemon.open()?;
             assert_eq!(
                 open.signals.next().await,
@@ -220,6 +231,7 @@ mod tests {
                 "a SIGHUP during the start counts"
             );
             assert!(asok.exists());
+
             let output = answer_tell(Some(&process), r#"{"prefix":"config get","var":"osd_max_backfills"}"#);
             assert!(output.r == 0 && output.data.windows(3).any(|w| w == b"\"3\""), "{output:?}");
             assert_eq!(answer_tell(Some(&process), "no such command").r, -22);

@@ -29,11 +29,13 @@ pub struct Progress {
     /// When it began.
     pub start: Instant,
 }
+
 impl Progress {
     /// From now on.
     pub fn start() -> Progress {
         Progress { terminal: io::stderr().is_terminal(), start: Instant::now() }
     }
+
     /// One step is done.
     pub fn step(&self, text: &str) {
         if self.terminal {
@@ -87,10 +89,12 @@ mod tests {
     use super::*;
 
     struct Failing(ErrorKind);
+
     impl Write for Failing {
         fn write(&mut self, _: &[u8]) -> io::Result<usize> {
             Err(self.0.into())
         }
+
         fn flush(&mut self) -> io::Result<()> {
             Ok(())
         }

@@ -51,6 +51,7 @@ fn read_first<'a>(paths: impl Iterator<Item = &'a str>) -> Result<(PathBuf, Vec<
             Err(_) => {}
         }
     }
+
     Err(error)
 }
 
@@ -74,10 +75,12 @@ mod tests {
         let name = escaped::from_bytes(b"my b\xfcro.conf");
         std::fs::write(escaped::to_path(&format!("{top}/{name}")), "odd").unwrap();
         std::fs::write(dir.path().join("plain"), "plain").unwrap();
+
         let found =
             |list: String| read_keyring(&list).map(|(_, content)| String::from_utf8(content).unwrap());
         assert_eq!(found(format!("{top}/none; {top}/{name},{top}/plain")).unwrap(), "odd");
         assert_eq!(found(format!("{top}/none {top}/plain")).unwrap(), "plain");
+
         // A folder is unreadable even for root.
         assert_eq!(found(format!("{top},{top}/plain,")).unwrap(), "plain");
         assert!(matches!(found(format!("{top}/none,{top}")), Err(SearchError::Unusable { .. })));

@@ -12,10 +12,12 @@ impl SharedConfig {
     pub fn new(config: Config) -> SharedConfig {
         SharedConfig(Arc::new(RwLock::new(config)))
     }
+
     /// As it is now. A thread that holds this must not ask for it again: another may wait to change it.
     pub fn borrow(&self) -> RwLockReadGuard<'_, Config> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
+
     /// To change it.
     pub fn borrow_mut(&self) -> RwLockWriteGuard<'_, Config> {
         self.0.write().unwrap_or_else(PoisonError::into_inner)

@@ -39,6 +39,7 @@ impl cephx::Env for System {
     fn now(&self) -> Utime {
         System::now()
     }
+
     fn random(&self, buf: &mut [u8]) {
         System::random(buf);
     }

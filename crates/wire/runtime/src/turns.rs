@@ -60,6 +60,7 @@ mod tests {
         if !turns.enter(n) {
             return;
         }
+
         while let Some(n) = turns.next() {
             let before = done.borrow().len();
             for _ in 0..2.min(n) {
@@ -76,6 +77,7 @@ mod tests {
         let done = RefCell::default();
         work(&turns, &done, 2);
         assert_eq!(*done.borrow(), [2, 1, 1, 0, 0]);
+
         work(&turns, &done, 0);
         assert_eq!(done.borrow().len(), 6, "a caller who comes later is at work again");
         assert!(turns.is_idle());

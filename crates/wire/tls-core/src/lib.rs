@@ -152,6 +152,7 @@ pub fn is_server_name(name: &str) -> bool {
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
+
     let ends_in_number = name.rsplit('.').next().is_some_and(|l| l.bytes().all(|b| b.is_ascii_digit()));
     name.parse::<core::net::IpAddr>().is_ok()
         || (name.len() <= 253 && name.split('.').all(is_label) && !ends_in_number)
@@ -175,6 +176,7 @@ mod tests {
         for name in ["cloud", "a-1.example.org", "192.0.2.1", "2001:db8::1"] {
             assert!(is_server_name(name), "{name}");
         }
+
         for name in ["", "a..b", "a.", "-a", "*.example.org", "a b", "a:5000", "192.0.2", "[::1]", "bücher"]
         {
             assert!(!is_server_name(name), "{name}");

@@ -64,6 +64,7 @@ impl Acceptor {
         let own = pem::certified_key(own)?;
         let operators = operators.map(pem::certified_key).transpose()?;
         let ca = own.cert.last().map(|ca| Fingerprint::of(ca));
+
         let names = operators.as_ref().and_then(|o| Fields::parse(&o.cert[0]).ok()).map(|f| f.names);
         let has_address = names.iter().flatten().any(|name| name.parse::<IpAddr>().is_ok());
         let mut config = ServerConfig::builder_with_provider(PROVIDER.clone())
@@ -71,6 +72,7 @@ impl Acceptor {
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(Certificates { own, operators, has_address }));
         config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+
         let mut settings = self.0.borrow_mut();
         (settings.config, settings.ca) = (Some(Arc::new(config)), ca);
         Ok(())
@@ -101,6 +103,7 @@ impl Acceptor {
         let Some(config) = config.filter(|_| first == [HANDSHAKE]) else {
             return Ok(Connection { stream: Box::new(tcp), is_tls: false });
         };
+
         let tcp = tcp.into_std()?;
         let (stream, pipe) = tokio::io::duplex(PIPE_BYTES);
         threads()?.spawn(async move {
@@ -119,11 +122,13 @@ fn threads() -> io::Result<&'static Runtime> {
     if let Some(threads) = THREADS.get() {
         return Ok(threads);
     }
+
     let count = std::thread::available_parallelism().map_or(1, |n| n.get().div_ceil(2)).min(THREADS_MAX);
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     if let Err(spare) = THREADS.set(builder.worker_threads(count).thread_name("tls").enable_all().build()?) {
         spare.shutdown_background();
     }
+
     threads()
 }
 
@@ -136,12 +141,14 @@ async fn relay(config: Arc<ServerConfig>, tcp: std::net::TcpStream, pipe: Duplex
         // The server sends nothing before a request, so it has given the connection up.
         _ = from_server.read_u8() => return Ok(()),
     };
+
     let requests = async {
         drop(copy(&mut from_client, &mut to_server).await);
         drop(to_server.shutdown().await);
         // The last response may still be in the pipe.
         std::future::pending().await
     };
+
     let responses = async {
         copy(&mut from_server, &mut to_client).await?;
         to_client.shutdown().await

@@ -52,6 +52,7 @@ pub fn create(now: i64) -> anyhow::Result<Authorities> {
         let certificate = params.self_signed(&key)?;
         anyhow::Ok((identity(&certificate, &key), Fingerprint::of(certificate.der())))
     };
+
     // Browsers import the consoles' CA. It vouches for IP addresses only, and so for no web site.
     let permitted_subtrees = vec![GeneralSubtree::DnsName("invalid".into())];
     let (console, _) =
@@ -71,6 +72,7 @@ pub fn issue(ca: &Identity, names: &[String], now: i64) -> anyhow::Result<Identi
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
+
     let key = KeyPair::generate()?;
     let mut identity = identity(&params.signed_by(&key, &issuer)?, &key);
     identity.chain += &ca.chain;

@@ -50,6 +50,7 @@ pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
             public.with_context(|| path.display().to_string())?;
         }
     }
+
     let pins = roots.pins().to_string();
     let ca = openrc.with_file_name(CA);
     let yaml = openrc.with_file_name("clouds.yaml");
@@ -65,10 +66,12 @@ pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
         };
     };
     let https = url.replacen("http", "https", 1);
+
     // The `openrc` comes last: while it says `http`, the next call does it all again.
     if let Some(text) = secure_yaml(&read(&yaml), url, &https, &ca) {
         write_secret(&yaml, &text)?;
     }
+
     let text = text.replace(url, &https);
     let ca = shell_quote(&ca);
     let added = format!("export OS_CACERT={ca}\nexport {FINGERPRINT_VARIABLE}={pins}\n");

@@ -27,11 +27,13 @@ pub fn ssh() -> anyhow::Result<Identity> {
     let (modulus, exponent) = yasna::parse_der(key.public_key_raw(), |public| {
         public.read_sequence(|f| Ok((f.next().read_bigint_bytes()?.0, f.next().read_bigint_bytes()?.0)))
     })?;
+
     let mut blob = Vec::new();
     for field in [&b"ssh-rsa"[..], &exponent, &modulus] {
         blob.extend(u32::try_from(field.len())?.to_be_bytes());
         blob.extend(field);
     }
+
     let private = yasna::parse_der(key.serialized_der(), |pkcs8| {
         pkcs8.read_sequence(|f| {
             let _version = f.next().read_der()?;
@@ -39,6 +41,7 @@ pub fn ssh() -> anyhow::Result<Identity> {
             f.next().read_bytes()
         })
     })?;
+
     let chain = format!("ssh-rsa {} Generated-by-Nova", STANDARD.encode(blob));
     Ok(Identity { chain, key: pem::encode("RSA PRIVATE KEY", &private) })
 }

@@ -84,6 +84,7 @@ pub fn check(given: &Identity, now: i64) -> anyhow::Result<Checked> {
             rest.push((der, fields));
         }
     }
+
     let key = private_key(&tidy(given.key.as_bytes()))?;
     let signer = signing_key(key.clone_key())?;
     let public_key = signer.public_key().context("the key has no public part")?;
@@ -92,9 +93,11 @@ pub fn check(given: &Identity, now: i64) -> anyhow::Result<Checked> {
     while let Some(next) = rest.iter().position(|(_, c)| c.subject == chain[chain.len() - 1].1.issuer) {
         chain.push(rest.remove(next));
     }
+
     if let Some((_, stray)) = rest.first() {
         bail!("the certificate {:?} is no part of the key's chain", stray.common_name);
     }
+
     for (_, Fields { common_name: name, not_before, not_after, .. }) in &chain {
         ensure!(
             now <= not_after.unix_timestamp(),
@@ -104,6 +107,7 @@ pub fn check(given: &Identity, now: i64) -> anyhow::Result<Checked> {
         let is_early = now < not_before.unix_timestamp();
         ensure!(!is_early, "the certificate {name:?} is not valid before {not_before}");
     }
+
     let (der, leaf) = &chain[0];
     ensure!(
         !leaf.names.is_empty(),
@@ -111,11 +115,13 @@ pub fn check(given: &Identity, now: i64) -> anyhow::Result<Checked> {
     );
     ensure!(leaf.is_for_servers, "the certificate is not for servers: its extendedKeyUsage lacks serverAuth");
     ParsedCertificate::try_from(der).context("the certificate cannot be served")?;
+
     let label = match key {
         PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
         PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
         _ => "PRIVATE KEY",
     };
+
     let identity = Identity {
         chain: chain.iter().map(|(der, _)| encode("CERTIFICATE", der)).collect(),
         key: encode(label, key.secret_der()),

@@ -32,6 +32,7 @@ async fn shake_hands(tcp: TcpStream, name: Option<&str>) -> io::Result<TlsStream
     let config = config.map_err(io::Error::other)?.dangerous();
     let mut config = config.with_custom_certificate_verifier(Arc::new(AnyCertificate)).with_no_client_auth();
     config.resumption = Resumption::disabled();
+
     let name = name.and_then(|name| ServerName::try_from(name.to_owned()).ok());
     let name = name.unwrap_or(tcp.peer_addr()?.ip().into());
     TlsConnector::from(Arc::new(config)).connect(name, tcp).await

@@ -44,6 +44,7 @@ impl Fields {
             let _critical = r.read_optional(|r| r.read_bool())?;
             Ok((id, r.next().read_bytes()?))
         })?;
+
         match id.components().as_slice() {
             SUBJECT_ALT_NAME => {
                 let names = parse_der(&value, |r| r.collect_sequence_of(|r| r.read_tagged_der()))?;
@@ -55,6 +56,7 @@ impl Fields {
             }
             _ => {}
         }
+
         Ok(())
     }
 }
@@ -65,6 +67,7 @@ fn signed_part(r: BERReader<'_, '_>) -> ASN1Result<Fields> {
         let _serial = r.next().read_der()?;
         let _algorithm = r.next().read_der()?;
         let issuer = r.next().read_der()?;
+
         let (not_before, not_after) = r.next().read_sequence(|r| Ok((time(r.next())?, time(r.next())?)))?;
         let subject = r.next().read_der()?;
         let public_key = r.next().read_der()?;
@@ -78,11 +81,13 @@ fn signed_part(r: BERReader<'_, '_>) -> ASN1Result<Fields> {
             names: Vec::new(),
             is_for_servers: true,
         };
+
         while let Some(rest) = r.read_optional(|r| r.read_tagged_der())? {
             if rest.tag() == Tag::context(3) {
                 parse_der(rest.value(), |r| r.read_sequence_of(|r| fields.read_extension(r)))?;
             }
         }
+
         Ok(fields)
     })
 }

@@ -39,6 +39,7 @@ fn bench(&(name, subjects, flags, seconds, _): &Bench) -> anyhow::Result<Job> {
             }
         }
     }
+
     Ok(job.running(subjects).shipped().memory(3000).alone())
 }
 
@@ -47,12 +48,14 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
     let advisories = Job::new("advisories", "", "xtask check --advisories", 300, 1.0)
         .reading("Cargo.lock")
         .reading("xtask/src/check/advisories.rs");
+
     // With the long tier's, these make 2,000 seeds.
     let more_seeds = |name, flags: &str, seconds| {
         seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}--start 501 --seeds 1500"), seconds)
             .built()
             .on_request()
     };
+
     let mut jobs = vec![
         packages(),
         build_dev(),
@@ -75,8 +78,10 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
             .in_lab()
             .alone(),
     ];
+
     for row in BENCHES {
         jobs.push(bench(row)?.on_request());
     }
+
     Ok(jobs)
 }

@@ -71,6 +71,7 @@ impl Job {
             exclusive: None,
             after: vec![],
         };
+
         let command = line.split(' ').map(str::to_owned).collect();
         let limit = Duration::from_secs(900 + 5 * u64::from(seconds));
         Job {
@@ -237,22 +238,28 @@ pub(super) fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> 
         if script.has_directive("needs-stock-daemons") {
             job = job.memory(3000);
         }
+
         if !script.values("needs-example").is_empty() {
             job = job.after(&["build"]);
         }
+
         if script.has_directive("needs-python-tools") {
             job = job.after(&["python-tools"]);
         }
+
         if script.has_directive("needs-horizon") {
             job = job.after(&["horizon"]);
         }
+
         if script.has_directive("downloads") {
             return job;
         }
+
         let has_guests = script.has_directive("boots-guests")
             || (script.has_directive("needs-libvirt") && script.has_directive("needs-openstack"));
         if has_guests { job.with_guests() } else { job.isolated() }
     };
+
     let of_release = |number: &str| job(&format!("{name}@{number}")).args(&["--release", number]);
     let releases = script.releases()?;
     let jobs: Vec<Job> = releases.iter().map(|r| of_release(&r.number).after(&["build-released"])).collect();

@@ -14,6 +14,7 @@ fn scenario(&(name, seconds): &(&str, u32)) -> Job {
     if text.contains("RELEASED") {
         job = job.after(&["build-released"]);
     }
+
     job.running(PROGRAM).reading("tests/deploy/run.py").reading(&file).shipped().in_lab()
 }
 
@@ -35,6 +36,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
     let sim = |name, flags: &str, seconds| {
         seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}"), seconds).built()
     };
+
     let tests = |name, subject, folder, line, seconds| {
         seeds(name, subject, folder, line, seconds).after(&["packages", "build"])
     };
@@ -91,6 +93,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         )
         .env("LOLIGO_LONG", "1"),
     ];
+
     jobs.extend(SCENARIOS.iter().map(scenario));
     for row in rows_of(Tier::Long) {
         jobs.extend(script(row, Tier::Long)?.into_iter().map(|job| {
@@ -98,5 +101,6 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
             job.env("FULL_ROUNDS", "5").env("RELAY_ROUNDS", "6").env("RELAY_KILLS", "2")
         }));
     }
+
     Ok(jobs)
 }

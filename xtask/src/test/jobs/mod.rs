@@ -17,16 +17,19 @@ pub fn ensure_all_have_rows() -> anyhow::Result<()> {
     for Script { name, .. } in Script::all()? {
         ensure!(SCRIPTS.iter().any(|row| row.0 == name), "{name} has no row in {TABLE}");
     }
+
     for file in std::fs::read_dir(util::root().join("tests/deploy/stories"))? {
         let file = file?.file_name().to_string_lossy().into_owned();
         let has_row = file.strip_suffix(".py").is_none_or(|name| SCENARIOS.iter().any(|row| row.0 == name));
         ensure!(has_row, "the story {file} has no row in {TABLE}");
     }
+
     for package in workspace::packages()? {
         let dir = package.dir.strip_prefix("crates").unwrap_or(&package.dir);
         let has_row = short::UNIT.iter().any(|row| dir.starts_with(row.0));
         ensure!(has_row, "{} has no row in {}", dir.display(), Tier::Short.source());
     }
+
     Ok(())
 }
 
@@ -37,6 +40,7 @@ pub fn of(tier: Tier) -> anyhow::Result<Vec<Job>> {
         Tier::Long => long::jobs(),
         Tier::Gate => gate::jobs(),
     };
+
     let with_source = |job: Job| if job.is_preparation() { job } else { job.reading(&tier.source()) };
     Ok(jobs?.into_iter().map(with_source).collect())
 }
@@ -65,6 +69,7 @@ mod tests {
             for job in &jobs {
                 let is_awaited = jobs.iter().any(|other| other.needs.after.contains(&job.name.as_str()));
                 assert_eq!(job.is_preparation(), is_awaited, "{}", job.name);
+
                 let exists = |input: &&Input| match input {
                     Input::Subject(name) => util::root().join("crates").join(name).is_dir(),
                     Input::Crates(path) => util::root().join(path).is_dir(),

@@ -44,6 +44,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
             .built()
             .in_lab(),
     ];
+
     for &(folder, seconds, cores) in UNIT {
         let path =
             if util::root().join(folder).is_dir() { folder.to_owned() } else { format!("crates/{folder}") };
@@ -54,8 +55,10 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         let job = job.env("PG_SEEDS", "8").env("STORE_SEEDS", "0..4");
         jobs.push(job.env("QUORUM_SEEDS", "15").env("COUNTERS_SEEDS", "15"));
     }
+
     for row in rows_of(Tier::Short) {
         jobs.extend(script(row, Tier::Short)?.into_iter().map(|job| job.built().args(&["--ci"])));
     }
+
     Ok(jobs)
 }

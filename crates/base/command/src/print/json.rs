@@ -20,6 +20,7 @@ fn string(out: &mut String, s: &str) {
             c => out.push(c),
         }
     }
+
     out.push('"');
 }
 
@@ -41,6 +42,7 @@ fn write(out: &mut String, v: &Value, indent: Option<usize>) {
         out.push('\n');
         out.extend(std::iter::repeat_n(' ', depth * 4));
     };
+
     match v {
         Value::Array(a) => {
             out.push('[');
@@ -53,6 +55,7 @@ fn write(out: &mut String, v: &Value, indent: Option<usize>) {
                 }
                 write(out, item, indent.map(|d| d + 1));
             }
+
             if let (Some(d), false) = (indent, a.is_empty()) {
                 newline(out, d);
             }
@@ -71,6 +74,7 @@ fn write(out: &mut String, v: &Value, indent: Option<usize>) {
                 out.push_str(if indent.is_some() { ": " } else { ":" });
                 write(out, item, indent.map(|d| d + 1));
             }
+
             if let (Some(d), false) = (indent, o.is_empty()) {
                 newline(out, d);
             }

@@ -11,6 +11,7 @@ fn list(out: &mut String, ends: [char; 2], indent: Option<usize>, items: Vec<Str
         }
         None => (String::new(), ", ".to_owned(), String::new()),
     };
+
     out.push(ends[0]);
     out.push_str(&format!("{begin}{}{end}", items.join(&between)));
     out.push(ends[1]);
@@ -40,6 +41,7 @@ fn write(v: &Value, indent: Option<usize>) -> String {
         }
         scalar => out.push_str(&scalar.to_string()),
     }
+
     out
 }
 

@@ -38,11 +38,13 @@ impl TextTable {
     pub fn new() -> TextTable {
         TextTable::default()
     }
+
     /// Adds a column.
     pub fn column(mut self, heading: &str, heading_align: Align, align: Align) -> TextTable {
         self.define(heading, heading_align, align);
         self
     }
+
     /// Adds a column in place.
     pub fn define(&mut self, heading: &str, heading_align: Align, align: Align) {
         self.columns.push(Column {
@@ -52,6 +54,7 @@ impl TextTable {
             width: heading.chars().count(),
         });
     }
+
     /// Adds a row; missing cells are blank.
     pub fn row<I: IntoIterator<Item = String>>(&mut self, cells: I) {
         let cells: Vec<String> = cells.into_iter().collect();
@@ -60,10 +63,12 @@ impl TextTable {
         }
         self.rows.push(cells);
     }
+
     /// Number of rows.
     pub fn len(&self) -> usize {
         self.rows.len()
     }
+
     /// True without rows.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
@@ -88,6 +93,7 @@ impl std::fmt::Display for TextTable {
                 self.columns.iter().map(|c| pad(&c.heading, c.width, c.heading_align)).collect();
             writeln!(f, "{}", line.join("  "))?;
         }
+
         for r in &self.rows {
             let line: Vec<String> = self
                 .columns
@@ -97,6 +103,7 @@ impl std::fmt::Display for TextTable {
                 .collect();
             writeln!(f, "{}", line.join("  "))?;
         }
+
         Ok(())
     }
 }

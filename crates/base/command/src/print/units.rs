@@ -5,6 +5,7 @@ pub fn fmt_g(v: f64, prec: usize) -> String {
     if v == 0.0 {
         return if v.is_sign_negative() { "-0".to_owned() } else { "0".to_owned() };
     }
+
     if !v.is_finite() {
         return if v.is_nan() {
             "nan".to_owned()
@@ -14,10 +15,12 @@ pub fn fmt_g(v: f64, prec: usize) -> String {
             "-inf".to_owned()
         };
     }
+
     let prec = prec.max(1);
     let sci = format!("{:.*e}", prec - 1, v);
     let (mantissa, exp) = sci.split_once('e').unwrap_or((&sci, "0"));
     let exp: i32 = exp.parse().unwrap_or(0);
+
     let strip = |s: &str| {
         if s.contains('.') { s.trim_end_matches('0').trim_end_matches('.').to_owned() } else { s.to_owned() }
     };
@@ -25,6 +28,7 @@ pub fn fmt_g(v: f64, prec: usize) -> String {
         let sign = if exp < 0 { '-' } else { '+' };
         return format!("{}e{sign}{:02}", strip(mantissa), exp.abs());
     }
+
     let decimals = (prec as i32 - 1 - exp).max(0) as usize;
     strip(&format!("{v:.decimals$}"))
 }
@@ -54,10 +58,12 @@ fn scaled(v: u64, base: u64, units: &[&str], space: bool) -> String {
         mult = mult.saturating_mul(base);
         index += 1;
     }
+
     let u = units[index];
     if index == 0 || v.is_multiple_of(mult) {
         return format!("{n}{sep}{u}");
     }
+
     // Stock prints into a buffer of 8: as many decimals (2, 1, 0) as leave at most 7 characters with the
     // unit.
     let f = v as f64 / mult as f64;
@@ -67,6 +73,7 @@ fn scaled(v: u64, base: u64, units: &[&str], space: bool) -> String {
             return s;
         }
     }
+
     format!("{n}{sep}{u}")
 }
 
@@ -81,6 +88,7 @@ pub fn pretty_timespan_span(secs: f64) -> String {
     if secs < 0.0 {
         return "0s".to_owned();
     }
+
     if secs < 120.0 {
         // sub-second ages are printed with 6 digits
         if secs < 1.0 { format!("{}s", fmt_g(secs, 6)) } else { format!("{}s", secs as u64) }

@@ -59,16 +59,19 @@ impl OsdMap {
         if inc.epoch != self.epoch.next() {
             return Err(ApplyError::Epoch { have: self.epoch, found: inc.epoch });
         }
+
         let mut next = self.clone();
         next.fsid = inc.fsid;
         next.epoch = inc.epoch;
         next.modified = inc.modified;
         next.crc = None;
+
         if inc.fullmap.is_empty() {
             next.apply_changes(inc)?;
         } else {
             next = denc::from_bytes(&inc.fullmap)?;
         }
+
         *self = next;
         Ok(())
     }
@@ -104,6 +107,7 @@ impl OsdMap {
         self.max_osd = len as i32;
         Arc::make_mut(&mut self.osd_state).resize(len, 0);
         Arc::make_mut(&mut self.osd_weight).resize(len, WEIGHT_OUT);
+
         for addrs in [
             &mut self.client_addrs,
             &mut self.cluster_addrs,
@@ -112,6 +116,7 @@ impl OsdMap {
         ] {
             Arc::make_mut(addrs).resize(len, AddrVec::default());
         }
+
         Arc::make_mut(&mut self.osd_info).resize(len, OsdInfo::default());
         Arc::make_mut(&mut self.osd_xinfo).resize(len, OsdXInfo::default());
         Arc::make_mut(&mut self.osd_uuid).resize(len, Fsid::default());
@@ -130,15 +135,18 @@ impl OsdMap {
         if let Some(flags) = inc.new_flags {
             self.flags = flags;
         }
+
         if let Some(n) = inc.new_max_osd {
             if n > OSDS_MAX {
                 return Err(ApplyError::Value { what: "max_osd" });
             }
             self.set_max_osd(n);
         }
+
         if let Some(n) = inc.new_pool_max {
             self.pool_max = i32::try_from(n).map_err(|_| ApplyError::Value { what: "pool_max" })?;
         }
+
         self.apply_pools(inc)?;
         self.apply_weights(inc)?;
         self.apply_profiles(inc);
@@ -161,6 +169,7 @@ impl OsdMap {
             }
             pools.retain(|id, _| !inc.old_pools.contains(id));
         }
+
         self.new_removed_snaps = Arc::new(inc.new_removed_snaps.clone());
         self.new_purged_snaps = Arc::new(inc.new_purged_snaps.clone());
         if !inc.new_removed_snaps.is_empty() || !inc.new_purged_snaps.is_empty() {
@@ -168,6 +177,7 @@ impl OsdMap {
             for (pool, snaps) in &inc.new_removed_snaps {
                 queue.entry(*pool).or_default().union_with(snaps);
             }
+
             for (pool, snaps) in &inc.new_purged_snaps {
                 if let Some(left) = queue.get_mut(pool) {
                     left.subtract(snaps);
@@ -177,17 +187,21 @@ impl OsdMap {
                 }
             }
         }
+
         if !inc.new_last_up_change.is_zero() {
             self.last_up_change = inc.new_last_up_change;
         }
+
         if !inc.new_last_in_change.is_zero() {
             self.last_in_change = inc.new_last_in_change;
         }
+
         if !inc.new_pool_names.is_empty() || !inc.old_pools.is_empty() {
             let names = Arc::make_mut(&mut self.pool_names);
             names.extend(inc.new_pool_names.iter().map(|(id, n)| (*id, n.clone())));
             names.retain(|id, _| !inc.old_pools.contains(id));
         }
+
         Ok(())
     }
 
@@ -203,10 +217,12 @@ impl OsdMap {
                 Arc::make_mut(&mut self.osd_xinfo)[i].old_weight = 0;
             }
         }
+
         for (osd, affinity) in &inc.new_primary_affinity {
             let i = self.slot(*osd)?;
             self.set_primary_affinity(i, *affinity);
         }
+
         Ok(())
     }
 
@@ -214,10 +230,12 @@ impl OsdMap {
         if inc.old_erasure_code_profiles.is_empty() && inc.new_erasure_code_profiles.is_empty() {
             return;
         }
+
         let profiles = Arc::make_mut(&mut self.erasure_code_profiles);
         for name in &inc.old_erasure_code_profiles {
             profiles.remove(name);
         }
+
         profiles.extend(inc.new_erasure_code_profiles.iter().map(|(n, p)| (n.clone(), p.clone())));
     }
 
@@ -230,12 +248,14 @@ impl OsdMap {
                 Arc::make_mut(&mut self.osd_info)[i].down_at = inc.epoch;
                 Arc::make_mut(&mut self.osd_xinfo)[i].down_stamp = inc.modified;
             }
+
             if now & flip & state::EXISTS != 0 {
                 self.forget_osd(i);
             } else {
                 Arc::make_mut(&mut self.osd_state)[i] ^= flip;
             }
         }
+
         for (osd, addrs) in &inc.new_up_client {
             let i = self.slot(*osd)?;
             let state = &mut Arc::make_mut(&mut self.osd_state)[i];
@@ -247,10 +267,12 @@ impl OsdMap {
             Arc::make_mut(&mut self.hb_front_addrs)[i] = of(&inc.new_hb_front_up);
             Arc::make_mut(&mut self.osd_info)[i].up_from = inc.epoch;
         }
+
         for (osd, addrs) in &inc.new_up_cluster {
             let i = self.slot(*osd)?;
             Arc::make_mut(&mut self.cluster_addrs)[i] = addrs.clone();
         }
+
         Ok(())
     }
 
@@ -260,6 +282,7 @@ impl OsdMap {
         Arc::make_mut(&mut self.osd_info)[i] = OsdInfo::default();
         Arc::make_mut(&mut self.osd_xinfo)[i] = OsdXInfo::default();
         self.set_primary_affinity(i, AFFINITY_MAX);
+
         for addrs in [
             &mut self.client_addrs,
             &mut self.cluster_addrs,
@@ -268,6 +291,7 @@ impl OsdMap {
         ] {
             Arc::make_mut(addrs)[i] = AddrVec::default();
         }
+
         Arc::make_mut(&mut self.osd_state)[i] = 0;
     }
 
@@ -276,23 +300,28 @@ impl OsdMap {
             let i = self.slot(*osd)?;
             Arc::make_mut(&mut self.osd_info)[i].up_thru = *epoch;
         }
+
         for (osd, (begin, end)) in &inc.new_last_clean_interval {
             let i = self.slot(*osd)?;
             let info = &mut Arc::make_mut(&mut self.osd_info)[i];
             (info.last_clean_begin, info.last_clean_end) = (*begin, *end);
         }
+
         for (osd, epoch) in &inc.new_lost {
             let i = self.slot(*osd)?;
             Arc::make_mut(&mut self.osd_info)[i].lost_at = *epoch;
         }
+
         for (osd, x) in &inc.new_xinfo {
             let i = self.slot(*osd)?;
             Arc::make_mut(&mut self.osd_xinfo)[i] = *x;
         }
+
         for (osd, uuid) in &inc.new_uuid {
             let i = self.slot(*osd)?;
             Arc::make_mut(&mut self.osd_uuid)[i] = *uuid;
         }
+
         Ok(())
     }
 
@@ -307,6 +336,7 @@ impl OsdMap {
                 }
             }
         }
+
         if !inc.new_primary_temp.is_empty() {
             let temp = Arc::make_mut(&mut self.primary_temp);
             for (pg, osd) in &inc.new_primary_temp {
@@ -317,16 +347,19 @@ impl OsdMap {
                 }
             }
         }
+
         if !inc.new_pg_upmap.is_empty() || !inc.old_pg_upmap.is_empty() {
             let upmap = Arc::make_mut(&mut self.pg_upmap);
             upmap.extend(inc.new_pg_upmap.iter().map(|(pg, osds)| (*pg, osds.clone())));
             upmap.retain(|pg, _| !inc.old_pg_upmap.contains(pg));
         }
+
         if !inc.new_pg_upmap_items.is_empty() || !inc.old_pg_upmap_items.is_empty() {
             let items = Arc::make_mut(&mut self.pg_upmap_items);
             items.extend(inc.new_pg_upmap_items.iter().map(|(pg, pairs)| (*pg, pairs.clone())));
             items.retain(|pg, _| !inc.old_pg_upmap_items.contains(pg));
         }
+
         if !inc.new_pg_upmap_primary.is_empty() || !inc.old_pg_upmap_primary.is_empty() {
             let primaries = Arc::make_mut(&mut self.pg_upmap_primaries);
             primaries.extend(&inc.new_pg_upmap_primary);
@@ -339,11 +372,13 @@ impl OsdMap {
             if new.is_empty() && old.is_empty() {
                 return;
             }
+
             let list = Arc::make_mut(list);
             for (addr, until) in new {
                 // An entry that is there keeps its end, as in stock.
                 list.entry(*addr).or_insert(*until);
             }
+
             for addr in old {
                 list.remove(addr);
             }
@@ -363,6 +398,7 @@ impl OsdMap {
                 }
             }
         };
+
         flags(&mut self.crush_node_flags, &inc.new_crush_node_flags);
         flags(&mut self.device_class_flags, &inc.new_device_class_flags);
         self.cluster_snapshot = inc.cluster_snapshot.clone();
@@ -370,10 +406,12 @@ impl OsdMap {
         self.nearfull_ratio = inc.new_nearfull_ratio.unwrap_or(self.nearfull_ratio);
         self.full_ratio = inc.new_full_ratio.unwrap_or(self.full_ratio);
         self.backfillfull_ratio = inc.new_backfillfull_ratio.unwrap_or(self.backfillfull_ratio);
+
         // Zero is what older encoders wrote for "no change".
         if let Some(r) = inc.new_require_min_compat_client.filter(|r| *r > 0) {
             self.require_min_compat_client = r;
         }
+
         if let Some(r) = inc.new_require_osd_release {
             self.require_osd_release = r;
             if r >= release::LUMINOUS {
@@ -384,6 +422,7 @@ impl OsdMap {
                 self.flags |= flag::PGLOG_HARDLIMIT;
             }
         }
+
         if let Some(s) = inc.change_stretch_mode {
             self.stretch = s;
         }
@@ -393,15 +432,18 @@ impl OsdMap {
         if inc.crush.is_empty() {
             return Ok(());
         }
+
         self.crush = Arc::new(denc::from_bytes(&inc.crush)?);
         if self.require_osd_release >= release::LUMINOUS {
             self.crush_version = self.crush_version.wrapping_add(1);
         }
+
         let known = |class: &i32| self.crush.class_name.contains_key(class);
         if !self.device_class_flags.keys().all(known) {
             let crush = &self.crush;
             Arc::make_mut(&mut self.device_class_flags).retain(|c, _| crush.class_name.contains_key(c));
         }
+
         Ok(())
     }
 }

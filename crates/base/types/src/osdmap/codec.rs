@@ -37,6 +37,7 @@ impl OsdMap {
         e.put(&self.pools);
         e.put(&self.pool_names);
         e.i32(self.pool_max);
+
         e.u32(self.flags);
         e.i32(self.max_osd);
         e.put(&self.osd_state);
@@ -44,23 +45,28 @@ impl OsdMap {
         put_addrs(e, &self.client_addrs, v >= 8);
         e.put(&self.pg_temp);
         e.put(&self.primary_temp);
+
         match &self.osd_primary_affinity {
             Some(a) => e.put(a),
             None => e.u32(0),
         }
+
         e.length_prefixed(|e| e.put(&*self.crush));
         e.put(&self.erasure_code_profiles);
         e.put(&self.pg_upmap);
         e.put(&self.pg_upmap_items);
         e.u32(self.crush_version);
+
         if v >= 7 {
             e.put(&self.new_removed_snaps);
             e.put(&self.new_purged_snaps);
         }
+
         if v >= 9 {
             e.put(&self.last_up_change);
             e.put(&self.last_in_change);
         }
+
         if v >= 10 {
             e.put(&self.pg_upmap_primaries);
         }
@@ -74,6 +80,7 @@ impl OsdMap {
         e.put(&self.cluster_snapshot_epoch);
         e.put(&self.cluster_snapshot);
         e.put(&self.osd_uuid);
+
         e.put(&self.osd_xinfo);
         put_addrs(e, &self.hb_front_addrs, v >= 7);
         e.put(&self.nearfull_ratio);
@@ -81,15 +88,19 @@ impl OsdMap {
         e.put(&self.backfillfull_ratio);
         e.u8(self.require_min_compat_client);
         e.u8(self.require_osd_release);
+
         if v >= 6 {
             e.put(&self.removed_snaps_queue);
         }
+
         if v >= 8 {
             e.put(&self.crush_node_flags);
         }
+
         if v >= 9 {
             e.put(&self.device_class_flags);
         }
+
         if v >= 10 {
             e.bool(self.stretch.enabled);
             e.u32(self.stretch.bucket_count);
@@ -97,6 +108,7 @@ impl OsdMap {
             e.u32(self.stretch.recovering);
             e.i32(self.stretch.bucket);
         }
+
         if v >= 11 {
             e.put(&self.range_blocklist);
         }
@@ -122,12 +134,15 @@ impl Encode for OsdMap {
         } else {
             (10, 9)
         };
+
         if self.stretch.enabled {
             osd_v = osd_v.max(10);
         }
+
         if !self.range_blocklist.is_empty() {
             osd_v = osd_v.max(11);
         }
+
         let start = e.len();
         let mut crc_at = 0;
         e.versioned(8, 7, |e| {
@@ -135,6 +150,7 @@ impl Encode for OsdMap {
             e.versioned(osd_v, 1, |e| self.encode_osd(e, osd_v));
             crc_at = e.reserve_u32();
         });
+
         let crc = ceph_crc(&e.as_slice()[start..crc_at]);
         e.patch_u32(crc_at, crc);
     }
@@ -158,17 +174,20 @@ impl Decode for OsdMap {
         if v < 8 {
             return Err(DencError::TooOld { what: "OSDMap", version: v, oldest: 8 });
         }
+
         let mut m = OsdMap::default();
         let mut lookahead = body.clone();
         let (v, mut part) = body.open_known("OSDMap client part", CLIENT_V)?;
         if v < 6 {
             return Err(DencError::TooOld { what: "OSDMap client part", version: v, oldest: 6 });
         }
+
         m.decode_client(&mut part, v)?;
         let (v, mut part) = body.open("OSDMap OSD part", OSD_V)?;
         if v < 5 {
             return Err(DencError::TooOld { what: "OSDMap OSD part", version: v, oldest: 5 });
         }
+
         m.decode_osd(&mut part, v)?;
         lookahead.skip(body.position() - lookahead.position())?;
         let found = ceph_crc(lookahead.consumed_since(from));
@@ -176,6 +195,7 @@ impl Decode for OsdMap {
         if found != expected {
             return Err(DencError::Crc { what: "OSDMap", expected, found });
         }
+
         m.crc = Some(expected);
         m.check_sizes()?;
         Ok(m)
@@ -191,6 +211,7 @@ impl OsdMap {
         self.pools = d.get()?;
         self.pool_names = d.get()?;
         self.pool_max = d.i32()?;
+
         self.flags = d.u32()?;
         self.max_osd = d.i32()?;
         self.osd_state = d.get()?;
@@ -198,6 +219,7 @@ impl OsdMap {
         self.client_addrs = d.get()?;
         self.pg_temp = d.get()?;
         self.primary_temp = d.get()?;
+
         let affinity: Arc<Vec<u32>> = d.get()?;
         self.osd_primary_affinity = Some(affinity).filter(|a| !a.is_empty());
         self.crush = crush_blob(d)?;
@@ -205,17 +227,21 @@ impl OsdMap {
         self.pg_upmap = d.get()?;
         self.pg_upmap_items = d.get()?;
         self.crush_version = d.u32()?;
+
         if v >= 7 {
             self.new_removed_snaps = d.get()?;
             self.new_purged_snaps = d.get()?;
         }
+
         if v >= 9 {
             self.last_up_change = d.get()?;
             self.last_in_change = d.get()?;
         }
+
         if v >= 10 {
             self.pg_upmap_primaries = d.get()?;
         }
+
         Ok(())
     }
 
@@ -227,6 +253,7 @@ impl OsdMap {
         self.cluster_snapshot_epoch = d.get()?;
         self.cluster_snapshot = d.get()?;
         self.osd_uuid = d.get()?;
+
         self.osd_xinfo = d.get()?;
         self.hb_front_addrs = d.get()?;
         self.nearfull_ratio = d.get()?;
@@ -234,15 +261,19 @@ impl OsdMap {
         self.backfillfull_ratio = d.get()?;
         self.require_min_compat_client = d.u8()?;
         self.require_osd_release = d.u8()?;
+
         if v >= 6 {
             self.removed_snaps_queue = d.get()?;
         }
+
         if v >= 8 {
             self.crush_node_flags = d.get()?;
         }
+
         if v >= 9 {
             self.device_class_flags = d.get()?;
         }
+
         if v >= 10 {
             self.stretch = StretchMode {
                 enabled: d.bool()?,
@@ -252,9 +283,11 @@ impl OsdMap {
                 bucket: d.i32()?,
             };
         }
+
         if v >= 11 {
             self.range_blocklist = d.get()?;
         }
+
         Ok(())
     }
 
@@ -265,6 +298,7 @@ impl OsdMap {
         if self.max_osd < 0 || self.max_osd > OSDS_MAX {
             return Err(DencError::Invalid { what: "OSDMap max_osd", value: self.max_osd as u64 });
         }
+
         let n = self.max_osd as usize;
         let same = [
             self.osd_state.len(),
@@ -275,6 +309,7 @@ impl OsdMap {
             self.cluster_addrs.len(),
             self.hb_front_addrs.len(),
         ];
+
         if same.iter().any(|len| *len != n) {
             return bad("OSDMap vector length");
         }
@@ -284,19 +319,24 @@ impl OsdMap {
         if self.osd_uuid.len() > n || self.osd_xinfo.len() > n {
             return bad("OSDMap vector length");
         }
+
         if self.osd_uuid.len() < n {
             padded(Arc::make_mut(&mut self.osd_uuid), n);
         }
+
         if self.osd_xinfo.len() < n {
             padded(Arc::make_mut(&mut self.osd_xinfo), n);
         }
+
         if self.pools.values().any(|p| p.pg_num == 0) {
             return bad("pool without PGs");
         }
+
         let named: BTreeSet<_> = self.pool_names.values().collect();
         if named.len() != self.pool_names.len() {
             return bad("OSDMap pool names");
         }
+
         Ok(())
     }
 }

@@ -19,6 +19,7 @@ fn with_crc(data: &[u8], from_end: usize) -> Bytes {
             v[at..at + 4].copy_from_slice(&ceph_crc(&covered).to_le_bytes());
         }
     }
+
     Bytes::from(v)
 }
 

@@ -95,6 +95,7 @@ impl OsdMapIncremental {
         e.i64(self.new_pool_max.unwrap_or(-1));
         e.i32(self.new_flags.map_or(-1, |f| f as i32));
         e.put(&self.fullmap);
+
         e.put(&self.crush);
         e.i32(self.new_max_osd.unwrap_or(-1));
         e.put(&self.new_pools);
@@ -102,6 +103,7 @@ impl OsdMapIncremental {
         e.put(&self.old_pools);
         put_addr_map(e, &self.new_up_client, v >= 7);
         e.put(&self.new_state);
+
         e.put(&self.new_weight);
         e.put(&self.new_pg_temp);
         e.put(&self.new_primary_temp);
@@ -109,6 +111,7 @@ impl OsdMapIncremental {
         e.put(&self.new_erasure_code_profiles);
         e.put(&self.old_erasure_code_profiles);
         e.put(&self.new_pg_upmap);
+
         e.put(&self.old_pg_upmap);
         e.put(&self.new_pg_upmap_items);
         e.put(&self.old_pg_upmap_items);
@@ -116,10 +119,12 @@ impl OsdMapIncremental {
             e.put(&self.new_removed_snaps);
             e.put(&self.new_purged_snaps);
         }
+
         if v >= 8 {
             e.put(&self.new_last_up_change);
             e.put(&self.new_last_in_change);
         }
+
         if v >= 9 {
             e.put(&self.new_pg_upmap_primary);
             e.put(&self.old_pg_upmap_primary);
@@ -134,6 +139,7 @@ impl OsdMapIncremental {
         e.put(&self.new_blocklist);
         e.put(&self.old_blocklist);
         put_addr_map(e, &self.new_up_cluster, v >= 7);
+
         e.put(&self.cluster_snapshot);
         e.put(&self.new_uuid);
         e.put(&self.new_xinfo);
@@ -142,15 +148,18 @@ impl OsdMapIncremental {
         e.put(&self.new_nearfull_ratio.unwrap_or(-1.0));
         e.put(&self.new_full_ratio.unwrap_or(-1.0));
         e.put(&self.new_backfillfull_ratio.unwrap_or(-1.0));
+
         // "No change" is 0xff in both.
         e.u8(self.new_require_min_compat_client.unwrap_or(0xff));
         e.u8(self.new_require_osd_release.unwrap_or(0xff));
         if v >= 8 {
             e.put(&self.new_crush_node_flags);
         }
+
         if v >= 9 {
             e.put(&self.new_device_class_flags);
         }
+
         if v >= 10 {
             let s = self.change_stretch_mode.unwrap_or_default();
             e.bool(self.change_stretch_mode.is_some());
@@ -160,6 +169,7 @@ impl OsdMapIncremental {
             e.i32(s.bucket);
             e.bool(s.enabled);
         }
+
         if v >= 11 {
             e.put(&self.new_range_blocklist);
             e.put(&self.old_range_blocklist);
@@ -186,12 +196,15 @@ impl Encode for OsdMapIncremental {
         } else {
             (9, 9)
         };
+
         if self.change_stretch_mode.is_some() {
             osd_v = osd_v.max(10);
         }
+
         if !self.new_range_blocklist.is_empty() || !self.old_range_blocklist.is_empty() {
             osd_v = osd_v.max(11);
         }
+
         let start = e.len();
         let mut crc_at = 0;
         e.versioned(8, 7, |e| {
@@ -200,6 +213,7 @@ impl Encode for OsdMapIncremental {
             crc_at = e.reserve_u32();
             e.u32(self.full_crc);
         });
+
         let front = crc32c::crc32c(&e.as_slice()[start..crc_at]);
         let crc = !crc32c::crc32c_append(front, &e.as_slice()[crc_at + 4..]);
         e.patch_u32(crc_at, crc);
@@ -215,19 +229,23 @@ impl Decode for OsdMapIncremental {
         if v < 8 {
             return Err(DencError::TooOld { what: "OSDMap::Incremental", version: v, oldest: 8 });
         }
+
         let mut lookahead = body.clone();
         let mut inc = OsdMapIncremental::default();
         let (v, mut part) = body.open_known("OSDMap::Incremental client part", 9)?;
         if v < 5 {
             return Err(DencError::TooOld { what: "OSDMap::Incremental client part", version: v, oldest: 5 });
         }
+
         inc.decode_client(&mut part, v)?;
         let (v, mut part) = body.open("OSDMap::Incremental OSD part", 11)?;
         if v < 6 {
             return Err(DencError::TooOld { what: "OSDMap::Incremental OSD part", version: v, oldest: 6 });
         }
+
         inc.decode_osd(&mut part, v)?;
         lookahead.skip(body.position() - lookahead.position())?;
+
         let front = crc32c::crc32c(lookahead.consumed_since(from));
         let expected = body.u32()?;
         let tail = body.peek_rest();
@@ -235,6 +253,7 @@ impl Decode for OsdMapIncremental {
         if found != expected {
             return Err(DencError::Crc { what: "OSDMap::Incremental", expected, found });
         }
+
         inc.full_crc = body.u32()?;
         Ok(inc)
     }
@@ -252,6 +271,7 @@ impl OsdMapIncremental {
         self.new_pool_max = some_unless(d.i64()?, -1);
         self.new_flags = Some(d.i32()?).filter(|f| *f >= 0).map(|f| f as u32);
         self.fullmap = d.blob()?;
+
         self.crush = d.blob()?;
         self.new_max_osd = Some(d.i32()?).filter(|m| *m >= 0);
         self.new_pools = d.get()?;
@@ -259,6 +279,7 @@ impl OsdMapIncremental {
         self.old_pools = d.get()?;
         self.new_up_client = d.get()?;
         self.new_state = d.get()?;
+
         self.new_weight = d.get()?;
         self.new_pg_temp = d.get()?;
         self.new_primary_temp = d.get()?;
@@ -266,6 +287,7 @@ impl OsdMapIncremental {
         self.new_erasure_code_profiles = d.get()?;
         self.old_erasure_code_profiles = d.get()?;
         self.new_pg_upmap = d.get()?;
+
         self.old_pg_upmap = d.get()?;
         self.new_pg_upmap_items = d.get()?;
         self.old_pg_upmap_items = d.get()?;
@@ -273,14 +295,17 @@ impl OsdMapIncremental {
             self.new_removed_snaps = d.get()?;
             self.new_purged_snaps = d.get()?;
         }
+
         if v >= 8 {
             self.new_last_up_change = d.get()?;
             self.new_last_in_change = d.get()?;
         }
+
         if v >= 9 {
             self.new_pg_upmap_primary = d.get()?;
             self.old_pg_upmap_primary = d.get()?;
         }
+
         Ok(())
     }
 
@@ -291,6 +316,7 @@ impl OsdMapIncremental {
         self.new_lost = d.get()?;
         self.new_blocklist = d.get()?;
         self.old_blocklist = d.get()?;
+
         self.new_up_cluster = d.get()?;
         self.cluster_snapshot = d.get()?;
         self.new_uuid = d.get()?;
@@ -298,6 +324,7 @@ impl OsdMapIncremental {
         self.new_hb_front_up = d.get()?;
         self.encode_features = d.u64()?;
         self.new_nearfull_ratio = Some(d.get::<f32>()?).filter(|r| *r >= 0.0);
+
         self.new_full_ratio = Some(d.get::<f32>()?).filter(|r| *r >= 0.0);
         self.new_backfillfull_ratio = Some(d.get::<f32>()?).filter(|r| *r >= 0.0);
         self.new_require_min_compat_client = some_unless(d.u8()?, 0xff);
@@ -305,9 +332,11 @@ impl OsdMapIncremental {
         if v >= 8 {
             self.new_crush_node_flags = d.get()?;
         }
+
         if v >= 9 {
             self.new_device_class_flags = d.get()?;
         }
+
         if v >= 10 {
             let change = d.bool()?;
             let mut s = StretchMode {
@@ -320,10 +349,12 @@ impl OsdMapIncremental {
             s.enabled = d.bool()?;
             self.change_stretch_mode = Some(s).filter(|_| change);
         }
+
         if v >= 11 {
             self.new_range_blocklist = d.get()?;
             self.old_range_blocklist = d.get()?;
         }
+
         Ok(())
     }
 }

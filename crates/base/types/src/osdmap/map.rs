@@ -150,10 +150,12 @@ pub mod release {
         "tentacle",
         "umbrella",
     ];
+
     /// The release's name.
     pub fn name(release: u8) -> &'static str {
         NAMES.get(release as usize).copied().unwrap_or("unknown")
     }
+
     /// The number for a name.
     pub fn parse(name: &str) -> Option<u8> {
         NAMES.iter().skip(1).position(|n| *n == name).map(|p| p as u8 + 1)
@@ -297,90 +299,111 @@ impl OsdMap {
     pub(super) fn index(&self, osd: OsdId) -> Option<usize> {
         usize::try_from(osd.0).ok().filter(|i| *i < self.osd_state.len())
     }
+
     /// State bits; 0 for an OSD that does not exist.
     #[inline]
     pub fn state_of(&self, osd: OsdId) -> u32 {
         self.index(osd).map_or(0, |i| self.osd_state[i])
     }
+
     /// True when the OSD exists.
     #[inline]
     pub fn exists(&self, osd: OsdId) -> bool {
         self.state_of(osd) & state::EXISTS != 0
     }
+
     /// True when the OSD exists and is up.
     #[inline]
     pub fn is_up(&self, osd: OsdId) -> bool {
         let both = state::EXISTS | state::UP;
         self.state_of(osd) & both == both
     }
+
     /// True unless [`OsdMap::is_up`].
     pub fn is_down(&self, osd: OsdId) -> bool {
         !self.is_up(osd)
     }
+
     /// Reweight (16.16); 0 for an OSD that does not exist.
     pub fn weight_of(&self, osd: OsdId) -> u32 {
         if self.exists(osd) { self.osd_weight[osd.0 as usize] } else { 0 }
     }
+
     /// True when the OSD exists with a weight that is not 0.
     pub fn is_in(&self, osd: OsdId) -> bool {
         self.weight_of(osd) != WEIGHT_OUT
     }
+
     /// True unless [`OsdMap::is_in`].
     pub fn is_out(&self, osd: OsdId) -> bool {
         !self.is_in(osd)
     }
+
     /// True when every bit of `flag` is on.
     pub fn has_flag(&self, flag: u32) -> bool {
         self.flags & flag == flag
     }
+
     /// Ids of the OSDs that exist.
     pub fn osds(&self) -> impl Iterator<Item = OsdId> + '_ {
         (0..self.max_osd).map(OsdId).filter(|o| self.exists(*o))
     }
+
     /// Number of OSDs that exist.
     pub fn num_osds(&self) -> usize {
         self.osds().count()
     }
+
     /// Number of OSDs that are up.
     pub fn num_up(&self) -> usize {
         self.osds().filter(|o| self.is_up(*o)).count()
     }
+
     /// Number of OSDs that exist and are in.
     pub fn num_in(&self) -> usize {
         self.osds().filter(|o| self.is_in(*o)).count()
     }
+
     /// Lifecycle epochs of an OSD.
     pub fn info(&self, osd: OsdId) -> Option<&OsdInfo> {
         self.osd_info.get(self.index(osd)?)
     }
+
     /// Lifecycle details of an OSD.
     pub fn xinfo(&self, osd: OsdId) -> Option<&OsdXInfo> {
         self.osd_xinfo.get(self.index(osd)?)
     }
+
     /// Uuid of an OSD's store.
     pub fn uuid(&self, osd: OsdId) -> Option<Fsid> {
         self.osd_uuid.get(self.index(osd)?).copied()
     }
+
     /// Addresses for clients.
     pub fn addrs(&self, osd: OsdId) -> Option<&AddrVec> {
         self.client_addrs.get(self.index(osd)?)
     }
+
     /// Primary affinity (16.16) of an OSD.
     pub fn primary_affinity(&self, osd: OsdId) -> u32 {
         let affinity = self.osd_primary_affinity.as_ref().zip(self.index(osd));
         affinity.and_then(|(a, i)| a.get(i).copied()).unwrap_or(AFFINITY_MAX)
     }
+
     #[inline]
     pub fn pool(&self, id: PoolId) -> Option<&PgPool> {
         self.pools.get(&id).map(|p| &**p)
     }
+
     pub fn pool_name(&self, id: PoolId) -> Option<&str> {
         self.pool_names.get(&id).map(String::as_str)
     }
+
     /// The pool with a name.
     pub fn pool_by_name(&self, name: &str) -> Option<PoolId> {
         self.pool_names.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }
+
     /// True when the address may not talk to OSDs: it is listed itself (with its nonce), or its whole host,
     /// in v1 or v2 or "any" form, or its network is in the range blocklist.
     pub fn is_blocklisted(&self, addr: &EntityAddr) -> bool {
@@ -388,10 +411,12 @@ impl OsdMap {
         if self.blocklist.is_empty() && self.range_blocklist.is_empty() {
             return false;
         }
+
         let listed = |kind, nonce, sock| self.blocklist.contains_key(&EntityAddr { kind, nonce, sock });
         let Some(sock) = addr.sock else { return false };
         let mut host = sock;
         host.set_port(0);
+
         let both = [(addr.nonce, Some(sock)), (0, Some(host))];
         let kinds = [AddrType::Any, AddrType::Msgr2, AddrType::Legacy];
         both.iter().any(|(n, s)| kinds.iter().any(|k| listed(*k, *n, *s)))

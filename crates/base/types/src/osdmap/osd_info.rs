@@ -20,6 +20,7 @@ pub struct OsdInfo {
     /// Last epoch in which it was declared lost.
     pub lost_at: Epoch,
 }
+
 impl Encode for OsdInfo {
     fn encode(&self, e: &mut Encoder) {
         e.u8(1);
@@ -31,13 +32,16 @@ impl Encode for OsdInfo {
         e.put(&self.lost_at);
     }
 }
+
 impl Decode for OsdInfo {
     const MIN_SIZE: usize = 25;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let version = d.u8()?;
         if version != 1 {
             return Err(DencError::Invalid { what: "osd_info_t version", value: version.into() });
         }
+
         Ok(OsdInfo {
             last_clean_begin: d.get()?,
             last_clean_end: d.get()?,
@@ -68,17 +72,20 @@ pub struct OsdXInfo {
     /// Epoch by which it is known to be dead (fast shutdown).
     pub dead_epoch: Epoch,
 }
+
 impl OsdXInfo {
     /// The laggy probability, 0 to 1.
     pub fn laggy_probability(&self) -> f32 {
         self.laggy_probability_raw as f32 / u32::MAX as f32
     }
+
     /// Sets the laggy probability; values outside 0..1 are clamped to what the encoding can hold.
     pub fn set_laggy_probability(&mut self, p: f32) {
         // The cast saturates; stock would wrap at exactly 1.
         self.laggy_probability_raw = (p * u32::MAX as f32) as u32;
     }
 }
+
 impl Encode for OsdXInfo {
     fn encode(&self, e: &mut Encoder) {
         let v = if e.has(features::SERVER_OCTOPUS) { 4 } else { 3 };
@@ -95,8 +102,10 @@ impl Encode for OsdXInfo {
         });
     }
 }
+
 impl Decode for OsdXInfo {
     const MIN_SIZE: usize = 22;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("osd_xinfo_t", 4)?;
         let mut x = OsdXInfo {
@@ -105,16 +114,20 @@ impl Decode for OsdXInfo {
             laggy_interval: d.u32()?,
             ..OsdXInfo::default()
         };
+
         if v >= 2 {
             x.features = d.u64()?;
         }
+
         if v >= 3 {
             x.old_weight = d.u32()?;
         }
+
         if v >= 4 {
             x.last_purged_snaps_scrub = d.get()?;
             x.dead_epoch = d.get()?;
         }
+
         Ok(x)
     }
 }

@@ -60,6 +60,7 @@ impl OsdMap {
                 && r.kind == pool.kind as u8
                 && (r.min_size..=r.max_size).contains(&pool.size)
         };
+
         // Since luminous a rule's number is its ruleset, so the first try nearly always hits.
         let at = i32::from(pool.crush_rule);
         match self.crush.rule(at) {
@@ -74,6 +75,7 @@ impl OsdMap {
         let args = self.crush.choose_args_for(pg.pool.0);
         let mut items = Vec::with_capacity(pool.size.into());
         self.crush.do_rule_into(rule, seed as i32, pool.size.into(), &self.osd_weight, args, &mut items);
+
         let mut osds: Vec<OsdId> = items.into_iter().map(OsdId).collect();
         self.keep_if(pool, &mut osds, |o| self.exists(o));
         (osds, seed)
@@ -110,6 +112,7 @@ impl OsdMap {
         if self.pg_upmap.is_empty() && self.pg_upmap_items.is_empty() && self.pg_upmap_primaries.is_empty() {
             return;
         }
+
         let pg = pool.raw_pg_to_pg(raw_pg);
         if let Some(to) = self.pg_upmap.get(&pg) {
             if to.iter().any(|o| self.is_marked_out(*o)) {
@@ -117,6 +120,7 @@ impl OsdMap {
             }
             raw.clone_from(to);
         }
+
         for (from, to) in self.pg_upmap_items.get(&pg).into_iter().flatten() {
             if raw.contains(to) || self.is_marked_out(*to) {
                 continue;
@@ -125,6 +129,7 @@ impl OsdMap {
                 raw[at] = *to;
             }
         }
+
         let primary = self.pg_upmap_primaries.get(&pg).filter(|osd| !self.is_marked_out(**osd));
         if let Some(at) = primary.and_then(|primary| raw.iter().position(|osd| osd == primary)) {
             raw.swap(0, at);
@@ -135,6 +140,7 @@ impl OsdMap {
     pub fn unsupported(&self) -> Option<String> {
         /// The types of the multi-step retry rules of Ceph 19.
         const MSR: [u8; 2] = [4, 5];
+
         self.pools.iter().find_map(|(id, pool)| {
             let rule = self.crush.rule(pool.crush_rule.into())?;
             let what = match rule.steps.iter().find(|step| step.op > crush::op::SET_CHOOSELEAF_STABLE) {
@@ -154,6 +160,7 @@ impl OsdMap {
         if up.iter().filter(|o| real(o)).all(|o| of(*o) == AFFINITY_MAX) {
             return first;
         }
+
         let wants = |o: OsdId| of(o) >= AFFINITY_MAX || hash32_2(seed, o.0 as u32) >> 16 < of(o);
         // Nobody wants to: the first one has to.
         let at = up.iter().position(|o| real(o) && wants(*o)).or_else(|| up.iter().position(real));
@@ -162,6 +169,7 @@ impl OsdMap {
         if pool.can_shift_osds() {
             up[..=at].rotate_right(1);
         }
+
         Some(primary)
     }
 
@@ -169,6 +177,7 @@ impl OsdMap {
         if self.pg_temp.is_empty() && self.primary_temp.is_empty() {
             return (Vec::new(), None);
         }
+
         let pg = pool.raw_pg_to_pg(pg);
         let mut temp = self.pg_temp.get(&pg).cloned().unwrap_or_default();
         self.keep_if(pool, &mut temp, |o| self.is_up(o));
@@ -183,11 +192,13 @@ impl OsdMap {
         let (mut up, seed) = self.raw_osds(pool, pg);
         self.apply_upmap(pool, pg, &mut up);
         self.keep_if(pool, &mut up, |o| self.is_up(o));
+
         let up_primary = self.apply_primary_affinity(seed, pool, &mut up);
         if acting.is_empty() {
             acting.clone_from(&up);
             acting_primary = acting_primary.or(up_primary);
         }
+
         Some(UpActing { up, up_primary, acting, acting_primary })
     }
 
@@ -204,6 +215,7 @@ impl OsdMap {
         if !self.pg_upmap.is_empty() || !self.pg_upmap_items.is_empty() {
             f |= features::SERVER_LUMINOUS;
         }
+
         for pool in self.pools.values() {
             if pool.has_flag(crate::pool::flag::HASHPSPOOL) {
                 f |= features::OSDHASHPSPOOL;
@@ -213,9 +225,11 @@ impl OsdMap {
             }
             f |= self.pool_rule(pool).map_or(0, |r| self.crush.rule_features(r));
         }
+
         if self.osd_primary_affinity.iter().any(|a| a.iter().any(|a| *a != AFFINITY_MAX)) {
             f |= features::OSD_PRIMARY_AFFINITY;
         }
+
         f
     }
 }

@@ -26,6 +26,7 @@ pub struct BitVector {
     /// A map that came without checksums is stored without them, as in stock.
     pub with_crc: bool,
 }
+
 impl Default for BitVector {
     fn default() -> Self {
         BitVector { count: 0, data: Vec::new(), with_crc: true }
@@ -54,17 +55,20 @@ impl BitVector {
     pub fn get(&self, i: u64) -> u8 {
         self.data[(i / 4) as usize] >> shift(i) & 3
     }
+
     /// Changes an element.
     pub fn set(&mut self, i: u64, v: u8) {
         let b = &mut self.data[(i / 4) as usize];
         *b = *b & !(3 << shift(i)) | (v & 3) << shift(i);
     }
+
     /// Cuts off, or appends elements with `fill`. As in stock, bits behind the last element keep what they
     /// had.
     pub fn resize(&mut self, count: u64, fill: u8) {
         let old = self.count;
         self.data.resize(data_len(count), 0);
         self.count = count;
+
         // Whole bytes at once: a map has up to 256 million elements.
         let whole = old.next_multiple_of(4).min(count)..(count & !3).max(old.next_multiple_of(4).min(count));
         self.data[data_len(whole.start)..data_len(whole.end)].fill((fill & 3) * 0x55);
@@ -72,17 +76,20 @@ impl BitVector {
             self.set(i, fill);
         }
     }
+
     fn header(&self) -> Bytes {
         let mut e = Encoder::new(Features::ALL);
         e.versioned(1, 1, |e| e.u64(self.count));
         e.finish()
     }
+
     /// Its bytes.
     pub fn encode(&self, with_crc: bool) -> Bytes {
         let header = self.header();
         let mut e = Encoder::with_capacity(Features::ALL, self.data.len() + 64);
         e.blob(&header);
         e.raw(&self.data);
+
         e.length_prefixed(|e| {
             if with_crc {
                 e.u32(crc(&header));
@@ -92,6 +99,7 @@ impl BitVector {
         });
         e.finish()
     }
+
     /// The first part, and the count that it names.
     pub fn decode_header(d: &mut Decoder<'_>) -> Result<(Bytes, u64), DencError> {
         let header = d.blob()?;
@@ -100,11 +108,14 @@ impl BitVector {
             let (_, mut h) = h.open("BitVector", 1)?;
             h.u64()?
         };
+
         if count > COUNT_MAX {
             return Err(DencError::Invalid { what: "BitVector count", value: count });
         }
+
         Ok((header, count))
     }
+
     /// From its bytes; checks the checksums that are there.
     pub fn decode(bytes: &Bytes) -> Result<BitVector, DencError> {
         let mut d = Decoder::new(bytes);
@@ -120,6 +131,7 @@ impl BitVector {
                 check_crc(f.u32()?, block)?;
             }
         }
+
         Ok(BitVector { count, data, with_crc: !footer.is_empty() })
     }
 }
@@ -142,9 +154,11 @@ mod tests {
         v.set(3, object_state::CLEAN);
         let bytes = v.encode(true);
         assert_eq!(BitVector::decode(&bytes).unwrap(), v);
+
         let mut bad = bytes.to_vec();
         bad[18] ^= 0x10;
         assert!(BitVector::decode(&bad.into()).is_err());
+
         for n in 0..bytes.len() {
             assert!(BitVector::decode(&bytes.slice(..n)).is_err());
         }

@@ -75,22 +75,26 @@ pub struct Mirror {
     /// The number of an [`ImageMode`].
     pub mode: u8,
 }
+
 impl Mirror {
     /// True in this state.
     pub fn is(&self, state: ImageState) -> bool {
         self.state == state as u8
     }
+
     /// False for mirroring by the journal.
     pub fn is_by_snapshots(&self) -> bool {
         self.mode == ImageMode::Snapshot as u8
     }
 }
+
 impl Default for Mirror {
     /// None.
     fn default() -> Self {
         Mirror { global_id: String::new(), state: ImageState::Disabled as u8, mode: 0 }
     }
 }
+
 impl Encode for Mirror {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -100,8 +104,10 @@ impl Encode for Mirror {
         });
     }
 }
+
 impl Decode for Mirror {
     const MIN_SIZE: usize = 11;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MirrorImage", 2)?;
         let global_id = d.string()?;
@@ -126,16 +132,19 @@ pub struct Peer {
     /// When that was last.
     pub last_seen: Utime,
 }
+
 impl Peer {
     /// This site copies the peer's images.
     pub fn is_source(&self) -> bool {
         self.direction != Direction::Tx as u8
     }
+
     /// The peer copies this site's images.
     pub fn is_target(&self) -> bool {
         self.direction != Direction::Rx as u8
     }
 }
+
 impl Encode for Peer {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -150,8 +159,10 @@ impl Encode for Peer {
         });
     }
 }
+
 impl Decode for Peer {
     const MIN_SIZE: usize = 26;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MirrorPeer", 2)?;
         let uuid = d.string()?;
@@ -162,6 +173,7 @@ impl Decode for Peer {
         if v >= 2 {
             (peer.direction, peer.mirror_uuid, peer.last_seen) = (d.u8()?, d.string()?, d.get()?);
         }
+
         Ok(peer)
     }
 }
@@ -180,16 +192,19 @@ pub struct SiteStatus {
     /// The daemon that said it still runs.
     pub up: bool,
 }
+
 impl SiteStatus {
     fn encode_fields(&self, e: &mut Encoder, with_uuid: bool) {
         if with_uuid {
             e.put(&self.mirror_uuid);
         }
+
         e.u8(self.state);
         e.put(&self.description);
         e.put(&self.last_update);
         e.bool(self.up);
     }
+
     fn decode_fields(d: &mut Decoder<'_>, with_uuid: bool) -> Result<SiteStatus, DencError> {
         Ok(SiteStatus {
             mirror_uuid: if with_uuid { d.string()? } else { String::new() },
@@ -200,6 +215,7 @@ impl SiteStatus {
         })
     }
 }
+
 impl Encode for SiteStatus {
     fn encode(&self, e: &mut Encoder) {
         // Another site's is not for decoders that know of one site only.
@@ -207,6 +223,7 @@ impl Encode for SiteStatus {
         e.versioned(v, v, |e| self.encode_fields(e, v >= 2));
     }
 }
+
 impl Decode for SiteStatus {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MirrorImageSiteStatus", 2)?;
@@ -220,16 +237,19 @@ pub struct Status {
     /// This site's is first, if it has one.
     pub sites: Vec<SiteStatus>,
 }
+
 impl Status {
     /// This site's.
     pub fn local(&self) -> Option<&SiteStatus> {
         self.sites.iter().find(|s| s.mirror_uuid.is_empty())
     }
+
     /// The others'.
     pub fn remote(&self) -> impl Iterator<Item = &SiteStatus> {
         self.sites.iter().filter(|s| !s.mirror_uuid.is_empty())
     }
 }
+
 impl Encode for Status {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -240,6 +260,7 @@ impl Encode for Status {
         });
     }
 }
+
 impl Decode for Status {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MirrorImageStatus", 2)?;
@@ -248,6 +269,7 @@ impl Decode for Status {
         for _ in 0..if v < 2 { 0 } else { d.u32()? } {
             sites.push(SiteStatus::decode_fields(&mut d, true)?);
         }
+
         Ok(Status { sites })
     }
 }

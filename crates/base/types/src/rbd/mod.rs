@@ -58,6 +58,7 @@ pub mod feature {
         (NON_PRIMARY, "non-primary"),
         (DIRTY_CACHE, "dirty-cache"),
     ];
+
     /// The bits of features, with commas between their names. `None` for an unknown name.
     pub fn named(names: &str) -> Option<u64> {
         let bit = |name: &str| NAMES.iter().find(|(_, n)| *n == name).map(|(bit, _)| *bit);
@@ -90,6 +91,7 @@ pub struct Parent {
     /// Bytes from the start that the image still shares with it.
     pub head_overlap: Option<u64>,
 }
+
 impl Default for Parent {
     fn default() -> Self {
         Parent {
@@ -101,11 +103,13 @@ impl Default for Parent {
         }
     }
 }
+
 impl Parent {
     /// True when it names an image.
     pub fn exists(&self) -> bool {
         self.pool >= 0 && !self.image_id.is_empty() && self.snap != SnapId::HEAD
     }
+
     /// The same image and snapshot, whatever the overlap.
     pub fn same_spec(&self, o: &Parent) -> bool {
         self.pool == o.pool
@@ -113,6 +117,7 @@ impl Parent {
             && self.image_id == o.image_id
             && self.snap == o.snap
     }
+
     /// `cls::rbd::ParentImageSpec`.
     pub fn encode_spec(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -122,6 +127,7 @@ impl Parent {
             e.put(&self.snap);
         });
     }
+
     /// `cls::rbd::ParentImageSpec`.
     pub fn decode_spec(d: &mut Decoder<'_>) -> Result<Parent, DencError> {
         let (_, mut d) = d.open("ParentImageSpec", 1)?;
@@ -134,6 +140,7 @@ impl Parent {
         })
     }
 }
+
 impl Encode for Parent {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 2, |e| {
@@ -145,6 +152,7 @@ impl Encode for Parent {
         });
     }
 }
+
 impl Decode for Parent {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("cls_rbd_parent", 2)?;
@@ -174,6 +182,7 @@ pub struct SnapNamespace {
     /// Fields of that kind, encoded.
     pub rest: Bytes,
 }
+
 impl SnapNamespace {
     /// A trashed snapshot: what it was, and its name.
     pub fn trash(original_kind: u32, original_name: &str) -> SnapNamespace {
@@ -183,6 +192,7 @@ impl SnapNamespace {
         SnapNamespace { kind: snap_ns::TRASH, rest: e.finish() }
     }
 }
+
 impl Encode for SnapNamespace {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -191,13 +201,16 @@ impl Encode for SnapNamespace {
         });
     }
 }
+
 impl Decode for SnapNamespace {
     const MIN_SIZE: usize = 10;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("SnapshotNamespace", 1)?;
         let kind = d.u32()?;
         let mut all = d.clone();
         let from = d.position();
+
         match kind {
             snap_ns::USER => {}
             snap_ns::GROUP => {
@@ -214,6 +227,7 @@ impl Decode for SnapNamespace {
             }
             _ => return Ok(SnapNamespace { kind: snap_ns::UNKNOWN, rest: Bytes::new() }),
         }
+
         Ok(SnapNamespace { kind, rest: all.take(d.position() - from)? })
     }
 }
@@ -236,6 +250,7 @@ pub struct MirrorNamespace {
     /// Snapshots there and here.
     pub snap_seqs: BTreeMap<u64, u64>,
 }
+
 impl Encode for MirrorNamespace {
     fn encode(&self, e: &mut Encoder) {
         e.u8(self.state);
@@ -247,6 +262,7 @@ impl Encode for MirrorNamespace {
         e.put(&self.snap_seqs);
     }
 }
+
 impl Decode for MirrorNamespace {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(MirrorNamespace {
@@ -312,6 +328,7 @@ pub struct Snap {
     /// moves it.
     pub legacy_parent: Parent,
 }
+
 impl Encode for Snap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(8, 8, |e| {
@@ -327,6 +344,7 @@ impl Encode for Snap {
         });
     }
 }
+
 impl Decode for Snap {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         // The fields go by who may read it: before nautilus, version 8 had the old ones as well.
@@ -336,35 +354,45 @@ impl Decode for Snap {
         if compat < 8 {
             d.u64()?; // the features of that time
         }
+
         if v >= 2 && compat < 8 {
             s.legacy_parent = d.get()?;
         }
+
         if v >= 3 {
             s.protection_status = d.u8()?;
         }
+
         if v >= 4 {
             s.flags = d.u64()?;
         }
+
         if v >= 5 {
             s.namespace = d.get()?;
         }
+
         if v >= 6 {
             s.timestamp = d.get()?;
         }
+
         if v >= 7 {
             s.child_count = d.u32()?;
         }
+
         if v >= 8 {
             s.parent_overlap = d.get()?;
         }
+
         Ok(s)
     }
 }
+
 impl Snap {
     /// True when it has a parent, in the one form or the other.
     pub fn has_parent(&self) -> bool {
         self.legacy_parent.pool != -1 || self.parent_overlap.is_some()
     }
+
     /// `cls::rbd::SnapshotInfo`, what clients get.
     pub fn encode_info(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -386,6 +414,7 @@ pub struct Child {
     /// Its namespace; empty for the default one.
     pub namespace: String,
 }
+
 impl Encode for Child {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -395,8 +424,10 @@ impl Encode for Child {
         });
     }
 }
+
 impl Decode for Child {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("ChildImageSpec", 2)?;
         let pool = d.i64()?;
@@ -419,6 +450,7 @@ pub struct TrashImage {
     /// The state, as a number of stock's enum.
     pub state: u8,
 }
+
 impl Encode for TrashImage {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(2, 1, |e| {
@@ -430,8 +462,10 @@ impl Encode for TrashImage {
         });
     }
 }
+
 impl Decode for TrashImage {
     const MIN_SIZE: usize = 27;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("TrashImageSpec", 2)?;
         let source = d.u8()?;
@@ -457,6 +491,7 @@ pub struct SnapInfo {
     /// Clones of it (version 2 of clones).
     pub child_count: u32,
 }
+
 impl Decode for SnapInfo {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("SnapshotInfo", 1)?;

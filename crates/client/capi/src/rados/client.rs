@@ -58,8 +58,10 @@ impl Client {
         if self.is_connecting.swap(true, Ordering::AcqRel) {
             return Err(Errno::EINPROGRESS);
         }
+
         // Many programs end without a word. The admin socket's file shall not outlast them.
         at_exit(runtime::asok::remove_files);
+
         // (The log says why it failed.)
         let cluster = Cluster::connect_blocking(self.conf.clone()).map_err(|e| e.errno());
         let done = cluster.map(|c| drop(self.cluster.set(c)));
@@ -106,11 +108,13 @@ impl Client {
             // The program's child has none of the threads. What they held stays as it is.
             return std::mem::forget(self.clone());
         }
+
         if let Ok(cluster) = self.cluster() {
             self.leave_service();
             self.flush_watches();
             cluster.shutdown();
         }
+
         self.finisher.flush();
         self.watcher.flush();
     }

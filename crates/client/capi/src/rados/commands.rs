@@ -78,6 +78,7 @@ impl Client {
             Ok(Answer { code, outs, outbl })
         })
     }
+
     /// The same, and waits for the map that has the change.
     pub fn command_and_map(&self, command: Value) -> Result<c_int, Errno> {
         let answer = self.command(command.to_string(), Bytes::new())?;
@@ -113,6 +114,7 @@ impl Client {
             };
             tokio::task::LocalSet::new().block_on(&runtime, response)
         };
+
         // The caller may be a thread of another runtime, which cannot run ours.
         std::thread::scope(|s| s.spawn(main).join()).unwrap_or(Err(Errno::EIO))
     }
@@ -163,6 +165,7 @@ extern "C" fn rados_mon_command_target(
             },
             Err(e) => Err(e),
         };
+
         match name {
             Ok(name) => daemons.monitor(&name, c.text, c.input).await,
             Err(e) => failed(e),
@@ -286,6 +289,7 @@ extern "C" fn rados_inconsistent_pg_list(
         if answer.code < 0 {
             return Err(Errno::new(-answer.code));
         }
+
         let all: Value = serde_json::from_slice(&answer.outbl).map_err(|_| Errno::EINVAL)?;
         let pgs = all.get("pg_stats").unwrap_or(&all).as_array().into_iter().flatten();
         fill_names(pgs.filter_map(|pg| pg["pgid"].as_str()), to, size)

@@ -22,6 +22,7 @@ fn create(to: Out<Handle<Client>>, cluster: &Text, name: &str) -> Result<c_int, 
     let cluster = cluster.given().filter(|c| !c.is_empty()).unwrap_or(b"ceph");
     let cluster = std::str::from_utf8(cluster).map_err(|_| Errno::EINVAL)?;
     let conf = Conf::new(name, cluster).map_err(|_| Errno::EINVAL)?;
+
     // As in stock, what the environment says wrong is left out.
     drop(conf.read_env());
     to.needed()?.set(Handle::new(Arc::new(Client::new(conf))));
@@ -68,6 +69,7 @@ impl Client {
         if is_late && self.conf().get(name).as_deref() != Some(value) {
             return Err(Errno::EPERM);
         }
+
         set()?;
         let names = [name.to_owned()];
         cluster.post(move |local| local.options_changed(&names));

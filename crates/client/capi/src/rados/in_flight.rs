@@ -20,6 +20,7 @@ impl InFlightWrites {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     /// A write begins; answers its number.
     pub fn start(&self) -> u64 {
         let mut s = self.state();
@@ -28,6 +29,7 @@ impl InFlightWrites {
         s.flying.insert(flight);
         flight
     }
+
     /// It is done.
     pub fn land(&self, flight: u64) {
         let mut s = self.state();
@@ -35,6 +37,7 @@ impl InFlightWrites {
         if s.waiters.is_empty() {
             return;
         }
+
         let first = s.flying.first().copied().unwrap_or(u64::MAX);
         let (done, left) = s.waiters.drain(..).partition(|(before, _)| *before <= first);
         s.waiters = left;
@@ -42,6 +45,7 @@ impl InFlightWrites {
         let done: Vec<Waiter> = done;
         done.into_iter().for_each(|(_, then)| then());
     }
+
     /// Calls when all that fly now have landed.
     pub fn when_landed(&self, then: impl FnOnce() + Send + 'static) {
         let mut s = self.state();
@@ -49,6 +53,7 @@ impl InFlightWrites {
             let before = s.next;
             return s.waiters.push((before, Box::new(then)));
         }
+
         drop(s);
         then();
     }
@@ -70,15 +75,19 @@ mod tests {
                 count.fetch_add(1, Ordering::Relaxed);
             });
         };
+
         let called = || count.load(Ordering::Relaxed);
         wait();
         assert_eq!(called(), 1);
+
         let a = flights.start();
         let b = flights.start();
         wait();
+
         let c = flights.start();
         flights.land(b);
         assert_eq!(called(), 1);
+
         flights.land(a);
         assert_eq!(called(), 2);
         flights.land(c);

@@ -36,10 +36,12 @@ impl IoCtx {
     pub fn settings(&self) -> MutexGuard<'_, Pool<Cluster>> {
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     /// The pool as it is now.
     pub fn pool(&self) -> Pool<Cluster> {
         self.settings().clone()
     }
+
     /// The way to the cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
@@ -61,10 +63,12 @@ impl IoCtx {
         self.last_version.store(answer.user_version, Ordering::Relaxed);
         Ok(answer)
     }
+
     /// Runs an operation and waits for its success.
     pub fn operate(&self, name: &Text, op: Op) -> Result<Answer, Errno> {
         self.execute(name, op)?.checked()
     }
+
     /// The same, when nothing but the number matters.
     pub fn change(&self, name: &Text, op: Op) -> Result<c_int, Errno> {
         self.operate(name, op).map(|a| a.result)
@@ -92,6 +96,7 @@ impl IoCtx {
         let flight = request.flags.has(OsdFlags::WRITE).then(|| self.writes.start());
         let id = self.cluster.ask_id();
         call.set_request(id.0);
+
         self.cluster.ask_then(id, request, move |answer| {
             let result = result(&answer).unwrap_or_else(|e| e.negated().into());
             call.finish(&io.client.finisher, result, answer.user_version);

@@ -43,6 +43,7 @@ impl IoCtx {
         *cursor = at;
         Ok(found)
     }
+
     /// An object's place in the order of listings.
     fn position(&self, of: &Listed) -> Result<HObject, Errno> {
         let pool = self.settings().id;
@@ -54,10 +55,12 @@ impl IoCtx {
         let nspace = of.nspace.clone();
         Ok(HObject { key, name, snap: SnapId::HEAD, hash: raw.seed, max: false, nspace, pool })
     }
+
     /// Where the objects with this hash begin.
     fn hash_cursor(&self, hash: u32) -> Cursor {
         Cursor(HObject { hash, pool: self.settings().id, ..HObject::MIN })
     }
+
     /// The PG that a hash belongs to.
     fn pg_of(&self, hash: u32) -> u32 {
         let pool = self.settings().id;
@@ -120,6 +123,7 @@ extern "C" fn rados_nobjects_list_next2(
                         })
                         .collect();
             }
+
             let (_, first) = l.found.front().ok_or(Errno::ENOENT)?;
             name.needed()?.set(Text::lent(&first.name));
             key.set(if first.key.len() > 1 { Text::lent(&first.key) } else { Text::NONE });
@@ -139,6 +143,7 @@ impl Listing {
             .front()
             .map_or_else(|| Ok(self.cursor.clone()), |(now, _)| self.io.position(now).map(Cursor))
     }
+
     fn seek(&mut self, to: Cursor) -> u32 {
         let hash = to.0.hash;
         self.found.clear();
@@ -237,6 +242,7 @@ extern "C" fn rados_object_list(
         if !filter.bytes(filter_len)?.is_empty() {
             return Err(Errno::EOPNOTSUPP);
         }
+
         let mut at = start.with(|c| c.clone())?;
         let finish = finish.with(|c| c.clone())?;
         let none = || Item {
@@ -248,6 +254,7 @@ extern "C" fn rados_object_list(
             key: Given::NONE,
         };
         (0..max).for_each(|i| items.at(i).set(none()));
+
         let found = if max == 0 || at >= finish { Vec::new() } else { io.list(&mut at, max as u64)? };
         let mut count = 0;
         for object in found {
@@ -261,6 +268,7 @@ extern "C" fn rados_object_list(
             items.at(count).set(item);
             count += 1;
         }
+
         next.get_owned()?.with(|c| *c = at.min(finish))?;
         Ok(count as c_int)
     })
@@ -294,6 +302,7 @@ extern "C" fn rados_object_list_slice(
         if n >= m {
             return Err(Errno::EINVAL);
         }
+
         const ALL: u128 = 1 << 32;
         let position = |c: &Cursor| if c.is_end() { ALL } else { c.0.hash.reverse_bits().into() };
         let from = position(&start);

@@ -158,6 +158,7 @@ pub fn give_lockers(
         all_cookies.push(0);
         all_addrs.extend(format!("{}\0", client_addr(&locker.addr)).bytes());
     }
+
     let tag_text = [&info.tag[..], b"\0"].concat();
     give_all(buffers, [tag_text, all_clients, all_cookies, all_addrs])?;
     exclusive.set((info.kind == kind::EXCLUSIVE).into());

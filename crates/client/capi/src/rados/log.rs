@@ -21,6 +21,7 @@ fn tell(entry: &LogEntry, call: OnEntry, call2: OnEntry2, arg: Arg) {
     let who = text(format!("{} {}", entry.rank, entry.addrs));
     let name = text(entry.name.to_string());
     let level = text(tag.to_owned());
+
     let msg = text(entry.msg.clone());
     let channel = text(entry.channel.clone());
     let sec = stamp.sec.into();
@@ -30,6 +31,7 @@ fn tell(entry: &LogEntry, call: OnEntry, call2: OnEntry2, arg: Arg) {
     if let Some(call) = call {
         call(arg, line, who, sec, nsec, entry.seq, level, msg);
     }
+
     if let Some(call) = call2 {
         call(arg, line, channel, who, name, sec, nsec, entry.seq, level, msg);
     }
@@ -54,6 +56,7 @@ fn monitor(client: Handle<Client>, level: Text, call: OnEntry, call2: OnEntry2, 
             client.follow_log(None);
             return Ok(0);
         }
+
         let what = match level.bytes()? {
             b"debug" => "log-debug",
             b"info" => "log-info",
@@ -64,6 +67,7 @@ fn monitor(client: Handle<Client>, level: Text, call: OnEntry, call2: OnEntry2, 
         };
         let (stop, is_stopped) = oneshot::channel();
         client.follow_log(Some(stop));
+
         let follower = client.clone();
         drop(cluster.run(move |_| async move {
             let follow = follow(follower, what.to_owned(), move |entry| tell(entry, call, call2, arg));

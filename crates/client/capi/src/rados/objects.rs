@@ -39,6 +39,7 @@ pub fn write_same(from: Input, len: usize, all: usize, offset: u64) -> Result<Op
     if len == 0 || !all.is_multiple_of(len) {
         return Err(Errno::EINVAL);
     }
+
     Ok(Op::write().write_same(offset, all as u64, bytes))
 }
 
@@ -57,6 +58,7 @@ pub fn stat(answer: &Answer, size: Out<u64>, mtime: Out<i64>) -> Result<i64, Err
     if answer.result < 0 {
         return Err(Errno::new(-answer.result));
     }
+
     let (bytes, time) = op::stat(&answer.output(0))?;
     size.set(bytes);
     mtime.set(time.sec.into());

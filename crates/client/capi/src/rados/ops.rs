@@ -41,6 +41,7 @@ impl Compound {
     pub fn new(op: Op) -> Compound {
         Compound { op, sinks: Vec::new(), refused: None }
     }
+
     /// Takes the operations out, as stock does: the program may gather others then.
     fn take(&mut self, flags: c_int) -> Result<(Op, Sinks), Errno> {
         let empty = Compound::new(Op { flags: self.op.flags, ..Op::default() });
@@ -67,6 +68,7 @@ fn request_flags(flags: c_int) -> OsdFlags {
         OsdFlags::ORDERSNAP,
         OsdFlags::RETURNVEC,
     ];
+
     let set = TABLE.iter().enumerate().filter(|(bit, _)| flags & (1 << bit) != 0);
     set.fold(OsdFlags::default(), |all, (_, flag)| all | *flag)
 }
@@ -168,10 +170,12 @@ fn comparison(number: u8) -> Result<Cmp, Errno> {
 pub fn cmp_ext(to: &Owned<Compound>, with: Input, len: usize, offset: u64, value: Out<c_int>) {
     add_for(to, |op| Ok(op.cmp_ext(offset, with.copy(len)?)), result(value));
 }
+
 /// Adds `cmpxattr`.
 pub fn cmp_xattr(to: &Owned<Compound>, name: Text, cmp: u8, with: Input, len: usize) {
     add(to, |op| Ok(op.cmp_xattr(name.bytes()?, comparison(cmp)?, with.bytes(len)?)));
 }
+
 /// Adds `omap-cmp`.
 pub fn cmp_omap(
     to: &Owned<Compound>,

@@ -23,6 +23,7 @@ impl Iter {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     /// Fills it.
     pub fn set(&self, pairs: Pairs) {
         let with_zero = |k: &Bytes| [k, &b"\0"[..]].concat();
@@ -51,6 +52,7 @@ fn next(iter: Handle<Iter>, key: Out<Text>, value: Out<Input>, lens: (Out<usize>
                 lens.1.set(0);
             }
         }
+
         Ok(0)
     })
 }

@@ -23,6 +23,7 @@ impl Client {
         self.newest_map()?;
         lookup(&cluster.map()).ok_or(Errno::ENOENT)
     }
+
     /// Waits for the newest map.
     pub fn newest_map(&self) -> Result<(), Errno> {
         self.call_monitors(|local| async move {
@@ -30,13 +31,16 @@ impl Client {
             Ok(())
         })
     }
+
     fn pool(&self, name: &Text) -> Result<PoolId, Errno> {
         let name = name.str()?;
         self.find(|map| map.pool_by_name(name))
     }
+
     fn pool_name(&self, pool: PoolId) -> Result<String, Errno> {
         self.find(|map| map.pool_name(pool).map(str::to_owned))
     }
+
     fn pool_info<T>(&self, pool: PoolId, read: impl Fn(&PgPool) -> T) -> Result<T, Errno> {
         self.cluster()?.map().pool(pool).map(read).ok_or(Errno::ENOENT)
     }
@@ -46,6 +50,7 @@ impl IoCtx {
     pub fn pool_name(&self) -> Result<String, Errno> {
         self.client.pool_name(self.settings().id)
     }
+
     /// Looks at the pool in the map that is there.
     pub fn pool_info<T>(&self, read: impl Fn(&PgPool) -> T) -> Result<T, Errno> {
         self.client.pool_info(self.settings().id, read)
@@ -89,9 +94,11 @@ pub fn fill_names<'a>(
         }
         all += len;
     }
+
     if at < size {
         to.at(at).set(0);
     }
+
     Ok(c_int::try_from(all + 1).unwrap_or(c_int::MAX))
 }
 
@@ -139,6 +146,7 @@ fn create(client: Handle<Client>, name: Text, crush_rule: Option<u8>) -> Result<
     if name.is_empty() {
         return Err(Errno::EINVAL);
     }
+
     client.get()?.call_monitors(move |local| async move {
         monitors::create_pool(&local, &name, crush_rule).await.map(|()| 0)
     })
@@ -246,6 +254,7 @@ impl Stat {
             let bytes = sum.num_bytes + sum.num_bytes_hit_set_archive;
             (bytes, bytes + sum.num_omap_bytes)
         };
+
         let n = |n: i64| u64::try_from(n).unwrap_or(0);
         Stat {
             num_bytes: n(allocated),

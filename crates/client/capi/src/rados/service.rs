@@ -23,8 +23,10 @@ impl Client {
         if self.reporter.service().is_none() {
             return;
         }
+
         self.reporter.leaves.notify_one();
         let client = self.clone();
+
         // Without a manager nobody hears it. The daemon is forgotten after a while then.
         let _ = self.run(|_| async move {
             let _ = tokio::time::timeout(LEAVE, client.reporter.has_left.notified()).await;
@@ -64,6 +66,7 @@ extern "C" fn rados_service_register(
         if service.is_empty() || daemon.is_empty() || OWN.contains(&service.as_str()) {
             return Err(Errno::EINVAL);
         }
+
         all.extend(metadata.pairs()?);
         {
             let mut known = client.reporter.service();
@@ -72,6 +75,7 @@ extern "C" fn rados_service_register(
             }
             *known = Some(Service { service, daemon, metadata: all, status: BTreeMap::new() });
         }
+
         client.report_service();
         Ok(0)
     })

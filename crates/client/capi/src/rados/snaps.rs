@@ -12,9 +12,11 @@ impl IoCtx {
     fn snap<T>(&self, id: u64, read: impl Fn(&PoolSnapInfo) -> T) -> Result<T, Errno> {
         self.pool_info(|p| p.snaps.get(&SnapId(id)).map(&read))?.ok_or(Errno::ENOENT)
     }
+
     fn snap_by_name(&self, name: &Text) -> Result<SnapId, Errno> {
         self.pool().snap_named(name.str()?)
     }
+
     fn rollback(&self, object: &Text, to: SnapId) -> Result<c_int, Errno> {
         self.change(object, Op::write().rollback(to))
     }

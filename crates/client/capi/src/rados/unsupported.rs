@@ -37,9 +37,11 @@ absent! {
 extern "C" fn rados_objects_list_get_pg_hash_position(_: Arg) -> u32 {
     0
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rados_objects_list_seek(_: Arg, _position: u32) -> u32 {
     0
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rados_objects_list_close(_: Arg) {}

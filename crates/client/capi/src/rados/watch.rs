@@ -83,6 +83,7 @@ async fn begin(
             client.watcher.run(move || program.tell(&notified, cookie, event));
         }
     });
+
     Ok(cookie)
 }
 
@@ -376,6 +377,7 @@ extern "C" fn rados_decode_notify_response(
         if from.is_null() || len == 0 {
             return Err(Errno::EINVAL);
         }
+
         let bytes = from.copy(len)?;
         let replies: Result<Replies, DencError> = Decoder::new(&bytes).get();
         let Replies { replies, missing: late } = replies.map_err(|_| Errno::EINVAL)?;
@@ -383,6 +385,7 @@ extern "C" fn rados_decode_notify_response(
         let none = Given::array(late.len());
         acks_count.set(replies.len());
         missing_count.set(late.len());
+
         for (at, ((notifier, cookie), payload)) in replies.into_iter().enumerate() {
             all.at(at).set(Ack {
                 notifier,
@@ -391,9 +394,11 @@ extern "C" fn rados_decode_notify_response(
                 len: payload.len() as u64,
             });
         }
+
         for (at, (notifier, cookie)) in late.into_iter().enumerate() {
             none.at(at).set(Missing { notifier, cookie });
         }
+
         acks.set(all);
         missing.set(none);
         Ok(0)

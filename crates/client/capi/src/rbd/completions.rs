@@ -38,17 +38,21 @@ impl Events {
         if polled.wake.is_none() {
             return false;
         }
+
         polled.done.push_back(c.clone());
         polled.unsaid += 1;
         polled.unsaid == 1
     }
+
     /// The file says how many are complete: an event counter their number, a pipe a byte for each.
     pub fn signal(&self) {
         let mut polled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let n = std::mem::take(&mut polled.unsaid);
         let wake = polled.wake.clone();
+
         // The program wakes within the write, and wants this lock first of all.
         drop(polled);
+
         // (A full pipe says it, too.)
         let _ = match wake {
             Some((mut file, EVENT_FD)) => file.write(&(n as u64).to_ne_bytes()),
@@ -96,10 +100,12 @@ extern "C" fn rbd_aio_create_completion(arg: Arg, call: Callback, out: Out<Handl
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_is_complete(c: Handle<Completion>) -> c_int {
     answer(|| Ok(c.get()?.is_complete().into()))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_wait_for_complete(c: Handle<Completion>) -> c_int {
     answer(|| {
@@ -107,14 +113,17 @@ extern "C" fn rbd_aio_wait_for_complete(c: Handle<Completion>) -> c_int {
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_get_return_value(c: Handle<Completion>) -> isize {
     answer(|| Ok(c.get()?.result() as isize))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_get_arg(c: Handle<Completion>) -> Arg {
     c.get().map_or(Arg::NONE, |c| c.arg())
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_release(c: Handle<Completion>) {
     drop(c.close());

@@ -35,6 +35,7 @@ fn copy(
         if options.number(FLATTEN).or(options.number(CLONE_FORMAT)).is_some() {
             return Err(Errno::EINVAL);
         }
+
         let how = like(image, to, &options)?;
         let piece = if piece == 0 { 1 << how.order } else { piece };
         let there = ::rbd::on_thread(&to.pool());
@@ -50,6 +51,7 @@ fn copy(
 extern "C" fn rbd_copy(image: Handle<Opened>, to: Handle<IoCtx>, name: Text) -> c_int {
     rbd_copy_with_progress(image, to, name, None, Arg::NONE)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_copy_with_progress(
     image: Handle<Opened>,
@@ -60,6 +62,7 @@ extern "C" fn rbd_copy_with_progress(
 ) -> c_int {
     copy(image, to, name, Ok(Options::default()), (tell, arg), 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_copy3(
     image: Handle<Opened>,
@@ -69,6 +72,7 @@ extern "C" fn rbd_copy3(
 ) -> c_int {
     rbd_copy4(image, to, name, options, 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_copy_with_progress3(
     image: Handle<Opened>,
@@ -80,6 +84,7 @@ extern "C" fn rbd_copy_with_progress3(
 ) -> c_int {
     rbd_copy_with_progress4(image, to, name, options, tell, arg, 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_copy4(
     image: Handle<Opened>,
@@ -90,6 +95,7 @@ extern "C" fn rbd_copy4(
 ) -> c_int {
     rbd_copy_with_progress4(image, to, name, options, None, Arg::NONE, piece)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_copy_with_progress4(
     image: Handle<Opened>,
@@ -126,6 +132,7 @@ extern "C" fn rbd_copy_with_progress2(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_copy2(image: Handle<Opened>, to: Handle<Opened>) -> c_int {
     rbd_copy_with_progress2(image, to, None, Arg::NONE)
@@ -147,6 +154,7 @@ extern "C" fn rbd_deep_copy_with_progress(
         let options = Options::of(&options)?;
         let how = like(image, to, &options)?;
         let flat = options.number(FLATTEN).unwrap_or(0) != 0;
+
         let there = ::rbd::on_thread(&to.pool());
         image.wait(async move |i| {
             let to = there(i.pool().rados.clone());
@@ -155,6 +163,7 @@ extern "C" fn rbd_deep_copy_with_progress(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_deep_copy(
     image: Handle<Opened>,

@@ -48,6 +48,7 @@ impl Counts {
         });
         Some(Counts { registry, group, all })
     }
+
     /// A request begins.
     pub fn begin(&self, kind: Kind, length: u64) -> Timed {
         let (count, bytes, time) = &self.all[kind as usize];
@@ -56,6 +57,7 @@ impl Counts {
         Timed(time.clone(), Instant::now())
     }
 }
+
 impl Drop for Counts {
     fn drop(&mut self) {
         self.registry.clear(&self.group);

@@ -51,6 +51,7 @@ fn with_order(
 extern "C" fn rbd_create(io: Handle<IoCtx>, name: Text, size: u64, order: Out<c_int>) -> c_int {
     with_order(io, order, |io, order| create(io, name, size, &Options::new(None, order, (0, 0))))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_create2(
     io: Handle<IoCtx>,
@@ -61,6 +62,7 @@ extern "C" fn rbd_create2(
 ) -> c_int {
     rbd_create3(io, name, size, features, order, 0, 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_create3(
     io: Handle<IoCtx>,
@@ -74,6 +76,7 @@ extern "C" fn rbd_create3(
     let options = |order| Options::new(Some(features), order, (stripe_unit, stripe_count));
     with_order(io, order, |io, order| create(io, name, size, &options(order)))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_create4(io: Handle<IoCtx>, name: Text, size: u64, options: Owned<Options>) -> c_int {
     answer(|| create(io.get()?, name, size, &Options::of(&options)?))
@@ -91,6 +94,7 @@ fn clone(
     if options.number(FLATTEN).is_some() {
         return Err(Errno::EINVAL);
     }
+
     let image = image.str()?.to_owned();
     let snap = snap.str()?.to_owned();
     let name = name.str()?.to_owned();
@@ -101,6 +105,7 @@ fn clone(
         parent.close().await?;
         Ok((like, image, snap))
     });
+
     let (like, image, snap) = like?;
     let how = options.create(to, Some(Create { data_pool: None, ..like }))?;
     let there = rbd::on_thread(&to.pool());
@@ -112,6 +117,7 @@ fn clone(
         parent.close().await?;
         cloned
     })?;
+
     Ok(0)
 }
 
@@ -127,6 +133,7 @@ extern "C" fn rbd_clone(
 ) -> c_int {
     rbd_clone2(from, image, snap, to, name, features, order, 0, 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_clone2(
     from: Handle<IoCtx>,
@@ -143,6 +150,7 @@ extern "C" fn rbd_clone2(
     let options = |order| Options::new(Some(features), order, stripes);
     with_order(to, order, |to, order| clone(from, (image, snap), to, name, &options(order)))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_clone3(
     from: Handle<IoCtx>,
@@ -165,10 +173,12 @@ extern "C" fn rbd_remove_with_progress(io: Handle<IoCtx>, name: Text, tell: Prog
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_remove(io: Handle<IoCtx>, name: Text) -> c_int {
     rbd_remove_with_progress(io, name, None, Arg::NONE)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int {
     answer(|| {
@@ -199,6 +209,7 @@ extern "C" fn rbd_list(io: Handle<IoCtx>, buffer: OutBuffer, size: Out<usize>) -
         Ok(texts(buffer, size, names.into_keys())? as c_int)
     })
 }
+
 record! {
     /// `rbd_image_spec_t`.
     ImageSpec { id: Given = Given::NONE, name: Given = Given::NONE } owns id, name
@@ -213,10 +224,12 @@ extern "C" fn rbd_list2(io: Handle<IoCtx>, to: Out<ImageSpec>, count: Out<usize>
         lists::give(to, count, list, spec).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_spec_list_cleanup(specs: Out<ImageSpec>, count: usize) {
     lists::free(specs, count);
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_spec_cleanup(spec: Out<ImageSpec>) {
     lists::free(spec, 1);

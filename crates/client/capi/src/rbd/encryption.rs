@@ -42,6 +42,7 @@ impl Spec {
             2 => None,
             _ => return Err(Errno::EOPNOTSUPP),
         };
+
         let (passphrase, cipher) = if version.is_some() {
             let options = self.options_as::<LuksOptions>()?;
             let given = options.items(1)?.first().ok_or(Errno::EINVAL)?;
@@ -80,6 +81,7 @@ extern "C" fn rbd_encryption_format(
         image.get()?.wait(work).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_encryption_load(
     image: Handle<Opened>,
@@ -89,6 +91,7 @@ extern "C" fn rbd_encryption_load(
 ) -> c_int {
     answer(|| load(image, &[Spec { format, options, size }]))
 }
+
 /// Of release 18. QEMU's module binds it when it is loaded.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_encryption_load2(image: Handle<Opened>, specs: List<Spec>, count: usize) -> c_int {

@@ -20,6 +20,7 @@ extern "C" fn rbd_group_create(io: Handle<IoCtx>, name: Text) -> c_int {
         in_pool(io.get()?, async move |pool| group::create(&pool, &name).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_remove(io: Handle<IoCtx>, name: Text) -> c_int {
     answer(|| {
@@ -27,6 +28,7 @@ extern "C" fn rbd_group_remove(io: Handle<IoCtx>, name: Text) -> c_int {
         in_pool(io.get()?, async move |pool| group::remove(&pool, &name).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int {
     answer(|| {
@@ -35,6 +37,7 @@ extern "C" fn rbd_group_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int
         in_pool(io.get()?, async move |pool| group::rename(&pool, &from, &to).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_list(io: Handle<IoCtx>, buffer: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
@@ -74,6 +77,7 @@ extern "C" fn rbd_group_image_add(io: Handle<IoCtx>, name: Text, of: Handle<IoCt
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_image_remove(io: Handle<IoCtx>, name: Text, of: Handle<IoCtx>, image: Text) -> c_int {
     answer(|| {
@@ -86,6 +90,7 @@ extern "C" fn rbd_group_image_remove(io: Handle<IoCtx>, name: Text, of: Handle<I
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_image_remove_by_id(
     io: Handle<IoCtx>,
@@ -119,8 +124,10 @@ async fn members(pool: Pool<Local>, group: String) -> Result<Vec<(String, group:
             Err(e) => return Err(e),
         }
     }
+
     Ok(all)
 }
+
 /// Nothing instead of ENOENT, as with stock.
 fn or_none<T>(found: Result<Vec<T>, Errno>) -> Result<Vec<T>, Errno> {
     if let Err(Errno::ENOENT) = found { Ok(Vec::new()) } else { found }
@@ -144,6 +151,7 @@ extern "C" fn rbd_group_image_list(
         Ok(lists::give(to, count, || or_none(named(io, name, members)), member)? as c_int)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_image_list_cleanup(of: Out<Member>, size: usize, count: usize) -> c_int {
     answer(|| {
@@ -164,6 +172,7 @@ extern "C" fn rbd_get_group(image: Handle<Opened>, to: Out<GroupInfo>, size: usi
     answer(|| {
         check_size::<GroupInfo>(size)?;
         to.needed()?.set(GroupInfo::EMPTY);
+
         let (name, pool) = image.get()?.wait(async |i| {
             i.refresh().await?;
             let Some(of) = i.header().group.clone() else { return Ok((String::new(), -1)) };
@@ -174,6 +183,7 @@ extern "C" fn rbd_get_group(image: Handle<Opened>, to: Out<GroupInfo>, size: usi
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_info_cleanup(of: Out<GroupInfo>, size: usize) -> c_int {
     free_sized(of, size)
@@ -185,6 +195,7 @@ extern "C" fn rbd_group_info_cleanup(of: Out<GroupInfo>, size: usize) -> c_int {
 extern "C" fn rbd_group_snap_create(io: Handle<IoCtx>, name: Text, snap: Text) -> c_int {
     rbd_group_snap_create2(io, name, snap, 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_create2(io: Handle<IoCtx>, name: Text, snap: Text, flags: u32) -> c_int {
     answer(|| {
@@ -193,6 +204,7 @@ extern "C" fn rbd_group_snap_create2(io: Handle<IoCtx>, name: Text, snap: Text, 
         named(io, name, async move |pool, group| group::snap_create(&pool, &group, &snap).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_remove(io: Handle<IoCtx>, name: Text, snap: Text) -> c_int {
     answer(|| {
@@ -204,6 +216,7 @@ extern "C" fn rbd_group_snap_remove(io: Handle<IoCtx>, name: Text, snap: Text) -
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_rename(io: Handle<IoCtx>, name: Text, from: Text, to: Text) -> c_int {
     answer(|| {
@@ -213,6 +226,7 @@ extern "C" fn rbd_group_snap_rename(io: Handle<IoCtx>, name: Text, from: Text, t
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_rollback_with_progress(
     io: Handle<IoCtx>,
@@ -230,6 +244,7 @@ extern "C" fn rbd_group_snap_rollback_with_progress(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_rollback(io: Handle<IoCtx>, name: Text, snap: Text) -> c_int {
     rbd_group_snap_rollback_with_progress(io, name, snap, None, Arg::NONE)
@@ -255,6 +270,7 @@ extern "C" fn rbd_group_snap_list(
         Ok(lists::give(to, count, list, snap)? as c_int)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_list_cleanup(of: Out<GroupSnap>, size: usize, count: usize) -> c_int {
     answer(|| {

@@ -29,6 +29,7 @@ impl Opened {
     pub fn begin(&self, kind: Kind, length: u64) -> Option<Timed> {
         self.counts.as_ref().map(|c| c.begin(kind, length))
     }
+
     /// Does something with the image on its thread, and waits for it.
     pub fn wait<T, F>(&self, work: impl FnOnce(LocalImage) -> F + Send + 'static) -> Result<T, Errno>
     where
@@ -62,6 +63,7 @@ async fn open_image(
         Which::Name(name) => Image::open(&pool, name, &how).await?,
         Which::Id(id) => Image::open_id(&pool, id, &how).await?,
     };
+
     let counts = match local.admin() {
         Some(_) => {
             let of_pool = local.map().pool_name(pool.id).unwrap_or_default().to_owned();
@@ -71,6 +73,7 @@ async fn open_image(
         }
         None => None,
     };
+
     Ok(Arc::new(Opened {
         client,
         pool,
@@ -98,18 +101,21 @@ fn open(
             Some(name) if !name.is_empty() => Some(snap.str()?.to_owned()),
             _ => None,
         };
+
         let client = io.client.clone();
         let pool = io.pool();
         let how = Open { snap, snap_id: None, read_only, cache: true };
         let cluster = pool.rados.clone();
         let opener = client.clone();
         let opening = move |local| open_image(local, opener, pool, which, how);
+
         let Some(done) = done else {
             check_wait(&cluster)?;
             let opened = cluster.run_blocking(opening).unwrap_or(Err(Errno::ESHUTDOWN))?;
             out.set(Handle::new(opened));
             return Ok(0);
         };
+
         let done = done.share()?;
         cluster.post(move |local| {
             let opening = opening(local.clone());
@@ -125,6 +131,7 @@ fn open(
 fn named(name: Text) -> Result<Which, Errno> {
     name.str().map(|n| Which::Name(n.to_owned()))
 }
+
 fn with_id(id: Text) -> Result<Which, Errno> {
     id.str().map(|i| Which::Id(i.to_owned()))
 }
@@ -133,10 +140,12 @@ fn with_id(id: Text) -> Result<Which, Errno> {
 extern "C" fn rbd_open(io: Handle<IoCtx>, name: Text, image: Out<Handle<Opened>>, snap: Text) -> c_int {
     open(io, named(name), image, snap, false, None)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_open_by_id(io: Handle<IoCtx>, id: Text, image: Out<Handle<Opened>>, snap: Text) -> c_int {
     open(io, with_id(id), image, snap, false, None)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_open_read_only(
     io: Handle<IoCtx>,
@@ -146,6 +155,7 @@ extern "C" fn rbd_open_read_only(
 ) -> c_int {
     open(io, named(name), image, snap, true, None)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_open_by_id_read_only(
     io: Handle<IoCtx>,
@@ -155,6 +165,7 @@ extern "C" fn rbd_open_by_id_read_only(
 ) -> c_int {
     open(io, with_id(id), image, snap, true, None)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_open(
     io: Handle<IoCtx>,
@@ -165,6 +176,7 @@ extern "C" fn rbd_aio_open(
 ) -> c_int {
     open(io, named(name), image, snap, false, Some(c))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_open_by_id(
     io: Handle<IoCtx>,
@@ -175,6 +187,7 @@ extern "C" fn rbd_aio_open_by_id(
 ) -> c_int {
     open(io, with_id(id), image, snap, false, Some(c))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_open_read_only(
     io: Handle<IoCtx>,
@@ -185,6 +198,7 @@ extern "C" fn rbd_aio_open_read_only(
 ) -> c_int {
     open(io, named(name), image, snap, true, Some(c))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_open_by_id_read_only(
     io: Handle<IoCtx>,
@@ -210,12 +224,14 @@ extern "C" fn rbd_close(image: Handle<Opened>) -> c_int {
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_close(image: Handle<Opened>, c: Handle<Completion>) -> c_int {
     answer(|| {
         let opened = image.close().ok_or(Errno::EINVAL)?;
         let c = c.share()?;
         opened.update_watchers.clear();
+
         let image = opened.image.clone();
         image.resident().post(move |i| {
             tokio::task::spawn_local(async move {
@@ -242,6 +258,7 @@ extern "C" fn rbd_snap_set(image: Handle<Opened>, name: Text) -> c_int {
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_set_by_id(image: Handle<Opened>, id: u64) -> c_int {
     answer(|| {

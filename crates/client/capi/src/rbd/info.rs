@@ -30,6 +30,7 @@ pub struct TimeSpec {
     sec: i64,
     nsec: i64,
 }
+
 impl From<Utime> for TimeSpec {
     fn from(t: Utime) -> TimeSpec {
         TimeSpec { sec: t.sec.into(), nsec: t.nsec.into() }
@@ -78,6 +79,7 @@ extern "C" fn rbd_stat(image: Handle<Opened>, info: Out<Stat>, _size: usize) -> 
         for (to, from) in prefix.iter_mut().zip(h.prefix.bytes().take(capacity)) {
             *to = from as c_char;
         }
+
         Stat {
             size,
             object_size: h.layout.object_size(),
@@ -89,51 +91,63 @@ extern "C" fn rbd_stat(image: Handle<Opened>, info: Out<Stat>, _size: usize) -> 
         }
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_size(image: Handle<Opened>, out: Out<u64>) -> c_int {
     size_fact(image, out, |_, size| size)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_features(image: Handle<Opened>, out: Out<u64>) -> c_int {
     fact(image, out, |h, _| Ok(h.features))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_op_features(image: Handle<Opened>, out: Out<u64>) -> c_int {
     fact(image, out, |h, _| Ok(h.op_features))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_flags(image: Handle<Opened>, out: Out<u64>) -> c_int {
     fact(image, out, |h, snap| Ok(h.flags_at(snap)))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_overlap(image: Handle<Opened>, out: Out<u64>) -> c_int {
     fact(image, out, |h, snap| Ok(h.overlap_at(snap)))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_stripe_unit(image: Handle<Opened>, out: Out<u64>) -> c_int {
     fact(image, out, |h, _| Ok(h.layout.stripe().0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_stripe_count(image: Handle<Opened>, out: Out<u64>) -> c_int {
     fact(image, out, |h, _| Ok(h.layout.stripe().1))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_create_timestamp(image: Handle<Opened>, out: Out<TimeSpec>) -> c_int {
     fact(image, out, |h, _| Ok(h.created.into()))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_access_timestamp(image: Handle<Opened>, out: Out<TimeSpec>) -> c_int {
     fact(image, out, |h, _| Ok(h.accessed.into()))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_modify_timestamp(image: Handle<Opened>, out: Out<TimeSpec>) -> c_int {
     fact(image, out, |h, _| Ok(h.modified.into()))
 }
+
 /// Images of the old format are not opened at all.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_old_format(image: Handle<Opened>, out: Out<u8>) -> c_int {
     fact(image, out, |_, _| Ok(0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_data_pool_id(image: Handle<Opened>) -> i64 {
     answer(|| {
@@ -142,6 +156,7 @@ extern "C" fn rbd_get_data_pool_id(image: Handle<Opened>) -> i64 {
         opened.wait(async move |i| Ok(i.header().data_pool.unwrap_or(own).0))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_is_exclusive_lock_owner(image: Handle<Opened>, out: Out<c_int>) -> c_int {
     answer(|| {
@@ -165,14 +180,17 @@ fn text(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_id(image: Handle<Opened>, buffer: OutBuffer, size: usize) -> c_int {
     text(image, buffer, size, |i| i.id().to_owned())
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_block_name_prefix(image: Handle<Opened>, buffer: OutBuffer, size: usize) -> c_int {
     text(image, buffer, size, |i| i.header().prefix.clone())
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_name(image: Handle<Opened>, buffer: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
@@ -195,6 +213,7 @@ extern "C" fn rbd_features_to_string(features: u64, to: OutBuffer, size: Out<usi
         to.give_text(size, Vec::from_iter(names).join(",").as_bytes()).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_features_from_string(text: Text, out: Out<u64>) -> c_int {
     answer(|| {

@@ -36,6 +36,7 @@ impl Target {
             Target::Many(all) => all.iter().map(|v| v.len).sum(),
         }
     }
+
     /// Writes the pieces of a range, and zeros between them.
     fn fill(&self, pieces: &[Piece], length: u64) -> Result<(), Errno> {
         let mut at = 0;
@@ -44,8 +45,10 @@ impl Target {
             self.copy(p.at as usize, &p.bytes)?;
             at = p.at as usize + p.bytes.len();
         }
+
         self.zero(at, length as usize)
     }
+
     fn each(
         &self,
         from: usize,
@@ -65,13 +68,16 @@ impl Target {
                     }
                     start += v.len;
                 }
+
                 Ok(())
             }
         }
     }
+
     fn zero(&self, from: usize, to: usize) -> Result<(), Errno> {
         self.each(from, to, |buffer, _, len| buffer.zero(len))
     }
+
     fn copy(&self, at: usize, bytes: &[u8]) -> Result<(), Errno> {
         self.each(at, at + bytes.len(), |buffer, from, len| buffer.fill(len, &bytes[from..from + len]))
     }
@@ -84,6 +90,7 @@ struct Done {
     c: Arc<Completion>,
     timed: Option<Timed>,
 }
+
 impl Done {
     /// Gives the result: bytes that were read or written, or an error.
     fn give(self, result: Result<u64, Errno>) {
@@ -118,6 +125,7 @@ fn begin(
         Ok(0)
     })
 }
+
 /// The same for one that takes a task.
 fn begin_task<F>(
     image: Handle<Opened>,
@@ -133,6 +141,7 @@ where
         tokio::task::spawn_local(async move { done.give(work.await) });
     })
 }
+
 fn begin_read(image: Handle<Opened>, offset: u64, to: Target, c: Handle<Completion>) -> c_int {
     let length = to.len() as u64;
     begin(image, c, (Kind::Read, length), move |i, done| {
@@ -141,6 +150,7 @@ fn begin_read(image: Handle<Opened>, offset: u64, to: Target, c: Handle<Completi
         });
     })
 }
+
 fn begin_write(image: Handle<Opened>, offset: u64, bytes: Bytes, c: Handle<Completion>) -> c_int {
     let what = (Kind::Write, bytes.len() as u64);
     begin(image, c, what, move |i, done| i.write_then(offset, bytes, |r| done.give(r.map(|()| 0))))
@@ -164,6 +174,7 @@ extern "C" fn rbd_aio_read(
 ) -> c_int {
     begin_read(image, offset, Target::One(buf, len), c)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_read2(
     image: Handle<Opened>,
@@ -175,6 +186,7 @@ extern "C" fn rbd_aio_read2(
 ) -> c_int {
     rbd_aio_read(image, offset, len, buf, c)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_readv(
     image: Handle<Opened>,
@@ -199,6 +211,7 @@ extern "C" fn rbd_aio_write(
 ) -> c_int {
     answer(|| Ok(begin_write(image, offset, buf.copy(len)?, c)))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_write2(
     image: Handle<Opened>,
@@ -211,12 +224,14 @@ extern "C" fn rbd_aio_write2(
     if hints & FUA == 0 {
         return rbd_aio_write(image, offset, len, buf, c);
     }
+
     answer(|| {
         let bytes = buf.copy(len)?;
         let work = move |i: LocalImage| async move { i.write_through(offset, bytes).await.map(|()| 0) };
         Ok(begin_task(image, c, (Kind::Write, len as u64), work))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_writev(
     image: Handle<Opened>,
@@ -234,11 +249,13 @@ extern "C" fn rbd_aio_writev(
         Ok(begin_write(image, offset, bytes.freeze(), c))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_discard(image: Handle<Opened>, offset: u64, len: u64, c: Handle<Completion>) -> c_int {
     let what = (Kind::Discard, len);
     begin_task(image, c, what, move |i| async move { discard(i, offset, len).await.map(|()| 0) })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_write_zeroes(
     image: Handle<Opened>,
@@ -251,6 +268,7 @@ extern "C" fn rbd_aio_write_zeroes(
     let what = (Kind::Discard, len as u64);
     begin_task(image, c, what, move |i| async move { zeroes(i, offset, len as u64, flags).await.map(|()| 0) })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_writesame(
     image: Handle<Opened>,
@@ -269,6 +287,7 @@ extern "C" fn rbd_aio_writesame(
         }))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_compare_and_write(
     image: Handle<Opened>,
@@ -287,6 +306,7 @@ extern "C" fn rbd_aio_compare_and_write(
         Ok(begin_task(image, c, (Kind::Compare, len as u64), work) as isize)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_flush(image: Handle<Opened>, c: Handle<Completion>) -> c_int {
     begin_task(image, c, (Kind::Flush, 0), |i| async move { i.flush().await.map(|()| 0) })
@@ -307,6 +327,7 @@ async fn zeroes(image: LocalImage, offset: u64, len: u64, flags: c_int) -> Resul
     if flags & THICK == 0 {
         return image.write_zeroes(offset, len).await;
     }
+
     let step = 4 << 20;
     let mut at = 0;
     while at < len {
@@ -314,6 +335,7 @@ async fn zeroes(image: LocalImage, offset: u64, len: u64, flags: c_int) -> Resul
         image.write(offset + at, Bytes::from(vec![0; n as usize])).await?;
         at += n;
     }
+
     Ok(())
 }
 
@@ -345,6 +367,7 @@ extern "C" fn rbd_read(image: Handle<Opened>, offset: u64, len: usize, buf: OutB
         Ok(image.wait(move |i| read(i, offset, Target::One(buf, len)))? as isize)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_read2(
     image: Handle<Opened>,
@@ -355,15 +378,18 @@ extern "C" fn rbd_read2(
 ) -> isize {
     rbd_read(image, offset, len, buf)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_write(image: Handle<Opened>, offset: u64, len: usize, buf: Input) -> isize {
     write(image, offset, len, buf, false)
 }
+
 fn write(image: Handle<Opened>, offset: u64, len: usize, buf: Input, through: bool) -> isize {
     answer(|| {
         let bytes = buf.copy(len)?;
         let image = image.get()?;
         let _timed = image.begin(Kind::Write, len as u64);
+
         // (What lies behind the image's end is left out.)
         image.wait(async move |i| {
             if through {
@@ -375,10 +401,12 @@ fn write(image: Handle<Opened>, offset: u64, len: usize, buf: Input, through: bo
         })
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_write2(image: Handle<Opened>, offset: u64, len: usize, buf: Input, hints: c_int) -> isize {
     write(image, offset, len, buf, hints & FUA != 0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_discard(image: Handle<Opened>, offset: u64, len: u64) -> c_int {
     answer(|| {
@@ -388,6 +416,7 @@ extern "C" fn rbd_discard(image: Handle<Opened>, offset: u64, len: u64) -> c_int
         Ok(c_int::try_from(len).unwrap_or(c_int::MAX))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_writesame(
     image: Handle<Opened>,
@@ -406,6 +435,7 @@ extern "C" fn rbd_writesame(
         Ok(len as isize)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_write_zeroes(
     image: Handle<Opened>,
@@ -421,6 +451,7 @@ extern "C" fn rbd_write_zeroes(
         Ok(len as isize)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_compare_and_write(
     image: Handle<Opened>,
@@ -440,6 +471,7 @@ extern "C" fn rbd_compare_and_write(
         Ok(len as isize)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_flush(image: Handle<Opened>) -> c_int {
     answer(|| {
@@ -448,6 +480,7 @@ extern "C" fn rbd_flush(image: Handle<Opened>) -> c_int {
         image.wait(async |i| i.flush().await).map(|()| 0)
     })
 }
+
 /// The cache has only bytes that are on their way. What else is read is always the cluster's.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_invalidate_cache(image: Handle<Opened>) -> c_int {
@@ -475,6 +508,7 @@ extern "C" fn rbd_diff_iterate2(
         diff(image, from, offset, len, parent != 0, whole != 0, tell, arg)
     })
 }
+
 /// Of release 18. Its python3-rbd binds it when it is imported.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_diff_iterate3(
@@ -488,6 +522,7 @@ extern "C" fn rbd_diff_iterate3(
 ) -> c_int {
     const INCLUDE_PARENT: u32 = 1;
     const WHOLE_OBJECT: u32 = 2;
+
     answer(|| {
         if flags & !(INCLUDE_PARENT | WHOLE_OBJECT) != 0 {
             return Err(Errno::EINVAL);
@@ -499,6 +534,7 @@ extern "C" fn rbd_diff_iterate3(
         diff(image, from, offset, len, flags & INCLUDE_PARENT != 0, flags & WHOLE_OBJECT != 0, tell, arg)
     })
 }
+
 fn diff(
     image: Handle<Opened>,
     from: impl FnOnce(&Header) -> Result<SnapId, Errno> + Send + 'static,
@@ -518,6 +554,7 @@ fn diff(
         i.diff_since(from, offset, len, parent, whole, found).await?;
         Ok(ranges)
     })?;
+
     // On the caller's thread, as in stock.
     for r in ranges {
         let result = tell(r.offset, r.length as usize, r.exists.into(), arg.raw());
@@ -525,8 +562,10 @@ fn diff(
             return Ok(result);
         }
     }
+
     Ok(0)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_diff_iterate(
     image: Handle<Opened>,
@@ -557,15 +596,19 @@ extern "C" fn rbd_read_iterate(image: Handle<Opened>, offset: u64, len: usize, t
                 Err(Errno::EINVAL) if done > 0 => break,
                 bytes => bytes?,
             };
+
             let result = take(done, bytes.len(), Input::lent(&bytes), arg.raw());
             if result < 0 {
                 return Ok(result.into());
             }
+
             done += bytes.len() as u64;
         }
+
         Ok(done as i64)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_read_iterate2(image: Handle<Opened>, offset: u64, len: u64, take: Take, arg: Arg) -> c_int {
     let len = usize::try_from(len).unwrap_or(usize::MAX);

@@ -20,6 +20,7 @@ record! {
         trash: bool = false,
     } owns pool_name, namespace, id, name
 }
+
 fn linked(r: &Relative) -> Linked {
     Linked {
         pool: r.pool.0,
@@ -40,10 +41,12 @@ record! {
 extern "C" fn rbd_linked_image_spec_cleanup(of: Out<Linked>) {
     lists::free(of, 1);
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_linked_image_spec_list_cleanup(of: Out<Linked>, count: usize) {
     lists::free(of, count);
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_spec_cleanup(of: Out<SnapSpec>) {
     lists::free(of, 1);
@@ -61,6 +64,7 @@ extern "C" fn rbd_get_parent(image: Handle<Opened>, of: Out<Linked>, snap: Out<S
     answer(|| {
         of.needed()?.set(Linked::EMPTY);
         snap.needed()?.set(SnapSpec::EMPTY);
+
         let (found, s) = parent(image)?;
         of.set(linked(&found));
         snap.set(SnapSpec {
@@ -71,6 +75,7 @@ extern "C" fn rbd_get_parent(image: Handle<Opened>, of: Out<Linked>, snap: Out<S
         Ok(0)
     })
 }
+
 /// Each into a room that may be null.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_parent_info2(
@@ -92,12 +97,14 @@ extern "C" fn rbd_get_parent_info2(
             (id, id_size, &found.id),
             (snap, snap_size, &s.info.name),
         ];
+
         for (buffer, size, text) in texts.into_iter().filter(|(buffer, ..)| buffer.needed().is_ok()) {
             buffer.fill_text(size, text.as_bytes())?;
         }
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_parent_info(
     image: Handle<Opened>,
@@ -122,6 +129,7 @@ fn clones(image: Handle<Opened>, deep: bool) -> Result<Vec<Relative>, Errno> {
 extern "C" fn rbd_list_children3(image: Handle<Opened>, to: Out<Linked>, count: Out<usize>) -> c_int {
     answer(|| lists::give(to, count, || clones(image, false), linked).map(|_| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_list_descendants(image: Handle<Opened>, to: Out<Linked>, count: Out<usize>) -> c_int {
     answer(|| lists::give(to, count, || clones(image, true), linked).map(|_| 0))
@@ -149,10 +157,12 @@ extern "C" fn rbd_list_children2(image: Handle<Opened>, to: Out<Child>, count: O
         lists::give_ended(to, count, || clones(image, false), child)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_list_child_cleanup(of: Out<Child>) {
     lists::free(of, 1);
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_list_children_cleanup(of: Out<Child>, count: usize) {
     lists::free(of, count);

@@ -28,6 +28,7 @@ macro_rules! record {
         }
     };
 }
+
 pub(crate) use record;
 
 /// Gives a list, and the number of its entries. ERANGE, with that number, when there is not enough room.
@@ -48,6 +49,7 @@ where
     if list.len() > capacity {
         return Err(Errno::ERANGE);
     }
+
     list.iter().enumerate().for_each(|(i, item)| to.at(i).set(record(item)));
     Ok(list.len())
 }
@@ -90,13 +92,16 @@ mod tests {
         let n = Given::array::<usize>(1);
         to.set(Named { name: Given::NONE, number: 7 });
         n.set(2);
+
         let record = |number: &u64| Named { name: Given::text(b"x"), number: *number };
         assert_eq!(give(to, n, || Ok(vec![1, 2, 3]), record), Err(Errno::ERANGE));
         assert_eq!((n.get(), to.get().unwrap().number), (Ok(3), 0));
+
         n.set(2);
         assert_eq!(give(to, n, || Ok(vec![1]), record), Ok(1));
         assert!(!to.get().unwrap().name.is_none() && to.at(1).get().unwrap().name.is_none());
         assert_eq!(give_ended(to, Out::<c_int>::NONE, || Ok(vec![1]), record), Err(Errno::EINVAL));
+
         free(to, 2);
         assert!(to.get().unwrap().name.is_none());
         [Given::from(to), Given::from(n)].into_iter().for_each(Given::free);

@@ -23,6 +23,7 @@ where
     if mode != EXCLUSIVE {
         return Err(Errno::EOPNOTSUPP);
     }
+
     image.get()?.wait(async move |i| {
         if i.is_read_only() || !i.header().has(feature::EXCLUSIVE_LOCK) {
             return Err(Errno::EINVAL);
@@ -35,6 +36,7 @@ where
 extern "C" fn rbd_lock_acquire(image: Handle<Opened>, mode: c_uint) -> c_int {
     answer(|| managed(image, mode, async |i| i.acquire_for_good().await).map(|()| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_lock_release(image: Handle<Opened>) -> c_int {
     answer(|| {
@@ -72,10 +74,12 @@ extern "C" fn rbd_lock_get_owners(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_lock_get_owners_cleanup(owners: Out<Owner>, count: usize) {
     lists::free(owners, count);
 }
+
 /// Takes the lock away from the client with that address, which is shut out of the cluster. EBUSY when it is
 /// another one's by now.
 #[unsafe(no_mangle)]
@@ -102,6 +106,7 @@ extern "C" fn rbd_lock_exclusive(image: Handle<Opened>, cookie: Text) -> c_int {
         image.get()?.wait(async move |i| i.lock_by_hand(&cookie, None).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_lock_shared(image: Handle<Opened>, cookie: Text, tag: Text) -> c_int {
     answer(|| {
@@ -110,6 +115,7 @@ extern "C" fn rbd_lock_shared(image: Handle<Opened>, cookie: Text, tag: Text) ->
         image.get()?.wait(async move |i| i.lock_by_hand(&cookie, Some(&tag)).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_unlock(image: Handle<Opened>, cookie: Text) -> c_int {
     answer(|| {
@@ -117,6 +123,7 @@ extern "C" fn rbd_unlock(image: Handle<Opened>, cookie: Text) -> c_int {
         image.get()?.wait(async move |i| i.unlock_by_hand(&cookie).await).map(|()| 0)
     })
 }
+
 /// The client is shut out of the cluster, too.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_break_lock(image: Handle<Opened>, client: Text, cookie: Text) -> c_int {
@@ -126,6 +133,7 @@ extern "C" fn rbd_break_lock(image: Handle<Opened>, client: Text, cookie: Text) 
         image.get()?.wait(async move |i| i.break_lock(client, &cookie).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_list_lockers(
     image: Handle<Opened>,

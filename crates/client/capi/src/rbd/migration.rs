@@ -44,6 +44,7 @@ extern "C" fn rbd_migration_prepare(
         let source = name.clone();
         let like = in_pool(io, async move |pool| Ok(migration::like(&pool, &source).await?))?;
         let how = options.create(to, Some(like))?;
+
         let flatten = options.number(FLATTEN).unwrap_or(0) != 0;
         let there = ::rbd::on_thread(&to.pool());
         in_pool(io, async move |pool| {
@@ -72,6 +73,7 @@ macro_rules! step {
         }
     };
 }
+
 step!(migration::execute, rbd_migration_execute, rbd_migration_execute_with_progress);
 step!(migration::commit, rbd_migration_commit, rbd_migration_commit_with_progress);
 step!(migration::abort, rbd_migration_abort, rbd_migration_abort_with_progress);
@@ -82,6 +84,7 @@ extern "C" fn rbd_migration_status(io: Handle<IoCtx>, name: Text, out: Out<Statu
         if size != size_of::<Status>() {
             return Err(Errno::ERANGE);
         }
+
         let name = name.str()?.to_owned();
         let out = out.needed()?;
         let found = in_pool(io.get()?, async move |pool| Ok(migration::status(&pool, &name).await?))?;
@@ -100,6 +103,7 @@ extern "C" fn rbd_migration_status(io: Handle<IoCtx>, name: Text, out: Out<Statu
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_migration_status_cleanup(of: Out<Status>) {
     lists::free(of, 1);

@@ -39,9 +39,11 @@ struct GlobalStatus {
     count: u32,
     sites: Out<Site>,
 }
+
 impl Record for GlobalStatus {
     const EMPTY: Self =
         GlobalStatus { name: Given::NONE, info: ImageInfo::EMPTY, count: 0, sites: Out::NONE };
+
     fn texts(&self) -> impl IntoIterator<Item = Given> {
         let sites = (0..self.count as usize).filter_map(|i| self.sites.at(i).get().ok());
         let texts = sites.flat_map(|site| [site.mirror_uuid, site.description]);
@@ -60,6 +62,7 @@ struct LocalStatus {
     last_update: i64,
     up: bool,
 }
+
 impl Record for LocalStatus {
     const EMPTY: Self = LocalStatus {
         name: Given::NONE,
@@ -69,6 +72,7 @@ impl Record for LocalStatus {
         last_update: 0,
         up: false,
     };
+
     fn texts(&self) -> impl IntoIterator<Item = Given> {
         [self.name, self.info.global_id, self.description]
     }
@@ -76,6 +80,7 @@ impl Record for LocalStatus {
 
 impl Record for Given {
     const EMPTY: Given = Given::NONE;
+
     fn texts(&self) -> impl IntoIterator<Item = Given> {
         [*self]
     }
@@ -106,6 +111,7 @@ impl From<Info> for ImageInfo {
         }
     }
 }
+
 impl From<Described> for GlobalStatus {
     fn from(Described { name, info, sites: all }: Described) -> GlobalStatus {
         let sites = Given::array(all.len());
@@ -118,9 +124,11 @@ impl From<Described> for GlobalStatus {
                 up: site.up,
             });
         }
+
         GlobalStatus { name: name.as_str().into(), info: info.into(), count: all.len() as u32, sites }
     }
 }
+
 impl From<Described> for LocalStatus {
     fn from(Described { name, info, sites }: Described) -> LocalStatus {
         let SiteStatus { state, description, last_update, up, .. } =
@@ -155,6 +163,7 @@ where
             out.set(opened.wait(work)?.into());
             return Ok(0);
         };
+
         let completion = completion.share()?;
         opened.image.clone().resident().post(move |image| {
             tokio::task::spawn_local(async move {
@@ -240,22 +249,27 @@ both!(
 extern "C" fn rbd_mirror_image_create_snapshot(image: Handle<Opened>, out: Out<u64>) -> c_int {
     rbd_mirror_image_create_snapshot2(image, 0, out)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_enable2(image: Handle<Opened>, mode: c_uint) -> c_int {
     call(image, None, NOTHING, async move |i| Ok(i.mirror_enable(numbered(mode, ImageMode::of)?).await?))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_enable(image: Handle<Opened>) -> c_int {
     rbd_mirror_image_enable2(image, ImageMode::Journal as c_uint)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_disable(image: Handle<Opened>, force: bool) -> c_int {
     call(image, None, NOTHING, async move |i| Ok(i.mirror_disable(force).await?))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_resync(image: Handle<Opened>) -> c_int {
     call(image, None, NOTHING, async |i| Ok(i.mirror_resync().await?))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_get_instance_id(
     image: Handle<Opened>,
@@ -274,6 +288,7 @@ extern "C" fn rbd_mirror_image_get_instance_id(
 extern "C" fn rbd_mirror_image_get_info_cleanup(info: Out<ImageInfo>) {
     lists::free(info, 1);
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_global_status_cleanup(status: Out<GlobalStatus>) {
     lists::free(status, 1);
@@ -318,6 +333,7 @@ extern "C" fn rbd_snap_get_mirror_namespace(
         MirrorSnap::read(SnapId(id), &i.header().snap(SnapId(id))?.info.namespace).ok_or(Errno::EINVAL)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_mirror_namespace_cleanup(of: Out<Namespace>, size: usize) -> c_int {
     free_sized(of, size)
@@ -350,8 +366,10 @@ impl Page {
                         Err(e) => return Err(e),
                     }
                 }
+
                 Ok(found)
             })?;
+
             count.set(found.len());
             for (i, (id, what)) in found.into_iter().enumerate() {
                 ids.at(i).set(id.as_str().into());
@@ -387,9 +405,11 @@ macro_rules! list {
 async fn described(pool: &Pool<Local>, id: &str, _: &str) -> Result<Option<Described>, Errno> {
     Described::load(pool, id).await.map(Some)
 }
+
 async fn instance(pool: &Pool<Local>, _: &str, global: &str) -> Result<Option<String>, Errno> {
     pool::instance(pool, global).await
 }
+
 impl From<String> for Given {
     fn from(text: String) -> Given {
         text.as_str().into()
@@ -426,6 +446,7 @@ extern "C" fn rbd_mirror_image_info_list(
         infos.at(i).set(info.into());
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_image_info_list_cleanup(ids: Out<Given>, infos: Out<ImageInfo>, count: usize) {
     lists::free(ids, count);

@@ -21,6 +21,7 @@ extern "C" fn rbd_mirror_site_name_get(client: Handle<Client>, to: OutBuffer, si
         to.give_text(size, name.as_bytes()).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_site_name_set(client: Handle<Client>, name: Text) -> c_int {
     answer(|| {
@@ -36,6 +37,7 @@ extern "C" fn rbd_mirror_mode_get(io: Handle<IoCtx>, out: Out<c_uint>) -> c_int 
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_mode_set(io: Handle<IoCtx>, mode: c_uint) -> c_int {
     answer(|| {
@@ -43,6 +45,7 @@ extern "C" fn rbd_mirror_mode_set(io: Handle<IoCtx>, mode: c_uint) -> c_int {
         in_pool(io.get()?, async move |pool| Ok(pool::set_mode(&pool, mode).await?)).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_uuid_get(io: Handle<IoCtx>, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
@@ -58,6 +61,7 @@ extern "C" fn rbd_mirror_peer_bootstrap_create(io: Handle<IoCtx>, to: OutBuffer,
         to.give_text(size, token.as_bytes()).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_bootstrap_import(io: Handle<IoCtx>, direction: c_uint, token: Text) -> c_int {
     answer(|| {
@@ -88,6 +92,7 @@ extern "C" fn rbd_mirror_peer_site_add(
         to.fill_text(size, in_pool(io.get()?, add)?.as_bytes()).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_add(
     io: Handle<IoCtx>,
@@ -106,18 +111,22 @@ fn change(io: Handle<IoCtx>, uuid: &Text, change: Result<PeerChange, Errno>) -> 
         in_pool(io.get()?, async move |pool| pool::change_peer(&pool, &uuid, change).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_set_name(io: Handle<IoCtx>, uuid: Text, name: Text) -> c_int {
     change(io, &uuid, name.str().map(|name| PeerChange::Site(name.into())))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_set_client_name(io: Handle<IoCtx>, uuid: Text, name: Text) -> c_int {
     change(io, &uuid, name.str().map(|name| PeerChange::Client(name.into())))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_set_direction(io: Handle<IoCtx>, uuid: Text, direction: c_uint) -> c_int {
     change(io, &uuid, numbered(direction, Direction::of).map(PeerChange::Direction))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_remove(io: Handle<IoCtx>, uuid: Text) -> c_int {
     answer(|| {
@@ -145,6 +154,7 @@ extern "C" fn rbd_mirror_peer_site_get_attributes(
         give_all([(keys, keys_size), (values, values_size)], texts).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_set_attributes(
     io: Handle<IoCtx>,
@@ -193,6 +203,7 @@ extern "C" fn rbd_mirror_peer_site_list(io: Handle<IoCtx>, to: Out<PeerSite>, co
     };
     answer(|| lists::give(to, count, || peers(io), record).map(|_| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_list(io: Handle<IoCtx>, to: Out<OldPeer>, count: Out<c_int>) -> c_int {
     let record = |peer: &Peer| OldPeer {
@@ -202,10 +213,12 @@ extern "C" fn rbd_mirror_peer_list(io: Handle<IoCtx>, to: Out<OldPeer>, count: O
     };
     answer(|| lists::give(to, count, || peers(io), record).map(|_| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_list_cleanup(all: Out<PeerSite>, count: c_int) {
     lists::free(all, count.try_into().unwrap_or(0));
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_list_cleanup(all: Out<OldPeer>, count: c_int) {
     lists::free(all, count.try_into().unwrap_or(0));
@@ -222,6 +235,7 @@ macro_rules! older {
         )*
     };
 }
+
 older! {
     rbd_mirror_peer_remove = rbd_mirror_peer_site_remove();
     rbd_mirror_peer_set_client = rbd_mirror_peer_site_set_client_name(name: Text);

@@ -47,10 +47,12 @@ impl Options {
         numbers.extend(features.map(|f| (FEATURES, f)));
         Options { numbers, ..Options::default() }
     }
+
     /// A copy of a program's.
     pub fn of(options: &Owned<Options>) -> Result<Options, Errno> {
         options.with(|o| o.clone())
     }
+
     /// A number, if it is set.
     pub fn number(&self, option: c_int) -> Option<u64> {
         self.numbers.get(&option).copied()
@@ -65,6 +67,7 @@ impl Options {
             2 => {}
             _ => return Err(Errno::EINVAL),
         }
+
         let usual = match like {
             Some(like) => like,
             None => Create {
@@ -75,12 +78,15 @@ impl Options {
                 data_pool: None,
             },
         };
+
         let features = self.number(FEATURES).unwrap_or(usual.features);
         if features & !feature::ALL != 0 {
             return Err(Errno::ENOSYS);
         }
+
         let on = self.number(FEATURES_SET).unwrap_or(0);
         let off = self.number(FEATURES_CLEAR).unwrap_or(0);
+
         // A new size of the objects has the default stripes.
         let given = |option| self.number(option).filter(|n| *n != 0);
         let (stripe_unit, stripe_count) = match given(ORDER) {
@@ -119,13 +125,16 @@ fn usual(io: &IoCtx) -> Result<impl Fn(&str) -> String, Errno> {
 fn order(n: u64) -> Result<u8, Errno> {
     u8::try_from(n).ok().filter(|n| *n != 0).ok_or(Errno::EDOM)
 }
+
 fn size(text: &str) -> Result<u64, Errno> {
     types::options::parse_si(text, true).map_err(|_| Errno::EINVAL)
 }
+
 /// Features by a number or by their names.
 pub fn read_features(text: &str) -> Result<u64, Errno> {
     text.trim().parse().ok().or_else(|| feature::named(text)).ok_or(Errno::EINVAL)
 }
+
 fn pool(io: &IoCtx, name: &str) -> Result<Option<PoolId>, Errno> {
     if name.is_empty() {
         return Ok(None);
@@ -140,10 +149,12 @@ extern "C" fn rbd_image_options_create(out: Out<Owned<Options>>) {
         Ok(())
     });
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_destroy(options: Owned<Options>) {
     options.close();
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_set_string(options: Owned<Options>, option: c_int, value: Text) -> c_int {
     answer(|| {
@@ -154,6 +165,7 @@ extern "C" fn rbd_image_options_set_string(options: Owned<Options>, option: c_in
         options.with(|o| o.texts.insert(option, value)).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_set_uint64(options: Owned<Options>, option: c_int, value: u64) -> c_int {
     answer(|| {
@@ -163,6 +175,7 @@ extern "C" fn rbd_image_options_set_uint64(options: Owned<Options>, option: c_in
         options.with(|o| o.numbers.insert(option, value)).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_get_string(
     options: Owned<Options>,
@@ -178,6 +191,7 @@ extern "C" fn rbd_image_options_get_string(
         to.fill_text(size, value.as_bytes()).map(|()| 0).map_err(|_| Errno::E2BIG)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_get_uint64(options: Owned<Options>, option: c_int, out: Out<u64>) -> c_int {
     answer(|| {
@@ -188,6 +202,7 @@ extern "C" fn rbd_image_options_get_uint64(options: Owned<Options>, option: c_in
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_is_set(options: Owned<Options>, option: c_int, out: Out<bool>) -> c_int {
     answer(|| {
@@ -197,6 +212,7 @@ extern "C" fn rbd_image_options_is_set(options: Owned<Options>, option: c_int, o
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_unset(options: Owned<Options>, option: c_int) -> c_int {
     answer(|| {
@@ -206,10 +222,12 @@ extern "C" fn rbd_image_options_unset(options: Owned<Options>, option: c_int) ->
         if was_set { Ok(0) } else { Err(Errno::ENOENT) }
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_clear(options: Owned<Options>) {
     answer(|| options.with(|o| *o = Options::default()));
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_image_options_is_empty(options: Owned<Options>) -> c_int {
     answer(|| options.with(|o| (o.numbers.is_empty() && o.texts.is_empty()).into()))

@@ -30,6 +30,7 @@ extern "C" fn rbd_namespace_create(io: Handle<IoCtx>, name: Text) -> c_int {
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_namespace_remove(io: Handle<IoCtx>, name: Text) -> c_int {
     answer(|| {
@@ -38,6 +39,7 @@ extern "C" fn rbd_namespace_remove(io: Handle<IoCtx>, name: Text) -> c_int {
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_namespace_exists(io: Handle<IoCtx>, name: Text, out: Out<bool>) -> c_int {
     answer(|| {
@@ -47,6 +49,7 @@ extern "C" fn rbd_namespace_exists(io: Handle<IoCtx>, name: Text, out: Out<bool>
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_namespace_list(io: Handle<IoCtx>, buffer: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
@@ -67,10 +70,12 @@ extern "C" fn rbd_pool_stats_create(out: Out<Owned<PoolStatsRequest>>) {
         Ok(())
     });
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_stats_destroy(request: Owned<PoolStatsRequest>) {
     request.close();
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_stats_option_add_uint64(
     request: Owned<PoolStatsRequest>,
@@ -85,11 +90,13 @@ extern "C" fn rbd_pool_stats_option_add_uint64(
         request.with(|w| w.entry(option).or_insert(out).needed()).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_stats_get(io: Handle<IoCtx>, request: Owned<PoolStatsRequest>) -> c_int {
     answer(|| {
         let (images, trash) =
             in_pool(io.get()?, async |pool| Ok((stats::images(&pool).await?, stats::trash(&pool).await?)))?;
+
         // In the order of `rbd_pool_stat_option_t`.
         let all = [images, trash].into_iter().flat_map(|s| [s.images, s.bytes, s.max_bytes, s.snaps]);
         request.with(|w| {

@@ -28,6 +28,7 @@ fn give_pairs(
     let all_values = pairs.values().flat_map(|v| ended(v)).collect();
     give_all([keys, values], [all_keys, all_values]).map(|()| 0)
 }
+
 /// At most so many pairs; 0 stands for all.
 fn limit(max: u64) -> u64 {
     if max == 0 { u64::MAX } else { max }
@@ -43,6 +44,7 @@ extern "C" fn rbd_metadata_get(image: Handle<Opened>, key: Text, to: OutBuffer, 
         to.give_text(size, &value).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_metadata_set(image: Handle<Opened>, key: Text, value: Text) -> c_int {
     answer(|| {
@@ -52,6 +54,7 @@ extern "C" fn rbd_metadata_set(image: Handle<Opened>, key: Text, value: Text) ->
         image.get()?.wait(async move |i| i.metadata_set(&key, value.as_bytes()).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_metadata_remove(image: Handle<Opened>, key: Text) -> c_int {
     answer(|| {
@@ -59,6 +62,7 @@ extern "C" fn rbd_metadata_remove(image: Handle<Opened>, key: Text) -> c_int {
         image.get()?.wait(async move |i| i.metadata_remove(&key).await).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_metadata_list(
     image: Handle<Opened>,
@@ -96,6 +100,7 @@ extern "C" fn rbd_pool_metadata_get(io: Handle<IoCtx>, key: Text, to: OutBuffer,
         to.give_text(size, &value).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_metadata_set(io: Handle<IoCtx>, key: Text, value: Text) -> c_int {
     answer(|| {
@@ -108,6 +113,7 @@ extern "C" fn rbd_pool_metadata_set(io: Handle<IoCtx>, key: Text, value: Text) -
         if is_option { tell_clients(io) } else { Ok(0) }
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_metadata_remove(io: Handle<IoCtx>, key: Text) -> c_int {
     answer(|| {
@@ -118,6 +124,7 @@ extern "C" fn rbd_pool_metadata_remove(io: Handle<IoCtx>, key: Text) -> c_int {
         if is_option { tell_clients(io) } else { Ok(0) }
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_metadata_list(
     io: Handle<IoCtx>,
@@ -183,10 +190,12 @@ extern "C" fn rbd_config_pool_list(io: Handle<IoCtx>, to: Out<ConfigOption>, cou
         lists::give(to, count, || Ok(overrides::options(false)), |o| option(io, o, &own)).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_config_pool_list_cleanup(of: Out<ConfigOption>, count: c_int) {
     lists::free(of, usize::try_from(count).unwrap_or(0));
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_config_image_list(
     image: Handle<Opened>,
@@ -201,6 +210,7 @@ extern "C" fn rbd_config_image_list(
         lists::give(to, count, || Ok(overrides::options(true)), |o| option(&io, o, &own)).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_config_image_list_cleanup(of: Out<ConfigOption>, count: c_int) {
     lists::free(of, usize::try_from(count).unwrap_or(0));
@@ -225,6 +235,7 @@ extern "C" fn rbd_watchers_list(image: Handle<Opened>, to: Out<Watcher>, count: 
         lists::give(to, count, list, watcher).map(|_| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_watchers_list_cleanup(of: Out<Watcher>, count: usize) {
     lists::free(of, count);

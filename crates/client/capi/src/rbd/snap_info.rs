@@ -17,6 +17,7 @@ extern "C" fn rbd_snap_get_id(image: Handle<Opened>, name: Text, out: Out<u64>) 
         Ok(fact(image, out, move |h, _| Ok(h.user_snap(&name)?.info.id.0)))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_get_name(image: Handle<Opened>, id: u64, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
@@ -27,10 +28,12 @@ extern "C" fn rbd_snap_get_name(image: Handle<Opened>, id: u64, to: OutBuffer, s
         to.give_text(size, name.as_bytes()).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_get_timestamp(image: Handle<Opened>, id: u64, out: Out<TimeSpec>) -> c_int {
     fact(image, out, move |h, _| Ok(h.snap(SnapId(id))?.info.timestamp.into()))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_get_namespace_type(image: Handle<Opened>, id: u64, out: Out<c_uint>) -> c_int {
     fact(image, out, move |h, _| Ok(h.snap(SnapId(id))?.info.namespace.kind))
@@ -44,6 +47,7 @@ extern "C" fn rbd_snap_get_limit(image: Handle<Opened>, out: Out<u64>) -> c_int 
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_set_limit(image: Handle<Opened>, limit: u64) -> c_int {
     let limit = Some(limit).filter(|l| *l != u64::MAX);
@@ -92,12 +96,14 @@ extern "C" fn rbd_snap_get_group_namespace(
     answer(|| {
         check_size::<GroupNamespace>(size)?;
         to.needed()?.set(GroupNamespace::EMPTY);
+
         let (pool, group, snap) = image.get()?.wait(async move |i| {
             i.refresh().await?;
             let namespace = i.header().snap(SnapId(id))?.info.namespace.clone();
             if namespace.kind != snap_ns::GROUP {
                 return Err(Errno::EINVAL);
             }
+
             let of = Belongs::read(&namespace)?;
             let pool = Pool { id: PoolId(of.pool), ..i.pool().clone() };
             let snaps = group::snaps(&pool, &of.group).await?;
@@ -108,6 +114,7 @@ extern "C" fn rbd_snap_get_group_namespace(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_group_namespace_cleanup(of: Out<GroupNamespace>, size: usize) -> c_int {
     free_sized(of, size)
@@ -117,6 +124,7 @@ extern "C" fn rbd_snap_group_namespace_cleanup(of: Out<GroupNamespace>, size: us
 pub fn check_size<T>(size: usize) -> Result<(), Errno> {
     if size == size_of::<T>() { Ok(()) } else { Err(Errno::ERANGE) }
 }
+
 /// Takes the texts of one record back.
 pub fn free_sized<T: Record>(record: Out<T>, size: usize) -> c_int {
     answer(|| {

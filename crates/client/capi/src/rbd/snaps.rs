@@ -46,6 +46,7 @@ extern "C" fn rbd_snap_list(image: Handle<Opened>, to: Out<SnapInfo>, max: Out<c
         lists::give_ended(to, max, || image.get()?.wait(async |i| i.snaps().await), info)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_list_end(snaps: Out<SnapInfo>) {
     answer(|| {
@@ -78,6 +79,7 @@ where
 extern "C" fn rbd_snap_create(image: Handle<Opened>, name: Text) -> c_int {
     named(image, name, async |i, name| i.snap_create(&name).await)
 }
+
 /// File systems on the image are asked to rest before a snapshot, unless the program does not want it. (That
 /// they cannot is an error, even if the program would not mind.)
 #[unsafe(no_mangle)]
@@ -93,6 +95,7 @@ extern "C" fn rbd_snap_create2(
         Ok(rbd_snap_create(image, name))
     })
 }
+
 /// Flags of new snapshots: not to ask file systems to rest, or not to mind when they cannot.
 pub fn check_flags(flags: u32) -> Result<(), Errno> {
     if flags > 2 { Err(Errno::EINVAL) } else { Ok(()) }
@@ -120,6 +123,7 @@ extern "C" fn rbd_snap_remove2(
         i.snap_remove(snap.info.id).await
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_remove(image: Handle<Opened>, name: Text) -> c_int {
     named(image, name, async |i, name| {
@@ -127,10 +131,12 @@ extern "C" fn rbd_snap_remove(image: Handle<Opened>, name: Text) -> c_int {
         i.snap_remove(id).await
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_remove_by_id(image: Handle<Opened>, id: u64) -> c_int {
     answer(|| image.get()?.wait(async move |i| i.snap_remove(SnapId(id)).await).map(|()| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_rename(image: Handle<Opened>, name: Text, to: Text) -> c_int {
     answer(|| {
@@ -141,14 +147,17 @@ extern "C" fn rbd_snap_rename(image: Handle<Opened>, name: Text, to: Text) -> c_
         }))
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_protect(image: Handle<Opened>, name: Text) -> c_int {
     named(image, name, async |i, name| i.snap_protect(&name).await)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_unprotect(image: Handle<Opened>, name: Text) -> c_int {
     named(image, name, async |i, name| i.snap_unprotect(&name).await)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_is_protected(image: Handle<Opened>, name: Text, out: Out<c_int>) -> c_int {
     named(image, name, async move |i, name| {
@@ -157,6 +166,7 @@ extern "C" fn rbd_snap_is_protected(image: Handle<Opened>, name: Text, out: Out<
         Ok(())
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_exists(image: Handle<Opened>, name: Text, out: Out<bool>) -> c_int {
     named(image, name, async move |i, name| {
@@ -164,6 +174,7 @@ extern "C" fn rbd_snap_exists(image: Handle<Opened>, name: Text, out: Out<bool>)
         Ok(())
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_rollback_with_progress(
     image: Handle<Opened>,
@@ -173,6 +184,7 @@ extern "C" fn rbd_snap_rollback_with_progress(
 ) -> c_int {
     named(image, name, async move |i, name| i.snap_rollback(&name, progress(tell, arg)).await)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_snap_rollback(image: Handle<Opened>, name: Text) -> c_int {
     named(image, name, async |i, name| i.snap_rollback(&name, |_, _| ()).await)
@@ -191,26 +203,32 @@ extern "C" fn rbd_resize2(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_resize(image: Handle<Opened>, size: u64) -> c_int {
     rbd_resize2(image, size, true, None, Arg::NONE)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_resize_with_progress(image: Handle<Opened>, size: u64, tell: Progress, arg: Arg) -> c_int {
     rbd_resize2(image, size, true, tell, arg)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_flatten_with_progress(image: Handle<Opened>, tell: Progress, arg: Arg) -> c_int {
     answer(|| image.get()?.wait(async move |i| i.flatten(progress(tell, arg)).await).map(|()| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_flatten(image: Handle<Opened>) -> c_int {
     rbd_flatten_with_progress(image, None, Arg::NONE)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_update_features(image: Handle<Opened>, bits: u64, on: u8) -> c_int {
     answer(|| image.get()?.wait(async move |i| i.update_features(bits, on != 0).await).map(|()| 0))
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_rebuild_object_map(image: Handle<Opened>, tell: Progress, arg: Arg) -> c_int {
     answer(|| {
@@ -218,10 +236,12 @@ extern "C" fn rbd_rebuild_object_map(image: Handle<Opened>, tell: Progress, arg:
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_sparsify(image: Handle<Opened>, piece: usize) -> c_int {
     rbd_sparsify_with_progress(image, piece, None, Arg::NONE)
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_sparsify_with_progress(
     image: Handle<Opened>,

@@ -42,6 +42,7 @@ extern "C" fn rbd_trash_move(io: Handle<IoCtx>, name: Text, delay: u64) -> c_int
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_restore(io: Handle<IoCtx>, id: Text, name: Text) -> c_int {
     answer(|| {
@@ -51,6 +52,7 @@ extern "C" fn rbd_trash_restore(io: Handle<IoCtx>, id: Text, name: Text) -> c_in
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_get(io: Handle<IoCtx>, id: Text, to: Out<Entry>) -> c_int {
     answer(|| {
@@ -64,10 +66,12 @@ extern "C" fn rbd_trash_get(io: Handle<IoCtx>, id: Text, to: Out<Entry>) -> c_in
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_get_cleanup(of: Out<Entry>) {
     lists::free(of, 1);
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_list(io: Handle<IoCtx>, to: Out<Entry>, count: Out<usize>) -> c_int {
     answer(|| {
@@ -75,6 +79,7 @@ extern "C" fn rbd_trash_list(io: Handle<IoCtx>, to: Out<Entry>, count: Out<usize
         Ok(lists::give(to, count, list, |(id, of)| entry(id, of))? as c_int)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_list_cleanup(of: Out<Entry>, count: usize) {
     lists::free(of, count);
@@ -94,6 +99,7 @@ extern "C" fn rbd_trash_remove_with_progress(
         in_pool(io.get()?, remove).map(|()| 0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_remove(io: Handle<IoCtx>, id: Text, force: bool) -> c_int {
     rbd_trash_remove_with_progress(io, id, force, None, Arg::NONE)
@@ -120,6 +126,7 @@ extern "C" fn rbd_trash_purge_with_progress(
         Ok(0)
     })
 }
+
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_purge(io: Handle<IoCtx>, by: i64, threshold: f32) -> c_int {
     rbd_trash_purge_with_progress(io, by, threshold, None, Arg::NONE)

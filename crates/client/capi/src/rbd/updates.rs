@@ -18,12 +18,14 @@ extern "C" fn rbd_update_watch(
         let out = handle.needed()?;
         let callback = callback.ok_or(Errno::EINVAL)?;
         check_wait(&image.pool.rados)?;
+
         let watchers = image.update_watchers.clone();
         let handle = watchers.add(callback, arg);
         out.set(handle);
         if handle > 1 {
             return Ok(0);
         }
+
         // One task serves all callbacks, until the image is closed.
         image.wait(async move |i| {
             let mut seen = i.updates();

@@ -41,17 +41,20 @@ pub(super) async fn move_clones<R: Host>(
         if to.header().snap(new).is_err() {
             continue;
         }
+
         // (An interrupted move of librbd's leaves a clone on the list of the parent that it does not name.)
         let children: BTreeSet<Child> =
             [from.children(old).await?, to.children(new).await?].into_iter().flatten().collect();
         for child in &children {
             move_clone(child, (from, old), (to, new)).await?;
         }
+
         if !children.is_empty() {
             from.tell_update().await;
             to.tell_update().await;
         }
     }
+
     from.reload().await?;
     to.reload().await
 }
@@ -82,12 +85,15 @@ async fn move_clone<R: Host>(
         });
         image.pool().operate(image.header_name(), op).await.map(drop)
     };
+
     if is_v1 && to.0.header().snap(to.1)?.protection != protection::PROTECTED {
         to.0.change_header(Image::<R>::protect_op(to.1, protection::PROTECTED)).await?;
     }
+
     if !to.0.children(to.1).await?.contains(child) {
         ignore(Errno::EEXIST, list(to, "add_child", "child_attach").await)?;
     }
+
     // The method `parent_attach` would also set the overlap, and cannot keep one of 0.
     update_key(&pool, &child.image_id, "parent", |stored| {
         let parent: Parent = denc::from_bytes(stored).map_err(|_| Errno::EIO)?;
@@ -97,10 +103,12 @@ async fn move_clone<R: Host>(
         Ok(parent.same_spec(&old).then(|| Op::write().omap_set(&pairs)))
     })
     .await?;
+
     if Header::load(&pool, &child.image_id, true).await?.parent.is_some_and(|p| p.same_spec(&old)) {
         // Only its snapshots name the parent, in the format of releases before 14.
         return Err(Errno::EOPNOTSUPP);
     }
+
     tell_all(&pool, names::header(&child.image_id), News::HeaderUpdated).await;
     ignore(Errno::ENOENT, list(from, "remove_child", "child_detach").await)
 }

@@ -29,6 +29,7 @@ pub async fn commit<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, 
             Some(_) => return refuse(Errno::EINVAL, "the migration is not executed"),
             None => return refuse(Errno::EINVAL, NOT_MIGRATING),
         }
+
         if source.spec.is_none() {
             // An earlier commit has removed it.
             return Ok(target.remove_spec().await?);
@@ -36,15 +37,19 @@ pub async fn commit<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, 
         if !target.exists().await? {
             return refuse(Errno::ENOENT, "the target is gone. An abort brings the source back");
         }
+
         hand_over_clones(&pair).await?;
         if source.with_image(async |image| Ok(has_clones(image, |_| true).await?)).await? {
             return refuse(Errno::EBUSY, "the source has clones of a snapshot that the target lacks");
         }
+
         directory::begin_removal(&source.pool, &source.id).await?;
     }
+
     if *named == Role::Source {
         target.remove_spec().await?;
     }
+
     // Without its record, librbd does not abort to the source either.
     source.remove_spec().await?;
     if source.exists().await? && !Header::load(&source.pool, &source.id, true).await?.snaps.is_empty() {
@@ -62,6 +67,7 @@ pub async fn abort<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, u
         Err(e) => return if remove_bare_name(pool, name).await? { Ok(()) } else { Err(e) },
     };
     pair.check_supported()?;
+
     let Pair { source, target, .. } = &pair;
     let is_executed = |side: &Side<R>| side.spec.as_ref().is_some_and(|s| s.state == State::Executed);
     let is_committed = match (&source.spec, &target.spec) {
@@ -70,9 +76,11 @@ pub async fn abort<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64, u
         (Some(_), None) => is_executed(source) && target.exists().await?,
         _ => false,
     };
+
     if is_committed || directory::is_being_removed(&source.pool, &source.id).await? {
         return refuse(Errno::EINVAL, "a commit has begun. Repeat it");
     }
+
     take_back(&pair, &progress).await
 }
 
@@ -91,10 +99,12 @@ pub(super) async fn take_back<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u
         Err(Errno::ENOENT) => None,
         Err(e) => return Err(e.into()),
     };
+
     if source.spec.is_some() {
         if name_holder.as_ref().is_some_and(|id| *id != source.id && *id != target.id) {
             return refuse(Errno::EEXIST, "another image has the source's name now. Rename it");
         }
+
         if target.exists().await? {
             target.check_unused(0).await?;
             let with_target = async |image: &Image<R>| {
@@ -103,6 +113,7 @@ pub(super) async fn take_back<R: Host>(pair: &Pair<R>, progress: &impl Fn(u64, u
             target.with_image(with_target).await?;
         }
     }
+
     let has_other_name = (target.pool.id, &target.pool.nspace, &target.name)
         != (source.pool.id, &source.pool.nspace, &source.name);
     if *named == Role::Target && has_other_name {
@@ -125,26 +136,31 @@ async fn empty_target<R: Host>(
         pair.source.set_state(State::Aborting, "").await?;
         return Ok(remove_content(target, 0, progress).await?);
     };
+
     if spec.description != ABORT_REMOVING {
         if has_clones(target, |snap| snap > spec.last_snap()).await? {
             return refuse(Errno::EBUSY, "a snapshot that was taken of the target has clones. Flatten them");
         }
+
         let is_usable = spec.state != State::Preparing;
         if is_usable {
             let description = if spec.is_pending() { "" } else { ABORT_AFTER_EXECUTE };
             pair.target.set_state(State::Aborting, description).await?;
             pair.target.announce().await;
         }
+
         pair.source.set_state(State::Aborting, "").await?;
         if is_usable {
             target.reload().await?;
             revert(target, source, &|done, all| progress(done, 2 * all)).await?;
         }
+
         move_clones(target, source, spec.snaps.iter().map(|(from, to)| (*to, *from))).await?;
         move_group(&pair.target, &pair.source).await?;
         pair.target.set_state(State::Aborting, ABORT_REMOVING).await?;
         target.reload().await?;
     }
+
     let step = |done, all| progress(all + done, 2 * all);
     Ok(remove_content(target, largest_snap(source, spec), &step).await?)
 }
@@ -165,6 +181,7 @@ async fn revert<R: Host>(
     let layout = target.header().layout;
     let size = target.size();
     source.resize(size, true, |_, _| ()).await?;
+
     let done = Cell::new(0);
     let all = layout.objects(size);
     let work = async |object| {
@@ -174,12 +191,14 @@ async fn revert<R: Host>(
             }
             _ => 0,
         };
+
         for (offset, _, length) in layout.ranges(object, 0, layout.object_size()) {
             let length = length.min(size.saturating_sub(offset));
             if length > 0 && offset + length > unchanged {
                 revert_range(target, source, offset, length).await?;
             }
         }
+
         done.set(done.get() + 1);
         progress(done.get(), all);
         Ok(())
@@ -198,6 +217,7 @@ async fn revert_range<R: Host>(
     if old.is_empty() && new.is_empty() {
         return Ok(());
     }
+
     let old = join(old, length);
     let new = join(new, length);
     for (start, end, is_zero) in changed_runs(&old, &new) {
@@ -206,6 +226,7 @@ async fn revert_range<R: Host>(
             false => source.write(offset + start as u64, new.slice(start..end)).await?,
         }
     }
+
     Ok(())
 }
 
@@ -227,6 +248,7 @@ async fn remove_snaps<R: Host>(image: &Image<R>) -> Result<(), Errno> {
         }
         image.snap_remove(snap.info.id).await?;
     }
+
     Ok(())
 }
 
@@ -245,6 +267,7 @@ pub(super) async fn remove_content<R: Host>(
         let size = target.size();
         target.remove_all(layout.objects(size)..layout.objects(largest_snap), &|_, _| ()).await?;
     }
+
     target.remove_data(progress).await
 }
 
@@ -253,6 +276,7 @@ pub(super) async fn remove_header<R: Host>(target: &Side<R>) -> Result<(), Errno
     if target.id.is_empty() {
         return Ok(());
     }
+
     let name = match directory::name_of(&target.pool, &target.id).await {
         Err(Errno::ENOENT) => String::new(),
         name => name?,
@@ -267,6 +291,7 @@ pub(super) async fn trash_source<R: Host>(source: &Side<R>) -> Result<(), Errno>
         Ok(_) | Err(Errno::ENOENT) => {}
         Err(e) => return Err(e),
     }
+
     let Side { pool, id, name, .. } = source;
     directory::trash_move_by(TRASHED_BY_MIGRATION, pool, name, id, name, Duration::ZERO).await
 }
@@ -280,5 +305,6 @@ async fn restore_source<R: Host>(source: &Side<R>) -> Result<(), Errno> {
         }
         found => ignore(Errno::ENOENT, found.map(drop))?,
     }
+
     source.remove_spec().await
 }

@@ -35,12 +35,14 @@ pub async fn execute<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64,
         Some(_) => return refuse(Errno::EINVAL, "the migration is not prepared, or is being aborted"),
         None => return refuse(Errno::EINVAL, NOT_MIGRATING),
     }
+
     hand_over_clones(&pair).await?;
     let set_state = async |state: State, description: &str| {
         pair.source.set_state(state, description).await?;
         pair.target.set_state(state, description).await
     };
     set_state(State::Executing, "").await?;
+
     let percent = Cell::new(0);
     let changed = Signal::default();
     let step = |done: u64, all: u64| {
@@ -48,6 +50,7 @@ pub async fn execute<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64,
         percent.set(done.saturating_mul(100).checked_div(all).unwrap_or(0));
         changed.tell();
     };
+
     let copy = async |target: &Image<R>| {
         let failed = Cell::new(Errno::EIO);
         let describe = async {
@@ -75,6 +78,7 @@ impl<R: Host> Image<R> {
             if self.migration_source().is_none() {
                 return Ok(());
             }
+
             let needs_lock = self.header().has(feature::EXCLUSIVE_LOCK);
             let done = match if needs_lock { self.acquire_if_free().await } else { Ok(()) } {
                 Ok(()) => self.pull_all(progress).await,
@@ -84,6 +88,7 @@ impl<R: Host> Image<R> {
                 }
                 Err(e) => Err(e),
             };
+
             match done {
                 Err(e) if e.code() == ERESTART => self.rados().sleep(RETRY).await,
                 done => return done,
@@ -95,6 +100,7 @@ impl<R: Host> Image<R> {
     pub(crate) async fn pull_all(&self, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
         // (The notify of `prepare` or an abort may have been missed.)
         self.reload().await?;
+
         let done = Cell::new(0);
         let all = self.migration_source().map_or(0, |source| source.objects);
         let work = async |object| {
@@ -102,9 +108,11 @@ impl<R: Host> Image<R> {
             if !self.may_write_now() {
                 return Err(Errno::new(ERESTART));
             }
+
             if let Some(source) = self.migration_source() {
                 self.pull(&source, object, false).await?;
             }
+
             done.set(done.get() + 1);
             progress(done.get(), all);
             Ok(())
@@ -120,6 +128,7 @@ impl<R: Host> Image<R> {
         let releases = owner.releases.get();
         let mut last = Request { id, progress: (0, 0), result: None };
         owner.request.set(Some(last));
+
         loop {
             // An owner takes a request once, however often it comes.
             let request = News::Work(Some(id), Work::Migrate).write();
@@ -129,6 +138,7 @@ impl<R: Host> Image<R> {
                 Some(Err(e)) => Some(Err(e)),
                 None => Some(Err(restart)),
             };
+
             while result.is_none() {
                 let poll = || match owner.request.get().filter(|request| *request != last) {
                     None if owner.releases.get() != releases => Some(None),
@@ -144,6 +154,7 @@ impl<R: Host> Image<R> {
                     None => break,
                 }
             }
+
             match result {
                 // (So librbd answers while its lock changes hands.)
                 Some(Err(Errno::EROFS | Errno::EAGAIN)) => return Err(restart),

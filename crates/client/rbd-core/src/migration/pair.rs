@@ -79,15 +79,18 @@ impl<R: Host> Pair<R> {
             let spec = Spec::load(pool, &id).await?;
             Ok::<_, Errno>(Side { pool: pool.clone(), id, name: name.to_owned(), spec })
         };
+
         let listed = match directory::id_of(pool, name).await {
             Ok(id) => Some(side(id).await?),
             Err(Errno::ENOENT) => None,
             Err(e) => return Err(e.into()),
         };
+
         let exists = listed.is_some();
         if let Some(side) = listed.filter(|side| side.spec.is_some()) {
             return Ok(Pair::around(side).await?);
         }
+
         let trash = directory::trash(pool).await?;
         match trash.into_iter().find(|(_, e)| e.source == TRASHED_BY_MIGRATION && e.name == name) {
             Some((id, _)) => Ok(Pair::around(side(id).await?).await?),
@@ -107,6 +110,7 @@ impl<R: Host> Pair<R> {
                 other.spec = found.filter(|s| s.image_id == this.id && s.role != spec.role);
             }
         }
+
         let named = this.spec.as_ref().map_or(Role::Source, |spec| spec.role);
         Ok(match named {
             Role::Source => Pair { source: this, target: other, named },
@@ -139,9 +143,11 @@ impl<R: Host> Side<R> {
         let namespace = directory::namespace_name(&self.pool)?;
         Ok(Location { pool: self.pool.id.0, namespace, name: self.name.clone(), id: self.id.clone() })
     }
+
     pub fn header(&self) -> String {
         names::header(&self.id)
     }
+
     pub async fn exists(&self) -> Result<bool, Errno> {
         match self.pool.stat(self.header()).await {
             Err(Errno::ENOENT) => Ok(false),
@@ -176,10 +182,12 @@ impl<R: Host> Side<R> {
         self.announce().await;
         Ok(())
     }
+
     pub async fn remove_spec(&self) -> Result<(), Errno> {
         if self.spec.is_none() {
             return Ok(());
         }
+
         let removed = self.pool.operate(self.header(), Op::write().rbd("migration_remove", |_| {})).await;
         ignore(Errno::ENOENT, removed.map(drop))?;
         self.announce().await;
@@ -193,6 +201,7 @@ impl<R: Host> Side<R> {
             if present == State::Aborting && state != State::Aborting {
                 return Err(Errno::EBUSY);
             }
+
             Ok((present as u8 <= state as u8).then(|| {
                 Op::write().rbd("migration_set_state", |e| {
                     e.u8(state as u8);

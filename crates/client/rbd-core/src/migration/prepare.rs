@@ -47,6 +47,7 @@ pub async fn prepare<R: Host>(
     let to_name = if to_name.is_empty() { name } else { to_name };
     let mut pair = find_source(pool, name).await?;
     pair.check_supported()?;
+
     let is_at = |side: &Side<R>, pool: &Pool<R>, name: &str| {
         (side.pool.id, &side.pool.nspace, side.name.as_str()) == (pool.id, &pool.nspace, name)
     };
@@ -68,6 +69,7 @@ pub async fn prepare<R: Host>(
                 && is_at(&pair.target, to, to_name) => {}
         Some(_) => return refuse(Errno::EBUSY, "the image is migrating already"),
     }
+
     if pair.spec().is_some_and(|spec| spec.state == State::Preparing)
         && let Err(e) = make_target(&mut pair, how).await
     {
@@ -75,6 +77,7 @@ pub async fn prepare<R: Host>(
         let _ = take_back(&pair, &|_, _| ()).await;
         return Err(e);
     }
+
     hand_over_clones(&pair).await
 }
 
@@ -107,8 +110,10 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
     if Header::load(&source.pool, &source.id, true).await?.has(feature::JOURNALING) {
         return refuse(Errno::ENOSYS, "loligo's rbd cannot migrate an image with the feature journaling");
     }
+
     directory::plan(&target.pool, how)?;
     source.check_unused(0).await?;
+
     let spec = record(Role::Source, target, flatten)?;
     let image = Image::open_for_migration(&source.pool, &source.id).await?;
     let mark = async {
@@ -118,6 +123,7 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
         }
         check_source(&image, &target.pool, how, flatten).await?;
         source.set_spec(spec).await?;
+
         // Somebody may have opened it since.
         let unused = source.check_unused(1).await;
         if unused.is_err() {
@@ -125,6 +131,7 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
         }
         unused
     };
+
     let marked = mark.await;
     let closed = image.close().await;
     marked.and(closed.map_err(Error::from))
@@ -145,6 +152,7 @@ async fn check_source<R: Host>(
         let reason = "the image has snapshots of a group, or removed ones that clones still use";
         return refuse(Errno::EBUSY, reason);
     }
+
     let mut has_clones = false;
     let mut has_v1_clones = false;
     for snap in header.snaps.values() {
@@ -152,6 +160,7 @@ async fn check_source<R: Host>(
         has_clones |= clones > 0;
         has_v1_clones |= clones > snap.info.child_count as usize;
     }
+
     if (has_clones || header.parent.is_some() && !flatten) && how.features & feature::LAYERING == 0 {
         return refuse(
             Errno::EINVAL,
@@ -161,6 +170,7 @@ async fn check_source<R: Host>(
     if (has_v1_clones || header.group.is_some()) && to.nspace != source.pool().nspace {
         return refuse(Errno::EXDEV, "a group and clones of version 1 cannot follow into another namespace");
     }
+
     Ok(())
 }
 
@@ -177,6 +187,7 @@ async fn make_target<R: Host>(pair: &mut Pair<R>, how: &Create) -> Result<(), Er
         let spec = pair.source.with_image(copy).await?;
         pair.target.set_spec(spec).await?;
     }
+
     directory::link(&pair.target.pool, &pair.target.name, &pair.target.id).await?;
     move_group(&pair.source, &pair.target).await?;
     pair.source.set_state(State::Prepared, "").await?;
@@ -193,12 +204,14 @@ async fn copy_header<R: Host>(
     let header = source.header();
     let first = header.snaps.keys().next().copied().unwrap_or(SnapId::HEAD);
     directory::create_unnamed(&target.pool, &target.id, header.size_at(first)?, how).await?;
+
     if let Some(parent) = header.parent.as_ref().filter(|_| !spec.flatten && header.overlap_at(first) > 0) {
         let image = source.open_parent(parent).await?;
         let is_v1 =
             header.op_features & op_feature::CLONE_CHILD == 0 && image.pool().nspace == target.pool.nspace;
         image.attach(&target.pool, &target.id, parent.snap, header.overlap_at(first), is_v1).await?;
     }
+
     let fill = async |image: &Image<R>| {
         let _alone = image.alone().await?;
         for state in header.snaps.keys().copied().chain([SnapId::HEAD]) {
@@ -206,6 +219,7 @@ async fn copy_header<R: Host>(
             if image.header().overlap_at(SnapId::HEAD) > header.overlap_at(state) {
                 image.set_size(header.overlap_at(state)).await?;
             }
+
             image.set_size(header.size_at(state)?).await?;
             let Ok(snap) = header.snap(state) else { continue };
             let id = image.take_snap_alone(&snap.info.name, &snap.info.namespace).await?;
@@ -214,6 +228,7 @@ async fn copy_header<R: Host>(
             }
             spec.snaps.insert(state, id);
         }
+
         source.copy_metadata(image).await?;
         Ok(Spec { overlap: header.size, ..spec })
     };

@@ -31,6 +31,7 @@ fn guard(seq: SnapId, mode: u8) -> Op {
 
 /// An object that this client is pulling.
 struct Pulling<'a, R: Host>(&'a Migrating<R>, u64);
+
 impl<R: Host> Drop for Pulling<'_, R> {
     fn drop(&mut self) {
         self.0.pulling.borrow_mut().remove(&self.1);
@@ -51,9 +52,11 @@ impl<R: Host> Image<R> {
             Err(Errno::ERANGE) => {}
             done => return done.map(|()| true),
         }
+
         if !self.pull(&source, object, true).await? {
             return Ok(false);
         }
+
         self.change_object(object, op.clone()).await.map(|()| true)
     }
 
@@ -74,12 +77,14 @@ impl<R: Host> Image<R> {
         if migrating.complete.borrow().contains(&object) {
             return Ok(true);
         }
+
         let histories = self.source_histories(source, object).await?;
         if !for_write
             && (histories.is_empty() && !source.spec.flatten || self.is_complete(source, object).await?)
         {
             return Ok(true);
         }
+
         self.pull_states(source, object, &histories, for_write).await
     }
 
@@ -94,6 +99,7 @@ impl<R: Host> Image<R> {
         let theirs = state.header().layout;
         let ranges = ours.ranges(object, 0, ours.object_size());
         let extents = ranges.into_iter().flat_map(|(offset, _, length)| theirs.extents(offset, length));
+
         let data = state.0.data.borrow().clone();
         let mut histories = Vec::new();
         for object in extents.map(|x| x.object).collect::<BTreeSet<u64>>() {
@@ -103,6 +109,7 @@ impl<R: Host> Image<R> {
                 Err(e) => return Err(e),
             }
         }
+
         Ok(histories)
     }
 
@@ -118,6 +125,7 @@ impl<R: Host> Image<R> {
         let length = header.layout.object_size();
         let x = Extent { object, offset: 0, length, at: 0 };
         let start = header.layout.ranges(object, 0, 1)[0].0;
+
         // The object after the states so far; `None` while it does not exist.
         let mut stored: Option<Bytes> = None;
         let mut origin = None;
@@ -125,6 +133,7 @@ impl<R: Host> Image<R> {
         let mut is_dirty = false;
         for state in &source.states {
             let is_head = state.snap() == SnapId::HEAD;
+
             // The target's states that show this one.
             let shown: Vec<SnapId> = match source.spec.snaps.get(&state.snap()) {
                 Some(snap) => vec![*snap],
@@ -135,6 +144,7 @@ impl<R: Host> Image<R> {
             let overlap = state.header().overlap_at(state.snap()).min(size);
             let clones: Vec<_> =
                 histories.iter().map(|(all, seq)| state_at(all, *seq, state.snap())).collect();
+
             // An object of zeros is needed only where it hides the parent, or is about to be changed.
             let is_needed = (for_write && is_head) || (start < overlap && !source.spec.flatten);
             let mut op = Op::write();
@@ -147,24 +157,29 @@ impl<R: Host> Image<R> {
                 op = transition(stored.as_ref(), new.as_ref());
                 stored = new;
             }
+
             let writes = !op.ops.is_empty();
             if writes && !self.is_still_migrating().await? {
                 return Ok(false);
             }
+
             is_dirty |= writes;
             for snap in shown.iter().filter(|s| stored.is_some() && header.size_at(**s).is_ok()) {
                 let is_clean = !std::mem::take(&mut is_dirty) && header.has(feature::FAST_DIFF);
                 let mark = if is_clean { object_state::CLEAN } else { object_state::EXISTS };
                 self.mark_pulled(object, *snap, mark).await?;
             }
+
             if writes {
                 self.write_state(object, seq, op).await?;
             }
             seq = shown[0];
         }
+
         if stored.is_some() {
             self.0.migration.complete.borrow_mut().insert(object);
         }
+
         Ok(true)
     }
 
@@ -191,6 +206,7 @@ fn transition(old: Option<&Bytes>, new: Option<&Bytes>) -> Op {
             (Op::write().create(false).truncate(0), changed_runs(&vec![0; new.len()], new), new)
         }
     };
+
     runs.into_iter().fold(op, |op, (start, end, is_zero)| match is_zero {
         true if end == new.len() => op.truncate(start as u64),
         true => op.zero(start as u64, (end - start) as u64),

@@ -20,10 +20,12 @@ impl<R: Host> Image<R> {
     pub(crate) fn migration_source(&self) -> Option<Rc<MigrationSource<R>>> {
         self.0.migration.source.borrow().clone()
     }
+
     /// The same, if it can have bytes of this object.
     pub(crate) fn migration_source_of(&self, object: u64) -> Option<Rc<MigrationSource<R>>> {
         self.migration_source().filter(|source| object < source.objects)
     }
+
     /// EBUSY for a target that needs its source.
     pub(crate) fn check_not_migrating(&self) -> Result<(), Errno> {
         if self.migration_source().is_some() { Err(Errno::EBUSY) } else { Ok(()) }
@@ -36,6 +38,7 @@ impl<R: Host> Image<R> {
         if !spec.is_native() || !ORDERS.contains(&target.layout.order()) {
             return Err(Errno::EOPNOTSUPP);
         }
+
         let pool = spec.other_pool(self.pool());
         let header = Rc::new(Header::load(&pool, &spec.image_id, true).await?);
         let snaps = || spec.snaps.keys().copied().chain([SnapId::HEAD]);
@@ -45,6 +48,7 @@ impl<R: Host> Image<R> {
             }
             _ => None,
         };
+
         let mut states = Vec::new();
         let mut objects = 0;
         let how = Open { read_only: true, ..Open::default() };
@@ -54,6 +58,7 @@ impl<R: Host> Image<R> {
             state.install(header.clone(), parent.clone());
             states.push(state);
         }
+
         Ok(Some(MigrationSource { spec, states, objects }))
     }
 
@@ -72,6 +77,7 @@ impl<R: Host> Image<R> {
         if self.0.migration.complete.borrow().contains(&object) {
             return Ok(true);
         }
+
         let data = self.0.data.borrow().clone();
         match data.clones(self.object_name(object)).await {
             Ok((_, seq)) if seq >= source.spec.last_snap() => {
@@ -87,6 +93,7 @@ impl<R: Host> Image<R> {
     pub(crate) async fn read_migrating(&self, x: Extent) -> Result<Option<Vec<Piece>>, Errno> {
         let Some(source) = self.migration_source_of(x.object) else { return Ok(None) };
         let is_absent = self.snap() == SnapId::HEAD && self.is_absent(x.object);
+
         // (Without snapshots, a pull is a single write.)
         if !is_absent
             && (source.spec.snaps.is_empty() || self.is_complete(&source, x.object).await?)
@@ -94,6 +101,7 @@ impl<R: Host> Image<R> {
         {
             return Ok(Some(pieces));
         }
+
         let pieces = self.read_source(&source, self.snap(), x).await;
         if self.is_still_migrating().await? { pieces.map(Some) } else { Ok(None) }
     }
@@ -126,6 +134,7 @@ impl<R: Host> Image<R> {
         if self.is_complete(&source, object).await? {
             return Ok(None);
         }
+
         let length = self.header().layout.object_size();
         let x = Extent { object, offset: 0, length, at: 0 };
         let old = if from == SnapId(0) { Vec::new() } else { self.read_source(&source, from, x).await? };
@@ -133,9 +142,11 @@ impl<R: Host> Image<R> {
         if !self.is_still_migrating().await? {
             return Ok(None);
         }
+
         if old.is_empty() && new.is_empty() {
             return Ok(Some(Vec::new()));
         }
+
         let runs = changed_runs(&join(old, length), &join(new, length));
         Ok(Some(runs.into_iter().map(|(at, end, zero)| (at as u64, (end - at) as u64, !zero)).collect()))
     }

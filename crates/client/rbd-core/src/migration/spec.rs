@@ -48,6 +48,7 @@ impl State {
             State::Aborting => "aborting",
         }
     }
+
     fn of(number: u8) -> State {
         let all = [State::Preparing, State::Prepared, State::Executing, State::Executed, State::Aborting];
         all.into_iter().find(|s| *s as u8 == number).unwrap_or(State::Error)
@@ -142,6 +143,7 @@ impl Encode for Spec {
             e.put(&self.image_name);
             e.put(&self.image_id);
             e.put(&self.snaps);
+
             e.u64(self.overlap);
             e.bool(self.flatten);
             e.bool(self.mirroring);

@@ -26,21 +26,26 @@ impl MirrorSnap {
         let fields: MirrorNamespace = denc::from_bytes(rest).ok()?;
         Some(MirrorSnap { id, state: SnapState::of(fields.state)?, fields })
     }
+
     /// It was taken at this site, and is no copy.
     pub fn is_original(&self) -> bool {
         matches!(self.state, SnapState::Primary | SnapState::PrimaryDemoted)
     }
+
     /// The image was given up with it.
     pub fn is_demoted(&self) -> bool {
         matches!(self.state, SnapState::PrimaryDemoted | SnapState::NonPrimaryDemoted)
     }
+
     /// A forced promotion begins with such a snapshot, which tells daemons to stop. Its bytes mean nothing.
     pub(super) fn is_orphan(&self) -> bool {
         !self.is_original() && self.fields.primary_uuid.is_empty()
     }
+
     fn is_whole(&self) -> bool {
         self.fields.complete && !self.is_orphan()
     }
+
     fn is_copy_of(&self, site: &str, snap: SnapId) -> bool {
         !self.is_original() && self.fields.primary_uuid == site && self.fields.primary_snap == snap.0
     }
@@ -163,9 +168,11 @@ mod tests {
             MirrorNamespace { complete: true, peers, primary_uuid, primary_snap, ..Default::default() };
         MirrorSnap { id: SnapId(id), state, fields }
     }
+
     fn own(id: u64, state: SnapState) -> MirrorSnap {
         snap(id, state, ("", 0))
     }
+
     fn ids(local: &[MirrorSnap], remote: &[MirrorSnap]) -> Result<[Option<u64>; 2], SplitBrain> {
         position(local, remote, &NAMES).map(|at| [at.from, at.next].map(|snap| Some(snap?.id.0)))
     }
@@ -178,6 +185,7 @@ mod tests {
         assert_eq!(ids(&[snap(1, NonPrimaryDemoted, ("there", 9))], &remote), Ok([Some(9), None]));
         assert_eq!(ids(&[snap(1, NonPrimary, ("there", 5))], &remote), Err(SplitBrain));
         assert_eq!(ids(&[snap(1, NonPrimary, ("elsewhere", 6))], &remote), Err(SplitBrain));
+
         let demoted = [own(2, Primary), own(3, PrimaryDemoted)];
         let planned = [snap(7, NonPrimaryDemoted, ("here", 3)), own(8, Primary)];
         assert_eq!(ids(&demoted, &planned), Ok([Some(7), Some(8)]));

@@ -42,6 +42,7 @@ impl Info {
 
 /// While it lives, an image's header may be changed at either side.
 pub(crate) struct Operating<'a, R: Host>(&'a Image<R>, Access);
+
 impl<R: Host> Drop for Operating<'_, R> {
     fn drop(&mut self) {
         self.0.0.access.set(self.1);
@@ -164,6 +165,7 @@ impl<R: Host> Image<R> {
         for (snap, peer) in history::surplus(&self.header().mirror_snaps(), &peers, max) {
             unlink(self.pool(), self.id(), snap, &peer).await?;
         }
+
         self.reload().await?;
         let is_needed = |snap: &MirrorSnap| {
             snap.fields.complete && peers.iter().any(|peer| snap.fields.peers.contains(peer))
@@ -188,6 +190,7 @@ impl<R: Host> Image<R> {
             }
             None => self.check_not_migrating()?,
         }
+
         if let Some(parent) = &header.parent {
             let its_pool = Pool { id: PoolId(parent.pool), ..pool.in_namespace(parent.namespace.clone()) };
             if pool::image(&its_pool, &parent.image_id).await?.is_none() {
@@ -197,9 +200,11 @@ impl<R: Host> Image<R> {
                 );
             }
         }
+
         // An image that comes back from the trash has traces of its former mirroring.
         self.remove_mirror_snaps(|_| true).await?;
         ignore(Errno::ENOENT, metadata::remove(pool, &self.header_name(), trash::AWAITS_REPLACEMENT).await)?;
+
         let mirror =
             Mirror { global_id: pool::new_uuid(self.rados()), mode: mode as u8, ..Mirror::default() };
         self.quiesced(async || self.take_original(&mirror, SnapState::Primary).await).await?;
@@ -215,6 +220,7 @@ impl<R: Host> Image<R> {
         } else if !self.is_primary() && !force {
             return refuse(Errno::EINVAL, "the image is not primary: add --force to disable its mirroring");
         }
+
         let _operating = self.operate();
         for snap in self.header().snaps.keys() {
             for child in self.children(*snap).await? {
@@ -224,9 +230,11 @@ impl<R: Host> Image<R> {
                 }
             }
         }
+
         if !self.is_primary() {
             self.take_over(&mirror).await?;
         }
+
         pool::set_image(self.pool(), self.id(), &mirror, ImageState::Disabling).await?;
         self.remove_mirror_snaps(|_| true).await?;
         Ok(pool::remove_image(self.pool(), self.id(), &mirror).await?)
@@ -266,12 +274,14 @@ impl<R: Host> Image<R> {
         if !self.is_primary() && !last.is_some_and(is_interrupted) {
             return refuse(Errno::EINVAL, "the image is not primary");
         }
+
         let demote = async || {
             self.change_side(true).await?;
             // Writers must know it before they get the lock again.
             self.tell_update().await;
             self.take_original(&mirror, SnapState::PrimaryDemoted).await
         };
+
         let id = self.quiesced(demote).await?;
         self.prune_originals(id).await?;
         pool::announce_image(self.pool(), self.id(), &mirror, ImageState::Enabled).await;
@@ -292,6 +302,7 @@ impl<R: Host> Image<R> {
             }
             Some(_) => {}
         }
+
         let id = self.take_over(&mirror).await?;
         self.prune_originals(id).await?;
         pool::announce_image(self.pool(), self.id(), &mirror, ImageState::Enabled).await;
@@ -315,6 +326,7 @@ impl<R: Host> Image<R> {
             self.undo_transfer().await?;
             alone = self.alone().await?;
         }
+
         let id = self.take_original(mirror, SnapState::Primary).await?;
         self.change_side(false).await?;
         self.reload().await?;
@@ -340,16 +352,19 @@ impl<R: Host> Image<R> {
             let mut watchers = self.pool().watchers(self.header_name()).await?;
             let me = self.rados().global_id();
             watchers.retain(|watcher| daemons.contains(&watcher.name) && watcher.name.num as u64 != me);
+
             if watchers.is_empty() {
                 break;
             } else if second < DAEMON_SECONDS {
                 self.rados().sleep(Duration::from_secs(1)).await;
                 continue;
             }
+
             for watcher in watchers {
                 shut_out(self.rados(), &blocklist_name(&watcher.addr), 0).await?;
             }
         }
+
         Ok(())
     }
 
@@ -359,6 +374,7 @@ impl<R: Host> Image<R> {
         if self.is_primary() {
             return refuse(Errno::EINVAL, "the image is primary: demote it first");
         }
+
         resync::request(self.pool(), self.id()).await?;
         self.tell_update().await;
         Ok(())

@@ -41,6 +41,7 @@ impl Report {
     fn settled(state: Replay, description: &str) -> Report {
         Report { state, description: description.to_owned(), is_settled: true }
     }
+
     /// For work that is under way, or has failed.
     pub fn unsettled(state: Replay, description: String) -> Report {
         Report { state, description, is_settled: false }
@@ -128,12 +129,14 @@ impl<R: Host> Link<R> {
         let remote = Pool { id: PoolId(parent.pool), ..self.remote.in_namespace(parent.namespace.clone()) };
         let id = self.counterpart(remote.id).ok_or(missing)?;
         let local = Pool { id, ..self.local.in_namespace(parent.namespace.clone()) };
+
         let global = pool::image(&remote, &parent.image_id).await?.ok_or(missing)?.global_id;
         let (id, _) = pool::find(&local, &global).await?.ok_or(missing)?;
         let header = Header::load(&local, &id, true).await?;
         let original = Header::load(&remote, &parent.image_id, true).await?;
         let snaps = header.mirror_snaps();
         let base = history::base(&snaps).ok_or(missing)?;
+
         // A name alone could be that of an older snapshot, which the parent's next transfer removes.
         let snap = match base.is_original() {
             true => header.user_snap(&original.snap(parent.snap)?.info.name).ok().map(|snap| snap.info.id),
@@ -152,6 +155,7 @@ impl<R: Host> Link<R> {
             Ok(_) => return refuse(Errno::EEXIST, "another image has its name at this site"),
             other => ignore(Errno::ENOENT, other.map(drop))?,
         }
+
         let oldest = header.snaps.keys().next().copied().unwrap_or(first.id);
         let overlap = header.overlap_at(oldest);
         let parent = match header.parent.as_ref().filter(|_| overlap > 0) {
@@ -160,6 +164,7 @@ impl<R: Host> Link<R> {
         };
         let mut how = Create::like(header);
         how.features &= !(feature::JOURNALING | feature::DIRTY_CACHE);
+
         let id = directory::new_id(&local.rados);
         let option = overrides::in_force(local, &id).await?;
         let default = || local.rados.map().pool_by_name(&option("rbd_default_data_pool"));
@@ -167,11 +172,13 @@ impl<R: Host> Link<R> {
         pool::set_image(local, &id, &original.mirror, ImageState::Creating).await?;
         directory::create_unnamed(local, &id, header.size_at(oldest)?, &how).await?;
         local.operate(names::header(&id), set_non_primary(Op::write(), true)).await?;
+
         if let Some(parent) = parent {
             let is_old = header.op_features & op_feature::CLONE_CHILD == 0;
             parent.attach(local, &id, parent.snap(), overlap, is_old).await?;
             parent.close().await?;
         }
+
         directory::link(local, &name, &id).await?;
         pool::set_image(local, &id, &original.mirror, ImageState::Enabled).await?;
         Ok(id)
@@ -222,6 +229,7 @@ impl<R: Host> Link<R> {
                 return Ok(None);
             }
         }
+
         Ok(Some(Report::settled(Replay::Error, "split-brain")))
     }
 
@@ -233,6 +241,7 @@ impl<R: Host> Link<R> {
         {
             return self.discard(&id, &mirror).await.map(|()| None);
         }
+
         let header = Header::load(&self.local, &id, true).await?;
         Ok(Some((id, mirror, header)))
     }
@@ -257,6 +266,7 @@ impl<R: Host> Link<R> {
         for snap in original.header.mirror_snaps().into_iter().filter(is_spent) {
             unlink(&self.remote, &original.id, snap.id, &self.peer).await?;
         }
+
         let Some(base) = history::base(local).filter(|base| !base.is_original() && base.id != local[0].id)
         else {
             return Ok(());
@@ -280,6 +290,7 @@ impl<R: Host> Link<R> {
             }
             _ => {}
         }
+
         let snaps = local.as_ref().map(|(.., header)| header.mirror_snaps()).unwrap_or_default();
         let Some(original) = self.original(global).await? else {
             // Only the site that a copy came from can take it back, and only while it has the same pool.
@@ -294,6 +305,7 @@ impl<R: Host> Link<R> {
         if !original.mirror.is_by_snapshots() {
             return refuse(Errno::EOPNOTSUPP, JOURNALS);
         }
+
         let is_primary = !original.header.has(feature::NON_PRIMARY);
         let not_primary = Report::settled(Replay::Unknown, "remote image is not primary");
         let remote_snaps = original.header.mirror_snaps();
@@ -304,6 +316,7 @@ impl<R: Host> Link<R> {
             None if !is_primary => return Ok(Some(not_primary)),
             _ => {}
         }
+
         let at = match (history::position(&snaps, &remote_snaps, &self.names()), &local) {
             (Ok(at), _) => at,
             (Err(SplitBrain), Some((id, ..))) if is_primary => {
@@ -311,9 +324,11 @@ impl<R: Host> Link<R> {
             }
             (Err(SplitBrain), _) => return Ok(Some(not_primary)),
         };
+
         if let (Some((id, ..)), Some(from)) = (&local, at.from) {
             self.tidy(id, &snaps, &original, from.id).await?;
         }
+
         let Some(target) = at.next else {
             let is_settled = remote_snaps.last().is_some_and(|last| last.fields.complete);
             return Ok(Some(match at.from {
@@ -330,10 +345,12 @@ impl<R: Host> Link<R> {
                 }
             }));
         };
+
         let id = match local {
             Some((id, ..)) => id,
             None => self.create(&original, target).await?,
         };
+
         let transfer = async |copy: &Image<R>| {
             let remote = &self.remote;
             let remote_id = &original.id;
@@ -351,11 +368,13 @@ impl<R: Host> Link<R> {
                 target,
                 tell,
             };
+
             match transfer.run().await {
                 Err(Errno::EBUSY) if has_old_clones(copy).await? => refuse(Errno::EBUSY, HAS_CLONE),
                 done => Ok(done?),
             }
         };
+
         match with(&self.local, &id, Access::Replayer, transfer).await {
             Ok(false) => self.discard(&id, &original.mirror).await?,
             Ok(true) => {}
@@ -365,6 +384,7 @@ impl<R: Host> Link<R> {
             }
             Err(e) => return Err(e),
         }
+
         Ok(None)
     }
 }

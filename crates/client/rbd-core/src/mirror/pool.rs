@@ -62,6 +62,7 @@ pub async fn set_mode<R: Rados>(pool: &Pool<R>, new: PoolMode) -> Result<(), Err
         }
         _ => {}
     }
+
     set(pool, "mirror_mode_set", |e| e.u32(new as u32)).await?;
     announce(pool, |e| e.put(&(0u32, new as u32))).await;
     Ok(())
@@ -97,6 +98,7 @@ pub async fn add_peer<R: Rados>(
     if peers(pool).await?.iter().any(|peer| peer.is_source() && peer.site != site) {
         return refuse(Errno::EINVAL, "a pool receives from one peer only");
     }
+
     let uuid = new_uuid(&pool.rados);
     let site = site.to_owned();
     let client = client.to_owned();
@@ -123,6 +125,7 @@ pub async fn change_peer<R: Rados>(pool: &Pool<R>, uuid: &str, change: PeerChang
         PeerChange::Client(name) => ("mirror_peer_set_client", input(|e| e.put(&name))),
         PeerChange::Direction(direction) => ("mirror_peer_set_direction", input(|e| e.u8(direction as u8))),
     };
+
     set(pool, method, |e| {
         e.put(uuid);
         e.raw(&value);
@@ -142,6 +145,7 @@ pub(super) async fn ping<R: Rados>(remote: &Pool<R>, site: &str, uuid: &str) -> 
         e.u8(Direction::Tx as u8);
     })
     .await?;
+
     let found = peers(remote).await?.into_iter().find(|peer| peer.mirror_uuid == uuid);
     found.map(|peer| peer.uuid).ok_or(Errno::ENOENT)
 }
@@ -185,9 +189,11 @@ pub(super) async fn set_image<R: Rados>(
         e.put(&Mirror { state: state as u8, ..mirror.clone() });
     })
     .await?;
+
     if state != ImageState::Creating {
         announce_image(pool, id, mirror, state).await;
     }
+
     Ok(())
 }
 
@@ -226,6 +232,7 @@ pub async fn status<R: Rados>(pool: &Pool<R>, global: &str) -> Result<Status, Er
             .sites
             .insert(0, SiteStatus { description: "status not found".into(), ..SiteStatus::default() });
     }
+
     Ok(status)
 }
 

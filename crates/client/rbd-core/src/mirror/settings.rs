@@ -47,6 +47,7 @@ impl Encode for UserSnap {
         });
     }
 }
+
 impl Decode for UserSnap {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("SnapState", 1)?;
@@ -54,6 +55,7 @@ impl Decode for UserSnap {
         Ok(UserSnap { name: d.string()?, protection: d.u8()? })
     }
 }
+
 impl Encode for Settings {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -65,6 +67,7 @@ impl Encode for Settings {
         });
     }
 }
+
 impl Decode for Settings {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ImageState", 1)?;
@@ -83,6 +86,7 @@ fn object(id: &str, snap: SnapId, index: u32) -> String {
 fn head(count: u32) -> Bytes {
     input(|e| e.versioned(1, 1, |e| e.u32(count)))
 }
+
 fn count(d: &mut Decoder<'_>) -> Result<u32, Errno> {
     let count = d.open("ImageStateHeader", 1).and_then(|(_, mut d)| d.u32());
     count.ok().filter(|count| *count <= OBJECTS_MAX).ok_or(Errno::EBADMSG)
@@ -95,6 +99,7 @@ impl Settings {
         for index in 1..count(&mut Decoder::new(&first))? {
             all.extend(pool.read(object(id, snap, index), 0, 0).await?);
         }
+
         let all = Bytes::from(all);
         let mut d = Decoder::new(&all);
         count(&mut d)?;
@@ -107,11 +112,13 @@ impl Settings {
         if count > OBJECTS_MAX {
             return Err(Errno::EFBIG);
         }
+
         let all = [head(count), body].concat();
         for (index, part) in all.chunks(OBJECT_SIZE).enumerate() {
             let name = object(image.id(), snap, index as u32);
             image.pool().write_full(name, Bytes::copy_from_slice(part)).await?;
         }
+
         Ok(())
     }
 }
@@ -121,6 +128,7 @@ impl<R: Host> Image<R> {
         let header = self.header();
         let mut metadata = self.metadata().await?;
         metadata.retain(|key, _| !key.starts_with(INTERNAL));
+
         let of_users = header.snaps.values().filter(|snap| snap.info.namespace.kind == snap_ns::USER);
         let snaps = of_users.map(|snap| {
             (snap.info.id.0, UserSnap { name: snap.info.name.clone(), protection: snap.protection })
@@ -144,6 +152,7 @@ impl<R: Host> Image<R> {
         for index in (0..count(&mut Decoder::new(&first)).unwrap_or(1).max(1)).rev() {
             ignore(Errno::ENOENT, self.pool().remove(object(self.id(), snap, index)).await)?;
         }
+
         Ok(())
     }
 }

@@ -102,11 +102,13 @@ impl Token {
         if pool::mode(pool).await? == PoolMode::Disabled {
             return refuse(Errno::EINVAL, "mirroring is not enabled on the pool");
         }
+
         let rados = &pool.rados;
         let run = async |what: Value| {
             let answer = command(rados, what, Bytes::new()).await?;
             serde_json::from_slice::<Value>(&answer).map_err(|_| Errno::EIO)
         };
+
         let known = get(rados, PEER_USER).await?;
         let client_id = known.clone().unwrap_or_else(|| DEFAULT_USER.to_owned());
         let entity = format!("client.{client_id}");
@@ -114,9 +116,11 @@ impl Token {
         let user =
             run(json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps, "format": "json"}));
         let key = user.await?[0]["key"].as_str().ok_or(Errno::EIO)?.to_owned();
+
         if known.is_none() {
             set(rados, PEER_USER, client_id.clone()).await?;
         }
+
         let map = run(json!({"prefix": "mon dump", "format": "json"})).await?;
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -125,6 +129,7 @@ impl Token {
             let all = all.iter().map(|a| format!("{}:{}/{}", text(&a["type"]), text(&a["addr"]), a["nonce"]));
             format!("[{}]", Vec::from_iter(all).join(","))
         };
+
         let mon_host = Vec::from_iter(list(&map["mons"]).into_iter().map(addresses)).join(",");
         Ok(Token { fsid: rados.map().fsid.to_string(), client_id, key, mon_host })
     }
@@ -145,6 +150,7 @@ impl Token {
                 peer.uuid
             }
         };
+
         let login = [("mon_host".into(), self.mon_host.clone()), ("key".into(), self.key.clone())];
         Ok(set_attributes(pool, &uuid, &login.into()).await?)
     }
@@ -167,12 +173,15 @@ impl Token {
         } else if pool::mode(remote).await? == PoolMode::Disabled {
             return refuse(Errno::ENOSYS, "mirroring is not enabled on the other site's pool");
         }
+
         if pool::mode(local).await? == PoolMode::Disabled {
             pool::set_mode(local, PoolMode::Image).await?;
         }
+
         if direction == Direction::RxTx {
             Token::create(local).await?.enter(remote, &local_name, direction).await?;
         }
+
         self.enter(local, &remote_name, direction).await
     }
 }

@@ -66,6 +66,7 @@ async fn object_map<R: Host>(source: &Image<R>, snap: SnapId) -> Option<BitVecto
     } else if !header.has(feature::OBJECT_MAP) || header.flags_at(snap) & flag::OBJECT_MAP_INVALID != 0 {
         return None;
     }
+
     let map = source.pool().call(names::object_map(source.id(), snap), "rbd", "object_map_load", &[]).await;
     BitVector::decode(&map.ok()?)
         .ok()
@@ -94,6 +95,7 @@ impl<R: Host> Transfer<'_, R> {
         known.retain(|remote, local| {
             settings.snaps.contains_key(remote) && header.snaps.contains_key(&SnapId(*local))
         });
+
         // Stock's daemon lists only some of them.
         for (remote, snap) in settings.snaps.range(..from.id.0) {
             let same_name = header.user_snap(&snap.name).ok().map(|snap| snap.info.id);
@@ -101,6 +103,7 @@ impl<R: Host> Transfer<'_, R> {
                 known.entry(*remote).or_insert(local.0);
             }
         }
+
         known
     }
 
@@ -110,6 +113,7 @@ impl<R: Host> Transfer<'_, R> {
             Err(Errno::ENOENT) => return Ok(None),
             stored => serde_json::from_slice::<Progress>(&stored?).ok(),
         };
+
         let is_valid = |old: &Progress| {
             (old.marker, old.target) == (Some(marker.0), self.target.id.0)
                 && [old.from, old.to].iter().all(|snap| self.is_intact(remote, SnapId(*snap)))
@@ -135,6 +139,7 @@ impl<R: Host> Transfer<'_, R> {
             self.forget().await?;
             return Err(Errno::EAGAIN);
         }
+
         self.store(progress).await
     }
 
@@ -175,19 +180,23 @@ impl<R: Host> Transfer<'_, R> {
         let marker = history::unfinished(&snaps).map(|marker| marker.id);
         let snaps = self.known_snaps(settings);
         let mut fresh = Progress { target: self.target.id.0, from, to: from, snaps, ..Default::default() };
+
         if let Some(marker) = marker {
             let remote = Header::load(self.remote, self.remote_id, true).await?;
             if let Some(progress) = self.resumable(marker, &remote).await? {
                 return Ok(Some(progress));
             }
         }
+
         // librbd may let a write that was under way slip past a demotion.
         let Some(base) = base.filter(|base| marker.is_some() || base.is_original()) else {
             return Ok(marker.is_none().then_some(fresh));
         };
+
         if marker.is_none() {
             self.take_marker().await?;
         }
+
         self.forget().await?;
         self.copy.undo_transfer().await?;
         self.copy.remove_mirror_snaps(|snap| snap.id > base.id).await?;
@@ -207,10 +216,12 @@ impl<R: Host> Transfer<'_, R> {
             {
                 copy.snap_rename(holder, &pool::new_uuid(copy.rados())).await?;
             }
+
             let present = copy.header().snap(id)?.clone();
             if present.info.name != snap.name {
                 copy.snap_rename(id, &snap.name).await?;
             }
+
             match (present.protection, snap.protection) {
                 (old, protection::PROTECTED) if old != protection::PROTECTED => {
                     copy.snap_protect(&snap.name).await?
@@ -221,6 +232,7 @@ impl<R: Host> Transfer<'_, R> {
                 _ => {}
             }
         }
+
         Ok(())
     }
 
@@ -235,6 +247,7 @@ impl<R: Host> Transfer<'_, R> {
         let header = source.header();
         let to = source.snap();
         let whole = vec![(0, header.layout.object_size(), true)];
+
         // A clone that was shrunk has lost its parent's bytes there, and no object tells of it.
         let kept = header.overlap_at(to);
         let was = header.overlap_at(from);
@@ -242,11 +255,13 @@ impl<R: Host> Transfer<'_, R> {
         if kept < was && object >= header.layout.objects(kept - kept % period) {
             return Ok(whole);
         }
+
         // Maps are trusted for holes only: they miss what a rollback has changed.
         let is_hole = |map: &BitVector| object >= map.count || map.get(object) == object_state::NONE;
         if maps.iter().all(|map| map.as_ref().is_some_and(is_hole)) {
             return Ok(Vec::new());
         }
+
         let data = source.0.data.borrow().clone();
         let (clones, seq) = match data.clones(source.object_name(object)).await {
             Err(Errno::ENOENT) => return Ok(Vec::new()),
@@ -281,6 +296,7 @@ impl<R: Host> Transfer<'_, R> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -292,6 +308,7 @@ impl<R: Host> Transfer<'_, R> {
         let to = source.snap();
         let overlap = header.overlap_at(to);
         let own_overlap = copy.header().overlap_at(SnapId::HEAD);
+
         if copy.size() != source.size() || overlap < own_overlap {
             self.mark(progress).await?;
             if (1..own_overlap).contains(&overlap) {
@@ -299,6 +316,7 @@ impl<R: Host> Transfer<'_, R> {
             }
             copy.resize(source.size(), true, |_, _| ()).await?;
         }
+
         let maps = [object_map(source, from).await, object_map(source, to).await];
         let all = header.layout.objects(source.size());
         let is_blank = from == SnapId(0) && own_overlap == 0;
@@ -312,23 +330,28 @@ impl<R: Host> Transfer<'_, R> {
                 Ok(())
             })
             .await?;
+
             if !changed.is_empty() {
                 self.mark(progress).await?;
             }
+
             each(AT_ONCE, changed, |(object, ranges)| self.copy_ranges(source, object, ranges, is_blank))
                 .await?;
             progress.objects = window.end;
             (self.tell)(window.end, all);
+
             let now = copy.rados().now();
             if now.since(saved) >= SAVE_EVERY {
                 saved = now;
                 self.save(progress, source).await?;
             }
         }
+
         self.save(progress, source).await?;
         if overlap == 0 && copy.header().overlap_at(SnapId::HEAD) > 0 {
             copy.flatten(|_, _| ()).await?;
         }
+
         Ok(())
     }
 
@@ -340,9 +363,11 @@ impl<R: Host> Transfer<'_, R> {
         {
             copy.metadata_set(key, value).await?;
         }
+
         for key in present.metadata.keys().filter(|key| !desired.metadata.contains_key(*key)) {
             copy.metadata_remove(key).await?;
         }
+
         let switchable = feature::EXCLUSIVE_LOCK | feature::OBJECT_MAP;
         let on = desired.features & !present.features & switchable;
         let off = present.features & !desired.features & (switchable | feature::DEEP_FLATTEN);
@@ -353,10 +378,12 @@ impl<R: Host> Transfer<'_, R> {
                 copy.update_features(bits, is_on).await?;
             }
         }
+
         if present.name != desired.name && !desired.name.is_empty() {
             // The image that has the name may be the next to change it.
             ignore(Errno::EEXIST, directory::rename(copy.pool(), &present.name, &desired.name).await)?;
         }
+
         Ok(())
     }
 
@@ -365,11 +392,13 @@ impl<R: Host> Transfer<'_, R> {
         let copy = self.copy;
         let mut fields = MirrorNamespace { snap_seqs: progress.snaps, ..self.fields() };
         fields.snap_seqs.insert(self.target.id.0, SnapId::HEAD.0);
+
         if self.target.is_demoted() {
             // The other site will go on from it.
             fields.state = SnapState::NonPrimaryDemoted as u8;
             fields.peers = pool::targets(copy.pool()).await?.into_iter().collect();
         }
+
         let alone = copy.alone().await?;
         let id = copy.take_mirror_snap(self.global_id, &fields).await?;
         settings.store(copy, id).await?;
@@ -377,6 +406,7 @@ impl<R: Host> Transfer<'_, R> {
         copy.reload().await?;
         drop(alone);
         copy.tell_update().await;
+
         // A promotion may come at any moment now.
         copy.remove_mirror_snaps(|snap| snap.id < id).await?;
         self.forget().await?;
@@ -392,9 +422,11 @@ impl<R: Host> Transfer<'_, R> {
         if self.copy.snap_limit().await?.is_some() {
             self.copy.set_snap_limit(None).await?;
         }
+
         let Some(mut progress) = self.begin(&settings).await? else { return Ok(false) };
         self.copy.remove_user_snaps(|id| !progress.snaps.values().any(|local| *local == id.0)).await?;
         self.align_snaps(&settings, &progress.snaps).await?;
+
         loop {
             let remote = Header::load(self.remote, self.remote_id, true).await?;
             if progress.to == progress.from {
@@ -404,16 +436,19 @@ impl<R: Host> Transfer<'_, R> {
                 (progress.to, progress.objects) = (user_snap.unwrap_or(self.target.id.0), 0);
                 self.store(&progress).await?;
             }
+
             let how = Open { snap_id: Some(SnapId(progress.to)), read_only: true, ..Open::default() };
             let source = Image::open_id(self.remote, self.remote_id, &how).await?;
             let copied = self.copy_state(&source, &mut progress).await;
             copied.and(source.close().await)?;
+
             let Some(snap) = settings.snaps.get(&progress.to) else { break };
             self.mark(&mut progress).await?;
             self.copy.snap_create(&snap.name).await?;
             progress.snaps.insert(progress.to, self.copy.header().user_snap(&snap.name)?.info.id.0);
             progress.from = progress.to;
         }
+
         self.align_snaps(&settings, &progress.snaps).await?;
         self.apply_settings(&settings).await?;
         self.complete(&settings, progress).await.map(|()| true)

@@ -103,5 +103,6 @@ pub(super) async fn empty<R: Host>(pool: &Pool<R>) -> Result<(), Errno> {
             result = result.and(remove_if_due(pool, &id, entry.deferment_end_time <= now).await);
         }
     }
+
     result
 }

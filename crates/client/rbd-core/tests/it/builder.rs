@@ -40,6 +40,7 @@ async fn observe(pool: &Pool<FakeCluster>, name: &str) -> impl PartialEq + use<>
         let map = pool.call(names::object_map(image.id(), at), "rbd", "object_map_load", &[]).await.unwrap();
         states.push((map, image.read(0, image.size()).await.unwrap()));
     }
+
     (header.features, header.flags, snap.protection, states)
 }
 
@@ -57,10 +58,12 @@ fn a_sealed_draft_equals_an_image_with_a_protected_snapshot() {
             directory::create(&pool, "plain", size, &Create { order: ORDER, ..Create::default() })
                 .await
                 .unwrap();
+
             let plain = Image::open(&pool, "plain", &Open::default()).await.unwrap();
             for (at, bytes) in parts {
                 plain.write(at, bytes).await.unwrap();
             }
+
             plain.snap_create("snap").await.unwrap();
             plain.snap_protect("snap").await.unwrap();
             assert!(observe(&pool, "draft").await == observe(&pool, "plain").await, "seed {seed}");
@@ -99,6 +102,7 @@ fn a_draft_leaves_nothing_wherever_its_client_died() {
                 "{seed}, {steps}: {:?}",
                 cluster.objects()
             );
+
             if whole.is_some() {
                 assert_eq!((whole, steps > 15), (Some(Ok(())), true));
                 break;
@@ -116,5 +120,6 @@ async fn remove(pool: &Pool<FakeCluster>) {
         }
         image.close().await.unwrap();
     }
+
     directory::remove_image(pool, "draft", &id, |_, _| ()).await.unwrap();
 }

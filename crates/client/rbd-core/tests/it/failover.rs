@@ -110,6 +110,7 @@ impl Sites {
         sites.write(A, 0);
         sites.snapshot(A);
         sites.settle(B);
+
         sites.write(A, 1);
         sites.try_promote(B, Promotion::Forced).unwrap();
         sites.write(B, 2);
@@ -168,6 +169,7 @@ impl Game {
         } else {
             self.step_of_copy(at, roll);
         }
+
         self.check(at);
     }
 

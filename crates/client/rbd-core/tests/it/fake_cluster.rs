@@ -60,6 +60,7 @@ impl FakeCluster {
         };
         FakeCluster::client(Rc::new(RefCell::new(cluster)), seed)
     }
+
     fn client(cluster: Rc<RefCell<Cluster>>, seed: u64) -> FakeCluster {
         FakeCluster(Rc::new(Inner {
             cluster,
@@ -71,18 +72,22 @@ impl FakeCluster {
             is_slow: Cell::new(false),
         }))
     }
+
     /// Another client of the same cluster. What this one has not sent is lost.
     pub fn after_a_crash(&self) -> FakeCluster {
         self.0.tasks.take();
         self.0.pending.take();
         FakeCluster::client(self.0.cluster.clone(), self.random())
     }
+
     pub fn pool(&self) -> Pool<FakeCluster> {
         Pool::new(self.clone(), PoolId(1))
     }
+
     pub fn other_pool(&self) -> Pool<FakeCluster> {
         Pool::new(self.clone(), OTHER_POOL)
     }
+
     /// A client of a copy of the cluster.
     pub fn fork(&self, seed: u64) -> FakeCluster {
         let cluster = self.0.cluster.borrow();
@@ -92,6 +97,7 @@ impl FakeCluster {
         let copy = Cluster { osd, removed_snaps: cluster.removed_snaps.clone(), ..*cluster };
         FakeCluster::client(Rc::new(RefCell::new(copy)), seed)
     }
+
     /// Runs a future until the cluster has seen so many more changes; `None` when it has not ended by then.
     pub fn run_for<T>(&self, writes: u32, work: impl Future<Output = T>) -> Option<T> {
         let end = self.writes() + writes;
@@ -99,36 +105,44 @@ impl FakeCluster {
             std::future::poll_fn(|_| if self.writes() < end { Poll::Pending } else { Poll::Ready(()) });
         self.run(rbd_core::sync::within(death, work))
     }
+
     /// Drops the clones that only removed snapshots need.
     pub fn trim(&self) {
         let Cluster { osd, removed_snaps, .. } = &mut *self.0.cluster.borrow_mut();
         removed_snaps.iter().for_each(|snap| osd.trim(*snap, &|s| removed_snaps.contains(&s)));
     }
+
     /// From now on, changes of data wait for all other requests.
     pub fn slow_down(&self) {
         self.0.is_slow.set(true);
     }
+
     /// From now on, the pools refuse all that takes space.
     pub fn fill(&self) {
         self.0.cluster.borrow_mut().osd.full = osd_ops::PoolFull::Quota;
     }
+
     /// From now on, changes of the trash get ENOSPC.
     pub fn refuse_trash(&self) {
         self.0.cluster.borrow_mut().refuses_trash = true;
     }
+
     /// Moves this client's clock forward.
     pub fn advance(&self, seconds: u32) {
         self.0.time.set(self.0.time.get() + seconds);
     }
+
     /// Sets an option of the client.
     pub fn set_option(&self, name: &str, value: &str) {
         self.0.options.borrow_mut().insert(name.to_owned(), value.to_owned());
     }
+
     /// Names of all objects.
     pub fn objects(&self) -> Vec<String> {
         let all = self.0.cluster.borrow().osd.objects();
         all.iter().map(|o| String::from_utf8_lossy(&o.name).into_owned()).collect()
     }
+
     /// Requests that changed something.
     pub fn writes(&self) -> u32 {
         self.0.cluster.borrow().writes
@@ -138,10 +152,12 @@ impl FakeCluster {
     pub fn run<T>(&self, work: impl Future<Output = T>) -> T {
         FakeCluster::run_all(&[self], work)
     }
+
     /// The same for one that asks another cluster, too.
     pub fn run_beside<T>(&self, other: &FakeCluster, work: impl Future<Output = T>) -> T {
         FakeCluster::run_all(&[self, other], work)
     }
+
     fn run_all<T>(clients: &[&FakeCluster], work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         let mut cx = Context::from_waker(Waker::noop());
@@ -149,6 +165,7 @@ impl FakeCluster {
             if let Poll::Ready(t) = work.as_mut().poll(&mut cx) {
                 return t;
             }
+
             for cluster in clients {
                 let tasks = cluster.0.tasks.take();
                 let poll = |mut t: Task| t.as_mut().poll(&mut cx).is_pending().then_some(t);
@@ -157,19 +174,23 @@ impl FakeCluster {
                 cluster.answer_one();
             }
         }
+
         panic!("nothing moves any more");
     }
+
     fn answer_one(&self) {
         let (request, slot) = {
             let mut pending = self.0.pending.borrow_mut();
             if pending.is_empty() {
                 return;
             }
+
             let is_slow = |(a, _): &(Ask, Slot<Answer>)| {
                 a.flags.has(messages::OsdFlags::WRITE) && a.object.name.starts_with(b"rbd_data")
             };
             let quick = if self.0.is_slow.get() { pending.iter().position(|a| !is_slow(a)) } else { None };
             let any = quick.unwrap_or_else(|| self.0.rng.borrow_mut().index(pending.len()));
+
             // (The object's oldest request is first.)
             let first = pending.iter().position(|(a, _)| a.object == pending[any].0.object);
             pending.remove(first.unwrap_or(any)).expect("it is there")
@@ -187,6 +208,7 @@ impl Cluster {
         if calls.len() < 2 || !request.flags.has(OsdFlags::WRITE) {
             return Vec::new();
         }
+
         let alone = |i: &usize| {
             let before = request.ops[..*i].iter().filter(|op| !is_call(op));
             let ops: Vec<_> = before.chain([&request.ops[*i]]).cloned().collect();
@@ -198,6 +220,7 @@ impl Cluster {
         };
         calls.iter().map(alone).collect()
     }
+
     fn answer(&mut self, request: Ask) -> Answer {
         let name = std::str::from_utf8(&request.object.name).expect("names of images are text");
         let name = &if request.object.locator.pool == OTHER_POOL {
@@ -236,6 +259,7 @@ impl Rados for FakeCluster {
         self.0.pending.borrow_mut().push_back((request, slot.clone()));
         slot.take().await
     }
+
     async fn ask_mon(&self, msg: Message) -> Message {
         let op: MPoolOp = msg.decode().expect("only snapshots are asked for");
         let mut cluster = self.0.cluster.borrow_mut();
@@ -243,40 +267,52 @@ impl Rados for FakeCluster {
         if op.snapid != SnapId(0) {
             cluster.removed_snaps.push(op.snapid);
         }
+
         let data = Bytes::copy_from_slice(&cluster.snaps.to_le_bytes());
         let reply = MPoolOpReply { response_data: Some(data), ..MPoolOpReply::default() };
         Message::new(&reply, denc::Features::ALL)
     }
+
     fn map(&self) -> Arc<OsdMap> {
         let pools = [PoolId(1), OTHER_POOL].map(|id| (id, Arc::default()));
         Arc::new(OsdMap { pools: Arc::new(pools.into()), ..OsdMap::default() })
     }
+
     async fn await_map(&self, _: Option<Epoch>) {}
+
     async fn watch(&self, _: Object, _: Duration) -> Result<Watched, types::Errno> {
         Ok(WatchSender::default().watched(AskId(1)))
     }
+
     fn forget(&self, _: AskId) {}
+
     async fn notify(&self, _: Object, _: Bytes, _: Duration) -> Answer {
         Answer::default()
     }
+
     fn global_id(&self) -> u64 {
         4100
     }
+
     fn random(&self) -> u64 {
         self.0.rng.borrow_mut().next_u64()
     }
+
     fn now(&self) -> Utime {
         self.0.time.set(self.0.time.get() + 1);
         Utime::from_secs(self.0.time.get())
     }
+
     fn sleep(&self, _: Duration) -> impl Future<Output = ()> {
         ready(())
     }
 }
+
 impl Host for FakeCluster {
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         self.0.tasks.borrow_mut().push(Box::pin(task));
     }
+
     fn option(&self, name: &str) -> String {
         let usual = || types::options::find(name).map_or_else(String::new, |o| o.default.to_owned());
         self.0.options.borrow().get(name).cloned().unwrap_or_else(usual)

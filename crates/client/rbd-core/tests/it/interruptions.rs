@@ -149,6 +149,7 @@ fn barely_removed(seed: u64) -> (FakeCluster, String) {
         assert_eq!(fake.run_for(changes, remove(&fake.pool())), None);
         fake.after_a_crash()
     };
+
     let has_entry = |fake: &FakeCluster| fake.run(directory::trash_entry(&fake.pool(), &id)).is_ok();
     let fake = (1..).map(killed_after).find(has_entry).unwrap();
     (fake, id)
@@ -169,6 +170,7 @@ fn an_image_that_is_kept_after_an_interrupted_removal_survives_a_removal_of_its_
                 assert_eq!(remove(&pool).await, Err(Errno::ENOENT));
                 directory::trash_restore(&pool, &id, NAME).await.unwrap();
             }
+
             assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)));
         });
     }

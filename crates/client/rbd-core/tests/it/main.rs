@@ -31,6 +31,7 @@ struct Model {
     since: Vec<Vec<u8>>,
     snaps: Vec<(String, Vec<u8>)>,
 }
+
 impl Model {
     fn change(&mut self, at: usize, bytes: &[u8]) {
         for (i, b) in bytes.iter().enumerate() {
@@ -38,6 +39,7 @@ impl Model {
             self.since[at + i].push(*b);
         }
     }
+
     fn flushed(&mut self) {
         for (since, now) in self.since.iter_mut().zip(&self.now) {
             since.clear();
@@ -52,6 +54,7 @@ async fn write_then(image: &Image<FakeCluster>, at: u64, bytes: Bytes) {
     image.write_then(at, bytes, move |result| done.give(result));
     slot.take().await.unwrap();
 }
+
 async fn read_then(image: &Image<FakeCluster>, at: u64, length: u64) -> Vec<u8> {
     let slot = Slot::default();
     let done = slot.clone();
@@ -128,6 +131,7 @@ fn play(seed: u64) {
     let (stripe_unit, stripe_count) = *rng.pick(&[(0, 0), (0, 0), (4096, 3)]);
     let how = Create { order: 14, features, stripe_unit, stripe_count, ..Create::default() };
     let mut model = Model { now: vec![0; SIZE as usize], since: Vec::new(), snaps: Vec::new() };
+
     cluster.run(async {
         directory::create(&pool, "i", SIZE, &how).await.unwrap();
         if rng.one_in(2) {
@@ -143,6 +147,7 @@ fn play(seed: u64) {
             model.now[30_000..80_000].fill(200);
         }
     });
+
     model.since = model.now.iter().map(|b| vec![*b]).collect();
     let max_dirty = *rng.pick(&[0, 1, 10_000, 1 << 20]);
     let closes = cluster.run(async {
@@ -155,6 +160,7 @@ fn play(seed: u64) {
         }
         closes
     });
+
     // Another client, after the first one's end or death.
     let cluster = cluster.after_a_crash();
     cluster.run(async {
@@ -164,6 +170,7 @@ fn play(seed: u64) {
         for (i, b) in found.iter().enumerate() {
             assert!(model.since[i].contains(b), "{b} at {i} of {:?}, closed: {closes}", model.since[i]);
         }
+
         for (name, bytes) in &model.snaps {
             let how = Open { snap: Some(name.clone()), ..how.clone() };
             let image = Image::open(&cluster.pool(), "i", &how).await.unwrap();
@@ -196,6 +203,7 @@ fn many_small_writes_leave_in_few_requests_and_are_durable_after_a_flush() {
         image.flush().await.unwrap();
         assert!(cluster.writes() - before < 20, "{} requests", cluster.writes() - before);
     });
+
     let cluster = cluster.after_a_crash();
     cluster.run(async {
         let image = Image::open(&cluster.pool(), "i", &Open::default()).await.unwrap();
@@ -260,6 +268,7 @@ fn an_image_opens_whenever_it_loses_a_snapshot_and_its_parent() {
             assert_eq!(opening.await.map(|image| image.size()), Ok(SIZE), "after {steps} steps");
             false
         });
+
         if was_open {
             return assert!(steps > 5);
         }
@@ -275,19 +284,23 @@ fn a_copy_and_a_diff_have_what_was_written_and_not_flushed() {
     cluster.run(async {
         directory::create(&pool, "i", OBJECTS << 12, &how).await.unwrap();
         let image = open_cached(&cluster, 8 << 20, false).await;
+
         // The objects that are read first are written last.
         let fill = async |byte: u8| {
             for object in (0..OBJECTS).rev() {
                 write_then(&image, object << 12, vec![byte; 4096].into()).await;
             }
         };
+
         cluster.slow_down();
         fill(7).await;
         image.deep_copy_to(&pool, "deep", &how, false, |_, _| ()).await.unwrap();
+
         let copy = Image::open(&pool, "deep", &Open::default()).await.unwrap();
         assert!(copy.read(0, OBJECTS << 12).await.unwrap().iter().all(|b| *b == 7));
         image.write_zeroes(0, OBJECTS << 12).await.unwrap();
         fill(8).await;
+
         let mut there = 0;
         let tell = |c: rbd_core::diff::Changed| {
             there += c.length;
@@ -310,6 +323,7 @@ fn without_a_flush_nobody_has_a_cache_who_does_not_know_of_it() {
             write_then(&image, i << 13, vec![1; 4096].into()).await;
             assert!(cluster.writes() > before, "it is durable");
         }
+
         image.flush().await.unwrap();
         let before = cluster.writes();
         write_then(&image, 0, vec![1; 4096].into()).await;
@@ -329,24 +343,29 @@ fn a_clone_can_be_removed_wherever_its_client_died() {
             parent.snap_create("s").await.unwrap();
             parent
         });
+
         let clear = async |pool: &rados_core::Pool<FakeCluster>| {
             let parent = Image::open(pool, "i", &Open::default()).await.unwrap();
             if let Ok(snap) = parent.header().user_snap("s") {
                 parent.snap_remove(snap.info.id).await.unwrap();
             }
+
             if let Some(id) = directory::list(pool).await.unwrap().get("c") {
                 directory::trash_move_as(pool, "c", id, "gone", Default::default()).await.unwrap();
             }
+
             for id in directory::trash(pool).await.unwrap().keys() {
                 directory::trash_remove(pool, id, true, |_, _| ()).await.unwrap();
             }
         };
+
         let mut polls = 0..steps;
         let death = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
         let whole = cluster.run(within(death, async {
             parent.clone_to("s", &pool, "c", &how, 2).await.unwrap();
             clear(&pool).await;
         }));
+
         let cluster = cluster.after_a_crash();
         cluster.run(async {
             let pool = cluster.pool();
@@ -356,6 +375,7 @@ fn a_clone_can_be_removed_wherever_its_client_died() {
             assert!(directory::list(&pool).await.unwrap().is_empty());
             assert!(directory::trash(&pool).await.unwrap().is_empty());
         });
+
         if whole.is_some() {
             return assert!(steps > 30);
         }

@@ -59,6 +59,7 @@ impl Model {
             new_name: if rng.one_in(2) { "i" } else { "new" },
             by_source: rng.one_in(3),
         };
+
         if rng.one_in(2) {
             directory::create(pool, "parent", SIZE, &any_layout(rng)).await.unwrap();
             let parent = Image::open(pool, "parent", &Open::default()).await.unwrap();
@@ -71,6 +72,7 @@ impl Model {
         } else {
             directory::create(pool, "i", SIZE, &any_layout(rng)).await.unwrap();
         }
+
         let image = Image::open(pool, "i", &Open::default()).await.unwrap();
         model.change(&image, rng, true).await;
         for (i, (snap, bytes)) in model.snaps.iter().enumerate().take(rng.index(3)) {
@@ -79,11 +81,13 @@ impl Model {
             image.clone_to(snap, pool, &name, &any_layout(rng), i as u8 + 1).await.unwrap();
             model.clones.push((name, bytes.clone()));
         }
+
         image.metadata_set("key", b"value").await.unwrap();
         if model.in_group {
             group::create(pool, "g").await.unwrap();
             group::image_add(pool, &group::id_of(pool, "g").await.unwrap(), pool, image.id()).await.unwrap();
         }
+
         image.close().await.unwrap();
         model.first_snaps.clone_from(&model.snaps);
         model
@@ -135,6 +139,7 @@ impl Model {
     fn target_pool(&self, cluster: &FakeCluster) -> Pool<FakeCluster> {
         if self.changes_pool { cluster.other_pool() } else { cluster.pool() }
     }
+
     async fn open_target(&self, cluster: &FakeCluster) -> Image<FakeCluster> {
         Image::open(&self.target_pool(cluster), self.new_name, &Open::default()).await.unwrap()
     }
@@ -166,6 +171,7 @@ impl Model {
         assert_eq!(image.header().snaps.len(), self.snaps.len());
         assert_eq!(image.metadata_get("key").await.unwrap(), "value");
         assert_eq!(image.header().group.is_some(), self.in_group);
+
         let mut before = None;
         let mut old = Vec::new();
         let snaps = self.snaps.iter().map(|(name, bytes)| (Some(name.as_str()), bytes));
@@ -173,6 +179,7 @@ impl Model {
             let id = snap.map_or(SnapId::HEAD, |name| image.header().user_snap(name).unwrap().info.id);
             image.set_snap(id).await.unwrap();
             assert!(image.read(0, image.size()).await.unwrap() == *bytes, "the bytes of {snap:?}");
+
             // (A clone's differences leave out what a shrink cut off from the parent.)
             if image.header().parent.is_none() {
                 old.resize(bytes.len(), 0);
@@ -184,8 +191,10 @@ impl Model {
                 image.diff(before, 0, image.size(), true, true, apply).await.unwrap();
                 assert!(old == *bytes, "the difference from {before:?} to {snap:?}");
             }
+
             before = snap;
         }
+
         self.check_clones(&pool.rados).await;
     }
 
@@ -195,32 +204,39 @@ impl Model {
             Step::Commit => (self.target_pool(cluster), self.new_name, &self.snaps),
             _ => (cluster.pool(), "i", &self.first_snaps),
         };
+
         cluster.run(async {
             Model { snaps: snaps.clone(), ..self.clone() }.check(&pool, name).await;
             let image = Image::open(&pool, name, &Open::default()).await.unwrap();
             assert_eq!(image.header().migration, None);
             assert_eq!(image.clones(SnapId::HEAD, false).await.unwrap().len(), self.clones.len());
+
             // The lock's owner trusts the object map.
             image.acquire().await.unwrap();
             assert!(image.read(0, image.size()).await.unwrap() == self.now);
+
             image.close().await.unwrap();
             if self.in_group {
                 let id = group::id_of(&cluster.pool(), "g").await.unwrap();
                 assert_eq!(group::members(&cluster.pool(), &id).await.unwrap().len(), 1);
             }
+
             group::remove(&cluster.pool(), "g").await.unwrap();
             for (name, _) in &self.clones {
                 remove(&cluster.pool(), name).await;
             }
+
             remove(&pool, name).await;
             if directory::id_of(&cluster.pool(), "parent").await.is_ok() {
                 remove(&cluster.pool(), "parent").await;
             }
+
             for pool in [cluster.pool(), cluster.other_pool()] {
                 assert_eq!(directory::list(&pool).await.unwrap().len(), 0);
                 assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
             }
         });
+
         cluster.trim();
         assert_eq!(Vec::from_iter(cluster.objects().into_iter().filter(|name| name.contains('.'))), [""; 0]);
     }
@@ -234,6 +250,7 @@ async fn remove(pool: &Pool<FakeCluster>, name: &str) {
         }
         image.snap_remove(snap.info.id).await.unwrap();
     }
+
     image.close().await.unwrap();
     directory::remove(pool, name, |_, _| ()).await.unwrap();
 }
@@ -256,6 +273,7 @@ fn a_target_is_like_its_source_while_it_is_written_and_copied() {
         let mut rng = Rng::stream(seed, 1);
         let mut model = cluster.run(Model::new(&cluster.pool(), &mut rng));
         cluster.run(model.take(&cluster, Step::Prepare)).unwrap();
+
         // It hears of nothing, as a clone's parent does not.
         let how = Open { snap: model.snaps.last().map(|(name, _)| name.clone()), ..READ_ONLY };
         let unwatched = cluster.run(Image::open(&model.target_pool(&cluster), model.new_name, &how)).unwrap();
@@ -265,9 +283,11 @@ fn a_target_is_like_its_source_while_it_is_written_and_copied() {
         if cluster.run_for(rng.below(12) as u32, model.take(&cluster, Step::Execute)).is_none() {
             cluster = cluster.after_a_crash();
         }
+
         cluster.run(async {
             model.check(&model.target_pool(&cluster), model.new_name).await;
             let image = model.open_target(&cluster).await;
+
             // (Without notifies, two clients cannot hand a lock over.)
             if is_executed && !image.header().has(feature::EXCLUSIVE_LOCK) {
                 let plan = model.clone();
@@ -277,6 +297,7 @@ fn a_target_is_like_its_source_while_it_is_written_and_copied() {
             } else {
                 model.change(&image, &mut rng, false).await;
             }
+
             image.close().await.unwrap();
             model.check(&model.target_pool(&cluster), model.new_name).await;
             if is_executed {
@@ -286,9 +307,11 @@ fn a_target_is_like_its_source_while_it_is_written_and_copied() {
                 image.close().await.unwrap();
             }
         });
+
         let last = if is_executed && !rng.one_in(3) { Step::Commit } else { Step::Abort };
         cluster.run(model.take(&cluster, last)).unwrap();
         cluster.trim();
+
         let kept = model.snaps.iter().find(|(name, _)| how.snap.as_ref() == Some(name));
         if let Some((_, bytes)) = kept.filter(|_| last == Step::Commit) {
             assert!(first.run(unwatched.read(0, unwatched.size())).unwrap() == *bytes, "without a watch");
@@ -315,12 +338,14 @@ fn crash_in(step: Step, seed: u64) {
             image.close().await.unwrap();
         }
     });
+
     for writes in (1..).step_by(if long_form().is_some() { 1 } else { 7 }) {
         let cluster = start.fork(1000 + u64::from(writes));
         if let Some(done) = cluster.run_for(writes, model.take(&cluster, step)) {
             done.unwrap();
             return assert!(writes > 2);
         }
+
         let cluster = cluster.after_a_crash();
         let gives_up = step != Step::Commit && rng.one_in(2);
         let last = cluster.run(async {
@@ -328,12 +353,14 @@ fn crash_in(step: Step, seed: u64) {
             if step == Step::Execute {
                 model.check(&model.target_pool(&cluster), model.new_name).await;
             }
+
             let steps: &[Step] = match step {
                 Step::Prepare if !gives_up => &[Step::Prepare, Step::Execute, Step::Commit],
                 Step::Execute if !gives_up => &[Step::Execute, Step::Commit],
                 Step::Commit => &[Step::Commit],
                 _ => &[Step::Abort],
             };
+
             // (The target has no name before it is made.)
             let plan = Model { by_source: model.by_source || step == Step::Prepare, ..model.clone() };
             for next in steps {
@@ -343,8 +370,10 @@ fn crash_in(step: Step, seed: u64) {
                 let is_over = matches!(done, Err(Errno::EINVAL | Errno::ENOENT));
                 assert!(done.is_ok() || may_be_over && is_over, "{next:?} after {writes} changes: {done:?}");
             }
+
             steps[steps.len() - 1]
         });
+
         let checked =
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| model.check_end(&cluster, last)));
         assert!(checked.is_ok(), "{last:?} after {writes} changes");
@@ -355,14 +384,17 @@ fn crash_in(step: Step, seed: u64) {
 fn a_prepare_can_be_repeated_or_aborted_wherever_its_client_died() {
     for_seeds(1, |seed| crash_in(Step::Prepare, seed));
 }
+
 #[test]
 fn an_execute_can_be_repeated_or_aborted_wherever_its_client_died() {
     for_seeds(1, |seed| crash_in(Step::Execute, seed));
 }
+
 #[test]
 fn a_commit_can_be_repeated_wherever_its_client_died() {
     for_seeds(1, |seed| crash_in(Step::Commit, seed));
 }
+
 #[test]
 fn an_abort_can_be_repeated_wherever_its_client_died() {
     for_seeds(1, |seed| crash_in(Step::Abort, seed));
@@ -373,6 +405,7 @@ fn what_would_lose_data_is_refused() {
     let cluster = FakeCluster::new(1);
     let from = cluster.pool();
     let to = cluster.other_pool();
+
     let how = Create { order: 14, ..Create::default() };
     let errno = |done: Result<(), Error>| done.unwrap_err().errno;
     cluster.run(async {
@@ -403,6 +436,7 @@ fn what_would_lose_data_is_refused() {
         migration::execute(&to, "i", |_, _| ()).await.unwrap();
     });
     assert!(cluster.run_for(2, migration::commit(&to, "i", |_, _| ())).is_none());
+
     let cluster = cluster.after_a_crash();
     for pool in [cluster.pool(), cluster.other_pool()] {
         assert_eq!(errno(cluster.run(migration::abort(&pool, "i", |_, _| ()))), Errno::EINVAL);

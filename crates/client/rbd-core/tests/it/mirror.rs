@@ -28,11 +28,14 @@ impl Sites {
                 pool::add_peer(&pool, other, "client.peer", Direction::RxTx).await.unwrap();
             });
         }
+
         sites
     }
+
     pub fn on<T>(&self, at: usize, work: impl AsyncFnOnce(Pool<FakeCluster>) -> T) -> T {
         self.0[at].run_beside(&self.0[1 - at], work(self.0[at].pool()))
     }
+
     /// `None` if the client died after so many changes at its site.
     pub fn dying<T>(
         &mut self,
@@ -49,6 +52,7 @@ impl Sites {
         self.0 = [0, 1].map(|at| self.0[at].after_a_crash());
         done
     }
+
     pub fn image<T>(&self, at: usize, name: &str, work: impl AsyncFnOnce(&Image<FakeCluster>) -> T) -> T {
         self.on(at, async |pool| {
             let image = Image::open(&pool, name, &Open::default()).await.unwrap();
@@ -57,11 +61,13 @@ impl Sites {
             done
         })
     }
+
     /// The daemon of a site, until it has nothing left to do or dies. Gives its reports.
     pub fn replay(&mut self, at: usize, writes: u32) -> Option<Vec<Report>> {
         self.dying(at, writes, async |local, remote| {
             let link = Link::open(local, remote, &at.to_string()).await.unwrap();
             let mut reports = Vec::new();
+
             // A clone waits for its parent.
             for _ in 0..2 {
                 let mut all = Vec::from_iter(pool::images(&link.local).await.unwrap().into_values());
@@ -77,10 +83,12 @@ impl Sites {
                     });
                 }
             }
+
             link.empty_trash().await.unwrap();
             reports
         })
     }
+
     pub fn settle(&mut self, at: usize) {
         let reports = self.replay(at, u32::MAX).unwrap();
         assert!(
@@ -88,6 +96,7 @@ impl Sites {
             "{reports:?}"
         );
     }
+
     fn view(&self, at: usize) -> View {
         self.0[at].trim();
         self.image(at, "i", async |image| {
@@ -100,6 +109,7 @@ impl Sites {
                     (image.read(0, 1 << 20).await.unwrap().to_vec(), snap.protection),
                 );
             }
+
             image.set_snap(SnapId::HEAD).await.unwrap();
             (
                 image.read(0, 1 << 20).await.unwrap().to_vec(),
@@ -108,6 +118,7 @@ impl Sites {
             )
         })
     }
+
     /// Makes the image `i` at site 0: a plain one, or a clone.
     fn create(&self, rng: &mut Rng) {
         let (stripe_unit, stripe_count) = *rng.pick(&[(0, 0), (4096, 3)]);
@@ -118,6 +129,7 @@ impl Sites {
             stripe_count,
             data_pool: None,
         };
+
         let name = *rng.pick(&["i", "parent"]);
         self.on(0, async |pool| directory::create(&pool, name, SIZE, &how).await.unwrap());
         self.image(0, name, async |image| {
@@ -130,6 +142,7 @@ impl Sites {
         });
         self.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
     }
+
     /// Changes the image in every way.
     fn change(&self, at: usize, rng: &mut Rng) {
         self.image(at, "i", async |image| {
@@ -138,6 +151,7 @@ impl Sites {
                 let name = format!("s{}", rng.below(4));
                 let length = rng.below((image.size() - offset).min(50_000)) + 1;
                 let snap = image.header().user_snap(&name).map(|snap| snap.info.id);
+
                 // Some of these are refused, for a name that is taken or a snapshot that is protected.
                 let _ = match (rng.below(16), snap) {
                     (0..6, _) => {
@@ -156,6 +170,7 @@ impl Sites {
             }
         });
     }
+
     fn promote(&mut self, at: usize, force: bool, rng: &mut Rng) {
         let promote = async |pool: Pool<FakeCluster>, _| {
             let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
@@ -175,6 +190,7 @@ fn play(seed: u64) {
     let mut primary = 0;
     sites.create(&mut rng);
     while sites.replay(1, rng.range(3, 80) as u32).is_none() && !rng.one_in(4) {}
+
     sites.settle(1);
     for _ in 0..6 {
         let other = 1 - primary;
@@ -185,6 +201,7 @@ fn play(seed: u64) {
             states.push(sites.view(primary).0);
             sites.replay(other, rng.below(50) as u32);
         }
+
         match rng.below(4) {
             0 => {
                 sites.change(primary, &mut rng);
@@ -192,6 +209,7 @@ fn play(seed: u64) {
                     image.mirror_demote().await.unwrap();
                     assert_eq!(image.write(0, "x".into()).await, Err(Errno::EROFS));
                 });
+
                 let early = sites.image(other, "i", async |image| image.mirror_promote(false).await);
                 assert_eq!(early.map_err(Errno::from), Err(Errno::EBUSY));
                 sites.settle(other);
@@ -204,6 +222,7 @@ fn play(seed: u64) {
                     states.contains(&sites.view(other).0),
                     "a forced promotion gives a state that the image had"
                 );
+
                 sites.image(primary, "i", async |image| image.mirror_demote().await.unwrap());
                 let before = sites.view(primary);
                 let reports = sites.replay(primary, u32::MAX).unwrap();
@@ -211,19 +230,23 @@ fn play(seed: u64) {
                     reports.iter().any(|report| report.description == "split-brain")
                         && before == sites.view(primary)
                 );
+
                 sites.image(primary, "i", async |image| image.mirror_resync().await.unwrap());
                 sites.replay(primary, rng.below(50) as u32);
                 primary = other;
             }
             _ => {}
         }
+
         sites.settle(1 - primary);
         assert!(sites.view(0) == sites.view(1));
         assert_eq!(sites.image(1 - primary, "i", async |image| image.header().mirror_snaps().len()), 1);
     }
+
     sites.image(primary, "i", async |image| image.mirror_disable(false).await.unwrap());
     sites.settle(1 - primary);
     assert!(sites.on(1 - primary, async |pool| directory::id_of(&pool, "i").await).is_err());
+
     let settings =
         |at: usize| sites.0[at].objects().iter().filter(|name| name.starts_with("rbd_mirror_snap")).count();
     assert!(settings(0) <= 1 && settings(1) <= 1, "only a parent's stay");
@@ -243,6 +266,7 @@ fn a_removed_image_takes_its_copy_along_and_a_copy_is_not_removed_by_hand() {
     sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap());
     sites.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
     sites.settle(1);
+
     let remove =
         |sites: &Sites, at| sites.on(at, async |pool| directory::remove(&pool, "i", |_, _| ()).await);
     assert_eq!([remove(&sites, 1), remove(&sites, 0)], [Err(Errno::EROFS), Ok(())]);
@@ -275,6 +299,7 @@ fn fast_diff_has_what_a_rollback_has_changed() {
             image.snap_create(name).await.unwrap();
         }
         image.snap_rollback("b", |_, _| ()).await.unwrap();
+
         let mut changed = 0;
         let count = |_| {
             changed += 1;

@@ -54,6 +54,7 @@ fn set(cluster: &FakeCluster, level: Level, name: &str, value: &str) {
         Level::Pool => names::INFO.to_owned(),
         Level::Image => names::header(&cluster.run(directory::id_of(&pool, "i")).unwrap()),
     };
+
     cluster
         .run(metadata::set(&pool, &object, &format!("{}{name}", overrides::PREFIX), value.as_bytes()))
         .unwrap();

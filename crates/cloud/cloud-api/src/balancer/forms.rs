@@ -87,15 +87,18 @@ pub struct Unsupported;
 
 impl Wire for Unsupported {
     type Value = ();
+
     fn schema(_: Minor) -> Json {
         json!({"enum": [null, false, "", "NONE", []]})
     }
 }
+
 impl Parse for Unsupported {
     fn parse(json: &Json, minor: Minor) -> Result<(), Invalid> {
         let is_empty = Self::schema(minor)["enum"].as_array().is_some_and(|all| all.contains(json));
         if is_empty { Ok(()) } else { Err(unsupported(json, "this setting")) }
     }
+
     fn absent(_: Minor) -> Option<()> {
         Some(())
     }
@@ -106,10 +109,12 @@ pub struct IpAddress;
 
 impl Wire for IpAddress {
     type Value = IpAddr;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "anyOf": [{"format": "ipv4"}, {"format": "ipv6"}]})
     }
 }
+
 impl Parse for IpAddress {
     fn parse(json: &Json, _: Minor) -> Result<IpAddr, Invalid> {
         json.as_str()
@@ -123,10 +128,12 @@ pub struct SpelledAddress;
 
 impl Wire for SpelledAddress {
     type Value = (IpAddr, String);
+
     fn schema(minor: Minor) -> Json {
         IpAddress::schema(minor)
     }
 }
+
 impl Parse for SpelledAddress {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         Ok((IpAddress::parse(json, minor)?, json.as_str().unwrap_or_default().to_owned()))
@@ -138,10 +145,12 @@ pub struct HttpVersion;
 
 impl Wire for HttpVersion {
     type Value = bool;
+
     fn schema(_: Minor) -> Json {
         json!({"enum": [1, 1.1, "1.0", "1.1"]})
     }
 }
+
 impl Parse for HttpVersion {
     fn parse(json: &Json, _: Minor) -> Result<bool, Invalid> {
         match json.as_f64().or_else(|| json.as_str()?.parse().ok()) {
@@ -157,15 +166,18 @@ pub struct Time;
 
 impl Wire for Time {
     type Value = Utime;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "pattern": r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d$"})
     }
 }
+
 impl Render for Time {
     fn render(value: Utime, _: Minor) -> Json {
         format!("{:.19}", http_core::time::plain(value)).into()
     }
 }
+
 impl Decode for Time {
     fn decode(json: &Json, minor: Minor) -> Result<Utime, Invalid> {
         Timestamp::parse(json, minor)

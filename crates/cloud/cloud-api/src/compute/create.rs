@@ -157,6 +157,7 @@ const NETWORKS_BY_KEYWORD: Minor = 37;
 
 impl Wire for Networks {
     type Value = Networks;
+
     fn schema(minor: Minor) -> Json {
         match minor {
             NETWORKS_BY_KEYWORD.. => {
@@ -166,6 +167,7 @@ impl Wire for Networks {
         }
     }
 }
+
 impl Parse for Networks {
     fn parse(json: &Json, minor: Minor) -> Result<Networks, Invalid> {
         match (json.as_str(), minor) {
@@ -177,6 +179,7 @@ impl Parse for Networks {
             }
         }
     }
+
     fn absent(minor: Minor) -> Option<Networks> {
         (minor < NETWORKS_BY_KEYWORD).then_some(Networks::Auto)
     }
@@ -187,10 +190,12 @@ pub struct ImageRef;
 
 impl Wire for ImageRef {
     type Value = Option<String>;
+
     fn schema(minor: Minor) -> Json {
         Text::<0, 1024>::schema(minor)
     }
 }
+
 impl Parse for ImageRef {
     fn parse(json: &Json, minor: Minor) -> Result<Option<String>, Invalid> {
         let text = Text::<0, 1024>::parse(json, minor)?;
@@ -209,10 +214,12 @@ type ServerId = Text<0, 255>;
 
 impl Wire for ServerIds {
     type Value = Vec<String>;
+
     fn schema(minor: Minor) -> Json {
         json!({"anyOf": [ServerId::schema(minor), List::<ServerId, 1000>::schema(minor)]})
     }
 }
+
 impl Parse for ServerIds {
     fn parse(json: &Json, minor: Minor) -> Result<Vec<String>, Invalid> {
         match json {

@@ -18,10 +18,12 @@ pub struct Diagnostics {
 
 impl Wire for Diagnostics {
     type Value = Diagnostics;
+
     fn schema(minor: Minor) -> Json {
         if minor < DETAILS_SINCE { Counters::schema(minor) } else { Details::schema(minor) }
     }
 }
+
 impl Render for Diagnostics {
     fn render(value: Diagnostics, minor: Minor) -> Json {
         match minor < DETAILS_SINCE {

@@ -34,10 +34,12 @@ pub struct FlavorRef;
 
 impl Wire for FlavorRef {
     type Value = String;
+
     fn schema(minor: Minor) -> Json {
         Id::schema(minor)
     }
 }
+
 impl Parse for FlavorRef {
     fn parse(json: &Json, minor: Minor) -> Result<String, Invalid> {
         Ok(last_segment(&Id::parse(json, minor)?))
@@ -49,10 +51,12 @@ pub struct AccessIp<const VERSION: u8>;
 
 impl<const VERSION: u8> Wire for AccessIp<VERSION> {
     type Value = String;
+
     fn schema(_: Minor) -> Json {
         json!({"anyOf": [{"type": "string", "format": format!("ipv{VERSION}")}, {"enum": [""]}]})
     }
 }
+
 impl<const VERSION: u8> Parse for AccessIp<VERSION> {
     fn parse(json: &Json, minor: Minor) -> Result<String, Invalid> {
         let text = Text::<0, 64>::parse(json, minor)?;
@@ -69,10 +73,12 @@ pub struct Hostname;
 
 impl Wire for Hostname {
     type Value = String;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "format": "hostname", "maxLength": 255})
     }
 }
+
 impl Parse for Hostname {
     fn parse(json: &Json, minor: Minor) -> Result<String, Invalid> {
         let name = Name::parse(json, minor)?;
@@ -81,9 +87,11 @@ impl Parse for Hostname {
                 && label.trim_matches('-') == label
                 && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
         };
+
         if is_label(&name) || minor >= 94 && name.split('.').all(is_label) {
             return Ok(name);
         }
+
         let reason = "A host name has at most 63 letters, digits and inner dashes. Dots need version 2.94";
         Err(Invalid::new(json, reason))
     }
@@ -96,10 +104,12 @@ type EncodedUserData = Text<0, 65_535>;
 
 impl Wire for UserData {
     type Value = String;
+
     fn schema(minor: Minor) -> Json {
         EncodedUserData::schema(minor)
     }
 }
+
 impl Parse for UserData {
     fn parse(json: &Json, minor: Minor) -> Result<String, Invalid> {
         const LENIENT: GeneralPurpose =
@@ -114,10 +124,12 @@ pub struct Tag;
 
 impl Wire for Tag {
     type Value = String;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "pattern": "^[^,/]{1,60}$"})
     }
 }
+
 impl Parse for Tag {
     fn parse(json: &Json, _: Minor) -> Result<String, Invalid> {
         let tag = json.as_str().filter(|t| (1..=60).contains(&t.chars().count()) && !t.contains(['/', ',']));
@@ -130,10 +142,12 @@ pub struct Tags;
 
 impl Wire for Tags {
     type Value = Vec<String>;
+
     fn schema(minor: Minor) -> Json {
         List::<Tag, TAGS_MAX>::schema(minor)
     }
 }
+
 impl Parse for Tags {
     fn parse(json: &Json, minor: Minor) -> Result<Vec<String>, Invalid> {
         let mut unique = Vec::new();
@@ -142,6 +156,7 @@ impl Parse for Tags {
                 unique.push(tag);
             }
         }
+
         Ok(unique)
     }
 }
@@ -158,14 +173,17 @@ impl Metadata {
             && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_:. ".contains(c))
     }
 }
+
 impl Wire for Metadata {
     type Value = BTreeMap<String, String>;
+
     fn schema(minor: Minor) -> Json {
         let keys = json!({"pattern": Metadata::KEY_PATTERN});
         let values = Text::<0, 255>::schema(minor);
         json!({"type": "object", "propertyNames": keys, "additionalProperties": values})
     }
 }
+
 impl Parse for Metadata {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         let item = |(key, value): (&String, &Json)| {

@@ -91,10 +91,12 @@ pub struct Factor;
 
 impl Wire for Factor {
     type Value = f64;
+
     fn schema(_: Minor) -> Json {
         json!({"type": ["number", "string"], "exclusiveMinimum": 0, "exclusiveMaximum": 1e6})
     }
 }
+
 impl Parse for Factor {
     fn parse(json: &Json, _: Minor) -> Result<f64, Invalid> {
         let number = json.as_f64().or_else(|| json.as_str()?.parse().ok()).filter(|n| *n > 0.0 && *n < 1e6);
@@ -107,15 +109,18 @@ pub struct Swap;
 
 impl Wire for Swap {
     type Value = u64;
+
     fn schema(minor: Minor) -> Json {
         if minor < 75 { json!({"anyOf": [u64::schema(minor), {"enum": [""]}]}) } else { u64::schema(minor) }
     }
 }
+
 impl Render for Swap {
     fn render(mib: u64, minor: Minor) -> Json {
         if mib == 0 && minor < 75 { "".into() } else { mib.into() }
     }
 }
+
 impl Decode for Swap {
     fn decode(json: &Json, minor: Minor) -> Result<u64, Invalid> {
         if json == "" { Ok(0) } else { u64::decode(json, minor) }

@@ -27,10 +27,12 @@ pub struct BlockMigration;
 
 impl Wire for BlockMigration {
     type Value = bool;
+
     fn schema(minor: Minor) -> Json {
         Flag::schema(minor)
     }
 }
+
 impl Parse for BlockMigration {
     fn parse(json: &Json, minor: Minor) -> Result<bool, Invalid> {
         if minor >= 25 && json == "auto" { Ok(false) } else { Flag::parse(json, minor) }
@@ -42,14 +44,17 @@ pub struct Null;
 
 impl Wire for Null {
     type Value = ();
+
     fn schema(_: Minor) -> Json {
         json!({"type": "null"})
     }
 }
+
 impl Parse for Null {
     fn parse(json: &Json, _: Minor) -> Result<(), Invalid> {
         Err(Invalid::not_of_type(json, "null"))
     }
+
     fn null(_: Minor) -> Option<()> {
         Some(())
     }

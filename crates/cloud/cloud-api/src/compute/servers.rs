@@ -245,15 +245,18 @@ pub struct ServerImage;
 
 impl Wire for ServerImage {
     type Value = Option<Reference>;
+
     fn schema(minor: Minor) -> Json {
         json!({"anyOf": [Reference::schema(minor), {"enum": [""]}]})
     }
 }
+
 impl Render for ServerImage {
     fn render(image: Option<Reference>, minor: Minor) -> Json {
         image.map_or_else(|| "".into(), |image| Reference::render(image, minor))
     }
 }
+
 impl Decode for ServerImage {
     fn decode(json: &Json, minor: Minor) -> Result<Option<Reference>, Invalid> {
         if json == "" { Ok(None) } else { Reference::decode(json, minor).map(Some) }

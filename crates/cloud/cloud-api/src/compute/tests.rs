@@ -20,12 +20,14 @@ fn values_come_in_several_forms() {
         "return_reservation_id": 0, "accessIPv6": "2001:DB8:0::1", "user_data": "eHl6\r\neA==\n", "key_name": null,
         "tags": ["b", "a", "b"],
     }));
+
     let s = NewServer::parse(&body, 52).unwrap();
     assert_eq!((s.flavor.as_str(), s.image.as_deref()), ("1", Some(id)));
     assert_eq!(
         (s.min_count, s.max_count, s.config_drive, s.return_reservation_id),
         (Some(2), Some(3), true, false)
     );
+
     assert_eq!(
         (s.access_v6.as_str(), s.user_data.as_deref(), s.key_name),
         ("2001:db8::1", Some("eHl6eA=="), None)
@@ -72,6 +74,7 @@ fn parser_and_schema_have_a_field_in_the_same_microversions() {
         let is_offered = minor == 32 || minor >= 42;
         assert_eq!(BlockDevice::parse(&json!({"tag": "t"}), minor).is_ok(), is_offered, "{minor}");
         assert_eq!(BlockDevice::schema(minor)["properties"].get("tag").is_some(), is_offered, "{minor}");
+
         let is_required =
             NewServer::schema(minor)["required"].as_array().unwrap().contains(&json!("networks"));
         assert_eq!(

@@ -24,10 +24,12 @@ pub struct Definition;
 
 impl Wire for Definition {
     type Value = Json;
+
     fn schema(minor: Minor) -> Json {
         DefinitionHead::schema(minor)
     }
 }
+
 impl Parse for Definition {
     fn parse(json: &Json, minor: Minor) -> Result<Json, Invalid> {
         DefinitionHead::parse(json, minor).map(|_| json.clone())

@@ -18,21 +18,25 @@ pub struct Address;
 
 impl Wire for Address {
     type Value = IpAddr;
+
     fn schema(_: Minor) -> Json {
         json!({"type": "string", "anyOf": [{"format": "ipv4"}, {"format": "ipv6"}]})
     }
 }
+
 impl Parse for Address {
     fn parse(json: &Json, _: Minor) -> Result<IpAddr, Invalid> {
         let address = json.as_str().and_then(|text| text.parse().ok());
         address.ok_or_else(|| Invalid::because(json, "is not a valid IP address"))
     }
 }
+
 impl Render for Address {
     fn render(address: IpAddr, _: Minor) -> Json {
         address.to_string().into()
     }
 }
+
 impl Decode for Address {
     fn decode(json: &Json, minor: Minor) -> Result<IpAddr, Invalid> {
         Address::parse(json, minor)

@@ -12,9 +12,11 @@ pub trait Resource: Render<Value = Self> + Sized {
     const ONE: &str;
     /// The key of a list.
     const MANY: &str;
+
     fn json(self) -> Json {
         Self::render(self, 0)
     }
+
     /// The names of its fields.
     fn attributes() -> Vec<String> {
         Property::all_of(&Self::schema(0)).into_iter().map(|property| property.name).collect()
@@ -58,6 +60,7 @@ pub struct Create<B> {
 
 impl<B: Body> Wire for Create<B> {
     type Value = Self;
+
     fn schema(minor: Minor) -> Json {
         let mut many = List::<B, BULK_MAX>::schema(minor);
         many["minItems"] = 1.into();
@@ -65,6 +68,7 @@ impl<B: Body> Wire for Create<B> {
         json!({"anyOf": [one, holding(B::Of::MANY, many, Extent::Open)]})
     }
 }
+
 impl<B: Body> Parse for Create<B> {
     fn parse(json: &Json, minor: Minor) -> Result<Self, Invalid> {
         let (items, is_bulk) = match (json.get(B::Of::ONE), json[B::Of::MANY].as_array()) {
@@ -72,6 +76,7 @@ impl<B: Body> Parse for Create<B> {
             (None, Some(many)) if (1..=BULK_MAX).contains(&many.len()) => (many.as_slice(), true),
             _ => return Err(not_found::<B::Of>(json)),
         };
+
         let item = |item| fields(item, minor, |name| format!("Attribute '{name}' not allowed in POST"));
         Ok(Create { items: items.iter().map(item).collect::<Result<_, _>>()?, is_bulk })
     }
@@ -82,10 +87,12 @@ pub struct Update<B>(pub B);
 
 impl<B: Body> Wire for Update<B> {
     type Value = Self;
+
     fn schema(minor: Minor) -> Json {
         holding(B::Of::ONE, B::schema(minor), Extent::Open)
     }
 }
+
 impl<B: Body> Parse for Update<B> {
     fn parse(json: &Json, minor: Minor) -> Result<Self, Invalid> {
         let item = json.get(B::Of::ONE).ok_or_else(|| not_found::<B::Of>(json))?;
@@ -98,11 +105,13 @@ pub struct Made<T>(PhantomData<T>);
 
 impl<T: Resource> Wire for Made<T> {
     type Value = (Vec<Json>, bool);
+
     fn schema(minor: Minor) -> Json {
         let one = holding(T::ONE, T::schema(minor), Extent::Closed);
         json!({"anyOf": [one, holding(T::MANY, Vec::<T>::schema(minor), Extent::Closed)]})
     }
 }
+
 impl<T: Resource> Render for Made<T> {
     fn render((mut items, is_bulk): Self::Value, _: Minor) -> Json {
         if is_bulk { json!({T::MANY: items}) } else { json!({T::ONE: items.pop()}) }
@@ -114,10 +123,12 @@ pub struct One<T>(PhantomData<T>);
 
 impl<T: Resource> Wire for One<T> {
     type Value = Json;
+
     fn schema(minor: Minor) -> Json {
         object::schema(Selected::<T>::properties(T::ONE, minor), Extent::Closed)
     }
 }
+
 impl<T: Resource> Render for One<T> {
     fn render(resource: Json, _: Minor) -> Json {
         json!({T::ONE: resource})
@@ -145,6 +156,7 @@ pub struct Page<T>(PhantomData<T>);
 
 impl<T: Resource> Wire for Page<T> {
     type Value = Json;
+
     fn schema(minor: Minor) -> Json {
         let name = format!("{}_links", T::MANY);
         let schema = Vec::<PageLink>::schema(minor);
@@ -155,6 +167,7 @@ impl<T: Resource> Wire for Page<T> {
         )
     }
 }
+
 impl<T: Resource> Render for Page<T> {
     fn render(page: Json, _: Minor) -> Json {
         page
@@ -170,6 +183,7 @@ macro_rules! resources {
         }
     )*};
 }
+
 pub(super) use resources;
 
 /// `bodies! { Resource: NewResource, ResourceUpdate; }`
@@ -180,4 +194,5 @@ macro_rules! bodies {
         }
     )*)*};
 }
+
 pub(super) use bodies;

@@ -13,10 +13,12 @@ pub enum Length {
 
 impl Wire for Length {
     type Value = Length;
+
     fn schema(_: Minor) -> Json {
         json!({"type": ["string", "integer"]})
     }
 }
+
 impl Render for Length {
     fn render(length: Length, _: Minor) -> Json {
         match length {

@@ -14,10 +14,12 @@ pub struct GatewayOrNone;
 
 impl Wire for GatewayOrNone {
     type Value = Option<GatewaySettings>;
+
     fn schema(minor: Minor) -> Json {
         json!({"anyOf": [GatewaySettings::schema(minor), {"type": "object", "maxProperties": 0}]})
     }
 }
+
 impl Parse for GatewayOrNone {
     fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
         (*json != json!({})).then(|| GatewaySettings::parse(json, minor)).transpose()

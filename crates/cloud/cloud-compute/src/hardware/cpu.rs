@@ -79,6 +79,7 @@ fn check_runs<'a>(
     if processors.peek().is_none() || processors.any(|p| p.resolve(choice).is_some()) {
         return Ok(());
     }
+
     Err(Fault::bad_request(format!(
         "None of the hosts can run the CPU model {choice}. `loligo cloud cpu show` proposes one, and \
          `virsh domcapabilities` lists those of a host."
@@ -95,9 +96,11 @@ pub fn check_aggregate(state: &mut State, new: &Aggregate) -> Result<(), Fault> 
         let choice = after.as_ref().map_err(|e| Fault::bad_request(format!("The aggregate's {e}.")))?;
         check_runs(&state.compute, choice, new.hosts.iter())?;
     }
+
     if before.is_none() && after.is_none() {
         return Ok(());
     }
+
     for host in new.hosts.iter().filter(|_| after.is_some()) {
         let mut others =
             state.compute.aggregates.by(AggregatesBy::Host(host)).filter(|a| a.number != new.number);
@@ -106,6 +109,7 @@ pub fn check_aggregate(state: &mut State, new: &Aggregate) -> Result<(), Fault> 
             return Err(Fault::conflict(format!("Host {host} has another CPU model from aggregate {name}.")));
         }
     }
+
     let hosts: BTreeSet<&String> = old.iter().chain([new]).flat_map(|aggregate| &aggregate.hosts).collect();
     hosts.into_iter().for_each(|host| state.compute.touch(host));
     Ok(())
@@ -145,6 +149,7 @@ pub fn handle_report(state: &mut State, host: &str, report: &AgentReport) {
     if state.level() < HostCpu::SINCE {
         return;
     }
+
     let all = &mut state.compute;
     if let Some(mut reported) = report.processor.clone() {
         // The names reach the operator's terminal and files.
@@ -157,6 +162,7 @@ pub fn handle_report(state: &mut State, host: &str, report: &AgentReport) {
             }
         }
     }
+
     for (server, features) in &report.guest_cpus {
         let is_on_host = |s: &Server| s.ended.is_none() && s.host.as_deref() == Some(host);
         let features = Some(features.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
@@ -214,6 +220,7 @@ fn proposals(all: &Tables) -> Vec<CpuProposal> {
             processors.push(processor);
         }
     }
+
     let are_alike = |a: &Processor, b: &Processor| {
         a.features.symmetric_difference(&b.features).all(|feature| is_vmx_detail(feature))
     };
@@ -235,15 +242,18 @@ pub fn report(all: &Tables) -> CpuReport {
             report.unreported.push(host.clone());
             continue;
         }
+
         let choice = choice(all, host);
         let cpu = of_host(all, host).unwrap_or_default();
         if !is_usable(all, host) {
             report.warnings.push(format!("{host} cannot run {choice}, and takes no servers"));
         }
+
         report.in_use.entry(cpu.to_string()).or_default().push(host.clone());
         chosen_flags.extend(choice.flags.into_keys());
         used_flags.extend(cpu.flags.into_keys());
     }
+
     let unused = chosen_flags.difference(&used_flags);
     report.warnings.extend(unused.map(|flag| format!("no host has the CPU feature {flag}")));
     report

@@ -127,6 +127,7 @@ pub fn check_hot_plug(s: &Server, d: &Disk) -> Result<(), Fault> {
         bus @ (Bus::Ide | Bus::Sata | Bus::Usb) => format!("A disk on the bus {}", bus.word()),
         _ => return Ok(()),
     };
+
     Err(Fault::conflict(format!(
         "{what} cannot be attached or detached while the server runs. Stop it first."
     )))
@@ -139,6 +140,7 @@ pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(
     let fits =
         |d: &Disk| keep && targets(level, &profile.machine, bus(profile, drive(s, d))).any(|t| t == d.target);
     let mut taken: BTreeSet<String> = s.disks.iter().filter(|d| fits(d)).map(|d| d.target.clone()).collect();
+
     let mut disks = s.disks.clone();
     for d in &mut disks {
         check_drive(profile, drive(s, d))?;
@@ -149,6 +151,7 @@ pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(
             other_services::renamed(state, d);
         }
     }
+
     s.disks = disks;
     Ok(())
 }
@@ -173,9 +176,11 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
             (volume.clone(), Some(volume.clone()), backend.and_then(|b| b.secret_uuid.as_ref()), options)
         }
     };
+
     // A server whose volume has no backend is in error, and no host can open this name.
     let at = other_services::location(state, d);
     let image = at.as_ref().map_or_else(|| format!("unscheduled/{id}"), ToString::to_string);
+
     // QEMU cannot resize what it may not write. The guest sees the new size at its next start.
     let bytes = d.grown.filter(|_| !options.read_only && !drive.cdrom);
     host_state::Disk {
@@ -206,6 +211,7 @@ pub fn with_rescue(
         Some(rescue) => (&rescue.profile, rescue.drive, rescue.is_last),
         None => (own, Drive::default(), false),
     };
+
     let id = name.to_owned();
     let source = Source::Own(name.to_owned());
     let first = Disk { id, target: String::new(), source, tag: None, plug: Plug::There, grown: None };
@@ -215,12 +221,14 @@ pub fn with_rescue(
         let bus = bus(own, drive);
         all.push((d, drive, if bus == Bus::Ide && profile.machine.is_q35() { Bus::Sata } else { bus }));
     }
+
     all.insert(if is_last { all.len() } else { 0 }, (&first, rescue, bus(profile, rescue)));
     let mut machine = profile.machine.clone();
     if all.iter().any(|(.., bus)| *bus == Bus::Scsi) {
         let model = machine.scsi_model.or_else(|| own.machine.scsi_model.clone());
         machine.scsi_model = Some(model.unwrap_or_else(|| super::profile::SCSI_MODEL.into()));
     }
+
     let mut taken = BTreeSet::new();
     let mut disks = Vec::new();
     for (d, drive, bus) in all {
@@ -230,18 +238,21 @@ pub fn with_rescue(
         disk.options.boot_order = drive.bootable.then_some(1);
         disks.push(disk);
     }
+
     Ok((machine, disks))
 }
 
 /// The machine and the disks that a server's host should give it.
 pub fn host_disks(state: &State, s: &Server) -> (Hardware, Vec<host_state::Disk>) {
     let (machine, mut disks) = ordered_disks(state, s);
+
     // OVMF enables the IDE controller only for a drive in the boot order, and Linux ignores a disabled one.
     if machine.firmware != Firmware::Bios {
         let last = disks.iter().filter_map(|d| d.options.boot_order).max().unwrap_or(0);
         let hidden = disks.iter_mut().filter(|d| d.bus == "ide" && d.options.boot_order.is_none());
         hidden.zip(last + 1..).for_each(|(disk, order)| disk.options.boot_order = Some(order));
     }
+
     (machine, disks)
 }
 
@@ -251,6 +262,7 @@ fn ordered_disks(state: &State, s: &Server) -> (Hardware, Vec<host_state::Disk>)
     if let Some(Ok(rescued)) = s.rescue.as_ref().map(|name| with_rescue(state, s, name)) {
         return rescued;
     }
+
     let profile = &s.hardware.profile;
     let mut boot_orders = 1..;
     let disks = s.disks.iter().map(|d| {

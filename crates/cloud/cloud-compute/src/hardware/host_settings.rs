@@ -47,10 +47,12 @@ impl HostSettings {
         if let HostSettings::Reserve { host, memory_mib, cpus } = self {
             return reserve(state, &host, memory_mib, cpus);
         }
+
         state.check_level(CloudLevel::V3, cpu::FEATURE)?;
         if let HostSettings::ChooseCpu(choice) = self {
             cpu::choose(&mut state.compute, choice)?;
         }
+
         Ok(HostsReport::Cpu(cpu::report(&state.compute)))
     }
 }
@@ -68,6 +70,7 @@ fn reserve(
         cpus: cpus.unwrap_or(old.reserved.cpus),
     };
     let host = Host { reserved, generation: old.generation + 1, ..old.clone() };
+
     if reserved != old.reserved {
         state.check_level(CloudLevel::V3, "a host's reserved memory and processors")?;
         if let Some(facts) = &host.facts
@@ -79,8 +82,10 @@ fn reserve(
                 "Host {name} has only {memory} MiB and {cpus} processors."
             )));
         }
+
         state.compute.hosts.put(host.clone());
     }
+
     let capacity = scheduler::capacity(&host);
     let used = scheduler::used(&state.compute, name);
     let is_overcommitted = used.ram_mib > capacity.ram_mib || used.vcpus > capacity.vcpus;

@@ -64,6 +64,7 @@ fn insert_iso(s: &mut Server, steps: &mut Steps, image_bytes: u64, bus: Option<B
             disks.push(iso);
         }
     }
+
     s.hardware.drives.insert(name.clone(), Drive { bus, cdrom: true, bootable: true });
     let source = Source::Own(name.clone());
     s.disks.insert(
@@ -84,12 +85,14 @@ pub fn create(
         return Ok(());
     }
     profile::check_flavor(&s.size.specs)?;
+
     let (image, bytes) = match (&s.image, s.disks.first().and_then(Disk::volume)) {
         (_, Some(volume)) => (other_services::volume_image(state, volume), 0),
         (Some(id), None) => other_services::boot_image(ctx, state, id)?,
         (None, None) => (Properties::new(), 0),
     };
     take_image(s, &image)?;
+
     let mut iso_bus = None;
     for (n, (m, d)) in mappings.iter().zip(&s.disks).enumerate() {
         let cdrom = m.drive.cdrom.unwrap_or(n == 0 && is_iso(&image));
@@ -100,9 +103,11 @@ pub fn create(
         }
         s.hardware.drives.insert(d.id.clone(), drive);
     }
+
     if let Some(bus) = iso_bus {
         insert_iso(s, steps, bytes, bus);
     }
+
     resolve(state, s)?;
     drives::assign_targets(state, s, false)?;
     s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
@@ -113,6 +118,7 @@ pub fn adopt(state: &mut State, s: &mut Server, image: &Properties) -> Result<()
     profile::check_flavor(&s.size.specs)?;
     take_image(s, image)?;
     resolve(state, s)?;
+
     let is_sd = matches!(s.hardware.profile.disk_bus, Bus::Scsi | Bus::Sata | Bus::Usb);
     for (n, d) in s.disks.iter().enumerate() {
         let named = match d.target.get(..2) {
@@ -125,6 +131,7 @@ pub fn adopt(state: &mut State, s: &mut Server, image: &Properties) -> Result<()
         let bus = drive.bus.or(named).filter(|bus| *bus != s.hardware.profile.disk_bus);
         s.hardware.drives.insert(d.id.clone(), Drive { bus, bootable: n == 0, ..drive });
     }
+
     resolve(state, s)?;
     drives::assign_targets(state, s, true)?;
     s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
@@ -141,11 +148,13 @@ pub fn rebuild(
     if state.level() < CloudLevel::V2 {
         return Ok(());
     }
+
     let (image, bytes) = other_services::boot_image(ctx, state, id)?;
     let task_state = steps[0].0;
     let iso = iso_name(s);
     let old_iso = s.hardware.drives.remove(&iso);
     s.disks.retain(|d| d.id != iso);
+
     let root = s.hardware.drives.entry(s.disks[0].id.clone()).or_default();
     root.bootable = true;
     if s.disks[0].volume().is_some() {
@@ -155,6 +164,7 @@ pub fn rebuild(
     } else if old_iso.is_some() {
         steps.insert(1, (task_state, Step::Disks(DiskJob::Remove(vec![iso]))));
     }
+
     // The old system's boot entries and keys go with the domain.
     if has_uefi(&s.hardware.profile.machine) {
         steps.insert(1, (task_state, Step::Host(Power::Gone)));
@@ -162,6 +172,7 @@ pub fn rebuild(
             steps.push((task_state, Step::Host(Power::Off)));
         }
     }
+
     take_image(s, &image)?;
     resolve(state, s)?;
     drives::assign_targets(state, s, true)
@@ -172,15 +183,18 @@ pub fn resize(state: &State, s: &mut Server) -> Result<(), Fault> {
     if state.level() < CloudLevel::V2 {
         return Ok(());
     }
+
     profile::check_flavor(&s.size.specs)?;
     let old = s.hardware.profile.clone();
     resolve(state, s)?;
     let machine = &mut s.hardware.profile.machine;
     machine.cpu = old.machine.cpu;
+
     // The guest's UEFI variables have the keys, or lack them.
     if machine.firmware != old.machine.firmware {
         return Err(Fault::bad_request("A resize cannot change the flavor's extra spec os:secure_boot."));
     }
+
     s.hardware.before_resize = Some(old);
     Ok(())
 }
@@ -200,6 +214,7 @@ pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str
             let is_cd = is_iso(&image);
             (profile_of(state, &image, s)?, image, is_cd)
         };
+
         let settings = Settings::of(&image, &Properties::new());
         let bus = settings.text("hw_rescue_bus").and_then(Bus::parse);
         let device = settings.text("hw_rescue_device");
@@ -207,6 +222,7 @@ pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str
         drives::check_drive(&profile, drive)?;
         s.hardware.rescue = Some(Rescue { profile, drive, is_last: bus.is_some() || device.is_some() });
     }
+
     drives::with_rescue(state, s, name).map(drop)
 }
 
@@ -225,5 +241,6 @@ pub fn check_snapshot(s: &Server) -> Result<(), Fault> {
             "The server's image has os_require_quiesce, and a running guest cannot be quiesced. Stop it first.",
         ));
     }
+
     Ok(())
 }

@@ -28,6 +28,7 @@ impl Checked {
     fn has(&self, name: &str) -> bool {
         self.limits.contains_key(name)
     }
+
     fn leave_out(&mut self, prefix: &str, name: &str, why: &str) {
         if self.limits.remove(name).is_some() {
             self.problems.push(format!("{prefix}{name} {why}"));
@@ -43,15 +44,18 @@ impl Checked {
                 self.leave_out(prefix, &format!("write_{unit}_sec"), &why);
             }
         }
+
         for rate in RATES {
             let burst = format!("{rate}_max");
             if !self.has(rate) || self.limits.get(rate) > self.limits.get(&burst) {
                 self.leave_out(prefix, &burst, &format!("needs a {prefix}{rate} that is not larger"));
             }
         }
+
         if !RATES.iter().any(|rate| rate.contains("iops") && self.has(rate)) {
             self.leave_out(prefix, "size_iops_sec", "needs a limit of operations");
         }
+
         self
     }
 }
@@ -77,6 +81,7 @@ pub fn nic(settings: &Settings, direction: &str) -> Checked {
             checked.leave_out(&prefix, name, &format!("needs {prefix}average"));
         }
     }
+
     checked
 }
 
@@ -92,6 +97,7 @@ pub fn volume(specs: &Properties, gib: u64) -> Checked {
             _ => checked.problems.push(format!("{key}={value} is not supported")),
         }
     }
+
     // As in Cinder, `_max` beside `_per_gb` is a ceiling and no burst rate.
     for rate in RATES {
         let min = numbers.remove(&format!("{rate}_per_gb_min"));
@@ -102,6 +108,7 @@ pub fn volume(specs: &Properties, gib: u64) -> Checked {
             checked.problems.push(format!("{rate}_per_gb_min needs {rate}_per_gb"));
         }
     }
+
     checked.limits = numbers.into_iter().filter(|(_, n)| *n > 0).collect();
     checked.for_disk("")
 }

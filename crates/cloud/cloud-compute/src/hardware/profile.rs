@@ -19,6 +19,7 @@ pub fn check_flavor(specs: &Properties) -> Result<(), Fault> {
         limits::nic(&settings, "inbound"),
         limits::nic(&settings, "outbound"),
     ];
+
     match all.iter().flat_map(|checked| &checked.problems).next() {
         Some(problem) => Err(Fault::bad_request(format!("The flavor's extra spec {problem}."))),
         None => Ok(()),
@@ -33,6 +34,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
     let either = |image: &str, flavor: &str| settings.is_true(image) || settings.is_true(flavor);
     let bus = |key: &str| settings.text(key).and_then(Bus::parse);
     let uses_scsi = [bus("hw_disk_bus"), bus("hw_cdrom_bus")].contains(&Some(Bus::Scsi));
+
     let rate = |bytes| RngRate {
         bytes,
         period_ms: settings.number("hw_rng:rate_period").filter(|ms| *ms > 0).unwrap_or(1000),
@@ -71,6 +73,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
         },
         shutdown_seconds: settings.number("os_shutdown_timeout").unwrap_or(usual.shutdown_seconds),
     };
+
     machine.firmware = firmware(&settings, machine.is_q35())?;
     let cdrom_bus = bus("hw_cdrom_bus").unwrap_or(if machine.is_q35() { Bus::Sata } else { Bus::Ide });
     if machine.is_q35()
@@ -78,6 +81,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
     {
         return Err(Fault::bad_request(format!("The image property {key}=ide needs hw_machine_type=pc.")));
     }
+
     let disk_bus = bus("hw_disk_bus").unwrap_or(Bus::Virtio);
     Ok(Profile { machine, disk_bus, cdrom_bus, disk_limits: limits::local_disk(&settings).limits })
 }
@@ -125,9 +129,11 @@ fn topology(settings: &Settings, vcpus: u32) -> Result<Option<Topology>, Fault> 
         let bounds = [get(format!("hw:cpu_max_{level}")), get(format!("hw_cpu_max_{level}")), exact];
         exact.unwrap_or(1)..=bounds.into_iter().flatten().min().unwrap_or(u64::MAX)
     });
+
     if named.is_empty() {
         return Ok(None);
     }
+
     let small = (1..=vcpus.isqrt()).filter(|n| vcpus.is_multiple_of(*n));
     let divisors: Vec<u32> = small.flat_map(|n| [n, vcpus / n]).collect();
     let splits = divisors.iter().flat_map(|&s| divisors.iter().map(move |&c| (s, c)));
@@ -140,6 +146,7 @@ fn topology(settings: &Settings, vcpus: u32) -> Result<Option<Topology>, Fault> 
                 && threads.contains(&u64::from(t))
         })
         .max();
+
     let Some((sockets, cores, threads)) = best else {
         return Err(Fault::bad_request(format!("No topology of {vcpus} vCPUs has {}.", named.join(", "))));
     };
@@ -172,15 +179,18 @@ mod tests {
             let cell = |cell: &str| cell.trim().replace('`', "");
             rows.map(|row| row.split('|').skip(1).take(3).map(cell).collect::<Vec<_>>().join("|")).collect()
         };
+
         let table = |always: bool| -> BTreeSet<String> {
             let all = SETTINGS.iter().filter(|s| matches!(s.2, Values::Always(_)) == always);
             all.map(|(image, flavor, values)| format!("{image}|{flavor}|{}", values.text())).collect()
         };
         assert_eq!(rows("Settings"), table(false));
         assert_eq!(rows("Always true"), table(true));
+
         for family in [Owner::Image, Owner::Flavor].into_iter().flat_map(Owner::families) {
             assert!(section("Refused").contains(&format!("`{family}")), "{family}");
         }
+
         for key in DISK_LIMITS {
             assert!(section("Volumes").contains(&format!("`{}`", key.trim_end_matches("_max"))), "{key}");
         }
@@ -198,6 +208,7 @@ mod tests {
                 Values::Number(min, _) => vec![(min + 1).to_string(), (min + 3).to_string()],
                 Values::Machine => vec!["pc".into(), "q35".into(), "pc-q35-7.2".into()],
             };
+
             for key in [image, flavor].into_iter().filter(|k| !k.is_empty() && !of_actions.contains(k)) {
                 let context = match *key {
                     k if k.contains("secure_boot") => "hw_firmware_type=uefi hw_machine_type=q35",

@@ -22,6 +22,7 @@ pub enum Values {
     /// `pc`, `q35`, or a version of one.
     Machine,
 }
+
 use Values::{Always, Flag, Machine, Number, OneOf};
 
 /// QEMU's bound for limits of disks.
@@ -151,6 +152,7 @@ impl Owner {
                 "The {owner} {key:.255}={value:.255} is not supported.{hint}"
             )));
         }
+
         Ok(())
     }
 
@@ -209,15 +211,19 @@ impl Settings {
     pub fn of(image: &Properties, flavor: &Properties) -> Settings {
         Settings(Owner::Image.accepted(image).chain(Owner::Flavor.accepted(flavor)).collect())
     }
+
     pub fn text(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
+
     pub fn is_true(&self, key: &str) -> bool {
         self.text(key) == Some("true")
     }
+
     pub fn number(&self, key: &str) -> Option<u64> {
         self.text(key)?.parse().ok()
     }
+
     /// The value of a setting about which image and flavor must not differ.
     pub fn agreed(&self, image: &str, flavor: &str) -> Result<Option<&str>, Fault> {
         match (self.text(image), self.text(flavor)) {

@@ -53,6 +53,7 @@ pub fn fuzz_request(data: &[u8]) {
                 break;
             }
         }
+
         assert_eq!(scene.state().faults(), [""; 0], "{line}");
     }
 }
@@ -96,6 +97,7 @@ pub fn fuzz_wire(data: &[u8]) {
         c.handle(NOW, Event::Opened(1 << 62, Edge));
         c.handle(NOW, Event::Message(1 << 62, replica::message(&request)));
     }
+
     let _ = denc::from_bytes_exact::<ForwardedResponse>(&bytes);
 }
 

@@ -59,10 +59,12 @@ fn apply(batch: &Batch, keys: &mut Stored) {
 fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter(|l| !l.starts_with('#'))
 }
+
 /// Requests that work for a member of the first project.
 pub fn of_member() -> impl Iterator<Item = &'static str> {
     lines(include_str!("member.txt"))
 }
+
 /// Requests that work for an administrator alone.
 pub fn of_admin() -> impl Iterator<Item = &'static str> {
     lines(include_str!("admin.txt"))
@@ -166,15 +168,18 @@ impl Scene {
         };
         s.login("admin", "admin");
         s.play("admin", include_str!("common.txt"), "$");
+
         let is_finalized = s.state().level() >= levels::CloudLevel::V2;
         if is_finalized {
             s.play("admin", include_str!("volume_types.txt"), "$");
         }
+
         s.play(
             "admin",
             "GET /network/v2.0/default-security-group-rules => default-security-group-rules",
             "$",
         );
+
         s.has_agent = true;
         let grant =
             |user, role| format!("PUT /identity/v3/projects/$project/users/${user}/roles/$role-{role}");
@@ -186,6 +191,7 @@ impl Scene {
             s.play("admin", r#"PUT /network/v2.0/quotas/$project {"quota":{"port":50}}"#, signs);
             s.login(user, user);
             s.play(user, include_str!("project.txt"), signs);
+
             if is_finalized {
                 s.play("admin", include_str!("network_policies.txt"), signs);
                 s.play(user, include_str!("volume_groups.txt"), signs);
@@ -196,14 +202,17 @@ impl Scene {
                     "",
                 );
             }
+
             if s.state().level() >= levels::CloudLevel::V3 {
                 s.play("admin", include_str!("network_vlans.txt"), signs);
             }
         }
+
         for user in ["reader", "admin"] {
             s.play("admin", &grant(user, user), "");
             s.login(user, "member");
         }
+
         s
     }
 
@@ -227,6 +236,7 @@ impl Scene {
             if name.is_empty() {
                 continue;
             }
+
             let whole = answer.value();
             let inner = whole.as_object().into_iter().flatten().map(|(_, v)| v.get(0).unwrap_or(v));
             let resources: Vec<&Value> = [&whole].into_iter().chain(inner).collect();
@@ -255,6 +265,7 @@ impl Scene {
                     _ => None,
                 }
             };
+
             let written: Vec<_> = of_member().chain(of_admin()).filter_map(route_of).collect();
             let guarded = service.routes.iter().filter(|r| matches!(r.entry.may, May::Rule(..)));
             for route in guarded.filter(|r| !written.contains(&(r.method, r.path))) {
@@ -269,9 +280,11 @@ impl Scene {
                         _ => "k".into(),
                     });
                 }
+
                 all.push(format!("{} {}", route.method.name(), path.join("/")));
             }
         }
+
         all
     }
 
@@ -280,6 +293,7 @@ impl Scene {
     pub fn call(&mut self, user: &str, line: &str) -> Answer {
         self.request_with(user, line, &[])
     }
+
     /// The same with further headers.
     pub fn request_with(&mut self, user: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
         let mut request = self.request(user, line);
@@ -289,9 +303,11 @@ impl Scene {
         if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
             self.answer(Flow::ended(&ticket, &Ok(Content { refusal: self.refusal.clone(), ..content() })));
         }
+
         if answer.status < 300 && !is_read && self.has_agent {
             self.run_agent();
         }
+
         answer
     }
 
@@ -304,6 +320,7 @@ impl Scene {
                 line = line.replace(name, id);
             }
         }
+
         let (method, minor, target, body) = parts(&line);
         let mut r = Request::new(method, target);
         let (version, newest) = match target.split('/').nth(1) {
@@ -311,20 +328,24 @@ impl Scene {
             Some("placement") => ("placement 1", "36"),
             _ => ("compute 2", "87"),
         };
+
         let kind = match method {
             _ if image::takes_bytes(&r) => "application/octet-stream",
             Method::Patch if target.starts_with("/image") => "application/openstack-images-v2.1-json-patch",
             _ => "application/json",
         };
+
         r.headers = vec![
             ("openstack-api-version".into(), format!("{version}.{}", minor.unwrap_or(newest))),
             ("content-type".into(), kind.into()),
         ];
+
         let is_agent = user == "admin" && target.starts_with("/compute/agents/");
         r.headers.push((levels::HEADER.into(), Cloud::NEWEST_LEVEL.to_string()));
         if let Some(token) = self.names.get(if is_agent { "$secret" } else { user }) {
             r.headers.extend(["x-auth-token", "x-subject-token"].map(|name| (name.into(), token.clone())));
         }
+
         // A server's first action is named `k`, like all things without an id of their own. Later ones
         // differ.
         let id = if target.ends_with("/servers") { "k".into() } else { format!("req-{}", self.count) };
@@ -347,6 +368,7 @@ impl Scene {
     fn answer(&mut self, mut request: Request) -> Answer {
         self.count += 1;
         request.random[..8].copy_from_slice(&self.count.to_le_bytes());
+
         let now = NOW + Duration::from_millis(self.count);
         let mut events = VecDeque::from([Event::Own(CloudEvent::Request(self.count, request))]);
         let mut answer = Answer::empty(304);
@@ -408,6 +430,7 @@ impl Scene {
                 }
             }
         }
+
         answer
     }
 }

@@ -119,6 +119,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let view = &ctx.local.members;
     let has_tables = state.level() >= CloudLevel::V2;
     let mut stale_clients = Vec::new();
+
     let mut drain = None;
     let mut warnings = Vec::new();
     let mut hosts = None;
@@ -147,6 +148,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             state.members.job_clients.remove_all(|client| addresses.contains(&client.address));
         }
     }
+
     let members = Membership::of(&state.members).members;
     Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings, hosts })))
 }
@@ -158,14 +160,17 @@ fn check_addresses(tables: &Tables) -> Result<(), Fault> {
     if let Some(twice) = all.iter().find(|a| all.iter().filter(|b| b == a).count() > 1) {
         return Err(Fault::conflict(format!("The address {twice} is in use already.")));
     }
+
     let is_no_host = |a: &SocketAddr| a.ip().is_unspecified() || a.ip().is_multicast() || a.port() == 0;
     if let Some(bad) = own().find(is_no_host) {
         return Err(Fault::bad_request(format!("{bad} is not the address and port of one machine.")));
     }
+
     let (local, remote): (Vec<SocketAddr>, Vec<SocketAddr>) = own().partition(|a| a.ip().is_loopback());
     if let (Some(local), Some(remote)) = (local.first(), remote.first()) {
         return Err(Fault::bad_request(format!("A member at {remote} cannot reach one at {local}.")));
     }
+
     match tables.shared_address().filter(|shared| remote.iter().any(|a| a.ip() == shared.ip())) {
         Some(shared) => Err(Fault::conflict(format!("{} cannot move: it is a member's own.", shared.ip()))),
         None => Ok(()),
@@ -180,18 +185,22 @@ fn add(tables: &mut Tables, member: Member, own: Member) -> Result<(), Fault> {
         let rule = format!("A member's name has 1 to {NAME_BYTES_MAX} letters, digits, dots and dashes.");
         return Err(Fault::bad_request(rule));
     }
+
     if tables.members.iter().all(|m| m.name == own.name || m.name == *name && m.node.is_none()) {
         tables.members.put(own);
     }
+
     if tables.members.get(name).is_some_and(|m| m.node.is_some() || m.is_leaving) {
         return Err(Fault::conflict(format!(
             "There is a member {name} already. To replace it, remove it first."
         )));
     }
+
     tables.members.put(member);
     if tables.members.len() > MEMBERS_MAX {
         return Err(Fault::conflict(format!("A cloud has {MEMBERS_MAX} members at most.")));
     }
+
     check_addresses(tables)
 }
 
@@ -201,6 +210,7 @@ fn share(tables: &mut Tables, address: Option<SocketAddr>) -> Result<(), Fault> 
     if address.port() == 0 {
         return Err(Fault::bad_request("The shared address needs a port."));
     }
+
     tables.shared.put(SharedAddress { address });
     check_addresses(tables)
 }
@@ -209,6 +219,7 @@ fn record(view: &View, tables: &mut Tables, client: JobClient) -> Result<Vec<Str
     if client.member != view.own.name {
         return Err(Fault::conflict(format!("{} leads now.", view.own.name)));
     }
+
     let is_stale = |c: &&JobClient| {
         **c != client && c.cluster == client.cluster && (c.member != client.member || c.user == client.user)
     };

@@ -63,10 +63,12 @@ pub(crate) fn admit(committed: &Tables, next: &mut Tables, name: &str, node: u64
 /// The leader's next step for the members that go. Gives those that must leave the log.
 pub(crate) fn reconcile(view: &View, committed: &Tables, next: &mut Tables) -> Vec<String> {
     let own = &view.own;
+
     // A member that was forced to go on alone has a new identity, and has retired all others.
     if let Some(record) = next.members.get(&own.name).filter(|m| m.node != Some(own.node)) {
         next.members.put(Member { node: Some(own.node), ..record.clone() });
     }
+
     let is_retired = |m: &Member| m.name != own.name && m.node.is_some_and(|node| committed.is_retired(node));
     let goes = |m: &Member| m.is_leaving || is_retired(m);
     for gone in committed.members.iter().filter(|m| goes(m) && !view.in_log.contains(&m.name)) {
@@ -75,6 +77,7 @@ pub(crate) fn reconcile(view: &View, committed: &Tables, next: &mut Tables) -> V
             gone.node.into_iter().for_each(|node| next.retired.put(Retired { node }));
         }
     }
+
     // One without a record was removed while it entered the log.
     let is_stray = |name: &String| *name != own.name && !committed.members.is_empty();
     let must_leave = |name: &&String| committed.members.get(name).map_or_else(|| is_stray(name), goes);
@@ -100,6 +103,7 @@ pub fn forget_members(secret: impl Into<Secrets>, keys: &mut Stored) -> Membersh
     before.members.iter().filter_map(|m| m.node).for_each(|node| tables.retired.put(Retired { node }));
     tables.members.remove_all(|_| true);
     tables.shared.remove_all(|_| true);
+
     let mut batch = Batch::default();
     tables.stage(&vault, CloudLevel::V2, &mut batch);
     apply(keys, batch);
@@ -118,6 +122,7 @@ pub fn reincarnate(secret: impl Into<Secrets>, keys: &mut Stored, random: [u8; 3
     if let Some(old) = tables.incarnation() {
         new.supersede(old);
     }
+
     tables.incarnation.put(new);
     tables.stage(&vault, level, &mut batch);
     apply(keys, batch.clone());
@@ -137,6 +142,7 @@ pub fn reset_admin(secret: impl Into<Secrets>, keys: &mut Stored, hash: String) 
     let mut state = State::take(&vault, &mut keys.clone());
     let mut admin = state.identity.users.iter().find(|u| u.name == "admin" && u.domain == "default")?.clone();
     (admin.password, admin.password_state, admin.enabled) = (Some(hash), Default::default(), true);
+
     // The new openrc has only a password.
     admin.options.remove(cloud_state::identity::MULTI_FACTOR_ENABLED);
     state.identity.users.put(admin);

@@ -67,6 +67,7 @@ impl OwnerRecord {
             }
             None => {}
         }
+
         Ok(OwnerRecord { owner, claimed_by: claimed_by.to_owned(), clients: Vec::new(), stale })
     }
 
@@ -126,6 +127,7 @@ mod tests {
                     owners.push(own.id);
                     record = Some(claimed);
                 }
+
                 let may_work = |own: &&&Incarnation| OwnerRecord::claim(record.as_ref(), own, "").is_ok();
                 let working: Vec<u64> = started.iter().filter(may_work).map(|own| own.id).collect();
                 assert!(!working.is_empty() && working.iter().all(|id| *id == working[0]), "{started:?}");

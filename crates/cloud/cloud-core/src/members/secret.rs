@@ -28,10 +28,12 @@ pub(super) fn begin(ctx: &Ctx<'_>, state: &mut State, ends_sessions: bool) -> Re
         if let Some(absent) = state.members.members.iter().find(|member| !is_up(&member.name)) {
             return Err(Fault::conflict(format!("{} is not up: start it, or remove it.", absent.name)));
         }
+
         let now = micros(ctx.now);
         let keys = &mut state.identity.keys;
         let token_key = keys.iter().last().map_or(1, |key| key.number + 1);
         keys.put(Key { number: token_key, secret: ctx.random(), since: now });
+
         let secrets = state.members.replacement().map_or(&ctx.local.secrets, |last| &last.secrets);
         state.members.replacement.put(Replacement {
             secrets: secrets.with(ctx.random()),
@@ -41,9 +43,11 @@ pub(super) fn begin(ctx: &Ctx<'_>, state: &mut State, ends_sessions: bool) -> Re
             tokens_until: now + KEY_SETTLES_US + ctx.local.options.expiration * 1_000_000,
         });
     }
+
     if ends_sessions {
         drop_token_keys(state, |_| true);
     }
+
     Ok(())
 }
 
@@ -75,12 +79,14 @@ pub(crate) fn advance(view: &View, committed: &Tables, next: &mut State) {
     if last.secrets.stage == Stage::Done || !view.in_log.iter().all(|name| last.ready.contains(name)) {
         return;
     }
+
     let mut last = last.clone();
     if last.secrets.stage == Stage::Learn {
         (last.secrets.stage, last.ready) = (Stage::Use, BTreeSet::new());
     } else if next.restage(&mut last.walk, RECORDS_AT_ONCE) {
         (last.secrets.stage, last.ready) = (Stage::Done, BTreeSet::new());
     }
+
     next.members.replacement.put(last);
 }
 

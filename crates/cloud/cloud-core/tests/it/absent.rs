@@ -44,6 +44,7 @@ fn volume_paths_need_no_project() {
         let [with, without] = [line, &without(line)].map(|line| Scene::default().call("member", line).status);
         assert_eq!(with, without, "{line}");
     }
+
     expect("member", ["GET /volume/v3/consistencygroups"], |status| status == 501);
     expect("stranger", ["GET /volume/v3/volumes/$volumes"], |status| status == 404);
     let [filler, other] = ["-", "^project"]

@@ -13,17 +13,20 @@ fn credential(w: &mut World, user: &str, name: &str, more: Value) -> (Value, Str
     let token = w.token(name, "pw", Some(name));
     let mut body = json!({"name": format!("c{}", w.hashed), "unrestricted": false});
     body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+
     let made = w.ok(
         &token,
         Post,
         &format!("/v3/users/{user}/application_credentials"),
         json!({"application_credential": body}),
     );
+
     let made = made["application_credential"].clone();
     let answer = w.login(by_credential(&made), Value::Null);
     assert_eq!(answer.status, 201, "{}", answer.value());
     (made, answer.header("x-subject-token").unwrap().to_owned())
 }
+
 fn by_credential(c: &Value) -> Value {
     json!({"methods": ["application_credential"], "application_credential": {"id": c["id"], "secret": c["secret"]}})
 }
@@ -36,22 +39,28 @@ fn an_application_credential_makes_no_other_and_gives_no_more_than_it_has() {
     let (_, other) = w.user("v", "member");
     let admin_role = w.role("admin");
     w.put(&format!("/v3/projects/{other}/users/{user}/roles/{admin_role}"));
+
     let (made, token) = credential(&mut w, &user, "u", json!({"roles": [{"name": "reader"}]}));
     let path = format!("/v3/users/{user}/application_credentials");
     let another = json!({"application_credential": {"name": "more"}});
     assert_eq!(w.call(&token, Post, &path, another).status, 403);
+
     let own = format!("{path}/{}", made["id"].as_str().unwrap());
     assert_eq!(w.call(&token, Delete, &own, Value::Null).status, 403);
+
     // It reads, and does not write, though its owner is an administrator.
     assert_eq!(w.call(&token, Post, "/v3/projects", json!({"project": {"name": "x"}})).status, 403);
+
     for path in ["/v3/credentials", &format!("/v3/users/{user}/credentials/OS-EC2")] {
         assert!(w.call(&token, Post, path, json!({"tenant_id": other})).status >= 400, "{path}");
     }
+
     // Its token leads to no other project, and its scope cannot be chosen.
     let by_token = json!({"methods": ["token"], "token": {"id": token}});
     assert_eq!(w.login(by_token.clone(), json!({"project": {"id": other}})).status, 401);
     assert_eq!(w.login(by_token.clone(), json!({"system": {"all": true}})).status, 401);
     assert_eq!(w.login(by_credential(&made), json!({"project": {"id": other}})).status, 401);
+
     let again = w.login(by_token, Value::Null).value();
     assert_eq!(again["token"]["roles"].as_array().unwrap().len(), 1, "{again}");
 }
@@ -63,6 +72,7 @@ fn nobody_makes_or_sees_a_credential_for_somebody_else() {
     let (user, _) = w.user("u", "member");
     let (thief, _) = w.user("t", "member");
     let (made, _) = credential(&mut w, &user, "u", json!({}));
+
     let token = w.token("t", "pw", Some("t"));
     let admin = w.admin.clone();
     let body = json!({"application_credential": {"name": "x", "user_id": user}});
@@ -70,12 +80,15 @@ fn nobody_makes_or_sees_a_credential_for_somebody_else() {
         w.call(&token, Post, &format!("/v3/users/{user}/application_credentials"), body.clone()).status,
         403
     );
+
     assert_eq!(
         w.call(&admin, Post, &format!("/v3/users/{user}/application_credentials"), body.clone()).status,
         403
     );
+
     let own = w.ok(&token, Post, &format!("/v3/users/{thief}/application_credentials"), body);
     assert_eq!(own["application_credential"]["user_id"], json!(thief), "a body does not say whose it is");
+
     // By his own path, with the other's id.
     let id = made["id"].as_str().unwrap();
     for method in [Get, Delete] {
@@ -95,6 +108,7 @@ fn a_credential_ends_with_its_time_and_with_its_owners_rights() {
     w.now = until;
     assert_eq!(w.login(by_credential(&made), Value::Null).status, 401);
     assert_eq!(w.call(&token, Get, "/v3/auth/system", Value::Null).status, 401);
+
     let (made, token) = credential(&mut w, &user, "u", json!({"name": "second"}));
     let role = w.role("member");
     let admin = w.admin.clone();
@@ -110,6 +124,7 @@ fn nothing_but_a_login_works_without_a_token() {
     for path in ["/v3/ec2tokens", "/v3/s3tokens", "/v3/users", "/v3/credentials"] {
         assert_eq!(w.call("", Post, path, json!({"credentials": {"access": "a"}})).status, 401, "{path}");
     }
+
     for token in ["x", "gAAAAABx", "", &"g".repeat(10_000)] {
         assert_eq!(w.call(token, Get, "/v3/users", Value::Null).status, 401);
     }
@@ -120,6 +135,7 @@ fn nothing_but_a_login_works_without_a_token() {
 fn a_header_is_no_identity() {
     let mut w = World::new(1);
     w.user("u", "member");
+
     let token = w.token("u", "pw", Some("u"));
     let headers = [
         ("x-auth-token", token.as_str()),
@@ -129,6 +145,7 @@ fn a_header_is_no_identity() {
     ];
     let request = w.request(Get, "/v3/users", &headers, &Value::Null);
     assert_eq!(w.send(0, request).unwrap().status, 403);
+
     let request = w.request(Get, "/v3/users", &headers[1..], &Value::Null);
     assert_eq!(w.send(0, request).unwrap().status, 401);
 }
@@ -149,8 +166,10 @@ fn a_member_gets_nothing_by_himself() {
     ] {
         assert_eq!(w.call(&token, method, &path, body).status, 403, "{path}");
     }
+
     assert_eq!(w.login(World::password("u", "pw"), json!({"system": {"all": true}})).status, 401);
     assert_eq!(w.login(World::password("u", "pw"), json!({"domain": {"id": "default"}})).status, 401);
+
     let other = w.login(
         World::password("u", "pw"),
         json!({"project": {"name": "admin", "domain": {"id": "default"}}}),
@@ -166,6 +185,7 @@ fn an_access_rule_confines_a_credential_here_and_at_services_that_do_not_know_it
     let (_, token) = credential(&mut w, &user, "u", rules);
     assert_eq!(w.call(&token, Get, "/v3/auth/system", Value::Null).status, 200);
     assert_eq!(w.call(&token, Get, &format!("/v3/users/{user}"), Value::Null).status, 401);
+
     let admin = w.admin.clone();
     let headers = [
         ("x-auth-token", admin.as_str()),
@@ -174,6 +194,7 @@ fn an_access_rule_confines_a_credential_here_and_at_services_that_do_not_know_it
     ];
     let request = w.request(Get, "/v3/auth/tokens", &headers[..2], &Value::Null);
     assert_eq!(w.send(0, request).unwrap().status, 404);
+
     let request = w.request(Get, "/v3/auth/tokens", &headers, &Value::Null);
     assert_eq!(w.send(0, request).unwrap().status, 200);
 }
@@ -201,6 +222,7 @@ fn a_volume_leaves_a_server_by_the_compute_service_alone() {
         s == 409
     });
     expect("admin", [action("os-force_detach")], |s| s == 409);
+
     let lines = [
         "DELETE /volume/v3/$project/attachments/$kept",
         r#"PUT /volume/v3/$project/attachments/$kept {"attachment":{"connector":{"host":"h"}}}"#,
@@ -217,6 +239,7 @@ fn a_volume_on_its_way_to_a_server_is_not_free() {
     let body = json!({"volumeAttachment": {"volumeId": "$volumes"}});
     let attach = format!("POST /compute/v2.1/servers/$servers/os-volume_attachments {body}");
     assert_eq!(s.call("member", &attach).status, 200);
+
     for body in [json!({"os-unreserve": null}), json!({"os-attach": {"host_name": "h"}})] {
         let answer = s.call("member", &format!("POST /volume/v3/$project/volumes/$volumes/action {body}"));
         assert_eq!(answer.status, 409, "{body}");
@@ -238,6 +261,7 @@ fn nobody_changes_the_place_or_the_bytes_of_an_image() {
             );
         }
     }
+
     expect("member", lines, |s| s == 403);
     expect("member", ["PUT /image/v2/images/$images/file", "PUT /image/v2/images/$images/stage"], |s| {
         s == 409
@@ -276,6 +300,7 @@ fn a_server_gets_no_larger_disks_than_its_flavor_has() {
         });
         format!("POST /compute/v2.1/servers {}", json!({"server": server}))
     };
+
     let disks = |more: u64| {
         [
             json!({"source_type": "image", "uuid": "$images", "boot_index": 0, "volume_size": 1 + more}),
@@ -322,6 +347,7 @@ fn an_administrators_lock_holds_against_the_owner() {
 #[test]
 fn an_attachment_cannot_name_the_server_of_another_project() {
     const OUTSIDE: &str = "00000000-0000-4000-8000-00000000dead";
+
     for (server, statuses) in [("^servers", [404, 404]), ("$servers", [200, 202]), (OUTSIDE, [200, 202])] {
         let lines = [
             format!(

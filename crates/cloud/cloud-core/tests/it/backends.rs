@@ -100,10 +100,12 @@ fn a_volume_that_fits_nowhere_says_why_and_can_be_deleted() {
     let c = Client::new(&mut w, "c");
     add_type(&mut w, "tape", json!({"volume_backend_name": "tape"}));
     add_type(&mut w, "a", json!({"volume_backend_name": "a"}));
+
     let before = c.volume(&mut w, json!({"size": 1, "volume_type": "tape"}));
     assert_eq!(host(&mut w, &before), "loligo@ceph#ceph", "as before there were backends");
     add(&mut w, &[backend("a", "a")]);
     report(&mut w, "a", Some(1));
+
     let fails = |w: &mut World, kind: &str, size: u32, why: &str| {
         let id = c.volume(w, json!({"size": size, "volume_type": kind}));
         assert_eq!((c.status(w, &id), host(w, &id)), ("error".into(), Value::Null));
@@ -112,6 +114,7 @@ fn a_volume_that_fits_nowhere_says_why_and_can_be_deleted() {
         c.ok(w, Delete, &format!("volumes/{id}"), Value::Null);
         assert_eq!(c.call(w, Get, &format!("volumes/{id}"), Value::Null).0, 404);
     };
+
     fails(&mut w, "tape", 1, "capabilities");
     fails(&mut w, "a", 21, "room for 21 GiB");
     admin(&mut w, Put, "os-services/disable", json!({"host": "loligo@a", "binary": "cinder-volume"}));
@@ -169,6 +172,7 @@ fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
     s.settle(&mut w);
     let action = format!("volumes/{volume}/action");
     c.ok(&mut w, Post, &action, json!({"os-volume_upload_image": {"image_name": "i"}}));
+
     // The copy never ends by itself.
     let (member, turn) = w.turns.pop().unwrap();
     let JobTransition::Begin(number, _) = turn else { panic!("{turn:?}") };
@@ -189,6 +193,7 @@ fn a_volume_goes_to_a_backend_of_its_zone() {
         .into_iter()
         .for_each(|(name, gib)| report(&mut w, name, Some(gib)));
     add_type(&mut w, "western", json!({"RESKEY:availability_zones": "north, west"}));
+
     let mut zone = |body| {
         let id = c.volume(&mut w, body);
         let shown = c.ok(&mut w, Get, &format!("volumes/{id}"), Value::Null)["volume"].take();
@@ -198,8 +203,10 @@ fn a_volume_goes_to_a_backend_of_its_zone() {
     assert_eq!(zone(json!({"size": 1, "availability_zone": "west"})), json!(["west", "creating"]));
     assert_eq!(zone(json!({"size": 1, "volume_type": "western"})), json!(["west", "creating"]));
     assert_eq!(zone(json!({"size": 1, "volume_type": "western", "availability_zone": "east"}))[1], "error");
+
     let listed = c.ok(&mut w, Get, "volumes?availability_zone=west", Value::Null);
     assert_eq!(listed["volumes"].as_array().unwrap().len(), 2);
+
     let zones = c.ok(&mut w, Get, "os-availability-zone", Value::Null)["availabilityZoneInfo"].take();
     assert!(
         zones.as_array().unwrap().iter().map(|zone| &zone["zoneName"]).eq(["east", "nova", "west"]),

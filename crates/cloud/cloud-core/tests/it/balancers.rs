@@ -50,6 +50,7 @@ fn a_refusal_names_its_cause() {
         let is_named = fault["faultstring"].as_str().is_some_and(|text| text.contains(expected_text));
         assert!(is == status && is_named, "{body}: {is} {fault}");
     }
+
     let new = json!({"loadbalancer": {"vip_subnet_id": "$subnets"}});
     let (status, fault) = request(&mut Scene::at_first_level(), "POST", "loadbalancers", new);
     assert!(status == 409 && fault.to_string().contains("format level 3"), "{fault}");
@@ -62,12 +63,14 @@ fn its_ports_are_its_own_and_follow_its_members() {
         "/network/v2.0/ports/{}",
         get(&mut s, "loadbalancers/$loadbalancers")["vip_port_id"].as_str().unwrap()
     );
+
     let changes = [json!({"name": "n"}), json!({"device_owner": "x"}), json!({"fixed_ips": []})];
     assert_eq!(
         changes.map(|new| s.call("member", &format!("PUT {port} {}", json!({"port": new}))).status),
         [200, 409, 409]
     );
     assert_eq!(s.call("member", &format!("DELETE {port}")).status, 409);
+
     for (members, count) in [
         (json!([{"address": "10.2.0.9", "protocol_port": 1, "subnet_id": "$spare-subnet"}]), 2),
         (json!([]), 1),
@@ -82,6 +85,7 @@ fn its_ports_are_its_own_and_follow_its_members() {
 fn statuses_and_statistics_follow_the_hosts_reports() {
     let mut s = Scene::default();
     s.has_agent = false;
+
     let statuses = |s: &mut Scene| {
         let shown = ["loadbalancers/$loadbalancers", "pools/$pools", "pools/$pools/members/$lb-member"]
             .map(|p| get(s, p));
@@ -89,17 +93,20 @@ fn statuses_and_statistics_follow_the_hosts_reports() {
             format!("{} {}", item["provisioning_status"], item["operating_status"]).replace('"', "")
         })
     };
+
     request(&mut s, "PUT", "pools/$pools", json!({"pool": {"name": "n"}}));
     assert_eq!(statuses(&mut s), ["PENDING_UPDATE ONLINE", "PENDING_UPDATE ONLINE", "ACTIVE OFFLINE"]);
     report(&mut s, json!({"fault": "Why.", "health": {"$lb-member": true}, "stats": {}}));
     assert_eq!(statuses(&mut s), ["ERROR ONLINE", "ERROR ONLINE", "ACTIVE ONLINE"]);
     assert_eq!(get(&mut s, "loadbalancers/$loadbalancers")["status_reason"], "Why.");
+
     // The same report twice, and then one of a new namespace.
     for (count, total) in [(5, 5), (5, 5), (7, 7), (2, 9)] {
         let stats = json!({"$listeners": {"active": 1, "totals": [count, 0, 0, 0]}});
         report(&mut s, json!({"health": {"$lb-member": false}, "stats": stats}));
         assert_eq!(get(&mut s, "loadbalancers/$loadbalancers/stats")["total_connections"], total);
     }
+
     assert_eq!(statuses(&mut s), ["ACTIVE DEGRADED", "ACTIVE ERROR", "ACTIVE ERROR"]);
 }
 
@@ -107,6 +114,7 @@ fn statuses_and_statistics_follow_the_hosts_reports() {
 fn a_change_reads_no_other_balancer() {
     let mut s = Scene::default();
     s.has_agent = false;
+
     let mut cost = |more: usize| {
         for _ in 0..more {
             assert_eq!(
@@ -120,6 +128,7 @@ fn a_change_reads_no_other_balancer() {
                 201
             );
         }
+
         let before = s.state().balancer.visits();
         request(&mut s, "PUT", "pools/$pools/members/$lb-member", json!({"member": {"weight": more}}));
         s.state().balancer.visits() - before

@@ -48,6 +48,7 @@ fn template(method: &str, target: &str, body: &Value) -> String {
         Some(_) => "{id}".to_owned(),
         None => p.to_owned(),
     };
+
     let path = path.split('/').enumerate().map(part).collect::<Vec<_>>().join("/");
     let action = body.as_object().and_then(|b| b.keys().next()).filter(|_| path.ends_with("/action"));
     match action {
@@ -65,6 +66,7 @@ fn recorded(text: &str) -> Recorded {
         let key = (v["call"].as_str().unwrap().to_owned(), v["status"].as_u64().unwrap());
         all.entry(key).or_default().push((v["version"].clone(), v["body"].clone()));
     }
+
     all
 }
 
@@ -94,6 +96,7 @@ impl Scene {
         let ceph = Ceph { fsid: "f".into(), monitors: vec![("m".into(), 1)] };
         w.event(0, Event::Own(CloudEvent::Backend("ceph".into(), Health::Up(Some(Capacity::default())))));
         w.event(0, Event::Own(CloudEvent::Ceph(ceph)));
+
         let admin = w.admin.clone();
         let projects = w.ok(&admin, Method::Get, "/v3/projects?name=admin", Value::Null);
         ids.insert("project".to_owned(), projects["projects"][0]["id"].as_str().unwrap().to_owned());
@@ -101,9 +104,11 @@ impl Scene {
         ids.insert("other".to_owned(), w.token("other", "pw", Some("other")));
         ids.insert("admin".to_owned(), admin);
         ids.insert("nothing".to_owned(), "00000000-0000-4000-8000-000000000001".to_owned());
+
         for (name, key) in [("key", "k"), ("key3", "key3"), ("key_spec2", "spec2"), ("key_spec3", "spec3")] {
             ids.insert(name.to_owned(), key.to_owned());
         }
+
         Scene { w, s: Store::new(1), ids }
     }
 
@@ -124,6 +129,7 @@ impl Scene {
             }
             other => panic!("{other:?}"),
         }
+
         self.s.settle(&mut self.w);
     }
 }
@@ -139,6 +145,7 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
             scene.apply_directive(line);
             continue;
         }
+
         let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
         let (who, mut rest) = request_line.split_once(' ').unwrap();
         let mut version = Value::Null;
@@ -146,6 +153,7 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         if who != "nobody" {
             headers.push(("x-auth-token", scene.ids[who].clone()));
         }
+
         while let Some((option, behind)) =
             rest.split_once(' ').filter(|(o, _)| o.contains('=') || *o == "service")
         {
@@ -159,12 +167,14 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
             }
             rest = behind;
         }
+
         let mut words = rest.splitn(4, ' ');
         let mut next = || words.next().unwrap_or_default();
         let method = next();
         let target = next();
         let status = next();
         let body = next();
+
         let status: u64 = status.parse().unwrap_or_else(|_| panic!("a status in {line}"));
         let body = if body.is_empty() { "null" } else { body };
         let body: Value =
@@ -172,6 +182,7 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         let headers: Vec<(&str, &str)> = headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
         let w = &mut scene.w;
         w.now = w.now + Duration::from_millis(10);
+
         let path = format!("{root}{}", filled(target, &scene.ids));
         let request = w.request(Method::parse(method).unwrap(), &path, &headers, &body);
         let mut answer = w.send(0, request).unwrap();
@@ -182,6 +193,7 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
             end.random = w.request(Method::Get, "/", &[], &Value::Null).random;
             assert_eq!(w.send(0, end).unwrap().status, 204);
         }
+
         let ours = plain(&answer.value());
         let key = (template(method, target, &body), status);
         unseen.remove(&key);
@@ -193,6 +205,7 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
             ));
             continue;
         }
+
         if !name.is_empty() {
             let whole = answer.value();
             let resource =
@@ -202,12 +215,14 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
                 scene.ids.insert(format!("{name}_key"), secret.to_owned());
             }
         }
+
         let wrong = wrong(&all, &key, &version, &ours);
         if method != "HEAD" && !wrong.is_empty() {
             faults.push(format!("{line}\n    {}\n    {ours}", wrong.join(", ")));
         }
         scene.s.settle(&mut scene.w);
     }
+
     faults.extend(unseen.into_iter().map(|(call, status)| format!("nobody asks for {call} {status}")));
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }

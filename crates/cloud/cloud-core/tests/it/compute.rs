@@ -56,6 +56,7 @@ fn an_images_metadata_are_its_properties_and_nothing_else() {
     let mut scene = Scene::default();
     let replaced = call(&mut scene, "PUT@1", r#"images/$queued/metadata {"metadata":{"a":"b"}}"#, 200);
     assert_eq!(replaced, json!({"metadata": {"a": "b"}}));
+
     let image = scene.call("member", "GET /image/v2/images/$queued").value();
     assert_eq!((&image["a"], &image["k"]), (&json!("b"), &Value::Null));
     call(&mut scene, "POST@1", r#"images/$queued/metadata {"metadata":{"visibility":"community"}}"#, 400);
@@ -82,6 +83,7 @@ fn a_floating_address_comes_to_a_server_and_goes() {
     act(&mut scene, "POST@1", "$servers", json!({"addFloatingIp": foreign}), 404);
     act(&mut scene, "POST@1", "$servers", json!({"addFloatingIp": own}), 202);
     assert_eq!(show(&mut scene)["instance_id"], scene.names["$servers"]);
+
     act(&mut scene, "POST@1", "$servers", json!({"removeFloatingIp": own}), 202);
     assert_eq!(show(&mut scene)["fixed_ip"], Value::Null);
     act(&mut scene, "POST@1", "$servers", json!({"removeFloatingIp": own}), 409);
@@ -93,6 +95,7 @@ fn a_fixed_address_comes_to_a_server_and_goes() {
     let addresses = |scene: &mut Scene| call(scene, "GET", "servers/$servers/ips/k", 200)["k"].take();
     let before = addresses(&mut scene);
     act(&mut scene, "POST@1", "$servers", json!({"addFixedIp": {"networkId": "$networks"}}), 202);
+
     let both = addresses(&mut scene);
     let new = both.as_array().unwrap().iter().find(|address| **address != before[0]).unwrap();
     act(&mut scene, "POST@1", "$servers", json!({"removeFixedIp": {"address": new["addr"]}}), 202);
@@ -104,6 +107,7 @@ fn older_paths_lead_to_the_same_calls() {
     let mut scene = Scene::default();
     let versions = scene.call("nobody", "GET /compute").value();
     assert_eq!([&versions["versions"][0]["id"], &versions["versions"][1]["id"]], ["v2.0", "v2.1"]);
+
     for (path, status, has_tags) in [
         ("v2.1/$project", 200, true),
         ("v2", 200, false),
@@ -125,9 +129,11 @@ fn a_response_names_its_request_as_the_history_does() {
     assert!(
         scene.call("member", &format!("GET {V2_1}/servers/none")).header("x-compute-request-id").is_some()
     );
+
     let answer = scene.call("member", &format!("DELETE {V2_1}/servers/$servers"));
     settle(&mut scene);
     call(&mut scene, "GET", "servers/$servers", 404);
+
     let path =
         format!("servers/$servers/os-instance-actions/{}", answer.header("x-compute-request-id").unwrap());
     assert_eq!(call(&mut scene, "GET@21", &path, 200)["instanceAction"]["action"], "delete");
@@ -151,6 +157,7 @@ fn a_server_on_a_volume_is_rescued_and_leaves_no_disk() {
     act(&mut scene, "POST@86", &id, json!({"rescue": {}}), 400);
     act(&mut scene, "POST@87", &id, json!({"rescue": {}}), 200);
     assert_eq!(call(&mut scene, "GET", &format!("servers/{id}"), 200)["server"]["status"], "RESCUE");
+
     call(&mut scene, "DELETE", &format!("servers/{id}"), 204);
     settle(&mut scene);
     let rescue = format!("{id}_disk.rescue");
@@ -176,6 +183,7 @@ fn a_volume_of_a_shelved_server_is_in_use() {
     act(&mut scene, "POST", "$servers", json!({"shelve": null}), 202);
     let attach = r#"servers/$servers/os-volume_attachments {"volumeAttachment":{"volumeId":"$os-volumes"}}"#;
     call(&mut scene, "POST", attach, 200);
+
     let volume = call(&mut scene, "GET@1", "os-volumes/$os-volumes", 200)["volume"].take();
     assert_eq!(volume["status"], "in-use");
     assert_eq!(volume["attachments"][0]["serverId"], scene.names["$servers"]);

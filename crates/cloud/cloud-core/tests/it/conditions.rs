@@ -35,6 +35,7 @@ fn the_default_group_has_its_revision_before_it_is_stored() {
     let project = made["project"]["id"].as_str().unwrap();
     scene.call("admin", &format!("PUT /identity/v3/projects/{project}/users/$member/roles/$role-member"));
     scene.login("member", "new");
+
     let groups = scene.call("member", "GET /network/v2.0/security-groups").value();
     let rule = &groups["security_groups"][0]["security_group_rules"][0];
     let delete = format!("DELETE /network/v2.0/security-group-rules/{}", rule["id"].as_str().unwrap());
@@ -77,6 +78,7 @@ fn a_download_has_ranges_and_an_entity_tag() {
     let whole = scene.call("member", get);
     let etag = whole.header("etag").unwrap();
     assert_eq!((whole.status, whole.header("accept-ranges")), (200, Some("bytes")));
+
     let cases: [(&[(&str, &str)], _, _); 6] = [
         (&[("range", "bytes=5-"), ("if-range", etag)], 206, Some("bytes 5-1048575/1048576")),
         (&[("range", "bytes=5-"), ("if-range", "\"other\"")], 200, None),
@@ -85,10 +87,12 @@ fn a_download_has_ranges_and_an_entity_tag() {
         (&[("if-none-match", etag)], 304, None),
         (&[("if-match", "\"other\"")], 412, None),
     ];
+
     for (headers, status, range) in cases {
         let answer = scene.request_with("member", get, headers);
         assert_eq!((answer.status, answer.header("content-range")), (status, range), "{headers:?}");
     }
+
     let part = [("content-range", "bytes 0-9/100")];
     assert_eq!(scene.request_with("member", "PUT /image/v2/images/$queued/file", &part).status, 400);
 }
@@ -109,6 +113,7 @@ fn a_patch_that_cannot_be_read_whole_changes_nothing() {
             "{patch}"
         );
     }
+
     assert_eq!(scene.call("member", "GET /image/v2/images/$images").value()["name"], Value::Null);
 }
 

@@ -27,6 +27,7 @@ impl Agent {
         let made = w.post("/compute/agents", json!({"agent": {"host": name}}));
         let secret = made["agent"]["secret"].as_str().unwrap().to_owned();
         let agent = Agent { name, secret, mirror: Mirror::default(), version: String::new() };
+
         let facts = json!({
             "address": format!("10.0.{}.{}", n / 256, n % 256), "vcpus": 8, "memory_mib": 9000, "disk_gib": 99,
             "hypervisor": "QEMU", "version": 1,
@@ -35,16 +36,19 @@ impl Agent {
         assert_eq!(w.send(0, request).unwrap().status, 204);
         agent
     }
+
     pub fn request(&self, w: &mut World, path: &str, body: &Value) -> Request {
         let level = <levels::CloudLevel as levels::Level>::NEWEST.to_string();
         let headers = [("x-auth-token", self.secret.as_str()), (levels::HEADER, &level)];
         w.request(Post, &format!("/compute/agents/{}/{path}", self.name), &headers, body)
     }
+
     /// `None`: the request waits.
     pub fn poll(&self, w: &mut World, member: usize) -> Option<Answer> {
         let request = self.request(w, "sync", &json!(self.mirror.request(&self.version, Vec::new())));
         w.send(member, request)
     }
+
     /// Takes the present state, and leaves a request waiting.
     pub fn catch_up(&mut self, w: &mut World, member: usize) {
         while let Some(answer) = self.poll(w, member) {
@@ -72,6 +76,7 @@ impl Site {
             "/compute/v2.1/flavors",
             json!({"flavor": {"id": "f", "name": "f", "ram": 64, "vcpus": 1, "disk": 4}}),
         );
+
         let group = w.post("/network/v2.0/security-groups", json!({"security_group": {"name": "g"}}))["security_group"].take();
         let project = group["project_id"].as_str().unwrap();
         let limits = json!({"quota_set": {"instances": 9999, "cores": 9999, "ram": 999_999}});
@@ -79,6 +84,7 @@ impl Site {
         w.ok(&admin, Put, &format!("/network/v2.0/quotas/{project}"), json!({"quota": {"port": 9999}}));
         Site { w, agents, image, group }
     }
+
     pub fn network(&mut self) -> Value {
         let id = self.w.post("/network/v2.0/networks", json!({"network": {}}))["network"]["id"].take();
         self.w.post(
@@ -87,6 +93,7 @@ impl Site {
         );
         id
     }
+
     /// The id of the first.
     pub fn create(&mut self, network: &Value, count: usize) -> String {
         let server = json!({
@@ -98,6 +105,7 @@ impl Site {
             .unwrap()
             .to_owned()
     }
+
     fn make_disks(&mut self) {
         while let Some((member, turn)) = self.w.turns.pop() {
             if let JobTransition::Begin(number, JobSpec::Disks(_)) = turn {
@@ -105,11 +113,13 @@ impl Site {
             }
         }
     }
+
     fn count(&mut self, work: impl FnOnce(&mut Site)) -> u64 {
         let before = self.w.members[0].state().visits();
         work(self);
         self.w.members[0].state().visits() - before
     }
+
     /// A page, and the one behind it.
     fn pages(&mut self, path: &str, name: &str) {
         let admin = self.w.admin.clone();
@@ -126,6 +136,7 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
     let mut site = Site::new(1, hosts);
     let mut network = Value::Null;
     let role = site.w.role("member");
+
     let token = site.w.admin.clone();
     let admin = site.w.ok(&token, Get, "/v3/users?name=admin", Value::Null)["users"][0]["id"].take();
     let admin = admin.as_str().unwrap();
@@ -136,17 +147,21 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
             site.w.post("/v3/projects", json!({"project": {"name": network}}))["project"]["id"].take();
         site.w.put(&format!("/v3/projects/{}/users/{admin}/roles/{role}", project.as_str().unwrap()));
     }
+
     let backlog = site.count(|site| drop(site.create(&network, 1)));
     site.make_disks();
     site.agents.iter_mut().for_each(|agent| agent.catch_up(&mut site.w, 0));
+
     let create = site.count(|site| drop(site.create(&network, 1)));
     let woken = std::iter::from_fn(|| site.w.late()).count();
     assert!(
         (2..=SERVERS_PER_NETWORK + 2).contains(&woken),
         "only the network's hosts hear of it, not {woken}"
     );
+
     let unrelated = site.count(|site| drop(site.network()));
     assert_eq!(site.w.late(), None, "a new network concerns no host");
+
     let heartbeat = site.count(|site| {
         let request = site.agents[0].request(&mut site.w, "told", &json!({}));
         assert_eq!(site.w.send(0, request).unwrap().status, 204);

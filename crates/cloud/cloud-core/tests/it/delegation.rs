@@ -26,6 +26,7 @@ impl Rig {
         let token = w.token("alice", "pw", Some("alice"));
         Rig { w, alice, bob, project, token }
     }
+
     fn body(&self, more: Value) -> Value {
         let mut trust = json!({
             "trustor_user_id": self.alice, "trustee_user_id": self.bob, "project_id": self.project,
@@ -34,10 +35,12 @@ impl Rig {
         trust.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         json!({"trust": trust})
     }
+
     fn trust(&mut self, more: Value) -> String {
         let body = self.body(more);
         self.w.ok(&self.token, Post, TRUSTS, body)["trust"]["id"].as_str().unwrap().to_owned()
     }
+
     /// At the last member, which leads only if it is alone.
     fn login(&mut self, user: &str, trust: &str) -> Answer {
         let auth =
@@ -45,9 +48,11 @@ impl Rig {
         let request = self.w.request(Post, "/v3/auth/tokens", &[], &json!({"auth": auth}));
         self.w.send(self.w.members.len() - 1, request).unwrap()
     }
+
     fn token_of(&mut self, trust: &str) -> String {
         self.login("bob", trust).header("x-subject-token").unwrap().to_owned()
     }
+
     fn status(&mut self, token: &str) -> u16 {
         self.w.call(token, Get, "/image/v2/images", Value::Null).status
     }
@@ -59,14 +64,17 @@ fn a_trusts_token_has_the_lent_roles_and_leads_nowhere_else() {
     for (impersonation, user) in [(true, rig.alice.clone()), (false, rig.bob.clone())] {
         let trust = rig.trust(json!({"impersonation": impersonation, "roles": [{"name": "reader"}]}));
         assert_eq!(["eve", "alice"].map(|user| rig.login(user, &trust).status), [403; 2]);
+
         let shown = rig.login("bob", &trust).value()["token"].take();
         assert_eq!((&shown["user"]["id"], &shown["project"]["id"]), (&json!(user), &json!(rig.project)));
         assert_eq!(
             (shown["roles"].as_array().unwrap().len(), &shown["OS-TRUST:trust"]["id"]),
             (1, &json!(trust))
         );
+
         let token = rig.token_of(&trust);
         assert_eq!(rig.status(&token), 200);
+
         for (path, body) in [
             ("/image/v2/images".to_owned(), json!({})),
             (TRUSTS.to_owned(), rig.body(json!({}))),
@@ -82,6 +90,7 @@ fn a_trusts_token_has_the_lent_roles_and_leads_nowhere_else() {
         ] {
             assert_eq!(rig.w.call(&token, Post, &path, body).status, 403, "{path}");
         }
+
         assert_eq!(rig.w.call(&token, Get, "/v3/credentials", Value::Null).status, 403);
     }
 }
@@ -96,6 +105,7 @@ fn nobody_lends_or_sees_what_is_not_theirs() {
         rig.w.call(&rig.token, Post, TRUSTS, rig.body(json!({"roles": [{"name": "admin"}]}))).status,
         404
     );
+
     let role = rig.w.role("member");
     for (method, end) in [
         (Get, String::new()),
@@ -105,6 +115,7 @@ fn nobody_lends_or_sees_what_is_not_theirs() {
     ] {
         assert_eq!(rig.w.call(&eve, method, &format!("{TRUSTS}/{trust}{end}"), Value::Null).status, 403);
     }
+
     assert_eq!(
         rig.w.ok(&eve, Get, &format!("{TRUSTS}?trustor_user_id={}", rig.alice), Value::Null)["trusts"],
         json!([])
@@ -116,6 +127,7 @@ fn uses_are_counted_by_the_leader() {
     let mut rig = Rig::new(3);
     let trust = rig.trust(json!({"remaining_uses": 2}));
     assert_eq!(rig.login("eve", &trust).status, 403);
+
     let first = rig.token_of(&trust);
     rig.w.elect(1);
     assert_eq!([rig.login("bob", &trust).status, rig.login("bob", &trust).status], [201, 401]);
@@ -135,6 +147,7 @@ fn a_trusts_tokens_end_with_its_time_its_roles_and_its_users() {
         let project = rig.project.clone();
         let off = json!({"user": {"enabled": false}});
         assert_eq!(rig.status(&token), 200);
+
         let (method, path, body) = match end {
             "time" => {
                 rig.w.now = rig.w.now + Duration::from_secs(60);
@@ -148,6 +161,7 @@ fn a_trusts_tokens_end_with_its_time_its_roles_and_its_users() {
         };
         rig.w.ok(&admin, method, &path, body);
         assert_eq!([rig.status(&token), rig.login("bob", &trust).status], [401; 2], "{end}");
+
         rig.w.now = rig.w.now + Duration::from_secs(3 * 86_400);
         rig.w.tick();
         assert!(rig.w.members[0].state().identity.trusts.is_empty(), "{end}");
@@ -207,6 +221,7 @@ fn only_an_administrator_makes_ec2_keys_for_a_project_in_which_their_user_has_no
     let (_, other) = rig.w.user("carol", "member");
     let admin = rig.w.admin.clone();
     let keys = format!("/v3/users/{}/credentials/OS-EC2", rig.alice);
+
     let blob = json!({"access": "a", "secret": "s"}).to_string();
     let of = |project: &str| json!({"credential": {"user_id": rig.alice, "project_id": project, "type": "ec2", "blob": blob}});
     let own = rig.w.ok(&rig.token, Post, "/v3/credentials", of(&rig.project))["credential"]["id"].take();
@@ -221,5 +236,6 @@ fn only_an_administrator_makes_ec2_keys_for_a_project_in_which_their_user_has_no
     ] {
         assert_eq!(rig.w.call(&rig.token, method, &path, body).status, 403, "{path}");
     }
+
     assert_eq!(rig.w.call(&admin, Post, &keys, json!({"tenant_id": other})).status, 201);
 }

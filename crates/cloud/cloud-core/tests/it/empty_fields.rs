@@ -48,12 +48,14 @@ fn an_access_rule_is_refused_unless_a_request_can_match_it() {
         rule[field] = value.into();
         credential(json!({"access_rules": [rule]}))
     };
+
     for (field, value) in
         [("method", "get"), ("path", "v2/images"), ("service", "the images"), ("verb", "GET")]
     {
         assert_eq!(with(field, value).1.status, 400, "{field}");
     }
     assert_eq!(with("path", &format!("/{}", "a".repeat(224))).1.status, 201);
+
     for (method, statuses) in [("GET", [200, 200]), ("HEAD", [200, 401])] {
         let (mut w, made) = with("method", method);
         let token = login(&mut w, &made);

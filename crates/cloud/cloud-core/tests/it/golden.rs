@@ -85,6 +85,7 @@ fn answers_have_the_form_of_stocks() {
         let key = (v["call"].as_str().unwrap().to_owned(), v["status"].as_u64().unwrap());
         recorded.entry(key).or_default().push(v["body"].clone());
     }
+
     // A list's items may be like those of any list that the call gave.
     for bodies in recorded.values_mut() {
         let mut items: BTreeMap<String, Vec<Value>> = BTreeMap::new();
@@ -97,6 +98,7 @@ fn answers_have_the_form_of_stocks() {
             }
         }
     }
+
     let mut unseen: BTreeSet<_> = recorded.keys().cloned().collect();
     let mut w = World::new(1);
     let mut ids: BTreeMap<String, String> = BTreeMap::new();
@@ -106,6 +108,7 @@ fn answers_have_the_form_of_stocks() {
     ids.insert("new_region".into(), "new-region".into());
     ids.insert("role_admin".into(), w.role("admin"));
     let mut wrong = Vec::new();
+
     // A line: who METHOD path [subject=token] status [body] [=> name for the new id, or for the new token]
     for line in SCENARIO.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
@@ -113,6 +116,7 @@ fn answers_have_the_form_of_stocks() {
         let mut word = || words.next().unwrap_or_default();
         let who = word();
         let method = word();
+
         let target = word();
         let mut rest = word();
         let mut subject = String::new();
@@ -120,6 +124,7 @@ fn answers_have_the_form_of_stocks() {
             let (s, behind) = s.split_once(' ').unwrap();
             (subject, rest) = (filled(s, &ids), behind);
         }
+
         let (status, body) = rest.split_once(' ').unwrap_or((rest, "null"));
         let status: u64 = status.parse().unwrap_or_else(|_| panic!("a status in {line}"));
         let body: Value = serde_json::from_str(&filled(body, &ids)).unwrap_or_else(|e| panic!("{line}: {e}"));
@@ -127,6 +132,7 @@ fn answers_have_the_form_of_stocks() {
         let mut headers = vec![("x-auth-token", token.as_str()), ("x-subject-token", subject.as_str())];
         headers.retain(|(_, v)| !v.is_empty() && *v != "nobody");
         w.now = w.now + std::time::Duration::from_micros(10);
+
         let request = w.request(Method::parse(method).unwrap(), &filled(target, &ids), &headers, &body);
         let answer = w.send(0, request).unwrap();
         let ours = answer.value();
@@ -134,6 +140,7 @@ fn answers_have_the_form_of_stocks() {
             wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));
             continue;
         }
+
         if let Some(token) = answer.header("x-subject-token").filter(|_| method == "POST") {
             ids.insert(name.to_owned(), token.to_owned());
         } else if !name.is_empty() {
@@ -146,12 +153,15 @@ fn answers_have_the_form_of_stocks() {
                 ids.insert("rule".into(), rule.to_owned());
             }
         }
+
         let key = (format!("{method} {}", template(target)), status);
         unseen.remove(&key);
+
         // (Stock answers a wrong method in another form than all else.)
         if method == "HEAD" || status == 405 {
             continue;
         }
+
         let all: Vec<Vec<String>> = recorded
             .get(&key)
             .into_iter()
@@ -162,10 +172,12 @@ fn answers_have_the_form_of_stocks() {
                 out
             })
             .collect();
+
         if let Some(least) = all.into_iter().min_by_key(Vec::len).filter(|l| !l.is_empty()) {
             wrong.push(format!("{line}\n    {}\n    {ours}", least.join(", ")));
         }
     }
+
     wrong.extend(unseen.into_iter().map(|(call, status)| format!("nobody asks for {call} {status}")));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

@@ -88,10 +88,12 @@ fn a_host_name_is_one_label_of_a_dns_name() {
         let id = create(&mut scene, json!({"name": name}));
         assert_eq!(on_host(&mut scene, &id).guest.hostname, hostname);
     }
+
     let id = create(&mut scene, json!({"name": "n".repeat(80), "max_count": 2}));
     assert_eq!(on_host(&mut scene, &id).guest.hostname, "n".repeat(61) + "-1");
     act(&mut scene, &id, json!({"rebuild": {"imageRef": "$images", "hostname": "new.example.org"}}));
     assert_eq!(on_host(&mut scene, &id).guest.hostname, "new.example.org");
+
     for (minor, fields) in [
         (90, json!({"hostname": "a.b"})),
         (94, json!({"hostname": "a\nb"})),
@@ -137,6 +139,7 @@ fn a_snapshot_inherits_from_the_image_as_it_was_at_boot() {
     {
         set_image_field(&mut scene, name, value);
     }
+
     let id = create(&mut scene, json!({}));
     ok(&mut scene, "member", "DELETE /image/v2/images/$images");
     let made = act(&mut scene, &id, json!({"createImage": {"name": "b", "metadata": {"build": "7"}}}));
@@ -187,6 +190,7 @@ fn the_root_password_goes_to_the_config_drive_and_not_to_the_host() {
     let id = create(&mut scene, json!({"adminPass": "first secret", "config_drive": true}));
     assert_eq!(last_drive(&scene).admin_pass.as_deref(), Some("first secret"));
     assert!(!ok(&mut scene, "admin", "GET /compute/agents/node/state").to_string().contains("secret"));
+
     act(&mut scene, &id, json!({"rescue": {"adminPass": "second secret"}}));
     assert_eq!(last_drive(&scene).admin_pass.as_deref(), Some("second secret"));
     assert!(last_drive(&scene).server.disks[0].id.ends_with(".rescue"));
@@ -199,6 +203,7 @@ fn an_image_can_demand_a_config_drive() {
     let mut scene = Scene::default();
     let rebuilt = create(&mut scene, json!({}));
     set_image_field(&mut scene, "img_config_drive", json!("mandatory"));
+
     let made = create(&mut scene, json!({}));
     for id in [made, rebuilt] {
         act(&mut scene, &id, json!({"rebuild": {"imageRef": "$images"}}));
@@ -232,6 +237,7 @@ fn a_subnet_gives_its_routes_and_its_ipv6_mode() {
         subnet["network_id"] = network.clone();
         ok(&mut scene, "member", &format!("POST /network/v2.0/subnets {}", json!({"subnet": subnet})));
     }
+
     let id = create(&mut scene, json!({"networks": [{"uuid": network, "tag": "front"}]}));
     let data: Value =
         serde_json::from_str(&served(&mut scene, &id, "openstack/latest/network_data.json")).unwrap();
@@ -245,6 +251,7 @@ fn the_host_hears_of_a_renamed_security_group() {
     let mut scene = Scene::default();
     let id = scene.names["$servers"].clone();
     let before = host_state(&mut scene).version;
+
     ok(
         &mut scene,
         "member",

@@ -18,9 +18,11 @@ fn content() -> Content {
         refusal: None,
     }
 }
+
 fn id(v: &Value) -> String {
     v["id"].as_str().unwrap().to_owned()
 }
+
 fn put_file(w: &mut World, token: &str, path: &str) -> (Answer, Option<Flow>) {
     let headers = [("x-auth-token", token), ("content-type", "application/octet-stream")];
     let request = w.request(Put, path, &headers, &Value::Null);
@@ -28,6 +30,7 @@ fn put_file(w: &mut World, token: &str, path: &str) -> (Answer, Option<Flow>) {
     let flow = Flow::take(&mut answer);
     (answer, flow)
 }
+
 /// Tells how an upload ended, as the program does.
 fn end(w: &mut World, flow: &Flow, end: Result<Content, String>) -> u16 {
     let Flow::Store { ticket, .. } = flow else { panic!("{flow:?}") };
@@ -55,6 +58,7 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
     let id = id(&w.ok(&admin, Post, "/image/v2/images", body));
     let path = format!("/image/v2/images/{id}");
     assert_eq!(w.call(&admin, Put, &format!("{path}/file"), Value::Null).status, 415);
+
     let (_, flow) = put_file(&mut w, &admin, &format!("{path}/file"));
     assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "saving");
     assert_eq!(
@@ -62,6 +66,7 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
         409,
         "somebody else sends already"
     );
+
     let flow = flow.unwrap();
     let stolen = Flow::Store {
         image: id.clone(),
@@ -71,15 +76,19 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
         project: String::new(),
     };
     assert_eq!(end(&mut w, &stolen, Ok(content())), 410);
+
     // The first attempt breaks off, the next one succeeds.
     assert_eq!(end(&mut w, &flow, Err("the client went away".into())), 204);
     assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "queued");
+
     let (_, second) = put_file(&mut w, &admin, &format!("{path}/file"));
     assert_eq!(end(&mut w, &flow, Ok(content())), 410, "the first ticket is void");
     assert_eq!(end(&mut w, &second.unwrap(), Ok(content())), 204);
+
     let shown = w.ok(&admin, Get, &path, Value::Null);
     assert_eq!((&shown["status"], &shown["size"]), (&json!("active"), &json!(3_u64 << 30)));
     assert_eq!(shown["os_distro"], "debian");
+
     let mut answer = w.call(&admin, Get, &format!("{path}/file"), Value::Null);
     let Some(Flow::Send { image, range, project }) = Flow::take(&mut answer) else { panic!("{answer:?}") };
     assert_eq!((image, range, project.is_empty()), (id, 0..3 << 30, false));
@@ -96,10 +105,12 @@ fn an_upload_whose_member_died_leaves_an_image_that_can_be_filled_again() {
         "/image/v2/images",
         json!({"disk_format": "raw", "container_format": "bare"}),
     ));
+
     let path = format!("/image/v2/images/{id}");
     put_file(&mut w, &admin, &format!("{path}/file"));
     s.settle(&mut w);
     assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "saving");
+
     w.now = w.now + Duration::from_secs(61);
     w.tick();
     s.settle(&mut w);
@@ -116,15 +127,18 @@ fn a_staged_file_counts_when_it_is_imported() {
         "/image/v2/images",
         json!({"disk_format": "raw", "container_format": "bare"}),
     ));
+
     let path = format!("/image/v2/images/{id}");
     let import = json!({"method": {"name": "glance-direct"}});
     assert_eq!(w.call(&admin, Post, &format!("{path}/import"), import.clone()).status, 409);
+
     let (_, flow) = put_file(&mut w, &admin, &format!("{path}/stage"));
     assert_eq!(
         w.call(&admin, Post, &format!("{path}/import"), import.clone()).status,
         409,
         "it is not whole"
     );
+
     assert_eq!(end(&mut w, &flow.unwrap(), Ok(content())), 204);
     assert_eq!(w.ok(&admin, Get, &path, Value::Null)["checksum"], Value::Null);
     assert_eq!(w.call(&admin, Post, &format!("{path}/import"), import).status, 202);
@@ -138,6 +152,7 @@ fn an_image_is_seen_by_those_that_it_is_for() {
     let (_, other) = w.user("v", "member");
     let u = w.token("u", "pw", Some("u"));
     let v = w.token("v", "pw", Some("v"));
+
     let admin = w.admin.clone();
     let id = image(&mut w, &u, json!({}));
     let path = format!("/image/v2/images/{id}");
@@ -145,20 +160,25 @@ fn an_image_is_seen_by_those_that_it_is_for() {
         w.ok(&v, Get, &format!("/image/v2/images?{query}"), Value::Null)["images"].as_array().unwrap().len()
     };
     assert_eq!(w.call(&v, Get, &path, Value::Null).status, 404);
+
     w.ok(&u, Post, &format!("{path}/members"), json!({"member": other}));
     assert_eq!((w.call(&v, Get, &path, Value::Null).status, listed(&mut w, "")), (200, 0));
     assert_eq!(listed(&mut w, "member_status=all"), 1);
+
     // Only he himself says that he wants it, and it stays somebody else's.
     let member = format!("{path}/members/{other}");
     assert_eq!(w.call(&u, Put, &member, json!({"status": "accepted"})).status, 403);
+
     w.ok(&v, Put, &member, json!({"status": "accepted"}));
     assert_eq!(listed(&mut w, ""), 1);
     assert_eq!(w.call(&v, Delete, &path, Value::Null).status, 403);
+
     let headers =
         [("x-auth-token", u.as_str()), ("content-type", "application/openstack-images-v2.1-json-patch")];
     let patch = json!([{"op": "replace", "path": "/visibility", "value": "public"}]);
     let request = w.request(Patch, &path, &headers, &patch);
     assert_eq!(w.send(0, request).unwrap().status, 403, "only an administrator gives to all");
+
     // A deactivated image can be seen, and not read.
     w.ok(&admin, Post, &format!("{path}/actions/deactivate"), Value::Null);
     assert_eq!(w.call(&u, Get, &format!("{path}/file"), Value::Null).status, 403);
@@ -179,6 +199,7 @@ fn a_mismatched_file_is_stored_only_by_option_and_at_level_2() {
         let id = id(&w.post("/image/v2/images", json!({"disk_format": "raw", "container_format": "bare"})));
         let flow = put_file(&mut w, &admin, &format!("/image/v2/images/{id}/file")).1.unwrap();
         assert!(matches!(flow, Flow::Store { stores_mismatch, .. } if stores_mismatch == is_stored));
+
         let status = end(&mut w, &flow, Ok(Content { refusal: Some("it is a qcow2".into()), ..content() }));
         assert_eq!(status, if is_finalized { 204 } else { 409 });
     }
@@ -198,6 +219,7 @@ fn no_request_makes_a_disk_of_a_mismatched_file() {
     };
     let lines: Vec<&str> = cloud_core::fuzz::of_member().filter(makes_disk).collect();
     assert!(lines.len() >= 6, "{lines:?}");
+
     for line in lines {
         let mut scene = Scene::default();
         scene.refusal = Some("it is a qcow2".into());
@@ -217,12 +239,14 @@ fn definitions_get_the_prefix_of_a_type_and_private_ones_stay_hidden() {
     let path = "/image/v2/metadefs/namespaces";
     let shown = scene.call("member", &format!("GET {path}/k?resource_type=k")).value();
     assert_eq!(shown["properties"], json!({"x:k": {"title": "K", "type": "string"}}));
+
     let mut tags_after = |headers| {
         let line = format!(r#"POST {path}/k/tags {{"tags":[{{"name":"t"}}]}}"#);
         assert_eq!(scene.request_with("admin", &line, headers).status, 201);
         scene.call("member", &format!("GET {path}/k/tags")).value()["tags"].as_array().unwrap().len()
     };
     assert_eq!([tags_after(&[("x-openstack-append", "True")]), tags_after(&[])], [2, 1]);
+
     scene.call("admin", &format!(r#"PUT {path}/k {{"namespace":"k","protected":true}}"#));
     assert_eq!(scene.call("stranger", &format!("GET {path}/k/tags")).status, 404);
     assert_eq!(scene.call("stranger", &format!("GET {path}")).value()["namespaces"], json!([]));

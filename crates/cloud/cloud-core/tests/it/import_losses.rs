@@ -53,6 +53,7 @@ fn import(change: impl Fn(&str, Value) -> Value) -> (Scene, BTreeMap<&'static st
         let reported = send(&mut scene, kind, &change(kind, record));
         found.entry(kind).or_default().push_str(&reported);
     }
+
     (scene, found)
 }
 
@@ -106,12 +107,14 @@ fn an_unknown_field_of_an_inner_object_gives_a_finding() {
         ("volume", "/attachments/0"),
         ("server", "/flavor"),
     ];
+
     let (_, found) = import(|kind, mut record| {
         if let Some((_, path)) = inner.iter().find(|(own, _)| *own == kind) {
             record.pointer_mut(path).unwrap()["novelty"] = 1.into();
         }
         record
     });
+
     for (kind, _) in inner {
         assert!(found[kind].contains(".novelty"), "{kind}: {}", found[kind]);
     }

@@ -48,6 +48,7 @@ fn an_imported_volume_stays_whole_until_the_commit() {
         "os-vol-tenant-attr:tenant_id": project,
     });
     assert_eq!(send(&mut scene, "volume", &volume), json!({"new": 1, "findings": []}));
+
     let path = format!("/volume/v3/$project/volumes/{ID}");
     let action = |body: Value| format!("POST {path}/action {body}");
     for line in [
@@ -59,6 +60,7 @@ fn an_imported_volume_stays_whole_until_the_commit() {
         assert_eq!(answer.status, 409, "{line}");
         assert!(String::from_utf8_lossy(&answer.body).contains("loligo import commit"));
     }
+
     assert_eq!(scene.call("member", &format!(r#"PUT {path} {{"volume":{{"name":"new"}}}}"#)).status, 200);
     assert_eq!(scene.call("admin", "POST /import/commit {}").status, 200);
     assert_eq!(scene.call("member", &format!("DELETE {path}")).status, 202);
@@ -107,6 +109,7 @@ fn an_imported_rule_with_an_unknown_method_leaves_the_others_in_force() {
     let options = json!({"multi_factor_auth_enabled": true, "multi_factor_auth_rules": [["password", "totp"], ["mapped"]]});
     send(&mut scene, "user", &json!({"id": "u", "name": "ann", "domain_id": "default", "options": options}));
     assert_eq!(scene.call("admin", r#"PATCH /identity/v3/users/u {"user":{"password":"p"}}"#).status, 200);
+
     let identity = json!({"methods": ["password"], "password": {"user": {"id": "u", "password": "p"}}});
     let answer = scene.call(
         "nobody",
@@ -143,6 +146,7 @@ fn a_router_with_more_routes_than_it_could_get_can_lose_some() {
         |n: u32| json!({"destination": format!("172.16.{}.{}/32", n / 250, n % 250), "nexthop": "10.1.0.99"});
     let routes = Vec::from_iter((0..5002).map(route));
     send(&mut scene, "router", &json!({"id": ID, "project_id": "p", "routes": routes}));
+
     let body = json!({"router": {"routes": [route(0)]}});
     let answer = scene.call("admin", &format!("PUT /network/v2.0/routers/{ID}/remove_extraroutes {body}"));
     assert_eq!(answer.value()["router"]["routes"].as_array().map(Vec::len), Some(5001), "{}", answer.status);

@@ -16,6 +16,7 @@ fn play(driver: &str) {
         let body = answer.value();
         let mut words = expected.split(' ');
         assert_eq!(answer.status.to_string(), words.next().unwrap(), "{line}\n{body}");
+
         for word in words {
             let (pointer, rest) = word.split_at(word.find(['=', '#', '>']).unwrap());
             let value = body.pointer(pointer).unwrap_or_else(|| panic!("{line}\nno {pointer} in {body}"));
@@ -33,8 +34,10 @@ fn play(driver: &str) {
                 (_, name) => drop(scene.names.insert(format!("${name}"), value.as_str().unwrap().to_owned())),
             }
         }
+
         count += 1;
     }
+
     assert!(count > 20, "{count}");
 }
 

@@ -16,6 +16,7 @@ fn agent(w: &mut World, secret: &str, is_upgraded: bool, number: u8) -> Answer {
     request.random = [number; 32];
     request.headers.push(("x-auth-token".into(), secret.into()));
     request.headers.extend(is_upgraded.then(|| (HEADER.into(), NEWEST.to_string())));
+
     let facts = json!({
         "address": "192.0.2.1", "vcpus": 1, "memory_mib": 1024, "disk_gib": 9,
         "hypervisor": "QEMU", "version": 1,
@@ -78,6 +79,7 @@ fn finalizing_gives_the_hosts_a_new_plan() {
     for name in ["b", "c"] {
         w.event(0, Event::Announced { name: name.into(), reads: NEWEST });
     }
+
     let level = NEWEST.to_string();
     let desired = |w: &mut World| {
         let headers = [("x-auth-token", secret), (HEADER, level.as_str())];
@@ -86,6 +88,7 @@ fn finalizing_gives_the_hosts_a_new_plan() {
     };
     let before = desired(&mut w);
     assert_eq!(finalize(&mut w).status, 200);
+
     let after = desired(&mut w);
     assert_eq!([&before, &after].map(|state| state["network"]["flooding"] == true), [false, true]);
     assert_ne!(before["version"], after["version"], "an agent waits for another version");
@@ -100,10 +103,12 @@ fn level_3_brings_load_balancers_into_the_catalogue() {
         let own = catalogue.as_array().unwrap().iter().filter(|service| service["type"] == "load-balancer");
         own.cloned().collect::<Vec<_>>()
     };
+
     // As in a cloud that an earlier release has made.
     let path = format!("/v3/services/{}", entries(&mut w)[0]["id"].as_str().unwrap());
     w.ok(&admin, http_core::Method::Delete, &path, Value::Null);
     assert_eq!([finalize(&mut w).status, finalize(&mut w).status], [200, 200]);
+
     let [service] = &entries(&mut w)[..] else { panic!("there must be one") };
     let endpoint = &service["endpoints"][0];
     assert_eq!([&endpoint["url"], &endpoint["region"]], ["http://cloud:5000/load-balancer", "RegionOne"]);

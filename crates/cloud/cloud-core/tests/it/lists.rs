@@ -59,15 +59,18 @@ fn scene() -> (Scene, Vec<&'static str>) {
             checks.push(line);
             continue;
         }
+
         let (request, name) = request.split_once(" => ").unwrap_or((request, ""));
         let answer = scene.call(user, request);
         assert!(answer.status < 300, "{line}: {}", String::from_utf8_lossy(&answer.body));
+
         if !name.is_empty() {
             let body = answer.value();
             let id = body.get("id").or_else(|| body.as_object()?.values().next()?.get("id"));
             scene.names.insert(format!("${name}"), id.unwrap().as_str().unwrap().to_owned());
         }
     }
+
     (scene, checks)
 }
 
@@ -82,17 +85,20 @@ fn every_list_comes_in_pages_and_ends() {
         if route.method != Method::Get || path.contains('{') || UNPAGED.split(' ').any(|p| p == path) {
             continue;
         }
+
         let query = match path.split_once("usage") {
             Some((_, "")) => "start=2027-01-01&detailed=1&",
             Some(_) => "start=2027-01-01&",
             None => "",
         };
+
         let whole = scene.call("admin", &format!("GET {path}?{query}"));
         if whole.status != 200 || !items(&whole).is_some_and(|all| all.first().is_some_and(Value::is_object))
         {
             continue;
         }
         walked += 1;
+
         // Horizon takes the last item for the marker until a page is empty. Other clients follow the links.
         for follows_links in [false, true] {
             let mut all = markers(&whole);
@@ -106,12 +112,14 @@ fn every_list_comes_in_pages_and_ends() {
                 wrong.extend((page.len() > 1).then(|| format!("{target} has {} items", page.len())));
                 seen.extend(page);
             }
+
             if service.kind == "identity" {
                 all.sort();
             }
             wrong.extend((seen != all).then(|| format!("{path}: the pages are {seen:?}, not {all:?}")));
         }
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(walked >= 45, "only {walked} lists were found");
 }
@@ -130,17 +138,20 @@ fn every_filter_is_obeyed_or_refused() {
         if !target.contains("sort") {
             names.sort_unstable();
         }
+
         let actual = match expected.trim() {
             _ if answer.status != 200 => answer.status.to_string(),
             "some" if !all.is_empty() => "some".to_owned(),
             count if count.starts_with('#') || names.len() < all.len() => format!("#{}", all.len()),
             _ => names.join(" "),
         };
+
         wrong.extend(
             (actual != expected.trim())
                 .then(|| format!("{line}\n    gave {actual}: {:.150}", answer.value().to_string())),
         );
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -175,6 +186,7 @@ fn usage_ends_now_and_its_pages_add_up() {
             "/compute/v2.1/os-simple-tenant-usage/$project?start=2027-01-01T01:00:00%2B01:00&end=2030-01-01";
         scene.call("member", &format!("GET {path}{query}")).value()["tenant_usage"].take()
     };
+
     let whole = usage("");
     let first = usage("&limit=1");
     assert_eq!(whole["start"], "2027-01-01T00:00:00.000000");
@@ -189,12 +201,14 @@ fn a_server_shows_the_ingress_rules_of_its_groups() {
     let rule = r#"{"security_group_id":"$security-groups","direction":"ingress","protocol":"tcp","remote_group_id":"$security-groups"}"#;
     let made = format!(r#"POST /network/v2.0/security-group-rules {{"security_group_rule":{rule}}}"#);
     assert_eq!(scene.call("member", &made).status, 201);
+
     let body = scene.call("member", "GET /compute/v2.1/servers/$servers/os-security-groups").value();
     let [group] = &body["security_groups"].as_array().unwrap()[..] else { panic!("{body}") };
     assert_eq!(
         (group["id"].as_str(), &group["name"]),
         (Some(&*scene.names["$security-groups"]), &json!("k"))
     );
+
     let shown = |r: &Value| {
         json!([r["ip_protocol"], r["from_port"], r["to_port"], r["group"]["name"], r["ip_range"]])
     };

@@ -19,6 +19,7 @@ fn a_password_is_hashed_once_for_many_logins() {
         w.token("admin", "secret", Some("admin"));
     }
     assert_eq!(w.hashed, before, "it is known already");
+
     for _ in 0..2 {
         assert_eq!(w.login(World::password("admin", "wrong"), Value::Null).status, 401);
     }
@@ -31,11 +32,13 @@ fn a_full_queue_of_hashes_tells_no_guess_from_the_right_password() {
     w.user("u", "member");
     w.token("u", "pw", None);
     w.is_hashing_stuck = true;
+
     let mut login = |name, password: &str| {
         let body = json!({"auth": {"identity": World::password(name, password)}});
         let request = w.request(Post, "/v3/auth/tokens", &[], &body);
         w.send(0, request).map(|answer| answer.status)
     };
+
     let first_answer = (0..1000).find_map(|n| login("u", &format!("guess {n}")));
     assert_eq!(first_answer, Some(503));
     assert_eq!(login("u", "pw"), Some(503));
@@ -49,6 +52,7 @@ fn whatever_is_wrong_sounds_and_costs_the_same() {
     let mut w = World::with(1, options);
     let (user, _) = w.user("u", "member");
     w.user("off", "member");
+
     let off = w.ok(&w.admin.clone(), Get, "/v3/users?name=off", Value::Null)["users"][0]["id"].clone();
     w.ok(
         &w.admin.clone(),
@@ -56,8 +60,10 @@ fn whatever_is_wrong_sounds_and_costs_the_same() {
         &format!("/v3/users/{}", off.as_str().unwrap()),
         json!({"user": {"enabled": false}}),
     );
+
     let mut output = Vec::new();
     let mut tries = vec![("nobody", "x"), ("off", "pw"), ("u", "1"), ("u", "2"), ("u", "3")];
+
     // Locked out: the right one is wrong, too (CVE-2021-38155 told the difference).
     tries.extend([("u", "pw"), ("u", "4")]);
     for (name, password) in tries {
@@ -66,6 +72,7 @@ fn whatever_is_wrong_sounds_and_costs_the_same() {
         assert_eq!(w.hashed, before + 1, "{name} {password}");
         output.push((a.status, a.body));
     }
+
     output.dedup();
     assert_eq!((output.len(), output[0].0), (1, 401), "{output:?}");
     w.now = w.now + Duration::from_secs(1801);
@@ -80,12 +87,14 @@ fn a_token_ends_with_its_time_its_user_its_project_and_its_role() {
     let admin = w.admin.clone();
     let role = w.role("member");
     let token = |w: &mut World| w.token("u", "pw", Some("u"));
+
     // A role that is taken away.
     let t = token(&mut w);
     let grant = format!("/v3/projects/{project}/users/{user}/roles/{role}");
     w.ok(&admin, Delete, &grant, Value::Null);
     assert_eq!(status(&mut w, &t), 401);
     w.ok(&admin, Put, &grant, Value::Null);
+
     // Tokens from before stay void when it is enabled again.
     for path in [format!("/v3/users/{user}"), format!("/v3/projects/{project}")] {
         let t = token(&mut w);
@@ -96,12 +105,14 @@ fn a_token_ends_with_its_time_its_user_its_project_and_its_role() {
             assert_eq!(status(&mut w, &t), 401, "{path} {enabled}");
         }
     }
+
     // Its own password.
     let t = token(&mut w);
     let change = json!({"user": {"original_password": "pw", "password": "new"}});
     assert_eq!(w.call("", Post, &format!("/v3/users/{user}/password"), change).status, 204);
     assert_eq!(status(&mut w, &t), 401);
     assert_eq!(w.login(World::password("u", "pw"), Value::Null).status, 401);
+
     // Taken back, and nothing but it.
     let one = w.token("u", "new", None);
     let two = w.token("u", "new", None);
@@ -111,10 +122,12 @@ fn a_token_ends_with_its_time_its_user_its_project_and_its_role() {
         &[("x-auth-token", &two), ("x-subject-token", &one)],
         &Value::Null,
     );
+
     assert_eq!(w.send(0, request).unwrap().status, 204);
     assert_eq!((status(&mut w, &one), status(&mut w, &two)), (401, 200));
     w.now = w.now + Duration::from_secs(3600);
     assert_eq!(status(&mut w, &two), 401);
+
     // Nobody keeps a revocation longer than the token would have lived.
     w.event(0, Event::Own(CloudEvent::Tick([1; 32])));
 }
@@ -130,6 +143,7 @@ fn keys_change_and_tokens_live_on() {
         w.event(0, Event::Own(CloudEvent::Tick([day; 32])));
         assert_eq!(status(&mut w, &t), 200, "day {day}");
     }
+
     assert_eq!(status(&mut w, &t), 200);
 }
 
@@ -139,6 +153,7 @@ fn a_token_is_checked_without_a_hash_by_any_member_alone() {
     w.user("u", "member");
     let token = w.token("u", "pw", Some("u"));
     let before = w.hashed;
+
     // No answer of the leader would arrive.
     w.mute = true;
     let request = w.request(Get, "/v3/auth/system", &[("x-auth-token", &token)], &Value::Null);

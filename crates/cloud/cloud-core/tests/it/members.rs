@@ -65,8 +65,10 @@ fn a_store_is_retired_only_when_it_has_left_the_log() {
     run(&mut w, 0, &Command::Remove("b".into())).unwrap();
     assert_eq!(request_join(&mut w, "b", 7), ["-b"]);
     assert!(!w.members[0].is_retired(7));
+
     in_log(&mut w, &["a"]);
     assert!(w.members[0].is_retired(7) && w.members[0].membership().members.len() == 1);
+
     // Its admission was still under way.
     in_log(&mut w, &["a", "b"]);
     assert_eq!(w.log_changes, ["-b"]);
@@ -78,6 +80,7 @@ fn no_removal_costs_the_majority() {
     (2..=3).for_each(|n| drop(run(&mut w, 0, &add(numbered(n))).unwrap()));
     refused(&mut w, &Command::Remove("a".into()), "no majority");
     in_log(&mut w, &["a", "b", "c"]);
+
     let quorum = vec!["a".into(), "b".into()];
     w.event(0, Event::Quorum(QuorumInfo { quorum, ..QuorumInfo::alone("a", 2, w.now) }));
     refused(&mut w, &Command::Remove("b".into()), "1 of 2 members are up");
@@ -91,6 +94,7 @@ fn what_cannot_work_is_refused() {
     refused(&mut old, &add(numbered(2)), "finalize");
     run(&mut old, 0, &Command::Finalize).unwrap();
     run(&mut old, 0, &add(numbered(2))).unwrap();
+
     let mut w = World::new(1);
     refused(&mut w, &add(member("b c", "192.0.2.2:1", "192.0.2.2:2")), "letters");
     refused(&mut w, &add(member("a", "192.0.2.2:1", "192.0.2.2:2")), "already");
@@ -98,6 +102,7 @@ fn what_cannot_work_is_refused() {
     refused(&mut w, &add(member("b", "0.0.0.0:1", "192.0.2.2:2")), "one machine");
     refused(&mut w, &add(member("b", "127.0.0.1:1", "127.0.0.1:2")), "cannot reach");
     assert!(w.members[0].membership().members.is_empty());
+
     (2..=7).for_each(|n| drop(run(&mut w, 0, &add(numbered(n))).unwrap()));
     refused(&mut w, &add(numbered(8)), "7 members at most");
     refused(&mut w, &Command::ShareAddress("192.0.2.2:80".parse().ok()), "a member's own");
@@ -128,9 +133,11 @@ fn a_leader_learns_the_job_clients_of_those_before_it_and_a_former_one_records_n
     };
     assert!(record(&mut w, 0, "cinder", "a1").unwrap().is_empty());
     assert!(record(&mut w, 0, "glance", "a2").unwrap().is_empty());
+
     w.elect(1);
     assert_eq!(record(&mut w, 0, "cinder", "a3").unwrap_err().status, 409);
     assert_eq!(record(&mut w, 1, "cinder", "b1").unwrap(), ["a1", "a2"]);
+
     // It dies before it has blocklisted them.
     w.elect(2);
     assert_eq!(record(&mut w, 2, "cinder", "c1").unwrap(), ["a1", "a2", "b1"]);
@@ -143,6 +150,7 @@ fn the_leader_hears_of_an_upload_at_another_member_until_its_image_is_deleted() 
     let mut w = World::new(3);
     let image = w.post("/image/v2/images", json!({"disk_format": "raw", "container_format": "bare"}));
     let path = format!("/image/v2/images/{}", image["id"].as_str().unwrap());
+
     let admin = w.admin.clone();
     let headers = [("x-auth-token", admin.as_str()), ("content-type", "application/octet-stream")];
     let request = w.request(Put, &format!("{path}/file"), &headers, &Value::Null);
@@ -150,6 +158,7 @@ fn the_leader_hears_of_an_upload_at_another_member_until_its_image_is_deleted() 
         panic!("no upload")
     };
     run(&mut w, 1, &Command::ReportUpload(ticket.clone())).unwrap();
+
     let is_uploading = |after| w.members[0].view().is_uploading(w.now + Duration::from_secs(after), &ticket);
     assert_eq!([10, 30].map(is_uploading), [true, false]);
     w.ok(&admin, http_core::Method::Delete, &path, Value::Null);
@@ -179,6 +188,7 @@ fn each_restore_is_a_new_incarnation_that_supersedes_its_ancestors() {
         incarnation(&World::on(1, Options::default(), restore)).unwrap()
     };
     let original = restored(&[]);
+
     let first = restored(&[7]);
     let second = restored(&[8]);
     assert!(original.former.is_empty() && first.id != second.id);
@@ -195,6 +205,7 @@ fn a_cloud_gets_its_incarnation_when_it_is_finalized() {
     });
     assert_eq!(incarnation(&w), None);
     run(&mut w, 0, &Command::Finalize).unwrap();
+
     let first = incarnation(&w).unwrap();
     run(&mut w, 0, &Command::Finalize).unwrap();
     assert_eq!(incarnation(&w), Some(first));
@@ -212,6 +223,7 @@ fn a_new_password_of_a_restore_needs_no_second_factor() {
         state.identity.users.put(admin.clone());
         state.stage(&vault, &mut batch);
         keys.extend(batch.changes.into_iter().filter_map(|(key, value)| Some((key, value?))));
+
         let state = cloud_core::members::reset_admin(&[1; 32], keys, "hash".into()).unwrap();
         assert!(state.identity.users.get(&admin.id).unwrap().options.is_empty());
     });

@@ -20,6 +20,7 @@ fn request(w: &mut World, token: &str, method: &str, target: &str, body: &Value)
     request.port_of = "network".into();
     w.send(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
 }
+
 fn ok(w: &mut World, token: &str, method: &str, target: &str, body: Value) -> Value {
     let answer = request(w, token, method, target, &body);
     assert!(answer.status < 300, "{method} {target}: {}", answer.value());
@@ -50,6 +51,7 @@ fn answers_have_the_form_of_stocks() {
         let key = (v["call"].as_str().unwrap().to_owned(), v["status"].as_u64().unwrap());
         recorded.entry(key).or_default().push(v["body"].clone());
     }
+
     let mut unseen: BTreeSet<_> = recorded.keys().cloned().collect();
     let mut w = World::new(1);
     let (_, project) = w.user("u", "member");
@@ -65,6 +67,7 @@ fn answers_have_the_form_of_stocks() {
     ] {
         ids.insert(name.into(), id);
     }
+
     let mut wrong = Vec::new();
     for line in SCENARIO.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
@@ -74,18 +77,22 @@ fn answers_have_the_form_of_stocks() {
         let body = rest.first().map_or(Value::Null, |b| serde_json::from_str(&filled(b, &ids)).unwrap());
         let answer = request(&mut w, filled(who, &ids).as_str(), method, &filled(target, &ids), &body);
         let ours = answer.value();
+
         let status = status.parse::<u64>().unwrap();
         let is_kind = kind.is_empty() || ours["NeutronError"]["type"] == kind;
         if u64::from(answer.status) != status || !is_kind {
             wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));
             continue;
         }
+
         if !name.is_empty() {
             let resource = ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null);
             ids.insert(name.to_owned(), resource["id"].as_str().unwrap_or_default().to_owned());
         }
+
         let key = (format!("{method} {}", template(target)), status);
         unseen.remove(&key);
+
         // (No request for several networks was recorded. Each of them has the form of a single one.)
         let ours = match body["networks"].as_array().filter(|_| status == 201) {
             Some(requested) => {
@@ -94,16 +101,19 @@ fn answers_have_the_form_of_stocks() {
             }
             None => ours,
         };
+
         let all = recorded.get(&key).into_iter().flatten().map(|stock| {
             let mut out = Vec::new();
             differences(stock, &ours, "", &mut out);
             out.retain(|d| !MORE.contains(&d.as_str()));
             out
         });
+
         if let Some(least) = all.min_by_key(Vec::len).filter(|l| !l.is_empty()) {
             wrong.push(format!("{line}\n    {}\n    {ours}", least.join(", ")));
         }
     }
+
     wrong.extend(unseen.into_iter().map(|(call, status)| format!("nobody asks for {call} {status}")));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -115,6 +125,7 @@ fn lists_are_filtered_sorted_and_paged_both_ways() {
     for name in ["d", "b", "a", "c", "e"] {
         ok(&mut w, &admin, "POST", "/v2.0/networks", json!({"network": {"name": name}}));
     }
+
     let page = |w: &mut World, target: &str| {
         let v = ok(w, &admin, "GET", target, Value::Null);
         let names = v["networks"].as_array().unwrap().iter().map(|n| n["name"].as_str().unwrap());
@@ -125,14 +136,17 @@ fn lists_are_filtered_sorted_and_paged_both_ways() {
         };
         (names.collect::<String>(), link("next"), link("previous"))
     };
+
     let first = "/v2.0/networks?limit=2&sort_key=name&sort_dir=asc";
     let (one, next, _) = page(&mut w, first);
     let (two, next, _) = page(&mut w, &next.unwrap());
     let (three, next, back) = page(&mut w, &next.unwrap());
     assert_eq!((one.as_str(), two.as_str(), three.as_str(), next), ("ab", "cd", "e", None));
+
     let (two, _, back) = page(&mut w, &back.unwrap());
     let (one, ..) = page(&mut w, &back.unwrap());
     assert_eq!((one.as_str(), two.as_str()), ("ab", "cd"));
+
     let (_, next, _) = page(&mut w, &first.replace("limit=2", "limit=5"));
     let (empty, next, back) = page(&mut w, &next.unwrap());
     assert_eq!((empty.as_str(), next, page(&mut w, &back.unwrap()).0.as_str()), ("", None, "abcde"));
@@ -152,6 +166,7 @@ fn project(w: &mut World, name: &str, host: &str) -> (String, String, String) {
     let net = id(&ok(w, &token, "POST", "/v2.0/networks", json!({"network": {"name": name}})), "network");
     let subnet = json!({"subnet": {"network_id": net, "cidr": "10.0.0.0/24", "ip_version": 4}});
     ok(w, &token, "POST", "/v2.0/subnets", subnet);
+
     let port = json!({"port": {"network_id": net}});
     let port = id(&ok(w, &token, "POST", "/v2.0/ports", port), "port");
     let admin = w.admin.clone();
@@ -170,6 +185,7 @@ fn a_host_learns_of_nothing_that_it_does_not_carry() {
         let address = format!("192.0.2.{n}").parse().unwrap();
         network::host_is(&mut state, w.now, host, address, BTreeMap::new());
     }
+
     for (host, has, has_not) in
         [("h1", [&own, &port], [&other, &other_port]), ("h2", [&other, &other_port], [&own, &port])]
     {
@@ -177,6 +193,7 @@ fn a_host_learns_of_nothing_that_it_does_not_carry() {
         assert!(has.iter().all(|id| text.contains(*id)), "{text}");
         assert!(has_not.iter().all(|id| !text.contains(*id)), "{text}");
     }
+
     assert_eq!(network::plan(&state, "h3"), hostnet_core::Plan::default());
 }
 

@@ -18,6 +18,7 @@ fn play(scene: &mut Scene, script: &str) -> Value {
         let answer = scene.call(user, &format!("{method} {root}{rest}"));
         last = answer.value();
         assert_eq!(answer.status.to_string(), status, "{line}: {last}");
+
         if !name.is_empty() {
             let made = last.as_object().unwrap().values().next().unwrap();
             scene
@@ -25,6 +26,7 @@ fn play(scene: &mut Scene, script: &str) -> Value {
                 .insert(format!("${name}"), made.get(0).unwrap_or(made)["id"].as_str().unwrap().into());
         }
     }
+
     last
 }
 
@@ -58,6 +60,7 @@ fn a_shared_network_is_used_by_its_target_and_changed_by_its_owner() {
         share("network", "$networks", "external", "^project"),
     );
     assert_eq!(play(s, &script)["networks"][0]["shared"], true);
+
     play(
         s,
         "stranger 204 DELETE ports/$guest\nmember 204 DELETE rbac-policies/$grant\nstranger 404 GET networks/$networks",
@@ -124,6 +127,7 @@ fn a_group_is_not_held_by_a_server_that_is_being_deleted() {
         member 409 DELETE security-groups/$first"#;
     play(s, script);
     s.has_agent = false;
+
     let script = "member 204 DELETE /compute/v2.1/servers/$going
         member 204 DELETE security-groups/$first
         member 409 DELETE security-groups/$second
@@ -143,9 +147,11 @@ fn a_ports_policy_goes_before_its_networks_and_an_imposed_one_stays() {
         let port = plan.ports.iter().find(|p| p.id == s.names["$os-interface"]).unwrap();
         [port.egress_limit, port.ingress_limit].map(|limit| limit.map(|Limit { kbps, .. }| kbps))
     };
+
     let version = |s: &mut Scene| play(s, "admin 200 GET /compute/agents/node/state")["version"].clone();
     play(s, r#"member 200 PUT networks/$networks {"network":{"qos_policy_id":"$policies"}}"#);
     assert_eq!(limits(s), [Some(9), None]);
+
     let before = version(s);
     let rules = "qos/policies/$policies/bandwidth_limit_rules";
     play(
@@ -155,6 +161,7 @@ fn a_ports_policy_goes_before_its_networks_and_an_imposed_one_stays() {
         ),
     );
     assert!(limits(s) == [Some(9), Some(5)] && version(s) != before);
+
     let script = format!(
         r#"admin 409 POST {rules} {{"bandwidth_limit_rule":{{"max_kbps":5}}}}
         admin 409 DELETE qos/policies/$policies
@@ -183,11 +190,13 @@ fn a_forwarding_holds_its_router_and_goes_with_its_port() {
         member 200 PUT {path}/$web {{"port_forwarding":{{"external_port":"90"}}}}"#
     );
     play(s, &script);
+
     let ports = |s: &Scene| -> Vec<_> {
         let forwardings = network::plan(s.state(), "node").routers.into_iter().flat_map(|r| r.forwardings);
         forwardings.map(|f| (f.protocol, f.external.port(), f.internal.port())).collect()
     };
     assert_eq!(ports(s), [(6, 90, 8080)]);
+
     let floating = play(s, "member 204 DELETE ports/$ports\nmember 200 GET floatingips/$floatingips");
     assert!(ports(s).is_empty() && floating["floatingip"]["router_id"].is_null());
 }
@@ -204,6 +213,7 @@ fn dhcp_options_are_merged_by_their_codes_and_bounded() {
         put(&long.join(",")),
         put(r#"{"opt_name":"26","opt_value":null},{"opt_name":"bootfile-name","opt_value":"b"}"#),
     );
+
     let expected = serde_json::json!([{"opt_name": "bootfile-name", "opt_value": "b", "ip_version": 4}]);
     assert_eq!(play(&mut Scene::default(), &script)["port"]["extra_dhcp_opts"], expected);
 }
@@ -213,6 +223,7 @@ fn a_topology_is_made_once_and_removed_whole() {
     let s = &mut Scene::default();
     let counts = |s: &Scene| [s.state().network.routers.len(), s.state().network.ports.len()];
     let before = counts(s);
+
     let script = r#"member 409 GET auto-allocated-topology/$project?fields=dry-run
         admin 200 PUT networks/$external {"network":{"is_default":true}}
         admin 201 POST subnetpools {"subnetpool":{"prefixes":["10.64.0.0/16"],"default_prefixlen":24,"shared":true,"is_default":true}}
@@ -255,6 +266,7 @@ fn null_empties_a_list_and_a_member_sees_no_agents() {
             assert_eq!(shown[kind][field].as_array().unwrap().len(), length, "{field}");
         }
     }
+
     assert_eq!(play(s, "member 200 GET agents")["agents"], serde_json::json!([]));
 }
 

@@ -16,14 +16,17 @@ fn create(w: &mut World, kind: &str, fields: Value) -> Result<Value, String> {
         _ => Err(answer.value()["NeutronError"]["type"].as_str().unwrap().to_owned()),
     }
 }
+
 fn new_group(w: &mut World) -> Value {
     create(w, "security_group", json!({"name": "g"})).unwrap()["id"].clone()
 }
+
 fn rule_body(group: &Value, fields: &Value) -> Value {
     let mut body = fields.clone();
     (body["security_group_id"], body["direction"]) = (group.clone(), "ingress".into());
     body
 }
+
 fn ports(protocol: impl Into<Value>, min: impl Into<Value>, max: impl Into<Value>) -> Value {
     json!({"protocol": protocol.into(), "port_range_min": min.into(), "port_range_max": max.into()})
 }
@@ -63,6 +66,7 @@ fn a_rule_comes_back_as_it_was_sent_and_its_other_spellings_are_duplicates() {
         let refusal = create(&mut w, "security_group_rule", rule_body(&group, &duplicate));
         assert_eq!(refusal.unwrap_err(), "SecurityGroupRuleExists", "{duplicate}");
     }
+
     let twice = [json!({"protocol": "esp"}), json!({"protocol": 50})].map(|r| rule_body(&group, &r));
     let body = json!({"security_group_rules": twice});
     let refusal = w.call(&w.admin.clone(), Post, "/network/v2.0/security-group-rules", body);
@@ -101,6 +105,7 @@ fn a_host_gets_what_a_rule_means_and_virtual_ips_are_members() {
     let made = create(&mut w, "security_group_rule", rule_body(&group, &fields)).unwrap();
     assert_eq!(made["normalized_cidr"], "192.0.2.0/24");
     create(&mut w, "security_group_rule", rule_body(&group, &json!({"remote_group_id": group}))).unwrap();
+
     let pairs = json!([{"ip_address": "10.0.0.100"}, {"ip_address": "0.0.0.0/0"}]);
     let plan = plan_with_port(&mut w, json!({"security_groups": [group], "allowed_address_pairs": pairs}));
     let rule = plan.groups[0].rules.iter().find(|r| r.prefix.is_some()).unwrap();
@@ -125,6 +130,7 @@ fn name_servers_keep_their_order_and_are_checked() {
     };
     assert_eq!(subnet(json!(["192.0.2.1", "192.0.2.1"])).unwrap_err(), "HTTPBadRequest");
     assert_eq!(subnet(json!(["2001:db8::53"])).unwrap_err(), "InvalidInput");
+
     let servers = json!(["192.0.2.9", "192.0.2.1", "192.0.2.5"]);
     assert_eq!(subnet(servers.clone()), Ok(servers));
 }
@@ -153,6 +159,7 @@ fn a_networks_mtu_follows_the_options() {
             assert_eq!([set(mtu + 1), set(1300), set(mtu)], [400, 200, 200], "{settings:?}");
         }
     }
+
     for (name, value) in [("path_mtu", "50"), ("overlay_ip_version", "5"), ("physical_network_mtus", "wire")]
     {
         assert!(Options::default().mtu.set(name, value).is_err(), "{name}");

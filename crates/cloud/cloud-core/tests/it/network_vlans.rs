@@ -51,12 +51,14 @@ fn a_vlan_id_has_one_network_on_each_physical_network() {
     let made = make(s, "admin", "network", vlan("wire", Some(7)), 201);
     assert_eq!((&made["provider:segmentation_id"], &made["mtu"]), (&json!(7), &json!(1500)));
     assert_eq!(make(s, "admin", "network", vlan("wire", Some(7)), 409), "VlanIdInUse");
+
     make(s, "admin", "network", vlan("other", Some(7)), 201);
     for wrong in [0, 4095, -1, 65_543] {
         make(s, "admin", "network", vlan("wire", Some(wrong)), 400);
     }
     make(s, "member", "network", vlan("wire", Some(8)), 403);
     assert_eq!(make(s, "admin", "network", vlan("wire", None), 503), "NoNetworkAvailable");
+
     let port = bound_port(s, &made);
     assert!(plan(s).networks.iter().any(|n| n.wire == Wire::Vlan("bond0".to_owned(), 7)));
     assert!(planned(s, id(&port)).unwrap().is_untagged);
@@ -69,6 +71,7 @@ fn a_flat_networks_guests_lose_their_tags_while_its_wire_has_a_vlan_network() {
     let flat = make(s, "admin", "network", flat, 201);
     let port = bound_port(s, &flat);
     assert!(!planned(s, id(&port)).unwrap().is_untagged);
+
     let tagged = make(s, "admin", "network", vlan("wire", Some(7)), 201);
     assert!(planned(s, id(&port)).unwrap().is_untagged);
     request(s, "admin", &format!("DELETE networks/{}", id(&tagged)), Value::Null, 204);
@@ -86,6 +89,7 @@ fn a_server_goes_to_no_host_that_lacks_the_wire_of_its_vlan() {
         json!({"network_id": network["id"], "ip_version": 4, "cidr": "10.7.0.0/24"}),
         201,
     );
+
     let port = make(s, "admin", "port", json!({"network_id": network["id"]}), 201);
     let flavor = s.state().compute.flavors.iter().next().unwrap().id.clone();
     for card in [json!({"uuid": network["id"]}), json!({"port": port["id"]})] {
@@ -108,18 +112,21 @@ fn projects_take_their_own_ranges_then_shared_ones_then_vxlan() {
         });
         make(s, "admin", "network_segment_range", fields, status)
     };
+
     let shared = range(None, 10, 11, 201);
     range(Some("$project"), 20, 20, 201);
     range(Some("^project"), 30, 30, 201);
     assert_eq!(range(None, 11, 12, 409), "NetworkSegmentRangeOverlaps");
     range(None, 41, 40, 400);
     make(s, "admin", "network", vlan("wire", Some(10)), 201);
+
     let wires = [(); 3].map(|()| {
         let made = make(s, "member", "network", json!({}), 201);
         assert!(made.get("provider:network_type").is_none());
         s.state().network.networks.get(id(&made)).unwrap().wire.clone()
     });
     assert!(format!("{wires:?}").starts_with(r#"[Vlan("wire", 20), Vlan("wire", 11), Vxlan("#), "{wires:?}");
+
     let path = format!("network_segment_ranges/{}", id(&shared));
     let grown =
         request(s, "admin", &format!("PUT {path}"), json!({"network_segment_range": {"maximum": 12}}), 200);
@@ -163,6 +170,7 @@ fn subports_move_with_a_server_and_outlive_it() {
     let port = cloud_network::interfaces(s.state(), &server).remove(0).port;
     let subports = json!([{"port_id": "$spare-port", "segmentation_type": "vlan", "segmentation_id": 9}]);
     make(s, "member", "trunk", json!({"port_id": port, "sub_ports": subports}), 201);
+
     let mut state = s.state().clone();
     let now = Default::default();
     let hosts = |state: &cloud_state::State| {
@@ -170,6 +178,7 @@ fn subports_move_with_a_server_and_outlive_it() {
         subport.hosts().cloned().collect::<Vec<_>>().join(" ")
     };
     assert_eq!(hosts(&state), "node");
+
     cloud_network::bind_target(&mut state, now, &server, Some("next"));
     assert_eq!(hosts(&state), "node next");
     cloud_network::bind(&mut state, now, &server, "next");
@@ -183,6 +192,7 @@ fn the_owner_of_a_network_cannot_take_its_guests_ports_into_a_trunk() {
     let s = &mut Scene::default();
     let grant = json!({"object_type": "network", "object_id": "$spare", "action": "access_as_shared", "target_tenant": "^project"});
     request(s, "member", "POST rbac-policies", json!({"rbac_policy": grant}), 201);
+
     let foreign = make(s, "stranger", "port", json!({"network_id": "$spare"}), 201);
     make(s, "member", "trunk", json!({"port_id": foreign["id"]}), 403);
     let subports =
@@ -196,15 +206,18 @@ fn a_port_has_stateless_groups_or_stateful_ones() {
     let group = make(s, "member", "security_group", json!({"name": "s", "stateful": false}), 201);
     let mixed = json!({"network_id": "$networks", "security_groups": [group["id"], "$security-groups"]});
     assert_eq!(make(s, "member", "port", mixed, 409), "SecurityGroupConflict");
+
     let join = format!(
         r#"POST /compute/v2.1/servers/$servers/action {{"addSecurityGroup":{{"name":"{}"}}}}"#,
         id(&group)
     );
     assert_eq!(s.call("member", &join).status, 409);
+
     let port =
         json!({"network_id": "$networks", "security_groups": [group["id"]], "binding:host_id": "node"});
     let port = make(s, "admin", "port", port, 201);
     assert!(planned(s, id(&port)).unwrap().is_stateless);
+
     let update = format!("PUT security-groups/{}", id(&group));
     let body = json!({"security_group": {"stateful": true}});
     request(s, "member", &update, body.clone(), 409);
@@ -223,16 +236,20 @@ fn new_groups_get_the_default_rules_of_their_kind() {
         Value::Null,
         200,
     );
+
     for rule in egress[format!("{kind}s")].as_array().unwrap() {
         request(s, "admin", &format!("DELETE default-security-group-rules/{}", id(rule)), Value::Null, 204);
     }
+
     let ssh = json!({"direction": "ingress", "protocol": "tcp", "port_range_min": 22, "port_range_max": 22, "remote_group_id": "PARENT"});
     make(s, "admin", kind, ssh.clone(), 201);
     make(s, "admin", kind, ssh, 409);
     make(s, "admin", kind, json!({"direction": "ingress", "remote_group_id": "$security-groups"}), 400);
+
     let group = make(s, "admin", "security_group", json!({"name": "g", "project_id": "new"}), 201);
     let [rule] = &group["security_group_rules"].as_array().unwrap()[..] else { panic!("{group}") };
     assert_eq!((&rule["port_range_min"], &rule["remote_group_id"]), (&json!(22), &group["id"]));
+
     let first = request(s, "admin", "GET security-groups?project_id=new&name=default", Value::Null, 200);
     let rules = first["security_groups"][0]["security_group_rules"].as_array().unwrap();
     assert!(
@@ -248,10 +265,12 @@ fn a_ports_name_reaches_the_hosts_of_its_network() {
     for wrong in ["a_b", "-a", "a.b", "a.example.org.", "a b", &"a".repeat(64)] {
         make(s, "member", "port", named(wrong, "$networks"), 400);
     }
+
     request(s, "member", "PUT networks/$networks", json!({"network": {"dns_domain": "example.org"}}), 400);
     request(s, "member", "PUT networks/$networks", json!({"network": {"dns_domain": "Example.org."}}), 200);
     let port = make(s, "member", "port", named("DB.example.org.", "$networks"), 201);
     assert_eq!(port["dns_assignment"][0]["fqdn"], "db.example.org.");
+
     let network = json!({"id": s.names["$networks"]});
     bound_port(s, &network);
     let network = plan(s).networks.into_iter().find(|n| n.id == id(&network)).unwrap();

@@ -20,17 +20,21 @@ impl Rig {
         let path = format!("/v3/users/{}", w.user("u", "member").0);
         Rig { w, path }
     }
+
     fn login(&mut self, password: &str) -> u16 {
         self.w.login(World::password("u", password), Value::Null).status
     }
+
     fn change(&mut self, old: &str, new: &str) -> u16 {
         let body = json!({"user": {"original_password": old, "password": new}});
         self.w.call("", Post, &format!("{}/password", self.path), body).status
     }
+
     fn update(&mut self, user: Value) -> u16 {
         let admin = self.w.token("admin", "secret", Some("admin"));
         self.w.call(&admin, Patch, &self.path, json!({"user": user})).status
     }
+
     fn pass_days(&mut self, days: u64) {
         self.w.now = self.w.now + Duration::from_secs(days * 86_400);
     }
@@ -41,6 +45,7 @@ fn only_wrong_passwords_in_a_row_lock_a_user_out_until_an_administrator_lifts_it
     let mut rig = Rig::new(&[("lockout_failure_attempts", "2")]);
     assert_eq!(["pw", "x", "pw", "x", "pw"].map(|p| rig.login(p)), [201, 401, 201, 401, 201]);
     assert_eq!(["x", "x", "pw"].map(|p| rig.login(p)), [401; 3]);
+
     rig.update(json!({"enabled": true}));
     assert_eq!(["x", "pw", "x", "x", "pw"].map(|p| rig.login(p)), [401, 201, 401, 401, 401]);
     rig.update(json!({"options": {"ignore_lockout_failure_attempts": true}}));
@@ -57,10 +62,12 @@ fn a_password_expires_and_can_then_only_be_changed() {
         Value::Null,
     );
     assert_eq!(expiring["users"].as_array().unwrap().len(), 1);
+
     rig.pass_days(9);
     assert_eq!(rig.login("pw"), 201);
     rig.pass_days(1);
     assert_eq!([rig.login("pw"), rig.change("pw", "new"), rig.login("new")], [401, 204, 201]);
+
     rig.pass_days(10);
     for (option, status) in [(json!(true), 201), (Value::Null, 401)] {
         rig.update(json!({"options": {"ignore_password_expiry": option}}));
@@ -75,6 +82,7 @@ fn an_administrators_password_is_changed_at_its_first_use() {
         [rig.login("pw"), rig.change("pw", "a"), rig.login("a"), rig.change("a", "b")],
         [401, 204, 201, 400]
     );
+
     rig.pass_days(1);
     assert_eq!([rig.change("a", "b"), rig.update(json!({"password": "c"})), rig.login("c")], [204, 200, 401]);
     rig.update(json!({"password": "d", "options": {"ignore_change_password_upon_first_use": true}}));
@@ -97,6 +105,7 @@ fn a_user_repeats_no_recent_password_and_nobody_sets_a_weak_one() {
 fn format_level_1_refuses_what_it_cannot_hold() {
     let mut options = Options::default();
     options.passwords.password_expires_days = Some(1);
+
     let mut w = World::on(1, options, |keys| drop(keys.remove(replica::level::KEY)));
     let admin = w.admin.clone();
     let id = w.post("/v3/users", json!({"user": {"name": "u"}}))["user"]["id"].take();

@@ -20,6 +20,7 @@ fn every_member_takes_changes_and_shows_them() {
     let body = json!({"user": {"name": "u", "password": "p"}});
     let request = w.request(Method::Post, "/v3/users", &[("x-auth-token", &token)], &body);
     assert_eq!(w.send(2, request).unwrap().status, 201);
+
     for member in 0..3 {
         assert!(names(&mut w, member).contains(&"u".to_owned()), "member {member}");
     }
@@ -34,6 +35,7 @@ fn a_change_whose_answer_was_lost_with_the_leader_is_not_made_twice() {
     w.mute = true;
     assert!(w.send(1, request).is_none());
     w.mute = false;
+
     // (It was made. To make it again would be a conflict.)
     w.elect(2);
     let answer = w.late().expect("the next leader knows the answer");
@@ -50,6 +52,7 @@ fn a_client_that_names_its_request_may_ask_again() {
             w.request(Method::Post, "/v3/regions", &headers, &json!({"region": {"description": name}}));
         w.send(0, request).unwrap().value()["region"]["id"].as_str().unwrap().to_owned()
     };
+
     let first = call("1", "x");
     assert_eq!(call("1", "x"), first);
     assert!(call("2", "x") != first && call("1", "y") != first);
@@ -60,6 +63,7 @@ fn without_a_majority_nothing_is_answered_and_later_everything() {
     let mut w = World::new(1);
     let token = w.admin.clone();
     w.event(0, Event::Readable(false));
+
     let request = w.request(Method::Get, "/v3/users", &[("x-auth-token", &token)], &Value::Null);
     assert!(w.send(0, request).is_none());
     w.event(0, Event::Readable(true));

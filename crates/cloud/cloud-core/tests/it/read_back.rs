@@ -138,6 +138,7 @@ fn samples(schema: &Value) -> Vec<Value> {
         // Choices with null are the ways to say nothing about a feature that is absent.
         return if choices.contains(&Value::Null) { Vec::new() } else { choices.clone() };
     }
+
     match schema["type"].get(0).unwrap_or(&schema["type"]).as_str() {
         Some("boolean") => vec![true.into(), false.into()],
         Some("integer" | "number") => vec![27.into()],

@@ -46,6 +46,7 @@ fn no_route_of_a_release_is_lost() {
     let lists = folders.map(|folder| folder.unwrap().path().join("routes.txt")).filter(|list| list.exists());
     let released: String = lists.map(|list| fs::read_to_string(list).unwrap()).collect();
     assert!(!released.is_empty(), "no release has a list of routes");
+
     let lost: Vec<&str> =
         released.lines().filter(|line| !is_served(line) && !ABSENT.contains(line)).collect();
     crate::routes::expect("admin", ABSENT, |status| status == 501);

@@ -21,6 +21,7 @@ pub fn expect(user: &str, lines: impl IntoIterator<Item = impl AsRef<str>>, is_r
         }
         count += 1;
     }
+
     assert!(count > 0 && wrong.is_empty(), "{} of {count}:\n{}", wrong.len(), wrong.join("\n"));
 }
 
@@ -84,6 +85,7 @@ fn a_user_is_no_agent() {
         "POST /compute/agents/node/tpm {}",
         "POST /compute/agents/node/ceph-addresses []",
     ];
+
     for user in ["nobody", "member"] {
         expect(user, lines, |status| status == 401);
     }
@@ -92,6 +94,7 @@ fn a_user_is_no_agent() {
 #[test]
 fn a_member_is_no_administrator() {
     expect("member", of_admin(), is_refused);
+
     // The scene lacks what these need to work.
     let lines = [
         "POST /compute/operator/servers/$servers/freeze",
@@ -113,6 +116,7 @@ fn a_reader_reads_and_changes_nothing() {
 fn no_id_of_another_project_is_taken() {
     let names = Scene::default().names;
     let mut lines = Vec::new();
+
     // (Default limits are the same for all.)
     for line in all().iter().filter(|l| !l.ends_with("/defaults")) {
         for (at, _) in line.match_indices('$') {
@@ -122,6 +126,7 @@ fn no_id_of_another_project_is_taken() {
             }
         }
     }
+
     assert!(lines.len() > 300, "{}", lines.len());
     for user in ["member", "reader"] {
         expect(user, &lines, is_refused);
@@ -185,6 +190,7 @@ fn no_value_in_a_request_causes_a_panic() {
         "255.255.255.255", "::", "::/0", "::/128", "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff/128",
         "9999-12-31T23:59:59Z", "0000-00-00T00:00:00Z",
     ]);
+
     let mut lines = Vec::new();
     for sample in request_samples() {
         let sample = String::from_utf8(sample).unwrap();
@@ -195,21 +201,25 @@ fn no_value_in_a_request_causes_a_panic() {
             body = serde_json::from_str(text).unwrap();
             pointers(&body, String::new(), &mut parts);
         }
+
         for value in hostile.as_array().unwrap() {
             for part in &parts {
                 let mut body = body.clone();
                 *body.pointer_mut(part).unwrap() = value.clone();
                 lines.push(format!("{} {} {body}", words[0], words[1]));
             }
+
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             for pair in words[1].split(['?', '&']).skip(1) {
                 lines.push(sample.replace(pair, &format!("{}={text}", pair.split('=').next().unwrap())));
             }
+
             if words[0] == "GET" && value.is_number() && !sample.contains('?') {
                 lines.push(format!("{sample}?limit={text}&offset={text}"));
             }
         }
     }
+
     let step = if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 53 };
     println!("{} requests", lines.len() / step);
     let panics = |line: &String| std::panic::catch_unwind(|| fuzz_request(line.as_bytes())).is_err();

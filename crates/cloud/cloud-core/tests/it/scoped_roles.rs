@@ -35,6 +35,7 @@ fn a_projects_admin_gets_what_a_member_gets() {
         let others = names.keys().filter_map(|name| name.strip_prefix('^')).filter(|name| *name != "project");
         others.fold(line.clone(), |line, name| line.replace(&format!("/${name}"), &format!("/^{name}")))
     });
+
     let mut refused = 0;
     let step = if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 11 };
     for line in own.iter().cloned().chain(foreign).chain(of_identity()).step_by(step) {
@@ -43,6 +44,7 @@ fn a_projects_admin_gets_what_a_member_gets() {
         assert!(admin == member || admin >= 400 && member < 400, "{line}: {admin}, not {member}");
         refused += usize::from(admin == 403);
     }
+
     assert!(refused * step > 100, "{refused}");
 }
 
@@ -65,6 +67,7 @@ fn the_administrators_project_and_the_system_rule_the_cloud() {
     assert_eq!(scene.call("admin", "DELETE /image/v2/images/$queued").status, 204);
     scene.login("admin", "admin");
     assert_eq!(calls.map(|line| scene.call("admin", line).status), [200; 3]);
+
     let identity = json!({"methods": ["token"], "token": {"id": scene.names["admin"]}});
     let login = json!({"auth": {"identity": identity, "scope": {"system": {"all": true}}}});
     let answer = scene.call("nobody", &format!("POST /identity/v3/auth/tokens {login}"));

@@ -71,6 +71,7 @@ impl Store {
         if self.running.is_empty() {
             return false;
         }
+
         let Running { member, number, job, is_ending } =
             self.running.swap_remove(self.rng.index(self.running.len()));
         let fails = self.rng.percent(self.failure_rate);
@@ -82,11 +83,13 @@ impl Store {
                 outcome = done;
             }
         }
+
         w.event(member, Event::Own(CloudEvent::JobDone(number, outcome)));
         let faults = w.members[w.leader].state().faults();
         assert!(faults.is_empty(), "behind {job:?}: {faults:?}");
         true
     }
+
     /// Ends all that can end now.
     pub fn settle(&mut self, w: &mut World) {
         while self.step(w) {}
@@ -117,6 +120,7 @@ impl Store {
             JobSpec::Volume(job) => return self.for_volume(job, late),
             JobSpec::Disks(_) | JobSpec::Fence(_) => panic!("there is no server here: {job:?}"),
         }
+
         JobOutcome::Done
     }
 
@@ -125,6 +129,7 @@ impl Store {
         let has_snap = |s: &Store, v: &Location, snap: &str| {
             s.volumes.get(id(v)).is_some_and(|v| v.snaps.contains(snap))
         };
+
         match job {
             O::Copy { .. } | O::Manage { .. } | O::ManageSnapshot { .. } => {
                 panic!("nothing moves here: {job:?}")
@@ -142,6 +147,7 @@ impl Store {
                     late || is_there || self.volumes.contains_key(id(volume)),
                     "nothing to make {job:?} of"
                 );
+
                 if is_there {
                     self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
                 }
@@ -182,6 +188,7 @@ impl Store {
             O::Replace { .. } => panic!("there is no steward here: {job:?}"),
             O::Unbackup(b) => drop(self.backups.remove(&b.mark)),
         }
+
         JobOutcome::Done
     }
 }
@@ -194,6 +201,7 @@ fn id(volume: &Location) -> &str {
 /// The record that an order is of.
 fn target(job: &JobSpec) -> String {
     use volume::VolumeJob as O;
+
     match job {
         JobSpec::Image(
             image::ImageJob::Watch { image, .. }

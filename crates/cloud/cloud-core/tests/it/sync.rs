@@ -22,6 +22,7 @@ fn response(answer: &Answer) -> SyncResponse {
 fn follow(scene: &mut Scene, mirror: &mut Mirror, known: &mut DesiredHostState, after: &str) {
     // Else the host would take its next step between the two requests.
     scene.has_agent = false;
+
     let answer = scene.call(
         "admin",
         &format!("POST /compute/agents/node/sync {}", json!(mirror.request(&known.version, vec![]))),
@@ -29,9 +30,11 @@ fn follow(scene: &mut Scene, mirror: &mut Mirror, known: &mut DesiredHostState, 
     if answer.status == 401 {
         return assert!(after.contains("/agents") || after.contains("/os-services"), "{after}");
     }
+
     if let Some(update) = (answer.status != 304).then(|| response(&answer).update).flatten() {
         *known = mirror.apply(update).unwrap();
     }
+
     let whole: DesiredHostState =
         serde_json::from_slice(&scene.call("admin", "GET /compute/agents/node/state").body).unwrap();
     assert_eq!(*known, whole, "after {after}");
@@ -43,6 +46,7 @@ fn the_parts_give_the_whole_state_after_each_kind_of_change() {
     let mut first = DesiredHostState::default();
     follow(&mut Scene::default(), &mut mirror, &mut first, "nothing");
     assert!(!first.servers.is_empty() && !first.network.routers.is_empty());
+
     let lines = of_member().map(|line| ("member", line)).chain(of_admin().map(|line| ("admin", line)));
     let mut changed = 0;
     for (user, line) in lines.filter(|(_, line)| !line.starts_with("GET")) {
@@ -52,6 +56,7 @@ fn the_parts_give_the_whole_state_after_each_kind_of_change() {
         follow(&mut scene, &mut mirror.clone(), &mut known, line);
         changed += usize::from(known != first);
     }
+
     assert!(changed > 20, "{changed}");
 }
 
@@ -90,10 +95,12 @@ fn a_question_comes_with_the_poll_and_times_out_without_a_reply() {
     let agent = &mut agents[0];
     let admin = w.admin.clone();
     agent.catch_up(w, 1);
+
     for replies in [true, false] {
         let request =
             w.request(Post, &path, &[("x-auth-token", &admin)], &json!({"os-getConsoleOutput": {}}));
         assert_eq!(w.send(2, request), None);
+
         let SyncResponse { update: None, questions } = response(&w.late().unwrap()) else { panic!() };
         if replies {
             let reply = Reply { id: questions[0].id, result: Ok("login:".into()) };
@@ -114,6 +121,7 @@ fn a_heartbeat_does_not_wait_for_the_log() {
     let admin = w.admin.clone();
     let change =
         w.request(Post, "/network/v2.0/networks", &[("x-auth-token", &admin)], &json!({"network": {}}));
+
     let heartbeat = agents[0].request(&mut w, "told", &json!({}));
     let [change, heartbeat] =
         [change, heartbeat].map(|r| w.members[0].handle(w.now, Event::Own(CloudEvent::Request(1, r))));

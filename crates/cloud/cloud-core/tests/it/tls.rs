@@ -46,12 +46,14 @@ fn tls_waits_for_the_format_level() {
 fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
     let mut w = World::new(3);
     assert_refused(&update(&mut w, json!({"names": ["a"]})), 409, "no TLS yet");
+
     let first = update(&mut w, json!({"mode": "optional", "names": ["a"]})).value();
     assert!(first["ca"]["api"] == "api chain" && !first.to_string().contains("key"), "{first}");
     assert_refused(&update(&mut w, json!({"mode": "off"})), 400, "cannot be turned off");
     assert_refused(&update(&mut w, json!({"names": ["*"]})), 400, "no DNS name");
     assert_refused(&update(&mut w, json!({"names": vec!["a"; 33]})), 400, "at most");
     assert_refused(&update(&mut w, json!({"mood": "required"})), 400, "unknown field");
+
     let admin = w.admin.clone();
     let bad = json!({"names": [], "certificate": {"chain": "", "key": ""}});
     assert_refused(&request_by(&mut w, "http", &admin, Put, "/compute/tls", &bad), 400, "only over TLS");
@@ -60,6 +62,7 @@ fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
         400,
         "it is no certificate",
     );
+
     let second = update(&mut w, json!({"mode": "required"})).value();
     assert_eq!((&second["ca"], &second["names"]), (&first["ca"], &json!(["a"])));
     assert!(w.members.iter().all(|m| json!(m.state().tls_roots()) == second["ca"]));
@@ -73,10 +76,12 @@ fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
     update(&mut w, json!({"mode": "optional"}));
     let new = admit(&mut w, "new");
     assert_eq!((token::pinned(&old), token::pinned(&new)), (Ok(None), Ok(Some(ca.clone().into()))));
+
     for (host, is_its) in [("old", true), ("new", false), ("unknown", false)] {
         let proof = w.ok("", Get, &format!("/compute/agents/{host}/ca-proof"), Value::Null);
         assert_eq!(token::is_proven(&old, &ca, proof["proof"].as_str().unwrap()), is_its, "{host}");
     }
+
     let mut console = |scheme, address| {
         let target = format!("/compute/agents/new/console-certificate?address={address}");
         request_by(&mut w, scheme, &new, Get, &target, &Value::Null)
@@ -94,11 +99,13 @@ fn new_cas_are_used_only_when_each_agent_knows_them() {
     };
     assert_refused(&take(&mut w, "prepare"), 404, "no TLS");
     update(&mut w, json!({"mode": "optional"}));
+
     let secret = admit(&mut w, "h");
     assert_refused(&take(&mut w, "switch"), 400, "are prepared");
     assert_eq!(take(&mut w, "prepare").status, 204);
     assert_refused(&take(&mut w, "forget"), 400, "not in use yet");
     assert_refused(&take(&mut w, "switch"), 409, "agent of h");
+
     let level = CloudLevel::NEWEST.to_string();
     let pins = w.members[0].state().tls_roots().unwrap().pins().to_string();
     let headers = [("x-auth-token", &*secret), (HEADER, &level), (tls_core::OFFER_HEADER, &pins)];

@@ -33,11 +33,14 @@ fn each_resource_has_a_default_and_a_projects_own_limit() {
         let service = service(&mut scene, kind);
         assert_eq!([1, 2].map(|default| register(&mut scene, &service, resource, default)), [201, 409]);
         assert_eq!(scene.call("member", line).status, refusal, "{resource}");
+
         let own = json!({"service_id": service, "resource_name": resource, "resource_limit": -1, "project_id": "$project"});
         let create = format!("POST /identity/v3/limits {}", json!({"limits": [own]}));
         assert_eq!(scene.call("member", &create).status, 403);
+
         let id = scene.call("admin", &create).value()["limits"][0]["id"].take();
         assert!(scene.call("member", line).status < 300, "{resource}");
+
         let show = format!("GET /identity/v3/limits/{}", id.as_str().unwrap());
         assert_eq!(["member", "stranger"].map(|user| scene.call(user, &show).status), [200, 403]);
         assert_eq!(
@@ -52,6 +55,7 @@ fn a_limit_that_nothing_enforces_is_refused_unless_another_service_reads_it() {
     let mut scene = Scene::default();
     let volume = service(&mut scene, "volumev3");
     assert_eq!(register(&mut scene, &volume, "volumes", 1), 400);
+
     let other = scene.call("admin", r#"POST /identity/v3/services {"service":{"type":"dns"}}"#).value()["service"]["id"].take();
     assert_eq!(register(&mut scene, &other, "zones", 1), 201);
     scene.call("admin", &format!("DELETE /identity/v3/services/{}", other.as_str().unwrap()));

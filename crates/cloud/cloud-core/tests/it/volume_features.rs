@@ -49,8 +49,10 @@ fn copies_have_the_key_of_their_source_and_no_response_shows_it() {
         let plain = format!(r#"POST /volumes {{"volume":{{{source},"volume_type":"k"}}}}"#);
         refused(&mut s, &plain, "encrypted exactly if its source is");
     }
+
     let other = make(&mut s, "other", r#"POST /volumes {"volume":{"size":1,"volume_type":"luks"}}"#);
     assert_ne!(passphrase(s.state(), &other).as_ref(), Some(&key));
+
     request(
         &mut s,
         "member",
@@ -58,6 +60,7 @@ fn copies_have_the_key_of_their_source_and_no_response_shows_it() {
         202,
     );
     assert_eq!(passphrase(s.state(), &other).as_ref(), Some(&key));
+
     for path in ["volumes/detail", "volumes/$luks/encryption", "backups/detail", "snapshots/detail"] {
         assert!(!request(&mut s, "admin", &format!("GET /{path}"), 200).to_string().contains(&key.0));
     }
@@ -68,6 +71,7 @@ fn nothing_mixes_plain_and_encrypted_data_or_loses_a_key() {
     let (mut s, _) = with_encrypted_volume();
     make(&mut s, "other", r#"POST /volumes {"volume":{"size":1,"volume_type":"luks"}}"#);
     make(&mut s, "other-snapshot", r#"POST /snapshots {"snapshot":{"volume_id":"$other"}}"#);
+
     for (line, reason) in [
         (r#"POST /volumes {"volume":{"source_volid":"$volumes","volume_type":"luks"}}"#, "its source"),
         (r#"POST /volumes {"volume":{"backup_id":"$backups","volume_type":"luks"}}"#, "its source"),
@@ -89,6 +93,7 @@ fn nothing_mixes_plain_and_encrypted_data_or_loses_a_key() {
     ] {
         refused(&mut s, line, reason);
     }
+
     let spec = r#"{"encryption":{"provider":"plain","control_location":"front-end"}}"#;
     request(&mut s, "admin", &format!("POST /types/$types/encryption {spec}"), 200);
     refused(&mut s, r#"POST /volumes {"volume":{"size":1,"volume_type":"k"}}"#, "the provider luks");
@@ -102,8 +107,10 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
         "twin",
         r#"POST /groups/action {"create-from-src":{"group_snapshot_id":"$group_snapshots"}}"#,
     );
+
     let twin = request(&mut s, "member", "GET /groups/$twin?list_volume=true", 200)["group"].take();
     assert_eq!((twin["status"].as_str(), twin["volumes"].as_array().unwrap().len()), (Some("available"), 1));
+
     let part = request(&mut s, "member", "GET /snapshots?group_snapshot_id=$group_snapshots", 200);
     let part = format!("/snapshots/{}", part["snapshots"][0]["id"].as_str().unwrap());
     let delete = r#"POST /groups/$full-group/action {"delete":{"delete-volumes":true}}"#;
@@ -120,6 +127,7 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
     ] {
         refused(&mut s, line, reason);
     }
+
     request(&mut s, "member", "DELETE /group_snapshots/$group_snapshots", 202);
     request(&mut s, "member", delete, 202);
     for gone in
@@ -127,9 +135,11 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
     {
         request(&mut s, "member", &format!("GET {gone}"), 404);
     }
+
     request(&mut s, "admin", r#"PUT /os-quota-sets/$project {"quota_set":{"groups":2}}"#, 200);
     let another = r#"POST /groups {"group":{"group_type":"k","volume_types":["k"]}}"#;
     request(&mut s, "member", another, 413);
+
     let consistent = r#"{"group_specs":{"consistent_group_snapshot_enabled":"<is> True"}}"#;
     request(&mut s, "admin", &format!("POST /group_types/$group_types/group_specs {consistent}"), 202);
     refused(&mut s, another, "No backend has");
@@ -143,11 +153,13 @@ fn a_project_has_its_default_type_until_it_is_deleted() {
             format!(r#"PUT /volume/v3/default-types/{project} {{"default_type":{{"volume_type":"luks"}}}}"#);
         assert_eq!(s.call("admin", &line).status, 200);
     }
+
     assert_eq!(
         request(&mut s, "member", r#"POST /volumes {"volume":{"size":1}}"#, 202)["volume"]["encrypted"],
         true
     );
     assert_eq!(s.call("admin", "DELETE /identity/v3/projects/^project").status, 204);
+
     let all = &s.state().volume;
     assert_eq!((all.default_types.len(), all.groups.get(&s.names["^bare-group"]).is_some()), (1, false));
 }
@@ -187,12 +199,14 @@ fn the_first_format_level_refuses_what_it_cannot_hold() {
     ] {
         request(&mut s, "admin", line, 409);
     }
+
     request(
         &mut s,
         "admin",
         r#"POST /types/$types/extra_specs {"extra_specs":{"vendor_name":"other"}}"#,
         200,
     );
+
     refused(&mut s, r#"POST /volumes {"volume":{"size":1,"volume_type":"k"}}"#, "No valid backend");
     assert_eq!(request(&mut s, "member", "GET /groups/detail", 200)["groups"], serde_json::json!([]));
 }

@@ -18,6 +18,7 @@ fn new_volume(scene: &mut Scene) -> String {
 #[test]
 fn a_swap_is_checked_as_nova_checks_it() {
     const UNKNOWN: &str = "00000000-0000-4000-8000-00000000dead";
+
     for (user, minor, old, new, more, status) in [
         ("member", 85, ATTACHED, None, "", 403),
         ("member", 84, ATTACHED, Some(ATTACHED), "", 403),

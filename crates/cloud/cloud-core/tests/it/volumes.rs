@@ -15,15 +15,18 @@ pub struct Client {
     token: String,
     project: String,
 }
+
 impl Client {
     pub fn new(w: &mut World, name: &str) -> Client {
         let (_, project) = w.user(name, "member");
         let token = w.token(name, "pw", Some(name));
         Client { token, project }
     }
+
     fn path(&self, rest: &str) -> String {
         format!("/volume/v3/{}/{rest}", self.project)
     }
+
     pub fn call(&self, w: &mut World, method: Method, rest: &str, body: Value) -> (u16, Value) {
         let headers = [("x-auth-token", self.token.as_str()), ("openstack-api-version", "volume 3.70")];
         let request = w.request(method, &self.path(rest), &headers, &body);
@@ -31,24 +34,29 @@ impl Client {
         assert!(answer.status < 500, "{rest}: {}", answer.value());
         (answer.status, answer.value())
     }
+
     pub fn ok(&self, w: &mut World, method: Method, rest: &str, body: Value) -> Value {
         let (status, value) = self.call(w, method, rest, body);
         assert!(status < 300, "{rest}: {status} {value}");
         value
     }
+
     /// Ids of all things of a kind.
     fn ids(&self, w: &mut World, collection: &str) -> Vec<String> {
         let all = self.ok(w, Get, collection, Value::Null);
         all[collection].as_array().unwrap().iter().map(|v| v["id"].as_str().unwrap().to_owned()).collect()
     }
+
     pub fn volume(&self, w: &mut World, body: Value) -> String {
         let made = self.ok(w, Post, "volumes", json!({"volume": body}));
         made["volume"]["id"].as_str().unwrap().to_owned()
     }
+
     pub fn status(&self, w: &mut World, volume: &str) -> String {
         let v = self.ok(w, Get, &format!("volumes/{volume}"), Value::Null);
         v["volume"]["status"].as_str().unwrap().to_owned()
     }
+
     fn used(&self, w: &mut World) -> Vec<u64> {
         let all = self.ok(w, Get, &format!("os-quota-sets/{}?usage=True", self.project), Value::Null);
         ["volumes", "gigabytes", "snapshots", "backups", "backup_gigabytes"]
@@ -75,6 +83,7 @@ fn a_volume_is_attached_and_its_server_keeps_it() {
     assert_eq!(c.status(&mut w, &v), "creating");
     s.settle(&mut w);
     assert_eq!(c.status(&mut w, &v), "available");
+
     // As stock's compute service does it: with a token of its own.
     let admin = w.admin.clone();
     let mut service = |method, rest: &str, body: Value| {
@@ -87,9 +96,11 @@ fn a_volume_is_attached_and_its_server_keeps_it() {
         let answer = w.send(0, request).unwrap();
         (answer.status, answer.value())
     };
+
     let (_, a) =
         service(Post, "attachments", json!({"attachment": {"volume_uuid": v, "instance_uuid": "s"}}));
     let a = format!("attachments/{}", a["attachment"]["id"].as_str().unwrap());
+
     let connector = json!({"attachment": {"connector": {"host": "h", "mountpoint": "/dev/vdb"}}});
     let (_, response) = service(Put, &a, connector);
     let info = &response["attachment"]["connection_info"];
@@ -99,10 +110,12 @@ fn a_volume_is_attached_and_its_server_keeps_it() {
     );
     assert_eq!(service(Post, &format!("{a}/action"), json!({"os-complete": null})).0, 204);
     assert_eq!(c.status(&mut w, &v), "in-use");
+
     // CVE-2023-2088: its owner cannot take it from under the server.
     assert_eq!(c.call(&mut w, Delete, &a, Value::Null).0, 409);
     assert_eq!(c.call(&mut w, Post, &format!("volumes/{v}/action"), json!({"os-detach": {}})).0, 409);
     assert_eq!(c.call(&mut w, Delete, &format!("volumes/{v}"), Value::Null).0, 400);
+
     let headers = [("x-auth-token", c.token.as_str()), ("x-service-token", w.admin.as_str())];
     let headers =
         [headers[0], headers[1], ("openstack-api-version", "volume 3.44")].map(|(k, v)| (k, v.to_owned()));
@@ -120,6 +133,7 @@ fn limits_hold_to_the_last_gigabyte_and_others_see_nothing() {
     let d = Client::new(&mut w, "d");
     let v = c.volume(&mut w, json!({"size": 999}));
     assert_eq!(c.call(&mut w, Post, "volumes", json!({"volume": {"size": 2}})).0, 413);
+
     c.volume(&mut w, json!({"size": 1}));
     assert_eq!(c.used(&mut w), [2, 1000, 0, 0, 0]);
     s.settle(&mut w);
@@ -128,8 +142,10 @@ fn limits_hold_to_the_last_gigabyte_and_others_see_nothing() {
         413
     );
     assert_eq!(d.call(&mut w, Get, &format!("volumes/{v}"), Value::Null).0, 404);
+
     let foreign = w.call(&d.token, Get, &c.path("volumes"), Value::Null);
     assert_eq!(foreign.status, 403);
+
     // It goes to another project with the key alone, and its room with it.
     let t = c.ok(&mut w, Post, "volume-transfers", json!({"transfer": {"volume_id": v}}));
     let accept = format!("volume-transfers/{}/accept", t["transfer"]["id"].as_str().unwrap());
@@ -147,6 +163,7 @@ fn anything(w: &mut World, s: &mut Store, c: &Client, image: &str) {
     let v = one(&volumes);
     let snap = one(&snapshots);
     let b = one(&backups);
+
     let action = format!("volumes/{v}/action");
     let (method, rest, body) = match s.rng.below(19) {
         0 | 1 => (Post, "volumes".into(), json!({"volume": {"size": 1}})),
@@ -174,6 +191,7 @@ fn pass(w: &mut World, seconds: u64) {
     w.now = w.now + Duration::from_secs(seconds);
     w.tick();
 }
+
 /// The store is well again, and all that is wanted is done.
 fn heal(w: &mut World, s: &mut Store) {
     s.failure_rate = 0;
@@ -190,21 +208,26 @@ fn run(seed: u64) {
     let c = Client::new(&mut w, "c");
     let limits = json!({"quota_set": {"volumes": 12, "gigabytes": 60, "snapshots": 8, "backups": 8}});
     w.ok(&admin, Put, &c.path(&format!("os-quota-sets/{}", c.project)), limits);
+
     let image = image(&mut w, &admin, json!({"visibility": "public"}));
     s.images.insert(image.clone());
     s.failure_rate = 30;
+
     for _ in 0..150 {
         anything(&mut w, &mut s, &c, &image);
         for _ in 0..s.rng.below(4) {
             s.step(&mut w);
         }
+
         if s.rng.one_in(15) {
             let next = s.rng.index(3);
             w.elect(next);
         }
+
         let seconds = s.rng.below(40);
         pass(&mut w, seconds);
     }
+
     heal(&mut w, &mut s);
     let all = c.ok(&mut w, Get, "volumes/detail", Value::Null);
     let all = all["volumes"].as_array().unwrap().clone();
@@ -219,16 +242,20 @@ fn run(seed: u64) {
         assert!(!was_made || there.is_some(), "seed {seed}: {id} is {status}, and not there");
         assert!(status != "available" || there == v["size"].as_u64(), "seed {seed}: {id} has {there:?}");
     }
+
     for id in s.volumes.keys() {
         assert!(all.iter().any(|v| v["id"] == json!(id)), "seed {seed}: nobody knows {id}, and it is there");
     }
+
     // Everything goes, whatever was made of what.
     for a in c.ids(&mut w, "attachments") {
         c.ok(&mut w, Delete, &format!("attachments/{a}"), Value::Null);
     }
+
     for v in c.ids(&mut w, "volumes") {
         c.ok(&mut w, Delete, &format!("volumes/{v}?cascade=True"), Value::Null);
     }
+
     heal(&mut w, &mut s);
     for _ in 0..10 {
         // (Of a chain, the last one goes first.)
@@ -237,6 +264,7 @@ fn run(seed: u64) {
         }
         heal(&mut w, &mut s);
     }
+
     assert_eq!(c.used(&mut w), [0; 5], "seed {seed}");
     assert!(s.volumes.is_empty() && s.backups.is_empty(), "seed {seed}: {:?} {:?}", s.volumes, s.backups);
 }

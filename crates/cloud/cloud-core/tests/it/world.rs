@@ -58,9 +58,11 @@ impl World {
     pub fn new(members: usize) -> World {
         World::with(members, Options::default())
     }
+
     pub fn with(members: usize, options: Options) -> World {
         World::on(members, options, |_| {})
     }
+
     /// The same on a store that `edit` has changed.
     pub fn on(members: usize, options: Options, edit: impl FnOnce(&mut replica::Stored)) -> World {
         let first = BootstrapOptions {
@@ -71,6 +73,7 @@ impl World {
         };
         let mut keys = Cloud::first(&[1; 32], &first);
         edit(&mut keys);
+
         let id = |n: usize| MemberId { name: NAMES[n].to_owned(), node: n as u64 + 1 };
         let member = |n| Cloud::load(keys.clone(), id(n), &[1; 32], options.clone(), [n as u8; 32]);
         let mut w = World {
@@ -88,6 +91,7 @@ impl World {
             last: 0,
             admin: String::new(),
         };
+
         let names: Vec<String> = NAMES[..members].iter().map(|n| (*n).to_owned()).collect();
         (0..members).for_each(|n| w.event(n, Event::Members(names.clone())));
         w.elect(0);
@@ -108,6 +112,7 @@ impl World {
             self.queue.push_back((n, Event::Quorum(info)));
             self.queue.push_back((n, Event::Readable(true)));
         }
+
         self.settle();
     }
 
@@ -181,6 +186,7 @@ impl World {
         r.port_of = "identity".into();
         r
     }
+
     /// Asks a member; `None` while there is no answer.
     pub fn send(&mut self, member: usize, request: Request) -> Option<Answer> {
         self.last += 1;
@@ -188,10 +194,12 @@ impl World {
         self.event(member, Event::Own(CloudEvent::Request(number, request)));
         self.answers.remove(&number)
     }
+
     /// An answer that came later than [`World::send`]: the oldest.
     pub fn late(&mut self) -> Option<Answer> {
         self.answers.pop_first().map(|(_, a)| a)
     }
+
     /// Asks the first member, with a token.
     pub fn call(&mut self, token: &str, method: Method, target: &str, body: Value) -> Answer {
         let headers = [("x-auth-token", token)];
@@ -201,16 +209,19 @@ impl World {
         self.now = self.now + std::time::Duration::from_micros(10);
         self.send(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
     }
+
     /// The same, and it must go well.
     pub fn ok(&mut self, token: &str, method: Method, target: &str, body: Value) -> Value {
         let answer = self.call(token, method, target, body);
         assert!(answer.status < 300, "{method:?} {target}: {}", String::from_utf8_lossy(&answer.body));
         answer.value()
     }
+
     pub fn post(&mut self, target: &str, body: Value) -> Value {
         let admin = self.admin.clone();
         self.ok(&admin, Method::Post, target, body)
     }
+
     pub fn put(&mut self, target: &str) {
         let admin = self.admin.clone();
         self.ok(&admin, Method::Put, target, Value::Null);
@@ -224,10 +235,12 @@ impl World {
         }
         self.call("", Method::Post, "/v3/auth/tokens", json!({"auth": auth}))
     }
+
     pub fn password(user: &str, password: &str) -> Value {
         let user = json!({"name": user, "domain": {"id": "default"}, "password": password});
         json!({"methods": ["password"], "password": {"user": user}})
     }
+
     /// A token of a user of the default domain, for one of its projects.
     pub fn token(&mut self, user: &str, password: &str, project: Option<&str>) -> String {
         let scope =
@@ -236,6 +249,7 @@ impl World {
         assert_eq!(answer.status, 201, "{}", String::from_utf8_lossy(&answer.body));
         answer.header("x-subject-token").unwrap().to_owned()
     }
+
     /// A user with the role in a new project, which have the same name; his id and the project's.
     pub fn user(&mut self, name: &str, role: &str) -> (String, String) {
         let id = |v: &Value, what: &str| v[what]["id"].as_str().unwrap().to_owned();
@@ -247,6 +261,7 @@ impl World {
         self.put(&format!("/v3/projects/{project}/users/{user}/roles/{role}"));
         (user, project)
     }
+
     pub fn role(&mut self, name: &str) -> String {
         let admin = self.admin.clone();
         let roles = self.ok(&admin, Method::Get, &format!("/v3/roles?name={name}"), Value::Null);

@@ -64,6 +64,7 @@ pub fn list(
             && types
                 .is_none_or(|types| types.split(',').any(|name| namespace.associations.contains_key(name)))
     };
+
     let marker =
         request.query("marker").and_then(|name| all.get(&name)).filter(|found| is_visible(ctx, found));
     let candidates = list::Candidates::Ranked(all.select([AllNamespaces]));
@@ -93,6 +94,7 @@ fn described(ctx: &Ctx<'_>, state: &State, body: &NamespaceRequest, owner: &str)
     if state.image.namespaces.get(&body.namespace).is_some() {
         return Err(duplicate("namespace", &body.namespace));
     }
+
     Ok(Namespace {
         name: body.namespace.clone(),
         display_name: body.display_name.clone(),
@@ -120,12 +122,15 @@ pub fn create(
     for association in body.resource_type_associations {
         associations::add(ctx, &mut namespace, association)?;
     }
+
     for object in body.objects {
         objects::add(&mut namespace, object, now(ctx))?;
     }
+
     for tag in body.tags {
         tags::add(&mut namespace, tag.name, now(ctx))?;
     }
+
     let response = details(&namespace, "");
     store(state, namespace)?;
     Ok(Created::new(response))
@@ -140,6 +145,7 @@ pub fn update(
     let Namespace { name, owner, associations, properties, objects, tags, times, .. } =
         find(ctx, state)?.clone();
     state.image.namespaces.remove(&name);
+
     let times = Times { updated: ctx.now.into(), ..times };
     let namespace =
         Namespace { associations, properties, objects, tags, times, ..described(ctx, state, &body, &owner)? };

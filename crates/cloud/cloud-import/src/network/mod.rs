@@ -38,6 +38,7 @@ pub fn qos_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             }
         }
     }
+
     let row = QosPolicy {
         id: r.uuid("id")?,
         project: r.text("project_id"),
@@ -47,6 +48,7 @@ pub fn qos_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         rules,
         meta: r.meta()?,
     };
+
     check_new(&import.state.network.qos, &row.id)?;
     import.state.network.qos.put(row);
     Ok(())
@@ -83,10 +85,12 @@ pub fn subnet_pool(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         meta: r.meta()?,
     };
     check_new(&all.pools, &row.id)?;
+
     let bits = row.prefixes.first().map(IpNet::max_prefix_len);
     if Some(row.default_length.max(row.min_length).max(row.max_length)) > bits {
         return refuse("Its lengths do not fit its prefixes.");
     }
+
     row.scope.as_deref().map(|id| need(&all.scopes, "address scope", id)).transpose()?;
     all.pools.put(row);
     Ok(())
@@ -103,6 +107,7 @@ fn wire(import: &mut Import<'_>, r: Record<'_>) -> Result<Wire, Fault> {
             refuse(format!("Its segment {number} is out of range."))
         }
     };
+
     let (wire, other) = match r.str("provider:network_type") {
         "vxlan" | "geneve" | "gre" => {
             let vni = number((1 << 24) - 1)?;
@@ -120,14 +125,17 @@ fn wire(import: &mut Import<'_>, r: Record<'_>) -> Result<Wire, Fault> {
         "" => return refuse("It has several segments, and a network here has one. Split it."),
         other => return refuse(format!("This cloud has no networks of the type {other:.30}.")),
     };
+
     if let Some(other) = other {
         return refuse(format!("Network {} has its segment. Delete that one.", other.id));
     }
+
     if wire.physical().is_some() && !all.hosts.iter().any(|host| host.bridges.contains_key(&physical)) {
         import.note(format!(
             "No host has a bridge to its physical network {physical}. Add one before the handover."
         ));
     }
+
     Ok(wire)
 }
 
@@ -181,6 +189,7 @@ pub fn subnet(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if r.str("subnetpool_id") == "prefix_delegation" {
         return refuse("This cloud has no prefix delegation. Give it a fixed prefix.");
     }
+
     let row = Subnet {
         id: r.uuid("id")?,
         project: r.text("project_id"),
@@ -200,10 +209,12 @@ pub fn subnet(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         meta: r.meta()?,
     };
     check_new(&all.subnets, &row.id)?;
+
     let fits = |p: &Range| p.start <= p.end && row.cidr.contains(&p.start) && row.cidr.contains(&p.end);
     if !row.ranges.iter().all(fits) || row.gateway.is_some_and(|gateway| gateway.is_ipv6() != row.is_v6()) {
         return refuse("Its allocation pools or its gateway do not fit its prefix.");
     }
+
     row.pool.as_deref().map(|id| need(&all.pools, "subnet pool", id)).transpose()?;
     all.subnets.put(row);
     Ok(())
@@ -215,6 +226,7 @@ pub fn security_group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Faul
     let project = r.text("project_id");
     let name = r.text("name");
     check_new(&all.groups, &id)?;
+
     // A project gets one as soon as somebody looks.
     let own = all.groups.by(GroupsBy::Name(&project, "default")).next().filter(|_| name == "default");
     if let Some(own) = own.map(|group| group.id.clone()) {
@@ -225,6 +237,7 @@ pub fn security_group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Faul
         all.rules.remove_by(RulesBy::Remote(&own));
         all.groups.remove(&own);
     }
+
     all.groups.put(Group { id, project, name, stateful: r.flag("stateful", true), meta: r.meta()? });
     Ok(())
 }
@@ -234,10 +247,12 @@ pub fn security_group_rule(import: &mut Import<'_>, r: Record<'_>) -> Result<(),
     if r.nonempty("remote_address_group_id").is_some() {
         return refuse("This cloud has no address groups. Make a rule for each of the group's addresses.");
     }
+
     let all = &mut import.state.network;
     let rule = checks::rule(import.ctx, &r.only(FIELDS).into())?;
     let group = need(&all.groups, "security group", r.str("security_group_id"))?;
     rule.remote.as_deref().map(|id| need(&all.groups, "remote group", id)).transpose()?;
+
     let id = r.uuid("id")?;
     let project = group.project.clone();
     let group = group.id.clone();
@@ -255,11 +270,13 @@ pub fn rbac_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         "subnetpool" => ObjectType::SubnetPool,
         other => return refuse(format!("This cloud has nothing of the kind {other:.30}.")),
     };
+
     let access = match r.str("action") {
         "access_as_external" => Access::External,
         "access_as_shared" => Access::Shared,
         other => return refuse(format!("This cloud does not know its action {other:.30}.")),
     };
+
     let row = RbacPolicy {
         id: r.uuid("id")?,
         project: r.text("project_id"),
@@ -268,9 +285,11 @@ pub fn rbac_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         access,
         target: r.nonempty("target_tenant").unwrap_or_else(|| r.text("target_project")),
     };
+
     let all = &mut import.state.network;
     check_new(&all.rbac, &row.id)?;
     let for_all = row.target == ALL_PROJECTS;
+
     macro_rules! open {
         ($table:ident, $field:ident = $value:expr) => {{
             let mut object = need(&all.$table, "object", &row.object)?.clone();
@@ -280,6 +299,7 @@ pub fn rbac_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
             }
         }};
     }
+
     match (object_type, row.access) {
         (_, Access::External) => open!(networks, is_restricted = false),
         (ObjectType::Network, _) => open!(networks, shared = true),
@@ -288,6 +308,7 @@ pub fn rbac_policy(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         (ObjectType::SubnetPool, _) => open!(pools, shared = true),
         (ObjectType::SecurityGroup, _) => drop(need(&all.groups, "object", &row.object)?),
     }
+
     all.rbac.put(row);
     Ok(())
 }

@@ -35,6 +35,7 @@ fn fixed_ip(all: &Tables, network: &str, r: Record<'_>) -> Result<Fixed, Fault> 
     if subnet.network != network || !subnet.cidr.contains::<&IpAddr>(&address) {
         return refuse(format!("Its address {address} is not in its network."));
     }
+
     match all.ports.by(PortsBy::Ip(network, address)).next() {
         Some(other) => refuse(format!("Port {} has its address {address}. Delete that one.", other.id)),
         None => Ok(Fixed { subnet: subnet.id.clone(), address }),
@@ -50,11 +51,13 @@ pub fn port(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             r.str("binding:vnic_type")
         ));
     }
+
     let pair = |pair: Record<'_>| {
         let net =
             pair.parse("ip_address").or_else(|_| pair.parse::<IpAddr>("ip_address").map(IpNet::from))?;
         Ok(Pair { mac: mac(pair)?, net })
     };
+
     let owner = owner(r.str("device_owner"));
     let device = r.str("device_id");
     let mut row = Port {
@@ -82,12 +85,14 @@ pub fn port(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         meta: r.meta()?,
         network,
     };
+
     check_new(&all.ports, &row.id)?;
     check_server_is_absent(import.state, device)?;
     row.groups.iter().try_for_each(|id| need(&all.groups, "security group", id).map(drop))?;
     if let Some(other) = all.ports.by(PortsBy::Mac(&row.network, &row.mac)).next() {
         return refuse(format!("Port {} has its MAC address. Delete that one.", other.id));
     }
+
     let extras = [
         ("DHCP options", checks::set_dhcp_options(&mut row, r.at("extra_dhcp_opts").take())),
         ("DNS name", checks::set_name(all, &mut row, r.str("dns_name"))),
@@ -95,6 +100,7 @@ pub fn port(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     for (what, fault) in extras.into_iter().filter_map(|(what, result)| Some((what, result.err()?))) {
         import.note(format!("It comes without its {what}: {}", fault.message));
     }
+
     import.state.network.ports.put(row);
     Ok(())
 }
@@ -111,6 +117,7 @@ pub fn trunk(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let id = r.uuid("id")?;
     let parent = r.uuid("port_id")?;
     check_new(&all.trunks, &id)?;
+
     let mut ports = r.each("sub_ports", |sub| {
         let tag = sub.parse("segmentation_id")?;
         if sub.str("segmentation_type") != "vlan" || !(1..=4094).contains(&tag) {
@@ -118,11 +125,13 @@ pub fn trunk(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         }
         Ok((sub.text("port_id"), Some(tag)))
     })?;
+
     ports.push((parent.clone(), None));
     for (port, vlan) in ports {
         let trunk = Some(TrunkRole { trunk: id.clone(), parent: parent.clone(), vlan });
         all.ports.put(Port { trunk, ..need(&all.ports, "port", &port)?.clone() });
     }
+
     let project = r.text("project_id");
     let name = r.text("name");
     let up = r.flag("admin_state_up", true);
@@ -143,6 +152,7 @@ pub fn router(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if r.list("external_gateways").count() > 1 {
         return refuse("It has several gateways, and a router here has one. Remove the others.");
     }
+
     let gateway = r.at("external_gateway_info").present().map(|info| {
         let port = own_port(all, &id, "network:router_gateway")?;
         Ok(Gateway {
@@ -151,6 +161,7 @@ pub fn router(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             snat: info.flag("enable_snat", true),
         })
     });
+
     let row = Router {
         gateway: gateway.transpose()?,
         project: r.text("project_id"),
@@ -161,6 +172,7 @@ pub fn router(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         meta: r.meta()?,
         id,
     };
+
     all.withheld.put(Withheld { id: row.id.clone() });
     all.routers.put(row);
     Ok(())
@@ -171,18 +183,21 @@ pub fn floating_ip(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
     let all = &mut import.state.network;
     let id = r.uuid("id")?;
     check_new(&all.floating, &id)?;
+
     let holder = own_port(all, &id, "network:floatingip")?;
     let router = || need(&all.routers, "router", r.str("router_id")).map(|router| router.id.clone());
     let port = |id: &str| need(&all.ports, "port", id).map(|port| port.id.clone());
     let target = r.nonempty("port_id").map(|id| {
         Ok::<_, Fault>(Target { port: port(&id)?, fixed: r.parse("fixed_ip_address")?, router: router()? })
     });
+
     let forwardings = r.each("port_forwardings", |f| {
         if f.at("external_port").present().is_none() || !matches!(f.str("protocol"), "tcp" | "udp") {
             return refuse(
                 "It forwards a range of ports, or another protocol than TCP and UDP. Remove that.",
             );
         }
+
         Ok(PortForwarding {
             id: f.uuid("id")?,
             floating: id.clone(),
@@ -194,6 +209,7 @@ pub fn floating_ip(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
             description: f.text("description"),
         })
     })?;
+
     let row = Floating {
         project: r.text("project_id"),
         network: holder.network.clone(),
@@ -203,6 +219,7 @@ pub fn floating_ip(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         meta: r.meta()?,
         id,
     };
+
     forwardings.into_iter().for_each(|forwarding| all.forwardings.put(forwarding));
     all.floating.put(row);
     import.note_lost(r, "qos_policy_id", "Set that policy on its port.");

@@ -20,6 +20,7 @@ impl CloudCpu {
 impl Row for CloudCpu {
     const PREFIX: &'static str = "compute/cloud-cpu/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         CloudCpu::KEY.to_owned()
     }
@@ -36,6 +37,7 @@ pub struct HostCpu {
 impl Row for HostCpu {
     const PREFIX: &'static str = "compute/host-cpu/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.host.clone()
     }

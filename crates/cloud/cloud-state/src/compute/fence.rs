@@ -16,12 +16,15 @@ pub struct CephAddresses {
     pub host: String,
     pub addresses: BTreeSet<IpAddr>,
 }
+
 impl Row for CephAddresses {
     const PREFIX: &'static str = "compute/ceph-addresses/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.host.clone()
     }
+
     fn index(&self, entries: &mut Entries<CephAddresses>) {
         entries.extend(self.addresses.iter().copied().map(CephAddressesBy::Address));
     }
@@ -32,6 +35,7 @@ impl Row for CephAddresses {
 pub enum CephAddressesBy {
     Address(IpAddr),
 }
+
 impl IndexKey<CephAddresses> for CephAddressesBy {}
 
 crate::string_enum::string_enum! {
@@ -81,6 +85,7 @@ pub struct ClusterFence {
 impl Row for Fence {
     const PREFIX: &'static str = "compute/fence/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.host.clone()
     }
@@ -94,12 +99,15 @@ pub struct Hold {
     pub source: String,
     pub since: Timestamp,
 }
+
 impl Row for Hold {
     const PREFIX: &'static str = "compute/hold/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.server.clone()
     }
+
     fn index(&self, entries: &mut Entries<Hold>) {
         entries.add(HoldsBy::Source(&self.source));
     }
@@ -110,6 +118,7 @@ impl Row for Hold {
 pub enum HoldsBy<'a> {
     Source(&'a str),
 }
+
 impl IndexKey<Hold> for HoldsBy<'_> {}
 
 /// Work in Ceph for a [`Fence`]. Each order can be carried out twice.
@@ -139,26 +148,31 @@ impl super::Tables {
     pub fn is_fencing(&self, host: &str) -> bool {
         self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raising)
     }
+
     /// True while no guest of a host can write to the cloud's own cluster, and it is given none.
     pub fn is_fenced(&self, host: &str) -> bool {
         self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raised)
     }
+
     /// True while a server's copy on a host can write to no cluster.
     pub fn is_fenced_for(&self, host: &str, server: &str) -> bool {
         let mut clusters = self.fences.get(host).into_iter().flat_map(|fence| fence.clusters.values());
         self.is_fenced(host) && !clusters.any(|cluster| cluster.waiting.contains(server))
     }
+
     /// True while an evacuation waits for this host's fence. So does a live migration, if the host is silent
     /// and forced down.
     pub fn is_fence_awaited(&self, host: &str) -> bool {
         self.holds.totals(HoldsBy::Source(host)).count > 0
             || self.hosts.get(host).is_some_and(|h| h.forced_down && !h.up) && self.has_live_migrations(host)
     }
+
     /// True while a host is the source or the target of one.
     pub fn has_live_migrations(&self, host: &str) -> bool {
         let keys = [MigrationsBy::Queue(host), MigrationsBy::Incoming(host)];
         keys.into_iter().any(|key| self.migrations.totals(key).count > 0)
     }
+
     /// A server's copy on `source` can write no more, so its new host may have it.
     pub fn release_hold(&mut self, server: &str, source: &str) {
         if self.holds.get(server).is_some_and(|hold| hold.source == source) {

@@ -66,9 +66,11 @@ impl Row for Host {
         up: |_| {},
         down: |host| drop(host.as_object_mut().and_then(|fields| fields.shift_remove("reserved"))),
     }];
+
     fn key(&self) -> String {
         self.name.clone()
     }
+
     fn index(&self, entries: &mut Entries<Host>) {
         entries.add(HostsBy::All).rank(self.number.into());
         entries.add(HostsBy::Uuid(&self.uuid));
@@ -87,6 +89,7 @@ pub enum HostsBy<'a> {
     /// In decimal, as paths have it.
     Number(&'a str),
 }
+
 impl IndexKey<Host> for HostsBy<'_> {}
 
 /// How often something has changed for a host: its agent waits for the next number.
@@ -95,11 +98,14 @@ pub struct Stamp {
     pub host: String,
     pub count: u64,
 }
+
 impl Row for Stamp {
     const PREFIX: &'static str = "compute/stamp/";
+
     fn key(&self) -> String {
         self.host.clone()
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Host(&self.host), self);
     }
@@ -115,16 +121,20 @@ pub struct Leftover {
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_inert: bool,
 }
+
 impl Leftover {
     pub fn key_of(host: &str, server: &str) -> String {
         format!("{host}/{server}")
     }
 }
+
 impl Row for Leftover {
     const PREFIX: &'static str = "compute/leftover/";
+
     fn key(&self) -> String {
         Leftover::key_of(&self.host, &self.server)
     }
+
     fn index(&self, entries: &mut Entries<Leftover>) {
         entries.extend((!self.is_inert).then_some(LeftoversBy::Server(&self.server)));
     }
@@ -136,4 +146,5 @@ pub enum LeftoversBy<'a> {
     /// Those that may still write to its disks.
     Server(&'a str),
 }
+
 impl IndexKey<Leftover> for LeftoversBy<'_> {}

@@ -60,13 +60,16 @@ impl Hosts {
     pub fn take_changed_topics(&self) -> Vec<TopicId> {
         self.changed_topics.take()
     }
+
     fn publish(&self, topic: Topic<'_>) {
         self.changed_topics.borrow_mut().push(topic.id());
     }
+
     /// A host has spoken.
     pub fn record_heartbeat(&self, now: Utime, host: &str) {
         self.last_heartbeat.borrow_mut().insert(host.to_owned(), now);
     }
+
     /// Takes a report unless a newer one of its host may have been taken. `random` names a new session.
     pub fn admit(&self, host: &str, report: Sequence, random: impl FnOnce() -> u64) -> Result<(), Grant> {
         let mut reports = self.reports.borrow_mut();
@@ -75,28 +78,34 @@ impl Hosts {
             reports.insert(host.to_owned(), Sequence { session, number: 0 });
             return Err(Grant { session });
         };
+
         // The same request runs again if its proposal is given up.
         if report.number < last.number {
             return Err(Grant { session: last.session });
         }
+
         *last = report;
         Ok(())
     }
+
     /// Another member may have heard the hosts meanwhile: each gets its full time again, and a new session.
     pub fn restart_timeouts(&self) {
         self.reports.borrow_mut().clear();
         self.began.set(None);
     }
+
     /// Time passes, for the leader.
     pub fn tick(&self, now: Utime) {
         if now.since(self.ticked.replace(now)) > GAP || self.began.get().is_none() {
             self.began.set(Some(now));
         }
+
         let mut queries = self.queries.borrow_mut();
         queries.retain(|_, a| now.since(a.since) < 4 * ANSWER);
         let overdue = queries.iter().filter(|(_, a)| now.since(a.since) > ANSWER);
         overdue.for_each(|(id, _)| self.publish(Topic::Reply(*id)));
     }
+
     /// For how long a host has not spoken, in this leader's time.
     pub fn silence(&self, now: Utime, host: &str) -> Duration {
         let began = self.began.get().unwrap_or(now);
@@ -104,14 +113,17 @@ impl Hosts {
             self.last_heartbeat.borrow().get(host).map_or(began, |last_heartbeat| began.max(*last_heartbeat)),
         )
     }
+
     /// True for a host that should have spoken.
     pub fn is_silent(&self, now: Utime, host: &str) -> bool {
         self.silence(now, host) > SILENCE
     }
+
     /// True if a host has really spoken within this time.
     pub fn has_heartbeat_within(&self, now: Utime, host: &str, time: Duration) -> bool {
         self.last_heartbeat.borrow().get(host).is_some_and(|last_heartbeat| now.since(*last_heartbeat) < time)
     }
+
     /// Notes whether most hosts are silent, and gives the time since they last were.
     pub fn since_outage(&self, now: Utime, is_outage: bool) -> Duration {
         if is_outage {
@@ -133,14 +145,17 @@ impl Hosts {
             self.publish(Topic::Questions(host));
             return QueryStatus::Pending;
         };
+
         let last_heartbeat = match a.reply.take() {
             Some(reply) => QueryStatus::Answered(reply),
             None if now.since(a.since) > ANSWER => QueryStatus::NoAnswer,
             None => return QueryStatus::Pending,
         };
+
         queries.remove(&id);
         last_heartbeat
     }
+
     /// Takes a host's replies, and gives it its open questions. A reply that comes again does no harm.
     ///
     /// A question is given until it is answered: the poll that takes it may be that of a dead agent.
@@ -152,6 +167,7 @@ impl Hosts {
                 self.publish(Topic::Reply(reply.id));
             }
         }
+
         queries.values().filter(|a| a.host == host && a.reply.is_none()).map(|a| a.question.clone()).collect()
     }
 }
@@ -177,6 +193,7 @@ mod tests {
         let at = Utime::from_secs;
         h.tick(at(100));
         assert!(!h.is_silent(at(100), "a"));
+
         for s in (105..=160).step_by(5) {
             h.tick(at(s));
             assert!(!h.is_silent(at(s), "a"), "{s}");
@@ -184,6 +201,7 @@ mod tests {
         assert!(h.is_silent(at(161), "a"));
         h.record_heartbeat(at(161), "a");
         assert!(!h.is_silent(at(161), "a"));
+
         // Another member led for a while, and heard the hosts.
         h.tick(at(400));
         assert!(!h.is_silent(at(400), "a"));

@@ -27,9 +27,11 @@ impl Imported {
 impl Row for Imported {
     const PREFIX: &'static str = "compute/imported/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         Imported::key_of(&self.kind, &self.id)
     }
+
     fn index(&self, entries: &mut Entries<Imported>) {
         entries.add(ImportedBy::Kind(&self.kind));
     }
@@ -40,4 +42,5 @@ impl Row for Imported {
 pub enum ImportedBy<'a> {
     Kind(&'a str),
 }
+
 impl IndexKey<Imported> for ImportedBy<'_> {}

@@ -38,9 +38,11 @@ impl Listed for Server {
         "uuid",
         "vm_state",
     ];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         let when = |t: Option<Timestamp>| t.map_or(Key::Nothing, |t| t.as_micros().into());
         match name {
@@ -93,9 +95,11 @@ impl Listed for Flavor {
         "updated_at",
         "vcpus",
     ];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "name" => self.name.as_str().into(),

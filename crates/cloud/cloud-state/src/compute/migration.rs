@@ -106,9 +106,11 @@ impl Migration {
 impl Row for Migration {
     const PREFIX: &'static str = "compute/migration/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         Migration::key_of(self.number)
     }
+
     fn index(&self, entries: &mut Entries<Migration>) {
         entries.add(MigrationsBy::Uuid(&self.uuid));
         entries.add(MigrationsBy::Server(&self.server));
@@ -116,6 +118,7 @@ impl Row for Migration {
         if self.then.is_some() || self.live.is_some() {
             entries.add(MigrationsBy::Active(&self.server));
         }
+
         if self.live.is_some() {
             entries.add(MigrationsBy::Live);
             entries.extend(self.source.as_deref().map(MigrationsBy::Queue));
@@ -139,4 +142,5 @@ pub enum MigrationsBy<'a> {
     /// Those of them that come to a host.
     Incoming(&'a str),
 }
+
 impl IndexKey<Migration> for MigrationsBy<'_> {}

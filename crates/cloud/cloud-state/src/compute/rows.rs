@@ -68,40 +68,48 @@ impl Tables {
         if old == Some(&server) {
             return;
         }
+
         let mut hosts: Vec<String> = server.hosts().cloned().collect();
         match old {
             Some(old) if server.differs_for_host(old) => hosts.extend(old.hosts().cloned()),
             Some(_) => hosts.clear(),
             None => {}
         }
+
         hosts.sort();
         hosts.dedup();
         hosts.iter().for_each(|h| self.touch(h));
         self.servers.put(server);
     }
+
     /// A copy of a server's guest record, or a new one that changes nothing for the guest.
     pub fn guest_record(&self, server: &str) -> GuestRecord {
         let stored = self.guests.get(server).cloned();
         stored.unwrap_or_else(|| GuestRecord { server: server.to_owned(), ..GuestRecord::default() })
     }
+
     /// True while a server's disk is still to be made of this image.
     pub fn wants_image(&self, image: &str) -> bool {
         self.servers.totals(ServersBy::SourceImage(image)).count > 0
     }
+
     /// True while the disk of which this image shall be made is not ready for that.
     pub fn delays_image(&self, image: &str) -> bool {
         self.servers.totals(ServersBy::LaterImage(image)).count > 0
     }
+
     /// True if a server that is being shelved waits for this image of its disk.
     pub fn is_shelving_to(&self, image: &str) -> bool {
         let mut tasks = self.servers.by(ServersBy::NewImage(image)).filter_map(|server| server.task.as_ref());
         tasks.any(|task| task.then == Some(super::VmState::ShelvedOffloaded))
     }
+
     /// Something has changed for a host.
     pub fn touch(&mut self, host: &str) {
         let count = self.stamps.get(host).map_or(0, |s| s.count) + 1;
         self.stamps.put(Stamp { host: host.to_owned(), count });
     }
+
     /// The next number of a kind. The first is 1.
     pub fn number(&mut self, of: &str) -> u32 {
         let last = self.numbers.get(of).map_or(0, |n| n.last) + 1;
@@ -128,6 +136,7 @@ pub struct Flavor {
     pub projects: Vec<String>,
     pub created: Timestamp,
 }
+
 impl Flavor {
     pub fn size(&self) -> Size {
         Size {
@@ -142,11 +151,14 @@ impl Flavor {
         }
     }
 }
+
 impl Row for Flavor {
     const PREFIX: &'static str = "compute/flavor/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Flavor>) {
         entries.add(FlavorsBy::Name(&self.name));
     }
@@ -157,6 +169,7 @@ impl Row for Flavor {
 pub enum FlavorsBy<'a> {
     Name(&'a str),
 }
+
 impl IndexKey<Flavor> for FlavorsBy<'_> {}
 
 /// A user's public key.
@@ -170,13 +183,16 @@ pub struct KeyPair {
     pub number: u32,
     pub created: Timestamp,
 }
+
 impl KeyPair {
     pub fn key_of(user: &str, name: &str) -> String {
         format!("{user}/{name}")
     }
 }
+
 impl Row for KeyPair {
     const PREFIX: &'static str = "compute/key/";
+
     fn key(&self) -> String {
         KeyPair::key_of(&self.user, &self.name)
     }
@@ -188,8 +204,10 @@ pub struct Quota {
     pub of: String,
     pub limits: BTreeMap<String, i64>,
 }
+
 impl Row for Quota {
     const PREFIX: &'static str = "compute/quota/";
+
     fn key(&self) -> String {
         self.of.clone()
     }
@@ -206,16 +224,20 @@ pub struct Aggregate {
     pub created: Timestamp,
     pub updated: Option<Timestamp>,
 }
+
 impl Aggregate {
     pub fn zone(&self) -> Option<&str> {
         self.metadata.get("availability_zone").map(String::as_str)
     }
 }
+
 impl Row for Aggregate {
     const PREFIX: &'static str = "compute/aggregate/";
+
     fn key(&self) -> String {
         format!("{:010}", self.number)
     }
+
     fn index(&self, entries: &mut Entries<Aggregate>) {
         entries.extend(self.hosts.iter().map(|h| AggregatesBy::Host(h)));
     }
@@ -226,6 +248,7 @@ impl Row for Aggregate {
 pub enum AggregatesBy<'a> {
     Host(&'a str),
 }
+
 impl IndexKey<Aggregate> for AggregatesBy<'_> {}
 
 /// Servers that want to be together, or apart.
@@ -240,11 +263,14 @@ pub struct Group {
     pub user: String,
     pub created: Timestamp,
 }
+
 impl Row for Group {
     const PREFIX: &'static str = "compute/group/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Group>) {
         entries.add(GroupsBy::Project(&self.project));
     }
@@ -255,6 +281,7 @@ impl Row for Group {
 pub enum GroupsBy<'a> {
     Project(&'a str),
 }
+
 impl IndexKey<Group> for GroupsBy<'_> {}
 
 /// What a server's guest was given, and has posted.
@@ -278,6 +305,7 @@ pub struct GuestRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_features: Option<String>,
 }
+
 impl Row for GuestRecord {
     const PREFIX: &'static str = "compute/guest/";
     const SINCE: CloudLevel = CloudLevel::V2;
@@ -286,6 +314,7 @@ impl Row for GuestRecord {
         up: |_| {},
         down: |guest| drop(guest.as_object_mut().and_then(|fields| fields.shift_remove("cpu_features"))),
     }];
+
     fn key(&self) -> String {
         self.server.clone()
     }
@@ -298,9 +327,11 @@ pub struct TpmState {
     /// swtpm's file, in base64.
     pub state: host_state::source::Credential,
 }
+
 impl Row for TpmState {
     const PREFIX: &'static str = "compute/tpm/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.server.clone()
     }
@@ -328,8 +359,10 @@ pub struct Action {
     pub failed: Option<String>,
     pub host: Option<String>,
 }
+
 impl Row for Action {
     const PREFIX: &'static str = "compute/action/";
+
     fn key(&self) -> String {
         format!("{}/{:020}/{}", self.server, self.begun.as_micros(), self.request)
     }
@@ -344,11 +377,14 @@ pub struct ConsoleToken {
     pub kind: String,
     pub until: Timestamp,
 }
+
 impl Row for ConsoleToken {
     const PREFIX: &'static str = "compute/screen/";
+
     fn key(&self) -> String {
         self.token.clone()
     }
+
     fn index(&self, entries: &mut Entries<ConsoleToken>) {
         entries.add(ConsolesBy::Host(&self.host));
         entries.add(ConsolesBy::Server(&self.server));
@@ -364,6 +400,7 @@ pub enum ConsolesBy<'a> {
     /// All, ranked by their end.
     Expiry,
 }
+
 impl IndexKey<ConsoleToken> for ConsolesBy<'_> {}
 
 /// The last number that was given out.
@@ -372,8 +409,10 @@ pub struct Number {
     pub of: String,
     pub last: u32,
 }
+
 impl Row for Number {
     const PREFIX: &'static str = "compute/number/";
+
     fn key(&self) -> String {
         self.of.clone()
     }

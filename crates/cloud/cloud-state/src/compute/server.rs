@@ -105,6 +105,7 @@ impl Used {
         [self.vcpus.into(), self.ram_mib, self.disk_gib]
     }
 }
+
 impl From<Totals> for Used {
     fn from(Totals { count, amounts: [vcpus, ram_mib, disk_gib] }: Totals) -> Used {
         Used { vcpus: u32::try_from(vcpus).unwrap_or(u32::MAX), ram_mib, disk_gib, servers: count }
@@ -315,6 +316,7 @@ impl Server {
         let task = self.task.as_ref().filter(|t| !t.late)?;
         task.steps.first().map(|(state, _)| *state).filter(|state| *state != TaskState::Hidden)
     }
+
     /// Nova's `power_state`.
     pub fn power_state(&self) -> u8 {
         match self.power {
@@ -325,14 +327,17 @@ impl Server {
             Power::Gone => 0,
         }
     }
+
     /// Nova's `locked_by`.
     pub fn locked_by(&self) -> Option<&'static str> {
         self.locked.then_some(if self.locked_by_admin { "admin" } else { "owner" })
     }
+
     /// The present step.
     pub fn step(&self) -> Option<&Step> {
         self.task.as_ref()?.steps.first().map(|(_, s)| s)
     }
+
     /// When the present step shows as an error, unless it does already.
     pub fn deadline(&self) -> Option<Timestamp> {
         let task = self.task.as_ref().filter(|t| !t.late)?;
@@ -349,6 +354,7 @@ impl Server {
         };
         Some((task.since.utime() + Duration::from_secs(seconds)).into())
     }
+
     /// The room that it takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
     pub fn used(&self) -> Used {
         let new = &self.size;
@@ -363,31 +369,38 @@ impl Server {
             servers: 1,
         }
     }
+
     /// It has the size and hardware from before its resize again, and room on one host.
     pub fn go_back_to(&mut self, size: Size) {
         (self.size, self.old_size, self.next_host) = (size, None, None);
         self.hardware.revert_resize();
     }
+
     /// True while it has no QEMU, and its host keeps its memory on a disk.
     pub fn is_saved(&self) -> bool {
         self.desired.is_suspended && self.vm_state == VmState::Suspended && self.task.is_none()
     }
+
     /// True from the moment when its user wants it gone.
     pub fn is_going(&self) -> bool {
         self.task.as_ref().is_some_and(|t| t.then == Some(VmState::Deleted)) || self.ended.is_some()
     }
+
     /// `instance-0000000f`.
     pub fn domain(&self) -> String {
         format!("instance-{:08x}", self.number)
     }
+
     /// Hosts that have it, or keep room for it.
     pub fn hosts(&self) -> impl Iterator<Item = &String> {
         let next = self.next_host.iter().filter(move |n| Some(*n) != self.host.as_ref());
         self.host.iter().chain(next)
     }
+
     pub fn volumes(&self) -> impl Iterator<Item = &str> {
         self.disks.iter().filter_map(Disk::volume)
     }
+
     /// True when one host has to hear of this change.
     pub fn differs_for_host(&self, old: &Server) -> bool {
         let quiet = |s: &Server| Server {
@@ -417,9 +430,11 @@ impl Row for Server {
         up: |_| {},
         down: |server| drop(server.as_object_mut().and_then(|fields| fields.shift_remove("hardware"))),
     }];
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Server>) {
         let created = self.created.as_micros();
         if let Some(ended) = self.ended {
@@ -428,35 +443,43 @@ impl Row for Server {
             entries.add(ServersBy::Expiry).rank(ended.as_micros());
             return;
         }
+
         let used = self.used().amounts();
         entries.add(ServersBy::All).rank(created);
         entries.add(ServersBy::Project(&self.project)).rank(created).sum(used);
         if self.task_state().is_some() {
             entries.add(ServersBy::Busy(&self.project)).rank(created);
         }
+
         if self.vm_state == VmState::Error {
             entries.add(ServersBy::Failed(&self.project)).rank(created);
         }
+
         entries.add(ServersBy::User(&self.project, &self.user)).sum(used);
         for host in self.hosts() {
             entries.add(ServersBy::Host(host)).sum(used);
         }
+
         entries.extend(self.group.as_deref().map(ServersBy::Group));
         entries.extend(self.nics.iter().map(|n| ServersBy::Port(&n.port)));
         entries.extend(self.volumes().map(ServersBy::Volume));
+
         for (_, step) in self.task.iter().flat_map(|t| &t.steps) {
             if let Step::Disks(DiskJob::Make(disks)) = step {
                 entries.extend(disks.iter().filter_map(|d| d.from.as_deref()).map(ServersBy::SourceImage));
             }
         }
+
         if matches!(self.step(), Some(Step::Disks(_) | Step::Volumes | Step::Image(_))) {
             entries.add(ServersBy::Work);
         }
+
         for (n, (_, step)) in self.task.iter().flat_map(|t| &t.steps).enumerate() {
             if let Step::Image(image) = step {
                 entries.add(if n == 0 { ServersBy::NewImage(image) } else { ServersBy::LaterImage(image) });
             }
         }
+
         if let Some(deadline) = self.deadline() {
             entries.add(ServersBy::Deadline).rank(deadline.as_micros());
         }
@@ -498,4 +521,5 @@ pub enum ServersBy<'a> {
     /// Ranked by the time of their deletion.
     Expiry,
 }
+
 impl IndexKey<Server> for ServersBy<'_> {}

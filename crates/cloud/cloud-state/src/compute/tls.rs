@@ -21,6 +21,7 @@ pub struct TlsSettings {
 impl Row for TlsSettings {
     const PREFIX: &'static str = "compute/tls/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         "settings".to_owned()
     }
@@ -37,6 +38,7 @@ pub struct OtherCas {
 impl Row for OtherCas {
     const PREFIX: &'static str = "compute/other-cas/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         "cas".to_owned()
     }

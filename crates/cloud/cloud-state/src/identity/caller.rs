@@ -26,6 +26,7 @@ impl Caller {
     pub fn has(&self, role: &str) -> bool {
         self.role_names.contains(role)
     }
+
     /// The project that the token is for.
     pub fn project(&self) -> Option<&str> {
         match &self.token.scope {
@@ -33,6 +34,7 @@ impl Caller {
             _ => None,
         }
     }
+
     /// True unless the token came from an application credential that is confined to other requests.
     pub fn may_call(&self, state: &State, service: &str, method: Method, path: &str) -> bool {
         let credential = self.token.credential.as_ref().and_then(|c| state.identity.credentials.get(c));
@@ -59,6 +61,7 @@ pub fn path_fits(pattern: &str, path: &str) -> bool {
             _ => false,
         }
     }
+
     let parts = |p| str::trim_matches(p, '/').split('/').collect::<Vec<_>>();
     fits(&parts(pattern), &parts(path))
 }
@@ -75,6 +78,7 @@ impl Tables {
                 break;
             }
         }
+
         all
     }
 
@@ -103,6 +107,7 @@ impl Tables {
                 }
             }
         }
+
         roles
     }
 
@@ -133,11 +138,13 @@ impl Tables {
         let above = above
             .flat_map(|p| [AssignmentTarget::Project(p.id.clone()), AssignmentTarget::Domain(p.id.clone())]);
         let targets: Vec<String> = above.chain([target.clone()]).map(|target| target.index_key()).collect();
+
         let actors = self.actors(user);
         let starts =
             actors.iter().flat_map(|actor| targets.iter().map(|at| format!("{}{at}/", actor.prefix())));
         let assignments =
             starts.flat_map(|start| self.assignments.starting(&start)).filter(|a| self.counts(a, target));
+
         // (A role of a domain counts only by the roles that it implies.)
         let all = self.with_implied(assignments.map(|a| a.role.clone()).collect());
         all.into_iter().filter(|r| self.roles.get(r).is_some_and(|r| r.domain.is_none())).collect()
@@ -176,6 +183,7 @@ impl Tables {
         for user in [&trust.trustor, &trust.trustee] {
             self.active_user(user).filter(|user| user.tokens_from <= token.issued)?;
         }
+
         let Some(project) = &trust.project else { return Some(BTreeSet::new()) };
         let held = self.roles_at(&trust.trustor, &AssignmentTarget::Project(project.clone()));
         trust.roles.is_subset(&held).then(|| &self.with_implied(trust.roles.clone()) & &held)
@@ -190,6 +198,7 @@ impl Tables {
         if is_old || token.issued < user.tokens_from {
             return None;
         }
+
         let (target, domain) = match &token.scope {
             Scope::None => (None, None),
             Scope::System => (Some(AssignmentTarget::System), None),
@@ -200,6 +209,7 @@ impl Tables {
                 if !is_right || is_void {
                     return None;
                 }
+
                 let target = if p.is_domain() {
                     AssignmentTarget::Domain(id.clone())
                 } else {
@@ -208,11 +218,13 @@ impl Tables {
                 (Some(target), Some(p.domain_id().to_owned()))
             }
         };
+
         let mut roles = match (&token.trust, &target) {
             (Some(trust), _) => self.trusted_roles(trust, token)?,
             (None, Some(target)) => self.roles_at(&token.user, target),
             (None, None) => BTreeSet::new(),
         };
+
         if target.is_some() {
             if let Some(id) = &token.credential {
                 let c = self.credentials.get(id)?;
@@ -222,10 +234,12 @@ impl Tables {
                 let granted = self.with_implied(c.roles.iter().cloned().collect());
                 roles.retain(|r| granted.contains(r));
             }
+
             if roles.is_empty() {
                 return None;
             }
         }
+
         let role_names = roles.iter().filter_map(|r| Some(self.roles.get(r)?.name.clone())).collect();
         Some(Caller { token: token.clone(), roles, role_names, scope_domain: domain })
     }

@@ -27,9 +27,11 @@ pub struct Trust {
 impl Row for Trust {
     const PREFIX: &'static str = "identity/trust/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Trust>) {
         entries.extend([TrustsBy::Trustor(&self.trustor), TrustsBy::Trustee(&self.trustee)]);
         entries.extend(self.project.as_deref().map(TrustsBy::Project));
@@ -50,6 +52,7 @@ pub enum TrustsBy<'a> {
     /// Those that expire, the earliest first.
     Expiry,
 }
+
 impl IndexKey<Trust> for TrustsBy<'_> {}
 
 /// A secret of a user that other services read or check, such as a pair of EC2 keys.
@@ -71,9 +74,11 @@ impl fmt::Debug for UserCredential {
 impl Row for UserCredential {
     const PREFIX: &'static str = "identity/user_credential/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<UserCredential>) {
         entries.add(UserCredentialsBy::User(&self.user));
         entries.extend(self.project.as_deref().map(UserCredentialsBy::Project));
@@ -86,4 +91,5 @@ pub enum UserCredentialsBy<'a> {
     User(&'a str),
     Project(&'a str),
 }
+
 impl IndexKey<UserCredential> for UserCredentialsBy<'_> {}

@@ -32,9 +32,11 @@ pub struct RegisteredLimit {
 impl Row for RegisteredLimit {
     const PREFIX: &'static str = "identity/registered_limit/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<RegisteredLimit>) {
         entries.add(RegisteredLimitsBy::Resource(&self.resource));
         entries.add(RegisteredLimitsBy::Service(&self.service));
@@ -49,6 +51,7 @@ pub enum RegisteredLimitsBy<'a> {
     Service(&'a str),
     Region(&'a str),
 }
+
 impl IndexKey<RegisteredLimit> for RegisteredLimitsBy<'_> {}
 
 /// The limit of one project or domain, in the place of a registered one.
@@ -66,9 +69,11 @@ pub struct Limit {
 impl Row for Limit {
     const PREFIX: &'static str = "identity/limit/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Limit>) {
         entries.add(LimitsBy::Registered(&self.registered));
         entries.add(LimitsBy::Holder(&self.holder));
@@ -84,6 +89,7 @@ pub enum LimitsBy<'a> {
     /// The registered limit and the holder.
     Both(&'a str, &'a str),
 }
+
 impl IndexKey<Limit> for LimitsBy<'_> {}
 
 impl Tables {
@@ -95,6 +101,7 @@ impl Tables {
             self.services.get(&limit.service).is_some_and(|service| service.kind == service_type)
                 && (limit.region.is_none() || endpoints.any(|endpoint| endpoint.region == limit.region))
         };
+
         let candidates = self.registered_limits.by(RegisteredLimitsBy::Resource(resource));
         let registered = candidates.filter(applies).max_by_key(|limit| limit.region.is_some())?;
         let own = self.limits.by(LimitsBy::Both(&registered.id, project)).next();

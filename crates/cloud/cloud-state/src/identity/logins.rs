@@ -38,6 +38,7 @@ impl Logins {
     pub fn new(key: [u8; 32]) -> Logins {
         Logins { key, right: BTreeMap::new(), wrong: BTreeMap::new(), wrong_passcodes: RefCell::default() }
     }
+
     /// Counts a user's passcode. Gives whether it is right; nothing while the user must wait.
     pub fn try_passcode(&self, now: Utime, user: &str, is_right: bool) -> Option<bool> {
         let mut all = self.wrong_passcodes.borrow_mut();
@@ -45,25 +46,31 @@ impl Logins {
         if count >= PASSCODES_MAX && now.since(last).as_secs() < PASSCODE_PAUSE {
             return None;
         }
+
         if is_right {
             all.remove(user)
         } else {
             all.insert(user.to_owned(), (count.saturating_add(1), now))
         };
+
         Some(is_right)
     }
+
     fn mark(&self, password: &Password, hash: &str) -> [u8; 32] {
         // (With the stored hash: a new password makes the old mark worthless.)
         mac(&self.key, &[password.as_bytes(), hash.as_bytes()])
     }
+
     pub fn is_known(&self, who: &str, password: &Password, hash: &str) -> bool {
         self.right.get(who).is_some_and(|m| m.ct_eq(&self.mark(password, hash)).into())
     }
+
     /// A password was refused without a hash, for lack of room. The memory would tell a wrong one from the
     /// right one at no cost from now on, so the right one needs a hash again, too.
     pub fn forget(&mut self, who: &str) {
         self.right.remove(who);
     }
+
     /// A password was compared.
     pub fn checked(
         &mut self,
@@ -77,9 +84,11 @@ impl Logins {
         if self.right.len() >= USERS_MAX {
             self.right.clear();
         }
+
         if self.wrong.len() >= USERS_MAX {
             self.wrong.clear();
         }
+
         if right {
             self.wrong.remove(who);
             self.right.insert(who.to_owned(), self.mark(password, hash));
@@ -94,6 +103,7 @@ impl Logins {
             (*count, *last) = (count.saturating_add(1), now);
         }
     }
+
     /// True for a user who gave too many wrong passwords, until some time after the last one, or until the
     /// lock-out was `lifted`.
     pub fn is_locked(&self, rules: &PasswordRules, now: Utime, who: &str, lifted: Option<Timestamp>) -> bool {
@@ -128,6 +138,7 @@ mod tests {
             l.checked(&o, at(n), "u", &Password::new("x"), "hash", false);
         }
         assert!(!l.is_locked(&o, at(5), "u", None));
+
         o.lockout_failure_attempts = Some(5);
         assert!(l.is_locked(&o, at(5), "u", None) && !l.is_locked(&o, at(5), "v", None));
         assert!(!l.is_locked(&o, at(4 + 1800), "u", None));

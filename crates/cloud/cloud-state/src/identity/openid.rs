@@ -61,6 +61,7 @@ impl Provider {
             "link_claim" => self.link_claim = value.into(),
             _ => return Err("there is no such option"),
         }
+
         Ok(())
     }
 }

@@ -50,11 +50,13 @@ struct Condition {
     pattern: Regex,
     must_match: bool,
 }
+
 impl PartialEq for Condition {
     fn eq(&self, other: &Condition) -> bool {
         (self.pattern.as_str(), self.must_match) == (other.pattern.as_str(), other.must_match)
     }
 }
+
 impl Eq for Condition {}
 
 /// Splits a pattern such as `^(?=.*\d)(?!.* ).{8,}$` into its leading look-aheads and the rest. Operators
@@ -71,6 +73,7 @@ fn conditions(pattern: &str) -> Result<Vec<Condition>, String> {
         all.push(Condition { pattern, must_match: rest.starts_with("(?=") });
         rest = &inner[at + 1..];
     }
+
     all.push(Condition { pattern: anchored(rest).map_err(|e| e.to_string())?, must_match: true });
     Ok(all)
 }
@@ -85,6 +88,7 @@ impl PasswordRules {
                 .filter(|n| *n <= max)
                 .ok_or_else(|| format!("expected a number from 0 to {max}"))
         };
+
         match key {
             "lockout_failure_attempts" => self.lockout_failure_attempts = Some(number(u32::MAX)?.max(1)),
             "lockout_duration" => self.lockout_duration = number(u32::MAX)?.into(),
@@ -100,6 +104,7 @@ impl PasswordRules {
             "password_regex_description" => self.strength_description = Some(value.to_owned()),
             _ => return Err("this cloud has no such option".into()),
         }
+
         Ok(())
     }
 
@@ -141,11 +146,13 @@ mod tests {
         let mut rules = PasswordRules::default();
         assert_eq!(rules.check_strength(""), Ok(()));
         rules.set("password_regex", r"^(?=.*\d)(?=.*([a-z]|[)]))(?!.* ).{7,}$").unwrap();
+
         for (password, is_strong) in
             [("abcdef1", true), ("123456)", true), ("abcde1", false), ("abcdefg", false), ("abc def1", false)]
         {
             assert_eq!(rules.check_strength(password).is_ok(), is_strong, "{password}");
         }
+
         for pattern in ["(?=a", "a(?=b)", "a)(b", "["] {
             assert!(rules.set("password_regex", pattern).is_err(), "{pattern}");
         }

@@ -17,6 +17,7 @@ impl Tables {
         self.user_credentials.remove_by(UserCredentialsBy::User(id));
         self.users.remove(id);
     }
+
     /// Removes a group, with its members' places in it and its roles.
     pub fn drop_group(&mut self, id: &str) {
         let actor = Actor::Group(id.to_owned());
@@ -24,6 +25,7 @@ impl Tables {
         self.members.remove_all(|m| m.group == id);
         self.groups.remove(id);
     }
+
     /// Removes a role, wherever somebody has it.
     pub fn drop_role(&mut self, id: &str) {
         self.assignments.remove_all(|a| a.role == id);
@@ -31,6 +33,7 @@ impl Tables {
         self.trusts.remove_by(TrustsBy::Role(id));
         self.roles.remove(id);
     }
+
     /// Removes a project or domain, with all that only makes sense in it.
     pub fn drop_project(&mut self, id: &str) {
         let project = AssignmentTarget::Project(id.to_owned());
@@ -40,12 +43,14 @@ impl Tables {
         self.trusts.remove_by(TrustsBy::Project(id));
         self.user_credentials.remove_by(UserCredentialsBy::Project(id));
         self.limits.remove_by(LimitsBy::Holder(id));
+
         let homeless: Vec<_> =
             self.users.iter().filter(|u| u.default_project.as_deref() == Some(id)).cloned().collect();
         for mut user in homeless {
             user.default_project = None;
             self.users.put(user);
         }
+
         self.projects.remove(id);
     }
 }

@@ -73,14 +73,17 @@ pub struct Project {
     /// Tokens from before this time are void (microseconds).
     pub tokens_from: u64,
 }
+
 impl Project {
     pub fn is_domain(&self) -> bool {
         self.domain.is_none()
     }
+
     /// The domain that it is in, or that it is.
     pub fn domain_id(&self) -> &str {
         self.domain.as_deref().unwrap_or(&self.id)
     }
+
     /// As `/v3/projects` shows it.
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -92,6 +95,7 @@ impl Project {
         add(&mut all, own);
         Value::Object(all)
     }
+
     /// As `/v3/domains` shows it.
     pub fn domain_json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -103,11 +107,14 @@ impl Project {
         Value::Object(all)
     }
 }
+
 impl Row for Project {
     const PREFIX: &'static str = "identity/project/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Project>) {
         entries.add(ProjectsBy::Name(self.domain.as_deref(), &self.name));
         entries.extend(self.parent.as_deref().map(ProjectsBy::Parent));
@@ -123,6 +130,7 @@ pub enum ProjectsBy<'a> {
     Parent(&'a str),
     Domain(&'a str),
 }
+
 impl IndexKey<Project> for ProjectsBy<'_> {}
 
 /// Stands before a hash that Keystone has made. It cuts a long password where we digest it.
@@ -149,17 +157,20 @@ pub struct User {
     /// Tokens from before this time are void (microseconds).
     pub tokens_from: u64,
 }
+
 impl User {
     /// True if this option is on.
     pub fn has_option(&self, name: &str) -> bool {
         self.options.get(name) == Some(&Value::Bool(true))
     }
+
     /// The rules that bind its logins; none if any method will do. A rule with a method that is unknown here
     /// binds, too, and no login fits it.
     pub fn login_rules(&self) -> Vec<Vec<String>> {
         let rules = self.options.get(MULTI_FACTOR_RULES).filter(|_| self.has_option(MULTI_FACTOR_ENABLED));
         rules.and_then(|rules| serde_json::from_value(rules.clone()).ok()).unwrap_or_default()
     }
+
     /// Its links to identity providers.
     pub fn federated_ids(&self) -> impl Iterator<Item = FederatedId<'_>> {
         let entries = self.extra.get(FEDERATED).and_then(Value::as_array).into_iter().flatten();
@@ -173,10 +184,12 @@ impl User {
             })
         })
     }
+
     /// The end of the password.
     pub fn password_expiry(&self) -> Option<Timestamp> {
         self.password_state.expires.filter(|_| !self.has_option("ignore_password_expiry"))
     }
+
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
         let own = json!({
@@ -184,12 +197,15 @@ impl User {
             "password_expires_at": self.password_expiry().map(Timestamp::micros), "options": self.options,
         });
         add(&mut all, own);
+
         if let Some(p) = &self.default_project {
             all.insert("default_project_id".into(), p.as_str().into());
         }
+
         Value::Object(all)
     }
 }
+
 impl Row for User {
     const PREFIX: &'static str = "identity/user/";
     const MIGRATIONS: &'static [Migration] = &[Migration {
@@ -197,9 +213,11 @@ impl Row for User {
         up: |_| {},
         down: |user| drop(user.as_object_mut().and_then(|fields| fields.shift_remove("password_state"))),
     }];
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<User>) {
         entries.add(UsersBy::Name(&self.domain, &self.name));
         entries.add(UsersBy::Domain(&self.domain));
@@ -215,6 +233,7 @@ pub enum UsersBy<'a> {
     Domain(&'a str),
     Federated(FederatedId<'a>),
 }
+
 impl IndexKey<User> for UsersBy<'_> {}
 
 /// A group of users.
@@ -226,6 +245,7 @@ pub struct Group {
     pub description: String,
     pub extra: Extra,
 }
+
 impl Group {
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -238,11 +258,14 @@ impl Group {
         Value::Object(all)
     }
 }
+
 impl Row for Group {
     const PREFIX: &'static str = "identity/group/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Group>) {
         entries.add(GroupsBy::Name(&self.domain, &self.name));
         entries.add(GroupsBy::Domain(&self.domain));
@@ -256,6 +279,7 @@ pub enum GroupsBy<'a> {
     Name(&'a str, &'a str),
     Domain(&'a str),
 }
+
 impl IndexKey<Group> for GroupsBy<'_> {}
 
 /// A user in a group.
@@ -264,11 +288,14 @@ pub struct Membership {
     pub user: String,
     pub group: String,
 }
+
 impl Row for Membership {
     const PREFIX: &'static str = "identity/member/";
+
     fn key(&self) -> String {
         format!("{}/{}", self.user, self.group)
     }
+
     fn index(&self, entries: &mut Entries<Membership>) {
         entries.add(MembersBy::Group(&self.group));
     }
@@ -279,6 +306,7 @@ impl Row for Membership {
 pub enum MembersBy<'a> {
     Group(&'a str),
 }
+
 impl IndexKey<Membership> for MembersBy<'_> {}
 
 /// A role; one of a domain counts there only.
@@ -291,6 +319,7 @@ pub struct Role {
     pub options: Extra,
     pub extra: Extra,
 }
+
 impl Role {
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -304,11 +333,14 @@ impl Role {
         Value::Object(all)
     }
 }
+
 impl Row for Role {
     const PREFIX: &'static str = "identity/role/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Role>) {
         entries.add(RolesBy::Name(self.domain.as_deref(), &self.name));
     }
@@ -320,6 +352,7 @@ pub enum RolesBy<'a> {
     /// The domain, if any, and the name.
     Name(Option<&'a str>, &'a str),
 }
+
 impl IndexKey<Role> for RolesBy<'_> {}
 
 /// A role that brings another one along: holders of `prior` also have `implied`.
@@ -328,8 +361,10 @@ pub struct Implied {
     pub prior: String,
     pub implied: String,
 }
+
 impl Row for Implied {
     const PREFIX: &'static str = "identity/implied/";
+
     fn key(&self) -> String {
         format!("{}/{}", self.prior, self.implied)
     }
@@ -341,6 +376,7 @@ pub enum Actor {
     User(String),
     Group(String),
 }
+
 impl Actor {
     /// The beginning of the keys of its assignments.
     pub fn prefix(&self) -> String {
@@ -358,6 +394,7 @@ pub enum AssignmentTarget {
     Domain(String),
     System,
 }
+
 impl AssignmentTarget {
     pub(super) fn index_key(&self) -> String {
         match self {
@@ -378,8 +415,10 @@ pub struct Assignment {
     /// It counts in the projects below the place, not in the place itself.
     pub inherited: bool,
 }
+
 impl Row for Assignment {
     const PREFIX: &'static str = "identity/assignment/";
+
     fn key(&self) -> String {
         let inherited = if self.inherited { "/inherited" } else { "" };
         format!("{}{}/{}{inherited}", self.actor.prefix(), self.target.index_key(), self.role)
@@ -393,6 +432,7 @@ pub struct Region {
     pub parent: Option<String>,
     pub extra: Extra,
 }
+
 impl Region {
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -403,8 +443,10 @@ impl Region {
         Value::Object(all)
     }
 }
+
 impl Row for Region {
     const PREFIX: &'static str = "identity/region/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -419,6 +461,7 @@ pub struct CatalogService {
     /// Name and description, mostly.
     pub extra: Extra,
 }
+
 impl CatalogService {
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -426,8 +469,10 @@ impl CatalogService {
         Value::Object(all)
     }
 }
+
 impl Row for CatalogService {
     const PREFIX: &'static str = "identity/service/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -445,11 +490,14 @@ pub struct Endpoint {
     pub enabled: bool,
     pub extra: Extra,
 }
+
 impl Row for Endpoint {
     const PREFIX: &'static str = "identity/endpoint/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Endpoint>) {
         entries.add(EndpointsBy::Service(&self.service));
     }
@@ -460,6 +508,7 @@ impl Row for Endpoint {
 pub enum EndpointsBy<'a> {
     Service(&'a str),
 }
+
 impl IndexKey<Endpoint> for EndpointsBy<'_> {}
 
 /// An application credential: a way to log in for one project, with some of a user's roles.
@@ -479,11 +528,14 @@ pub struct Credential {
     pub access_rules: Option<Vec<String>>,
     pub secret: Secret,
 }
+
 impl Row for Credential {
     const PREFIX: &'static str = "identity/credential/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Credential>) {
         entries.add(CredentialsBy::Name(&self.user, &self.name));
         entries.add(CredentialsBy::User(&self.user));
@@ -497,6 +549,7 @@ pub enum CredentialsBy<'a> {
     Name(&'a str, &'a str),
     User(&'a str),
 }
+
 impl IndexKey<Credential> for CredentialsBy<'_> {}
 
 /// The part of a secret that is kept.
@@ -517,16 +570,20 @@ pub struct AccessRule {
     pub path: String,
     pub method: String,
 }
+
 impl AccessRule {
     pub fn json(&self) -> Value {
         json!({"id": self.id, "service": self.service, "path": self.path, "method": self.method})
     }
 }
+
 impl Row for AccessRule {
     const PREFIX: &'static str = "identity/access_rule/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<AccessRule>) {
         entries.add(AccessRulesBy::User(&self.user));
     }
@@ -537,6 +594,7 @@ impl Row for AccessRule {
 pub enum AccessRulesBy<'a> {
     User(&'a str),
 }
+
 impl IndexKey<AccessRule> for AccessRulesBy<'_> {}
 
 /// A key for tokens: half of it signs, half of it encrypts.
@@ -548,8 +606,10 @@ pub struct Key {
     /// Microseconds.
     pub since: u64,
 }
+
 impl Row for Key {
     const PREFIX: &'static str = "identity/key/";
+
     fn key(&self) -> String {
         format!("{:020}", self.number)
     }
@@ -562,8 +622,10 @@ pub struct Revoked {
     /// The token's own end: then this is of no use any more (microseconds).
     pub until: u64,
 }
+
 impl Row for Revoked {
     const PREFIX: &'static str = "identity/revoked/";
+
     fn key(&self) -> String {
         self.audit.clone()
     }

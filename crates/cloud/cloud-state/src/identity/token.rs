@@ -64,6 +64,7 @@ pub struct Token {
 pub fn micros(t: Utime) -> u64 {
     u64::from(t.sec) * 1_000_000 + u64::from(t.nsec / 1000)
 }
+
 /// The time again.
 pub fn time(micros: u64) -> Utime {
     let sec = u32::try_from(micros / 1_000_000).unwrap_or(u32::MAX);
@@ -82,6 +83,7 @@ impl Encode for Token {
                 Scope::Domain(id) => (2, id.as_str()),
                 Scope::System => (3, ""),
             };
+
             e.u8(kind);
             e.put(&id.to_owned());
             e.put(&self.methods);
@@ -93,6 +95,7 @@ impl Encode for Token {
         });
     }
 }
+
 impl Decode for Token {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("token", 2)?;
@@ -106,6 +109,7 @@ impl Decode for Token {
             3 => Scope::System,
             n => return Err(DencError::Invalid { what: "scope of a token", value: n.into() }),
         };
+
         let methods = d.get()?;
         let issued = d.u64()?;
         let expires = d.u64()?;
@@ -133,9 +137,11 @@ impl Token {
         let mut bytes = vec![VERSION];
         bytes.extend((self.issued / 1_000_000).to_be_bytes());
         bytes.extend(iv);
+
         let cipher =
             cbc::Encryptor::<Aes128>::new_from_slices(&key.secret[16..], &iv).expect("16 bytes each");
         bytes.extend(cipher.encrypt_padded_vec_mut::<Pkcs7>(&denc::to_bytes(self, Features::ALL)));
+
         let tag = mac(key, &bytes).finalize().into_bytes();
         bytes.extend(tag);
         URL_SAFE_NO_PAD.encode(bytes)
@@ -147,11 +153,13 @@ impl Token {
         if text.len() > TEXT_MAX {
             return None;
         }
+
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         if bytes.len() < HEAD + 16 + MAC || bytes[0] != VERSION {
             return None;
         }
         let (sealed, tag) = bytes.split_at(bytes.len() - MAC);
+
         // (The comparison takes the same time for all tags.)
         let key = keys.iter().find(|k| mac(k, sealed).verify_slice(tag).is_ok())?;
         let (head, cipher) = sealed.split_at(HEAD);
@@ -172,6 +180,7 @@ mod tests {
         }
         keys
     }
+
     fn token(issued: u64) -> Token {
         Token {
             user: "u".repeat(32),
@@ -193,12 +202,14 @@ mod tests {
         assert_eq!(Token::open(&keys(&[1, 2]), &text), Some(t.clone()));
         assert_eq!(Token::open(&keys(&[1]), &format!("{text}==")), Some(t));
         assert_eq!(Token::open(&keys(&[2]), &text), None);
+
         let bytes = URL_SAFE_NO_PAD.decode(&text).unwrap();
         for bit in 0..bytes.len() * 8 {
             let mut other = bytes.clone();
             other[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(Token::open(&keys(&[1]), &URL_SAFE_NO_PAD.encode(other)), None);
         }
+
         for n in 0..bytes.len() {
             assert_eq!(Token::open(&keys(&[1]), &URL_SAFE_NO_PAD.encode(&bytes[..n])), None);
         }

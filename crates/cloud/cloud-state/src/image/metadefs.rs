@@ -53,9 +53,11 @@ pub struct PropertyGroup {
 impl Row for Namespace {
     const PREFIX: &'static str = "image/namespace/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.name.clone()
     }
+
     fn index(&self, entries: &mut Entries<Namespace>) {
         entries.add(AllNamespaces).rank(self.times.created.as_micros());
     }
@@ -68,9 +70,11 @@ impl IndexKey<Namespace> for AllNamespaces {}
 
 impl Listed for Namespace {
     const SORT_KEYS: &'static [&'static str] = &["namespace", "display_name", "created_at", "updated_at"];
+
     fn id(&self) -> &str {
         &self.name
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "display_name" => (&self.display_name).into(),

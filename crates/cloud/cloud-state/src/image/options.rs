@@ -70,6 +70,7 @@ impl ImageOptions {
             ("import_filtering_opts", "allowed_hosts") => items().try_for_each(|host| self.allow(host))?,
             _ => return Err("this cloud has no such option".into()),
         }
+
         Ok(())
     }
 
@@ -84,6 +85,7 @@ impl ImageOptions {
         } else {
             return Err(format!("{host} is no host name, address or network"));
         }
+
         Ok(())
     }
 
@@ -99,12 +101,14 @@ impl ImageOptions {
         if !self.schemes.iter().any(|allowed| allowed == scheme) {
             return Err(format!("the scheme {scheme:.20} is not allowed"));
         }
+
         if base.is_some_and(|base| base.scheme() == "https") && scheme != "https" {
             return Err("it leaves HTTPS".into());
         }
         if !url.username().is_empty() || url.password().is_some() {
             return Err("it has a user or a password".into());
         }
+
         let fits = |pattern: &String, name: &str| match pattern.strip_prefix('*') {
             Some(suffix) => name.ends_with(suffix),
             None => pattern == name,
@@ -115,9 +119,11 @@ impl ImageOptions {
             Some(Host::Ipv6(address)) => self.allows_literal(address.into()),
             None => false,
         };
+
         if !is_allowed {
             return Err(format!("the host {:.255} is not allowed", url.host_str().unwrap_or_default()));
         }
+
         match url.port_or_known_default() {
             Some(port) if self.ports.is_empty() || self.ports.contains(&port) => Ok(url),
             port => Err(format!("the port {} is not allowed", port.unwrap_or_default())),
@@ -160,6 +166,7 @@ mod tests {
         for uri in ["https://IMAGES.example/a?b", "http://eu.mirror.example:80/", "http://10.1.2.3/"] {
             assert!(options.source(None, uri).is_ok(), "{uri}");
         }
+
         for uri in [
             "file:///a",
             "ftp://images.example/",
@@ -176,8 +183,10 @@ mod tests {
         ] {
             assert!(options.source(None, uri).is_err(), "{uri}");
         }
+
         let base = options.source(None, "https://images.example/a/b").unwrap();
         assert_eq!(options.source(Some(&base), "../c").unwrap().as_str(), "https://images.example/c");
+
         for location in ["//other.example/", "http://images.example/"] {
             assert!(options.source(Some(&base), location).is_err(), "{location}");
         }
@@ -189,11 +198,13 @@ mod tests {
         for host in ["127.0.0.1", "2130706433", "0x7f.1", "0", "10.0.0.6", "169.254.1.1", "100.64.0.1"] {
             assert!(options.source(None, &format!("http://{host}/")).is_err(), "{host}");
         }
+
         for address in
             ["::1", "::", "::ffff:127.0.0.1", "fe80::1", "fd00::1", "64:ff9b::a00:1", "2002:a00:1::"]
         {
             assert!(!options.may_connect(address.parse().unwrap()), "{address}");
         }
+
         for address in ["10.0.0.5", "::ffff:10.0.0.5", "203.0.113.7", "2001:db8::1"] {
             assert!(options.may_connect(address.parse().unwrap()), "{address}");
         }

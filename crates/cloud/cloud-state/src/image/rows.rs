@@ -152,14 +152,17 @@ impl Image {
             .map(|c| c.virtual_size)
             .filter(|_| !self.is_archive() && self.refusal().is_none())
     }
+
     /// Why its file is not what it claims.
     pub fn refusal(&self) -> Option<&str> {
         self.content.as_ref()?.refusal.as_deref()
     }
+
     /// The file is an archive. Nothing here looks into one.
     pub fn is_archive(&self) -> bool {
         matches!(self.container_format.as_deref(), Some("ova" | "docker" | "compressed"))
     }
+
     /// The format that the file must have, by its name in crate `diskimage`. Kernels and archives count as
     /// raw: they must not look like any image.
     pub fn file_format(&self) -> &str {
@@ -169,11 +172,13 @@ impl Image {
             Some(format) => format,
         }
     }
+
     /// The file can be read.
     pub fn has_file(&self) -> bool {
         matches!(self.status, Status::Active | Status::Deactivated)
     }
 }
+
 impl Row for Image {
     const PREFIX: &'static str = "image/image/";
     const MIGRATIONS: &'static [Migration] = &[Migration {
@@ -184,24 +189,29 @@ impl Row for Image {
             image.as_object_mut().and_then(|fields| fields.shift_remove("import"));
         },
     }];
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Image>) {
         entries.add(ImagesBy::All).rank(self.created.as_micros());
         entries.extend((self.writer.is_some() || self.status == Status::Deleted).then_some(ImagesBy::Busy));
         if let Some(Writer::Client { ticket }) = &self.writer {
             entries.add(ImagesBy::Ticket(ticket));
         }
+
         if let Some(server) = self.properties.get("instance_uuid").and_then(Value::as_str) {
             entries.add(ImagesBy::Server(&self.owner, server)).rank(self.created.as_micros());
         }
+
         if self.status != Status::Deleted {
             let bytes = self.content.as_ref().map_or(0, |content| content.size);
             let staged = if self.status == Status::Uploading { bytes } else { 0 };
             let is_arriving = matches!(self.status, Status::Saving | Status::Uploading | Status::Importing);
             entries.add(ImagesBy::Owner(&self.owner)).sum([bytes - staged, staged, is_arriving.into()]);
         }
+
         entries.extend((self.status == Status::Importing).then_some(ImagesBy::Importing(&self.owner)));
     }
 }
@@ -222,7 +232,9 @@ pub enum ImagesBy<'a> {
     /// Those of a project that the cloud downloads.
     Importing(&'a str),
 }
+
 impl IndexKey<Image> for ImagesBy<'_> {}
+
 impl Listed for Image {
     const SORT_KEYS: &'static [&'static str] = &[
         "name",
@@ -238,9 +250,11 @@ impl Listed for Image {
         "owner",
         "virtual_size",
     ];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         let number = |n: Option<u64>| n.map_or(Key::Nothing, Key::Number);
         match name {
@@ -269,10 +283,12 @@ pub struct Member {
     pub created: Timestamp,
     pub updated: Timestamp,
 }
+
 impl Member {
     pub fn key_of(image: &str, project: &str) -> String {
         format!("{image}/{project}")
     }
+
     pub fn json(&self) -> Value {
         json!({
             "member_id": self.project, "image_id": self.image, "status": self.status,
@@ -281,8 +297,10 @@ impl Member {
         })
     }
 }
+
 impl Row for Member {
     const PREFIX: &'static str = "image/member/";
+
     fn key(&self) -> String {
         Member::key_of(&self.image, &self.project)
     }

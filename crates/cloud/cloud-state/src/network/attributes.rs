@@ -13,9 +13,11 @@ pub struct PortAttributes {
     /// The addresses of the port's pairs as the client wrote them, if any is not in its canonical form.
     pub pair_addresses: Vec<String>,
 }
+
 impl Row for PortAttributes {
     const PREFIX: &'static str = "network/port-attributes/";
     const SINCE: CloudLevel = CloudLevel::V4;
+
     fn key(&self) -> String {
         self.port.clone()
     }
@@ -28,9 +30,11 @@ pub struct FloatingName {
     pub dns_name: String,
     pub dns_domain: String,
 }
+
 impl Row for FloatingName {
     const PREFIX: &'static str = "network/floating-name/";
     const SINCE: CloudLevel = CloudLevel::V4;
+
     fn key(&self) -> String {
         self.floating.clone()
     }

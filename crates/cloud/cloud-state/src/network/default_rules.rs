@@ -10,12 +10,15 @@ use serde::{Deserialize, Serialize};
 pub struct DefaultRules {
     pub rules: Vec<DefaultRule>,
 }
+
 impl DefaultRules {
     pub const KEY: &str = "all";
 }
+
 impl Row for DefaultRules {
     const PREFIX: &'static str = "network/default-rules/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         DefaultRules::KEY.to_owned()
     }

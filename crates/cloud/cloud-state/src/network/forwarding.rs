@@ -22,17 +22,21 @@ pub struct PortForwarding {
     pub router: String,
     pub description: String,
 }
+
 impl Row for PortForwarding {
     const PREFIX: &'static str = "network/forwarding/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<PortForwarding>) {
         entries.add(ForwardingsBy::Floating(&self.floating));
         entries.add(ForwardingsBy::Port(&self.port));
         entries.add(ForwardingsBy::Router(&self.router));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Router(&self.router), &(&self.id, self.is_udp, self.external, self.internal));
     }
@@ -45,4 +49,5 @@ pub enum ForwardingsBy<'a> {
     Port(&'a str),
     Router(&'a str),
 }
+
 impl IndexKey<PortForwarding> for ForwardingsBy<'_> {}

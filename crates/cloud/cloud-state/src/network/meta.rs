@@ -20,6 +20,7 @@ impl Meta {
         let tags = Vec::new();
         Meta { description: description.to_owned(), tags, created: now.sec, updated: now.sec, revision: 0 }
     }
+
     /// Something has changed.
     pub fn touch(&mut self, now: Utime) {
         (self.updated, self.revision) = (now.sec, self.revision + 1);

@@ -60,6 +60,7 @@ impl MtuOptions {
             }
             _ => return Err("there is no such option".to_owned()),
         }
+
         Ok(())
     }
 

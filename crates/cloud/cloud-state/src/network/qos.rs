@@ -29,17 +29,21 @@ pub struct QosPolicy {
     pub rules: Vec<BandwidthRule>,
     pub meta: Meta,
 }
+
 impl Row for QosPolicy {
     const PREFIX: &'static str = "network/qos/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<QosPolicy>) {
         entries.add(QosBy::Project(&self.project));
         entries.extend(self.shared.then_some(QosBy::Shared));
         entries.extend(self.is_default.then_some(QosBy::Default(&self.project)));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Qos(&self.id), &self.rules);
     }
@@ -53,4 +57,5 @@ pub enum QosBy<'a> {
     /// A project's default policy.
     Default(&'a str),
 }
+
 impl IndexKey<QosPolicy> for QosBy<'_> {}

@@ -10,6 +10,7 @@ pub fn number(address: IpAddr) -> u128 {
         IpAddr::V6(a) => a.into(),
     }
 }
+
 /// The address with this number, of the same kind as `like`.
 pub fn address(like: IpAddr, number: u128) -> IpAddr {
     match like {
@@ -22,9 +23,11 @@ impl Range {
     pub fn new(like: IpAddr, start: u128, end: u128) -> Range {
         Range { start: address(like, start), end: address(like, end) }
     }
+
     pub fn has(&self, a: IpAddr) -> bool {
         a.is_ipv4() == self.start.is_ipv4() && (number(self.start)..=number(self.end)).contains(&number(a))
     }
+
     /// How many there are.
     pub fn count(&self) -> u128 {
         (number(self.end) - number(self.start)).saturating_add(1)

@@ -34,12 +34,15 @@ pub struct RbacPolicy {
     /// A project, or [`ALL_PROJECTS`].
     pub target: String,
 }
+
 impl Row for RbacPolicy {
     const PREFIX: &'static str = "network/rbac/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<RbacPolicy>) {
         entries.add(RbacBy::Project(&self.project));
         entries.add(RbacBy::Object(&self.object, self.access));
@@ -57,4 +60,5 @@ pub enum RbacBy<'a> {
     /// Object, access and target.
     Grant(&'a str, Access, &'a str),
 }
+
 impl IndexKey<RbacPolicy> for RbacBy<'_> {}

@@ -52,4 +52,5 @@ pub enum RetiredPortsBy<'a> {
     Ip(&'a str, IpAddr),
     Subnet(&'a str),
 }
+
 impl IndexKey<RetiredPort> for RetiredPortsBy<'_> {}

@@ -93,6 +93,7 @@ pub enum Wire {
     /// Not at all.
     Local,
 }
+
 impl Wire {
     /// The physical network that a host needs for it.
     pub fn physical(&self) -> Option<&String> {
@@ -138,27 +139,33 @@ pub struct Network {
     pub dns_domain: String,
     pub meta: Meta,
 }
+
 impl Network {
     pub fn is_external_for_all(&self) -> bool {
         self.external && !self.is_restricted
     }
 }
+
 impl Row for Network {
     const PREFIX: &'static str = "network/network/";
     const MIGRATIONS: &'static [Migration] = OPTIONAL_FIELDS;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Network>) {
         entries.add(NetworksBy::Project(&self.project));
         entries.extend((self.shared || self.is_external_for_all()).then_some(NetworksBy::Public));
         entries.extend(self.qos_policy.as_deref().map(NetworksBy::Qos));
+
         match &self.wire {
             Wire::Vxlan(vni) => entries.extend([NetworksBy::Vxlan(*vni)]),
             Wire::Vlan(name, id) => entries.extend([NetworksBy::Vlan(name, *id), NetworksBy::Vlans(name)]),
             Wire::Flat(_) | Wire::Local => {}
         }
     }
+
     fn topics(&self, generations: &mut Generations) {
         let Network { id, wire, qos_policy, dns_domain, .. } = self;
         generations.add(Topic::Network(id), &(id, self.up, self.mtu, wire, qos_policy, dns_domain));
@@ -181,6 +188,7 @@ pub enum NetworksBy<'a> {
     Public,
     Qos(&'a str),
 }
+
 impl IndexKey<Network> for NetworksBy<'_> {}
 
 /// Addresses from one to another, both included.
@@ -207,6 +215,7 @@ pub enum Mode {
     /// All by DHCPv6.
     Stateful,
 }
+
 impl Mode {
     pub fn name(self) -> &'static str {
         match self {
@@ -239,26 +248,32 @@ pub struct Subnet {
     pub service_types: Vec<String>,
     pub meta: Meta,
 }
+
 impl Subnet {
     pub fn is_v6(&self) -> bool {
         self.cidr.addr().is_ipv6()
     }
+
     /// Guests make their addresses themselves.
     pub fn is_auto(&self) -> bool {
         let makes = |m: Option<Mode>| matches!(m, Some(Mode::Slaac | Mode::Stateless));
         makes(self.ra_mode) || makes(self.address_mode)
     }
 }
+
 impl Row for Subnet {
     const PREFIX: &'static str = "network/subnet/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Subnet>) {
         entries.add(SubnetsBy::Project(&self.project));
         entries.add(SubnetsBy::Network(&self.network));
         entries.extend(self.pool.as_deref().map(SubnetsBy::Pool));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Network(&self.network), self);
     }
@@ -271,6 +286,7 @@ pub enum SubnetsBy<'a> {
     Network(&'a str),
     Pool(&'a str),
 }
+
 impl IndexKey<Subnet> for SubnetsBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -289,16 +305,20 @@ pub struct Pool {
     pub scope: Option<String>,
     pub meta: Meta,
 }
+
 impl Pool {
     pub fn is_v6(&self) -> bool {
         self.prefixes.first().is_some_and(|p| p.addr().is_ipv6())
     }
 }
+
 impl Row for Pool {
     const PREFIX: &'static str = "network/pool/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Pool>) {
         entries.add(PoolsBy::Project(&self.project));
         entries.extend(self.scope.as_deref().map(PoolsBy::Scope));
@@ -311,6 +331,7 @@ pub enum PoolsBy<'a> {
     Project(&'a str),
     Scope(&'a str),
 }
+
 impl IndexKey<Pool> for PoolsBy<'_> {}
 
 /// Addresses of one scope do not overlap.
@@ -322,8 +343,10 @@ pub struct Scope {
     pub version: u8,
     pub shared: bool,
 }
+
 impl Row for Scope {
     const PREFIX: &'static str = "network/scope/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -397,31 +420,38 @@ pub struct Port {
     pub dns_name: String,
     pub meta: Meta,
 }
+
 impl Port {
     /// The service has it for itself: routers, floating addresses.
     pub fn is_own(&self) -> bool {
         self.owner.starts_with("network:")
     }
+
     /// Its parent and its tag, if it is a subport.
     pub fn subport(&self) -> Option<(&String, u16)> {
         self.trunk.as_ref().and_then(|role| Some((&role.parent, role.vlan?)))
     }
+
     /// The first label of its `dns_name`, if it has one.
     pub fn hostname(&self) -> Option<&str> {
         self.dns_name.split('.').next().filter(|label| !label.is_empty())
     }
+
     /// The hosts that it is bound to.
     pub fn hosts(&self) -> impl Iterator<Item = &String> {
         let second = self.migrating_to.iter().filter(|host| **host != self.host);
         [&self.host].into_iter().filter(|host| !host.is_empty()).chain(second)
     }
 }
+
 impl Row for Port {
     const PREFIX: &'static str = "network/port/";
     const MIGRATIONS: &'static [Migration] = OPTIONAL_FIELDS;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Port>) {
         entries.add(PortsBy::Project(&self.project));
         entries.add(PortsBy::Network(&self.network));
@@ -429,6 +459,7 @@ impl Row for Port {
         entries.extend(
             self.ips.iter().flat_map(|f| [PortsBy::Ip(&self.network, f.address), PortsBy::Subnet(&f.subnet)]),
         );
+
         entries.extend(self.groups.iter().map(|g| PortsBy::Group(g)));
         entries.extend((!self.device.is_empty()).then_some(PortsBy::Device(&self.device)));
         entries.extend(self.qos_policy.as_deref().map(PortsBy::Qos));
@@ -438,6 +469,7 @@ impl Row for Port {
             entries.extend([PortsBy::Named(&self.network), PortsBy::Hostname(&self.network, hostname)]);
         }
     }
+
     fn topics(&self, generations: &mut Generations) {
         // Not `wired`, the name or the revision: no host needs them.
         let Port { id, network, mac, ips, pairs, .. } = self;
@@ -447,16 +479,20 @@ impl Row for Port {
             generations.add(Topic::Host(host), &(whole, &self.qos_policy, &self.dhcp_options, &self.trunk));
             generations.add(Topic::NetworkPorts(network), &(id, mac, ips, host));
         }
+
         if self.is_own() {
             generations.add(Topic::Router(&self.device), &whole);
         }
+
         if let Some(hostname) = self.hostname() {
             generations.add(Topic::Network(network), &(id, hostname, ips));
         }
+
         // Hosts announce it to guests.
         if self.owner == INTERFACE {
             generations.add(Topic::Network(network), &(id, mac, ips));
         }
+
         for group in &self.groups {
             generations.add(Topic::GroupMembers(group), &(id, ips, pairs));
         }
@@ -484,6 +520,7 @@ pub enum PortsBy<'a> {
     /// Network and [`Port::hostname`].
     Hostname(&'a str, &'a str),
 }
+
 impl IndexKey<Port> for PortsBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -494,15 +531,19 @@ pub struct Group {
     pub stateful: bool,
     pub meta: Meta,
 }
+
 impl Row for Group {
     const PREFIX: &'static str = "network/group/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Group>) {
         entries.add(GroupsBy::Project(&self.project));
         entries.add(GroupsBy::Name(&self.project, &self.name));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Group(&self.id), &(&self.id, &self.name, self.stateful));
     }
@@ -515,6 +556,7 @@ pub enum GroupsBy<'a> {
     /// Project and name.
     Name(&'a str, &'a str),
 }
+
 impl IndexKey<Group> for GroupsBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -536,16 +578,20 @@ pub struct GroupRule {
     pub description: Option<String>,
     pub meta: Meta,
 }
+
 impl Row for GroupRule {
     const PREFIX: &'static str = "network/rule/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<GroupRule>) {
         entries.add(RulesBy::Project(&self.project));
         entries.add(RulesBy::Group(&self.group));
         entries.extend(self.remote.as_deref().map(RulesBy::Remote));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Group(&self.group), self);
     }
@@ -558,6 +604,7 @@ pub enum RulesBy<'a> {
     Group(&'a str),
     Remote(&'a str),
 }
+
 impl IndexKey<GroupRule> for RulesBy<'_> {}
 
 /// A router's way out.
@@ -582,15 +629,19 @@ pub struct Router {
     pub host: String,
     pub meta: Meta,
 }
+
 impl Row for Router {
     const PREFIX: &'static str = "network/router/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Router>) {
         entries.add(RoutersBy::Project(&self.project));
         entries.extend((!self.host.is_empty()).then_some(RoutersBy::Host(&self.host)));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Host(&self.host), self);
     }
@@ -602,6 +653,7 @@ pub enum RoutersBy<'a> {
     Project(&'a str),
     Host(&'a str),
 }
+
 impl IndexKey<Router> for RoutersBy<'_> {}
 
 /// An imported router or load balancer, at whose addresses another cloud still answers.
@@ -609,9 +661,11 @@ impl IndexKey<Router> for RoutersBy<'_> {}
 pub struct Withheld {
     pub id: String,
 }
+
 impl Row for Withheld {
     const PREFIX: &'static str = "network/withheld/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -636,17 +690,21 @@ pub struct Floating {
     pub target: Option<Target>,
     pub meta: Meta,
 }
+
 impl Row for Floating {
     const PREFIX: &'static str = "network/floating/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Floating>) {
         entries.add(FloatingBy::Project(&self.project));
         entries.extend(
             self.target.iter().flat_map(|t| [FloatingBy::Port(&t.port), FloatingBy::Router(&t.router)]),
         );
     }
+
     fn topics(&self, generations: &mut Generations) {
         for topic in self.target.iter().flat_map(|t| [Topic::Floating(&t.port), Topic::Router(&t.router)]) {
             generations.add(topic, &(self.address, &self.target));
@@ -661,6 +719,7 @@ pub enum FloatingBy<'a> {
     Port(&'a str),
     Router(&'a str),
 }
+
 impl IndexKey<Floating> for FloatingBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -669,8 +728,10 @@ pub struct Quota {
     /// -1 is no limit.
     pub limits: BTreeMap<String, i64>,
 }
+
 impl Row for Quota {
     const PREFIX: &'static str = "network/quota/";
+
     fn key(&self) -> String {
         self.project.clone()
     }
@@ -688,11 +749,14 @@ pub struct Host {
     /// Seconds since 1970.
     pub since: u32,
 }
+
 impl Row for Host {
     const PREFIX: &'static str = "network/host/";
+
     fn key(&self) -> String {
         self.name.clone()
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Host(&self.name), &(&self.name, self.address, &self.bridges));
         generations.add(Topic::Peers, &(&self.name, self.address));
@@ -707,9 +771,11 @@ pub struct HostFault {
     pub id: String,
     pub reason: String,
 }
+
 impl Row for HostFault {
     const PREFIX: &'static str = "network/fault/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         format!("{}/{}", self.host, self.id)
     }

@@ -11,9 +11,11 @@ pub struct Topology {
     /// Its owner may have deleted it.
     pub router: String,
 }
+
 impl Row for Topology {
     const PREFIX: &'static str = "network/topology/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.project.clone()
     }

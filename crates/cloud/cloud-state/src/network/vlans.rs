@@ -17,12 +17,15 @@ pub struct SegmentRange {
     pub maximum: u16,
     pub meta: Meta,
 }
+
 impl Row for SegmentRange {
     const PREFIX: &'static str = "network/segment-range/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<SegmentRange>) {
         entries.add(SegmentRangesBy::Project(&self.project));
         entries.add(SegmentRangesBy::Physical(&self.physical));
@@ -35,6 +38,7 @@ pub enum SegmentRangesBy<'a> {
     Project(&'a str),
     Physical(&'a str),
 }
+
 impl IndexKey<SegmentRange> for SegmentRangesBy<'_> {}
 
 /// Its ports name it in [`super::Port::trunk`].
@@ -49,12 +53,15 @@ pub struct Trunk {
     pub up: bool,
     pub meta: Meta,
 }
+
 impl Row for Trunk {
     const PREFIX: &'static str = "network/trunk/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Trunk>) {
         entries.add(TrunksBy::Project(&self.project));
     }
@@ -65,6 +72,7 @@ impl Row for Trunk {
 pub enum TrunksBy<'a> {
     Project(&'a str),
 }
+
 impl IndexKey<Trunk> for TrunksBy<'_> {}
 
 /// A port's part in a trunk.

@@ -51,6 +51,7 @@ pub struct EncryptionSpec {
 impl Row for EncryptionSpec {
     const PREFIX: &'static str = "volume/encryption/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.volume_type.clone()
     }

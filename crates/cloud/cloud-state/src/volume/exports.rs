@@ -66,6 +66,7 @@ impl Grant {
             let random = mac(self.seed.0.as_bytes(), &[purpose, host.as_bytes()]);
             random[..length].iter().map(|&b| char::from(ALPHABET[usize::from(b) % ALPHABET.len()])).collect()
         };
+
         let initiator = if let Holder::Client(initiator) = &self.holder { initiator.clone() } else { None };
         Login {
             user: text(b"user", 20),
@@ -90,13 +91,16 @@ impl Export {
 impl Row for Export {
     const PREFIX: &'static str = "volume/export/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.volume.clone()
     }
+
     fn index(&self, entries: &mut Entries<Export>) {
         entries.extend((!self.is_applied).then_some(ExportsBy::Busy));
         entries.extend(self.grants.keys().map(|key| ExportsBy::Grant(key)));
     }
+
     fn topics(&self, generations: &mut Generations) {
         generations.add(Topic::Export(&self.volume), self);
         for (attachment, grant) in &self.grants {
@@ -116,4 +120,5 @@ pub enum ExportsBy<'a> {
     Busy,
     Grant(&'a str),
 }
+
 impl IndexKey<Export> for ExportsBy<'_> {}

@@ -71,9 +71,11 @@ pub struct GroupSnapshot {
 impl Row for GroupType {
     const PREFIX: &'static str = "volume/group-type/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<GroupType>) {
         entries.add(GroupTypesBy::Name(&self.name));
     }
@@ -84,14 +86,17 @@ impl Row for GroupType {
 pub enum GroupTypesBy<'a> {
     Name(&'a str),
 }
+
 impl IndexKey<GroupType> for GroupTypesBy<'_> {}
 
 impl Row for Group {
     const PREFIX: &'static str = "volume/group/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Group>) {
         entries.add(GroupsBy::All).rank(self.created.as_micros());
         entries.add(GroupsBy::Project(&self.project)).rank(self.created.as_micros());
@@ -112,14 +117,17 @@ pub enum GroupsBy<'a> {
     VolumeType(&'a str),
     Busy,
 }
+
 impl IndexKey<Group> for GroupsBy<'_> {}
 
 impl Row for GroupSnapshot {
     const PREFIX: &'static str = "volume/group-snapshot/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<GroupSnapshot>) {
         entries.add(GroupSnapshotsBy::All).rank(self.created.as_micros());
         entries.add(GroupSnapshotsBy::Project(&self.project)).rank(self.created.as_micros());
@@ -138,4 +146,5 @@ pub enum GroupSnapshotsBy<'a> {
     Group(&'a str),
     Busy,
 }
+
 impl IndexKey<GroupSnapshot> for GroupSnapshotsBy<'_> {}

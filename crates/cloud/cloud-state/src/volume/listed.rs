@@ -8,6 +8,7 @@ use crate::timestamp::Timestamp;
 fn time(t: Option<Timestamp>) -> Key {
     t.map_or(Key::Nothing, |t| t.as_micros().into())
 }
+
 impl Listed for Volume {
     const SORT_KEYS: &'static [&'static str] = &[
         "id",
@@ -20,9 +21,11 @@ impl Listed for Volume {
         "updated_at",
         "bootable",
     ];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "status" => self.status.word().into(),
@@ -36,12 +39,15 @@ impl Listed for Volume {
         }
     }
 }
+
 impl Listed for Snapshot {
     const SORT_KEYS: &'static [&'static str] =
         &["id", "status", "volume_id", "volume_size", "name", "display_name", "created_at", "updated_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "status" => self.status.word().into(),
@@ -54,6 +60,7 @@ impl Listed for Snapshot {
         }
     }
 }
+
 impl Listed for Backup {
     const SORT_KEYS: &'static [&'static str] = &[
         "id",
@@ -66,9 +73,11 @@ impl Listed for Backup {
         "updated_at",
         "data_timestamp",
     ];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "status" => self.status.word().into(),
@@ -81,11 +90,14 @@ impl Listed for Backup {
         }
     }
 }
+
 impl Listed for Attachment {
     const SORT_KEYS: &'static [&'static str] = &["id", "status", "attach_status", "volume_id", "created_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),
@@ -95,11 +107,14 @@ impl Listed for Attachment {
         }
     }
 }
+
 impl Listed for Transfer {
     const SORT_KEYS: &'static [&'static str] = &["id", "name", "created_at", "updated_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),
@@ -108,11 +123,14 @@ impl Listed for Transfer {
         }
     }
 }
+
 impl Listed for VolumeType {
     const SORT_KEYS: &'static [&'static str] = &["id", "name", "created_at", "updated_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),
@@ -121,11 +139,14 @@ impl Listed for VolumeType {
         }
     }
 }
+
 impl Listed for Qos {
     const SORT_KEYS: &'static [&'static str] = &["id", "name", "created_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),
@@ -135,11 +156,14 @@ impl Listed for Qos {
         }
     }
 }
+
 impl Listed for Group {
     const SORT_KEYS: &'static [&'static str] = &["id", "name", "status", "created_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),
@@ -149,11 +173,14 @@ impl Listed for Group {
         }
     }
 }
+
 impl Listed for GroupSnapshot {
     const SORT_KEYS: &'static [&'static str] = &["id", "name", "status", "created_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),
@@ -163,11 +190,14 @@ impl Listed for GroupSnapshot {
         }
     }
 }
+
 impl Listed for GroupType {
     const SORT_KEYS: &'static [&'static str] = &["id", "name", "created_at"];
+
     fn id(&self) -> &str {
         &self.id
     }
+
     fn sort_key(&self, name: &str) -> Key {
         match name {
             "id" => self.id.as_str().into(),

@@ -64,6 +64,7 @@ pub struct Swap {
 pub enum SwapsBy<'a> {
     NewVolume(&'a str),
 }
+
 impl IndexKey<Swap> for SwapsBy<'_> {}
 
 /// The end of a volume's last move.
@@ -83,30 +84,38 @@ pub struct Discard {
 impl Row for Move {
     const PREFIX: &'static str = "volume/move/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.volume.clone()
     }
 }
+
 impl Row for Swap {
     const PREFIX: &'static str = "volume/swap/";
     const SINCE: CloudLevel = CloudLevel::V3;
+
     fn key(&self) -> String {
         self.volume.clone()
     }
+
     fn index(&self, entries: &mut Entries<Swap>) {
         entries.add(SwapsBy::NewVolume(&self.new_volume));
     }
 }
+
 impl Row for MoveResult {
     const PREFIX: &'static str = "volume/moved/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.volume.clone()
     }
 }
+
 impl Row for Discard {
     const PREFIX: &'static str = "volume/discard/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.image.clone()
     }

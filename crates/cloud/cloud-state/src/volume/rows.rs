@@ -74,19 +74,23 @@ impl Tables {
         static DEFAULT: LazyLock<Storage> = LazyLock::new(Storage::default);
         self.settings.iter().next().unwrap_or_else(|| &DEFAULT)
     }
+
     /// The backend that has a volume or had it. `None` if the scheduler found none.
     pub fn backend(&self, placement: &Placement) -> Option<&Backend> {
         self.storage().backends.get(placement.backend.as_ref()?)
     }
+
     /// The availability zone of a volume.
     pub fn zone(&self, placement: &Placement) -> &str {
         self.backend(placement).map_or(crate::storage::DEFAULT_ZONE, Backend::zone)
     }
+
     /// The image of the volume with this id and placement.
     pub fn locate(&self, volume: &str, placement: &Placement) -> Option<Location> {
         let image = placement.image.clone().unwrap_or_else(|| format!("volume-{volume}"));
         Some(self.backend(placement)?.pool.locate(image))
     }
+
     /// A volume's image.
     pub fn location(&self, volume: &str) -> Option<Location> {
         self.locate(volume, &self.volumes.get(volume)?.placement)
@@ -183,6 +187,7 @@ pub enum Origin {
     /// Another volume, as it is now.
     Volume(String),
 }
+
 impl Origin {
     /// The id of the thing.
     pub fn id(&self) -> Option<&str> {
@@ -264,6 +269,7 @@ impl Volume {
     pub fn is_settling(&self) -> bool {
         self.task == Some(Task::Extend(self.size))
     }
+
     /// True when new attachments can only read it.
     pub fn is_read_only(&self) -> bool {
         self.own_metadata.get("readonly").is_some_and(|flag| flag == "True")
@@ -278,6 +284,7 @@ impl Group {
             status => Err(format!("Group {} must be available, but is {}.", self.id, status.word())),
         }
     }
+
     /// Why a volume cannot be in it.
     pub fn check_member(&self, v: &Volume) -> Result<(), String> {
         self.check_available()?;
@@ -470,9 +477,11 @@ pub struct Sharing {
 impl Row for Volume {
     const PREFIX: &'static str = "volume/volume/";
     const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Volume>) {
         entries.add(VolumesBy::All).rank(self.created.as_micros());
         entries.add(VolumesBy::Project(&self.project)).rank(self.created.as_micros());
@@ -481,9 +490,11 @@ impl Row for Volume {
         if let Some(backend) = &self.placement.backend {
             entries.add(VolumesBy::Backend(backend)).sum([self.size, 0, 0]);
         }
+
         entries.extend(self.task.is_some().then_some(VolumesBy::Busy));
         entries.extend(self.why.is_some().then_some(VolumesBy::Failed));
         entries.extend(self.multiattach.then_some(VolumesBy::Multiattach));
+
         match &self.task {
             Some(Task::Create(from) | Task::Reimage(from)) => {
                 entries.extend(from.id().map(VolumesBy::Source))
@@ -491,6 +502,7 @@ impl Row for Volume {
             Some(Task::Revert(id) | Task::Restore(id)) => entries.extend([VolumesBy::Source(id)]),
             _ => {}
         }
+
         // A snapshot needs its volume.
         if let Some(Task::Create(Origin::Snapshot { volume, .. })) = &self.task {
             entries.add(VolumesBy::Source(volume));
@@ -517,13 +529,17 @@ pub enum VolumesBy<'a> {
     /// Those that are being made of this.
     Source(&'a str),
 }
+
 impl IndexKey<Volume> for VolumesBy<'_> {}
+
 impl Row for Snapshot {
     const PREFIX: &'static str = "volume/snapshot/";
     const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Snapshot>) {
         entries.add(SnapshotsBy::All).rank(self.created.as_micros());
         entries.add(SnapshotsBy::Project(&self.project)).rank(self.created.as_micros());
@@ -548,13 +564,17 @@ pub enum SnapshotsBy<'a> {
     /// Those that have the reason of a failure.
     Failed,
 }
+
 impl IndexKey<Snapshot> for SnapshotsBy<'_> {}
+
 impl Row for Backup {
     const PREFIX: &'static str = "volume/backup/";
     const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Backup>) {
         entries.add(BackupsBy::All).rank(self.created.as_micros());
         entries.add(BackupsBy::Project(&self.project)).rank(self.created.as_micros());
@@ -563,6 +583,7 @@ impl Row for Backup {
         entries.extend(self.parent.as_deref().map(BackupsBy::Parent));
         entries.extend(self.is_busy.then_some(BackupsBy::Busy));
         entries.extend(self.why.is_some().then_some(BackupsBy::Failed));
+
         if self.is_busy && self.status == CopyStatus::Creating {
             entries.add(BackupsBy::Source(&self.volume));
             entries.extend(self.snapshot.as_deref().map(BackupsBy::Source));
@@ -588,12 +609,16 @@ pub enum BackupsBy<'a> {
     /// Those that are being made of this.
     Source(&'a str),
 }
+
 impl IndexKey<Backup> for BackupsBy<'_> {}
+
 impl Row for Attachment {
     const PREFIX: &'static str = "volume/attachment/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Attachment>) {
         entries.add(AttachmentsBy::All).rank(self.created.as_micros());
         entries.add(AttachmentsBy::Project(&self.project)).rank(self.created.as_micros());
@@ -612,12 +637,16 @@ pub enum AttachmentsBy<'a> {
     Volume(&'a str),
     Server(&'a str),
 }
+
 impl IndexKey<Attachment> for AttachmentsBy<'_> {}
+
 impl Row for Transfer {
     const PREFIX: &'static str = "volume/transfer/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<Transfer>) {
         entries.add(TransfersBy::All).rank(self.created.as_micros());
         entries.add(TransfersBy::Project(&self.from)).rank(self.created.as_micros());
@@ -634,18 +663,23 @@ pub enum TransfersBy<'a> {
     Project(&'a str),
     Volume(&'a str),
 }
+
 impl IndexKey<Transfer> for TransfersBy<'_> {}
+
 impl VolumeType {
     /// Several servers may have a volume at a time.
     pub fn is_multiattach(&self) -> bool {
         self.specs.get("multiattach").is_some_and(|s| s.eq_ignore_ascii_case("<is> true"))
     }
 }
+
 impl Row for VolumeType {
     const PREFIX: &'static str = "volume/type/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
+
     fn index(&self, entries: &mut Entries<VolumeType>) {
         entries.add(TypesBy::Name(&self.name));
     }
@@ -656,42 +690,55 @@ impl Row for VolumeType {
 pub enum TypesBy<'a> {
     Name(&'a str),
 }
+
 impl IndexKey<VolumeType> for TypesBy<'_> {}
+
 impl Row for DefaultType {
     const PREFIX: &'static str = "volume/default-type/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.project.clone()
     }
 }
+
 impl Row for Qos {
     const PREFIX: &'static str = "volume/qos/";
+
     fn key(&self) -> String {
         self.id.clone()
     }
 }
+
 impl Row for Quota {
     const PREFIX: &'static str = "volume/quota/";
+
     fn key(&self) -> String {
         self.project.clone()
     }
 }
+
 impl Row for Gone {
     const PREFIX: &'static str = "volume/gone/";
     const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
+
     fn key(&self) -> String {
         self.id.clone()
     }
 }
+
 impl Row for Sharing {
     const PREFIX: &'static str = "volume/sharing/";
     const SINCE: CloudLevel = CloudLevel::V2;
+
     fn key(&self) -> String {
         self.volume.clone()
     }
 }
+
 impl Row for Usage {
     const PREFIX: &'static str = "volume/usage/";
+
     fn key(&self) -> String {
         self.project.clone()
     }

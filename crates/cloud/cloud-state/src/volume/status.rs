@@ -14,6 +14,7 @@ pub fn settle(all: &mut Tables, now: Timestamp, volume: &str) {
         v.status,
         Status::Available | Status::Reserved | Status::Attaching | Status::InUse | Status::Detaching
     );
+
     // (The first that fits: one server is enough to have it in use.)
     let states = [
         (AttachmentStatus::Attached, Status::InUse),
@@ -21,6 +22,7 @@ pub fn settle(all: &mut Tables, now: Timestamp, volume: &str) {
         (AttachmentStatus::Attaching, Status::Attaching),
         (AttachmentStatus::Reserved, Status::Reserved),
     ];
+
     let status = states.into_iter().find(|(bond, _)| has(*bond)).map_or(Status::Available, |(_, s)| s);
     if is_bound && status != v.status {
         let v = Volume { status, updated: Some(now), ..v.clone() };

@@ -21,10 +21,12 @@ pub trait Charged: Row + Clone {
     fn table(all: &mut Tables) -> &mut Table<Self>;
     fn charge(&self) -> Charge;
 }
+
 impl Charged for Volume {
     fn table(all: &mut Tables) -> &mut Table<Volume> {
         &mut all.volumes
     }
+
     fn charge(&self) -> Charge {
         let size = match self.task {
             Some(Task::Extend(to)) => to.max(self.size),
@@ -39,10 +41,12 @@ impl Charged for Volume {
         Charge { project: self.project.clone(), counts }
     }
 }
+
 impl Charged for Snapshot {
     fn table(all: &mut Tables) -> &mut Table<Snapshot> {
         &mut all.snapshots
     }
+
     fn charge(&self) -> Charge {
         let counts = vec![
             ("snapshots".into(), 1),
@@ -53,10 +57,12 @@ impl Charged for Snapshot {
         Charge { project: self.project.clone(), counts }
     }
 }
+
 impl Charged for Move {
     fn table(all: &mut Tables) -> &mut Table<Move> {
         &mut all.moves
     }
+
     fn charge(&self) -> Charge {
         let counts = |volume_type| {
             vec![(format!("volumes/{volume_type}"), 1), (format!("gigabytes/{volume_type}"), self.size)]
@@ -67,19 +73,23 @@ impl Charged for Move {
         }
     }
 }
+
 impl Charged for Backup {
     fn table(all: &mut Tables) -> &mut Table<Backup> {
         &mut all.backups
     }
+
     fn charge(&self) -> Charge {
         let counts = vec![("backups".into(), 1), ("backup_gigabytes".into(), self.size)];
         Charge { project: self.project.clone(), counts }
     }
 }
+
 impl Charged for Group {
     fn table(all: &mut Tables) -> &mut Table<Group> {
         &mut all.groups
     }
+
     fn charge(&self) -> Charge {
         Charge { project: self.project.clone(), counts: vec![("groups".into(), 1)] }
     }
@@ -93,6 +103,7 @@ impl Tables {
             let count = usage.counts.entry(name.clone()).or_default();
             *count = if add { *count + n } else { count.checked_sub(*n).expect("what was counted is there") };
         }
+
         usage.counts.retain(|_, n| *n > 0);
         if usage.counts.is_empty() {
             self.usage.remove(&charge.project);
@@ -100,6 +111,7 @@ impl Tables {
             self.usage.put(usage);
         }
     }
+
     /// Stores a record, in the place of one with its key.
     pub fn save<R: Charged>(&mut self, row: R) {
         let old = R::table(self).get(&row.key()).map(R::charge);
@@ -111,8 +123,10 @@ impl Tables {
             }
             self.count(&new, true);
         }
+
         R::table(self).put(row);
     }
+
     /// Removes a record.
     pub fn drop_row<R: Charged>(&mut self, key: &str) {
         if let Some(old) = R::table(self).get(key).map(R::charge) {
@@ -120,6 +134,7 @@ impl Tables {
             R::table(self).remove(key);
         }
     }
+
     /// The use of a project, under a name.
     pub fn used(&self, project: &str, name: &str) -> u64 {
         self.usage.get(project).and_then(|u| u.counts.get(name)).copied().unwrap_or(0)
@@ -137,21 +152,25 @@ impl Tables {
                 *counted.entry(c.project.clone()).or_default().entry(name).or_default() += n;
             }
         }
+
         let kept: BTreeMap<_, _> = self.usage.iter().map(|u| (u.project.clone(), u.counts.clone())).collect();
         let mut faults = Vec::new();
         if kept != counted {
             faults.push(format!("counters say {kept:?}, records {counted:?}"));
         }
+
         let lost = |volume: &String| self.volumes.get(volume).is_none();
         let attached = self.attachments.iter().filter(|a| lost(&a.volume));
         faults.extend(attached.map(|a| format!("attachment {} without a volume", a.id)));
         faults
             .extend(self.moves.iter().filter(|m| lost(&m.volume)).map(|m| format!("{m:?} without a volume")));
+
         let stray = self
             .swaps
             .iter()
             .filter(|s| self.moves.get(&s.volume).is_none() || self.attachments.get(&s.attachment).is_none());
         faults.extend(stray.map(|s| format!("{s:?} without its move or attachment")));
+
         let cut = self.snapshots.iter().filter(|s| lost(&s.volume));
         faults.extend(cut.map(|s| format!("snapshot {} without a volume", s.id)));
         let strays =

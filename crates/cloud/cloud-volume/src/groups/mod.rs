@@ -41,6 +41,7 @@ const STATUSES: [(GroupStatus, api::GroupStatus); 7] = [
 fn shown(status: GroupStatus) -> api::GroupStatus {
     STATUSES.into_iter().find(|pair| pair.0 == status).expect("each status is listed").1
 }
+
 fn stored(status: api::GroupStatus) -> GroupStatus {
     STATUSES.into_iter().find(|pair| pair.1 == status).expect("each status is listed").0
 }
@@ -151,6 +152,7 @@ pub fn create(
     check_zone(body.availability_zone.as_deref(), [ZONE])?;
     let group_type = types::named(ctx, state, &body.group_type)?;
     types::check_specs(group_type)?;
+
     let ids = body
         .volume_types
         .iter()
@@ -159,6 +161,7 @@ pub fn create(
     if volume_types.is_empty() {
         return Err(invalid("A group needs at least one volume type.").into());
     }
+
     let group = new(ctx, state, &group_type.id, volume_types)?;
     Ok(created(state, Group { name: body.name, description: body.description, ..group }))
 }
@@ -187,9 +190,11 @@ pub fn create_from_source(
         }
         _ => return Err(invalid("Give either 'group_snapshot_id' or 'source_group_id'.").into()),
     };
+
     if spec.is_empty() {
         return Err(refuse("The source is empty. No group will be created.").into());
     }
+
     let mut group = Group {
         name: body.name,
         description: body.description,
@@ -197,12 +202,14 @@ pub fn create_from_source(
         source_group: body.source_group_id,
         ..new(ctx, state, &like.group_type, like.volume_types.clone())?
     };
+
     for spec in spec {
         let v = volumes::add(ctx, state, spec)?;
         // A snapshot's volume may have left its group, and changed its type.
         group.volume_types.insert(v.volume_type_id.clone());
         state.volume.save(Volume { group: Some(group.id.clone()), ..v });
     }
+
     Ok(created(state, group))
 }
 
@@ -225,6 +232,7 @@ pub fn update(
     if let Some(id) = added.intersection(&removed).next() {
         return Err(invalid(format!("Volume {id:.50} cannot be both added and removed.")).into());
     }
+
     let updated = Some(ctx.now.into());
     for id in added {
         let v = find::volume(ctx, state, id)?.clone();
@@ -235,6 +243,7 @@ pub fn update(
         }
         state.volume.save(Volume { group: Some(group.id.clone()), updated, ..v });
     }
+
     for id in removed {
         let v = find::volume(ctx, state, id)?.clone();
         if v.group.as_ref() != Some(&group.id) {
@@ -242,6 +251,7 @@ pub fn update(
         }
         state.volume.save(Volume { group: None, updated, ..v });
     }
+
     let name = body.name.or(group.name);
     let description = body.description.or(group.description);
     state.volume.save(Group { name, description, ..group });
@@ -252,6 +262,7 @@ fn delete(ctx: &Ctx<'_>, state: &mut State, group: Group, body: DeleteGroup) -> 
     if state.volume.group_snapshots.totals(GroupSnapshotsBy::Group(&group.id)).count > 0 {
         return Err(refuse(format!("Group {} still has group snapshots.", group.id)).into());
     }
+
     for v in members(&state.volume, &group.id).cloned().collect::<Vec<_>>() {
         if !body.delete_volumes {
             let why =
@@ -261,6 +272,7 @@ fn delete(ctx: &Ctx<'_>, state: &mut State, group: Group, body: DeleteGroup) -> 
         let stays = |_| refuse(format!("Volume {} is attached, or has snapshots.", v.id));
         volumes::begin_delete(ctx.now.into(), state, &v, false, true).map_err(stays)?;
     }
+
     state.volume.save(Group { status: GroupStatus::Deleting, is_busy: true, ..group });
     Ok(Accepted::EMPTY)
 }
@@ -276,11 +288,13 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !ctx.is_from(13) {
         return Err(no_route());
     }
+
     let group = find::group(ctx, state, ctx.param("group_id"))?.clone();
     let mut body = whole(ctx)?.into_iter();
     let (Some((name, arguments)), None) = (body.next(), body.next()) else {
         return Err(Fault::bad_request("The body must name one action").into());
     };
+
     match name.as_str() {
         "delete" => Act(delete).run(ctx, state, group, (&name, arguments), refusal),
         "reset_status" if ctx.is_from(20) => {

@@ -21,6 +21,7 @@ fn follow_group(all: &mut Tables, group: Group) {
         }
         return;
     }
+
     let ended = outcome(all.volumes.by(key).map(|v| (v.task.is_some(), v.status == Status::Error)));
     if let Some(status) = ended {
         all.save(Group { status, is_busy: false, ..group });
@@ -35,6 +36,7 @@ fn follow_snapshot(all: &mut Tables, whole: GroupSnapshot) {
         }
         return;
     }
+
     let ended = outcome(all.snapshots.by(key).map(|s| (s.is_busy, s.status != CopyStatus::Available)));
     if let Some(status) = ended {
         all.group_snapshots.put(GroupSnapshot { status, is_busy: false, ..whole });
@@ -48,6 +50,7 @@ fn forget_project(all: &mut Tables, project: &str) {
         all.volumes.totals(VolumesBy::Group(id)).count == 0
             && all.group_snapshots.totals(GroupSnapshotsBy::Group(id)).count == 0
     };
+
     let groups = all.groups.by(GroupsBy::Project(project)).map(|group| group.id.clone());
     for id in groups.filter(is_empty).collect::<Vec<_>>() {
         all.drop_row::<Group>(&id);
@@ -62,9 +65,11 @@ pub fn follow_groups(state: &mut State) {
     if !all.is_changed() {
         return;
     }
+
     for group in all.groups.by(GroupsBy::Busy).cloned().collect::<Vec<_>>() {
         follow_group(all, group);
     }
+
     for snapshot in all.group_snapshots.by(GroupSnapshotsBy::Busy).cloned().collect::<Vec<_>>() {
         follow_snapshot(all, snapshot);
     }

@@ -64,6 +64,7 @@ pub fn create(
 ) -> Result<Accepted<GroupSnapshotCreated>, Halt> {
     let group = super::available(ctx, state, &body.group_id)?;
     super::types::check_specs(super::types::of_group(state, group)?)?;
+
     let whole = GroupSnapshot {
         id: ctx.new_uuid(),
         group: group.id.clone(),
@@ -75,10 +76,12 @@ pub fn create(
         group_type: group.group_type.clone(),
         created: ctx.now.into(),
     };
+
     let volumes: Vec<_> = super::members(&state.volume, &group.id).cloned().collect();
     if volumes.is_empty() {
         return Err(super::refuse("The group is empty. No group snapshot will be created.").into());
     }
+
     for v in volumes {
         snapshots::check_volume(state, &v, true)?;
         let part = Snapshot {
@@ -89,6 +92,7 @@ pub fn create(
         };
         snapshots::add(ctx, state, part)?;
     }
+
     let group_snapshot =
         NewGroupSnapshotSummary { summary: summary(&whole), group_type_id: whole.group_type.clone() };
     state.volume.group_snapshots.put(whole);

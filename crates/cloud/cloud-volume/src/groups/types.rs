@@ -66,6 +66,7 @@ fn save(ctx: &Ctx<'_>, state: &mut State, t: GroupType) -> Result<GroupTypeRespo
     if t.specs.len() > SPECS_MAX {
         return Err(invalid(format!("A group type has at most {SPECS_MAX} specs.")));
     }
+
     let group_type = view(ctx, &t);
     state.volume.group_types.put(t);
     Ok(GroupTypeResponse { group_type })
@@ -96,6 +97,7 @@ pub fn create(
 ) -> Result<Accepted<GroupTypeResponse>, Halt> {
     need_admin(ctx, "group:group_types:create")?;
     state.check_level(CloudLevel::V2, "group types")?;
+
     let group_type = GroupType {
         id: ctx.new_uuid(),
         name: body.name,
@@ -172,6 +174,7 @@ pub fn set_spec(
     if spec.len() != 1 || !spec.contains_key(ctx.param("key")) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
+
     group_type.specs.extend(spec.clone());
     save(ctx, state, group_type)?;
     Ok(Success::new(spec))

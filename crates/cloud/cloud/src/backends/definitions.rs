@@ -43,6 +43,7 @@ impl Access {
         if self.ceph_conf.is_none() && self.keyring.is_none() {
             return Ok(());
         }
+
         let of_gateways = self.exports.as_ref().map(|pool| pool.account.user.clone());
         for user in [user.to_owned()].into_iter().chain(self.fence_user.clone()).chain(of_gateways) {
             let conf = Conf::new(&format!("client.{user}"), self.cluster_name.as_deref().unwrap_or("ceph"))?;
@@ -53,9 +54,11 @@ impl Access {
                 ensure!(options.contains_key("mon_host"), "{} has no mon_host", path.display());
                 (self.fsid, self.options) = (fsid_of(&conf), Some(options));
             }
+
             if let Some(path) = &self.keyring {
                 conf.set("keyring", &path.display().to_string())?;
             }
+
             match key_of(&conf) {
                 Ok(key) => drop(self.keys.insert(user, key)),
                 Err(e) if self.keyring.is_some() => {
@@ -65,6 +68,7 @@ impl Access {
                 Err(_) => {}
             }
         }
+
         Ok(())
     }
 }
@@ -87,6 +91,7 @@ impl Definitions {
             self.backends.iter_mut().map(|(b, access)| (format!("backend {}", b.name), &mut b.pool, access));
         let images =
             self.images.iter_mut().map(|(store, access)| ("images".to_owned(), &mut store.pool, access));
+
         let disks = self
             .disks
             .iter_mut()

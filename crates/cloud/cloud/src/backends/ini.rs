@@ -73,6 +73,7 @@ impl Section {
             .map(Some)
             .with_context(|| format!("[{}] {key} = {text:.100}: expected {expected}", self.name))
     }
+
     /// A value of enumerated words, whose case does not count. `parse` gets it in lower case.
     fn keyword<T>(
         &mut self,
@@ -82,18 +83,23 @@ impl Section {
     ) -> anyhow::Result<Option<T>> {
         self.take(key, expected, |text| parse(&text.to_ascii_lowercase()))
     }
+
     fn name(&mut self, key: &str) -> anyhow::Result<Option<String>> {
         self.take(key, NAME, |text| is_name(text).then(|| text.to_owned()))
     }
+
     fn user(&mut self, key: &str) -> anyhow::Result<Option<String>> {
         Ok(self.name(key)?.map(|name| name.strip_prefix("client.").unwrap_or(&name).to_owned()))
     }
+
     fn path(&mut self, key: &str) -> Option<PathBuf> {
         self.values.remove(key).filter(|text| !text.is_empty()).map(|text| self.dir.join(text))
     }
+
     fn flag(&mut self, key: &str) -> anyhow::Result<Option<bool>> {
         self.take(key, "true or false", http_core::query::parse_bool)
     }
+
     fn number<T: FromStr + PartialOrd + std::fmt::Display>(
         &mut self,
         key: &str,
@@ -102,32 +108,38 @@ impl Section {
         let expected = format!("a number from {} to {}", range.start(), range.end());
         self.take(key, &expected, |text| text.parse().ok().filter(|n| range.contains(n)))
     }
+
     /// `rbd_store_chunk_size`, as log2 of its bytes.
     fn order(&mut self) -> anyhow::Result<Option<u8>> {
         self.take("rbd_store_chunk_size", "1, 2, 4, 8, 16 or 32 (MiB)", |text| {
             (0..=5).find(|n| text.parse() == Ok(1u32 << n)).map(|n| 20 + n)
         })
     }
+
     fn secret_uuid(&mut self) -> anyhow::Result<Option<String>> {
         self.take("rbd_secret_uuid", "a UUID", |text| {
             let is_hex = text.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
             (is_hex && text.split('-').map(str::len).eq([8, 4, 4, 4, 12])).then(|| text.to_lowercase())
         })
     }
+
     /// A key that has only one value here.
     fn fixed(&mut self, key: &str, only: &str) -> anyhow::Result<()> {
         let is_it = |text: &str| text.eq_ignore_ascii_case(only).then_some(());
         self.take(key, &format!("{only}, as all is stored in RBD"), is_it).map(drop)
     }
+
     /// Takes a pool's name and user, and the way there. The keys are those for these three.
     fn pool(&mut self, pool: &mut CephPool, [name, user, ceph_conf]: [&str; 3]) -> anyhow::Result<Access> {
         pool.name = self.name(name)?.unwrap_or_else(|| pool.name.clone());
         pool.account.user = self.user(user)?.unwrap_or_else(|| pool.account.user.clone());
         Ok(Access { ceph_conf: self.path(ceph_conf), ..Access::default() })
     }
+
     fn has_any(&self, keys: &[&str]) -> bool {
         keys.iter().any(|key| self.values.contains_key(*key))
     }
+
     fn leftovers(&self) -> impl Iterator<Item = String> {
         self.values.keys().map(|key| meaningless(&self.name, key))
     }
@@ -147,6 +159,7 @@ fn gateways(section: &mut Section) -> anyhow::Result<(Protocol, Option<Gateways>
         "rbd" => Some(Protocol::Rbd),
         _ => None,
     })?;
+
     let protocol = protocol.unwrap_or(Protocol::Rbd);
     if section.values.get("target_ip_address").is_none_or(String::is_empty) {
         ensure!(
@@ -156,6 +169,7 @@ fn gateways(section: &mut Section) -> anyhow::Result<(Protocol, Option<Gateways>
         );
         return Ok((protocol, None));
     }
+
     let port = section.number("target_port", 1..=u16::MAX)?.unwrap_or(ISCSI_PORT);
     let first = section.take("target_ip_address", "a gateway's IP address", |text| portal(text, port))?;
     let expected = format!("at most {} IP addresses of gateways", PORTALS_MAX - 1);
@@ -163,6 +177,7 @@ fn gateways(section: &mut Section) -> anyhow::Result<(Protocol, Option<Gateways>
         let portals: Vec<_> = text.split(',').map(|one| portal(one.trim(), port)).collect::<Option<_>>()?;
         (portals.len() < PORTALS_MAX).then_some(portals)
     })?;
+
     let gateways = Gateways {
         portals: first.into_iter().chain(others.into_iter().flatten()).collect(),
         pool: section.name("iscsi_pool")?.unwrap_or_else(|| iscsi_core::DEFAULT_POOL.to_owned()),
@@ -176,6 +191,7 @@ fn backend(name: &str, section: &mut Section, owner: Owner) -> anyhow::Result<(B
     let mut b = Backend::new(name, Storage::default().backends[DEFAULT_BACKEND].pool.clone(), owner);
     section.fixed("volume_driver", "cinder.volume.drivers.rbd.RBDDriver")?;
     (b.protocol, b.gateways) = gateways(section)?;
+
     let access = Access {
         exports: b.exports_pool(),
         keyring: section.path("rbd_keyring_conf"),
@@ -183,12 +199,14 @@ fn backend(name: &str, section: &mut Section, owner: Owner) -> anyhow::Result<(B
         fence_user: section.user("rbd_fence_user")?,
         ..section.pool(&mut b.pool, ["rbd_pool", "rbd_user", "rbd_ceph_conf"])?
     };
+
     b.volume_backend_name = section.name("volume_backend_name")?.unwrap_or(b.volume_backend_name);
     b.secret_uuid = section.secret_uuid()?;
     let layout = &mut b.layout;
     layout.order = section.order()?.unwrap_or(layout.order);
     layout.flatten_from_snapshot = section.flag("rbd_flatten_volume_from_snapshot")?.unwrap_or(false);
     layout.max_clone_depth = section.number("rbd_max_clone_depth", 0..=15)?.unwrap_or(layout.max_clone_depth);
+
     // To librados, 0 is no timeout either.
     let timeout = section.number("rados_connect_timeout", -1..=3600)?;
     b.connect_timeout =
@@ -245,6 +263,7 @@ impl Reader {
                 }
             }
         }
+
         Ok(Reader { sections, dir: dir.to_owned(), definitions: Definitions::default(), warnings })
     }
 
@@ -268,15 +287,18 @@ impl Reader {
         };
         let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
         ensure!(names.len() <= BACKENDS_MAX, "enabled_backends names more than {BACKENDS_MAX} backends");
+
         for name in names {
             ensure!(
                 self.sections.contains_key(&fold(name)),
                 "enabled_backends names {name:.100} twice, or it has no section"
             );
+
             let mut section = self.take(name);
             let own = section.values.clone();
             section.values = shared.values.clone().into_iter().chain(own.clone()).collect();
             self.definitions.backends.push(backend(name, &mut section, owner)?);
+
             let unknown = section.values.keys();
             self.warnings
                 .extend(unknown.map(|key| {
@@ -284,6 +306,7 @@ impl Reader {
                 }));
             shared.values.retain(|key, _| !section.values.contains_key(key));
         }
+
         self.definitions.retires = vec![Owner::Default, owner];
         Ok(())
     }
@@ -292,11 +315,13 @@ impl Reader {
         const KEYS: [&str; 3] = ["backup_ceph_pool", "backup_ceph_user", "backup_ceph_conf"];
         let is_ceph = |driver: &str| driver.starts_with("cinder.backup.drivers.ceph").then_some(());
         default.keyword("backup_driver", "cinder.backup.drivers.ceph, as all is stored in RBD", is_ceph)?;
+
         if default.has_any(&KEYS) {
             let mut pool = Storage::default().backups;
             let access = default.pool(&mut pool, KEYS)?;
             self.definitions.backups = Some((pool, access));
         }
+
         Ok(())
     }
 
@@ -308,11 +333,13 @@ impl Reader {
         if shows.is_none() && section.values.is_empty() {
             return Ok(());
         }
+
         section.fixed("default_store", "rbd")?;
         section.values.retain(|key, value| {
             key != "stores"
                 || !matches!(value.to_ascii_lowercase().as_str(), "rbd" | "glance.store.rbd.store")
         });
+
         let access =
             section.pool(&mut store.pool, ["rbd_store_pool", "rbd_store_user", "rbd_store_ceph_conf"])?;
         store.order = section.order()?.unwrap_or(store.order);
@@ -325,19 +352,23 @@ impl Reader {
     fn nova(&mut self) -> anyhow::Result<()> {
         let mut section = self.take("libvirt");
         let mut store = Storage::default().disks;
+
         // A CPU model alone must not move the servers' disks back to the default pool.
         if section.values.keys().all(|key| cpu_keys().any(|cpu| cpu == key)) {
             self.warnings.extend(section.leftovers());
             return Ok(());
         }
+
         section.fixed("images_type", "rbd")?;
         let access =
             section.pool(&mut store.pool, ["images_rbd_pool", "rbd_user", "images_rbd_ceph_conf"])?;
         store.secret_uuid = section.secret_uuid()?;
+
         let is_ignored =
             |text: &str| [("unmap", false), ("ignore", true)].into_iter().find(|m| m.0 == text).map(|m| m.1);
         store.ignores_discard =
             section.keyword("hw_disk_discard", "unmap or ignore", is_ignored)?.unwrap_or(false);
+
         let expected = format!(
             "such as network=writeback; the modes are default, {}",
             CacheMode::ALL.map(|(_, name)| name).join(", ")
@@ -348,12 +379,14 @@ impl Reader {
                 _ => self.warnings.push(meaningless(&section.name, &format!("disk_cachemodes for {kind}"))),
             }
         }
+
         // Nothing is ever written into a guest's disk.
         section.values.retain(|key, value| match key.as_str() {
             "inject_password" | "inject_key" => http_core::query::parse_bool(value) != Some(false),
             "inject_partition" => value != "-2",
             _ => true,
         });
+
         self.warnings.extend(section.leftovers());
         self.definitions.disks = Some((store, access));
         Ok(())
@@ -391,6 +424,7 @@ fn parse(text: &str, dir: &Path, owner: Owner) -> anyhow::Result<Parsed> {
     reader.backups(&mut default)?;
     reader.glance(&mut default)?;
     reader.nova()?;
+
     let Reader { sections: mut rest, definitions, mut warnings, .. } = reader;
     rest.retain(|name, values| {
         let warning = match name.split('.').next().unwrap_or_default() {
@@ -404,6 +438,7 @@ fn parse(text: &str, dir: &Path, owner: Owner) -> anyhow::Result<Parsed> {
         warnings.push(warning);
         false
     });
+
     rest.insert(default.name, default.values);
     Ok(Parsed { definitions, warnings, rest })
 }
@@ -438,6 +473,7 @@ mod tests {
             let disks = definitions.disks.as_ref().unwrap();
             let default = Storage::default();
             assert_eq!((&backend.pool, backend.layout), (&default.backends["ceph"].pool, Default::default()));
+
             assert_eq!((backend.connect_timeout, &backend.secret_uuid), (None, &disks.0.secret_uuid));
             assert_eq!(access.ceph_conf, Some("/etc/ceph/ceph.conf".into()));
             assert_eq!((&images.0, &disks.0.pool), (&default.images, &default.disks.pool));
@@ -462,6 +498,7 @@ mod tests {
         let Parsed { definitions, warnings, .. } = parsed(text).unwrap();
         let [(fast, access), (slow, _)] = &definitions.backends[..] else { panic!("{definitions:?}") };
         assert_eq!((&*fast.name, &*fast.pool.account.user, fast.layout.order), ("Fast", "u", 23));
+
         assert_eq!(access.ceph_conf, Some("/conf/b.conf".into()));
         assert_eq!((&*slow.pool.account.user, slow.connect_timeout), ("v", Some(3)));
         assert!(
@@ -521,6 +558,7 @@ mod tests {
             "[libvirt]\ndisk_cachemodes = \u{201c}network=writeback\u{201d}",
             "[libvirt]\nimages_type = qcow2",
         ];
+
         for text in wrong {
             let key = text.lines().last().unwrap().split(' ').next().unwrap();
             assert!(parsed(text).unwrap_err().to_string().contains(key), "{text}");

@@ -47,12 +47,14 @@ async fn examine(local: Local, pool: CephPool, images: Option<String>) -> Result
         },
         Err(fail) => Some(fail.why),
     };
+
     if let Some(name) = images
         && let Ok(open) = disks::pool(&local, &name).await
         && let Some(missing) = rights::missing(&open, &CephPool { name, ..pool }, false).await
     {
         warnings.push(format!("disks are copies of images, not clones: {missing}"));
     }
+
     if let Some(own) = local.addrs().0.first().and_then(|address| address.sock)
         && hosts::try_blocklist(&local, &user, own.ip()).await.is_err()
     {
@@ -60,6 +62,7 @@ async fn examine(local: Local, pool: CephPool, images: Option<String>) -> Result
             "{user} needs mon 'profile rbd' to fence a host, and to break a dead client's lock"
         ));
     }
+
     Ok(Findings { fsid: local.map().fsid.to_string(), monitors, obstacle, warnings })
 }
 
@@ -76,6 +79,7 @@ async fn try_login(
                 Err(ConnectError::TimedOut(_)) => return Ok(None),
                 connected => connected?,
             };
+
         let pool = pool.clone();
         connection
             .query(|local| examine(local, pool, images))
@@ -98,6 +102,7 @@ async fn own_fsid(ceph: &Ceph, requests: &Requests) -> anyhow::Result<Option<Str
             }
         }
     };
+
     let unknown =
         "the cloud's own cluster does not answer, and its ceph.conf has no fsid to tell it from others";
     timeout(TIMEOUT, reached).await.map(Some).context(unknown)
@@ -128,17 +133,20 @@ async fn resolve(
         options = None;
     }
     pool.account.cluster = options.as_ref().and(access.fsid.clone());
+
     let known_key = |account: &Account| match (&options, &account.cluster) {
         (None, _) => ceph.own_key(&account.user).or_else(|| ceph.storage(|s| s.key_of(account).cloned())),
         (Some(_), Some(_)) => ceph.storage(|s| s.key_of(account).cloned()),
         (Some(_), None) => None,
     };
+
     let key_for = |account: &Account| {
         let key = access.keys.get(&account.user).cloned().or_else(|| known_key(account));
         key.with_context(|| {
             format!("no keyring has the key of {}: name one (rbd_keyring_conf)", account.entity())
         })
     };
+
     let key = key_for(&pool.account)?;
     let login = Login { options: options.clone(), key: Some(key.clone()), timeout: None };
     let mut cluster = Cluster { options: options.clone().unwrap_or_default(), ..Cluster::default() };
@@ -163,6 +171,7 @@ async fn resolve(
             resolved.warnings.push("its cluster does not answer, so pool and key are not checked".to_owned());
         }
     }
+
     resolved.update.keys.push((pool.account.clone(), key));
     if let Some(exports) = &access.exports {
         let account = Account { cluster: pool.account.cluster.clone(), ..exports.account.clone() };
@@ -174,6 +183,7 @@ async fn resolve(
         }
         resolved.update.keys.extend(login.key.map(|key| (account, key)));
     }
+
     match (&pool.account.cluster, &access.fence_user) {
         (Some(fsid), fence_user) => {
             if let Some(user) = fence_user.clone() {
@@ -190,6 +200,7 @@ async fn resolve(
         }
         (None, None) => {}
     }
+
     Ok(resolved)
 }
 
@@ -207,6 +218,7 @@ async fn prepare(
         let resolved = resolve(ceph, requests, pool, access, images).await;
         (name, resolved)
     });
+
     let mut update = Update::default();
     let mut warnings = Vec::new();
     for (name, resolved) in join_all(parts).await {
@@ -214,6 +226,7 @@ async fn prepare(
         if let Some(obstacle) = resolved.obstacle.as_ref().filter(|_| is_strict) {
             bail!("{name}: {obstacle}");
         }
+
         warnings
             .extend(resolved.obstacle.iter().chain(&resolved.warnings).map(|text| format!("{name}: {text}")));
         update.keys.extend(resolved.update.keys);
@@ -222,10 +235,12 @@ async fn prepare(
             update.clusters.insert(fsid, Cluster { fence_user, ..cluster });
         }
     }
+
     let Definitions { backends, retires, images, disks, backups } = definitions;
     (update.backends, update.retires) = (backends.into_iter().map(|(backend, _)| backend).collect(), retires);
     (update.images, update.disks, update.backups) =
         (images.map(|i| i.0), disks.map(|d| d.0), backups.map(|b| b.0));
+
     let mut for_hosts = update.backends.iter().map(|b| &b.pool).chain(update.disks.iter().map(|d| &d.pool));
     let has_gateways = update.backends.iter().any(|backend| backend.gateways.is_some());
     if (has_gateways || for_hosts.any(|pool| pool.account != Account::own(HOST_USER)))
@@ -236,6 +251,7 @@ async fn prepare(
                 .to_owned(),
         );
     }
+
     Ok((update, warnings))
 }
 
@@ -266,6 +282,7 @@ pub async fn apply_cloud_conf(
     if definitions.parts().is_empty() {
         return Ok(());
     }
+
     let digest = Sha256::digest(serde_json::to_vec(&definitions)?);
     let digest = u64::from_le_bytes(std::array::from_fn(|n| digest[n]));
     let member = requests.raft_group.machine().view().own.name.clone();
@@ -273,6 +290,7 @@ pub async fn apply_cloud_conf(
     if is_applied() {
         return Ok(());
     }
+
     // A read is answered only from a state with every change that was acknowledged.
     let read = timeout(MAJORITY_TIMEOUT, requests.request(Request::new(Method::Get, "/identity/v3"))).await;
     if !read.is_ok_and(|answer| answer.status == 200) {
@@ -281,6 +299,7 @@ pub async fn apply_cloud_conf(
         );
         return Ok(());
     }
+
     // A member that joins has a copy of another one's file.
     let is_copy =
         ceph.storage(|s| !s.applied.contains_key(&member) && s.applied.values().any(|d| *d == digest));
@@ -290,6 +309,7 @@ pub async fn apply_cloud_conf(
         definitions.read_files()?;
         (update, warnings) = prepare(ceph, requests, definitions, false).await?;
     }
+
     let proposal = propose(requests, Update { applied: Some((member, digest)), ..update });
     warnings.extend(timeout(MAJORITY_TIMEOUT, proposal).await.context("the majority was lost")??);
     warnings.iter().for_each(|warning| tracing::warn!("{}: {warning}", Owner::CloudConf.word()));
@@ -305,6 +325,7 @@ pub async fn check(ceph: &Ceph) -> Vec<(bool, String)> {
         ("images", &storage.images.pool, false),
         ("backups", &storage.backups, false),
     ];
+
     let exports: Vec<_> = storage.backends.values().filter_map(|b| Some((b, b.exports_pool()?))).collect();
     let backends =
         backends.chain(exports.iter().map(|(b, pool)| (format!("gateways of {}", b.name), pool, false)));
@@ -318,6 +339,7 @@ pub async fn check(ceph: &Ceph) -> Vec<(bool, String)> {
             Ok(None) => (Some("its cluster does not answer".to_owned()), Vec::new()),
             Err(e) => (Some(format!("{e:#}")), Vec::new()),
         };
+
         let all = obstacle
             .map(|text| (true, text))
             .into_iter()
@@ -358,6 +380,7 @@ pub fn summaries(requests: &Requests) -> Vec<Summary> {
             (None, Some(Health::Down(why))) => ("down", Some(why.clone())),
             (None, None) => ("down", Some("it was not reached yet".to_owned())),
         };
+
         let fsid = scheduler::fsid(local, backend);
         Summary {
             name: backend.name.clone(),

@@ -53,6 +53,7 @@ async fn sums<R: Host>(backups: &Pool<R>, mark: &str, pieces: usize) -> Result<V
         found => found.at("checksums of a backup")?,
     };
     let mut sums: Vec<Sum> = found.chunks_exact(16).map(|c| c.try_into().unwrap_or(UNKNOWN)).collect();
+
     // (A volume that has grown since was zeros there.)
     let rest = if sums.is_empty() { UNKNOWN } else { ZEROS };
     sums.resize(pieces, rest);
@@ -68,6 +69,7 @@ pub(super) async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) ->
             false => to.write(at, bytes.slice(start..end)).await?,
         }
     }
+
     Ok(())
 }
 
@@ -80,9 +82,11 @@ async fn prepare<R: Host>(base: &Image<R>, c: &Saved) -> Result<(), Fail> {
             base.snap_rollback(parent, |_, _| ()).await.at("the backup before")?;
         }
     }
+
     if base.size() < image_bytes(c.size, c.is_encrypted) {
         base.resize(image_bytes(c.size, c.is_encrypted), false, |_, _| ()).await.at("the backup's image")?;
     }
+
     Ok(())
 }
 
@@ -104,11 +108,13 @@ pub async fn backup<R: Host>(
         };
         build(&backups, &c.base, make).await?;
     }
+
     with(open(&backups, &c.base).await?, async |base: &Image<R>| {
         if base.header().user_snap(&c.mark).is_ok() {
             return Ok(());
         }
         prepare(base, c).await?;
+
         let snap = match &c.snapshot {
             Some(id) => volumes::snap_name(id),
             None => {
@@ -120,19 +126,23 @@ pub async fn backup<R: Host>(
                 c.mark.clone()
             }
         };
+
         let source = open_at(&of_volumes, volume, &snap).await?;
         let sums =
             with(source, async |source: &Image<R>| copy(source, base, &backups, c, stop).await).await?;
         let sums: Vec<u8> = sums.concat();
         backups.write_full(beside(&c.mark, "sums"), sums.into()).await.at("checksums of the backup")?;
         backups.write_full(beside(&c.mark, "meta"), c.meta.clone().into()).await.at("facts of the backup")?;
+
         // From here on it is whole.
         base.snap_create(&c.mark).await.at("the backup")
     })
     .await?;
+
     if c.snapshot.is_some() {
         return Ok(());
     }
+
     // The next backup needs this one's snapshot alone.
     with(open(&of_volumes, volume).await?, async |v: &Image<R>| {
         for s in v.snaps().await.at(volume)? {
@@ -162,18 +172,21 @@ async fn copy<R: Host>(
         None => vec![ZEROS; pieces as usize],
         Some(parent) => sums(backups, parent, pieces as usize).await?,
     };
+
     let has_parent = c.parent.as_ref().is_some_and(|p| source.header().user_snap(p).is_ok());
     let wanted: BTreeSet<u64> = match &c.parent {
         // (The volume was restored or has lost the snapshot: all is read, and compared.)
         Some(_) if !has_parent => (0..pieces).collect(),
         parent => changed(source, parent.as_deref()).await.at(WHAT)?,
     };
+
     let sums = RefCell::new(known);
     let one = async |piece: u64| {
         stop.check()?;
         let offset = piece * PIECE;
         let _permit = Budget::between(source.pool(), backups).acquire(PIECE).await;
         let bytes = source.read(offset, PIECE.min(size - offset)).await?;
+
         // A snapshot that was made elsewhere may end within a piece. The backup has zeros there.
         let missing = PIECE as usize - bytes.len();
         let bytes = if missing == 0 { bytes } else { [&bytes[..], &vec![0; missing]].concat().into() };
@@ -183,8 +196,10 @@ async fn copy<R: Host>(
             write(base, offset, &bytes).await?;
             sums.borrow_mut()[piece as usize] = new;
         }
+
         Ok(())
     };
+
     let wanted = wanted.into_iter().filter(|p| *p < pieces);
     sync::each(AT_ONCE, wanted, &one).await.at(WHAT)?;
     check_snap_remains(source).await?;
@@ -271,15 +286,18 @@ pub async fn unbackup<R: Host>(backups: Pool<R>, c: &Saved) -> Result<(), Fail> 
         Err(Errno::ENOENT) => true,
         base => with(base.at(&c.base)?, strip).await?,
     };
+
     if is_last {
         remove(&backups, &c.base).await?;
     }
+
     for suffix in ["sums", "meta"] {
         match backups.remove(beside(&c.mark, suffix)).await {
             Ok(()) | Err(Errno::ENOENT) => {}
             Err(e) => return Err(e).at("facts of the backup"),
         }
     }
+
     Ok(())
 }
 

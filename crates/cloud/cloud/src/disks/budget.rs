@@ -36,6 +36,7 @@ impl Budget {
         let new = || Budget(Arc::new(Semaphore::new(BUDGET_BYTES as usize)));
         BUDGETS.with_borrow_mut(|all| all.entry(clusters).or_insert_with(new).clone())
     }
+
     /// Waits until there is room for so many bytes.
     pub async fn acquire(&self, bytes: u64) -> Permit {
         let bytes = bytes.clamp(PIECE_MIN, BUDGET_BYTES.into()) as u32;
@@ -70,6 +71,7 @@ impl Writes {
         self.0.spawn_local(write);
         Ok(())
     }
+
     /// Waits for all of them, also behind a failure.
     pub async fn land(&mut self) -> Result<(), Fail> {
         let mut result = Ok(());

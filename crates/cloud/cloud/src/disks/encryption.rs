@@ -21,6 +21,7 @@ pub async fn format<R: Host>(image: &Image<R>, key: &VolumeKey) -> Result<(), Fa
         let new = New { version: Version::One, key_size: 64, align: HEADER_BYTES };
         new.make(work, passphrase.0.as_bytes(), &mut random)
     });
+
     let (header, volume) = made.await?.map_err(|e| Fail::never(format!("{WHAT}: {e}")))?;
     image.write(0, header.into()).await.at(WHAT)?;
     image.set_volume(volume).await.at(WHAT)

@@ -35,11 +35,13 @@ pub async fn apply<R: Host>(
     if logins.is_empty() {
         return exports.remove(&iqn).await.map(drop).map_err(failed);
     }
+
     let logins = logins.iter().map(gateways_login).collect::<Result<Vec<_>, _>>().map_err(failed)?;
     exports.retain_logins(&iqn, |login| logins.contains(login)).await.map_err(failed)?;
     exports.add(&iqn, &pool(&rados, &image.pool.name).await?, &image.image, volume).await.map_err(failed)?;
     for login in &logins {
         exports.add_login(&iqn, login).await.map_err(failed)?;
     }
+
     Ok(())
 }

@@ -23,6 +23,7 @@ pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
         shut_out(&pool.rados, &client, BLOCKLIST_SECONDS).await.at(&what)?;
         tracing::warn!("{client} is shut out of the cluster: it had {name}, and its host does not answer");
     }
+
     Ok(())
 }
 
@@ -33,6 +34,7 @@ pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fai
         Err(Errno::ENOENT) => return Ok(()),
         watchers => watchers.at(name)?,
     };
+
     let own = EntityName::client(pool.rados.global_id());
     match watchers.into_iter().find(|watcher| watcher.name != own) {
         Some(watcher) => Err(Fail::later(format!("{} still has {name} open", blocklist_name(&watcher.addr)))),
@@ -45,6 +47,7 @@ async fn clients<R: Host>(pool: &Pool<R>, id: &str) -> Result<BTreeSet<String>, 
     let lockers = pool.lock_info(names::header(id), header::LOCK).await?.lockers;
     let all = watchers.chain(lockers.into_iter().map(|(id, facts)| (id.entity, facts.addr)));
     let own = EntityName::client(pool.rados.global_id());
+
     // (An address without a nonce stands for all clients of its host.)
     Ok(all
         .filter(|(name, addr)| *name != own && addr.nonce != 0)

@@ -70,8 +70,10 @@ pub async fn store(
         first => first,
     }
     .at(&id)?;
+
     let made = new_image.id().to_owned();
     let counts = fill_open(&images, new_image, pieces, async |filled| Ok(committed(filled).await)).await?;
+
     // (A later upload may have the name by now.)
     if counts || super::id(&images, &id).await.at(&id)? != Some(made) {
         Ok(())
@@ -99,6 +101,7 @@ async fn send<T>(
             reads.push_back(tokio::task::spawn_local(async move { image.read(from, length).await }));
             next += length;
         }
+
         let Some(read) = reads.pop_front() else { return Ok(()) };
         stop.check().at(WHAT)?;
         let bytes = read.await.unwrap_or(Err(Errno::EIO)).at(WHAT)?;
@@ -164,6 +167,7 @@ pub async fn copy_disk(
             with(open(&images, new).await?, take_snapshot).await
         })
         .await?;
+
         Ok(Content {
             size,
             virtual_size: size,
@@ -186,10 +190,12 @@ pub async fn load_disk(
     read_disk(&disks, &name, &id, send_all).await?;
     to.send(None).await.map_err(|_| Fail::later("nobody stores the image"))
 }
+
 /// The second half.
 pub async fn store_copy(images: Pool<Local>, id: String, order: u8, pieces: Pieces) -> Result<Content, Fail> {
     // (The checksums are lost with whoever computed them, so it is always made anew.)
     remove(&images, &id).await?;
+
     let mut content = None;
     build(&images, &id, async |new: &str| {
         let data_pool = defaults(&images).await?.data_pool;
@@ -211,9 +217,11 @@ pub async fn is_stored(images: Pool<Local>, id: String) -> Result<bool, Fail> {
                 Err(e) => return Err(e).at(&id),
             }
         }
+
         if !is_last {
             sleep(RECHECK_INTERVAL).await;
         }
     }
+
     Ok(false)
 }

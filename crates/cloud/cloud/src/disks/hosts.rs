@@ -74,8 +74,10 @@ async fn check_no_osd(rados: &Local, addresses: &BTreeSet<IpAddr>, seconds: u32)
                 osd.0
             )));
         }
+
         rados.sleep(Duration::from_secs(1)).await;
     }
+
     Ok(())
 }
 
@@ -93,6 +95,7 @@ pub async fn probe(
         return Err(Fail::never("its agent is silent, but its machine answers"));
     }
     check_no_osd(&rados, &addresses, if is_alive { 0 } else { OSD_DOWN_SECONDS }).await?;
+
     // A fence cannot be called off. So it is shown first that the monitors take an entry.
     match addresses.first() {
         Some(address) => try_blocklist(&rados, user, *address).await,
@@ -111,6 +114,7 @@ pub async fn raise(
         check_not_leader(&rados, &addresses)?;
         check_no_osd(&rados, &addresses, 0).await?;
     }
+
     for address in addresses {
         blocklist(&rados, user, &entry(address, 0), EXPIRY.as_secs()).await?;
         let soon = u64::from(rados.now().sec) + 365 * 86_400;
@@ -119,6 +123,7 @@ pub async fn raise(
         }
         tracing::warn!("all Ceph clients at {address} are blocklisted: their host has failed");
     }
+
     Ok(())
 }
 
@@ -131,6 +136,7 @@ pub async fn raise(
 pub async fn barrier(mut pool: Pool<Local>) -> Result<(), Fail> {
     pool.timeout = Some(BARRIER_TIMEOUT);
     pool.rados.await_map(None).await;
+
     let of_data = async {
         if let Ok(Some(data)) = super::data_pool(&pool).await {
             query_primaries(&Pool { id: data.id, ..pool.clone() }).await;
@@ -155,6 +161,7 @@ async fn query_primaries(pool: &Pool<Local>) {
             break;
         }
     }
+
     let requests = objects.into_iter().map(async |(osd, object)| match pool.stat(object).await {
         Ok(_) | Err(Errno::ENOENT) => {}
         Err(e) => tracing::warn!("osd.{} has not confirmed the fence: {e}", osd.0),
@@ -176,7 +183,9 @@ pub async fn lift(rados: Local, user: &str, addresses: BTreeSet<IpAddr>) -> Resu
                 response.text
             )));
         }
+
         tracing::info!("{address} is off the blocklist: its host has destroyed its old guests");
     }
+
     Ok(())
 }

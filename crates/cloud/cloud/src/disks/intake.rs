@@ -40,10 +40,12 @@ impl<T: Send + 'static> Sum<T> {
         });
         Sum { chunks, thread }
     }
+
     fn add(&self, chunk: &Chunk) {
         // (A thread that has died says so at the end.)
         let _ = self.chunks.send(chunk.clone());
     }
+
     async fn end(self) -> Result<T, Fail> {
         drop(self.chunks);
         Ok(self.thread.await?)
@@ -64,6 +66,7 @@ async fn cut(
         let chunk = Arc::new((buffer.freeze(), budget.acquire(CHUNK as u64).await));
         md5.add(&chunk);
         sha512.add(&chunk);
+
         let new_image = new_image.clone();
         let offset = end;
         end += chunk.0.len() as u64;
@@ -74,6 +77,7 @@ async fn cut(
             Ok(())
         })
     };
+
     let mut buffer = BytesMut::new();
     let mut size = 0;
     while let Some(mut piece) = pieces.recv().await.ok_or_else(|| Fail::never("the file broke off"))? {
@@ -81,6 +85,7 @@ async fn cut(
         if size > BYTES_MAX {
             return Err(Fail::never(format!("the file has more than {} GiB", BYTES_MAX >> 30)));
         }
+
         while !piece.is_empty() {
             let free = CHUNK - buffer.len();
             buffer.reserve(free);
@@ -90,6 +95,7 @@ async fn cut(
             }
         }
     }
+
     pass(buffer).await?;
     let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect();
     let checksum = hex(&md5.end().await?.finish());

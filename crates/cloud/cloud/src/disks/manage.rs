@@ -18,6 +18,7 @@ async fn inspect<R: Host>(pool: &Pool<R>, name: &str) -> Result<FoundImage, Errn
     let snaps = image.snaps().await;
     let watchers = pool.watchers(names::header(image.id())).await;
     image.close().await?;
+
     let snaps = snaps?.into_iter().map(|snap| snap.info).filter(|snap| snap.namespace.kind == snap_ns::USER);
     let snapshots = snaps.map(|snap| (snap.name, snap.image_size)).collect();
     Ok(FoundImage { name: name.to_owned(), bytes, is_open: !watchers?.is_empty(), snapshots, problem: None })
@@ -36,6 +37,7 @@ pub async fn inventory<R: Host>(pool: Pool<R>, only: Option<String>) -> Result<V
         Some(name) => Vec::from_iter(id(&pool, &name).await.at(WHAT)?.map(|_| name)),
         None => directory::list(&pool).await.at(WHAT)?.into_keys().collect(),
     };
+
     let found = RefCell::new(Vec::new());
     let one = async |name: String| {
         let image = match inspect(&pool, &name).await {
@@ -69,6 +71,7 @@ pub async fn manage<R: Host>(
     } else if id(pool, old).await.at(old)?.is_none() {
         forget_name(pool, old).await?;
     }
+
     extend(pool, new, size * GIB).await?;
     if shared { share(pool, new, true).await } else { Ok(()) }
 }
@@ -84,6 +87,7 @@ pub async fn manage_snapshot<R: Host>(pool: &Pool<R>, volume: &str, old: &str, i
         if snap.info.name != new {
             image.snap_rename(snap.info.id, &new).await.at(old)?;
         }
+
         if snap.protection == protection::PROTECTED {
             Ok(())
         } else {

@@ -57,6 +57,7 @@ async fn copy<R: Host>(file: &File, disk: &Image<R>, writes: &mut Writes, stop: 
         })?;
         from = at + length;
     }
+
     Ok(())
 }
 
@@ -80,6 +81,7 @@ impl Tool {
     fn of(file_system: FileSystem) -> Tool {
         // The disk has zeros, so a journal needs no clearing.
         const EXT: &[&str] = &["-q", "-F", "-E", "lazy_journal_init=1"];
+
         let (program, options, package): (_, &[&str], _) = match file_system {
             FileSystem::Swap => ("mkswap", &["--pagesize", "4096"], "util-linux"),
             FileSystem::Ext2 => ("mkfs.ext2", EXT, "e2fsprogs"),
@@ -106,18 +108,21 @@ fn run(Tool { program, options, package }: Tool, label: Option<&str>, bytes: u64
     let disk = memory_file()?;
     let mut errors = memory_file()?;
     disk.set_len(bytes).map_err(failed)?;
+
     // The tools lie in `sbin`, which an ordinary user's path lacks.
     let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".into()) + ":/usr/sbin:/sbin";
     let mut command = Command::new(program);
     command.env("PATH", path).args(options).args(label.into_iter().flat_map(|label| ["-L", label]));
     command.arg("/proc/self/fd/0").stdin(disk.try_clone().map_err(failed)?);
     command.stdout(Stdio::null()).stderr(errors.try_clone().map_err(failed)?);
+
     let mut child = command.spawn().map_err(|e| match e.kind() {
         ErrorKind::NotFound => {
             Fail::never(format!("the cloud's host lacks {program}; install {package} there"))
         }
         _ => failed(e),
     })?;
+
     let deadline = Instant::now() + TIMEOUT;
     let status = loop {
         match child.try_wait().map_err(failed)? {
@@ -127,9 +132,11 @@ fn run(Tool { program, options, package }: Tool, label: Option<&str>, bytes: u64
         }
         std::thread::sleep(POLL);
     };
+
     if status.success() {
         return Ok(disk);
     }
+
     let mut output = Vec::new();
     errors.rewind().and_then(|()| errors.take(300).read_to_end(&mut output)).map_err(failed)?;
     Err(Fail::never(format!("{program} failed ({status}): {}", String::from_utf8_lossy(&output).trim())))
@@ -149,6 +156,7 @@ mod tests {
     fn a_large_disk_gets_its_label_and_stays_thin() {
         let disk = run(Tool::of(FileSystem::Ext4), Some("ephemeral0"), 100 << 30).unwrap();
         assert_eq!(&read(&disk, 1024 + 120), b"ephemeral0");
+
         let pieces = std::iter::successors(next_data(&disk, 0).unwrap(), |(at, length)| {
             next_data(&disk, at + length).unwrap()
         });

@@ -54,11 +54,13 @@ pub struct Fail {
     /// Ceph has not permitted it. [`rights`] finds out why.
     pub is_denied: bool,
 }
+
 impl Fail {
     /// It may come right by itself.
     pub fn later(why: impl Into<String>) -> Fail {
         Fail { why: why.into(), again: true, is_denied: false }
     }
+
     /// It never will.
     pub fn never(why: impl Into<String>) -> Fail {
         Fail { why: why.into(), again: false, is_denied: false }
@@ -76,6 +78,7 @@ pub trait At<T> {
     /// The reason for users: what was done, and the error.
     fn at(self, what: &str) -> Result<T, Fail>;
 }
+
 impl<T> At<T> for Result<T, Errno> {
     fn at(self, what: &str) -> Result<T, Fail> {
         self.map_err(|e| match e {
@@ -95,11 +98,13 @@ impl<T> At<T> for Result<T, Errno> {
 /// Tells long work that nobody wants it any more.
 #[derive(Clone, Debug, Default)]
 pub struct Stop(Arc<AtomicBool>);
+
 impl Stop {
     /// The work shall end.
     pub fn stop(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
+
     /// An error if it shall.
     pub fn check(&self) -> Result<(), Errno> {
         if self.0.load(Ordering::Relaxed) { Err(Errno::ESHUTDOWN) } else { Ok(()) }
@@ -130,10 +135,12 @@ pub async fn data_pool<R: Host>(images: &Pool<R>) -> Result<Option<Pool<R>>, Fai
     if name.is_empty() {
         return Ok(None);
     }
+
     let data = pool(&images.rados, &name).await?;
     if data.rados.map().pool(data.id).is_some_and(|p| p.is_erasure() && !p.has_flag(flag::EC_OVERWRITES)) {
         return Err(Fail::later(format!("the data pool {name} needs allow_ec_overwrites")));
     }
+
     Ok(Some(data))
 }
 
@@ -169,10 +176,12 @@ pub async fn build<R: Host>(
     if id(pool, name).await.at(name)?.is_some() {
         return Ok(());
     }
+
     forget_name(pool, name).await?;
     if let Err(fail) = make(&new).await {
         return discard(pool, &new).await.and(Err(fail));
     }
+
     directory::rename(pool, &new, name).await.at(name)
 }
 
@@ -198,6 +207,7 @@ pub async fn open<R: Host>(pool: &Pool<R>, name: &str) -> Result<Image<R>, Fail>
         image => image.at(name),
     }
 }
+
 /// Opens a snapshot to read it.
 pub async fn open_at<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<Image<R>, Fail> {
     let how = Open { snap: Some(snap.to_owned()), read_only: true, ..Open::default() };
@@ -206,6 +216,7 @@ pub async fn open_at<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<
         image => image.at(name),
     }
 }
+
 /// Fails if the snapshot that an image is open at has been removed since. Its reader got zeros, and no error.
 async fn check_snap_remains<R: Host>(image: &Image<R>) -> Result<(), Fail> {
     if image.snap() == SnapId::HEAD {
@@ -224,6 +235,7 @@ async fn check_snap_remains<R: Host>(image: &Image<R>) -> Result<(), Fail> {
         Err(Fail::later(format!("the snapshot of {name} was removed while it was read")))
     }
 }
+
 /// Does something with an open image, and closes it.
 pub async fn with<R: Host, T>(
     image: Image<R>,
@@ -251,6 +263,7 @@ pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fa
             Err(e) => return Err(e).at(name),
         }
     }
+
     match image.snap_remove(snap.info.id).await {
         Err(Errno::ENOENT) | Ok(()) => Ok(()),
         Err(e) => Err(e).at(name),

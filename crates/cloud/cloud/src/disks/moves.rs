@@ -32,6 +32,7 @@ async fn known_snapshots<R: Host>(image: &Image<R>, name: &str, ids: &[String]) 
     let mut snaps: Vec<_> = image.snaps().await.at(name)?.into_iter().map(|snap| snap.info).collect();
     snaps.retain(|snap| snap.namespace.kind == snap_ns::USER && !is_internal_snapshot(&snap.name));
     snaps.sort_by_key(|snap| snap.id);
+
     match snaps.iter().find(|snap| !ids.iter().any(|id| snap_name(id) == snap.name)) {
         Some(snap) => Err(Fail::never(format!(
             "image {name} has the snapshot {}, which would be lost. Manage or remove it first",
@@ -46,6 +47,7 @@ async fn known_snapshots<R: Host>(image: &Image<R>, name: &str, ids: &[String]) 
 async fn make_equal<R: Host>(from: &Image<R>, to: &Image<R>, stop: &Stop) -> Result<(), Errno> {
     let size = from.size();
     to.resize(size, true, |_, _| ()).await?;
+
     let pieces = &changed(from, None).await? | &changed(to, None).await?;
     let one = async |piece: u64| {
         stop.check()?;
@@ -102,16 +104,19 @@ pub async fn copy<R: Host>(
                 with(open_to_read(to, replaces).await?, check).await?
             }
         };
+
         build(to, new, async |name: &str| {
             let target = NewImage { pool: to, name, bytes: source.size(), order: layout.order };
             if with_data {
                 check_closed(source, old).await?;
             }
+
             if with_data && snapshots.is_empty() {
                 target.copy(source, None, stop).await?;
             } else {
                 target.empty().await?;
             }
+
             if !snapshots.is_empty() {
                 change(to, name, async |image: &Image<R>| {
                     copy_snapshots(from, old, &snapshots, image, stop).await?;
@@ -122,6 +127,7 @@ pub async fn copy<R: Host>(
                 })
                 .await?;
             }
+
             if with_data { check_closed(source, old).await } else { Ok(()) }
         })
         .await

@@ -47,6 +47,7 @@ pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
             Err(e) => return Err(e).at(name),
         }
     }
+
     discard(pool, &new_image).await
 }
 
@@ -104,6 +105,7 @@ pub async fn resume(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     {
         return copy_in(pool, name, &staging_id).await;
     }
+
     settle(pool, name).await
 }
 

@@ -50,6 +50,7 @@ pub async fn explain<'a, R: Host + 'a>(
         }
         users.push(pool.account.entity());
     }
+
     users.dedup();
     format!(
         "{} needs mon 'profile rbd' to shut another client out, and osd 'allow class-read object_prefix \

@@ -71,6 +71,7 @@ async fn config<R: Host>(vms: &Pool<R>, name: &str, content: &ConfigDrive) -> Re
     System::random(&mut seed);
     let bytes = host_state::drive::image(&content.files(&seed));
     remove(vms, name).await?;
+
     build(vms, name, async |new: &str| {
         directory::create(vms, new, bytes.len() as u64, &super::defaults(vms).await?).await.at(new)?;
         let write = async |disk: &Image<R>| disk.write(0, bytes.into()).await.at(new);
@@ -84,9 +85,11 @@ async fn grow<R: Host>(disk: &Image<R>, bytes: u64) -> Result<(), Fail> {
         Ok(()) | Err(Errno::EEXIST) => {}
         Err(e) => return Err(e).at(BEFORE_RESIZE),
     }
+
     if disk.size() >= bytes {
         return Ok(());
     }
+
     disk.resize(bytes, false, |_, _| ()).await.at("the server's disk grows")
 }
 
@@ -95,10 +98,12 @@ async fn go_back<R: Host>(disk: &Image<R>, name: &str, not_before: Timestamp) ->
     let Ok(taken) = disk.header().user_snap(BEFORE_RESIZE).map(|snap| snap.info.timestamp) else {
         return Ok(());
     };
+
     if Timestamp::from(taken) < not_before {
         tracing::warn!("{name} is not rolled back: its snapshot {BEFORE_RESIZE} is older than the resize");
     } else {
         disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await.at("the server's disk goes back")?;
     }
+
     remove_snap(disk, BEFORE_RESIZE).await
 }

@@ -14,6 +14,7 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
         Err(Errno::ENOENT) => return Ok(()),
         opened => opened.at(pool)?,
     };
+
     loop {
         let mut result = Ok(());
         let mut is_less = false;
@@ -22,6 +23,7 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
             Err(Errno::EPERM | Errno::EACCES) => return Ok(()),
             entries => entries.at("the trash")?,
         };
+
         for (id, entry) in entries {
             let Some(name) = entry.name.strip_suffix(DELETED) else { continue };
             // (Cinder may have put it there for some time.)
@@ -33,6 +35,7 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
                 Err(fail) => result = Err(fail),
             }
         }
+
         // An image that went may have been the last clone of another.
         if !is_less {
             return result;
@@ -45,6 +48,7 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fa
     if pool.watchers(names::header(id)).await.is_ok_and(|all| !all.is_empty()) {
         return Err(Fail::later(format!("somebody has image {name} open")));
     }
+
     let origin = format!("{name}{CLONE_SNAP}");
     let source = match Image::open_id(pool, id, &Open { read_only: true, ..Open::default() }).await {
         Ok(image) => {
@@ -58,6 +62,7 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fa
         Err(Errno::ENOENT) => None,
         Err(e) => return Err(e).at(name),
     };
+
     // The snapshot that exists for this clone alone goes first: afterwards nothing would lead to it. Only a
     // clone of the old kind must go before it.
     let forget = async || match &source {
@@ -66,9 +71,11 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fa
     };
     let forgotten = forget().await;
     directory::trash_remove(pool, id, true, |_, _| ()).await.at(name)?;
+
     if forgotten.is_err() {
         forget().await?;
     }
+
     Ok(true)
 }
 
@@ -81,16 +88,19 @@ async fn strip<R: Host>(image: &Image<R>, name: &str) -> Result<bool, Fail> {
             is_bare = false;
             continue;
         }
+
         // These go with the image, whose removal then ends its mirroring, too.
         if info.namespace.kind == snap_ns::MIRROR {
             continue;
         }
+
         change(image, async |image: &Image<R>| match info.namespace.kind {
             snap_ns::USER => remove_snap(image, &info.name).await,
             _ => image.snap_remove(info.id).await.at(name),
         })
         .await?;
     }
+
     Ok(is_bare)
 }
 

@@ -74,6 +74,7 @@ async fn walk_raw<R: Host>(
     if file.size() > disk.size() {
         return Err(refused("the disk in it is too large"));
     }
+
     let pieces = match zeros {
         Zeros::Skip => changed(file, None).await.at(WHAT)?,
         Zeros::Write => (0..file.size().div_ceil(PIECE)).collect(),
@@ -88,6 +89,7 @@ async fn walk_raw<R: Host>(
             zeros.write(&disk, offset, read(&file, offset, PIECE.min(file.size() - offset)).await?).await
         })?;
     }
+
     Ok(())
 }
 
@@ -107,6 +109,7 @@ async fn walk<R: Host>(
         if reader.size().is_some_and(|size| size > disk.size()) {
             return Err(refused("the disk in it is too large"));
         }
+
         match step {
             Step::Need(need) => reader.give(need, read(file, need.offset, need.length as u64).await?),
             Step::Extent(Extent { source: Source::Zeroes, .. }) if zeros == Zeros::Skip => {}

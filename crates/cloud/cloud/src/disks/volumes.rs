@@ -16,6 +16,7 @@ use types::{Errno, SnapId};
 pub fn snap_name(snapshot: &str) -> String {
     format!("snapshot-{snapshot}")
 }
+
 /// The snapshot that images are cloned from.
 pub const IMAGE_SNAP: &str = "snap";
 /// A disk with so many ancestors is copied, not cloned: each of them makes reads slower. A higher
@@ -27,6 +28,7 @@ pub async fn take<R: Host>(image: &Image<R>, snap: &str) -> Result<(), Fail> {
     if image.header().user_snap(snap).is_ok_and(|s| s.protection == protection::PROTECTED) {
         return Ok(());
     }
+
     // (One that is not protected yet may lack its object map.)
     remove_snap(image, snap).await?;
     image.snap_create(snap).await.at(snap)?;
@@ -48,11 +50,13 @@ impl<R: Host> NewImage<'_, R> {
         let identity = |pool: &Pool<R>| (pool.rados.map().fsid, pool.rados.global_id());
         identity(self.pool) == identity(other)
     }
+
     /// Makes it of zeros.
     pub async fn empty(&self) -> Result<(), Fail> {
         let how = Create { order: self.order, ..defaults(self.pool).await? };
         directory::create(self.pool, self.name, self.bytes, &how).await.map(drop).at(self.name)
     }
+
     /// Makes it a copy of the disk in an open image.
     pub async fn copy(&self, from: &Image<R>, format: Option<Format>, stop: &Stop) -> Result<(), Fail> {
         self.empty().await?;
@@ -61,6 +65,7 @@ impl<R: Host> NewImage<'_, R> {
         })
         .await
     }
+
     /// Makes it a clone of an open snapshot.
     async fn clone_of(&self, from: &Image<R>, snap: &str) -> Result<(), Fail> {
         // As in Cinder, its objects are never smaller than its parent's.
@@ -74,9 +79,11 @@ impl<R: Host> NewImage<'_, R> {
             }
             done => done.at(name)?,
         }
+
         let grow = async |clone: &Image<R>| clone.resize(self.bytes, false, |_, _| ()).await.at(name);
         with(open(self.pool, name).await?, grow).await
     }
+
     /// Makes it of an image. `packing` is the format of a file that is not the disk itself.
     pub async fn of_image(
         &self,
@@ -153,6 +160,7 @@ pub async fn create<R: Host>(
             })
             .await
         };
+
         match (content, key) {
             (Content::Empty, None) => new.empty().await,
             (Content::Empty, Some(key)) => {
@@ -200,6 +208,7 @@ pub async fn reimage(
 ) -> Result<(), Fail> {
     const WHAT: &str = "erasing the volume";
     const AT_ONCE: usize = 8;
+
     with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<Local>| {
         refill(pool, name, async |new_image: &Image<Local>| {
             let erase = async |piece: u64| {
@@ -228,6 +237,7 @@ pub async fn change<R: Host>(
 pub async fn share<R: Host>(pool: &Pool<R>, volume: &str, shared: bool) -> Result<(), Fail> {
     const SINGLE_WRITER: u64 = feature::EXCLUSIVE_LOCK | feature::OBJECT_MAP | feature::FAST_DIFF;
     const WHAT: &str = "changing the volume's features";
+
     let update = async |image: &Image<R>| {
         let features = image.header().features;
         let wrong = SINGLE_WRITER & if shared { features } else { !features };
@@ -249,6 +259,7 @@ pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, bytes: u64) -> Result
     };
     change(pool, volume, grow).await
 }
+
 /// Makes a volume as it was in a snapshot.
 pub async fn revert<R: Host>(
     pool: &Pool<R>,
@@ -268,10 +279,12 @@ pub async fn revert<R: Host>(
     };
     change(pool, volume, back).await
 }
+
 /// Takes a snapshot of a volume.
 pub async fn snapshot<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
     change(pool, volume, async |image: &Image<R>| take(image, &snap_name(snapshot)).await).await
 }
+
 /// Removes a snapshot. Volumes that were made of it keep what they share.
 pub async fn unsnapshot<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
     let gone =

@@ -18,6 +18,7 @@ pub(crate) fn check(text: &[u8]) -> Result<(), Refusal> {
     if text.to_ascii_lowercase().windows(PARENT.len()).any(|w| w == PARENT) {
         return Err(Refusal::BackingFile);
     }
+
     let mut types = 0;
     let mut extents = 0;
     for line in String::from_utf8_lossy(text).lines().map(str::trim) {
@@ -25,6 +26,7 @@ pub(crate) fn check(text: &[u8]) -> Result<(), Refusal> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
+
         match line.split_once('=').map(|(name, value)| (name.trim(), value.trim().trim_matches('"'))) {
             Some((name, value)) if !name.contains(char::is_whitespace) => {
                 match name.to_ascii_lowercase().as_str() {
@@ -40,6 +42,7 @@ pub(crate) fn check(text: &[u8]) -> Result<(), Refusal> {
             _ => return Err(refused()),
         }
     }
+
     match (types, extents) {
         (1, 1) => Ok(()),
         (0, _) => Err(Refusal::Malformed("the VMDK descriptor has no type")),
@@ -78,6 +81,7 @@ mod tests {
         assert_eq!(with("streamOptimized", "monolithicFlat"), Refusal::VmdkType("monolithicFlat".into()));
         assert_eq!(with("parentCID=ffffffff", "parentCID=7e8f4a1c"), Refusal::BackingFile);
         assert_eq!(with("#DDB", "ParentFileNameHint=\"/etc/shadow\""), Refusal::BackingFile);
+
         for line in [
             "RDONLY 20480 FLAT \"my disk.vmdk\" 0",
             "RDONLY 20480 SPARSE \"../my disk.vmdk\"",
@@ -88,6 +92,7 @@ mod tests {
             let output = with("RDONLY 20480 SPARSE \"my disk.vmdk\"", line);
             assert_eq!(output, Refusal::VmdkLine(line.into()));
         }
+
         assert!(matches!(with("#DDB", "RW 1 SPARSE \"second.vmdk\""), Refusal::Malformed(_)));
         assert!(matches!(with("createType=\"streamOptimized\"", ""), Refusal::Malformed(_)));
         assert!(matches!(check(b""), Err(Refusal::Malformed(_))));

@@ -14,18 +14,22 @@ pub(crate) struct Run {
     /// Bytes of the file that serve this run alone, besides plain data. It may be less than there are.
     pub uses: u64,
 }
+
 impl Run {
     pub fn zeroes(length: u64) -> Run {
         Run { length, source: Source::Zeroes, uses: 0 }
     }
+
     /// Bytes that stand in the file from this offset on.
     pub fn file(offset: u64, length: u64) -> Run {
         Run { length, source: Source::File(offset), uses: 0 }
     }
+
     /// A compressed cluster. At least so many bytes of the file are its own.
     pub fn packed(packed: Packed, uses: u64) -> Run {
         Run { length: packed.extent_length as u64, source: Source::Packed(packed), uses }
     }
+
     /// A table of so many bytes was read for this run.
     pub fn with_table(self, bytes: u64) -> Run {
         Run { uses: self.uses + bytes, ..self }
@@ -36,6 +40,7 @@ impl Run {
 pub(crate) trait Layout: Debug + Send + Sync {
     /// Size of the disk.
     fn size(&self) -> u64;
+
     /// The run that begins at this byte of the disk, which is not behind its end.
     fn run(&self, at: u64, file: &mut Pieces) -> Result<Run, Stop>;
 }
@@ -43,10 +48,12 @@ pub(crate) trait Layout: Debug + Send + Sync {
 /// A disk that is the file itself, from its first byte on. This is its size.
 #[derive(Debug)]
 pub(crate) struct Flat(pub u64);
+
 impl Layout for Flat {
     fn size(&self) -> u64 {
         self.0
     }
+
     fn run(&self, at: u64, _: &mut Pieces) -> Result<Run, Stop> {
         Ok(Run::file(at, self.0 - at))
     }

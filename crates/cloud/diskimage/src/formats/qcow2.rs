@@ -48,39 +48,48 @@ impl Qcow2 {
             3 => (u64::from_be_bytes(file.field(72)?), u32::from_be_bytes(file.field(100)?)),
             other => return Err(Refusal::Version(Format::Qcow2, other.into()).into()),
         };
+
         let mut reasons = Vec::new();
         if long(8) != 0 {
             reasons.push(Refusal::BackingFile);
         }
+
         if number(32) != 0 {
             reasons.push(Refusal::Encrypted);
         }
+
         if features & DATA_FILE != 0 {
             reasons.push(Refusal::DataFile);
         }
+
         if features & !KNOWN != 0 {
             reasons.push(Refusal::UnknownFeatures(features & !KNOWN));
         }
+
         if !reasons.is_empty() {
             return Err(Stop::Refused(Refused(reasons)));
         }
+
         let compression = if header_length > 104 { file.field::<1>(104)?[0] } else { 0 };
         let codec = match (compression, features & COMPRESSION != 0) {
             (0, false) => Codec::Deflate,
             (1, true) => Codec::Zstd,
             _ => return Err(Refusal::Malformed("the compression type").into()),
         };
+
         let subclusters = features & SUBCLUSTERS != 0;
         let cluster_bits = number(20);
         if !(if subclusters { 14..=21 } else { 9..=21 }).contains(&cluster_bits) {
             return Err(Refusal::Malformed("the cluster size").into());
         }
+
         let image = Qcow2 { version, size: long(24), cluster_bits, l1: long(40), codec, subclusters };
         let entries = u64::from(number(36));
         let needed = image.size.div_ceil(image.span());
         if image.size > i64::MAX as u64 || entries < needed || entries * 8 > L1_MAX {
             return Err(Refusal::Malformed("the size of the first table").into());
         }
+
         image.aligned(image.l1)?;
         file.reaches(image.l1, needed * 8)?;
         Ok(image)
@@ -109,6 +118,7 @@ impl Qcow2 {
         let offset_bits = 62 - (self.cluster_bits - 8);
         let offset = entry & ((1 << offset_bits) - 1);
         let sectors = (entry & (PACKED - 1)) >> offset_bits;
+
         // Counted from the sector in which they begin. They end somewhere in the last one.
         let length = (sectors + 1) * 512 - offset % 512;
         let cluster = 1 << self.cluster_bits;
@@ -129,6 +139,7 @@ impl Qcow2 {
         if zeroes & allocated != 0 || offset == 0 && allocated != 0 {
             return Err(Refusal::Malformed("the bits of subclusters"));
         }
+
         let part = self.cluster() / PARTS;
         let rest = allocated >> (within / part);
         let left = PARTS - within / part;
@@ -151,6 +162,7 @@ impl Layout for Qcow2 {
         if table == 0 {
             return Ok(Run::zeroes(self.span() - in_span));
         }
+
         let position = self.aligned(table)? + in_span / self.cluster() * self.entry_length();
         let entry = u64::from_be_bytes(file.field(position)?);
         let offset = entry & OFFSET;
@@ -171,6 +183,7 @@ impl Layout for Qcow2 {
         } else {
             Run::file(self.aligned(offset)? + within, rest)
         };
+
         // Each table belongs to one span: it is counted there, once.
         Ok(run.with_table(if in_span == 0 { self.cluster() } else { 0 }))
     }

@@ -26,15 +26,18 @@ impl Vdi {
         if number(0x44) != 0x1_0001 {
             return Err(Refusal::Version(Format::Vdi, number(0x44).into()).into());
         }
+
         // The ids of the image that this one goes on from, and of its parent.
         if head[0x1a8..0x1c8] != [0; 32] {
             return Err(Refusal::BackingFile.into());
         }
+
         let map = u64::from(number(0x154));
         let blocks = u64::from(number(0x158));
         if [map % 512, blocks % 512] != [0; 2] || number(0x168) != 512 || u64::from(number(0x178)) != BLOCK {
             return Err(Refusal::Malformed("the sizes of sectors and blocks").into());
         }
+
         // VirtualBox makes disks of odd sizes, too. QEMU rounds them up.
         let size = u64::from_le_bytes(field(&head, 0x170)).checked_next_multiple_of(512);
         let count = u64::from(number(0x180));

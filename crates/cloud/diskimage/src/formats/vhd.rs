@@ -25,15 +25,18 @@ fn footer(footer: &[u8; 512]) -> Result<(u64, u32), Refusal> {
     if !(sum(&footer[..64]) + sum(&footer[68..])) != checksum {
         return Err(Refusal::Malformed("the checksum of the VHD footer"));
     }
+
     let [high, low, heads, sectors] = field(footer, 56);
     let cylinders = u64::from(u16::from_be_bytes([high, low]));
     let geometry = cylinders * u64::from(heads) * u64::from(sectors);
+
     // Virtual PC and old versions of QEMU have a disk end where its geometry does. All others use the size.
     let by_geometry = [&b"vpc "[..], b"qemu"].contains(&&footer[28..32]) && geometry != GEOMETRY_MAX;
     let sectors = if by_geometry { geometry } else { u64::from_be_bytes(field(footer, 48)) / 512 };
     if sectors > SECTORS_MAX {
         return Err(Refusal::Malformed("the size of the disk"));
     }
+
     Ok((sectors * 512, u32::from_be_bytes(field(footer, 60))))
 }
 
@@ -43,11 +46,13 @@ pub(crate) fn open(file: &mut Pieces) -> Result<Box<dyn Layout>, Stop> {
     if first.starts_with(MAGIC) {
         return Ok(Box::new(Dynamic::open(&first, file)?));
     }
+
     let end = file.length()?.checked_sub(512).ok_or(Refusal::CutOff)?;
     let last: [u8; 512] = file.field(end)?;
     if !last.starts_with(MAGIC) {
         return Err(Refusal::Mismatch { declared: Format::Vhd, found: Format::Raw }.into());
     }
+
     match footer(&last)? {
         (size, FIXED) if size <= end => Ok(Box::new(Flat(size))),
         (_, FIXED) => Err(Refusal::CutOff.into()),
@@ -72,6 +77,7 @@ impl Dynamic {
             (_, DIFFERENCE) => return Err(Refusal::BackingFile.into()),
             _ => return Err(Refusal::Malformed("the type of the VHD").into()),
         };
+
         let head: [u8; 64] = file.field(u64::from_be_bytes(field(first, 16)))?;
         let count = u32::from_be_bytes(field(&head, 28));
         let block = u32::from_be_bytes(field(&head, 32));
@@ -80,6 +86,7 @@ impl Dynamic {
         if !head.starts_with(b"cxsparse") || !block.is_power_of_two() || block < 512 || count * block < size {
             return Err(Refusal::Malformed("the table of the VHD").into());
         }
+
         let table = u64::from_be_bytes(field(&head, 16));
         file.reaches(table, count * 4)?;
         Ok(Dynamic { size, table, block, bitmap: (block / 512).div_ceil(8).next_multiple_of(512) })

@@ -60,6 +60,7 @@ fn header(file: &mut Pieces) -> Result<[u8; HEADER], Stop> {
             newest = Some((number, header));
         }
     }
+
     Ok(newest.ok_or(Refusal::Malformed("both headers of the VHDX"))?.1)
 }
 
@@ -70,6 +71,7 @@ fn regions(file: &mut Pieces) -> Result<[(u64, u64); 2], Stop> {
     if !list.starts_with(b"regi") || !is_sound(list) || count > ENTRIES_MAX {
         return Err(Refusal::Malformed("the regions of the VHDX").into());
     }
+
     let mut found = [None; 2];
     for entry in list[16..].chunks_exact(32).take(count) {
         let position =
@@ -80,6 +82,7 @@ fn regions(file: &mut Pieces) -> Result<[(u64, u64); 2], Stop> {
             _ => return Err(Refusal::Malformed("an unknown region of the VHDX").into()),
         }
     }
+
     match found {
         [Some(table), Some(disk)] => Ok([table, disk]),
         _ => Err(Refusal::Malformed("the regions of the VHDX").into()),
@@ -93,12 +96,14 @@ fn values(region: u64, file: &mut Pieces) -> Result<[u64; 3], Stop> {
     if !head.starts_with(b"metadata") || count > ENTRIES_MAX {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     }
+
     let mut positions = [None; 3];
     for entry in file.get(region + 32, count * 32)?.chunks_exact(32) {
         let position = u64::from(u32::from_le_bytes(field(entry, 16)));
         if entry.starts_with(&PARENT) {
             return Err(Refusal::BackingFile.into());
         }
+
         let known = entry.starts_with(&PHYSICAL_SIZE) || entry.starts_with(&DISK_ID);
         match [BLOCK_SIZE, DISK_SIZE, SECTOR_SIZE].iter().position(|id| entry.starts_with(id)) {
             Some(which) if positions[which].replace(position).is_none() => {}
@@ -106,15 +111,18 @@ fn values(region: u64, file: &mut Pieces) -> Result<[u64; 3], Stop> {
             _ => return Err(Refusal::Malformed("an unknown value in the VHDX").into()),
         }
     }
+
     let [Some(a), Some(b), Some(c)] = positions else {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     };
+
     // They lie side by side. To read them at once is what makes an upload checkable as it passes by.
     let first = a.min(b).min(c);
     let last = a.max(b).max(c) + 8;
     if last - first > HEADER as u64 {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     }
+
     let values = file.get(region + first, (last - first) as usize)?;
     let value = |position: u64| u64::from_le_bytes(field(values, (position - first) as usize));
     Ok([value(a), value(b), value(c) & 0xffff_ffff])
@@ -127,12 +135,15 @@ impl Vhdx {
         if version != 1 {
             return Err(Refusal::Version(Format::Vhdx, version.into()).into());
         }
+
         // The id of a log that is not empty.
         if header[48..64] != [0; 16] {
             return Err(Refusal::Unclean.into());
         }
+
         let [(table, table_length), (disk, _)] = regions(file)?;
         file.reaches(disk, 0)?;
+
         let [block, size, sector] = values(disk, file)?;
         let flags = block >> 32;
         let block = block & 0xffff_ffff;
@@ -142,10 +153,12 @@ impl Vhdx {
         if !block.is_power_of_two() || !(1 << 20..=256 << 20).contains(&block) || sector != 512 {
             return Err(Refusal::Malformed("the sizes of sectors and blocks").into());
         }
+
         let image = Vhdx { size, block, table, chunk: (sector << 23) / block };
         if size > 64 << 40 || image.entry(size.div_ceil(block)) * 8 > table_length {
             return Err(Refusal::Malformed("the size of the disk").into());
         }
+
         file.reaches(table, table_length)?;
         Ok(image)
     }

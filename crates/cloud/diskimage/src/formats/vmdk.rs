@@ -46,10 +46,12 @@ impl Vmdk {
             // Text that names other files, or a part of a disk that has such text elsewhere.
             return Err(Refusal::DataFile.into());
         }
+
         let version = u32::from_le_bytes(field(&head, 4));
         if !(1..=3).contains(&version) {
             return Err(Refusal::Version(Format::Vmdk, version.into()).into());
         }
+
         let long = |head: &[u8], at| u64::from_le_bytes(field(head, at));
         let capacity = long(&head, 12);
         let grain = long(&head, 20);
@@ -57,24 +59,29 @@ impl Vmdk {
             // QEMU opens the files that the descriptor names.
             return Err(Refusal::DataFile.into());
         }
+
         let text = long(&head, 28);
         let text_length = sector(long(&head, 36))?;
         if text != 1 || text_length > DESCRIPTOR_MAX {
             return Err(Refusal::Malformed("the place of the VMDK descriptor").into());
         }
+
         let text = file.get(512, text_length as usize)?;
         if text.len() < QEMU_READS && !text.contains(&0) {
             // QEMU would read on behind it.
             return Err(Refusal::Malformed("the end of the VMDK descriptor").into());
         }
+
         descriptor::check(text)?;
         if long(&head, 56) == AT_END {
             head = footer(&head, file)?;
         }
+
         let entries = u32::from_le_bytes(field(&head, 44)).into();
         if !grain.is_power_of_two() || grain > GRAIN_MAX || !(1..=512).contains(&entries) {
             return Err(Refusal::Malformed("the sizes of grains and tables").into());
         }
+
         let flags = u32::from_le_bytes(field(&head, 8));
         let codec = match u16::from_le_bytes(field(&head, 77)) {
             0 => None,
@@ -82,6 +89,7 @@ impl Vmdk {
             1 => Some(Codec::Zlib),
             _ => return Err(Refusal::Malformed("the compression type").into()),
         };
+
         let directory = sector(long(&head, 56))?;
         file.reaches(directory, capacity.div_ceil(grain * entries).saturating_mul(4))?;
         let zero_grains = flags & ZERO_GRAINS != 0;
@@ -103,6 +111,7 @@ impl Vmdk {
 fn footer(head: &[u8; 512], file: &mut Pieces) -> Result<[u8; 512], Stop> {
     let at = file.length()?.checked_sub(FOOTER as u64).ok_or(Refusal::CutOff)?;
     let footer: [u8; FOOTER] = file.field(at)?;
+
     // Markers: a number, a length (0), a type (3 for a footer, 0 for the end).
     let good = footer[8..16] == [0, 0, 0, 0, 3, 0, 0, 0]
         && footer[1024..1040] == [0; 16]
@@ -124,6 +133,7 @@ impl Layout for Vmdk {
         if table == 0 {
             return Ok(Run::zeroes(span - in_span));
         }
+
         let index = in_span / self.grain;
         let within = at % self.grain;
         let mut entry = |index| {

@@ -55,6 +55,7 @@ fn cve_2022_47951_a_vmdk_that_names_other_files() {
     refused(Format::Vmdk, &alone, &[Refusal::DataFile]);
     let mismatch = Refusal::Mismatch { declared: Format::Raw, found: Format::Vmdk };
     assert_eq!(upload(Some(Format::Raw), &alone, 1000), Err(mismatch.into()));
+
     // The same text in a file that looks whole, and in one whose disk is empty.
     let inside = changed("vmdk-sparse", &[(512, &text[..]), (512 + text.len(), &[0])]);
     refused(Format::Vmdk, &inside, &[Refusal::VmdkType("monolithicFlat".into())]);
@@ -112,6 +113,7 @@ fn old_and_new_versions_are_refused() {
         let file = changed("qcow2-3", &[(7, &[version])]);
         refused(Format::Qcow2, &file, &[Refusal::Version(Format::Qcow2, version.into())]);
     }
+
     refused(Format::Vmdk, &changed("vmdk-sparse", &[(4, &[4])]), &[Refusal::Version(Format::Vmdk, 4)]);
     refused(Format::Vdi, &changed("vdi", &[(0x44, &[2])]), &[Refusal::Version(Format::Vdi, 0x1_0002)]);
     let foreign = [b"QED\0".as_slice(), &[0; 2000]].concat();
@@ -147,6 +149,7 @@ fn a_table_that_is_used_again_and_again_is_refused() {
     // 64 MiB of disk in a file of some KiB: all entries of the first table have the same second one.
     let (_, mut file) = recorded("qcow2-3");
     let table = file.len().next_multiple_of(1024);
+
     let second = file[l1(&file)..l1(&file) + 8].to_vec();
     file.resize(table, 0);
     file.extend(second.repeat(512));
@@ -170,14 +173,17 @@ fn cve_2014_0143_to_0147_numbers_in_a_qcow2_header() {
     for bits in [0, 8, 22, 32, 255] {
         refused(Format::Qcow2, &changed("qcow2-3", &[(23, &[bits])]), &malformed("the cluster size"));
     }
+
     refused(Format::Qcow2, &changed("qcow2-3", &[(39, &[0])]), &malformed("the size of the first table"));
     refused(
         Format::Qcow2,
         &changed("qcow2-3", &[(47, &[1])]),
         &malformed("an offset that is not a cluster's"),
     );
+
     refused(Format::Qcow2, &changed("qcow2-3", &[(40, &[0x70])]), &[Refusal::CutOff]);
     refused(Format::Qcow2, &changed("qcow2-3", &[(104, &[1])]), &malformed("the compression type"));
+
     // A second table behind the end of the file, and one between two clusters.
     let (_, file) = recorded("qcow2-3");
     let entry = l1(&file);
@@ -197,6 +203,7 @@ fn cve_2014_0144_sizes_of_blocks_that_are_zero_or_odd() {
             "{block}: {output:?}"
         );
     }
+
     let sizes = "the sizes of sectors and blocks";
     refused(Format::Vdi, &changed("vdi", &[(0x178, &[0; 4])]), &malformed(sizes));
     let grains = "the sizes of grains and tables";
@@ -215,6 +222,7 @@ fn cve_2014_0148_a_vhdx_with_blocks_of_no_bytes() {
     let sizes = [Refusal::Malformed("the sizes of sectors and blocks")];
     refused(Format::Vhdx, &changed("vhdx", &[(position, &[0; 4])]), &sizes);
     refused(Format::Vhdx, &changed("vhdx", &[(position + 4, &[2])]), &[Refusal::BackingFile]);
+
     // A header with a wrong checksum does not count, but there must be one.
     let damaged = changed("vhdx", &[(65536 + 100, &[1]), (131072 + 100, &[1])]);
     refused(Format::Vhdx, &damaged, &[Refusal::Malformed("both headers of the VHDX")]);

@@ -42,6 +42,7 @@ fn a_format_is_found_when_nobody_names_it() {
         let (format, file) = recorded(name);
         assert_eq!(upload(None, &file, 4096).map(|i| i.format), Ok(format), "{name}");
     }
+
     // Nothing at its beginning tells a fixed VHD from its disk.
     let (_, file) = recorded("vhd-fixed");
     let image = Image { format: Format::Raw, virtual_size: file.len() as u64 };
@@ -71,9 +72,11 @@ fn disks_may_hold_partitions_and_discs() {
     let image = |format| Ok(Image { format, virtual_size: 100 << 10 });
     assert_eq!(upload(Some(Format::Raw), &disk, 999), image(Format::Raw));
     assert_eq!(upload(None, &disk, 999), image(Format::Gpt));
+
     disk[0x8001..0x8006].copy_from_slice(b"CD001");
     assert_eq!(upload(Some(Format::Raw), &disk, 999), image(Format::Raw));
     assert_eq!(upload(Some(Format::Iso), &disk, 999), image(Format::Iso));
+
     disk[..6].copy_from_slice(b"LUKS\xba\xbe");
     let both = Refusal::Polyglot(vec![Format::Luks, Format::Iso, Format::Gpt]);
     assert_eq!(upload(Some(Format::Raw), &disk, 999), Err(both.into()));

@@ -61,6 +61,7 @@ fn compare(path: &Path, format: Format, what: &str) {
     let file = std::fs::read(path).unwrap();
     let theirs = convert(path, format);
     assert!(theirs.iter().any(|b| *b != 0), "{what}: the disk is empty");
+
     let ours = disk(format, &file).unwrap_or_else(|e| panic!("{what}: {e}"));
     let differ = ours.iter().zip(&theirs).position(|(a, b)| a != b);
     assert!(
@@ -68,6 +69,7 @@ fn compare(path: &Path, format: Format, what: &str) {
         "{what}: differs at {differ:?}, {} bytes",
         ours.len()
     );
+
     let image = upload(Some(format), &file, 1 << 20).unwrap_or_else(|e| panic!("{what}: {e}"));
     assert_eq!(image.virtual_size, theirs.len() as u64, "{what}");
 }
@@ -97,12 +99,14 @@ fn random_writes_give_the_disk_that_qemu_sees() {
     if !have_tool() {
         return;
     }
+
     let dir = tempfile::tempdir().unwrap();
     for (seed, (format, options, packs)) in KINDS.iter().enumerate() {
         let mut rng = Rng::new(seed as u64);
         let path = dir.path().join(format!("{seed}"));
         let size = 3_000 + rng.below(5_000);
         create(&path, *format, &format!("{options} {size}k"));
+
         let mut commands: Vec<String> = Vec::new();
         for _ in 0..40 {
             let at = rng.below(size * 2 - 300) * 512;
@@ -116,6 +120,7 @@ fn random_writes_give_the_disk_that_qemu_sees() {
                 _ => format!("write -P {pattern} {at} {length}"),
             });
         }
+
         io(&path, *format, &commands);
         compare(&path, *format, &format!("{format} {options}: {commands:?}"));
         if *format == Format::Qcow2 {
@@ -138,6 +143,7 @@ fn contents(rng: &mut Rng) -> Vec<u8> {
             _ => (0..length).for_each(|i| disk[at + i] = b"loligo vulgaris "[i % 16] ^ (i >> 12) as u8),
         }
     }
+
     disk
 }
 
@@ -146,11 +152,13 @@ fn converted_disks_come_back_whole() {
     if !have_tool() {
         return;
     }
+
     let dir = tempfile::tempdir().unwrap();
     let raw = dir.path().join("raw");
     let path = dir.path().join("image");
     let disk = contents(&mut Rng::new(5));
     std::fs::write(&raw, &disk).unwrap();
+
     for (format, options) in [
         (Format::Qcow2, &["-c"][..]),
         (Format::Qcow2, &["-c", "-o", "compression_type=zstd"]),
@@ -165,6 +173,7 @@ fn converted_disks_come_back_whole() {
         img(&args, &path);
         compare(&path, format, &format!("{format} {options:?}"));
         assert!(convert(&path, format) == disk, "{format} {options:?}: QEMU does not give the disk back");
+
         if options.contains(&"subformat=streamOptimized") {
             with_footer(&path);
             compare(&path, format, "a VMDK with a footer");
@@ -179,10 +188,12 @@ fn with_footer(path: &Path) {
     file.resize(file.len().next_multiple_of(512), 0);
     let mut marker = [0; 512];
     marker[12] = 3;
+
     let header = file[..512].to_vec();
     file.extend([&marker[..], &header, &[0; 512]].concat());
     file[56..64].fill(0xff);
     std::fs::write(path, &file).unwrap();
+
     // A footer that tells of another disk than the header.
     let at = file.len() - 1024 + 12;
     file[at] ^= 1;
@@ -194,6 +205,7 @@ fn qemu_reads_what_our_writer_writes() {
     if !have_tool() {
         return;
     }
+
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("image");
     for seed in 0..5 {
@@ -206,6 +218,7 @@ fn qemu_reads_what_our_writer_writes() {
             rng.fill(&mut disk[at..at + length]);
             ranges.push(at as u64..(at + length) as u64);
         }
+
         let writer = Writer::new(disk.len() as u64, ranges);
         let length = writer.length();
         let file: Vec<u8> = writer
@@ -216,6 +229,7 @@ fn qemu_reads_what_our_writer_writes() {
             .collect();
         assert_eq!(file.len() as u64, length);
         std::fs::write(&path, &file).unwrap();
+
         let output = img(&["check", "-f", "qcow2"], &path);
         assert!(output.starts_with("No errors were found"), "{output}");
         assert!(convert(&path, Format::Qcow2) == disk, "seed {seed}: QEMU reads another disk");

@@ -67,6 +67,7 @@ fn record() {
     let dir = tempfile::tempdir().unwrap();
     let mut sums = String::new();
     std::fs::create_dir_all(golden().join("files")).unwrap();
+
     for (name, format, options, commands) in IMAGES {
         let path = dir.path().join(name);
         qemu::create(&path, *format, options);
@@ -76,6 +77,7 @@ fn record() {
         let raw = qemu::convert(&path, *format);
         writeln!(sums, "{name} {} {:08x}", raw.len(), crc32c::crc32c(&raw)).unwrap();
     }
+
     std::fs::write(golden().join("sums.txt"), sums).unwrap();
 }
 
@@ -84,8 +86,10 @@ fn recorded_images_give_the_disks_that_qemu_sees() {
     if std::env::var_os("LOLIGO_RECORD").is_some() {
         record();
     }
+
     let sums = std::fs::read_to_string(golden().join("sums.txt")).unwrap();
     assert_eq!(sums.lines().count(), IMAGES.len());
+
     for line in sums.lines() {
         let name = line.split(' ').next().unwrap();
         let (format, file) = recorded(name);

@@ -48,6 +48,7 @@ impl Client {
     pub fn new(number: u64) -> Client {
         Client { caller: Caller(number), tid: 0, request: None, session: None, sent_at: 0 }
     }
+
     pub fn is_idle(&self) -> bool {
         self.request.is_none()
     }
@@ -62,21 +63,25 @@ impl World {
             if self.closing {
                 return;
             }
+
             let counter = COUNTERS[self.rng.below(2) as usize];
             let adds = self.rng.percent(70);
             if adds {
                 *self.judge.added.entry(counter).or_default() += 1;
             }
+
             let floor = self.judge.reported.get(counter).copied().unwrap_or(0);
             let c = &mut self.clients[client];
             c.tid += 1;
             c.request = Some(Request { counter, adds, floor });
             return self.send_request(client);
         }
+
         if self.clients[client].session.is_none() {
             self.judge.repeated += 1;
             return self.send_request(client);
         }
+
         if self.clients[client].sent_at + TIMEOUT < self.t {
             self.leave(client);
         }
@@ -99,9 +104,11 @@ impl World {
                 if !self.is_up(slot) {
                     return;
                 }
+
                 let id = self.number();
                 self.sessions.insert(id, (client, slot));
                 self.clients[client].session = Some(id);
+
                 let caller = self.clients[client].caller;
                 self.client_does(slot, Event::Opened(id, caller));
                 id
@@ -109,6 +116,7 @@ impl World {
         };
         let Some((_, slot)) = self.sessions.get(&session).copied() else { return };
         self.clients[client].sent_at = self.t;
+
         let c = &self.clients[client];
         let Some(r) = &c.request else { return };
         let counter = r.counter.to_owned();
@@ -121,6 +129,7 @@ impl World {
         if self.clients[client].session != Some(session) {
             return;
         }
+
         let Some(msg) = msg else {
             self.sessions.remove(&session);
             self.clients[client].session = None;
@@ -130,9 +139,11 @@ impl World {
         if msg.header.tid != self.clients[client].tid {
             return;
         }
+
         if let Some(request) = self.clients[client].request.take() {
             self.judge(&request, sum);
         }
+
         if self.rng.percent(20) {
             self.leave(client);
         }
@@ -144,6 +155,7 @@ impl World {
         j.answers += 1;
         let reported = j.reported.entry(name).or_default();
         *reported = (*reported).max(sum);
+
         let requested = j.added.get(name).copied().unwrap_or(0);
         if sum < r.floor + u64::from(r.adds) {
             return self.fail(format!("{name} is {sum}, but {} was told before it was asked", r.floor));
@@ -151,6 +163,7 @@ impl World {
         if sum > requested {
             return self.fail(format!("{name} is {sum} after {requested} additions: one was made twice"));
         }
+
         if r.adds && !j.sums.insert((name, sum)) {
             self.fail(format!("two additions to {name} came to {sum}"));
         }
@@ -162,6 +175,7 @@ impl World {
         if busy > 0 {
             return Some(format!("{busy} clients wait"));
         }
+
         for (slot, n) in self.nodes.iter().enumerate() {
             let Some(m) = &n.member else { return Some(format!("{} is down", name_of(slot))) };
             let has: BTreeMap<&str, u64> = m.machine().0.iter().collect();
@@ -172,6 +186,7 @@ impl World {
                 return Some(format!("{} sees a quorum of {:?}", name_of(slot), m.info().quorum));
             }
         }
+
         None
     }
 }

@@ -33,8 +33,10 @@ impl Machine for Deriving {
                     _ => keys.put(format!("{ODD}{name}"), Bytes::new()),
                 }
             }
+
             out.push(Effect::Derived(keys));
         }
+
         out
     }
 }
@@ -49,6 +51,7 @@ fn follow_from(keys: &BTreeMap<String, Bytes>) -> BTreeMap<String, Bytes> {
     if !counters.is_empty() {
         derived.insert(SUM.to_owned(), encoded(&counters.values().sum::<u64>()));
     }
+
     derived
 }
 

@@ -7,11 +7,13 @@ impl World {
         if self.healed {
             return;
         }
+
         let after = self.rng.range(200 * MS, 3 * SEC);
         self.push(after, Ev::Fault);
         if self.is_wiped_away() {
             return;
         }
+
         let n = self.nodes.len();
         let any = self.rng.below(n as u64) as usize;
         let leader = self.nodes.iter().position(|n| n.leads()).unwrap_or(any);
@@ -92,6 +94,7 @@ impl World {
             self.run(next);
             why = self.unwell();
         }
+
         match (self.failure.take(), why) {
             (Some(f), _) => Err(f),
             (None, Some(why)) => Err(format!("healed, but after 40 s: {why}")),

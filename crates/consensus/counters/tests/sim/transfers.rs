@@ -30,10 +30,12 @@ pub fn cut_behind(piece: u64, harm: Harm) -> Result<bool, String> {
     let mut w = World::new(7, MEMBERS, 2);
     (w.healed, w.part_bytes) = (true, 500);
     w.run(6 * SEC);
+
     let follower = w.nodes.iter().position(|n| !n.leads()).ok_or("nobody follows")?;
     w.wipe(follower);
     w.cut_behind = Some((piece, harm));
     w.push(SEC, Ev::Start(follower));
+
     let end = w.t + 4 * SEC;
     w.run(end);
     let was_cut = w.cut_behind.take().is_none();

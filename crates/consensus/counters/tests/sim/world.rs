@@ -50,11 +50,13 @@ impl Node {
         let gone = t - self.clock_start;
         Moment(gone + gone * self.clock_ppm / 1_000_000)
     }
+
     fn write(&mut self, w: &Write) -> Vec<In> {
         let reports = self.disk.write(w);
         derived::check(&self.disk.keys);
         reports
     }
+
     pub fn leads(&self) -> bool {
         self.member.as_ref().is_some_and(|m| m.info().leads)
     }
@@ -143,6 +145,7 @@ impl World {
             verbose: false,
             failure: None,
         };
+
         for slot in 0..members {
             let id = NodeId(w.rng.next_u64() | 1);
             w.nodes.push(Node {
@@ -160,6 +163,7 @@ impl World {
             });
             w.push(0, Ev::Start(slot));
         }
+
         for c in 0..clients {
             w.push(SEC, Ev::Client(c));
         }
@@ -172,13 +176,16 @@ impl World {
             eprintln!("{:>10.3} {}", self.t as f64 / 1e6, what());
         }
     }
+
     pub fn fail(&mut self, what: String) {
         self.failure.get_or_insert(what);
     }
+
     pub fn number(&mut self) -> u64 {
         self.seq += 1;
         self.seq
     }
+
     pub fn push(&mut self, after: u64, ev: Ev) {
         let key = (self.t + after, self.number());
         self.events.insert(key, ev);
@@ -194,6 +201,7 @@ impl World {
             self.t = t;
             self.step(ev);
         }
+
         self.t = self.t.max(end);
     }
 
@@ -206,9 +214,11 @@ impl World {
             Ev::Arrives(link, _) => self.links.get(link).map(|l| l.to),
             _ => None,
         };
+
         if let Some(until) = slot.map(|s| self.nodes[s].paused_until).filter(|until| *until > self.t) {
             return self.push(until - self.t, ev);
         }
+
         match ev {
             Ev::Input(slot, incarnation, input) => self.input(slot, incarnation, input),
             Ev::Timer(slot, incarnation) => {
@@ -240,11 +250,13 @@ impl World {
         if self.is_up(slot) {
             return;
         }
+
         let nonce = self.rng.next_u64();
         let t = self.t;
         let ppm = self.rng.below(20_000);
         let forgets = self.forgets_answers;
         let names: BTreeSet<String> = (0..self.nodes.len()).map(name_of).collect();
+
         let n = &mut self.nodes[slot];
         n.incarnation += 1;
         (n.clock_start, n.clock_ppm, n.timer_at) = (t, ppm, u64::MAX);
@@ -252,8 +264,10 @@ impl World {
         if forgets {
             n.disk.keys.retain(|k, _| !k.starts_with("done/"));
         }
+
         let mut quorum = Config::new(nonce, nonce);
         quorum.limits.keep_entries = 20;
+
         let cfg = MemberConfig {
             name: name_of(slot),
             cluster: Fsid::default(),
@@ -261,6 +275,7 @@ impl World {
             may_found: n.disk.may_found,
             quorum,
         };
+
         let loaded = n.disk.open();
         let machine = Deriving(Counters::load(n.disk.keys.clone(), names.clone()));
         let now = Now { wall: Utime::from_secs((t / SEC) as u32), steady: n.steady(t) };
@@ -272,6 +287,7 @@ impl World {
             }
             Err(e) => return self.fail(format!("{} does not start: {e}", name_of(slot))),
         }
+
         self.note(|| format!("{} starts", name_of(slot)));
         self.input(slot, incarnation, Input::Start);
         for to in (0..self.nodes.len()).filter(|to| *to != slot) {
@@ -284,17 +300,20 @@ impl World {
         if self.nodes[slot].member.take().is_none() {
             return;
         }
+
         self.note(|| format!("{} crashes", name_of(slot)));
         let keep = self.rng.below(self.nodes[slot].syncing as u64 + 1) as usize;
         let n = &mut self.nodes[slot];
         for w in n.writes.drain(..).take(keep).collect::<Vec<_>>() {
             n.write(&w);
         }
+
         (n.syncing, n.incarnation, n.paused_until) = (0, n.incarnation + 1, 0);
         let dead = self.links.iter().filter(|(_, l)| l.from == slot || l.to == slot).map(|(id, _)| *id);
         for link in dead.collect::<Vec<_>>() {
             self.break_link(link, 20 * MS);
         }
+
         let dead: Vec<_> =
             self.sessions.iter().filter(|(_, (_, s))| *s == slot).map(|(id, s)| (*id, s.0)).collect();
         for (session, client) in dead {
@@ -325,17 +344,21 @@ impl World {
         if self.nodes[from].incarnation != incarnation {
             return;
         }
+
         let passes = !self.cut.contains(&(from, to)) && !self.cut.contains(&(to, from));
         if !passes || !self.is_up(to) || self.nodes[to].paused_until > self.t {
             return self.push(200 * MS, Ev::Dial(from, incarnation, to));
         }
+
         let id = self.number();
         let incarnations = (incarnation, self.nodes[to].incarnation);
         self.links.insert(id, Link { from, to, incarnations, last: 0 });
+
         let hello = self.nodes[from].member.as_ref().map(Member::hello);
         if let Some(hello) = hello {
             self.send(id, message(&hello));
         }
+
         self.input(from, incarnation, Input::Reached(name_of(to)));
     }
 
@@ -347,6 +370,7 @@ impl World {
         let after = l.last - self.t;
         self.push(after, Ev::Arrives(link, msg));
     }
+
     fn send_to(&mut self, from: usize, to: &str, msg: Message) {
         let link = self.links.iter().find(|(_, l)| l.from == from && name_of(l.to) == to).map(|(id, _)| *id);
         if let Some(id) = link {
@@ -358,14 +382,17 @@ impl World {
         if self.nodes[slot].incarnation != incarnation {
             return;
         }
+
         let n = &mut self.nodes[slot];
         let done: Vec<Write> = n.writes.drain(..n.syncing).collect();
         n.syncing = 0;
+
         let reports: Vec<In> = done.iter().flat_map(|w| n.write(w)).collect();
         self.restored += reports.iter().filter(|r| matches!(r, Input::Restored(_))).count() as u64;
         self.pieces += reports.iter().filter(|r| matches!(r, Input::Staged(..))).count() as u64;
         self.start_sync(slot);
         reports.into_iter().for_each(|input| self.input(slot, incarnation, input));
+
         let pieces = self.pieces;
         if let Some((_, harm)) = self.cut_behind.take_if(|(behind, _)| *behind <= pieces) {
             harm(self, slot);
@@ -381,6 +408,7 @@ impl World {
         let incarnation = n.incarnation;
         self.push(after, Ev::Input(slot, incarnation, report));
     }
+
     fn send_part(&mut self, slot: usize, to: &str, want: PartRequest) {
         if let Some(part) = self.nodes[slot].view.as_ref().and_then(|view| view.part(want, self.part_bytes)) {
             self.send_to(slot, to, message(&part));
@@ -392,6 +420,7 @@ impl World {
         if n.syncing > 0 || n.writes.is_empty() {
             return;
         }
+
         let incarnation = n.incarnation;
         let count = n.writes.len();
         let took = if n.slow_disk { self.rng.range(100 * MS, SEC) } else { self.rng.range(200, 8 * MS) };
@@ -405,6 +434,7 @@ impl World {
         if n.incarnation != incarnation {
             return;
         }
+
         let now = Now { wall: Utime::from_secs((t / SEC) as u32), steady: n.steady(t) };
         let Some(m) = &mut n.member else { return };
         let outputs = m.handle(now, input);
@@ -412,6 +442,7 @@ impl World {
         for o in outputs {
             self.output(slot, o);
         }
+
         self.start_sync(slot);
         let n = &mut self.nodes[slot];
         let at = (n.clock_start + at * 1_000_000 / (1_000_000 + n.clock_ppm) + 1).max(t + 1);

@@ -63,17 +63,20 @@ impl Checks {
         if c.index != before.applied + 1 {
             return self.fail(format!("{who:?} gives out {} after {}", c.index, before.applied));
         }
+
         let known = *self.states.entry(c.index).or_insert(*after);
         if known != *after {
             return self
                 .fail(format!("{who:?} has another history at {}: {after:?}, others {known:?}", c.index));
         }
+
         if let Payload::Data(b) = &c.payload {
             let value = u64::from_le_bytes(b[..8].try_into().expect("eight bytes"));
             let at = *self.values.entry(value).or_insert(c.index);
             if at != c.index {
                 return self.fail(format!("value {value} is committed at {at} and at {}", c.index));
             }
+
             if let Some(tag) = c.tag {
                 if tag != value {
                     return self.fail(format!("proposal {tag} acknowledged with value {value}"));
@@ -82,6 +85,7 @@ impl Checks {
                 self.writes += 1;
             }
         }
+
         self.shown = self.shown.max(after.last_write);
     }
 

@@ -29,6 +29,7 @@ impl World {
                         }
                     }
                 }
+
                 self.note(|| format!("partition {side:?}"));
                 self.push_unfault(lasts, 1);
             }
@@ -64,6 +65,7 @@ impl World {
             11 => self.grow_an_island(),
             _ => self.lose_a_store(slot, lasts),
         }
+
         let after = self.rng.range(200 * MS, 3 * SEC);
         self.push_fault(after);
     }
@@ -93,6 +95,7 @@ impl World {
         for i in (1..others.len()).rev() {
             others.swap(i, self.rng.below(i as u64 + 1) as usize);
         }
+
         let (far, near) = others.split_at(others.len() / 2);
         let Some(last) = near.first().copied() else { return };
         for a in far {
@@ -100,8 +103,10 @@ impl World {
                 self.net.cut.extend([(*a, *b), (*b, *a)]);
             }
         }
+
         self.note(|| format!("{far:?} lose the leader {leader}, {last} will follow"));
         self.island = Some((leader, last));
+
         // (Writes in between would give the near ones longer logs than any candidate has.)
         self.deaf = Some(leader);
         let after = self.rng.range(900 * MS, 2 * SEC);
@@ -116,6 +121,7 @@ impl World {
                 self.net.cut.extend([(s, last), (last, s)]);
             }
         }
+
         if self.rng.percent(50) {
             let off = self.rng.range(MS, 20 * MS);
             self.crash_for(last, off);
@@ -126,6 +132,7 @@ impl World {
         if !self.whole() {
             return;
         }
+
         let leader = self.nodes.iter().position(|n| n.leads).expect("it is whole");
         let members = self.nodes[leader].q.as_ref().expect("it is up").members();
         let outside = self.nodes.len() - members.len();
@@ -163,6 +170,7 @@ impl World {
                 self.net.delay_max = 5 * MS;
             }
         }
+
         self.note_return();
     }
 
@@ -184,6 +192,7 @@ impl World {
         for what in 1..4 {
             self.undo(what);
         }
+
         for slot in 0..self.nodes.len() {
             self.nodes[slot].paused_until = self.nodes[slot].paused_until.min(self.t);
             if self.nodes[slot].q.is_none() {
@@ -199,14 +208,17 @@ impl World {
         if self.checks.writes < acked_before + 5 {
             return Some("no writes are acknowledged".into());
         }
+
         let view = leader.q.as_ref()?.view();
         if view.quorum.len() != view.members.len() {
             return Some(format!("quorum {:?} of {:?}", view.quorum, view.members));
         }
+
         for m in &view.members {
             let Some(n) = self.nodes.iter().find(|n| n.id == m.id) else {
                 return Some(format!("{m:?} is a member and nobody"));
             };
+
             let q = n.q.as_ref()?;
             if n.state.applied + 100 < self.checks.shown_index() {
                 return Some(format!("{m:?} is at {} of {}", n.state.applied, self.checks.shown_index()));
@@ -215,6 +227,7 @@ impl World {
                 return Some(format!("{m:?} follows {:?}", q.view().leader));
             }
         }
+
         let joiners = self.nodes.iter().filter(|n| n.state.applied == 0).count();
         (joiners > 0).then(|| format!("{joiners} monitors were not let in"))
     }

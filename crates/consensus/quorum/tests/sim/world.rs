@@ -48,9 +48,11 @@ impl Disk {
                     assert_eq!(self.state.applied, index);
                     self.entries.clear();
                 }
+
                 if let Some(from) = p.delete_from {
                     self.entries.retain(|i, _| *i < from);
                 }
+
                 self.entries.extend(p.put.iter().cloned());
                 if let Some(to) = p.delete_to {
                     self.entries.retain(|i, _| *i > to);
@@ -89,10 +91,12 @@ impl Node {
         let gone = t - self.clock_start;
         Moment(self.clock_origin + gone + gone * self.clock_ppm / 1_000_000)
     }
+
     fn global(&self, at: Moment) -> u64 {
         let gone = at.0.saturating_sub(self.clock_origin).min(1000 * SEC);
         self.clock_start + gone * 1_000_000 / (1_000_000 + self.clock_ppm) + 1
     }
+
     pub fn up(&self, t: u64) -> bool {
         self.q.is_some() && self.paused_until <= t
     }
@@ -163,12 +167,14 @@ impl World {
             deaf: None,
             verbose,
         };
+
         let ids: Vec<(NodeId, String)> =
             (0..members).map(|i| (NodeId(w.rng.next_u64() | 1), name_of(i))).collect();
         for (id, _) in &ids {
             let meta = bootstrap_meta(*id, &ids);
             w.add_node(*id, meta, State { applied: 1, ..State::default() });
         }
+
         w.push(10 * MS, Ev::Client);
         let first = w.rng.range(500 * MS, 4 * SEC);
         w.push(first, Ev::Fault);
@@ -215,12 +221,15 @@ impl World {
     fn push(&mut self, after: u64, ev: Ev) {
         self.agenda.add(self.t + after, ev);
     }
+
     pub fn push_unfault(&mut self, after: u64, what: u64) {
         self.push(after, Ev::Unfault(what));
     }
+
     pub fn push_fault(&mut self, after: u64) {
         self.push(after, Ev::Fault);
     }
+
     pub fn start_later(&mut self, slot: usize, after: u64) {
         self.push(after, Ev::Start { slot });
     }
@@ -233,6 +242,7 @@ impl World {
             self.t = at;
             self.step(ev);
         }
+
         self.t = self.t.max(end);
     }
 
@@ -246,12 +256,14 @@ impl World {
             | Ev::Fetched { slot, .. } => Some(*slot),
             _ => None,
         };
+
         if let Some(s) = slot
             && self.nodes[s].paused_until > self.t
         {
             let after = self.nodes[s].paused_until - self.t;
             return self.push(after, ev);
         }
+
         let alive = |w: &World, slot: usize, incarnation: u64| {
             w.nodes[slot].incarnation == incarnation && w.nodes[slot].q.is_some()
         };
@@ -307,10 +319,12 @@ impl World {
         if self.nodes[slot].q.is_some() {
             return;
         }
+
         let nonce = self.rng.next_u64();
         let seed = self.rng.next_u64();
         let origin = self.rng.below(1000 * SEC);
         let ppm = self.rng.below(20_000);
+
         let t = self.t;
         let n = &mut self.nodes[slot];
         n.incarnation += 1;
@@ -318,14 +332,17 @@ impl World {
         n.state = n.disk.state;
         (n.disk.staged, n.view, n.fetching) = (None, None, None);
         n.timer_at = u64::MAX;
+
         let loaded = Loaded {
             meta: n.disk.meta.clone(),
             entries: n.disk.entries.values().cloned().collect(),
             applied: n.disk.state.applied,
         };
+
         let mut cfg = Config::new(nonce, seed);
         cfg.limits.keep_entries = 8;
         cfg.planted = self.planted;
+
         let now = n.local(t);
         match Quorum::new(cfg, &loaded, now) {
             Ok(q) => {
@@ -350,6 +367,7 @@ impl World {
         for w in n.queue.drain(..).take(keep as usize).collect::<Vec<_>>() {
             n.disk.write(&w);
         }
+
         n.syncing = 0;
         n.q = None;
         n.leads = false;
@@ -362,6 +380,7 @@ impl World {
         let id = if self.keeps_identity { old } else { NodeId(self.rng.next_u64() | 1) };
         self.note(|| format!("{old:?} lost its store, comes back as {id:?}"));
         self.slots.insert(id, slot);
+
         let n = &mut self.nodes[slot];
         n.id = id;
         n.disk = Disk { meta: joiner_meta(id), ..Disk::default() };
@@ -396,14 +415,17 @@ impl World {
                 Write::DropStaged => fetched = None,
             }
         }
+
         n.syncing = 0;
         self.start_sync(slot);
         if let Some(t) = token {
             self.handle(slot, Event::Persisted(t));
         }
+
         if let Some(i) = applied {
             self.handle(slot, Event::Applied(i));
         }
+
         if let Some(index) = fetched {
             self.handle(slot, Event::Fetched(index));
         }
@@ -414,6 +436,7 @@ impl World {
         if n.syncing > 0 || n.queue.is_empty() {
             return;
         }
+
         let incarnation = n.incarnation;
         let count = n.queue.len();
         let took = match n.slow_disk {
@@ -433,6 +456,7 @@ impl World {
         for e in q.handle(now, event) {
             self.effect(slot, id, incarnation, e);
         }
+
         self.start_sync(slot);
         let n = &mut self.nodes[slot];
         let Some(q) = &n.q else { return };
@@ -516,6 +540,7 @@ impl World {
     fn client(&mut self) {
         let slot = self.rng.below(self.nodes.len() as u64) as usize;
         self.request_join(slot);
+
         let leader = (0..self.nodes.len())
             .find(|s| self.nodes[*s].leads && self.nodes[*s].up(self.t) && self.deaf != Some(*s));
         let target = if self.rng.percent(80) { leader.unwrap_or(slot) } else { slot };
@@ -524,6 +549,7 @@ impl World {
             let tag = self.next_value;
             self.handle(target, Event::Propose { tag, data: tag.to_le_bytes().to_vec().into() });
         }
+
         for _ in 0..2 {
             let at = self.rng.below(self.nodes.len() as u64) as usize;
             self.read(at);
@@ -547,8 +573,10 @@ impl World {
         if !outside || !self.rng.percent(10) {
             return;
         }
+
         let id = n.id;
         let name = n.name.clone();
+
         // Whoever is asked names the leader, if it knows one.
         let leader = self.nodes.iter().position(|n| n.leads).filter(|_| self.rng.percent(50));
         let other = leader.unwrap_or(self.rng.below(self.nodes.len() as u64) as usize);

@@ -250,34 +250,42 @@ impl<M: Machine> Member<M> {
             outputs: Vec::new(),
         })
     }
+
     /// The program's machine.
     pub fn machine(&self) -> &M {
         &self.machine
     }
+
     /// The program's machine, for what is no event. The replicated state is not to be changed so.
     pub fn machine_mut(&mut self) -> &mut M {
         &mut self.machine
     }
+
     pub fn name(&self) -> &str {
         &self.cfg.name
     }
+
     /// The quorum, as the machine was told.
     pub fn info(&self) -> &QuorumInfo {
         &self.info
     }
+
     /// True while this member leads, and no other can have been elected.
     pub fn holds_lease(&self, now: Moment) -> bool {
         self.info.leads && self.out.is_none() && self.quorum.readable(now)
     }
+
     /// For tests of a program: the quorum is taken to be like this.
     #[cfg(feature = "testing")]
     pub fn set_info(&mut self, info: QuorumInfo) {
         self.info = info;
     }
+
     /// Where it listens, when that was not known before.
     pub fn set_addrs(&mut self, addrs: AddrVec) {
         self.cfg.addrs = addrs;
     }
+
     /// The first message on a session that we dial.
     pub fn hello(&self) -> Hello {
         Hello {
@@ -289,11 +297,13 @@ impl<M: Machine> Member<M> {
             reads: M::NEWEST_LEVEL,
         }
     }
+
     /// Sets the members by the program's own list. A majority of them must be there before a quorum is
     /// founded.
     pub fn expect(&mut self, names: BTreeSet<String>) {
         self.expected = names;
     }
+
     /// When [`Input::Tick`] is wanted.
     pub fn deadline(&self, now: Moment) -> Moment {
         let far = now.plus(DEADLINE_MAX);
@@ -322,6 +332,7 @@ impl<M: Machine> Member<M> {
             Input::Left(session) => self.left(session),
             Input::Retired(by, notice) => self.retire(&by, notice),
         }
+
         while let Some(work) = self.queue.pop_front() {
             let level = self.level();
             match work {
@@ -332,12 +343,14 @@ impl<M: Machine> Member<M> {
                     self.outputs.push(Output::Write(w));
                 }
             }
+
             if self.level() > level {
                 for (session, hello) in self.heard.matching(|hello| hello.reads < self.level()) {
                     self.refuse_outdated(session, &hello);
                 }
             }
         }
+
         std::mem::take(&mut self.outputs)
     }
 
@@ -349,17 +362,21 @@ impl<M: Machine> Member<M> {
     fn tell(&mut self, event: Event<M::Client, M::Event>) {
         self.queue.push_back(Work::Machine(event));
     }
+
     fn write(&mut self, w: Write) {
         self.queue.push_back(Work::Write(w));
     }
+
     fn send(&mut self, to: NodeId, msg: Message) {
         if let Some(name) = self.heard.name_of(to) {
             self.outputs.push(Output::Tell(name, msg));
         }
     }
+
     fn log(&mut self, level: LogLevel, line: String) {
         self.outputs.push(Output::Log(level, line));
     }
+
     fn broken(&mut self, why: String) {
         self.outputs.push(Output::Broken(why));
     }
@@ -382,6 +399,7 @@ impl<M: Machine> Member<M> {
                 }
             }
         }
+
         self.has_history |= matches!(event, Event::Installed(_));
         let info = if let Event::Quorum(info) = &event { Some(info.clone()) } else { None };
         self.give(event);
@@ -405,6 +423,7 @@ impl<M: Machine> Member<M> {
             }
             _ => true,
         });
+
         self.outputs.push(Output::Write(Write::Apply(index, batch)));
         effects.into_iter().for_each(|e| self.machine_effect(e));
         for (session, hello) in self.heard.matching(|hello| self.machine.is_retired(hello.node)) {

@@ -22,6 +22,7 @@ impl<M: Machine> Member<M> {
             self.quorum_event(quorum::Event::PeerUp(node));
             self.request_part_again(node);
         }
+
         self.reached.insert(name);
         self.join_requested_at = None;
         self.request_join();
@@ -33,6 +34,7 @@ impl<M: Machine> Member<M> {
             self.drop_proxies_of(node);
             self.quorum_event(quorum::Event::PeerDown(node));
         }
+
         if self.info.leader.as_deref() == Some(name) {
             self.tell(Event::LeaderLost);
         }
@@ -56,6 +58,7 @@ impl<M: Machine> Member<M> {
         if self.retired_sessions.contains(&session) {
             return;
         }
+
         if let Err(e) = self.try_heard(session, msg) {
             let who = self.heard.get(session).map_or("a stranger", |h| h.name.as_str());
             let line = format!("session {session} of {who} ends: bad {}: {e}", kinds::name(msg.header.kind));
@@ -70,10 +73,12 @@ impl<M: Machine> Member<M> {
         if kind == Hello::KIND {
             return self.on_hello(session, msg.decode()?);
         }
+
         // A member says hello first: before that, nothing of it is believed.
         let Some(hello) = self.heard.get(session) else {
             return Err(DencError::Invalid { what: "first message of a member", value: kind.into() });
         };
+
         let name = hello.name.clone();
         let from = NodeId(hello.node);
         match kind {
@@ -117,6 +122,7 @@ impl<M: Machine> Member<M> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -129,6 +135,7 @@ impl<M: Machine> Member<M> {
                 value: node.0,
             });
         }
+
         if self.machine.is_retired(node.0) {
             self.refuse_retired(session, &hello);
             return Ok(());
@@ -137,20 +144,24 @@ impl<M: Machine> Member<M> {
             self.refuse_outdated(session, &hello);
             return Ok(());
         }
+
         self.outdated.remove(&name);
         self.tell(Event::Announced { name: name.clone(), reads: hello.reads });
+
         // One that we did not know of (we may be joining with an old list).
         if name != self.cfg.name && !hello.addrs.0.is_empty() {
             self.outputs.push(Output::Dial(name.clone(), hello.addrs.clone()));
         }
         self.heard.hello(session, hello);
         self.away.remove(&name);
+
         // Its sessions' numbers begin anew when it has started again: none of them may be taken for an older
         // one.
         self.drop_proxies_of(node);
         if self.reached.contains(&name) {
             self.quorum_event(quorum::Event::PeerUp(node));
         }
+
         self.join_requested_at = None;
         self.maybe_found();
         self.request_join();
@@ -188,6 +199,7 @@ impl<M: Machine> Member<M> {
             );
             self.log(LogLevel::Error, line);
         }
+
         self.outputs.push(Output::HangUp(session));
         self.left(session);
     }
@@ -197,13 +209,16 @@ impl<M: Machine> Member<M> {
             // The sender holds us for the leader still: its client asks again.
             return self.send(from, message(&Route { token: f.token, msg: None }));
         }
+
         let Found { id, opened, ended } = self.proxies.find(from, f.token, &f.client);
         if let Some(ended) = ended {
             self.tell(Event::Closed(ended));
         }
+
         if opened {
             self.tell(Event::Opened(id, f.client));
         }
+
         self.tell(Event::Message(id, f.msg));
     }
 
@@ -213,6 +228,7 @@ impl<M: Machine> Member<M> {
             self.away.remove(name);
             return self.quorum_event(quorum::Event::PeerUp(node));
         }
+
         self.away.insert(name.to_owned());
         self.quorum_event(quorum::Event::PeerDown(node));
         self.drop_proxies_of(node);
@@ -230,6 +246,7 @@ impl<M: Machine> Member<M> {
         {
             return;
         }
+
         self.join_requested_at = Some(now);
         let join = Join { name: self.cfg.name.clone(), node: self.quorum.id().0, addrs: AddrVec::default() };
         self.outputs.push(Output::TellAll(message(&join)));
@@ -241,29 +258,35 @@ impl<M: Machine> Member<M> {
         if !self.cfg.may_found {
             return;
         }
+
         let belongs = self.heard.all().find(|h| h.belongs).map(|h| h.name.clone());
         if let Some(name) = belongs {
             self.log(LogLevel::Info, format!("{name} belongs to a quorum already: this member joins it"));
             self.cfg.may_found = false;
             return self.write(Write::GiveUpFounding);
         }
+
         let connected: BTreeSet<&str> = self.heard.all().map(|h| h.name.as_str()).collect();
         let others =
             self.expected.iter().filter(|n| **n != self.cfg.name && connected.contains(n.as_str())).count();
         if others < self.expected.len() / 2 {
             return;
         }
+
         let line = format!("{others} other members are there and no quorum: this member founds it");
         self.log(LogLevel::Info, line);
         self.cfg.may_found = false;
+
         let id = self.quorum.id();
         let meta = quorum::bootstrap_meta(id, &[(id, self.cfg.name.clone())]);
         self.write(Write::Found(meta.clone()));
+
         let loaded = Loaded { meta, entries: vec![], applied: 1 };
         match Quorum::new(self.cfg.quorum.clone(), &loaded, self.now.steady) {
             Ok(q) => self.quorum = q,
             Err(e) => return self.broken(e.to_string()),
         }
+
         self.outputs.push(Output::Hello(self.hello()));
         self.members(self.quorum.members());
         self.quorum_event(quorum::Event::Tick);

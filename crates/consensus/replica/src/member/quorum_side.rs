@@ -33,11 +33,14 @@ impl<M: Machine> Member<M> {
                 | quorum::Event::Fetched(_) => held.push(event),
                 _ => {}
             }
+
             return;
         }
+
         for effect in self.quorum.handle(self.now.steady, event) {
             self.quorum_effect(effect);
         }
+
         self.tell_quorum();
         let votes = self.quorum.votes();
         if std::mem::replace(&mut self.votes, votes) && !votes {
@@ -130,12 +133,14 @@ impl<M: Machine> Member<M> {
             }
             Entry::Empty => {}
         }
+
         self.write(Write::Apply(c.index, Batch::default()));
     }
 
     pub(super) fn belongs(&self) -> bool {
         !self.quorum.members().is_empty()
     }
+
     pub(super) fn is_readable(&self) -> bool {
         self.out.is_none() && self.quorum.readable(self.now.steady)
     }
@@ -158,10 +163,12 @@ impl<M: Machine> Member<M> {
             (a.state, a.leads, &a.leader, &a.quorum, a.election_epoch)
                 == (b.state, b.leads, &b.leader, &b.quorum, b.election_epoch)
         };
+
         if !same(&info, &self.info) {
             self.info = info.clone();
             self.tell(Event::Quorum(info));
         }
+
         let readable = self.is_readable();
         if std::mem::replace(&mut self.readable, readable) != readable {
             self.tell(Event::Readable(readable));
@@ -176,11 +183,13 @@ impl<M: Machine> Member<M> {
             let election_epoch = self.info.election_epoch | 1;
             return QuorumInfo { state: MonState::Electing, since, election_epoch, ..QuorumInfo::default() };
         }
+
         // Who said that it takes no part is believed before the quorum's machine finds out.
         let leader = v.leader.map(|m| m.name);
         let leader_away = leader.as_ref().is_some_and(|l| self.away.contains(l));
         let state = if leader_away { MonState::Electing } else { v.state };
         let is_present = |n: &String| !leader_away && !self.away.contains(n);
+
         // Stock's lone monitor shows 3 at first and 2 more after each start; in a quorum, epochs are even.
         let alone = v.members.len() == 1 && leader.is_some();
         QuorumInfo {
@@ -215,6 +224,7 @@ impl<M: Machine> Member<M> {
             }
             _ => return,
         }
+
         self.tell_quorum();
     }
 

@@ -7,14 +7,17 @@ const US: NodeId = NodeId(5);
 
 #[derive(Clone, Copy, Debug)]
 struct Nobody;
+
 impl Encode for Nobody {
     fn encode(&self, _: &mut Encoder) {}
 }
+
 impl Decode for Nobody {
     fn decode(_: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Nobody)
     }
 }
+
 impl crate::Identity for Nobody {
     fn is_same(&self, _: &Self) -> bool {
         true
@@ -30,10 +33,12 @@ fn batch(changes: &[(&str, &str)]) -> Batch {
 /// Proposes when it is told to, and derives keys from each change; also from the end of a session, which is a
 /// fault.
 struct Deriving;
+
 impl Machine for Deriving {
     type Client = Nobody;
     type Event = ();
     type Effect = ();
+
     fn handle(&mut self, _: Utime, event: Event<Nobody, ()>) -> Vec<Effect<Nobody, ()>> {
         match event {
             Event::Own(()) => {
@@ -65,6 +70,7 @@ impl<M: Machine> Alone<M> {
             may_found: true,
             quorum: quorum::Config::new(1, 1),
         };
+
         let loaded = Loaded { meta: quorum::joiner_meta(US), entries: vec![], applied: 0 };
         let now = Now { wall: Utime::from_secs(1000), steady: Moment(0) };
         let mut a = Alone { member: Member::new(cfg, machine, &loaded, now).unwrap(), ms: 0 };
@@ -73,8 +79,10 @@ impl<M: Machine> Alone<M> {
         while !a.member.info().leads {
             a.give(Input::Tick);
         }
+
         a
     }
+
     fn give(&mut self, input: Input<M::Client, M::Event>) -> Vec<Output<M::Effect>> {
         self.ms += 100;
         let now = Now { wall: Utime::from_secs(1000), steady: Moment(self.ms * 1000) };
@@ -90,6 +98,7 @@ impl<M: Machine> Alone<M> {
                 all.push(o);
             }
         }
+
         all
     }
 }
@@ -102,6 +111,7 @@ fn derived_keys_are_stored_with_the_change_that_they_follow_from() {
         .iter()
         .filter_map(|o| if let Output::Write(Write::Apply(_, b)) = o { Some(b) } else { None })
         .collect();
+
     let mut all = batch(&[("a", "1"), ("c", "2"), ("d", "3")]);
     all.delete("b");
     assert_eq!(stored, [&all]);
@@ -117,14 +127,17 @@ fn keys_that_follow_from_no_change_are_reported_and_not_stored() {
 
 /// Is at format level 2 from its first commit on.
 struct Finalizing(u16);
+
 impl Machine for Finalizing {
     type Client = Nobody;
     type Event = ();
     type Effect = ();
     const NEWEST_LEVEL: u16 = 2;
+
     fn level(&self) -> u16 {
         self.0
     }
+
     fn handle(&mut self, _: Utime, event: Event<Nobody, ()>) -> Vec<Effect<Nobody, ()>> {
         match event {
             Event::Own(()) => return vec![Effect::Propose(Proposal { version: 1, batch: batch(&[]) })],
@@ -140,6 +153,7 @@ fn a_member_that_does_not_read_the_level_in_use_is_refused_from_the_commit_on() 
     let hello = |session, reads| {
         Input::Heard(session, message(&Hello { name: "b".into(), node: 6, reads, ..Hello::default() }))
     };
+
     let hangs_up = |outputs: Vec<Output<()>>| outputs.iter().any(|o| matches!(o, Output::HangUp(_)));
     let mut a = Alone::new(Finalizing(1));
     assert_eq!(a.member.hello().reads, 2);
@@ -151,13 +165,16 @@ fn a_member_that_does_not_read_the_level_in_use_is_refused_from_the_commit_on() 
 
 /// Has removed the member 6 by force.
 struct Survivor;
+
 impl Machine for Survivor {
     type Client = Nobody;
     type Event = ();
     type Effect = ();
+
     fn is_retired(&self, node: u64) -> bool {
         node == 6
     }
+
     fn handle(&mut self, _: Utime, _: Event<Nobody, ()>) -> Vec<Effect<Nobody, ()>> {
         vec![]
     }

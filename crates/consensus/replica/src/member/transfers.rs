@@ -41,6 +41,7 @@ impl<M: Machine> Member<M> {
                     .log(LogLevel::Error, format!("{from} offers a state in a way unknown here: {e}"));
             }
         };
+
         match self.incoming.as_mut().filter(|i| i.from == from && i.offer == offer) {
             Some(i) => i.request_again(),
             None => {
@@ -51,6 +52,7 @@ impl<M: Machine> Member<M> {
                 self.incoming = Some(Incoming::new(from, index, offer));
             }
         }
+
         self.request_part();
     }
 
@@ -87,6 +89,7 @@ impl<M: Machine> Member<M> {
                 return Err(DencError::Invalid { what, value });
             }
         }
+
         Ok(())
     }
 
@@ -99,9 +102,11 @@ impl<M: Machine> Member<M> {
         let offer = i.offer;
         let index = i.index;
         self.incoming = None;
+
         if all == offer.sum {
             return self.quorum_event(quorum::Event::Fetched(index));
         }
+
         self.log(LogLevel::Error, format!("the state that came from {from} is not the one that was offered"));
     }
 }

@@ -32,6 +32,7 @@ impl Lab {
         lab.rank_is(1, state::ACTIVE);
         let tid = lab.mkdir();
         assert_eq!(lab.take::<MClientSession>()[0].op, SessionOp::RequestOpen);
+
         lab.receive(&MClientSession::new(SessionOp::Open, 0), 0);
         assert_eq!(lab.take::<MClientRequest>().len(), 1);
         (lab, tid)
@@ -46,6 +47,7 @@ impl Lab {
                 Effect::Connect(_) | Effect::Disconnect => {}
             }
         }
+
         result
     }
 
@@ -102,9 +104,11 @@ fn the_next_mds_gets_a_reconnect_and_a_retry_and_the_unsafe_reply_is_forgotten()
     lab.sent.clear();
     lab.rank_is(2, state::REPLAY);
     assert!(lab.sent.is_empty());
+
     lab.rank_is(2, state::RECONNECT);
     assert_eq!((lab.take::<MClientReconnect>().len(), lab.sent.len()), (1, 0));
     lab.rank_is(2, state::ACTIVE);
+
     let retry = &lab.take::<MClientRequest>()[0];
     assert_eq!((retry.num_retry, retry.oldest_client_tid, retry.flags), (1, tid, RequestFlags::NONE));
     assert_eq!(lab.reply_safely(tid).target, None);
@@ -140,6 +144,7 @@ fn a_close_is_repeated_for_each_message_that_crosses_it() {
         lab.take::<MClientSession>(),
         [0, 1].map(|seq| MClientSession::new(SessionOp::RequestClose, seq))
     );
+
     lab.receive(&MClientSession::new(SessionOp::Close, 0), 0);
     assert!(!lab.session.is_connected());
 }

@@ -276,6 +276,7 @@ impl Payload for MClientCaps {
         e.put(&self.ino);
         e.put(&self.realm);
         e.u64(self.cap_id);
+
         e.u32(self.seq);
         e.u32(self.issue_seq);
         e.put(&self.caps);
@@ -283,6 +284,7 @@ impl Payload for MClientCaps {
         e.put(&self.dirty);
         e.u32(self.mseq);
         e.put(&self.snap_follows);
+
         e.count(self.snap_trace.len());
         e.u32(self.uid);
         e.u32(self.gid);
@@ -290,6 +292,7 @@ impl Payload for MClientCaps {
         e.u32(self.nlink);
         e.count(xattrs.len());
         e.u64(self.xattr_version);
+
         if self.op == CapOp::Export {
             let body = e.len();
             e.put(&self.peer);
@@ -305,16 +308,19 @@ impl Payload for MClientCaps {
             self.layout.encode_legacy(&mut e);
             e.u32(self.time_warp_seq);
         }
+
         e.raw(&self.snap_trace);
         e.blob(&[]); // file locks, which only move between ranks
         if self.op == CapOp::Import {
             e.put(&self.peer);
         }
+
         e.u64(self.inline_version);
         e.put(&self.inline_data);
         e.put(&self.osd_epoch_barrier);
         e.u64(self.oldest_flush_tid);
         e.u32(self.caller_uid);
+
         e.u32(self.caller_gid);
         e.put(&self.layout.namespace);
         e.put(&self.btime);
@@ -332,11 +338,13 @@ impl Payload for MClientCaps {
         (m.realm, m.cap_id, m.seq, m.issue_seq) = (d.get()?, d.u64()?, d.u32()?, d.u32()?);
         (m.caps, m.wanted, m.dirty, m.mseq) = (d.get()?, d.get()?, d.get()?, d.u32()?);
         m.snap_follows = d.get()?;
+
         let snap_trace_len = d.u32()? as usize;
         (m.uid, m.gid, m.mode, m.nlink) = (d.u32()?, d.u32()?, d.get()?, d.u32()?);
         if d.u32()? != 0 {
             m.xattrs = Some(denc::from_bytes(&msg.middle)?);
         }
+
         m.xattr_version = d.u64()?;
         let mut layout = Layout::NONE;
         if m.op == CapOp::Export {
@@ -347,34 +355,44 @@ impl Payload for MClientCaps {
             (m.mtime, m.atime, m.ctime) = (d.get()?, d.get()?, d.get()?);
             (layout, m.time_warp_seq) = (Layout::decode_legacy(&mut d)?, d.u32()?);
         }
+
         m.snap_trace = d.take(snap_trace_len)?;
         if version >= 2 {
             d.sub("file locks")?;
         }
+
         if version >= 3 && m.op == CapOp::Import {
             m.peer = d.get()?;
         }
+
         if version >= 4 {
             (m.inline_version, m.inline_data) = d.get()?;
         }
+
         if version >= 5 {
             m.osd_epoch_barrier = d.get()?;
         }
+
         if version >= 6 {
             m.oldest_flush_tid = d.u64()?;
         }
+
         if version >= 7 {
             (m.caller_uid, m.caller_gid) = d.get()?;
         }
+
         if version >= 8 {
             layout.namespace = d.get()?;
         }
+
         if version >= 9 {
             (m.btime, m.change_attr) = d.get()?;
         }
+
         if version >= 10 {
             m.flags = d.get()?;
         }
+
         if version >= 11 {
             m.dir_entries = Some(d.get()?).filter(|entries| *entries != (-1, -1));
         }

@@ -41,6 +41,7 @@ impl CapReconnect {
         if !locks.is_empty() {
             (cap.fcntl_locks, cap.flock_locks) = locks.get()?;
         }
+
         Ok(cap)
     }
 }
@@ -55,6 +56,7 @@ impl Encode for CapReconnect {
             e.put(&self.issued);
             e.put(&self.realm);
             e.put(&self.path_base);
+
             e.length_prefixed(|e| {
                 if !self.fcntl_locks.is_empty() || !self.flock_locks.is_empty() {
                     e.put(&(&self.fcntl_locks, &self.flock_locks));
@@ -67,6 +69,7 @@ impl Encode for CapReconnect {
 
 impl Decode for CapReconnect {
     const MIN_SIZE: usize = 54;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let ino = d.get()?;
         let (version, mut d) = d.open("cap_reconnect_t", 2)?;
@@ -117,13 +120,16 @@ impl Payload for MClientReconnect {
                 .collect::<Result<_, _>>()?,
             _ => d.get()?,
         };
+
         if version >= 4 {
             return Ok(MClientReconnect { caps, realms: d.get()?, more: version >= 5 && d.bool()? });
         }
+
         let mut realms = Vec::new();
         while !d.is_empty() {
             realms.push(RealmReconnect { ino: d.get()?, seq: d.get()?, parent: d.get()? });
         }
+
         Ok(MClientReconnect { caps, realms, more: false })
     }
 }

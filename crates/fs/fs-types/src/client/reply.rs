@@ -144,6 +144,7 @@ impl MClientReply {
             e.put(&dentry.name);
             e.put(&dentry.lease);
         }
+
         if let Some(target) = &trace.target {
             e.put(target);
         }
@@ -159,9 +160,11 @@ impl MClientReply {
             trace.dentry =
                 Some(DentryTrace { dir: d.get()?, dir_stat: d.get()?, name: d.get()?, lease: d.get()? });
         }
+
         if self.is_target && !d.is_empty() {
             trace.target = Some(d.get()?);
         }
+
         Ok(trace)
     }
 }
@@ -208,6 +211,7 @@ impl Encode for DirStat {
 
 impl Decode for DirStat {
     const MIN_SIZE: usize = 14;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("DirStat", 1)?;
         Ok(DirStat { frag: d.get()?, auth: d.i32()? })
@@ -242,6 +246,7 @@ impl Encode for Lease {
 
 impl Decode for Lease {
     const MIN_SIZE: usize = 16;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("LeaseStat", 2)?;
         Ok(Lease {
@@ -357,6 +362,7 @@ impl InodeStat {
         e.u64(self.version);
         e.u64(self.xattr_version);
         e.put(&self.cap);
+
         self.layout.encode_legacy(e);
         e.put(&self.ctime);
         e.put(&self.mtime);
@@ -364,6 +370,7 @@ impl InodeStat {
         e.u32(self.time_warp_seq);
         e.u64(self.size);
         e.u64(self.max_size);
+
         e.u64(self.truncate_size);
         e.u32(self.truncate_seq);
         e.put(&self.mode);
@@ -371,6 +378,7 @@ impl InodeStat {
         e.u32(self.gid);
         e.u32(self.nlink);
         e.i64(self.files);
+
         e.i64(self.subdirs);
         e.i64(self.rstat.rbytes);
         e.i64(self.rstat.rfiles);
@@ -378,24 +386,30 @@ impl InodeStat {
         e.put(&self.rstat.rctime);
         e.put(&self.frag_tree);
         e.put(&self.symlink);
+
         if e.has(DIRLAYOUTHASH) {
             e.u64(self.dir_hash.into());
         }
+
         e.blob(self.xattrs.as_ref().map_or(&[], Xattrs::as_bytes));
         if e.has(MDS_INLINE_DATA) {
             e.u64(self.inline_version);
             e.put(&self.inline_data);
         }
+
         if e.has(MDS_QUOTA) {
             e.put(&self.quota);
         }
+
         if e.has(FS_FILE_LAYOUT_V2) {
             e.put(&self.layout.namespace);
         }
+
         if e.has(FS_BTIME) {
             e.put(&self.btime);
             e.u64(self.change_attr);
         }
+
         if is_versioned(e) {
             e.i32(self.export_pin);
             e.put(&self.snap_btime);
@@ -414,10 +428,12 @@ impl Encode for InodeStat {
 
 impl Decode for InodeStat {
     const MIN_SIZE: usize = 300;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = open(d, "InodeStat", 1, 6)?;
         let mut s = InodeStat { ino: d.get()?, snap: d.get()?, rdev: d.u32()?, ..InodeStat::default() };
         (s.version, s.xattr_version, s.cap) = (d.u64()?, d.u64()?, d.get()?);
+
         let layout = Layout::decode_legacy(&mut d)?;
         (s.ctime, s.mtime, s.atime, s.time_warp_seq) = (d.get()?, d.get()?, d.get()?, d.u32()?);
         (s.size, s.max_size, s.truncate_size, s.truncate_seq) = (d.u64()?, d.u64()?, d.u64()?, d.u32()?);
@@ -425,18 +441,22 @@ impl Decode for InodeStat {
         (s.files, s.subdirs, s.rstat.rbytes) = (d.i64()?, d.i64()?, d.i64()?);
         (s.rstat.rfiles, s.rstat.rsubdirs, s.rstat.rctime) = (d.i64()?, d.i64()?, d.get()?);
         (s.frag_tree, s.symlink, s.dir_hash) = (d.get()?, d.get()?, d.u64()? as u8);
+
         let mut xattrs = d.sub("xattrs")?;
         s.xattrs = if xattrs.is_empty() { None } else { Some(xattrs.get()?) };
         (s.inline_version, s.inline_data, s.quota) = (d.u64()?, d.get()?, d.get()?);
         s.layout = Arc::new(Layout { namespace: d.get()?, ..layout });
         (s.btime, s.change_attr) = d.get()?;
         s.export_pin = if version >= 2 { d.i32()? } else { -1 };
+
         if version >= 3 {
             s.snap_btime = d.get()?;
         }
+
         if version >= 4 {
             s.rstat.rsnaps = d.i64()?;
         }
+
         if version >= 5 {
             s.snap_metadata = d.get()?;
         }

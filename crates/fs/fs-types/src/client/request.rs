@@ -94,6 +94,7 @@ impl Encode for FilePath {
 
 impl Decode for FilePath {
     const MIN_SIZE: usize = 13;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         d.skip(1)?;
         Ok(FilePath { ino: d.get()?, path: d.get()? })
@@ -150,6 +151,7 @@ impl Payload for MClientRequest {
         e.u64(self.oldest_client_tid);
         e.put(&self.mdsmap_epoch);
         e.put(&self.flags);
+
         e.u8(self.num_retry.try_into().unwrap_or(u8::MAX));
         e.u8(0); // forwards
         e.u16(releases.len() as u16);
@@ -157,15 +159,18 @@ impl Payload for MClientRequest {
         e.u32(self.caller_uid);
         e.u32(self.caller_gid);
         e.put(&self.ino);
+
         let args = e.len();
         self.op.encode_args(&mut e);
         e.raw(&[0; ARGS_SIZE][e.len() - args..]);
+
         if let Some(owner) = self.owner {
             e.u32(self.num_retry);
             e.u32(0); // forwards
             e.u32(HEAD_V3_SIZE);
             e.put(&owner);
         }
+
         e.put(&self.path);
         e.put(&self.path2);
         releases.iter().for_each(|release| e.put(release));
@@ -187,13 +192,16 @@ impl Payload for MClientRequest {
             data: msg.data.clone(),
             ..Self::default()
         };
+
         let _forwards = d.u8()?;
         let releases = d.u16()?;
         let code = d.u32()?;
         (m.caller_uid, m.caller_gid, m.ino) = (d.u32()?, d.u32()?, d.get()?);
+
         // A legacy setattr reads its birth time from the path behind it, and its mask then drops that.
         m.op = Op::decode_args(code, &mut d.clone())?;
         d.skip(if version >= 4 { ARGS_SIZE } else { LEGACY_ARGS_SIZE })?;
+
         match &mut m.op {
             Op::Setattr(args) if version < 4 => {
                 (args.mask, args.btime) = (args.mask - SetattrMask::BTIME, Utime::ZERO);
@@ -201,25 +209,31 @@ impl Payload for MClientRequest {
             Op::Setxattr(args) if version < 3 => args.osdmap_epoch = Epoch(0),
             _ => {}
         }
+
         if head_version >= 2 {
             (m.num_retry, _) = d.get::<(u32, u32)>()?;
         }
+
         if head_version >= 3 {
             // From here on the head has its length.
             let len = d.u32()? as usize;
             m.owner = Some(d.get::<(u32, u32)>()?).filter(|(uid, gid)| *uid != NO_ID && *gid != NO_ID);
             d.skip(len.saturating_sub(d.position()))?;
         }
+
         (m.path, m.path2, m.releases) = (d.get()?, d.get()?, repeat(&mut d, releases.into())?);
         if version >= 2 {
             m.stamp = d.get()?;
         }
+
         if version >= 4 {
             m.caller_gids = d.get()?;
         }
+
         if version >= 5 {
             m.alternate_name = d.get()?;
         }
+
         Ok(m)
     }
 }

@@ -201,15 +201,18 @@ impl Payload for MClientSession {
         e.put(&self.stamp);
         e.u32(self.max_caps);
         e.u32(self.max_leases);
+
         if self.version(features) > 1 {
             e.put(&self.metadata.entries);
             e.put(&self.metadata.features);
             e.put(&self.metadata.metrics);
             e.put(&self.flags);
         }
+
         if self.version(features) > 5 {
             e.put(&self.cap_auths);
         }
+
         (e.finish(), Bytes::new(), Bytes::new())
     }
 
@@ -221,21 +224,27 @@ impl Payload for MClientSession {
         if version >= 2 {
             m.metadata.entries = d.get()?;
         }
+
         if version >= 3 {
             m.metadata.features = d.get()?;
         }
+
         if version >= 4 {
             m.metadata.metrics = d.get()?;
         }
+
         if version >= 5 {
             m.flags = d.get()?;
         }
+
         if version >= 6 {
             m.cap_auths = d.get()?;
         }
+
         if version >= 7 {
             m.oldest_client_tid = d.u64()?;
         }
+
         Ok(m)
     }
 }

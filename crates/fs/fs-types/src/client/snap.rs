@@ -40,6 +40,7 @@ impl Encode for RealmInfo {
 
 impl Decode for RealmInfo {
     const MIN_SIZE: usize = 48;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let ino = d.get()?;
         let created = d.get()?;
@@ -119,4 +120,5 @@ impl Decode for MClientSnap {
         Ok(MClientSnap { op, split, split_inos, split_realms, trace: d.take(trace as usize)? })
     }
 }
+
 payload!(MClientSnap = CLIENT_SNAP, "client_snap");

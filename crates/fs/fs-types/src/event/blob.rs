@@ -113,10 +113,12 @@ impl Encode for FullBit {
             if inode.mode.is_symlink() {
                 e.put(&rare.symlink);
             }
+
             if inode.mode.is_dir() {
                 e.put(&rare.frag_tree);
                 rare.encode_realm(e);
             }
+
             e.put(&self.state);
             e.put(&Some(&rare.old_inodes).filter(|old| !old.is_empty()));
             if !inode.mode.is_dir() {
@@ -130,10 +132,12 @@ impl Encode for FullBit {
 
 impl Decode for FullBit {
     const MIN_SIZE: usize = Inode::MIN_SIZE;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (struct_version, mut d) = open(d, "EMetaBlob::fullbit", 8, 9)?;
         let name = d.get()?;
         let first = d.get()?;
+
         let last = d.get()?;
         let version = d.u64()?;
         let (inode, xattrs): (Inode, _) = d.get()?;
@@ -141,15 +145,18 @@ impl Decode for FullBit {
         if inode.mode.is_symlink() {
             rare.symlink = copied(&mut d)?;
         }
+
         if inode.mode.is_dir() {
             rare.frag_tree = d.get()?;
             rare.decode_realm(&mut d)?;
         }
+
         let state = d.get()?;
         rare.old_inodes = d.get::<Option<_>>()?.unwrap_or_default();
         if !inode.mode.is_dir() {
             rare.decode_realm(&mut d)?;
         }
+
         rare.oldest_snap = d.get()?;
         let alternate_name = if struct_version >= 9 { copied(&mut d)? } else { Bytes::new() };
         let record = InodeRecord { inode, xattrs, rare: rare.into() };
@@ -187,6 +194,7 @@ impl Encode for DirLump {
 
 impl Decode for DirLump {
     const MIN_SIZE: usize = 250;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = open(d, "EMetaBlob::dirlump", 2, 2)?;
         let (fnode, state) = d.get()?;
@@ -247,6 +255,7 @@ impl Encode for MetaBlob {
             e.put(&self.roots);
             e.put(&self.table_tids);
             e.put(&self.opened_ino);
+
             e.put(&self.allocated_ino);
             e.put(&self.used_preallocated_ino);
             e.put(&self.preallocated_inos);
@@ -254,6 +263,7 @@ impl Encode for MetaBlob {
             e.u64(self.inotable_version);
             e.u64(self.sessionmap_version);
             e.put(&self.truncate_start);
+
             e.put(&self.truncate_finish);
             e.put(&self.destroyed_inodes);
             e.put(&self.client_requests);

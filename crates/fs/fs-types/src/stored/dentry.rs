@@ -65,10 +65,12 @@ impl<R: Encode> Encode for Dentry<R> {
 
 impl Decode for Dentry {
     const MIN_SIZE: usize = 18;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let alternate =
             |version: u8, d: &mut Decoder<'_>| if version >= 2 { copied(d) } else { Ok(Bytes::new()) };
         let first = d.get()?;
+
         // Capital letters mark the forms without a version, from before 16.2.
         let (alternate_name, linkage) = match d.u8()? {
             b'I' => (Bytes::new(), Linkage::Primary(InodeRecord::decode_bare(d)?)),

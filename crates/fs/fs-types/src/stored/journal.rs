@@ -95,10 +95,12 @@ pub fn read_entry(d: &mut Decoder<'_>, position: u64) -> Result<Option<Bytes>, D
         Ok(value) => return Err(DencError::Invalid { what: "journal entry's sentinel", value }),
         Err(_) => return Ok(None),
     }
+
     let Ok((entry, start)) = ahead.get::<(Bytes, u64)>() else { return Ok(None) };
     if start != position {
         return Err(DencError::Invalid { what: "journal entry's position", value: start });
     }
+
     *d = ahead;
     Ok(Some(entry))
 }

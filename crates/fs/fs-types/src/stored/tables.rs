@@ -58,10 +58,12 @@ impl SessionMapHeader {
     /// The table's object.
     pub const OBJECT: &'static str = "mds0_sessionmap";
 }
+
 impl InoTable {
     /// The table's object.
     pub const OBJECT: &'static str = "mds0_inotable";
 }
+
 impl SnapTable {
     /// The table's object.
     pub const OBJECT: &'static str = "mds_snaptable";
@@ -106,10 +108,12 @@ impl Decode for SessionRecord {
         if version < 7 {
             s.metadata.entries = d.get()?;
         }
+
         (s.completed_flushes, s.auth_name) = d.get()?;
         if version >= 7 {
             s.metadata = d.get()?;
         }
+
         Ok(s)
     }
 }

@@ -19,5 +19,6 @@ fn every_sample_survives_a_round_trip() {
             }
         }
     }
+
     assert!(samples > 100, "only {samples} samples");
 }

@@ -67,6 +67,7 @@ fn every_message_is_written_as_it_was_read_and_refused_when_cut() {
     for (kind, bytes) in samples("messages") {
         let msg = parse_message(&bytes).unwrap();
         let ours = recode_message(&msg).unwrap().unwrap();
+
         // We write the head of version 1, which lacks 8 bytes of counters.
         let front = match msg.header.kind {
             // The mode of a snapshot means nothing.
@@ -78,6 +79,7 @@ fn every_message_is_written_as_it_was_read_and_refused_when_cut() {
         };
         assert_eq!((ours.header.version, ours.front), (msg.header.version, front), "{kind}");
         assert_eq!((&ours.middle, &ours.data), (&msg.middle, &msg.data), "{kind}");
+
         for len in 0..msg.front.len() {
             let cut = Message { front: msg.front.slice(..len), ..msg.clone() };
             assert!(recode_message(&cut).unwrap().is_err(), "{kind} at {len}");
@@ -168,6 +170,7 @@ fn a_listing_is_written_as_it_was_read_and_its_sizes_are_known_before() {
     }
     assert_eq!((listing.entries.len(), writer.finish(listing.flags)), (5, reply.extra.clone()));
     assert!(denc::to_bytes(&DirEntry::default(), Features::ALL).len() < ListingWriter::ENTRY_BYTES);
+
     let hashes: Vec<u32> = listing.entries.iter().map(|entry| fs_types::name_hash(2, &entry.name)).collect();
     assert!(hashes.is_sorted());
 }

@@ -20,6 +20,7 @@ fn a_layout_deals_bytes_out_unit_by_unit() {
             for object in 0..20 {
                 assert_eq!(layout.object_len(object, offset), lengths.get(&object).copied().unwrap_or(0));
             }
+
             let unit = u64::from(unit);
             let count = u64::from(count);
             let object = offset / layout.period() * count + offset / unit % count;
@@ -59,6 +60,7 @@ fn leaves_tile_the_hashes_after_any_splits_and_merges() {
             let apart = |leaf: &&Frag| !leaf.covers(frag) && !frag.covers(**leaf);
             assert!(before.iter().filter(apart).all(|leaf| tree.is_leaf(*leaf)));
         }
+
         let leaves: Vec<Frag> = tree.leaves().collect();
         assert!(leaves[0].is_leftmost() && leaves[leaves.len() - 1].is_rightmost());
         assert!(leaves.windows(2).all(|pair| pair[0].last() + 1 == pair[1].first()));
@@ -81,6 +83,7 @@ fn xattrs_behave_as_a_map() {
             xattrs.remove(&name);
             model.remove(&name);
         }
+
         assert_eq!(xattrs.as_bytes(), denc::to_bytes(&model, Features::ALL));
         assert_eq!(xattrs.get(&name), model.get(&name).map(|value| &value[..]));
         assert_eq!(xattrs.is_empty(), model.is_empty());
@@ -102,6 +105,7 @@ fn a_plain_inode_needs_no_allocation_of_its_own() {
     assert!(record.heap_size() > 0);
     record.inode.rare.truncate_pending = 0;
     assert_eq!(record, InodeRecord::default());
+
     let decoded: InodeRecord = denc::from_bytes(&denc::to_bytes(&record, Features::ALL)).unwrap();
     record.shrink();
     assert_eq!((record.heap_size(), decoded.heap_size()), (0, 0));
@@ -138,6 +142,7 @@ fn names_and_bits_print_as_stock_does() {
     assert_eq!(OpenFlags::WRONLY.wanted().to_string(), "pAsxXsxFxwb");
     assert_eq!(Frag(0x0360_0000).to_string(), "011*");
     assert_eq!(Ino::FIRST_ALLOCATED.object(26), "10000000000.0000001a");
+
     let keys = BTreeSet::from([SnapId::HEAD, SnapId(26)].map(|last| dentry_key(b"a_b", last)));
     assert_eq!(keys, [b"a_b_1a".to_vec(), b"a_b_head".to_vec()].into());
     assert_eq!(parse_dentry_key(b"a_b_1a"), Some((&b"a_b"[..], SnapId(26))));

@@ -48,6 +48,7 @@ fn caps_and_sessions_of_other_releases_are_read() {
         assert_eq!(of_linux.decode(), Ok(MClientCaps { dir_entries: None, ..caps.clone() }));
         assert_eq!(with(&msg, 12, &[&msg.front, &[0; 8]]).decode(), Ok(caps));
     }
+
     let (msg, open) =
         messages::<MClientSession>().into_iter().find(|(_, m)| m.op == SessionOp::RequestOpen).unwrap();
     let newer = with(&msg, 7, &[&msg.front, &[0; 4], &9u64.to_le_bytes()]);
@@ -69,10 +70,12 @@ fn a_session_without_versioned_replies_gets_the_bare_fields() {
     let record = InodeRecord::default();
     let stat = InodeStat::new(&record, &record.inode, SnapId::HEAD);
     let versioned = denc::to_bytes(&stat, reply_features(&feature::offered(), Features(0)));
+
     // It lacks the version, and the 25 bytes from the pin on.
     let bare = denc::to_bytes(&stat, reply_features(&old, Features::ALL));
     assert_eq!(bare, versioned[6..versioned.len() - 25]);
     assert_eq!(denc::to_bytes(&Lease::default(), reply_features(&old, Features::ALL)).len(), 10);
+
     let created = Created { ino: Ino(7), ..Created::default() };
     assert_eq!(created.encode_for(&old, Features::ALL), Bytes::from_static(&[7, 0, 0, 0, 0, 0, 0, 0]));
 }

@@ -27,34 +27,41 @@ impl State {
         let ino = message.ino;
         let is_snapshot = message.op == CapOp::FlushSnap;
         let is_report = matches!(message.op, CapOp::Update | CapOp::Flush);
+
         // Bits that are held for repeated flushes stay held until the last of them.
         let last_flushes = &mut self.recovery.last_flushes;
         let is_superseded = last_flushes.get(&(ino, client)).is_some_and(|last| *last > tid);
         if is_report && !is_superseded {
             last_flushes.remove(&(ino, client));
         }
+
         // A flush for a snapshot names no cap.
         let has_cap = self.caps.get(ino, client).is_some_and(|cap| is_snapshot || cap.id == message.cap_id);
         if !(is_snapshot || (is_report && has_cap)) {
             return Ok(());
         }
+
         if has_cap
             && self.recovery.unloaded.contains_key(&ino)
             && let Err(Miss::Wait(wait)) = self.store.load_inode(ino)
         {
             return Err(wait);
         }
+
         self.adopt(ino);
         self.barrier = self.barrier.max(message.osd_epoch_barrier);
         if message.oldest_flush_tid > 0 {
             self.store.trim_flushes(client, message.oldest_flush_tid);
         }
+
         if is_report && !is_superseded {
             self.report(client, ino, message.seq, message.issue_seq, message.caps, message.wanted);
         }
+
         if has_cap {
             self.apply(client, tid, message);
         }
+
         if is_snapshot || !message.dirty.is_empty() {
             self.acknowledge(client, tid, message);
         }
@@ -78,6 +85,7 @@ impl State {
         let Some(inode) = self.store.node(ino).map(|node| node.inode()) else { return };
         let is_head = message.op != CapOp::FlushSnap;
         let range = self.range_change(client, inode, message).filter(|_| is_head);
+
         let is_repeat =
             self.store.session(client).is_some_and(|session| session.completed_flushes.contains(&tid));
         let mut dirty = (message.dirty & Caps::ANY_WR).when(!is_repeat);
@@ -90,9 +98,11 @@ impl State {
             );
             dirty = Caps::NONE;
         }
+
         if dirty.is_empty() && range.is_none() {
             return;
         }
+
         let mut txn = self.store.begin(if is_head { "cap update" } else { "snap flush" }, self.now);
         let follows = if dirty.is_empty() { SnapId(0) } else { message.snap_follows };
         if let Some(mut edit) = txn.edit_after(ino, follows, is_head) {
@@ -100,6 +110,7 @@ impl State {
             if let Some(range) = range {
                 set_range(edit.inode(), client, range);
             }
+
             if let Some(xattrs) = message.xattrs.as_ref().filter(|_| dirty.contains(Caps::XATTR_EXCL))
                 && message.xattr_version > edit.inode().xattr_version
             {
@@ -107,10 +118,12 @@ impl State {
                 edit.set_xattrs(xattrs.clone());
             }
         }
+
         // Clients that send no oldest id number their flushes for each inode.
         if !dirty.is_empty() && message.oldest_flush_tid > 0 {
             txn.set_flush(client, tid, message.oldest_flush_tid);
         }
+
         let seq = txn.commit();
         let has_grown = matches!(range, Some(Some(_)));
         self.undurable.record(Subject::Inode(ino), seq, (!has_grown).then_some(client));
@@ -128,6 +141,7 @@ impl State {
             return current.map(|_| None);
         }
         let last = current.map_or(0, |range| range.last);
+
         // A client that is not writing repeats the `max_size` that it has.
         let requested = Some(message.max_size)
             .filter(|size| *size > last && message.wanted.intersects(Caps::ANY_FILE_WR));
@@ -160,6 +174,7 @@ impl State {
             osd_epoch_barrier: self.osd_barrier(),
             ..MClientCaps::default()
         };
+
         self.undurable.record(Subject::Flush(message.ino), self.store.last_seq(), None);
         self.send_receipt(client, &ack, tid);
         if message.op == CapOp::Flush || message.flags.contains(CapMessageFlags::SYNC) {
@@ -208,6 +223,7 @@ fn merge(inode: &mut Inode, message: &MClientCaps, dirty: Caps) {
     if dirty.is_empty() {
         return;
     }
+
     inode.ctime = inode.ctime.max(message.ctime);
     inode.change_attr = inode.change_attr.max(message.change_attr);
     if dirty.intersects(Caps::FILE_EXCL | Caps::FILE_WR) {
@@ -216,10 +232,12 @@ fn merge(inode: &mut Inode, message: &MClientCaps, dirty: Caps) {
             inode.size = inode.size.max(message.size);
         }
     }
+
     if dirty.contains(Caps::FILE_EXCL) {
         (inode.mtime, inode.atime) = (message.mtime, message.atime);
         inode.time_warp_seq = inode.time_warp_seq.max(message.time_warp_seq);
     }
+
     if dirty.contains(Caps::AUTH_EXCL) {
         (inode.uid, inode.gid) = (message.uid, message.gid);
         inode.mode = inode.mode.with_permissions(message.mode.permissions());

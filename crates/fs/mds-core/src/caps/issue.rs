@@ -49,6 +49,7 @@ impl State {
             wanted.add(cap.wanted);
             held.add(cap.held);
         }
+
         let is_frozen = node.is_truncating() || self.probes.contains_key(&ino);
         Some(Standing {
             ino,
@@ -90,10 +91,12 @@ impl State {
             mode if mode.is_file() => policy::entitlement(cap.wanted, standing.wanted.without(cap.wanted)),
             _ => Caps::ANY_FILE_RD,
         };
+
         let entitled = self.within_rights(client, standing.ino, entitled);
         let taken = policy::conflicts(standing.held.without(cap.held))
             .when(!planted!(self, GrantBeforeRelease))
             | self.forbidden(standing.ino, client);
+
         // The file bits come all together, and after those that must go have gone: clients are only correct
         // with the sets that the policy names.
         let excess = cap.revoking() | (cap.granted - self.tolerated(standing, client, cap));
@@ -112,9 +115,11 @@ impl State {
         if !self.is_serving() || self.store.node(ino).is_none() {
             return;
         }
+
         self.adopt(ino);
         self.recover_size(ino);
         self.update_ranges(ino);
+
         let Some(mut standing) = self.standing(ino) else { return };
         let holders: Vec<(ClientId, Cap)> = self.caps.on(ino).map(|(client, cap)| (client, *cap)).collect();
         let mut has_expired = false;
@@ -126,6 +131,7 @@ impl State {
                 has_expired |= self.expire_if_silent(ino, client);
                 continue;
             }
+
             // Nobody waits for a bit of a directory. With `Ls` a client learns that it may forget an inode.
             let awaited = cap.wanted.when(standing.mode.is_file())
                 | Caps::LINK_SHARED.when(standing.is_unlinked && author != Some(client) && !kept.is_empty());
@@ -138,6 +144,7 @@ impl State {
                 self.push_cap(CapOp::Grant, ino, client, kept | added);
             }
         }
+
         if has_expired {
             self.evaluate(ino, author);
         }
@@ -148,15 +155,18 @@ impl State {
         let (Some(node), Some(before)) = (self.store.node(ino), self.caps.get(ino, client)) else { return };
         let mut message = MClientCaps::new(op, node.inode());
         let is_refresh = caps == before.granted;
+
         // A client ignores these fields until its flush of them is acknowledged, also a repeated one.
         let has_fields = (caps - before.granted).intersects(Caps::AUTH_SHARED | Caps::XATTR_SHARED);
         let subjects = [Some(Subject::Inode(ino)), has_fields.then_some(Subject::Flush(ino))];
         let needed =
             subjects.into_iter().flatten().map(|subject| self.undurable.needed(subject, client)).max();
+
         if (caps - before.granted.when(!is_refresh)).contains(Caps::XATTR_SHARED) {
             (message.xattrs, message.xattr_version) =
                 (Some(node.xattrs().clone()), node.inode().xattr_version);
         }
+
         let cap = self.caps.issue((ino, client), caps, self.range(ino, client), false, self.now);
         (message.cap_id, message.seq, message.issue_seq) = (cap.id, cap.seq, cap.issue_seq);
         (message.caps, message.wanted, message.max_size) = (caps, cap.wanted, cap.max_size);
@@ -186,12 +196,14 @@ impl State {
         // First, since an old range of this client counts as alive once it has a cap.
         self.recover_size(ino);
         self.add_cap(ino, client);
+
         let standing = self.standing(ino)?;
         let cap = *self.caps.get(ino, client)?;
         let caps = cap.granted | self.available(&standing, client, &cap);
         if standing.mode.is_file() {
             self.announce_barrier(client);
         }
+
         Some(self.caps.issue((ino, client), caps, self.range(ino, client), true, self.now))
     }
 
@@ -212,13 +224,16 @@ impl State {
             self.store.unpin(ino);
             self.last_cap_removed(ino);
         }
+
         // As after a listing. An unmount ends millions of such caps.
         if cap.wanted.is_empty() && self.is_unused(ino) {
             return self.waiters.wake(Blocked::Caps(ino));
         }
+
         if is_flushed {
             self.end_range(ino, client);
         }
+
         self.caps_changed(ino);
     }
 
@@ -234,6 +249,7 @@ impl State {
         if planted!(self, IgnoreLeases) {
             return false;
         }
+
         let mut holders = Vec::new();
         let any = self.leases.revoke(dir, name, author, &mut holders);
         for (client, seq) in holders {
@@ -248,6 +264,7 @@ impl State {
                 &MClientLease { action, mask, ino: dir, first, last, seq, duration_ms: 0, name },
             );
         }
+
         any
     }
 

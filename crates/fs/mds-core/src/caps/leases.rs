@@ -44,6 +44,7 @@ impl Leases {
         if self.expiries.len() >= LEASES_MAX {
             return None;
         }
+
         self.last_seq = self.last_seq.wrapping_add(1);
         let name: Arc<[u8]> = name.into();
         let seq = self.last_seq;
@@ -72,6 +73,7 @@ impl Leases {
                 fresh.push((lease.client, lease.seq));
             }
         }
+
         any
     }
 
@@ -83,9 +85,11 @@ impl Leases {
             return false;
         };
         let lease = holders.swap_remove(at);
+
         if holders.is_empty() && names.remove(name).is_some() && names.is_empty() {
             self.by_dir.remove(&dir);
         }
+
         lease.is_revoked
     }
 

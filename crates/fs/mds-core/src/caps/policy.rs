@@ -23,6 +23,7 @@ pub(crate) fn conflicts(held: Caps) -> Caps {
         (PRIVATE, Caps::FILE),
         (Caps::FILE_WR, CACHED),
     ];
+
     let both_ways = |(a, b): (Caps, Caps)| b.when(held.intersects(a)) | a.when(held.intersects(b));
     RULES.into_iter().map(both_ways).fold(Caps::NONE, Caps::union)
 }

@@ -53,10 +53,12 @@ impl State {
             return;
         }
         let mut txn = self.store.begin("max_size", self.now);
+
         // No snapshot sees a range, so this needs no copy of the old version.
         if let Some(mut edit) = txn.edit_after(ino, SnapId(0), true) {
             changes.iter().for_each(|(client, range)| set_range(edit.inode(), *client, *range));
         }
+
         let seq = txn.commit();
         if changes.iter().any(|(_, range)| range.is_some()) {
             self.undurable.record(Subject::Inode(ino), seq, None);
@@ -68,6 +70,7 @@ impl State {
         let Some(node) = self.store.node(ino).filter(|node| !node.inode().client_ranges.is_empty()) else {
             return;
         };
+
         let writers = node.inode().client_ranges.iter().map(|(client, _)| client);
         let dead: Vec<ClientId> = writers.filter(|client| self.caps.get(ino, *client).is_none()).collect();
         if dead.is_empty() || !self.is_serving() || self.probes.contains_key(&ino) {
@@ -77,6 +80,7 @@ impl State {
             // Nobody has written since the truncation began, and a probe could find the objects uncut.
             return self.set_ranges(ino, &dead.into_iter().map(|client| (client, None)).collect::<Vec<_>>());
         }
+
         self.probes.insert(ino, dead);
         self.store.pin(ino);
         self.store.probe(ino);
@@ -86,6 +90,7 @@ impl State {
     pub(crate) fn probed(&mut self, ino: Ino, size: u64, mtime: Utime) {
         let Some(dead) = self.probes.remove(&ino) else { return };
         let mut txn = self.store.begin("recover size", self.now);
+
         // The dead writer's data may be older than the last snapshot, which then holds it too.
         if let Some(mut edit) = txn.edit_after(ino, SnapId(0), true) {
             let inode = edit.inode();
@@ -96,12 +101,14 @@ impl State {
                     (inode.ctime.max(mtime), inode.change_attr.wrapping_add(1));
             }
         }
+
         let seq = txn.commit();
         self.undurable.record(Subject::Inode(ino), seq, None);
         let caching = self.caps.on(ino).filter(|(_, cap)| cap.granted.contains(Caps::FILE_SHARED));
         for client in caching.map(|(client, _)| client).collect::<Vec<_>>() {
             self.refresh_cap(ino, client);
         }
+
         self.caps_changed(ino);
         self.store.unpin(ino);
         self.stray_found(ino);

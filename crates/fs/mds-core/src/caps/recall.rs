@@ -42,11 +42,13 @@ impl State {
             } else {
                 count
             };
+
             let target = share.min(self.settings.max_caps_per_client).max(count.saturating_sub(RECALL_MAX));
             let is_silent = self.is_silent(client);
             let Some(session) = self.sessions.get_mut(client) else { continue };
             let unheeded = session.recalled.filter(|(_, then)| count >= then - then / 20);
             session.recalled = (target < count).then(|| unheeded.unwrap_or((self.now, count)));
+
             if target < count && !is_silent {
                 let max_caps = u32::try_from(target).unwrap_or(u32::MAX);
                 self.send_now(

@@ -159,11 +159,13 @@ impl CapTable {
         let holders = self.caps.get_or_default(ino);
         let Err(at) = position(holders, client) else { return false };
         self.last_id = self.last_id.wrapping_add(1);
+
         let list = self.by_client.entry(client).or_default();
         let cap = Cap { id: self.last_id, slot, list_index: list.len() as u32, ..Cap::default() };
         if holders.len() == 1 {
             holders.reserve_exact(SHARED_CAPACITY - 1);
         }
+
         holders.insert(at, (client, cap));
         list.push(ino);
         self.len += 1;
@@ -187,19 +189,23 @@ impl CapTable {
         } else if holders.len() <= holders.capacity() / 4 {
             holders.shrink_to_fit();
         }
+
         self.len -= 1;
         self.revocations.remove(&(ino, client));
+
         let list = self.by_client.get_mut(&client).expect("each cap is in its client's list");
         list.swap_remove(cap.list_index as usize);
         if let Some(moved) = list.get(cap.list_index as usize) {
             find_mut(&mut self.caps, (*moved, client)).expect("the list names caps").list_index =
                 cap.list_index;
         }
+
         if list.is_empty() {
             self.by_client.remove(&client);
         } else if list.len() < list.capacity() / 4 {
             list.shrink_to(2 * list.len());
         }
+
         Some(cap)
     }
 
@@ -218,6 +224,7 @@ impl CapTable {
                 self.revocations.entry(key).or_insert(Revocation { since: now, grants: Vec::new() });
             revocation.grants.push(Superseded { caps: cap.granted, seq: cap.seq, issue_seq: cap.issue_seq });
         }
+
         cap.seq = cap.seq.wrapping_add(1);
         if in_reply {
             cap.issue_seq = cap.seq;
@@ -248,11 +255,13 @@ impl CapTable {
         if self.get(ino, client).is_none_or(|cap| !is_after(cap.issue_seq, issue_seq)) {
             return true;
         }
+
         // Releases are sent late. Grants that a report has dealt with since then are not in the list.
         let is_newer = |grant: &Superseded| is_after(grant.issue_seq, issue_seq);
         if self.revocations.get(&key).is_some_and(|r| !r.grants.iter().all(is_newer)) {
             self.settle(key, Caps::NONE, is_newer);
         }
+
         false
     }
 
@@ -260,6 +269,7 @@ impl CapTable {
     fn settle(&mut self, key: (Ino, ClientId), still_used: Caps, in_flight: impl Fn(&Superseded) -> bool) {
         let Some(cap) = find_mut(&mut self.caps, key) else { return };
         cap.held = cap.granted;
+
         let Some(revocation) = self.revocations.get_mut(&key) else { return };
         revocation.grants.retain(in_flight);
         cap.held = revocation.grants.iter().fold(cap.granted | still_used, |held, grant| held | grant.caps);
@@ -326,6 +336,7 @@ mod tests {
                 1 => _ = (table.restore(ino, client, Cap::default()), model.insert((client, ino))),
                 _ => assert_eq!(table.remove(ino, client).is_some(), model.remove(&(client, ino))),
             }
+
             let mut listed: Vec<_> = table.of(client).map(|ino| (client, ino)).collect();
             listed.sort_unstable();
             assert!(listed.iter().eq(model.iter().filter(|(holder, _)| *holder == client)));
@@ -338,6 +349,7 @@ mod tests {
         let mut table = table(&[READ, CACHE, READ]);
         table.confirm(KEY.0, KEY.1, 1, READ);
         assert_eq!(revoking(&table), [Caps::FILE_CACHE]);
+
         table.confirm(KEY.0, KEY.1, 3, CACHE);
         assert_eq!(revoking(&table), [Caps::FILE_CACHE], "it is still in use");
         table.confirm(KEY.0, KEY.1, 3, READ);
@@ -350,6 +362,7 @@ mod tests {
         table.issue(KEY, READ, 0, true, Utime::ZERO);
         assert!(!table.release(KEY.0, KEY.1, 1));
         assert_eq!(revoking(&table), []);
+
         table.issue(KEY, Caps::PIN, 0, false, Utime::ZERO);
         assert!(!table.release(KEY.0, KEY.1, 1));
         assert_eq!(revoking(&table), [Caps::FILE_RD]);

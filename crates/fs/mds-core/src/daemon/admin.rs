@@ -83,6 +83,7 @@ impl Daemon {
             }
             _ => return self.commands.push((id, Running::new(request))),
         };
+
         out.push(Effect::CommandReply(id, answer));
         if let Some(exit) = exit {
             self.leave(state::DNE, exit, out);

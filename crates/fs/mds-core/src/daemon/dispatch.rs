@@ -22,9 +22,11 @@ impl Daemon {
         if self.has_ended {
             return;
         }
+
         self.now = now;
         self.started.get_or_insert(now);
         self.follow_lag(out);
+
         match event {
             Event::MonOpened { global_id } => {
                 self.mon_opened(global_id, out);
@@ -59,6 +61,7 @@ impl Daemon {
                 self.ending.iter_mut().for_each(|(exit, _)| *exit = Exit::Stopped);
             }
         }
+
         self.perform_rank_effects(out);
     }
 
@@ -76,6 +79,7 @@ impl Daemon {
         if is_laggy == std::mem::replace(&mut self.is_paused, is_laggy) {
             return;
         }
+
         let text = match is_laggy {
             true => "no answer from the monitors for mds_beacon_grace: clients wait",
             false => "the monitors answer again",
@@ -90,11 +94,13 @@ impl Daemon {
         if self.ending.as_ref().is_some_and(|(_, deadline)| self.now >= *deadline) {
             return self.exit(Exit::Stopped, out);
         }
+
         self.tick_monitor(out);
         if self.now < self.rados_ticked || self.now.since(self.rados_ticked) >= RADOS_TICK {
             self.rados_ticked = self.now;
             self.tell_rados(RadosEvent::Tick, out);
         }
+
         if !self.is_paused {
             self.tell_rank(RankEvent::Tick);
         }
@@ -106,6 +112,7 @@ impl Daemon {
         if self.rados.map().epoch != before {
             self.osdmap_changed(before == Epoch(0), out);
         }
+
         for effect in effects.drain(..) {
             match effect {
                 RadosEffect::Mon(msg) => out.push(Effect::Mon(msg)),
@@ -126,6 +133,7 @@ impl Daemon {
                 RadosEffect::Notified { .. } | RadosEffect::WatchLost(..) => {}
             }
         }
+
         self.rados.recycle(effects);
     }
 
@@ -146,6 +154,7 @@ impl Daemon {
                     RankEffect::Log(level, text) => self.log(level, text, out),
                 }
             }
+
             if self.rank_effects.is_empty() {
                 self.rank_effects = effects;
             }

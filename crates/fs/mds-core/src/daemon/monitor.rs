@@ -41,6 +41,7 @@ fn refusal(map: &MdsMap, rank: i32) -> Option<String> {
     {
         return Some(format!("its stored format has the unknown feature {}", unknown.trailing_zeros()));
     }
+
     let has_several = rank != 0 || map.in_ranks.len() > 1;
     has_several.then(|| "it has several ranks, and loligo's MDS serves one: set max_mds to 1".to_owned())
 }
@@ -56,8 +57,10 @@ impl Daemon {
         if self.global_id != 0 && self.global_id != global_id {
             return self.exit(Exit::Respawn("the monitors gave it another global id".into()), out);
         }
+
         (self.global_id, self.is_mon_open) = (global_id, true);
         self.beacons.session_ended();
+
         // First, since the monitors replace a daemon that stays away for a second.
         self.send_beacon(out);
         self.send_mon(&MMonSubscribe::one("mdsmap", 0, false), out);
@@ -80,6 +83,7 @@ impl Daemon {
             }
             _ => self.tell_rados(rados_core::Event::Mon(msg), out),
         }
+
         Ok(())
     }
 
@@ -94,9 +98,11 @@ impl Daemon {
             return;
         }
         let mut sys_info = if boots { self.identity.metadata.clone() } else { Default::default() };
+
         // By this our monitors know that it serves one rank, and is back at once when its session breaks.
         sys_info.insert("implementation".into(), "loligo".into());
         sys_info.insert("addr".into(), self.identity.addrs.to_string());
+
         let beacon = MMdsBeacon {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             fsid: self.rados.map().fsid,
@@ -142,8 +148,10 @@ impl Daemon {
             // The rank does not exist yet, so `mds repaired` could never name it.
             return self.refuse(why, out);
         }
+
         let text = format!("the file system {} is damaged: {why}", self.map.fs_name);
         self.log(Level::ERROR, text.clone(), out);
+
         // A follower may have read what the active daemon was just changing.
         let wanted = if self.state() == state::STANDBY_REPLAY { state::DNE } else { state::DAMAGED };
         self.leave(wanted, Exit::Respawn(text), out);
@@ -153,8 +161,10 @@ impl Daemon {
         if map.epoch <= self.map.epoch {
             return;
         }
+
         let before = self.state();
         self.map = Arc::new(map);
+
         let Some(info) = self.info() else {
             if before != state::BOOT {
                 let is_replaced = self.map.mds_info.values().any(|i| i.name == self.identity.name);
@@ -166,6 +176,7 @@ impl Daemon {
             }
             return;
         };
+
         let rank = info.rank;
         let state = info.state;
         if state != before && self.ending.is_none() {
@@ -173,14 +184,17 @@ impl Daemon {
             let text = format!("{} in epoch {} of the MDS map", state::name(state), self.map.epoch);
             self.log(Level::INFO, text, out);
         }
+
         // The monitors ignore what a daemon wants until it has seen its newest map. And the answer to a first
         // beacon may have been lost, without which the daemon is laggy.
         if self.want_state != state || before == state::BOOT {
             self.send_beacon(out);
         }
+
         if rank == RANK_NONE || self.ending.is_some() {
             return;
         }
+
         match refusal(&self.map, rank) {
             Some(why) => self.refuse(&why, out),
             None => self.pass_map_on(out),
@@ -198,6 +212,7 @@ impl Daemon {
                 out,
             );
         }
+
         if is_first {
             self.send_beacon(out);
         }
@@ -219,10 +234,12 @@ impl Daemon {
         if !is_fenced || self.passed_on == self.map.epoch || self.ending.is_some() {
             return;
         }
+
         self.passed_on = self.map.epoch;
         if self.rank.is_some() {
             return self.tell_rank(RankEvent::MdsMap(self.map.clone()));
         }
+
         out.push(Effect::Named(rank));
         let map = self.map.clone();
         let settings = self.options.rank.clone();
@@ -245,6 +262,7 @@ impl Daemon {
             serde_json::json!({"prefix": "osd blocklist", "blocklistop": "add", "addr": addr.to_string()});
         let command = MMonCommand::new(self.rados.map().fsid, json.to_string(), Bytes::new());
         self.last_mon_request += 1;
+
         let id = AskId(self.last_mon_request);
         self.blocklisting.insert(id, addr);
         self.tell_rados(rados_core::Event::MonRequest(id, Message::new(&command, FEATURES)), out);
@@ -268,10 +286,12 @@ impl Daemon {
             self.log(Level::WARN, "the monitor does not answer beacons: trying another one".into(), out);
             out.push(Effect::ReopenMon);
         }
+
         // With a short grace, stock's interval would leave no time for an answer.
         if self.beacons.is_due(now, self.options.beacon_interval.min(self.options.beacon_grace / 3)) {
             self.send_beacon(out);
         }
+
         for (_, addr) in self.blocklist_retries.extract_if(.., |(due, _)| *due <= now).collect::<Vec<_>>() {
             self.blocklist(addr, out);
         }
@@ -283,6 +303,7 @@ impl Daemon {
             if self.log_window.0.sec != self.now.sec {
                 self.log_window = (self.now, 0);
             }
+
             self.log_window.1 += 1;
             if self.log_window.1 <= LOG_LINES_PER_SECOND || level == Level::ERROR {
                 self.log_seq += 1;
@@ -296,12 +317,14 @@ impl Daemon {
                     msg: text.clone(),
                     channel: "cluster".into(),
                 };
+
                 self.send_mon(
                     &MLog { fsid: self.rados.map().fsid, entries: vec![entry], ..MLog::default() },
                     out,
                 );
             }
         }
+
         out.push(Effect::Log(level, text));
     }
 }

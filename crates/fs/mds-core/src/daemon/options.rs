@@ -40,12 +40,14 @@ impl Options {
             Ok(seconds) if (0.1..=1e6).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
             _ => Err(format!("{name} = {value}: it takes from 0.1 to 1000000 seconds")),
         };
+
         match name {
             "mds_beacon_interval" => self.beacon_interval = seconds()?,
             "mds_beacon_grace" => self.beacon_grace = seconds()?,
             "mds_join_fs" => self.join_fs = value.to_owned(),
             _ => return self.rank.set(name, value),
         }
+
         Ok(())
     }
 }

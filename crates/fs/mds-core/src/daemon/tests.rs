@@ -31,20 +31,25 @@ impl World {
         w.event(Event::MonOpened { global_id: GID });
         w.osdmap(1, false);
         assert_eq!(w.answer_beacons(), [state::BOOT]);
+
         w.mdsmap(state::STANDBY, |_| {});
         assert_eq!(w.answer_beacons(), [state::STANDBY]);
         w
     }
+
     fn event(&mut self, event: Event) {
         self.daemon.handle(self.now, event, &mut self.effects);
     }
+
     fn monitor_sends(&mut self, payload: &impl Payload) {
         self.event(Event::Mon(Message::new(payload, Features::ALL)));
     }
+
     fn advance(&mut self, seconds: u64) {
         self.now = self.now + Duration::from_secs(seconds);
         self.event(Event::Tick);
     }
+
     fn osdmap(&mut self, epoch: u32, is_blocklisted: bool) {
         let mut map = OsdMap { epoch: Epoch(epoch), ..OsdMap::default() };
         if is_blocklisted {
@@ -53,6 +58,7 @@ impl World {
         let maps = [(map.epoch, map.to_bytes(Features(types::features::SUPPORTED)))].into();
         self.monitor_sends(&MOsdMap { maps, ..MOsdMap::default() });
     }
+
     fn mdsmap(&mut self, state: i32, edit: impl FnOnce(&mut MdsMap)) {
         self.epoch = self.epoch.next();
         let rank = if state == state::STANDBY { RANK_NONE } else { 0 };
@@ -61,15 +67,18 @@ impl World {
             MdsMap { epoch: self.epoch, metadata_pool: 1, data_pools: vec![2], ..MdsMap::default() };
         map.mds_info.insert(GID, info);
         edit(&mut map);
+
         self.monitor_sends(&MMdsMap {
             epoch: map.epoch,
             encoded: map.to_bytes(Features::ALL),
             ..MMdsMap::default()
         });
     }
+
     fn remove_from_map(&mut self) {
         self.mdsmap(state::STANDBY, |map| map.mds_info.clear());
     }
+
     /// The states that the beacons so far have asked for.
     fn answer_beacons(&mut self) -> Vec<i32> {
         let beacon = |effect| if let Effect::Mon(msg) = effect { msg.decode().ok() } else { None };
@@ -77,6 +86,7 @@ impl World {
         beacons.iter().for_each(|beacon| self.monitor_sends(beacon));
         beacons.iter().map(|beacon| beacon.state).collect()
     }
+
     fn exit(&self) -> Option<&Exit> {
         self.effects.iter().find_map(|effect| if let Effect::Exit(exit) = effect { Some(exit) } else { None })
     }
@@ -103,6 +113,7 @@ fn a_daemon_that_is_removed_or_blocklisted_or_renumbered_respawns() {
             w.advance(2);
         },
     ];
+
     for cause in causes {
         let mut w = World::standby();
         cause(&mut w);
@@ -140,6 +151,7 @@ fn without_answers_it_tries_another_monitor_and_then_pauses_its_rank() {
     w.mdsmap(state::REPLAY, |_| {});
     (0..10).for_each(|_| w.advance(1));
     assert!(w.effects.iter().any(|effect| matches!(effect, Effect::ReopenMon)) && !w.daemon.is_paused());
+
     w.advance(6);
     assert!(w.daemon.is_paused());
     w.effects.clear();

@@ -82,6 +82,7 @@ fn new_mode(old: Mode, args: &SetattrArgs) -> Mode {
     if mask.contains(Mask::MODE) {
         return old.with_permissions(args.mode.permissions());
     }
+
     let both = mask.intersects(Mask::UID | Mask::GID | Mask::KILL_SGUID) && old.permissions() & 0o111 != 0;
     let cleared = |bit, flag| if old.is_file() && (both || mask.contains(flag)) { bit } else { 0 };
     let cleared = cleared(Mode::SETUID, Mask::KILL_SUID) | cleared(Mode::SETGID, Mask::KILL_SGID);
@@ -94,12 +95,14 @@ fn apply(inode: &mut Inode, args: &SetattrArgs, stamp: Utime) {
     if mask.contains(Mask::SIZE) {
         inode.mtime = stamp;
     }
+
     for (flag, field, value) in [(Mask::UID, &mut inode.uid, args.uid), (Mask::GID, &mut inode.gid, args.gid)]
     {
         if mask.contains(flag) {
             *field = value;
         }
     }
+
     for (flag, field, value) in [
         (Mask::MTIME, &mut inode.mtime, args.mtime),
         (Mask::ATIME, &mut inode.atime, args.atime),
@@ -109,9 +112,11 @@ fn apply(inode: &mut Inode, args: &SetattrArgs, stamp: Utime) {
             *field = value;
         }
     }
+
     if mask.intersects(Mask::MTIME | Mask::ATIME | Mask::BTIME) {
         inode.time_warp_seq = inode.time_warp_seq.wrapping_add(1);
     }
+
     touch(inode, stamp);
 }
 

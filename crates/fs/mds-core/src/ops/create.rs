@@ -70,6 +70,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest, args: &OpenArgs
     if found.target.is_some() && !args.flags.contains(OpenFlags::EXCL) {
         return open_existing(cx, request, args, found);
     }
+
     let at = cx.last_name(request, found)?;
     let mut layout = layout::for_new_file(cx, at.dir);
     let fields = Layout {
@@ -79,16 +80,19 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest, args: &OpenArgs
         pool: PoolId(args.pool.into()),
         ..Layout::NONE
     };
+
     let wanted = layout::with_fields(&layout, &fields);
     layout::check(cx, request, &wanted, &layout)?;
     if wanted != *layout {
         cx.check(request, at.dir, Access::POLICY)?;
         layout = Arc::new(wanted);
     }
+
     let mut inode = Inode { mode: Mode::new(FileType::File, args.mode.0), layout, ..Inode::default() };
     if args.flags.writes() {
         inode.client_ranges.set(cx.client, cx.first_range(&inode.layout));
     }
+
     let ino = add(cx, request, &at, inode)?;
     cx.open(ino, args.flags.wanted());
     Ok(at.reply(Some(ino)))
@@ -100,6 +104,7 @@ pub(super) fn mknod(cx: &mut Context, request: &MClientRequest, args: &MknodArgs
         FileType::Dir | FileType::Symlink | FileType::Unknown(_) => return Err(Errno::EINVAL.into()),
         file_type => Mode::new(file_type, args.mode.0),
     };
+
     let at = cx.resolve_name(request, &request.path)?;
     let layout = layout::for_new_file(cx, at.dir);
     let ino = add(cx, request, &at, Inode { mode, rdev: args.rdev, layout, ..Inode::default() })?;
@@ -117,6 +122,7 @@ pub(super) fn symlink(cx: &mut Context, request: &MClientRequest) -> Result<Repl
     refuse_if(target.is_empty(), Errno::ENOENT)?;
     refuse_if(target.len() > PATH_MAX, Errno::ENAMETOOLONG)?;
     refuse_if(target.contains(&0), Errno::EINVAL)?;
+
     let at = cx.resolve_name(request, &request.path)?;
     let mode = Mode::new(FileType::Symlink, 0o777);
     let layout = layout::for_new_file(cx, at.dir);

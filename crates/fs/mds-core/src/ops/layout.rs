@@ -65,6 +65,7 @@ pub(super) fn check(
     if map.data_pools.contains(&layout.pool.0) {
         return Ok(());
     }
+
     // The pool may just have been added.
     Err(if request.mdsmap_epoch > map.epoch {
         Blocked::MdsMap(request.mdsmap_epoch).into()
@@ -88,6 +89,7 @@ pub(super) fn change(
     check(cx, request, &layout, &base)?;
     cx.write(ino, Caps::FILE_SHARED);
     cx.acquire()?;
+
     let inode = cx.node(ino)?.inode();
     refuse_if(!of_dir && (inode.size > 0 || inode.truncate_seq > 1), Errno::ENOTEMPTY)?;
     Ok(store(cx, request, ino, layout))
@@ -136,6 +138,7 @@ pub(super) fn parse_field(
         None if client_epoch > state.osdmap.epoch => Err(Stop::from(Blocked::OsdMap(client_epoch))),
         None => Err(Errno::EINVAL.into()),
     };
+
     match field {
         "stripe_unit" => layout.stripe_unit = number()?,
         "stripe_count" => layout.stripe_count = number()?,
@@ -146,6 +149,7 @@ pub(super) fn parse_field(
         "pool_namespace" => layout.namespace = Bytes::copy_from_slice(value.as_bytes()),
         _ => return Err(Errno::ENODATA.into()),
     }
+
     Ok(())
 }
 
@@ -168,11 +172,13 @@ pub(super) fn show_field(state: &State, inode: &Inode, field: &str) -> Option<St
         if inode.layout.is_set() { (ino, inode.layout.clone()) } else { nearest(state, ino) };
     let pool_name = state.osdmap.pool_name(layout.pool).unwrap_or_default();
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
+
     let inheritance = match (*layout == default_layout(state), owner == ino) {
         (true, _) => "default",
         (false, true) => "set",
         (false, false) => "inherited",
     };
+
     Some(match field {
         "pool_name" => pool_name.to_owned(),
         "pool_id" => layout.pool.0.to_string(),

@@ -64,11 +64,13 @@ impl<'a> Removal<'a> {
         let node = cx.node(ino)?;
         let is_dir = node.inode().mode.is_dir();
         refuse_if(is_dir != of_dir, if is_dir { Errno::EISDIR } else { Errno::ENOTDIR })?;
+
         if is_dir {
             let has_snapshots = node.realm().is_some_and(|realm| !realm.snaps.is_empty());
             cx.read(ino, Caps::FILE_SHARED);
             refuse_if(has_snapshots || !cx.state.store.is_empty(ino)?, Errno::ENOTEMPTY)?;
         }
+
         cx.write(ino, Caps::LINK_SHARED);
         cx.write_name(at.dir, &at.name);
         Ok(Removal { at, ino, change: RealmChange::for_unlink(&cx.state.store, at.dir, entry) })

@@ -46,6 +46,7 @@ fn subject(
         LockRule::Unknown(_) => return Err(Errno::EOPNOTSUPP.into()),
     };
     refuse_if(matches!(args.kind, LockType::Unknown(_)), Errno::EINVAL)?;
+
     let found = cx.resolve(&request.path)?;
     let ino = cx.checked(request, &found, Access::NONE)?;
     let &FileLockArgs { kind, owner, pid, start, length, .. } = args;
@@ -72,10 +73,12 @@ pub(super) fn set(cx: &mut Context, request: &MClientRequest, args: &FileLockArg
             Outcome::TooMany => return Err(too_many()),
         }
     }
+
     // A shared lock frees something too, if it replaces an exclusive one.
     if args.kind != LockType::Exclusive {
         cx.state.wake_lock_waiters(file.0);
     }
+
     Ok(Reply::default())
 }
 

@@ -54,6 +54,7 @@ pub(super) fn by_number(
         // The file may be left only in an old name of that directory.
         cx.load(args.parent)?;
         refuse_if(!cx.node(args.parent)?.inode().mode.is_dir(), Errno::EINVAL)?;
+
         let hash = args.hash & 0xff_ffff;
         let frag = cx.state.store.load_fragment(args.parent, hash)?;
         let entry = cx.state.store.entries(args.parent, frag, snap, 0).find(|(.., entry)| entry.ino == ino);
@@ -62,6 +63,7 @@ pub(super) fn by_number(
             Some(true) | None => cx.load(ino)?,
         }
     }
+
     refuse_if(snap != SnapId::HEAD && !cx.state.store.snap_table().snaps.contains_key(&snap), Errno::ESTALE)?;
     cx.check_at(request, at, cx.inode_at(ino, snap)?, Access::NONE)?;
     refresh(cx, ino, snap, args.mask)?;
@@ -73,6 +75,7 @@ fn primary_name(cx: &mut Context, request: &MClientRequest) -> Result<Option<(In
     let ino = request.path.ino;
     cx.load(ino)?;
     cx.check(request, ino, Access::NONE)?;
+
     let node = cx.node(ino)?;
     let Some((dir, name)) = node.parent().filter(|_| !node.is_stray()) else { return Ok(None) };
     let name = Bytes::copy_from_slice(name);

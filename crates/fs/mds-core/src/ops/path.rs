@@ -89,6 +89,7 @@ impl Context<'_> {
         if let (Some(entry), SnapId::HEAD) = (&entry, snap) {
             self.note_link(dir, name, entry);
         }
+
         Ok(entry)
     }
 
@@ -96,6 +97,7 @@ impl Context<'_> {
     pub(super) fn resolve(&mut self, path: &FilePath) -> Result<Resolved, Stop> {
         let base = path.ino;
         self.load(base)?;
+
         let mut found = Resolved { target: Some(base), snap: SnapId::HEAD, dentry: None, base };
         let mut names = path.components().peekable();
         if names.next_if(|name| name.is_empty()).is_some()
@@ -104,12 +106,14 @@ impl Context<'_> {
             refuse_if(!self.node(base)?.inode().mode.is_dir(), Errno::ENOTDIR)?;
             found.snap = realms::find_snapshot(&self.state.store, base, name).ok_or(Errno::ENOENT)?;
         }
+
         for name in names {
             refuse_if(name.is_empty(), Errno::EINVAL)?;
             let dir = found.target.ok_or(Errno::ENOENT)?;
             found.target = self.find(dir, name, found.snap)?.map(|entry| entry.ino);
             found.dentry = Some((dir, path.path.slice_ref(name)));
         }
+
         Ok(found)
     }
 
@@ -142,10 +146,12 @@ impl Context<'_> {
         let limits = &self.state.settings;
         refuse_if(new.entry.is_some() || matches!(&new.name[..], b"." | b".."), Errno::EEXIST)?;
         refuse_if(new.name.contains(&0), Errno::EINVAL)?;
+
         let too_long =
             new.name.len() > NAME_MAX || request.alternate_name.len() as u64 > limits.alternate_name_max;
         refuse_if(too_long, Errno::ENAMETOOLONG)?;
         self.check_pool_space(request, new.dir)?;
+
         let entries = self.node(new.dir)?.inode().dirstat.entries().unsigned_abs();
         let is_full = (limits.dir_max_entries != 0 && entries >= limits.dir_max_entries)
             || self.state.store.fragment_len(new.dir, &new.name) >= limits.fragment_size_max;

@@ -60,6 +60,7 @@ fn entry_bytes(store: &Store, ino: Ino, snap: SnapId) -> usize {
 fn copy_names<'b>(entries: Vec<(&[u8], Entry)>, buffer: &'b mut Vec<u8>) -> Vec<(&'b [u8], Entry)> {
     buffer.reserve_exact(entries.iter().map(|(name, _)| name.len()).sum());
     entries.iter().for_each(|(name, _)| buffer.extend_from_slice(name));
+
     let mut rest = &buffer[..];
     let copy = |(name, entry): (&[u8], Entry)| {
         let copied;
@@ -134,6 +135,7 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
             cx.state.caps.prefetch(batch.clone().map(|entry| entry.ino));
             cx.state.store.prefetch(batch.map(|entry| entry.slot));
         }
+
         cx.state.store.focus(entry.ino, entry.slot);
         if !budget
             .take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
@@ -141,6 +143,7 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
             to_end = false;
             break;
         }
+
         if snap == SnapId::HEAD {
             cx.note_link(dir, name, entry);
         }

@@ -22,6 +22,7 @@ fn directory(cx: &mut Context, request: &MClientRequest) -> Result<(Ino, Realm),
     cx.load(dir)?;
     cx.check(request, dir, Access::SNAPSHOT)?;
     refuse_if(!cx.node(dir)?.inode().mode.is_dir(), Errno::ENOTDIR)?;
+
     let limits = &cx.state.settings;
     refuse_if(
         !(limits.snap_min_uid..=limits.snap_max_uid).contains(&request.caller_uid.into()),

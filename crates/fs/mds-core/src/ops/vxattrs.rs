@@ -65,6 +65,7 @@ pub(super) fn get(cx: &mut Context, request: &MClientRequest) -> Result<Reply, S
         Vxattr::Subvolume if is_dir => Some(u8::from(is_subvolume(cx, ino)?).to_string()),
         _ => None,
     };
+
     let value = VxattrValue { value: value.ok_or(Errno::ENODATA)?.into() };
     cx.read(ino, Caps::NONE);
     cx.acquire()?;
@@ -79,6 +80,7 @@ pub(super) fn set(
 ) -> Result<Reply, Stop> {
     let ino = cx.resolve_head(request, Access::POLICY)?;
     cx.check_pool_space(request, ino)?;
+
     let value = str::from_utf8(&request.data).map_err(|_| Errno::EINVAL)?;
     let is_dir = cx.node(ino)?.inode().mode.is_dir();
     match name {
@@ -90,6 +92,7 @@ pub(super) fn set(
                 None => assignments(field, value)?,
             };
             refuse_if(fields.is_empty(), Errno::EINVAL)?;
+
             let mut new = old.clone();
             fields
                 .into_iter()
@@ -130,6 +133,7 @@ fn set_policy(
     }
     cx.read(dir, Caps::NONE);
     cx.acquire()?;
+
     let realm = flags.map(|flags| fs_types::Realm { flags, ..realms::realm_or_new(&cx.state.store, dir) });
     let stamp = cx.stamp(request);
     cx.commit(request, |txn| {
@@ -140,9 +144,11 @@ fn set_policy(
             txn.set_realm(dir, realm);
         }
     });
+
     if splits {
         cx.state.announce_subtree(dir, None);
     }
+
     Ok(Reply { target: Some(dir), ..Reply::default() })
 }
 
@@ -162,6 +168,7 @@ fn set_quota(
         };
         *limit = number.and_then(|number| number.try_into().ok()).ok_or(Errno::EINVAL)?;
     }
+
     // Clients find the quotas above a file by going up its realms.
     let new_realm = (quota.is_set() && node.realm().is_none()).then_some(RealmFlags::NONE);
     let reply = set_policy(cx, request, dir, new_realm, |rare| rare.quota = quota)?;
@@ -204,6 +211,7 @@ fn set_subvolume(cx: &mut Context, request: &MClientRequest, dir: Ino, on: bool)
         cx.read(dir, Caps::NONE);
         return cx.acquire().map(|()| Reply::default());
     }
+
     refuse_if(on && realms::subvolume_of(&cx.state.store, dir).is_some(), Errno::EINVAL)?;
     let others = cx.node(dir)?.realm().map_or(RealmFlags::NONE, |realm| realm.flags & !RealmFlags::SUBVOLUME);
     set_policy(cx, request, dir, Some(others | RealmFlags::SUBVOLUME.when(on)), |_| {})

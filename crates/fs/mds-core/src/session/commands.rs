@@ -43,11 +43,13 @@ impl State {
                     Box::new(move |_, _, record| record.metadata.get(key) == Some(value.as_bytes()))
                 }
             };
+
             clients.retain(|client| {
                 let both = self.sessions.get(*client).zip(self.store.session(*client));
                 both.is_some_and(|(session, record)| passes(*client, session, record))
             });
         }
+
         Ok(clients)
     }
 
@@ -60,6 +62,7 @@ impl State {
             record.metadata.entries.iter().map(|(key, value)| (text(key), text(value).into())).collect();
         let bits = format!("{:#018x}", session.features.0.first().unwrap_or(&0));
         metadata.insert("client_features".into(), json!({"feature_bits": bits}));
+
         Some(json!({
             "id": client.0,
             "auth_name": {"type": types::EntityType::CLIENT.0, "id": session.key_name},

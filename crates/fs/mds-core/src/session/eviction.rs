@@ -26,6 +26,7 @@ impl State {
             return;
         };
         session.status = Status::Evicting;
+
         let addr = session.addr;
         let connection = session.connection.take();
         self.counters.evictions += 1;
@@ -33,10 +34,12 @@ impl State {
         if let Some(id) = connection {
             self.close(id);
         }
+
         if blocklist && !self.osdmap.is_blocklisted(&addr) {
             self.abandon_requests(client);
             return self.effects.push(RankEffect::Blocklist(addr));
         }
+
         self.barrier = self.barrier.max(self.osdmap.epoch);
         self.end_session(client, false);
     }
@@ -87,6 +90,7 @@ impl State {
                 offenders.insert(holder, format!("it is silent, and holds a lock on {}", self.describe(ino)));
             }
         }
+
         let limit = if self.is_under_pressure() { autoclose } else { autoclose.max(SILENCE_MAX) };
         for client in self.sessions.clients().collect::<Vec<_>>() {
             let silence = self.silence(client);
@@ -99,6 +103,7 @@ impl State {
                 self.mark_absent(client, true);
             }
         }
+
         for (client, reason) in offenders {
             self.evict(client, &reason, self.settings.blocklist_on_timeout);
         }
@@ -125,6 +130,7 @@ impl State {
             };
             offenders.entry(client).or_insert_with(|| format!("{why} {revoking} on {}", self.describe(ino)));
         }
+
         offenders
     }
 
@@ -150,13 +156,16 @@ impl State {
         let Some(cap) = self.caps.get(ino, client).copied().filter(|_| self.is_silent(client)) else {
             return false;
         };
+
         // All that a client can change of a directory is its times, which it may as well flush late.
         let is_dir = self.store.node(ino).is_some_and(|node| node.inode().mode.is_dir());
         if cap.revoking().is_empty() || (cap.revoking().intersects(Caps::ANY_WR) && !is_dir) {
             return false;
         }
+
         self.mark_outdated(client);
         self.caps.expire_revocation(ino, client);
+
         // Its reads should not keep a writer from buffering. It says again what it wants when it confirms.
         if !cap.granted.intersects(Caps::ANY_FILE_WR) {
             self.caps.want(ino, client, Some(cap.issue_seq), Caps::NONE);

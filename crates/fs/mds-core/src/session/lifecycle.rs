@@ -69,11 +69,13 @@ impl State {
         else {
             return false;
         };
+
         (session.peer, session.addr) = (Some(connection.peer.clone()), connection.peer.addr);
         session.key_name = AuthName::parse(&connection.peer.entity).unwrap_or_default().id;
         if let Some(old) = session.connection.replace(id) {
             self.close(old);
         }
+
         true
     }
 
@@ -157,6 +159,7 @@ impl State {
             Some(_) => self.end_session(client, false),
             None => {}
         }
+
         if let Some(reason) =
             self.refusal(&peer, &metadata.features).or_else(|| self.open_refusal(&peer, &metadata))
         {
@@ -164,6 +167,7 @@ impl State {
                 Level::INFO,
                 format!("refused a session of {client} ({} at {}): {reason}", peer.entity, peer.addr),
             );
+
             let mut reject = MClientSession::new(SessionOp::Reject, 0);
             if metadata.features.has(feature::MIMIC) {
                 reject.metadata.set("error_string", reason);
@@ -171,6 +175,7 @@ impl State {
             }
             return self.send_last(id, Seq(0), &reject);
         }
+
         let inst = ClientInst { name: client.name(), addr: peer.addr };
         let auth_name = AuthName::parse(&peer.entity);
         let record = SessionRecord {
@@ -179,6 +184,7 @@ impl State {
             auth_name: auth_name.unwrap_or_default(),
             ..SessionRecord::default()
         };
+
         self.sessions.insert(client, Session::new(&record, Status::Open, self.now));
         self.bind(id);
         let seq = self.store.open_session(record);
@@ -195,9 +201,11 @@ impl State {
                 open.metadata.features.insert(feature::HAS_OWNER_UIDGID);
             }
         }
+
         if has(feature::MDS_AUTH_CAPS_CHECK) {
             open.cap_auths = self.cap_auths(client);
         }
+
         self.send_after(seq, client, &open, 0);
     }
 
@@ -207,9 +215,11 @@ impl State {
         if let Some(session) = self.sessions.get_mut(client) {
             session.renewed = self.now;
         }
+
         if message.oldest_client_tid > 0 {
             self.store.trim_requests(client, message.oldest_client_tid);
         }
+
         let seq = self.mark_absent(client, false);
         self.send_after(seq, client, &MClientSession::new(SessionOp::RenewCaps, message.seq), 0);
     }
@@ -224,6 +234,7 @@ impl State {
         let Some(record) = self.store.session(client).filter(|_| self.is_absent(client) != is_absent) else {
             return Seq::NONE;
         };
+
         let inst = record.inst.clone();
         let auth_name = record.auth_name.clone();
         let mut metadata = record.metadata.clone();
@@ -232,6 +243,7 @@ impl State {
         } else {
             metadata.entries.remove(ABSENT.as_bytes());
         }
+
         self.store.open_session(SessionRecord { inst, auth_name, metadata, ..SessionRecord::default() })
     }
 
@@ -253,20 +265,24 @@ impl State {
             // Or the client could bring its caps to a next daemon, after others have got them.
             self.floor = seq;
         }
+
         if let Some(id) = session.connection {
             self.close(id);
         }
+
         self.recovery.awaited.remove(&client);
         self.abandon_requests(client);
         self.session_ended(client);
         for dir in self.leases.release_all(client) {
             self.waiters.wake(Blocked::Caps(dir));
         }
+
         for batch in self.caps.of(client).collect::<Vec<_>>().chunks(mds_store::PREFETCH_BATCH) {
             self.caps.prefetch(batch.iter().copied());
             self.store.prefetch(batch.iter().filter_map(|ino| Some(self.caps.get(*ino, client)?.slot)));
             batch.iter().for_each(|ino| self.remove_cap(*ino, client, is_flushed));
         }
+
         for (successor, reply) in session.successors {
             self.send(successor, &MClientReclaimReply { epoch: self.osdmap.epoch, ..reply });
         }
@@ -281,6 +297,7 @@ impl State {
         if message.flags.contains(ReclaimFlags::FINISH) {
             return;
         }
+
         let key_of = |client| self.sessions.get(client).map(|session| &session.key_name);
         let result = match self.session_with_uuid(&message.uuid).filter(|(old, _)| *old != client) {
             _ if message.uuid.is_empty() => Errno::EINVAL.negated(),
@@ -293,6 +310,7 @@ impl State {
                     session.successors.retain(|(successor, _)| *successor != client);
                     session.successors.push((client, reply));
                 }
+
                 return self.evict(
                     old,
                     &format!("{client} reclaims its session"),

@@ -40,12 +40,15 @@ fn a_stat_gets_the_writers_size_once_it_is_durable_and_costs_no_writeback() {
     let mut lab = Lab::new();
     let file = lab.create(X, "f");
     lab.wait(1);
+
     let stat = lab.submit(Y, &getattr(file));
     assert_eq!(lab.bits(X, file), "pAsLsXsFscrb");
     lab.is_stalled = true;
+
     let flush = lab.flush(X, file, 1234);
     lab.send(X, &flush, 1);
     assert_eq!((lab.reply(Y, stat), acks(&mut lab, X)), (None, 0));
+
     lab.is_stalled = false;
     lab.settle();
     assert_eq!((target(&lab.reply(Y, stat).unwrap()).size, acks(&mut lab, X)), (1234, 1));
@@ -58,11 +61,13 @@ fn an_undurable_change_is_shown_to_its_author_alone() {
     for (client, name) in [(X, "a"), (Y, "b"), (X, "c")] {
         lab.create(client, name);
     }
+
     lab.wait(1);
     lab.is_stalled = true;
     assert!(!lab.call(X, &create(Ino::ROOT, "x")).safe);
     target(&lab.call(X, &lookup(Ino::ROOT, "x")));
     assert!(!lab.call(Y, &create(Ino::ROOT, "y")).safe, "other names of the directory do not wait");
+
     let lookup_tid = lab.submit(Y, &lookup(Ino::ROOT, "x"));
     assert_eq!(lab.reply(Y, lookup_tid), None);
     lab.is_stalled = false;
@@ -77,6 +82,7 @@ fn writers_of_one_directory_revoke_nothing_from_each_other() {
     lab.create(X, "first");
     assert_eq!(lab.bits(X, Ino::ROOT), "pAsLsXsFsx", "a sole writer keeps the listing");
     lab.create(Y, "second");
+
     let before = lab.rank.counters().revocations;
     for n in 0..20 {
         lab.create([X, Y][n % 2], &n.to_string());
@@ -113,9 +119,11 @@ fn a_name_changes_only_when_its_lease_is_back_or_over() {
         let reply = lab.call(Y, &lookup(Ino::ROOT, name));
         assert!(reply.decode_trace().unwrap().dentry.unwrap().lease.duration_ms > 0);
     }
+
     let unlinks = ["a", "b"].map(|name| lab.submit(X, &request(Op::Unlink, Ino::ROOT, name)));
     lab.obey_all();
     assert_eq!(lab.reply(X, unlinks[0]), None);
+
     let revocation = lab.take::<MClientLease>(Y).remove(0);
     lab.send(Y, &MClientLease { action: LeaseAction::Release, ..revocation }, 0);
     assert_eq!(unlinks.map(|tid| lab.reply(X, tid).is_some()), [true, false]);
@@ -129,11 +137,13 @@ fn lookups_do_not_starve_a_change() {
     let file = lab.create(X, "f");
     lab.close(X, file);
     lab.call(Y, &getattr(file));
+
     let chmod = lab.submit(
         X,
         &setattr(file, SetattrArgs { mask: SetattrMask::MODE, mode: Mode(0o600), ..Default::default() }),
     );
     lab.mount(13, "allow *", &[]);
+
     let stat = lab.submit(13, &getattr(file));
     assert!(!target(&lab.reply(13, stat).unwrap()).cap.caps.contains(Caps::AUTH_SHARED));
     assert_eq!(lab.reply(X, chmod), None);
@@ -147,9 +157,11 @@ fn max_size_is_granted_when_it_is_durable() {
     let file = lab.create(X, "f");
     lab.wait(1);
     lab.is_stalled = true;
+
     let more = MClientCaps { max_size: 100 << 20, ..lab.report(X, file) };
     lab.send(X, &more, 0);
     assert_eq!(lab.cap(X, file).max_size, 4 << 20);
+
     lab.is_stalled = false;
     lab.settle();
     assert_eq!(lab.cap(X, file).max_size, 204 << 20);
@@ -165,9 +177,11 @@ fn nobody_reads_or_writes_during_a_truncation_and_a_repeated_flush_does_not_undo
     lab.is_stalled = true;
     lab.call(X, &setattr(file, SetattrArgs { mask: SetattrMask::SIZE, size: 10, ..Default::default() }));
     assert!(!lab.cap(X, file).caps.intersects(Caps::FILE_RD | Caps::FILE_WR));
+
     lab.is_stalled = false;
     lab.wait(1);
     assert_eq!(lab.bits(X, file), LONER);
+
     lab.send(X, &flush, 1);
     lab.wait(1);
     assert_eq!((acks(&mut lab, X), target(&lab.call(Y, &getattr(file))).size), (2, 10));
@@ -178,10 +192,12 @@ fn a_wrong_cap_id_and_a_key_without_rights_change_nothing() {
     let mut lab = Lab::new();
     let file = lab.create(X, "f");
     lab.close(X, file);
+
     let flush = MClientCaps { cap_id: 999, ..lab.flush(X, file, 5) };
     lab.send(X, &flush, 1);
     lab.mount(13, "allow r", &[]);
     lab.call(13, &getattr(file));
+
     let flush = MClientCaps { wanted: OpenFlags::RDWR.wanted(), ..lab.flush(13, file, 6) };
     lab.send(13, &flush, 1);
     lab.obey_all();
@@ -197,12 +213,15 @@ fn a_snapshot_gets_what_its_writer_flushes_later() {
     let snap = target(&lab.call(Y, &request(Op::Mksnap, dir, "/s"))).snap;
     let later = MClientCaps { snap_follows: snap, ..lab.flush(X, file, 900) };
     lab.send(X, &later, 1);
+
     let lookup_tid = lab.submit(Y, &request(Op::Lookup(Caps::ANY_SHARED), dir, "/s/f"));
     assert_eq!((lab.reply(Y, lookup_tid), lab.bits(X, file)), (None, "pAsLsXsFscr".into()));
+
     let earlier =
         MClientCaps { op: CapOp::FlushSnap, cap_id: 0, size: 100, snap_follows: SnapId(1), ..later };
     lab.send(X, &earlier, 2);
     lab.obey_all();
+
     let old = target(&lab.reply(Y, lookup_tid).unwrap());
     assert_eq!((old.snap, old.size, old.cap.caps.to_string()), (snap, 100, "pAsLsXsFscr".into()));
     assert_eq!(target(&lab.call(Y, &getattr(file))).size, 900);
@@ -217,6 +236,7 @@ fn caps_are_recalled_beyond_the_limit_and_health_names_who_keeps_them() {
     (0..10).for_each(|n| _ = lab.create(X, &n.to_string()));
     lab.wait(1);
     assert!(lab.take::<MClientSession>(X).iter().any(|m| (m.op, m.max_caps) == (SessionOp::RecallState, 5)));
+
     lab.wait(62);
     assert_eq!(
         lab.health(),
@@ -234,6 +254,7 @@ fn a_client_whose_caps_overfill_the_cache_is_slowed_and_no_other() {
         (is_full && lab.reply(X, tid).is_none()).then_some(tid)
     });
     assert!(lab.rank.store().cache_bytes() < store.cache_bytes / 8 * 9);
+
     let tid = lab.submit(Y, &request(Op::Lookup(Caps::NONE), Ino::ROOT, "0"));
     assert_eq!(lab.reply(Y, tid).map(|reply| reply.result), Some(0));
     lab.wait(1);
@@ -244,6 +265,7 @@ fn a_client_whose_caps_overfill_the_cache_is_slowed_and_no_other() {
 fn an_unknown_op_gets_an_error_and_a_malformed_message_ends_its_connection() {
     let mut lab = Lab::new();
     assert_eq!(lab.call(X, &request(Op::Unknown(0x777), Ino::ROOT, "")).result, Errno::EOPNOTSUPP.negated());
+
     let mut cut = messages::Message::new(&getattr(Ino::ROOT), denc::Features::ALL);
     cut.front.truncate(20);
     lab.send_raw(X, cut);
@@ -262,10 +284,12 @@ fn a_flush_is_acknowledged_before_its_client_gets_the_next_value_of_those_fields
         &setattr(file, SetattrArgs { mode: Mode(0o600), mask: SetattrMask::MODE, ..Default::default() }),
     );
     lab.take::<MClientCaps>(X);
+
     let flush = MClientCaps { dirty: Caps::AUTH_EXCL, mode: Mode(0o100640), ..lab.flush(X, file, 0) };
     lab.send(X, &flush, 1);
     lab.is_stalled = false;
     lab.wait(1);
+
     let messages = lab.take::<MClientCaps>(X);
     let at = |is_it: fn(&MClientCaps) -> bool| messages.iter().position(is_it).unwrap();
     assert!(at(|m| m.op == CapOp::FlushAck) < at(|m| m.mode.permissions() == 0o600), "{messages:?}");

@@ -17,10 +17,12 @@ fn the_rank_is_active_as_soon_as_all_are_back_and_knows_their_caps() {
     lab.wait(1);
     lab.fail_over();
     lab.come_back(Y);
+
     let stat = lab.submit(Y, &getattr(file));
     assert_eq!(lab.state(), state::RECONNECT);
     lab.come_back(X);
     assert_eq!((lab.state(), lab.reply(Y, stat)), (state::ACTIVE, None));
+
     let flush = lab.flush(X, file, 42);
     lab.send(X, &flush, 1);
     assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 42);
@@ -64,6 +66,7 @@ fn a_flush_for_bits_that_were_given_back_comes_before_the_next_stat() {
     lab.fail_over();
     lab.client(X).caps.get_mut(&file).unwrap().caps = Caps::PIN;
     lab.come_back(Y);
+
     let stat = lab.submit(Y, &getattr(file));
     lab.connect(X, "allow *");
     let flush = MClientCaps { seq: 0, issue_seq: 0, ..lab.flush(X, file, 42) };
@@ -79,6 +82,7 @@ fn a_writer_that_does_not_come_back_is_fenced_and_its_size_recovered() {
     let file = lab.create(X, "f");
     lab.write_data(file, 3000);
     lab.wait(1);
+
     lab.fail_over();
     lab.come_back(Y);
     lab.wait(46);
@@ -93,6 +97,7 @@ fn a_client_on_the_blocklist_is_not_awaited_and_a_cap_without_an_inode_is_withdr
     let mut lab = Lab::new();
     lab.fail_over();
     lab.blocklist(addr(Y));
+
     let absent = Ino(Ino::FIRST_ALLOCATED.0 + 99_999);
     lab.client(X).caps.insert(absent, Held { id: 5, caps: Caps::PIN, ..Held::default() });
     lab.come_back(X);
@@ -111,6 +116,7 @@ fn a_client_that_was_long_silent_is_not_awaited_unless_it_has_spoken_again() {
     lab.fail_over();
     lab.wait(5);
     assert_eq!(lab.state(), state::RECONNECT);
+
     lab.come_back(Y);
     lab.wait(1);
     assert!(lab.state() == state::ACTIVE && lab.has_session(Y) && !lab.has_session(X));
@@ -125,6 +131,7 @@ fn a_client_that_missed_the_reply_to_its_change_gets_the_new_fields() {
     lab.call(X, &setxattr);
     lab.wait(1);
     lab.fail_over();
+
     lab.take::<MClientCaps>(X);
     lab.connect(X, "allow *");
     lab.send(X, &MClientRequest { num_retry: 1, ..setxattr }, 1);
@@ -142,6 +149,7 @@ fn a_rank_whose_replays_go_with_their_client_still_asks_to_become_active() {
     lab.connect(X, "allow *");
     lab.send(X, &replay(&mkdir, Ino::FIRST_ALLOCATED), 1);
     lab.reconnect(X);
+
     // The monitors' maps come late from here on.
     let now = lab.now;
     let mut map = lab.mdsmap.clone();
@@ -151,6 +159,7 @@ fn a_rank_whose_replays_go_with_their_client_still_asks_to_become_active() {
         effects.clear();
         lab.rank.handle(now, RankEvent::MdsMap(map.clone().into()), effects);
     };
+
     enter(&mut lab, state::REJOIN, &mut effects);
     lab.rank.evict(now, &[format!("id={X}")], &mut effects).unwrap();
     enter(&mut lab, state::CLIENTREPLAY, &mut effects);
@@ -165,10 +174,12 @@ fn a_silent_client_does_not_bring_back_bits_that_were_revoked_meanwhile() {
     let mut lab = Lab::new();
     lab.call(X, &getattr(Ino::ROOT));
     lab.client(X).is_silent = true;
+
     let before = lab.cap(X, Ino::ROOT);
     lab.submit(Y, &create(Ino::ROOT, "f"));
     lab.wait(70);
     lab.fail_over();
+
     // The revocation was lost with the daemon.
     lab.client(X).caps.insert(Ino::ROOT, before);
     lab.come_back(X);
@@ -182,6 +193,7 @@ fn a_reconnect_brings_no_cap_or_lock_outside_the_keys_path() {
     lab.wait(1);
     lab.fail_over();
     lab.connect(X, "allow rw path=/other");
+
     let lock = FileLock { kind: LockType::Exclusive, ..FileLock::default() };
     let cap = CapReconnect {
         ino: file,
@@ -190,9 +202,11 @@ fn a_reconnect_brings_no_cap_or_lock_outside_the_keys_path() {
         flock_locks: vec![lock],
         ..Default::default()
     };
+
     lab.send(X, &MClientReconnect { caps: vec![cap], ..Default::default() }, 0);
     lab.come_back(Y);
     assert!(lab.take::<MClientCaps>(X).iter().all(|m| (m.op, m.ino) == (CapOp::Export, file)));
+
     let args = FileLockArgs { rule: LockRule::Flock, kind: LockType::Exclusive, ..FileLockArgs::default() };
     assert_eq!(lab.call(Y, &request(Op::SetFileLock(args), file, "")).result, 0);
 }
@@ -203,15 +217,18 @@ fn bits_that_were_given_back_stay_away_from_others_until_the_last_repeated_flush
     let file = lab.create(X, "f");
     lab.wait(1);
     lab.fail_over();
+
     let cap = lab.client(X).caps.get_mut(&file).unwrap();
     (cap.caps, cap.wanted, cap.seq, cap.issue_seq) = (Caps::PIN, Caps::NONE, 0, 0);
     lab.come_back(Y);
+
     let stat = lab.submit(Y, &getattr(file));
     lab.connect(X, "allow *");
     for (tid, size) in [(1, 42), (2, 43)] {
         let flush = lab.flush(X, file, size);
         lab.send(X, &flush, tid);
     }
+
     lab.reconnect(X);
     lab.obey_all();
     assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 43);

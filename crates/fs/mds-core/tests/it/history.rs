@@ -72,6 +72,7 @@ impl Realms {
             }
             self.learn(&message.trace);
         }
+
         for reply in std::mem::take(&mut lab.client(client).replies).into_values().flatten() {
             self.learn(&reply.snap_trace);
             let trace = reply.decode_trace().unwrap();
@@ -79,6 +80,7 @@ impl Realms {
             let with_caps = stats.filter(|stat| stat.snap == SnapId::HEAD && !stat.cap.caps.is_empty());
             self.of_inode.extend(with_caps.map(|stat| (stat.ino, stat.cap.realm)));
         }
+
         self.of_inode.retain(|ino, _| lab.client(client).caps.contains_key(ino));
         let used: BTreeSet<Ino> =
             self.of_inode.keys().flat_map(|ino| self.chain(*ino)).map(|r| r.ino).collect();
@@ -98,6 +100,7 @@ fn listed(lab: &mut Lab, base: Ino, path: &str) -> Tree {
         }
         tree.insert(format!("/{name}"), (entry.inode.ino, entry.inode.mode));
     }
+
     tree
 }
 
@@ -110,6 +113,7 @@ fn change(lab: &mut Lab, model: &mut Model, rng: &mut Rng, step: u32) {
     let choice = if linked.is_empty() { 0 } else { rng.below(20) };
     let (from, ino) = linked.get(rng.index(linked.len().max(1))).cloned().unwrap_or_default();
     let two = |op| with_path2(request(op, dir, &to.1), from.0, &from.1);
+
     let snapshot = model.snapshots.keys().nth(rng.index(model.snapshots.len() + 1)).copied();
     let chmod = SetattrArgs { mask: SetattrMask::MODE, mode: Mode(step), ..SetattrArgs::default() };
     let request = match (choice, snapshot.map(|id| &model.snapshots[&id])) {
@@ -126,6 +130,7 @@ fn change(lab: &mut Lab, model: &mut Model, rng: &mut Rng, step: u32) {
         (17, _) if dir != Ino::ROOT => set_xattr(dir, "ceph.dir.subvolume", "1", XattrFlags::NONE),
         _ => setattr(ino, chmod),
     };
+
     let outcome = lab.try_as(X, &request);
     println!(
         "{step}: {} {:?} {:?}: {:?}",
@@ -134,6 +139,7 @@ fn change(lab: &mut Lab, model: &mut Model, rng: &mut Rng, step: u32) {
         request.path2,
         outcome.as_ref().err()
     );
+
     let Ok(reply) = outcome else { return };
     let stat = reply.decode_trace().unwrap().target;
     match (request.op, &stat) {
@@ -151,6 +157,7 @@ fn change(lab: &mut Lab, model: &mut Model, rng: &mut Rng, step: u32) {
         (Op::Rmsnap, _) => model.snapshots.retain(|id, _| Some(*id) != snapshot),
         _ => {}
     }
+
     model.modes.extend(stat.map(|stat| (stat.ino, stat.mode)));
 }
 
@@ -184,6 +191,7 @@ fn run(seed: u64) {
             }
             _ => {}
         }
+
         for (client, realms) in &mut clients {
             realms.follow(&mut lab, *client);
             for ino in
@@ -201,13 +209,16 @@ fn run(seed: u64) {
             }
         }
     }
+
     check_snapshots(&mut lab, &model);
     for Snapshot { dir, name, .. } in model.snapshots.values() {
         lab.try_as(X, &request(Op::Rmsnap, *dir, &format!("/{name}"))).unwrap();
     }
+
     for (path, (_, mode)) in model.tree(Ino::ROOT).iter().rev() {
         lab.run(if mode.is_dir() { Op::Rmdir } else { Op::Unlink }, &path[1..]).unwrap();
     }
+
     lab.client(Y).caps.keys().copied().collect::<Vec<_>>().into_iter().for_each(|ino| lab.release(Y, ino));
     lab.drop_caps();
     assert_eq!(lab.strays(), 0);

@@ -111,6 +111,7 @@ impl Lab {
             ..MdsMap::default()
         };
         mdsmap.mds_info.insert(1, MdsInfo { rank: 0, state: state::CREATING, ..MdsInfo::default() });
+
         let pools = [(PoolId(1), "meta"), (DATA_POOL, "data")];
         let osdmap = OsdMap {
             epoch: Epoch(1),
@@ -118,6 +119,7 @@ impl Lab {
             pool_names: Arc::new(pools.map(|(id, name)| (id, name.to_owned())).into()),
             ..OsdMap::default()
         };
+
         let now = Utime::from_secs(1_700_000_000);
         let mut effects = Vec::new();
         let mut lab = Lab {
@@ -141,11 +143,14 @@ impl Lab {
             unsent: VecDeque::new(),
             last_connection: 0,
         };
+
         lab.settle();
         assert_eq!(lab.state(), state::ACTIVE);
+
         for client in [X, Y] {
             assert_eq!(lab.mount(client, "allow *", &[]).op, SessionOp::Open);
         }
+
         lab
     }
 
@@ -180,9 +185,11 @@ impl Lab {
             if self.effects.is_empty() && (self.is_stalled || self.unsent.is_empty()) {
                 return;
             }
+
             while let Some(effect) = self.effects.pop_front() {
                 self.perform(effect);
             }
+
             if !self.is_stalled
                 && let Some((id, request)) = self.unsent.pop_front()
             {
@@ -239,6 +246,7 @@ impl Lab {
         let id = self.last_connection;
         let rights = MdsCap::parse(rights).unwrap();
         (self.client(client).connection, self.client(client).is_closed) = (id, false);
+
         let entity = "client.admin".into();
         let features = types::features::SUPPORTED;
         let peer = ClientPeer { global_id: client, entity, addr: addr(client), features, rights };
@@ -362,6 +370,7 @@ impl Lab {
     pub fn fail_over(&mut self) {
         self.unsent.clear();
         self.mdsmap.mds_info.get_mut(&1).unwrap().state = state::REPLAY;
+
         let mdsmap = self.mdsmap.clone().into();
         let osdmap = self.osdmap.clone().into();
         let mut effects = Vec::new();
@@ -423,6 +432,7 @@ impl Client {
             }
             _ => {}
         }
+
         self.inbox.push(message);
     }
 
@@ -431,6 +441,7 @@ impl Client {
             let cap = self.caps.entry(stat.ino).or_default();
             let CapGrant { cap_id: id, seq, caps, wanted, .. } = stat.cap;
             assert!(self.is_lying || caps.contains(cap.caps), "a reply revokes");
+
             *cap = Held {
                 id,
                 seq,

@@ -22,6 +22,7 @@ fn contended() -> (Lab, Ino, FileLockArgs, u64) {
     let mut lab = Lab::new();
     let ino = lab.file("f", 0);
     lab.try_as(X, &set(ino, range(LockType::Exclusive, 10, 10))).unwrap();
+
     let wanted = FileLockArgs { wait: true, ..range(LockType::Shared, 0, 0) };
     let tid = lab.submit(Y, &set(ino, wanted));
     assert_eq!(result(&mut lab, Y, tid), None);
@@ -35,6 +36,7 @@ fn a_waiter_goes_on_when_the_whole_range_is_free() {
     lab.try_as(Y, &set(ino, FileLockArgs { rule: LockRule::Flock, ..range(LockType::Exclusive, 0, 0) }))
         .unwrap();
     lab.try_as(X, &set(ino, range(LockType::Unlock, 0, 15))).unwrap();
+
     let held: FileLock =
         denc::from_bytes(&lab.call(Y, &request(Op::GetFileLock(wanted), ino, "")).extra).unwrap();
     assert_eq!((held.client, held.start, held.length, result(&mut lab, Y, tid)), (ClientId(X), 15, 5, None));
@@ -72,6 +74,7 @@ fn locks_come_back_with_a_reconnect() {
     lab.wait(1);
     lab.fail_over();
     lab.connect(X, "allow *");
+
     let lock =
         FileLock { start: 10, length: 10, owner: 1 << 63, kind: LockType::Exclusive, ..FileLock::default() };
     let caps = vec![CapReconnect { ino, cap_id: 1, fcntl_locks: vec![lock], ..CapReconnect::default() }];

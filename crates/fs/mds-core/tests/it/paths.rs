@@ -40,6 +40,7 @@ pub fn text(bytes: &Bytes) -> String {
 pub fn write_context(trace: &[RealmInfo]) -> Vec<SnapId> {
     let Some((realm, above)) = trace.split_first() else { return Vec::new() };
     assert_eq!(realm.parent, above.first().map_or(Ino::NONE, |parent| parent.ino));
+
     let mut snaps = write_context(above);
     snaps.retain(|id| *id >= realm.parent_since);
     snaps.extend(realm.snaps.iter().chain(&realm.prior_parent_snaps));
@@ -84,6 +85,7 @@ impl Lab {
             let tid = ino.0;
             self.send(X, &MClientCaps { truncate_seq: 1, ..flush }, tid);
         }
+
         self.close(X, ino);
         ino
     }
@@ -124,6 +126,7 @@ impl Lab {
         };
         let listing = listing(&reply.unwrap());
         assert!(listing.flags.contains(ListingFlags::FRAG_END | ListingFlags::FRAG_COMPLETE));
+
         let mut names: Vec<String> = listing.entries.iter().map(|entry| text(&entry.name)).collect();
         names.sort();
         names

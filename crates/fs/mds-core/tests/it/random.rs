@@ -51,6 +51,7 @@ fn odd_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
     let kind = LockType::from_code(rng.below(5) as u8);
     let lock = FileLockArgs { rule, kind, start, length, wait: rng.one_in(2), ..FileLockArgs::default() };
     let listing = ReaddirArgs { frag: Frag(a), max_bytes: b, offset_hash: c, ..ReaddirArgs::default() };
+
     let handle = LookupInoArgs { snap: SnapId(start), parent: pick(rng, inos), hash: a, mask: bits(rng) };
     let layout = Layout { stripe_unit: a, stripe_count: b, object_size: a, ..Layout::NONE };
     let set = Op::Setxattr(SetxattrArgs { flags: XattrFlags(a), ..SetxattrArgs::default() });
@@ -72,10 +73,12 @@ fn odd_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
         set.clone(),
         set,
     ];
+
     let groups =
         ["user.", "ceph.dir.layout", "ceph.file.layout", "ceph.quota", "ceph.dir.pin", "ceph.dir.subvolume"];
     let name = [pick(rng, &groups), pick(rng, &["", "", ".json", ".max_files", ".stripe_count", ".random"])]
         .concat();
+
     let values =
         ["", "1", "NaN", "=", "4294967295", "max_bytes=7E", "stripe_count=4294967295", "{\"pool_id\":[]}"];
     MClientRequest {
@@ -89,6 +92,7 @@ fn any_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
     if rng.one_in(3) {
         return odd_request(rng, inos);
     }
+
     let names = ["", "f", "g", "d", "/s", "/s/f"];
     let mask = SetattrMask(rng.below(1 << 10) as u32);
     let ops = [
@@ -106,6 +110,7 @@ fn any_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
         Op::Mksnap,
         Op::Rmsnap,
     ];
+
     let op = rng.pick(&ops).clone();
     MClientRequest {
         path2: FilePath::new(pick(rng, inos), pick(rng, &names)),
@@ -122,6 +127,7 @@ fn run(seed: u64) {
     let first = lab.create(X, "f");
     let mut inos = vec![Ino::NONE, Ino::GLOBAL_REALM, Ino::stray_dir(0), Ino(1 << 41), first, first];
     inos.extend([Ino::ROOT, dir].repeat(3));
+
     let mut waiting = Vec::new();
     lab.client(X).is_lying = true;
     for _ in 0..120 {
@@ -149,6 +155,7 @@ fn run(seed: u64) {
             _ => inos.extend(lab.client(X).caps.keys()),
         }
     }
+
     lab.client(X).is_silent = true;
     for _ in 0..75 {
         lab.wait(1);

@@ -43,6 +43,7 @@ fn a_path_confines_every_way_to_an_inode() {
         let ino = lab.ino(&path);
         let home = lab.ino("home");
         assert_eq!(may(&mut lab, Op::Lookup(Caps::NONE), &path), inside);
+
         assert_eq!(may(&mut lab, Op::Lookup(Caps::NONE), &format!("{dir}/.snap/_s_1/f")), inside);
         assert_eq!(may(&mut lab, Op::Readdir(ReaddirArgs::default()), dir), inside);
         assert_eq!(may(&mut lab, Op::Mkdir(Mode(0)), &format!("{dir}/new")), inside);
@@ -50,6 +51,7 @@ fn a_path_confines_every_way_to_an_inode() {
         assert_eq!(is_allowed(&mut lab, &with_path2(request(Op::Link, home, dir), ino, "")), inside);
         assert_eq!(is_allowed(&mut lab, &set_xattr(ino, "user.a", "", XattrFlags::REMOVE)), inside);
     }
+
     let absent = at(&mut lab, Op::Lookup(Caps::NONE), "homely/absent");
     assert_eq!(
         lab.call(TENANT, &absent).decode_trace().unwrap().dentry,
@@ -97,6 +99,7 @@ fn a_key_with_a_uid_is_held_to_the_mode() {
     let owner =
         |uid, gid| SetattrArgs { mask: SetattrMask::UID | SetattrMask::GID, uid, gid, ..Default::default() };
     lab.setattr("home/f", owner(7, 7)).unwrap();
+
     let write = Op::Open(open_args(OpenFlags::WRONLY));
     for (caller_uid, op, path, allowed) in [
         (7, write.clone(), "home/f", true),
@@ -119,6 +122,7 @@ fn only_the_owner_changes_a_mode() {
     lab.setattr("home/f", chown).unwrap();
     lab.chmod("home/f", 0o444);
     lab.chmod("homely/f", 0o4666);
+
     for (path, mode, allowed) in
         [("home/f", 0o600, true), ("homely/f", 0o4777, false), ("homely/f", 0o666, true)]
     {
@@ -136,10 +140,12 @@ fn a_cap_from_a_stat_does_not_get_round_the_mode() {
         let ino = lab.ino("home/f");
         lab.chmod("home/f", mode);
         lab.try_as(TENANT, &MClientRequest { caller_uid: 7, ..getattr(ino) }).unwrap();
+
         let report = MClientCaps { wanted: OpenFlags::RDWR.wanted(), ..lab.report(TENANT, ino) };
         lab.send(TENANT, &report, 0);
         lab.obey_all();
         assert_eq!(lab.cap(TENANT, ino).caps.contains(Caps::FILE_WR), allowed);
+
         let flush = MClientCaps { truncate_seq: 1, ..lab.flush(TENANT, ino, 5) };
         lab.send(TENANT, &flush, 1);
         assert_eq!(lab.stat("home/f").unwrap().size == 5, allowed);
@@ -189,11 +195,13 @@ fn a_client_that_can_check_root_squash_is_told_its_grants() {
         if can_check {
             open.metadata.features.insert(feature::MDS_AUTH_CAPS_CHECK);
         }
+
         lab.connect(TENANT, rights);
         lab.send(TENANT, &open, 0);
         let auths = lab.take::<MClientSession>(TENANT).remove(0).cap_auths;
         auths.into_iter().map(|auth| (auth.scope.path, auth.scope.root_squash)).collect::<Vec<_>>()
     };
+
     let mixed = "allow rw path=/a/, allow rw root_squash, allow r path=/b, allow rw fsname=other";
     assert_eq!(grants(mixed, true), [(String::new(), true), ("a".to_owned(), false)]);
     assert_eq!(grants(mixed, false), []);
@@ -244,6 +252,7 @@ fn a_full_pool_still_lets_users_delete() {
     let pool = Arc::make_mut(&mut lab.osdmap.pools).get_mut(&PoolId(1)).unwrap();
     Arc::make_mut(pool).flags |= types::pool::flag::FULL;
     lab.blocklist(addr(99));
+
     let home = lab.ino("home");
     let file = lab.ino("home/f");
     for request in [
@@ -256,6 +265,7 @@ fn a_full_pool_still_lets_users_delete() {
     ] {
         assert_eq!(lab.try_as(TENANT, &request).err(), Some(Errno::ENOSPC), "{:?}", request.op);
     }
+
     assert!(may(&mut lab, Op::Unlink, "home/f") && may(&mut lab, Op::Rmdir, "home"));
     lab.file("by the administrator", 0);
 }

@@ -14,8 +14,10 @@ fn a_connection_outlasts_its_last_message() {
     for client in [X, Y] {
         assert_eq!(lab.take::<MClientSession>(client)[0].op, SessionOp::Close);
     }
+
     lab.blocklist(addr(20));
     assert_eq!(lab.mount(20, "allow *", &[]).op, SessionOp::Reject);
+
     for (seconds, is_closed) in [(3, false), (3, true)] {
         lab.wait(seconds);
         assert_eq!([X, Y, 20].map(|client| lab.client(client).is_closed), [is_closed; 3]);
@@ -32,6 +34,7 @@ fn a_session_is_refused_with_the_reason() {
     };
     assert_eq!(reason(20, "allow *", &[]), "blocklisted (blacklisted)");
     assert_eq!(reason(21, "allow rw fsname=other", &[]), "client doesn't have caps for FS \"files\"");
+
     assert_eq!(reason(22, "allow rw path=/a", &[("root", "/ab")]), "non-allowable root '/ab'");
     assert_eq!(
         reason(23, "allow *", &[("note", &"x".repeat(70_000))]),
@@ -92,6 +95,7 @@ fn a_client_that_keeps_a_revoked_cap_is_named_with_the_file_and_then_evicted() {
     let file = lab.create(X, "f");
     let stat = lab.submit(Y, &getattr(file));
     lab.wait(31);
+
     let late = format!(
         "Client client.11 (host11:admin) failing to respond to capability release: AxXxFxw on /f ({file}) for 31 s; \
          1 requests wait, the first from client.12 (host12:admin)"
@@ -99,6 +103,7 @@ fn a_client_that_keeps_a_revoked_cap_is_named_with_the_file_and_then_evicted() {
     assert_eq!(lab.health()[0], late);
     assert!(lab.health()[1].ends_with(&format!("is waiting for caps or leases of /f ({file})")));
     assert_eq!(lab.rank.ops_json()["num_ops"], 1);
+
     lab.wait(271);
     assert!(lab.reply(Y, stat).is_some() && !lab.has_session(X) && lab.health().is_empty());
 }
@@ -108,6 +113,7 @@ fn a_client_that_never_confirms_replies_is_named_and_then_evicted() {
     let mut lab = Lab::with(Settings { max_completed_requests: 5, ..Settings::default() });
     (0..5).for_each(|n| _ = lab.create(X, &n.to_string()));
     assert!(lab.health()[0].starts_with("Client client.11 (host11:admin) failing to advance its oldest"));
+
     (5..24).for_each(|n| _ = lab.create(X, &n.to_string()));
     lab.wait(2);
     assert!(!lab.has_session(X));
@@ -119,11 +125,13 @@ fn a_close_frees_the_caps_and_keeps_the_flushed_times() {
     let mut lab = Lab::new();
     let file = lab.create(X, "f");
     lab.write_data(file, 10);
+
     let flush =
         MClientCaps { dirty: Caps::FILE_EXCL, mtime: types::Utime::from_secs(9), ..lab.flush(X, file, 10) };
     lab.send(X, &flush, 1);
     lab.send(X, &MClientSession::new(SessionOp::RequestClose, 0), 0);
     assert_eq!(lab.take::<MClientSession>(X)[0].op, SessionOp::Close);
+
     let stat = target(&lab.call(Y, &getattr(file)));
     assert_eq!((stat.size, stat.mtime.sec, lab.osdmap.blocklist.len()), (10, 9, 0));
 }
@@ -134,6 +142,7 @@ fn the_operator_lists_and_evicts_by_filters() {
     let filter = ["client_metadata.hostname=host12".to_owned()];
     assert_eq!(lab.rank.sessions_json(&filter).unwrap()[0]["id"], Y);
     assert!(lab.rank.sessions_json(&["colour=red".into()]).unwrap_err().contains("colour"));
+
     let mut effects = Vec::new();
     let evicted = lab.rank.evict(lab.now, &filter, &mut effects).unwrap();
     assert!(evicted.len() == 1 && lab.rank.is_evicting(evicted[0]));
@@ -192,6 +201,7 @@ fn a_reconnect_with_caps_beyond_all_limits_is_refused() {
     lab.wait(1);
     lab.fail_over();
     lab.connect(X, "allow *");
+
     let caps = (0..70_000).map(|n| CapReconnect { ino: Ino((1 << 40) + n), ..CapReconnect::default() });
     lab.send(X, &MClientReconnect { caps: caps.collect(), ..MClientReconnect::default() }, 0);
     assert_eq!((lab.has_session(X), lab.rank.counters().caps), (false, 0));
@@ -203,6 +213,7 @@ fn a_range_on_the_blocklist_ends_the_sessions_in_it_and_admits_no_new_one() {
     let mut lab = Lab::new();
     lab.blocklist(network("192.0.3.0:0"));
     assert!(lab.has_session(X));
+
     lab.blocklist(network("192.0.2.0:0"));
     lab.wait(1);
     assert!(!lab.has_session(X) && !lab.has_session(Y));

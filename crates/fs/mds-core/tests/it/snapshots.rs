@@ -35,6 +35,7 @@ fn a_snapshot_shows_its_time_and_cannot_be_changed() {
     lab.run(Op::Unlink, "d/sub/gone").unwrap();
     lab.run(Op::Rmdir, "d/sub").unwrap();
     lab.mkdirs(&["d/later"]);
+
     for _ in 0..2 {
         assert_eq!(lab.ls("d/.snap/s"), ["changed", "sub"]);
         assert_eq!(
@@ -45,12 +46,15 @@ fn a_snapshot_shows_its_time_and_cannot_be_changed() {
         assert_eq!(lab.ls("d/later/.snap"), [""; 0]);
         lab.restart();
     }
+
     assert_eq!(lab.try_open("d/.snap/s/changed", OpenFlags::RDWR).err(), Some(Errno::EROFS));
     assert_eq!(lab.run(Op::Unlink, "d/.snap/s/changed").err(), Some(Errno::EROFS));
     assert_eq!(lab.run(Op::Mkdir(Mode(0)), "d/.snap/s/new").err(), Some(Errno::EROFS));
+
     lab.run(Op::Rmdir, "d/later").unwrap();
     lab.drop_caps();
     assert_eq!(lab.strays(), 1, "only the removed directory that the snapshot has");
+
     lab.run(Op::Rmsnap, "d/.snap/s").unwrap();
     lab.drop_caps();
     assert_eq!((lab.strays(), lab.stat("d/.snap/s").err()), (0, Some(Errno::ENOENT)));
@@ -64,6 +68,7 @@ fn snapshots_have_names_and_limits() {
     mksnap(&mut lab, "d/.snap/a");
     lab.two(Op::RenameSnap, "d/.snap/a", "d/.snap/b").unwrap();
     assert_eq!(lab.ls("d/.snap"), ["_top_1", "b"]);
+
     for (op, name, errno) in [
         (Op::Mksnap, "b", Errno::EEXIST),
         (Op::Mksnap, "_x", Errno::EINVAL),
@@ -73,9 +78,11 @@ fn snapshots_have_names_and_limits() {
     ] {
         assert_eq!(lab.run(op, &format!("d/.snap/{name}")).err(), Some(errno), "{name}");
     }
+
     assert_eq!(lab.run(Op::Rmdir, "d").err(), Some(Errno::ENOTEMPTY));
     mksnap(&mut lab, "d/.snap/c");
     assert_eq!(lab.run(Op::Mksnap, "d/.snap/e").err(), Some(Errno::EMLINK));
+
     lab.mdsmap.flags = 0;
     lab.set_state(lab.state());
     assert_eq!(lab.run(Op::Mksnap, ".snap/off").err(), Some(Errno::EPERM));
@@ -95,6 +102,7 @@ fn a_snapshot_keeps_the_notes_of_its_creator() {
 fn the_first_snapshot_moves_the_inodes_below_it_into_a_realm() {
     let mut lab = Lab::new();
     lab.mkdirs(&["d", "d/nested"]);
+
     let inside = lab.file("d/f", 0);
     let outside = lab.file("f", 0);
     let dir = lab.ino("d");
@@ -103,6 +111,7 @@ fn the_first_snapshot_moves_the_inodes_below_it_into_a_realm() {
     for ino in [inside, outside, nested] {
         lab.call(Y, &getattr(ino));
     }
+
     let id = mksnap(&mut lab, "d/.snap/s");
     let split = lab.take::<MClientSnap>(Y).pop().unwrap();
     assert_eq!(write_context(&decode_snap_trace(&split.trace).unwrap()), [id]);
@@ -115,11 +124,13 @@ fn what_moves_keeps_its_snapshots_and_gets_only_later_ones() {
     lab.mkdirs(&["a", "a/dir", "b"]);
     lab.file("a/f", 0);
     lab.file("a/dir/g", 0);
+
     let of_a = mksnap(&mut lab, "a/.snap/s");
     let _of_b = mksnap(&mut lab, "b/.snap/before");
     lab.two(Op::Rename, "a/f", "b/f").unwrap();
     lab.two(Op::Rename, "a/dir", "b/dir").unwrap();
     mksnap(&mut lab, "a/.snap/too late");
+
     let after = mksnap(&mut lab, "b/.snap/after");
     lab.chmod("b/dir/g", 0);
     lab.restart();
@@ -147,6 +158,7 @@ fn a_realm_that_moves_gets_a_seq_that_clients_accept() {
     lab.two(Op::Rename, "a/dir", "b/dir").unwrap();
     lab.restart();
     assert!(realms_of(&mut lab, "b/dir")[0].seq > snaps[1]);
+
     let later = mksnap(&mut lab, "b/.snap/s");
     assert_eq!(writes_with(&mut lab, "b/dir"), [snaps[0], snaps[1], later]);
 }
@@ -157,18 +169,22 @@ fn a_file_has_the_snapshots_of_all_its_names() {
     lab.mkdirs(&["a", "b"]);
     let ino = lab.file("a/f", 9);
     lab.two(Op::Link, "a/f", "b/f").unwrap();
+
     let of_b = mksnap(&mut lab, "b/.snap/s");
     assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
     lab.call(Y, &getattr(ino));
     lab.run(Op::Unlink, "b/f").unwrap();
+
     let realms = decode_snap_trace(&lab.take::<MClientSnap>(Y).pop().unwrap().trace).unwrap();
     assert_eq!((realms[0].parent, write_context(&realms)), (Ino::ROOT, vec![of_b]));
     mksnap(&mut lab, "b/.snap/without");
     assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
+
     lab.release(Y, ino);
     lab.run(Op::Unlink, "a/f").unwrap();
     lab.restart();
     assert_eq!(lab.stat("b/.snap/s/f").map(|stat| (stat.ino, stat.size, stat.nlink)), Ok((ino, 9, 2)));
+
     lab.run(Op::Rmsnap, "b/.snap/s").unwrap();
     lab.drop_caps();
     assert_eq!(lab.strays(), 0);
@@ -182,6 +198,7 @@ fn a_link_in_a_subvolume_misses_no_snapshot_while_it_is_a_stray() {
     lab.file("v/first", 0);
     lab.two(Op::Link, "v/first", "v/second").unwrap();
     lab.run(Op::Unlink, "v/first").unwrap();
+
     let id = mksnap(&mut lab, "v/.snap/s");
     assert_eq!([writes_with(&mut lab, "v/second"), writes_with(&mut lab, "v/second")], [[id]; 2]);
     assert_eq!(lab.strays(), 0);
@@ -194,6 +211,7 @@ fn a_file_handle_finds_a_deleted_file_in_its_snapshot() {
     let snap = mksnap(&mut lab, ".snap/s");
     lab.run(Op::Unlink, "f").unwrap();
     lab.restart();
+
     let hash = lab.rank.store().name_hash(Ino::ROOT, b"f");
     let args = LookupInoArgs { snap, parent: Ino::ROOT, hash, ..Default::default() };
     assert_eq!(target(&lab.call(X, &request(Op::LookupIno(args), ino, ""))).size, 3);

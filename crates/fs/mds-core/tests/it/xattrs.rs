@@ -29,6 +29,7 @@ fn xattrs_keep_their_conditions_and_their_limit() {
     ] {
         assert_eq!(lab.try_as(X, &set_xattr(ino, name, value, flags)).err(), errno, "{name} {flags:?}");
     }
+
     lab.restart();
     let xattrs = lab.stat("f").unwrap().xattrs.unwrap();
     assert_eq!(xattrs.iter().collect::<Vec<_>>(), [(&b"user.a"[..], &b"1"[..])]);
@@ -54,6 +55,7 @@ fn files_inherit_the_nearest_layout_and_keep_it_once_written() {
         .unwrap();
     lab.file("d/sub/empty", 0);
     lab.file("written", 1);
+
     let layout = lab.stat("d/sub/empty").unwrap().layout;
     assert_eq!((layout.stripe_unit, layout.stripe_count, text(&layout.namespace)), (65536, 2, "ns".into()));
     assert_eq!(
@@ -62,6 +64,7 @@ fn files_inherit_the_nearest_layout_and_keep_it_once_written() {
          \"pool_id\": 2, \"pool_namespace\": \"ns\", \"inheritance\": \"@inherited\"}"
     );
     assert_eq!(get_virtual(&mut lab, "d", "ceph.file.layout.json"), Err(Errno::ENODATA));
+
     let json = r#"{"stripe_unit": 65536, "stripe_count": 1, "object_size": 65536, "pool_id": 2}"#;
     for (path, name, value, errno) in [
         ("d/sub/empty", "ceph.file.layout.json", json, None),
@@ -76,6 +79,7 @@ fn files_inherit_the_nearest_layout_and_keep_it_once_written() {
     ] {
         assert_eq!(lab.setxattr(path, name, value).err(), errno, "{path} {name} {value}");
     }
+
     let remove = with_path2(at(&mut lab, Op::Rmxattr, "d"), Ino::NONE, "ceph.dir.layout");
     lab.try_as(X, &remove).unwrap();
     assert!(get_virtual(&mut lab, "d", "ceph.dir.layout.json").unwrap().contains("@default"));
@@ -85,18 +89,22 @@ fn files_inherit_the_nearest_layout_and_keep_it_once_written() {
 fn a_quota_makes_a_realm_and_its_usage_is_pushed() {
     let mut lab = Lab::new();
     lab.mkdirs(&["q", "q/deep"]);
+
     let dir = lab.ino("q");
     let deep = lab.ino("q/deep");
     lab.call(Y, &getattr(dir));
     assert_eq!(lab.setxattr("q", "ceph.quota.max_files", "-1").err(), Some(Errno::EINVAL));
     lab.setxattr("q", "ceph.quota", "max_bytes=1K max_files=1000").unwrap();
     lab.wait(1);
+
     let split = lab.take::<MClientSnap>(X).pop().unwrap();
     assert_eq!((split.op, split.split, split.split_inos), (SnapOp::Split, dir, vec![dir, deep]));
     assert_eq!(lab.take::<MClientQuota>(Y).pop().unwrap().quota.max_bytes, 1024);
+
     lab.file("q/deep/small", 1);
     lab.wait(1);
     assert_eq!(lab.take::<MClientQuota>(Y), [], "far from the limit");
+
     lab.file("q/deep/large", 1000);
     lab.wait(1);
     assert_eq!(lab.take::<MClientQuota>(Y).pop().map(|push| (push.rbytes, push.rfiles)), Some((1001, 2)));
@@ -112,6 +120,7 @@ fn nothing_crosses_the_border_of_a_subvolume() {
     assert_eq!(lab.two(Op::Link, "v/f", "f").err(), Some(Errno::EXDEV));
     assert_eq!(lab.setxattr("v/inner", "ceph.dir.subvolume", "1").err(), Some(Errno::EINVAL));
     assert_eq!(lab.run(Op::Mksnap, "v/inner/.snap/s").err(), Some(Errno::EPERM));
+
     lab.two(Op::Link, "v/f", "v/inner/f").unwrap();
     lab.run(Op::Mksnap, "v/.snap/s").unwrap();
     lab.two(Op::Rename, "v", "w").unwrap();

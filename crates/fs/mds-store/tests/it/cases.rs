@@ -77,6 +77,7 @@ fn the_cache_keeps_its_limit_and_creates_in_a_large_directory_rarely_read() {
         lab.settle();
         assert!(lab.store.cache_bytes() < limits.cache_bytes * 3 / 2, "{:?}", lab.store.stats());
     }
+
     assert!(lab.rados.reads < 5, "{} reads", lab.rados.reads);
     assert!(lab.lookup(dir, "file0", HEAD).is_some());
     assert!(lab.store.stats().inodes < 330, "one name was to be loaded");
@@ -114,11 +115,13 @@ fn entries_cross_objects_and_expired_objects_go() {
         txn.xattrs_mut(file).set(b"user.a", &[round; 60_000]);
         txn.commit();
     }
+
     // What a dead writer left ahead of the end is never taken for entries.
     execute(&mut lab, METADATA, "200.00000003".into(), Op::write().write_full(vec![7; 3 << 20].into()));
     lab.sync();
     lab.restart();
     assert_eq!(lab.store.node(file).unwrap().xattrs().get(b"user.a"), Some(&[149; 60_000][..]));
+
     lab.trim();
     let objects = lab.rados.names(METADATA).into_iter().filter(|name| name.starts_with("200."));
     assert_eq!(objects.collect::<Vec<_>>(), ["200.00000000", "200.00000003"]);
@@ -134,8 +137,10 @@ fn a_name_that_only_the_follower_still_has_does_not_make_a_new_fragment_damaged(
             lab.follow(follower);
         }
     };
+
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
     lab.create(dir, "old", FileType::File);
+
     let snap = lab.snapshot();
     lab.unlink(dir, "old");
     catch_up(&mut lab, &mut follower);
@@ -145,6 +150,7 @@ fn a_name_that_only_the_follower_still_has_does_not_make_a_new_fragment_damaged(
     catch_up(&mut lab, &mut follower);
     lab.restart();
     assert_eq!(lab.list(dir, HEAD), []);
+
     fill(&mut lab, dir, 5);
     catch_up(&mut lab, &mut follower);
     follower.set_limits(Limits { cache_bytes: 1, ..lab.config.limits });
@@ -173,12 +179,14 @@ fn a_journal_that_is_torn_anywhere_in_a_split_loses_no_name() {
         while journal_bytes(&mut torn).len() < end {
             torn.advance();
         }
+
         journal_bytes(&mut torn).truncate(end);
         torn.config.limits.split_size = 1000;
         for _ in 0..2 {
             torn.restart();
             torn.sync();
         }
+
         torn.trim();
         torn.restart();
         assert_eq!(torn.list(dir, HEAD).len(), 21);
@@ -219,10 +227,12 @@ fn a_file_with_a_writer_outlives_trimming_and_is_probed_within_its_range() {
     lab.edit(file, |inode| {
         inode.client_ranges.set(CLIENT, ClientRange { last: 16 * MIB, ..Default::default() })
     });
+
     write_object(&mut lab, file, 2, 100);
     lab.trim();
     lab.restart();
     assert_eq!(lab.store.files_with_writers().collect::<Vec<_>>(), [file]);
+
     lab.store.probe(file);
     lab.settle();
     assert!(
@@ -240,6 +250,7 @@ fn a_file_in_another_pool_is_found_by_its_number_after_its_directory_moved() {
     let file = lab.create(a, "file", FileType::File);
     lab.edit(file, |inode| inode.layout = Arc::new(Layout::in_pool(PoolId(9))));
     lab.trim();
+
     let mut txn = lab.begin();
     txn.rename((Ino::ROOT, b"a"), (b, b"moved"), Bytes::new());
     txn.commit();
@@ -261,9 +272,11 @@ fn a_number_allows_an_early_reply_once_it_is_durably_the_clients() {
     };
     assert!(!allocate(&mut lab, None).may_reply_early && !allocate(&mut lab, None).may_reply_early);
     lab.sync();
+
     let first = allocate(&mut lab, None);
     let second = allocate(&mut lab, None);
     assert!(first.may_reply_early && second.may_reply_early);
+
     lab.restart();
     assert_eq!(allocate(&mut lab, Some(second.ino)).ino, second.ino);
     assert!(![first.ino, second.ino].contains(&allocate(&mut lab, Some(second.ino)).ino));
@@ -275,6 +288,7 @@ fn a_replayed_request_gives_versions_beyond_those_that_were_lost() {
     let file = lab.create(Ino::ROOT, "file", FileType::File);
     lab.sync();
     (0..100).for_each(|uid| lab.edit(file, |inode| inode.uid = uid));
+
     let seen = lab.store.node(file).unwrap().inode().version;
     lab.restart();
     let mut txn = lab.begin();
@@ -290,6 +304,7 @@ fn a_late_flush_changes_only_the_snapshots_that_follow_it() {
         let mut lab = lab();
         let file = lab.create(Ino::ROOT, "file", FileType::File);
         lab.edit(file, |inode| (inode.size, inode.nlink) = (1, links));
+
         let snaps = [lab.snapshot(), lab.snapshot(), lab.snapshot()];
         lab.edit(file, |inode| inode.size = 4);
         for (follows, size) in [(snaps[0], 2), (snaps[1], 3)] {
@@ -297,6 +312,7 @@ fn a_late_flush_changes_only_the_snapshots_that_follow_it() {
             txn.edit_after(file, follows, false).unwrap().inode().size = size;
             txn.commit();
         }
+
         lab.trim();
         lab.restart();
         let sizes = [snaps[0], snaps[1], snaps[2], HEAD].map(|snap| {
@@ -312,14 +328,17 @@ fn a_removed_snapshot_leaves_the_pools_and_its_old_names_go() {
     let mut lab = lab();
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
     fill(&mut lab, dir, 5);
+
     let snap = lab.snapshot();
     (0..5).for_each(|i| lab.unlink(dir, &format!("file{i}")));
     lab.trim();
     lab.restart();
     assert_eq!(lab.rados.object(METADATA, &dir.object(0)).unwrap().omap.len(), 5);
+
     lab.remove_snapshot(snap);
     lab.idle(60);
     assert_eq!(lab.rados.object(METADATA, &dir.object(0)).unwrap().omap.len(), 0);
+
     let Some(Output::RemoveSnaps(ids)) = lab.notices.pop() else { panic!("{:?}", lab.notices) };
     assert_eq!(ids, [(DATA, vec![snap, SnapId(snap.0 + 1)])].into());
     lab.store.snaps_removed(&ids);
@@ -334,9 +353,11 @@ fn a_snapshot_whose_events_are_torn_exists_in_both_table_and_realm_or_in_neither
         let mut lab = lab();
         lab.snapshot();
         lab.sync();
+
         let end = events(&lab).into_iter().nth_back(lost - 1).unwrap().0;
         journal_bytes(&mut lab).truncate(end);
         lab.restart();
+
         let table = lab.store.snap_table();
         let realm = lab.store.node(Ino::ROOT).unwrap().realm().unwrap();
         assert_eq!((table.snaps.len(), realm.snaps.len()), if lost <= 2 { (1, 1) } else { (0, 0) });
@@ -376,11 +397,13 @@ fn what_stocks_journal_lacks_of_a_moved_inodes_past_is_restored() {
         let mut lab = lab();
         let ino = lab.create(Ino::ROOT, "old", file_type);
         lab.edit(ino, |inode| inode.uid = 1);
+
         let snap = lab.snapshot();
         let mut txn = lab.begin();
         txn.rename((Ino::ROOT, b"old"), (Ino::ROOT, b"moved"), Bytes::new());
         txn.commit();
         lab.sync();
+
         let (at, Event::Update(mut rename)) = events(&lab).pop().unwrap() else { panic!("no update") };
         let moved = rename.blob.lumps[0].1.full.iter_mut().find(|bit| bit.last == HEAD).unwrap();
         moved.record.rare = Default::default();
@@ -400,6 +423,7 @@ fn a_directory_in_a_snapshot_has_no_negative_size() {
     let before = lab.store.newest_snap();
     let snap = lab.snapshot();
     lab.edit(dir, |inode| inode.uid = 1);
+
     let mut txn = lab.begin();
     txn.edit_after(dir, before, false).unwrap().inode().rstat.rbytes = -5;
     txn.commit();
@@ -415,9 +439,11 @@ fn a_scrub_finds_and_repairs_sums_and_backtraces() {
     lab.rados.object_mut(METADATA, &dir.object(0)).unwrap().omap.remove(&b"file0_head"[..]);
     execute(&mut lab, DATA, files[1].object(0), Op::write().remove());
     lab.restart();
+
     let found: Vec<_> = lab.scrub(false).iter().map(|damage| (damage.kind, damage.ino)).collect();
     assert_eq!(found, [(DamageKind::Backtrace, files[1]), (DamageKind::Statistics, dir)]);
     assert_eq!(lab.scrub(true), []);
+
     lab.trim();
     lab.restart();
     assert_eq!(lab.scrub(false), []);
@@ -432,6 +458,7 @@ fn what_cannot_be_held_is_refused_before_the_first_write() {
         change(&mut header);
         object.data = denc::to_bytes(&header, Features::ALL).into();
     }
+
     type Case = (fn(&mut Lab), bool, &'static str);
     let cases: [Case; 6] = [
         (|lab| append(lab, &Event::Other { code: 3, body: Bytes::new() }), true, "several ranks"),
@@ -445,6 +472,7 @@ fn what_cannot_be_held_is_refused_before_the_first_write() {
             "mds0_inotable is missing",
         ),
     ];
+
     for (change, unsupported, text) in cases {
         let mut lab = lab();
         change(&mut lab);
@@ -464,9 +492,11 @@ fn flipped_bits_in_any_object_cause_no_panic() {
     lab.snapshot();
     lab.trim();
     lab.unlink(dir, "file0");
+
     let sub = lab.create(dir, "sub", FileType::Dir);
     fill(&mut lab, sub, 6);
     lab.sync();
+
     let sound = lab.rados.clone();
     let names = lab.rados.names(METADATA);
     let mut opened = 0;
@@ -480,22 +510,27 @@ fn flipped_bits_in_any_object_cause_no_panic() {
                 bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << lab.rng.below(8));
             };
             flip(&mut object.data);
+
             for value in object.omap.values_mut() {
                 let mut bytes = value.to_vec();
                 flip(&mut bytes);
                 *value = bytes.into();
             }
         }
+
         if lab.replace(Store::open(lab.config.clone())).is_err() {
             refused += 1;
             continue;
         }
+
         opened += 1;
         lab.store.start_scrub(Ino::ROOT, ScrubOptions { recursive: true, repair: true });
         lab.store.trim_journal();
+
         // A flipped bit can make a million fragments, or stop the store.
         (0..1000).take_while(|_| lab.advance()).for_each(drop);
     }
+
     assert!(opened > 15 && refused > 15, "{opened} opened, {refused} refused");
 }
 

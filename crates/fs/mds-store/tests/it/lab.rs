@@ -34,6 +34,7 @@ impl Lab {
         let rng = Rng::stream(seed, 0);
         let mut lab = Lab { store, rados: Rados::new(), rng, config, now, tid: 0, notices: Vec::new() };
         lab.opened().unwrap();
+
         let inst = ClientInst { name: CLIENT.name(), ..ClientInst::default() };
         lab.store.open_session(SessionRecord { inst, ..SessionRecord::default() });
         lab.sync();
@@ -99,6 +100,7 @@ impl Lab {
                 None => {}
             }
         }
+
         panic!("the store does not open");
     }
 
@@ -113,6 +115,7 @@ impl Lab {
             answers.push((id, self.rados.execute(request)));
             assert_eq!(self.rados.writes, writes, "a follower writes");
         }
+
         answers.into_iter().for_each(|(id, answer)| follower.answer(id, answer));
     }
 
@@ -137,6 +140,7 @@ impl Lab {
                 Err(Miss::Damaged) => return None,
             }
         }
+
         panic!("a load does not end: {:?}", self.notices);
     }
 
@@ -160,9 +164,11 @@ impl Lab {
             let entries = self.store.entries(dir, frag, snap, hash);
             names
                 .extend(entries.map(|(_, name, entry)| (String::from_utf8(name.into()).unwrap(), entry.ino)));
+
             if frag.is_rightmost() {
                 return names;
             }
+
             hash = frag.last() + 1;
         }
     }
@@ -210,6 +216,7 @@ impl Lab {
             id,
             SnapInfo { id, ino: Ino::ROOT, stamp, name: Bytes::from("snap"), ..Default::default() },
         );
+
         txn.set_realm(Ino::ROOT, Some(Realm { seq: id, last_created: id, ..realm }));
         txn.commit();
         id
@@ -252,9 +259,11 @@ impl Lab {
         for ino in [Ino::ROOT, Ino::MDS_DIR] {
             self.store.start_scrub(ino, ScrubOptions { recursive: true, repair });
         }
+
         while self.store.scrub_status().is_some() {
             self.advance();
         }
+
         self.store.damage().cloned().collect()
     }
 }

@@ -67,6 +67,7 @@ fn compare(lab: &mut Lab, tree: &Tree, dir: Ino, snap: SnapId) {
     let mut listed = lab.list(dir, snap);
     listed.sort();
     assert_eq!(listed, Vec::from_iter(tree[&dir].names.clone()), "directory {dir} in {snap:?}");
+
     for (name, ino) in listed {
         assert_eq!(lab.read(|store| lookup(store, dir, &name, snap)).map(|entry| entry.ino), Some(ino));
         let version = lab.store.version(ino, snap).unwrap();

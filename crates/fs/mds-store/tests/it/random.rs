@@ -27,6 +27,7 @@ impl Run {
             purge_ops: rng.range(1, 4) as usize,
             keys_per_read: rng.range(2, 50),
         };
+
         let lab = Lab::new(seed, limits);
         let follower = Store::follow(lab.config.clone());
         Run { lab, model: Model::new(), history: vec![(Seq::NONE, Model::new())], follower }
@@ -100,6 +101,7 @@ impl Run {
             }
             _ => return None,
         }
+
         self.history.push((self.lab.store.last_seq(), self.model.clone()));
         Some(())
     }
@@ -110,14 +112,17 @@ impl Run {
         if victim.is_some_and(|victim| victim == ino || !self.model.head[&victim].names.is_empty()) {
             return None;
         }
+
         self.lab.read(|store| {
             lookup(store, from_dir, &from_name, HEAD).and_then(|_| lookup(store, dir, &name, HEAD))
         });
+
         let mut txn = self.lab.begin();
         if let Some(victim) = victim {
             unlink(&mut txn, dir, &name, victim);
             self.model.unlink(dir, &name);
         }
+
         txn.rename((from_dir, from_name.as_bytes()), (dir, name.as_bytes()), Bytes::new());
         txn.commit();
         self.model.file(from_dir).names.remove(&from_name);
@@ -128,6 +133,7 @@ impl Run {
     fn change_inode(&mut self) -> Option<()> {
         let (_, _, ino) = self.existing()?;
         assert!(self.lab.read(|store| store.load_inode(ino)), "{ino} is not found by its number");
+
         let value = self.lab.rng.below(10_000_000);
         let file = self.model.file(ino);
         let mut txn = self.lab.begin();
@@ -141,6 +147,7 @@ impl Run {
         } else {
             txn.inode_mut(ino).size = value;
         }
+
         txn.commit();
         Some(())
     }
@@ -154,9 +161,11 @@ impl Run {
         if self.lab.rng.one_in(2) {
             successor = Store::open(self.lab.config.clone());
         }
+
         self.lab.replace(successor).unwrap();
         let completed = &self.lab.store.session(CLIENT).unwrap().completed_requests;
         self.lab.tid = completed.keys().next_back().copied().unwrap_or(0);
+
         let lost = self.history.split_off(self.lab.tid as usize + 1);
         assert!(lost.iter().all(|(seq, _)| *seq > durable), "a durable request is lost");
         self.model = self.history.last().unwrap().1.clone();
@@ -180,11 +189,13 @@ impl Run {
                     _ => _ = self.lab.advance(),
                 }
             }
+
             while self.lab.store.is_congested() {
                 self.lab.advance();
             }
             assert!(self.lab.store.stats().segments <= 2 * self.lab.config.limits.max_segments as u64);
         }
+
         self.model.check(&mut self.lab);
         self.lab.trim();
         self.crash();
@@ -197,22 +208,26 @@ impl Run {
         for id in std::mem::take(&mut self.model.snapshots).into_keys() {
             self.lab.remove_snapshot(id);
         }
+
         while let Some((dir, name, _)) =
             self.model.names().into_iter().find(|n| self.model.head[&n.2].names.is_empty())
         {
             self.lab.unlink(dir, &name);
             self.model.unlink(dir, &name);
         }
+
         self.lab.idle(1);
         self.lab.purge_strays();
         self.lab.idle(3);
         self.lab.trim();
         self.check_notices();
+
         let stats = self.lab.store.stats();
         let root = self.lab.store.node(Ino::ROOT).unwrap().inode().rstat;
         assert_eq!((stats.strays, stats.purge_backlog, stats.inodes), (0, 0, 12));
         assert_eq!((root.rbytes, root.rfiles, root.rsubdirs, root.rsnaps), (0, 0, 1, 0));
         assert_eq!(self.lab.rados.names(DATA), [""; 0]);
+
         let left = self.lab.rados.names(METADATA).into_iter().filter(|name| name.starts_with("100000"));
         assert_eq!(left.collect::<Vec<_>>(), [""; 0]);
         assert!(self.lab.rados.object(METADATA, "1.00000000").unwrap().omap.is_empty());

@@ -33,6 +33,7 @@ fn recover(lab: &mut Lab, restarts: bool) {
     lab.trim();
     lab.sync();
     assert_eq!(lab.store.stats().segments, 1);
+
     if restarts {
         lab.restart();
     }
@@ -64,11 +65,13 @@ fn a_probe_reports_no_size_that_it_has_not_seen() {
     let (mut lab, file) = refused_file();
     let range = ClientRange { last: 8 * MIB, ..ClientRange::default() };
     lab.edit(file, |inode| inode.client_ranges.set(CLIENT, range));
+
     let sizes = |lab: &Lab| -> Vec<u64> {
         let size =
             |notice: &Output| if let Output::Probed { size, .. } = notice { Some(*size) } else { None };
         lab.notices.iter().filter_map(size).collect()
     };
+
     lab.store.probe(file);
     lab.idle(RETRIES);
     assert!(sizes(&lab).is_empty());
@@ -82,6 +85,7 @@ fn a_purge_leaves_no_object_and_does_not_hold_the_queue_up() {
         let header = Bytes::from(lab.rados.object(METADATA, "500.00000000").unwrap().data.clone());
         denc::from_bytes::<JournalHeader>(&header).unwrap().expire_pos
     };
+
     for restarts in [false, true] {
         let (mut lab, file) = refused_file();
         let before = expired(&lab);

@@ -41,12 +41,14 @@ fn offers_are_answered_within_our_limits() {
     let mut handshake = challenged();
     assert_eq!(exchange(&mut handshake, 0x81, "CHAP_N=user CHAP_R=0x00"), Ok((0x81, String::new())));
     assert_eq!(exchange(&mut handshake, 0x44, "HeaderDigest=MD5,CRC32C DataDig"), Ok((0x04, String::new())));
+
     let offers = "est=MD5 InitialR2T=No MaxBurstLength=16776192 FirstBurstLength=0x1000 MaxConnections=8 \
                   ErrorRecoveryLevel=2 MaxRecvDataSegmentLength=1 X-a=b";
     let answers = "HeaderDigest=CRC32C DataDigest=Reject InitialR2T=Yes MaxBurstLength=4194304 \
                    FirstBurstLength=4096 MaxConnections=1 ErrorRecoveryLevel=0 MaxRecvDataSegmentLength=Reject \
                    X-a=NotUnderstood MaxRecvDataSegmentLength=262144 ";
     assert_eq!(exchange(&mut handshake, 0x87, offers), Ok((0x87, answers.into())));
+
     let agreed = handshake.agreement().unwrap().parameters;
     assert!(agreed.digests.header && !agreed.digests.data && agreed.max_segment == 8192);
     assert_eq!(handshake.identity().unwrap().port(), "iqn.a,i,0x800000000009");
@@ -67,6 +69,7 @@ fn no_request_gets_past_chap() {
         assert!(matches!(handshake.request(&pdu(flags, &pairs)), Err(Refusal::Authentication(_))), "{pairs}");
         assert!(handshake.agreement().is_none());
     }
+
     let mut handshake = challenged();
     assert!(matches!(handshake.request(&pdu(0x83, "CHAP_N=user CHAP_R=0x00")), Ok(Step::Verify(_))));
     assert!(handshake.agreement().is_none(), "the proof is not checked yet");
@@ -81,6 +84,7 @@ fn a_bad_first_request_is_refused_with_its_cause() {
     assert_eq!(refusal(pdu(0x81, "InitiatorName=iqn.a")), Refusal::Missing("TargetName"));
     assert_eq!(refusal(pdu(0x81, "InitiatorName=iqn.a SessionType=Boot")), Refusal::SessionType);
     assert_eq!((refusal(changed(3, 1)), refusal(changed(15, 1))), (Refusal::Version, Refusal::NoSession));
+
     for bad in [changed(0, opcode::COMMAND), changed(1, 0x82), changed(1, 0xc1)] {
         assert!(matches!(refusal(bad), Refusal::Protocol(_)));
     }

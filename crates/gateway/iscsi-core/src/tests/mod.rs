@@ -14,6 +14,7 @@ fn the_fuzzers_samples_pass_whole_and_cut_off() {
         (fuzz::session, fuzz::session_samples()),
         (fuzz::records, fuzz::record_samples()),
     ];
+
     for (run, samples) in targets {
         samples.iter().for_each(|sample| (0..=sample.len()).step_by(3).for_each(|end| run(&sample[..end])));
     }
@@ -30,6 +31,7 @@ fn an_export_is_stored_as_its_format_says() {
     let export =
         versioned([text("iqn.2025-01.example:disk"), image.concat(), text("s1"), logins.concat()].concat());
     assert_eq!(fuzz::record_samples()[0], export);
+
     let export: Export = denc::from_bytes(&export.into()).unwrap();
     assert!(export.logins.contains_key("user") && !format!("{export:?}").contains("secret"));
 }

@@ -63,6 +63,7 @@ impl Initiator {
             cmd_sn: FIRST_CMD_SN,
             stat_sn: 1,
         };
+
         let directory = Directory {
             targets: (0..40).map(|n| format!("iqn.2025-01.test:{n}").parse().unwrap()).collect(),
             portals: vec!["[::1]:3260".parse().unwrap()],
@@ -71,6 +72,7 @@ impl Initiator {
         let login = Login::new(Credentials::new("user", "a long secret").unwrap());
         let mut initiator =
             Initiator { nexus: target.join(port.into(), login, session).unwrap(), cmd_sn: FIRST_CMD_SN };
+
         // It takes the unit attention of a new nexus.
         initiator.send(target, transfer(0, 0, 0, 0, 0), &[]);
         initiator
@@ -84,6 +86,7 @@ impl Initiator {
             Bytes::copy_from_slice(data),
             Digests::default(),
         );
+
         if !header.is_immediate() && header.opcode() != opcode::DATA_OUT {
             self.cmd_sn = self.cmd_sn.wrapping_add(1);
         }
@@ -124,9 +127,11 @@ fn a_write_is_collected_in_bursts_and_acknowledged_only_when_it_is_stored() {
         |r2t: &Pdu| [field::DATA_SN, field::OFFSET, field::DESIRED_LENGTH].map(|f| r2t.header.get(f));
     assert_eq!(requested(&first), [0, 512, 1536]);
     assert!(i.send(&mut t, data_out(&first, 0, 0), &[1; 512]).is_empty());
+
     let second = i.send(&mut t, data_out(&first, FINAL, 1), &[2; 1024]).remove(0);
     assert_eq!(requested(&second), [1, 2048, 512]);
     assert!(i.send(&mut t, data_out(&second, FINAL, 0), &[3; 512]).is_empty());
+
     let (id, io) = t.poll_io().unwrap();
     assert_eq!(io, Io::Write { offset: 0, data: [0, 1, 2, 2, 3].map(|b| [b; 512]).concat().into() });
     t.complete(id, Completion::Done);
@@ -153,6 +158,7 @@ fn a_read_is_cut_into_segments_and_bursts_with_its_residual_in_the_last() {
         (200, vec![(FINAL | 5, 200)], 1848),
         (0, vec![(FINAL | 4, 0)], 2048),
     ];
+
     for (expected, needed, residual) in cases {
         let (mut t, mut i) = setup();
         i.send(&mut t, transfer(0x40, 0x28, 1, 4, expected), &[]);
@@ -171,14 +177,17 @@ fn the_window_closes_and_what_is_outside_of_it_is_ignored() {
     let io = all_io(&mut t);
     assert_eq!(io.len(), WINDOW as usize);
     t.complete(io[0].0, Completion::Data(vec![0; 512].into()));
+
     let header = i.take(&mut t)[0].header;
     i.cmd_sn -= 1;
     assert_eq!([header.get(field::EXP_CMD_SN), header.get(field::MAX_CMD_SN)], [i.cmd_sn; 2]);
+
     i.cmd_sn -= 1;
     i.send(&mut t, read(500, 1), &[]);
     assert!(t.poll_io().is_none(), "a repeated number");
     i.send(&mut t, read(500, 1), &[]);
     assert!(t.poll_io().is_some() && i.end(&mut t).is_none());
+
     let immediate = |tag| read(tag, 1).with_bytes(0, &[0x40 | opcode::COMMAND]);
     let replies: Vec<Pdu> = (600..617).flat_map(|tag| i.send(&mut t, immediate(tag), &[])).collect();
     assert_eq!(heads(&replies), [[opcode::REJECT, FINAL, 6, 0]]);
@@ -196,6 +205,7 @@ fn an_initiator_that_reads_nothing_holds_only_its_budget() {
         i.take(&mut t);
         t.receive(i.nexus, &mut Default::default());
     }
+
     assert_eq!(heads(&i.send(&mut t, manage(1, 99), &[])), [[opcode::MANAGE_RESPONSE, FINAL, 0, 0]]);
     assert_eq!(heads(&i.send(&mut t, manage(1, 99), &[])), [[opcode::MANAGE_RESPONSE, FINAL, 1, 0]]);
 }
@@ -221,6 +231,7 @@ fn resets_reach_other_sessions_unless_the_login_is_read_only() {
     let mut reader = Initiator::join(&mut t, "c", Access::ReadOnly);
     let r2t = a.send(&mut t, write(1, 1), &[]).remove(0);
     assert_eq!(heads(&reader.send(&mut t, manage(5, 0), &[])), [[opcode::MANAGE_RESPONSE, FINAL, 6, 0]]);
+
     assert_eq!(b.send(&mut t, manage(5, 0), &[]).len(), 1);
     assert!(a.take(&mut t).is_empty(), "no response overtakes the data that was asked for");
     assert_eq!(a.send(&mut t, data_out(&r2t, FINAL, 0), &[0; 512])[0].header.0[3], 0x40);
@@ -250,6 +261,7 @@ fn what_breaks_the_protocol_is_rejected_and_ends_the_session() {
         (unsolicited, 4, 0),
         (read(2, 1), 0, 1),
     ];
+
     for (header, data, gap) in cases {
         let (mut t, mut i) = setup();
         i.send(&mut t, read(1, 1), &[]);
@@ -257,6 +269,7 @@ fn what_breaks_the_protocol_is_rejected_and_ends_the_session() {
         assert_eq!(heads(&i.send(&mut t, header, &vec![0; data])), [[opcode::REJECT, FINAL, 4, 0]]);
         assert!(matches!(i.end(&mut t), Some(End::Protocol(_))));
     }
+
     let mut t = target();
     let discovery = Initiator::join(&mut t, "a", Access::Discovery);
     assert!(matches!(discovery.end(&mut t), Some(End::Protocol(_))), "it sent a command");
@@ -272,6 +285,7 @@ fn a_long_list_of_targets_comes_in_parts_and_a_ping_comes_back() {
         reply = i.send(&mut t, request(reply.header.get(field::TRANSFER_TAG)), &[]).remove(0);
         text.extend_from_slice(&reply.data);
     }
+
     assert!(
         text.len() > 2048 && text.ends_with(b"TargetName=iqn.2025-01.test:39\0TargetAddress=[::1]:3260,1\0")
     );

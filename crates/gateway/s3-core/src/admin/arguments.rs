@@ -81,6 +81,7 @@ impl Admin<'_> {
             let email = (!user.email.is_empty()).then(|| (key::email(&user.email), Code::EmailExists));
             user.keys.keys().map(|access| (key::access(access), Code::KeyExists)).chain(email).collect()
         };
+
         let apply = async |update: &mut Update<'_>| {
             let old: Option<User> = update.get(&key::user(id)).await?;
             pointers(&old).iter().for_each(|(key, _)| update.remove(key));
@@ -91,6 +92,7 @@ impl Admin<'_> {
                 }
                 update.put(&key, &id);
             }
+
             match &new {
                 Some(user) => update.put(&key::user(id), user),
                 None if update.get::<u64>(&key::count(id)).await?.is_none() => update.remove(&key::user(id)),
@@ -101,6 +103,7 @@ impl Admin<'_> {
                     ));
                 }
             }
+
             Ok(new)
         };
         self.store.registry.update(apply).await

@@ -20,6 +20,7 @@ fn size(text: &str) -> Result<Option<u64>> {
     let power = ["", "K", "M", "G", "T", "P"]
         .iter()
         .position(|known| *known == unit.trim_end_matches('B').trim_end_matches('I'));
+
     let bytes = number
         .trim()
         .parse::<i64>()
@@ -46,6 +47,7 @@ pub async fn quota(admin: &Admin<'_>, verb: &str) -> Result<Value> {
             .await?;
         return Ok(Value::Null);
     }
+
     let id = admin.need_user_id()?;
     let scope = admin.need("quota-type")?;
     if !["user", "bucket"].contains(&scope) {
@@ -54,6 +56,7 @@ pub async fn quota(admin: &Admin<'_>, verb: &str) -> Result<Value> {
         let user = admin.store.user(&id).await?;
         return Ok(quota_json(if scope == "user" { &user.user_quota } else { &user.bucket_quota }));
     }
+
     let change = |user: Option<User>| {
         let mut user = user.ok_or(s3_store::Error::NoSuchUser)?;
         change_quota(
@@ -77,6 +80,7 @@ pub async fn purge(admin: &Admin<'_>, bucket: &Bucket) -> Result<()> {
                 .await
                 .map(drop)
         };
+
         stream::iter(&page.entries).map(Ok).try_for_each_concurrent(AT_ONCE, delete).await?;
         if !page.is_truncated {
             return Ok(admin.store.delete_bucket(bucket).await?);
@@ -93,6 +97,7 @@ async fn stats(admin: &Admin<'_>, bucket: &Bucket) -> Result<Value> {
     } else {
         json!({"rgw.main": sizes_json(usage.bytes, usage.objects)})
     };
+
     Ok(json!({
         "bucket": name, "num_shards": usage.shards, "tenant": tenant, "zonegroup": "default", "placement_rule": "default-placement",
         "explicit_placement": {"data_pool": "", "data_extra_pool": "", "index_pool": ""}, "id": id, "marker": id,
@@ -106,6 +111,7 @@ async fn objects(admin: &Admin<'_>) -> Result<Value> {
     let max = admin.number("max-entries")?.map_or(PAGE, |max| max.max(0) as usize);
     let query = Query { marker: (marker, None), max: max.min(1000 * PAGE), ..Query::default() };
     let entries = admin.store.list_versions(&*admin.bucket().await?, query).await?.entries.into_iter();
+
     let describe = |(name, version): (String, Version)| {
         let owner = &version.attributes.owner;
         let instance = if version.is_null { String::new() } else { version.version_id().to_string() };
@@ -144,6 +150,7 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
                 .is_none_or(|id| id == format!("{:016x}", bucket.id))
                 .then_some(())
                 .ok_or(s3_store::Error::NoSuchBucket)?;
+
             Ok(store
                 .transfer_bucket(&bucket, &owner, &bucket_name(tenant_of(&owner), name))
                 .await
@@ -173,6 +180,7 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
             if verb != "stats" && admin.flag("stats")? != Some(true) {
                 return Ok(names.into());
             }
+
             stream::iter(names)
                 .then(async |name| stats(admin, &*store.bucket(&name).await?).await)
                 .try_collect::<Vec<_>>()

@@ -79,6 +79,7 @@ impl Admin<'_> {
         } else if let Some((name, _)) = self.parameters.iter().find(|(name, _)| !takes(command, name)) {
             return Err(Error::not_implemented(&format!("`{command}` with {name}")));
         }
+
         self.store.registry.refresh().await?;
         match command.split_once(' ').unwrap_or_default() {
             ("user" | "key" | "caps", _) => users::run(self, command).await,
@@ -110,6 +111,7 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
         .as_ref()
         .map(|user| &user.caps)
         .filter(|caps| !caps.is_empty() && !call.who.is_read_only);
+
     let caps = caps.ok_or_else(|| Error::denied("The user has no caps."))?;
     let (_, _, selector, cap, command) =
         route.ok_or_else(|| Error::not_implemented(&format!("{method} {ROOT}{path}")))?;
@@ -117,6 +119,7 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
     if caps.get(*cap).is_none_or(|has| has & needed == 0) {
         return Err(Error::denied(format!("The user lacks the cap {cap}={name}.")));
     }
+
     // An empty parameter counts as absent. But an unknown one may select another command, as `subuser` does.
     let is_kept = |(name, value): &&(String, String)| {
         (!value.is_empty() || !takes(command, name))
@@ -126,6 +129,7 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
     };
     let mut parameters: Vec<(String, String)> =
         call.head.parameters.iter().filter(is_kept).cloned().collect();
+
     // A quota may come as JSON, in the form in which it is shown.
     let body = call.whole_body(true).await?;
     let quota = match serde_json::from_slice::<Value>(&body) {
@@ -134,11 +138,13 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
         }
         parsed => parsed.unwrap_or_default(),
     };
+
     for name in
         ["enabled", "max_size", "max_size_kb", "max_objects"].into_iter().filter(|_| *selector == "quota")
     {
         parameters.extend(quota.get(name).map(|value| (name.replace('_', "-"), value.to_string())));
     }
+
     let output = Admin { store: &call.store, master: &call.master, parameters }.run(command).await?;
     let output = match *selector {
         _ if method == "DELETE" && *selector != "caps" => Value::Null,
@@ -146,6 +152,7 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
         "caps" => output["caps"].clone(),
         _ => output,
     };
+
     Ok(if output == json!(null) {
         Response::empty(200)
     } else {

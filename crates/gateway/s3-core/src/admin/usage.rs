@@ -18,6 +18,7 @@ fn category(operation: &str) -> String {
         "CreateMultipartUpload" => "init_multipart",
         other => other.trim_end_matches("Upload"),
     };
+
     let words = named
         .chars()
         .flat_map(|letter| [letter.is_uppercase().then_some('_'), Some(letter.to_ascii_lowercase())]);
@@ -47,11 +48,13 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
     };
     let start = admin.get("start").map_or(Ok(0), parse)?;
     let end = admin.get("end").map_or(Ok(u64::MAX), parse)?;
+
     let wanted = |line: &UsageRecord| {
         (start..end).contains(&(line.hour * 1000))
             && admin.get("bucket").is_none_or(|name| name == line.bucket)
     };
     let lines = admin.store.usage_log(admin.user_id().as_deref(), &wanted).await?;
+
     if verb == "trim" {
         let is_narrowed = ["uid", "bucket", "start", "end"].iter().any(|name| admin.get(name).is_some());
         if !admin.flag("remove-all")?.unwrap_or(is_narrowed) {
@@ -59,11 +62,13 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
                 "To trim the usage of all users at all times, confirm with remove-all.",
             ));
         }
+
         for (line, _) in &lines {
             admin.store.trim_usage(line).await?;
         }
         return Ok(Value::Null);
     }
+
     let mut entries = Vec::new();
     let mut summary = Vec::new();
     for lines in lines.chunk_by(|a, b| a.0.owner == b.0.owner) {
@@ -77,11 +82,13 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
         entries.push(json!({"user": user, "buckets": Value::from_iter(buckets)}));
         summary.push(json!({"user": user, "categories": categories(all), "total": sums(&total, json!({}))}));
     }
+
     let mut output = json!({});
     for (name, part) in [("entries", entries), ("summary", summary)] {
         if admin.flag(&format!("show-{name}"))? != Some(false) {
             output[name] = part.into();
         }
     }
+
     Ok(output)
 }

@@ -38,11 +38,13 @@ fn add_key(admin: &Admin<'_>, user: &mut User) -> Result<()> {
     };
     let access: String = admin.get("access-key").map_or_else(|| random(UPPER, 20), str::to_owned);
     let secret: String = admin.get("secret-key").map_or_else(|| random(MIXED, 40), str::to_owned);
+
     checked("access-key", &access, |letter| !letter.is_ascii_graphic() || letter == ',')?;
     user.keys.insert(
         access.clone(),
         admin.master.seal(&*admin.store.io, &access, checked("secret-key", &secret, |_| false)?),
     );
+
     match admin.get("key-type") {
         _ if access.is_empty() || secret.is_empty() => {
             Err(Error::invalid("A key and its secret cannot be empty."))
@@ -62,6 +64,7 @@ fn change_caps(user: &mut User, text: &str, adds: bool) -> Result<()> {
                 format!("{cap:?} is not TYPE=read,write with one of {}.", CAPS.join(", ")),
             )
         };
+
         let (kind, words) =
             cap.split_once('=').filter(|(kind, _)| CAPS.contains(&kind.trim())).ok_or_else(invalid)?;
         let bits = user.caps.entry(kind.trim().to_owned()).or_default();
@@ -73,6 +76,7 @@ fn change_caps(user: &mut User, text: &str, adds: bool) -> Result<()> {
             *bits = if adds { *bits | named } else { *bits & !named };
         }
     }
+
     user.caps.retain(|_, bits| *bits != 0);
     Ok(())
 }
@@ -83,6 +87,7 @@ fn modify(admin: &Admin<'_>, user: &mut User, makes_key: bool) -> Result<()> {
             checked(name, text, |_| false)?.clone_into(field);
         }
     }
+
     user.max_buckets = admin.number("max-buckets")?.unwrap_or(user.max_buckets);
     user.is_suspended = admin.flag("suspended")?.unwrap_or(user.is_suspended);
     change_caps(user, admin.get("user-caps").unwrap_or_default(), true)?;
@@ -135,11 +140,13 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
             .map(|(id, _)| id)
             .collect());
     }
+
     let id = if ["user info", "key rm"].contains(&command) {
         find_id(admin).await?
     } else {
         admin.need_user_id()?
     };
+
     match command {
         "user info" => {
             let mut json = to_json(admin, &*store.user(&id).await?)?;
@@ -162,6 +169,7 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
         }
         _ => {}
     }
+
     let change = |old: Option<User>| {
         let mut user = match (old, command) {
             (None, "user create") => admin.need("display-name").and(new_user(&id))?,
@@ -170,6 +178,7 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
             }
             (old, _) => old.ok_or(s3_store::Error::NoSuchUser)?,
         };
+
         match command {
             "user rm" => return Ok(None),
             "user create" | "user modify" => modify(admin, &mut user, command == "user create")?,
@@ -183,6 +192,7 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
             }
             _ => change_caps(&mut user, admin.need("user-caps")?, command == "caps add")?,
         }
+
         Ok(Some(user))
     };
     admin.change_user(&id, &change).await?.map_or(Ok(Value::Null), |user| to_json(admin, &user))

@@ -91,6 +91,7 @@ fn check_element(parent: &str, element: &Element) -> Result<()> {
         if seen.contains(entry) {
             return Err(Error::malformed(format!("{name} has {} twice.", child.name)));
         }
+
         if !entry.ends_with('*') {
             seen.push(*entry);
         }

@@ -110,6 +110,7 @@ fn check_parameter(head: &Head, operation: &Operation, name: &str, value: &str) 
 
 fn check_header(head: &Head, operation: &Operation, name: &str, value: &str) -> Result<()> {
     let is_swifts = operation.is_swift() && is_among(SWIFT_HEADERS, name);
+
     // An empty header of S3 asks for nothing. One of Swift removes a setting.
     let is_s3s = is_among(WATCHED_HEADERS, name) && !value.is_empty();
     if !(is_swifts || is_s3s) || is_among(COMMON_HEADERS, name) {
@@ -118,6 +119,7 @@ fn check_header(head: &Head, operation: &Operation, name: &str, value: &str) -> 
     if is_among(ABSENT_SWIFT_METADATA, name) && !value.is_empty() {
         return Err(unused(operation, name));
     }
+
     check_in(HEADERS, &head.headers, operation, name, value)
 }
 

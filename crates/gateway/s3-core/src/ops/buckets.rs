@@ -22,6 +22,7 @@ pub fn check_name(name: &str) -> Result<()> {
             && !label.ends_with('-')
             && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
     };
+
     if (3..=63).contains(&name.len())
         && name.split('.').all(is_label)
         && name.parse::<Ipv4Addr>().is_err()
@@ -29,6 +30,7 @@ pub fn check_name(name: &str) -> Result<()> {
     {
         return Ok(());
     }
+
     let rule =
         "has 3 to 63 small letters, digits, dots and inner hyphens, and is not an address, admin or swift";
     Err(Error::new(Code::InvalidBucketName, format!("A bucket's name {rule}.")))
@@ -62,6 +64,7 @@ pub async fn create(call: &mut Call) -> Result<Response> {
             format!("A region has at most {REGION_BYTES_MAX} bytes."),
         ));
     }
+
     let tags =
         call.document.all("Tags").flat_map(|tags| tags.all("Tag")).map(parse_tag).collect::<Result<_>>()?;
     let has_lock = call
@@ -77,6 +80,7 @@ pub async fn create(call: &mut Call) -> Result<Response> {
         tags: super::tags::checked(tags, super::tags::OF_BUCKET_MAX)?,
         ..Bucket::default()
     };
+
     if template.ownership.as_deref() == Some(ENFORCED) {
         settings::check_private(&template)?;
     }
@@ -103,6 +107,7 @@ pub async fn head(call: &mut Call) -> Result<Response> {
     if call.head.parameter("read-stats") != Some("true") {
         return Ok(response);
     }
+
     let usage = call.store.usage(call.bucket()).await?;
     let owner = call.who.user.as_ref().filter(|user| user.id == call.bucket().owner);
     let response = response.with("x-rgw-object-count", usage.objects).with("x-rgw-bytes-used", usage.bytes);
@@ -113,6 +118,7 @@ pub async fn head(call: &mut Call) -> Result<Response> {
 pub async fn page(call: &Call, prefix: &str, after: &str, max: usize) -> Result<(Vec<(String, u64)>, bool)> {
     let Some(user) = call.user_id() else { return Ok((Vec::new(), false)) };
     let tenant = bucket_name(tenant_of(user), "");
+
     // All are read: a user has a thousand by default.
     let all = call.store.buckets_of(user, "", usize::MAX).await?.into_iter();
     let names = all.filter_map(|(name, time)| Some((name.strip_prefix(&tenant)?.to_owned(), time)));

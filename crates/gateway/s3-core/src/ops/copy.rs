@@ -37,6 +37,7 @@ impl Source {
             .split_once('/')
             .ok_or_else(|| Error::invalid(format!("{SOURCE} is bucket/key.")))?;
         check_key(name)?;
+
         let of = call.open_bucket(bucket, "x-amz-source-expected-bucket-owner").await?;
         let id = parse_version(id)?;
         let object = call.open_object(&of, name, id, "GetObject", Right::Object("READ")).await?;
@@ -46,9 +47,11 @@ impl Source {
             &call.head,
             COPY_SOURCE_SSE,
         )?;
+
         if !read::is_modified(&call.head, "x-amz-copy-source-", &object.version)? {
             return Err(s3_store::Error::PreconditionFailed.into());
         }
+
         Ok(Source { of, name: name.to_owned(), object, key, id })
     }
 
@@ -178,8 +181,10 @@ pub async fn part(call: &mut Call) -> Result<Response> {
         }
         Some(_) => return Err(Error::invalid("The source's range is bytes=FIRST-LAST.")),
     };
+
     let key = DataKey::open(wanted.encryption.as_ref(), &call.master, &call.head, SSE)?;
     let algorithm = wanted.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
+
     // Only a whole part is shared: a byte must not keep gigabytes that no quota counts.
     let mut ends = read::parts(&source.object).iter().scan(0, |end, part| {
         *end += part.size;
@@ -191,6 +196,7 @@ pub async fn part(call: &mut Call) -> Result<Response> {
                 .is_none_or(|wanted| part.checksum.as_ref().is_some_and(|sum| sum.algorithm == wanted.0));
             has_checksum && key.is_none() && source.is_stored_like(wanted)
         });
+
     let shared = match same {
         Some(same) => call.store.share(call.bucket(), &call.key, &[Part { number, ..same.clone() }]).await?,
         None => None,
@@ -214,9 +220,11 @@ pub async fn part(call: &mut Call) -> Result<Response> {
             write::take_in(call, intake).await?.0
         }
     };
+
     let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), uncommitted).await?;
     let mut xml = Xml::new("CopyPartResult");
     xml.put("ETag", quoted(&hex(&part.md5))).put("LastModified", clock::iso(part.modified));
+
     Ok(with_encryption(
         source.with_version(write_checksum(&mut xml, part.checksum.as_ref(), 0).into()),
         &call.head,

@@ -38,6 +38,7 @@ pub fn headers(bucket: &Bucket, request: &Request) -> Vec<(String, String)> {
                 .iter()
                 .all(|name| rule.headers.iter().any(|pattern| matches(&pattern.to_ascii_lowercase(), name)))
     };
+
     let Some(rule) = bucket.cors.iter().find(allows) else { return Vec::new() };
     let is_for_all = rule.origins.iter().any(|pattern| pattern == "*");
     let headers = [
@@ -48,6 +49,7 @@ pub fn headers(bucket: &Bucket, request: &Request) -> Vec<(String, String)> {
         ("expose-headers", rule.exposed.join(", ")),
         ("max-age", rule.max_age.map(|seconds| seconds.to_string()).unwrap_or_default()),
     ];
+
     headers
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
@@ -59,6 +61,7 @@ pub async fn preflight(call: &mut Call) -> Result<Response> {
     if call.head.header("origin").and(call.head.header(REQUEST_METHOD)).is_none() {
         return Err(Error::bad_request("A preflight has Origin and Access-Control-Request-Method."));
     }
+
     let is_allowed = !headers(call.bucket(), &call.head).is_empty();
     if is_allowed {
         Ok(Response::empty(200))
@@ -80,6 +83,7 @@ fn parse(rule: &Element) -> Result<CorsRule> {
     {
         return Err(Error::bad_request(format!("{pattern:?} has more than one *.")));
     }
+
     Ok(CorsRule {
         id: rule.value("ID")?,
         origins,

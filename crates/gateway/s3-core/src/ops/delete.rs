@@ -18,6 +18,7 @@ fn condition([etags, size, time]: [Option<&str>; 3]) -> Result<Condition> {
     let size = size
         .map(|text| text.parse().map_err(|_| Error::invalid(format!("{text:?} is no size."))))
         .transpose()?;
+
     let parse = |text| {
         clock::parse_http(text)
             .or_else(|| clock::parse_iso(text))
@@ -68,9 +69,11 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
         .all("Object")
         .map(|named| Ok((&named.need("Key")?.text, named)))
         .collect::<Result<Vec<_>>>()?;
+
     if !(1..=KEYS_MAX).contains(&named.len()) {
         return Err(Error::malformed(format!("A deletion names 1 to {KEYS_MAX} objects.")));
     }
+
     let delete = async |(key, named): &(&String, &Element)| {
         let id = parse_version(named.trimmed_text("VersionId").filter(|id| !id.is_empty()))?;
         one(
@@ -81,6 +84,7 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
         )
         .await
     };
+
     let results: Vec<_> = stream::iter(&named).map(delete).buffered(AT_ONCE).collect().await;
     let mut xml = Xml::new("DeleteResult");
     for ((key, named), result) in named.iter().zip(results).filter(|(_, result)| !is_quiet || result.is_err())
@@ -96,5 +100,6 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
             }
         });
     }
+
     Ok((&mut xml).into())
 }

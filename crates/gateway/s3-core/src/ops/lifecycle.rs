@@ -32,6 +32,7 @@ fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
         transition.trimmed_text("Date").map(date).transpose()?;
         return Err(Error::not_implemented("A transition to another storage class"));
     }
+
     let none = Element::default();
     let part = |name| rule.child(name).unwrap_or(&none);
     let expiration = part("Expiration");
@@ -48,12 +49,14 @@ fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
         },
         None => rule,
     };
+
     let tag = |tag: &Element| {
         Ok((
             tag.need("Key")?.text.clone(),
             tag.child("Value").map(|value| value.text.clone()).unwrap_or_default(),
         ))
     };
+
     let parsed = LifecycleRule {
         id: rule.trimmed_text("ID").filter(|id| !id.is_empty()).map_or(fallback_id, str::to_owned),
         is_enabled: match rule.trimmed_text("Status") {
@@ -72,6 +75,7 @@ fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
         noncurrent_kept: noncurrent.value("NewerNoncurrentVersions")?,
         upload_days: days(part(UPLOADS), "DaysAfterInitiation")?,
     };
+
     let expires = parsed.days.is_some() || parsed.date.is_some() || parsed.removes_markers.is_some();
     let selects_objects = !parsed.tags.is_empty() || parsed.larger_than.or(parsed.smaller_than).is_some();
     match parsed {
@@ -116,6 +120,7 @@ fn to_xml(rules: &[LifecycleRule]) -> Response {
             0 | 1 => xml.nest("Filter", |xml| write_filter(xml, rule)),
             _ => xml.nest("Filter", |xml| xml.nest("And", |xml| write_filter(xml, rule))),
         };
+
         let expires = rule.days.is_some() || rule.date.is_some() || rule.removes_markers.is_some();
         xml.put("Status", if rule.is_enabled { "Enabled" } else { "Disabled" })
             .list("Expiration", expires.then_some(rule), |xml, rule| {
@@ -146,6 +151,7 @@ pub async fn put(call: &mut Call) -> Result<Response> {
     } else if BTreeSet::from_iter(rules.iter().map(|rule| &rule.id)).len() < rules.len() {
         return Err(Error::invalid("Two rules have one ID."));
     }
+
     set(call, 200, &|bucket| bucket.lifecycle.clone_from(&rules)).await
 }
 

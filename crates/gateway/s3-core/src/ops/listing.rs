@@ -63,9 +63,11 @@ impl<'a> Page<'a> {
                 .put("Size", version.size)
                 .put("StorageClass", &version.attributes.class);
         }
+
         if let Some(sum) = &version.attributes.checksum {
             xml.put("ChecksumAlgorithm", &sum.algorithm).put("ChecksumType", checksum::type_name(sum));
         }
+
         xml.list("Owner", has_owner.then_some(&version.attributes.owner), write_owner)
     }
 }
@@ -90,10 +92,12 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
         }
         None => head.parameter(if is_v2 { "start-after" } else { "marker" }).unwrap_or_default().to_owned(),
     };
+
     let page = Page::of(head, "max-keys", (&marker, None))?;
     let listing = call.store.list_objects(call.bucket(), page.query).await?;
     let mut xml = page.begin("ListBucketResult", &listing);
     xml.put("Name", call.bucket().split_name().1).put("MaxKeys", page.query.max);
+
     if is_v2 {
         xml.put("Prefix", page.name(page.query.prefix))
             .put("KeyCount", listing.entries.len())
@@ -105,6 +109,7 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
         xml.put("Prefix", page.query.prefix).put("Marker", page.name(&marker));
         xml.each("NextMarker", last(&listing).map(|entry| page.name(&entry.name)));
     }
+
     let has_owners =
         !is_v2 || head.parameter("fetch-owner").is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
     xml.list("Contents", items(&listing), |xml, (entry, version)| {
@@ -122,11 +127,13 @@ pub async fn versions(call: &mut Call) -> Result<Response> {
     xml.put("Name", call.bucket().split_name().1)
         .put("MaxKeys", page.query.max)
         .put("Prefix", page.name(page.query.prefix));
+
     xml.put("KeyMarker", page.name(key)).put("VersionIdMarker", id.unwrap_or_default());
     if let Some(last) = last(&listing) {
         xml.put("NextKeyMarker", page.name(&last.name))
             .each("NextVersionIdMarker", last.item.as_ref().map(Version::position));
     }
+
     for (entry, version) in items(&listing) {
         xml.nest(if version.is_marker { "DeleteMarker" } else { "Version" }, |xml| {
             page.write(xml, &entry.name, version, true)
@@ -134,6 +141,7 @@ pub async fn versions(call: &mut Call) -> Result<Response> {
                 .put("IsLatest", entry.is_latest)
         });
     }
+
     Ok(page.end(&mut xml, &listing))
 }
 
@@ -146,11 +154,13 @@ pub async fn uploads(call: &mut Call) -> Result<Response> {
     xml.put("Bucket", call.bucket().split_name().1)
         .put("MaxUploads", page.query.max)
         .put("Prefix", page.name(page.query.prefix));
+
     xml.put("KeyMarker", page.name(key)).put("UploadIdMarker", id.unwrap_or_default());
     if let Some(last) = last(&listing) {
         xml.put("NextKeyMarker", page.name(&last.name))
             .each("NextUploadIdMarker", last.item.as_ref().map(|upload| upload.upload_id()));
     }
+
     xml.list("Upload", items(&listing), |xml, (entry, upload)| {
         xml.put("Key", page.name(&entry.name))
             .put("UploadId", upload.upload_id())

@@ -40,6 +40,7 @@ fn retention(call: &Call, mode: Option<&str>, until: Option<&str>) -> Result<Opt
         }
         _ => return Err(Error::invalid("A retention has a mode and a date.")),
     };
+
     Ok(Some(Retention {
         is_compliance,
         until: until
@@ -59,6 +60,7 @@ pub fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
         enabled(call.bucket())?;
         call.check(call.subject(), action, Right::Owner)?;
     }
+
     Ok((retention, legal_hold))
 }
 
@@ -79,6 +81,7 @@ pub async fn get_default(call: &mut Call) -> Result<Response> {
             xml.put("Mode", mode_name(lock.is_compliance)).each("Days", lock.days).each("Years", lock.years)
         })
     });
+
     Ok((&mut xml).into())
 }
 
@@ -94,16 +97,19 @@ pub async fn put_default(call: &mut Call) -> Result<Response> {
             }
             count => Ok(count.map(|count| count as u32)),
         };
+
         let is_compliance = parse(default.need("Mode")?.text.trim(), mode_name)?;
         lock = ObjectLock {
             is_compliance,
             days: period("Days", YEARS_MAX * 365)?,
             years: period("Years", YEARS_MAX)?,
         };
+
         if lock.days.is_some() == lock.years.is_some() {
             return Err(Error::malformed("DefaultRetention has either Days or Years."));
         }
     }
+
     let apply = |bucket: &mut Bucket| {
         bucket.lock = Some(lock.clone());
         if bucket.versioning == Some(true) {

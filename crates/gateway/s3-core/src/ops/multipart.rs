@@ -64,12 +64,14 @@ async fn check_repeated(call: &Call, upload: &Upload) -> Result<()> {
             }
             _ => true,
         };
+
         if !agrees {
             return Err(Error::invalid(format!(
                 "The upload began with another {name}, which cannot change."
             )));
         }
     }
+
     Ok(())
 }
 
@@ -126,6 +128,7 @@ pub async fn put_part(call: &mut Call) -> Result<Response> {
         }
         (sent, wanted) => sent.or(wanted),
     };
+
     let length = body.length;
     let class = &upload.attributes.class;
     let intake = Intake {
@@ -137,6 +140,7 @@ pub async fn put_part(call: &mut Call) -> Result<Response> {
         algorithm,
         number: Some(number),
     };
+
     let (uncommitted, _) = write::take_in(call, intake).await?;
     let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), uncommitted).await?;
     let response =
@@ -192,6 +196,7 @@ fn named_parts(document: &Element, uploaded: &[Part]) -> Result<Vec<Part>> {
                     sent.name[8..] == sum.algorithm && sent.text.trim() == checksum::text(sum, 0)
                 })
             };
+
             named.trimmed_text("ETag").is_some_and(|etag| etag.trim_matches('"') == hex(&part.md5))
                 && named
                     .children
@@ -199,11 +204,13 @@ fn named_parts(document: &Element, uploaded: &[Part]) -> Result<Vec<Part>> {
                     .filter(|child| child.name.starts_with("Checksum") && !child.text.is_empty())
                     .all(matches)
         };
+
         let part = uploaded
             .binary_search_by_key(&number, |part| part.number)
             .ok()
             .map(|at| &uploaded[at])
             .filter(is_same);
+
         match (parts.last(), part) {
             (Some(last), _) if last.number >= number => {
                 return Err(Error::new(Code::InvalidPartOrder, "The parts' numbers must ascend."));
@@ -220,6 +227,7 @@ fn named_parts(document: &Element, uploaded: &[Part]) -> Result<Vec<Part>> {
             (_, Some(part)) => parts.push(part.clone()),
         }
     }
+
     if parts.is_empty() { Err(Error::malformed("A completion names at least one part.")) } else { Ok(parts) }
 }
 
@@ -254,16 +262,19 @@ pub async fn complete(call: &mut Call) -> Result<Response> {
         if head.header_number("x-amz-mp-object-size")?.is_some_and(|declared: u64| declared != size) {
             return Err(Error::bad_request(format!("The parts have {size} bytes.")));
         }
+
         let implied =
             sent.map(|algorithm| algorithm.for_upload(head.header("x-amz-checksum-type"))).transpose();
         let wanted = attributes.checksum.take().map_or(implied, |of_upload| Ok(Some(of_upload)))?;
         attributes.checksum = wanted.and_then(|wanted| checksum::combine(&wanted, parts));
+
         if let Some(algorithm) = sent {
             let declared = head.header(&checksum::header_name(algorithm.0)).unwrap_or_default();
             let own = attributes.checksum.as_ref().map(|sum| checksum::text(sum, count));
             own.filter(|own| own == declared || own.split('-').next() == Some(declared))
                 .ok_or_else(|| bad_digest(algorithm.0))?;
         }
+
         attributes.retention =
             attributes.retention.or_else(|| lock::by_default(call.bucket(), call.store.now()));
         let md5 = parts.iter().fold(Md5::new(), |md5, part| md5.chain_update(part.md5)).finalize();

@@ -46,6 +46,7 @@ pub fn is_modified(request: &Request, prefix: &str, version: &Version) -> Result
     if !matches("match").or(is_newer("unmodified-since").map(|is| !is)).unwrap_or(true) {
         return Err(s3_store::Error::PreconditionFailed.into());
     }
+
     Ok(matches("none-match").map(|does| !does).or(is_newer("modified-since")).unwrap_or(true))
 }
 
@@ -68,6 +69,7 @@ fn requested_range(request: &Request, version: &Version) -> Result<Option<Range<
         Some((None, Some(length))) => size.saturating_sub(length)..size,
         _ => return Ok(None),
     };
+
     let unsatisfiable = Error::new(Code::InvalidRange, format!("The object has {size} bytes."))
         .with("content-range", format!("bytes */{size}"));
     if range.is_empty() { Err(unsatisfiable) } else { Ok(Some(range)) }
@@ -82,6 +84,7 @@ fn requested_part(object: &Object, number: usize) -> Result<(Range<u64>, Option<
     if object.version.parts == 0 && number == 1 {
         return Ok((0..object.version.size, object.version.attributes.checksum.clone()));
     }
+
     let absent = || Error::new(Code::InvalidPart, "The object has no such part.");
     let (part, before) = parts(object).get(..number).and_then(<[Part]>::split_last).ok_or_else(absent)?;
     let start = before.iter().map(|part| part.size).sum();
@@ -118,6 +121,7 @@ fn describe(call: &Call, mut response: Response, version: &Version) -> Response 
     if response.answer.header("content-type").is_none() {
         response = response.with("content-type", "binary/octet-stream");
     }
+
     let retention = attributes.retention.as_ref().filter(|_| may("GetObjectRetention", Right::Owner));
     response = with_encryption(response, &call.head, attributes)
         .with("accept-ranges", "bytes")
@@ -132,6 +136,7 @@ fn describe(call: &Call, mut response: Response, version: &Version) -> Response 
             lock::LEGAL_HOLD,
             attributes.legal_hold.filter(|_| may("GetObjectLegalHold", Right::Owner)).map(lock::hold_name),
         );
+
     if call.head.parameter("versionId").is_none() {
         with_expiration(response, call.bucket(), &call.key, version)
     } else {
@@ -148,6 +153,7 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix("response-")?, value)))
         .collect();
+
     if head.header(SSE).is_some() {
         return Err(Error::invalid(format!("A read has no {SSE}.")));
     } else if overrides.iter().any(|(name, value)| {
@@ -157,6 +163,7 @@ pub async fn get(call: &mut Call) -> Result<Response> {
             "Only a signed request may set headers of its response, and only those of S3.",
         ));
     }
+
     let key = DataKey::open(version.attributes.encryption.as_ref(), &call.master, head, SSE)?;
     let response = Response::empty(200)
         .with("etag", quoted(&version.etag))
@@ -174,9 +181,11 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         );
         return Ok(response);
     }
+
     response = overrides
         .into_iter()
         .fold(describe(call, response, version), |response, (name, value)| response.set(name, value));
+
     let whole = version.attributes.checksum.as_ref();
     let (range, checksum) = match (head.number("partNumber")?, requested_range(head, version)?) {
         (Some(_), Some(_)) => {
@@ -190,26 +199,31 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         }
         (None, range) => (range.clone(), whole.filter(|_| range.is_none()).cloned()),
     };
+
     if checksum.is_some()
         && (head.header("x-amz-checksum-mode").is_some() || head.given("partNumber").is_some())
     {
         response = with_checksum(response, checksum.as_ref(), version.parts)
             .with_some("x-amz-checksum-type", whole.map(checksum::type_name));
     }
+
     if let Some(range) = &range {
         response.answer.status = 206;
         response = response
             .with("content-range", format!("bytes {}-{}/{}", range.start, range.end - 1, version.size));
     }
+
     let range = range.unwrap_or(0..if head.given("partNumber").is_some() { 0 } else { version.size });
     if head.method == "HEAD" {
         return Ok(response.with("content-length", range.end - range.start));
     }
+
     let mut download = Download::new(&call.store, call.bucket(), &call.key, &object, range, key);
     match download.begin().await? {
         Some(all) => response.answer.body = all,
         None => response.download = Some(download),
     }
+
     Ok(response)
 }
 
@@ -242,6 +256,7 @@ pub async fn attributes(call: &mut Call) -> Result<Response> {
                     .put("PartNumberMarker", after)
                     .put("MaxParts", max)
                     .put("IsTruncated", page.len() < rest.len());
+
                 xml.each("NextPartNumberMarker", page.last().map(|part| part.number)).list(
                     "Part",
                     page,

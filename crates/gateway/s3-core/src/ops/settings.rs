@@ -46,6 +46,7 @@ pub async fn update_object(
         let mut attributes = version.attributes.clone();
         change(&mut attributes).map(|()| attributes)
     };
+
     let bypasses = call.bypasses_governance(Subject { version: Some(call.version()), ..call.subject() });
     let version = call.store.update(call.bucket(), &call.key, id, bypasses, &apply).await?;
     Ok(with_version(Response::empty(status), call.bucket(), &version))
@@ -69,6 +70,7 @@ pub async fn put_versioning(call: &mut Call) -> Result<Response> {
         (Some(status @ ("Enabled" | "Suspended")), _) => status == "Enabled",
         _ => return Err(Error::malformed("Status is Enabled or Suspended.")),
     };
+
     let apply = |bucket: &mut Bucket| {
         bucket.versioning = Some(is_enabled);
         if is_enabled || bucket.lock.is_none() {
@@ -84,6 +86,7 @@ async fn requested_acl(call: &Call, owner: &Owner) -> Result<Acl> {
     if call.bucket().ownership.as_deref() == Some(ENFORCED) {
         return Err(acls_disabled());
     }
+
     let acl = match acl::from_headers(&call.store, &call.head, owner, &call.bucket_owner().await?).await? {
         Some(acl) if call.document.name.is_empty() => acl,
         None if !call.document.name.is_empty() => acl::from_xml(&call.store, &call.document, owner).await?,
@@ -167,6 +170,7 @@ pub async fn get_public_access(call: &mut Call) -> Result<Response> {
         .public_access
         .as_ref()
         .ok_or_else(|| unset(Code::NoSuchPublicAccessBlockConfiguration))?;
+
     let flags =
         BLOCKS.into_iter().zip([block.blocks_acls, block.ignores_acls, block.blocks_policy, block.restricts]);
     Ok(flags

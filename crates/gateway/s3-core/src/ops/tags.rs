@@ -21,6 +21,7 @@ pub fn checked(mut tags: Tags, max: usize) -> Result<Tags> {
     if tags.len() <= max && tags.iter().all(fits) && tags.windows(2).all(|pair| pair[0].0 != pair[1].0) {
         return Ok(tags);
     }
+
     Err(Error::new(
         Code::InvalidTag,
         format!("There may be {max} tags: distinct keys of 1 to 128 characters, and values of up to 256."),

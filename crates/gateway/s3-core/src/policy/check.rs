@@ -62,6 +62,7 @@ impl Policy {
                 statement.conditions.iter().try_for_each(Condition::check_values)?;
             }
         }
+
         Ok(())
     }
 }
@@ -182,6 +183,7 @@ impl Condition {
                             && matches(&value.replace(['*', '?'], "1"))
                     }
                 };
+
                 if !is_possible {
                     return Err(bad(format!(
                         "The denial never applies to {value:?}: {key} is one address. IpAddress compares it with a network."
@@ -275,6 +277,7 @@ impl<'de> Visitor<'de> for UniqueKeys {
                 return Err(de::Error::custom(format!("{key:?} twice")));
             }
         }
+
         Ok(self)
     }
 

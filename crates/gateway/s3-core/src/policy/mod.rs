@@ -253,10 +253,12 @@ impl Condition {
             "DateGreaterThanEquals" => |found, wanted| Some(time(found)? >= time(wanted)?),
             _ => return Err(bad(format!("The operator {operator} is not known."))),
         };
+
         // A tag's name keeps its case.
         let (kind, tag) = key.split_at(key.find('/').unwrap_or(key.len()));
         let key = kind.to_ascii_lowercase() + tag;
         let values = strings(values)?;
+
         if !KEYS.split(' ').any(|known| known == key)
             && !KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
         {
@@ -264,6 +266,7 @@ impl Condition {
         } else if let Some(wrong) = values.iter().find(|value| test(value, value).is_none()) {
             return Err(bad(format!("{operator} cannot compare with {wrong:?}.")));
         }
+
         let needs_all = quantifier == "ForAllValues" || (quantifier.is_empty() && is_negated);
         Ok(Condition { key, test, is_negated, is_null: name == "Null", is_optional, needs_all, values })
     }
@@ -273,6 +276,7 @@ impl Condition {
         if self.is_null {
             found = vec![found.is_empty().to_string()];
         }
+
         let wanted: Vec<String> = self.values.iter().filter_map(|value| request.fill(value)).collect();
         let passes = |found: &String| {
             // Other tests than patterns read the whole text, too.
@@ -281,6 +285,7 @@ impl Condition {
             wanted.iter().any(|wanted| is_affordable(wanted) && (self.test)(found, wanted) == Some(true))
                 != self.is_negated
         };
+
         (found.is_empty() && self.is_optional)
             || if self.needs_all { found.iter().all(passes) } else { found.iter().any(passes) }
     }
@@ -292,6 +297,7 @@ impl Condition {
             "aws:userid" | "aws:username" => !value.contains(['*', '?', '$']),
             _ => false,
         };
+
         !self.is_negated
             && !self.is_null
             && !self.is_optional
@@ -316,6 +322,7 @@ impl Statement {
                 "Condition",
             ],
         )?;
+
         let action = |text: String| match text.to_ascii_lowercase() {
             all if all == "*" => Ok(all),
             name => name
@@ -323,10 +330,12 @@ impl Statement {
                 .map(str::to_owned)
                 .ok_or_else(|| bad(format!("{text} is no action of S3."))),
         };
+
         let resource = |text: String| match Vec::from_iter(text.splitn(6, ':'))[..] {
             [all @ "*"] | ["arn", "aws", "s3", _, _, all] => Ok(all.to_owned()),
             _ => Err(bad(format!("{text} is no resource of S3."))),
         };
+
         let mut conditions = Vec::new();
         for (operator, keys) in
             value.get("Condition").map(|all| fields(all, &[])).transpose()?.into_iter().flatten()
@@ -335,6 +344,7 @@ impl Statement {
                 conditions.push(Condition::parse(operator, key, values)?);
             }
         }
+
         let allows = value["Effect"] == "Allow";
         let principals = set(value, "Principal", principals)?;
         if !allows && value["Effect"] != "Deny" {
@@ -342,6 +352,7 @@ impl Statement {
         } else if allows && principals.is_inverted {
             return Err(bad("NotPrincipal goes only with Deny."));
         }
+
         let actions = set(value, "Action", |list| strings(list)?.into_iter().map(action).collect())?;
         let resources = set(value, "Resource", |list| strings(list)?.into_iter().map(resource).collect())?;
         Ok(Statement { allows, principals, actions, resources, conditions })
@@ -371,6 +382,7 @@ impl Policy {
         if text.len() > POLICY_BYTES_MAX {
             return Err(bad(format!("A policy may have {POLICY_BYTES_MAX} bytes.")));
         }
+
         let document: Value =
             serde_json::from_str(text).map_err(|e| bad(format!("The policy is no JSON: {e}.")))?;
         if fields(&document, &["Version", "Id", "Statement"])?
@@ -379,6 +391,7 @@ impl Policy {
         {
             return Err(bad("Version is 2012-10-17 or 2008-10-17."));
         }
+
         let statements = document["Statement"]
             .as_array()
             .map_or(std::slice::from_ref(&document["Statement"]), Vec::as_slice);
@@ -391,6 +404,7 @@ impl Policy {
                 "A policy may have {BEHIND_STARS_MAX} bytes behind the stars of its patterns."
             )));
         }
+
         Ok(Policy(statements))
     }
 
@@ -409,6 +423,7 @@ impl Policy {
         let reads_tags = |statement: &&Statement| {
             statement.conditions.iter().any(|condition| condition.key.starts_with("s3:existingobjecttag/"))
         };
+
         let is_about_changes = |statement: &Statement| {
             let mut changes = OBJECT_ACTIONS.split(' ').filter(|action| !action.starts_with("Get"));
             changes.any(|action| {
@@ -470,6 +485,7 @@ mod tests {
         {
             assert!(wildcard(pattern, text), "{pattern}");
         }
+
         for (pattern, text) in [("", "a"), ("a*c", "abcb"), ("a?", "a"), ("*a", "")] {
             assert!(!wildcard(pattern, text), "{pattern}");
         }
@@ -483,13 +499,16 @@ mod tests {
                 && named("arn:aws:iam::t:root", "t$b")
                 && named("arn:aws:iam:::user/a", "a")
         );
+
         assert!(
             !named("arn:aws:iam:::user/a", "t$a")
                 && !named("arn:aws:iam:::root", "a")
                 && !named("arn:aws:iam::t:root", "")
         );
+
         let home = json!({"Resource": "arn:aws:s3:::b/${aws:username}/*"});
         assert_eq!(["a", "b", ""].map(|user| allows(home.clone(), user, "b/a/k")), [true, false, false]);
+
         for (condition, holds) in [
             (json!({"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}}), true),
             (json!({"NotIpAddress": {"aws:SourceIp": "10.1.2.3"}}), false),
@@ -509,6 +528,7 @@ mod tests {
         for action in ["s3:DeleteObjectVersion", "s3:List*", "s3:GetBucketWebsite", "*"] {
             assert!(is_taken("Action", action), "{action}");
         }
+
         for resource in ["*", "arn:aws:s3:::b", "arn:aws:s3:::*.jpg", "arn:aws:s3:::b*/x"] {
             assert!(is_taken("Resource", resource), "{resource}");
         }

@@ -25,11 +25,13 @@ fn every_listed_page_and_command_is_there() {
         let data = rig.get(a, &[0x12, 1, page, 1, 0]);
         assert_eq!((data[1], usize::from(data[3]) + 4), (page, data.len()));
     }
+
     let commands = rig.get(a, &[0xa3, 0x0c, 0, 0, 0, 0, 0, 0, 8, 0]);
     for code in 0..=255 {
         let listed = commands[4..].chunks(8).any(|row| row[0] == code);
         assert_eq!(rig.answer(a, &[code], &[]) != Answer::Check(5, 0x2000), listed, "{code:#x}");
     }
+
     for row in commands[4..].chunks(8) {
         let one = rig.get(a, &[0xa3, 0x0c, 3, row[0], 0, row[3], 0, 0, 0, 255]);
         let size = [6, 10, 10, 0, 16, 12][usize::from(row[0] >> 5)];
@@ -47,6 +49,7 @@ fn growth_is_told_once_to_each_nexus_and_not_to_inquiry() {
     rig.get(a, &[0x12, 0, 0, 0, 36]);
     assert_eq!(rig.answer(a, TEST_UNIT_READY, &[]), Answer::Check(6, 0x2a09));
     assert_eq!(rig.get(b, &[0x03, 1, 0, 0, 8])[..4], [0x72, 6, 0x2a, 0x09]);
+
     rig.disk.resize(1 << 42);
     assert_eq!(rig.get(a, &[0x25]), [255, 255, 255, 255, 0, 0, 2, 0][..]);
     assert_eq!(rig.get(b, &cdb16(0x9e, 0x10, 0, 32))[..8], ((1_u64 << 33) - 1).to_be_bytes());
@@ -61,6 +64,7 @@ fn another_lun_has_no_unit() {
         let task = rig.submit(command);
         rig.response(task).unwrap()
     };
+
     assert_eq!(run(&[0x12, 0, 0, 0, 36]).data[0], 0x7f);
     assert_eq!(run(&[0xa0, 0, 0, 0, 0, 0, 0, 0, 0, 16]).data[3], 8);
     assert_eq!(answer(&run(&read(0, 1))), Answer::Check(5, 0x2500));
@@ -76,9 +80,11 @@ fn modes_take_effect_for_all_or_are_refused_whole() {
     let caching = 36;
     let control = 56;
     (list[control + 2], list[control + 4]) = (list[control + 2] | 0x04, 0x08);
+
     // There is no write cache to switch on.
     list[caching + 2] = 0x04;
     assert_eq!(rig.answer(a, &select, &list), INVALID_PARAMETER);
+
     list[caching + 2] = 0;
     assert_eq!(rig.answer(a, &[0x55, 0x11], &[]), INVALID_FIELD);
     assert_eq!(rig.answer(b, &write(0, 1), &[0; 512]), Answer::Good);

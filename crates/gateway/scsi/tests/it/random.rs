@@ -12,6 +12,7 @@ fn contending_writers_are_serialized() {
         let mut rng = Rng::new(seed);
         let mut rig = Rig::new();
         let nexuses = ["a", "b", "c"].map(|port| rig.login(port));
+
         // Each block is one byte, repeated.
         let mut model = [0_u8; 24];
         let mut expected = BTreeMap::new();
@@ -49,14 +50,17 @@ fn contending_writers_are_serialized() {
                     (cdb16(0x89, 0, lba, 1), [[byte; 512], [byte ^ 1; 512]].concat())
                 }
             };
+
             expected.insert(rig.start(*rng.pick(&nexuses), &cdb, &data), answer);
             while !rig.ios.is_empty() && rng.percent(50) {
                 rig.complete(rng.index(rig.ios.len()));
             }
         }
+
         while !rig.ios.is_empty() {
             rig.complete(rng.index(rig.ios.len()));
         }
+
         let answers = rig.events.iter().filter_map(|event| match event {
             Output::Response(response) => Some((response.task, crate::rig::answer(response))),
             _ => None,
@@ -81,7 +85,9 @@ fn damaged_commands_are_all_answered() {
             }
             input.extend(sample);
         }
+
         outcomes.extend(scsi::fuzz::fuzz_commands(&input));
     }
+
     assert!(outcomes.len() > 300, "only {} different outcomes", outcomes.len());
 }

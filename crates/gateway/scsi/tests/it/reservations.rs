@@ -17,14 +17,17 @@ type Change = (u8, u8, u64, u64);
 fn encode((action, kind, key, action_key): Change) -> ([u8; 9], Vec<u8>) {
     ([0x5f, action, kind, 0, 0, 0, 0, 0, 24], [key.to_be_bytes(), action_key.to_be_bytes(), [0; 8]].concat())
 }
+
 fn start(rig: &mut Rig, nexus: Nexus, change: Change) -> Task {
     let (cdb, list) = encode(change);
     rig.start(nexus, &cdb, &list)
 }
+
 fn change(rig: &mut Rig, nexus: Nexus, change: Change) -> Answer {
     let (cdb, list) = encode(change);
     rig.answer(nexus, &cdb, &list)
 }
+
 fn report(rig: &mut Rig, nexus: Nexus, action: u8) -> Bytes {
     rig.get(nexus, &[0x5e, action, 0, 0, 0, 0, 0, 1, 0])
 }
@@ -68,8 +71,10 @@ fn a_change_counts_only_once_it_is_stored_and_changes_take_turns() {
     let second = start(&mut rig, b, (REGISTER, 0, 0, 2));
     assert_eq!((rig.ios.len(), rig.answer_to(first)), (1, None));
     assert_eq!(report(&mut rig, b, 0), [0; 8][..]);
+
     rig.complete_with(Completion::Failed);
     assert_eq!(rig.answer_to(first), Some(Answer::Check(4, 0x4400)));
+
     // What is stored holds, though nobody hears of it.
     rig.disk.logout(b);
     rig.complete(0);
@@ -82,6 +87,7 @@ fn no_write_of_the_victim_lands_after_preempt_and_abort() {
     let (mut rig, [a, b, c]) = reserved(5);
     let running = rig.start(a, &write(0, 1), &[1; 512]);
     let waiting = rig.start(a, &write(0, 1), &[2; 512]);
+
     let preempt = start(&mut rig, b, (PREEMPT_AND_ABORT, 1, 2, 1));
     rig.complete(1);
     assert_eq!(
@@ -89,6 +95,7 @@ fn no_write_of_the_victim_lands_after_preempt_and_abort() {
         [Some(Answer::Aborted), Some(Answer::Aborted)]
     );
     assert_eq!(rig.answer_to(preempt), None);
+
     rig.complete(0);
     assert_eq!((rig.answer_to(preempt), rig.disk.is_idle()), (Some(Answer::Good), true));
     assert_eq!(rig.answer(a, TEST_UNIT_READY, &[]), Answer::Check(6, 0x2a05));
@@ -124,6 +131,7 @@ fn wrong_changes_are_refused_and_store_nothing() {
     ] {
         assert_eq!(change(&mut rig, nexus, wrong), expected, "{wrong:?}");
     }
+
     assert_eq!(rig.answer(b, &[0x16], &[]), Answer::Conflict);
     assert_eq!(rig.stored, before);
 }
@@ -134,6 +142,7 @@ fn a_reservation_of_all_registrants_ends_with_the_last() {
     assert_eq!(change(&mut rig, a, (REGISTER, 0, 1, 0)), Answer::Good);
     assert_eq!(change(&mut rig, b, (PREEMPT, 8, 2, 0)), Answer::Good);
     assert_eq!(rig.answer(c, TEST_UNIT_READY, &[]), Answer::Check(6, 0x2a05));
+
     let status = report(&mut rig, c, 3);
     assert_eq!((status.len(), status[15], status[20], status[21], status[36]), (56, 2, 1, 8, b'b'));
     assert_eq!(rig.answer(a, &read(0, 1), &[]), Answer::Conflict);
@@ -158,9 +167,11 @@ fn the_stored_form_is_fixed_and_a_damaged_one_is_refused() {
     change(&mut rig, a, (REGISTER, 0, 0, 7));
     change(&mut rig, a, (RESERVE, 5, 7, 0));
     assert_eq!(rig.stored, scsi::fuzz::stored_samples()[0]);
+
     for length in 1..rig.stored.len() {
         assert!(Disk::new(config(), &rig.stored.slice(..length)).is_err());
     }
+
     let unregistered_holder = [&rig.stored[..rig.stored.len() - 1], b"b"].concat();
     assert!(Disk::new(config(), &unregistered_holder.into()).is_err());
 }

@@ -18,6 +18,7 @@ pub enum Answer {
     Aborted,
     Check(u8, u16),
 }
+
 pub const INVALID_FIELD: Answer = Answer::Check(5, 0x2400);
 pub const INVALID_PARAMETER: Answer = Answer::Check(5, 0x2600);
 pub const OUT_OF_RANGE: Answer = Answer::Check(5, 0x2100);
@@ -38,9 +39,11 @@ pub fn answer(response: &Response) -> Answer {
 pub fn cdb16(code: u8, flags: u8, lba: u64, count: u32) -> Vec<u8> {
     [&[code, flags][..], &lba.to_be_bytes(), &count.to_be_bytes()].concat()
 }
+
 pub fn read(lba: u64, count: u32) -> Vec<u8> {
     cdb16(0x88, 0, lba, count)
 }
+
 pub fn write(lba: u64, count: u32) -> Vec<u8> {
     cdb16(0x8a, 0, lba, count)
 }
@@ -150,6 +153,7 @@ impl Rig {
             Io::Allocation { .. } => unreachable!("a test answers that itself"),
             Io::Store(stored) => self.stored = stored,
         }
+
         self.disk.complete(id, completion);
         self.poll();
     }

@@ -27,9 +27,11 @@ fn attach_far(w: &mut World, server: &str) -> String {
         ..Update::default()
     });
     w.command(|_| Command::Storage(Change::Update(update.clone()))).unwrap();
+
     let volumes = format!("{}/volumes", volume_root(w));
     let volume = id_of(&w.ok(Post, &volumes, json!({"volume": {"size": 1}})));
     w.run(15);
+
     let attachments = format!("/compute/v2.1/servers/{server}/os-volume_attachments");
     w.ok(Post, &attachments, json!({"volumeAttachment": {"volumeId": volume}}));
     let image = format!("far/volume-{volume}");
@@ -50,6 +52,7 @@ fn a_key_follows_its_server_through_a_migration_and_a_power_cut() {
     let id = boot(&mut w, &network, "small");
     let image = attach_far(&mut w, &id);
     assert_eq!(hosts_with_a_key(&w), [0]);
+
     migrate(&mut w, &id, 1);
     until(&mut w, |w| copies(w, &id) == [(1, Running)] && hosts_with_a_key(w) == [1]);
     settle(&mut w, &id, "ACTIVE");

@@ -78,6 +78,7 @@ impl Namespaces {
                 self.isolation.peers().iter().map(|peer| !is_cut && reachable.contains(peer)).collect();
             self.probes = Some(Probes { ends: now + PROBE_TIME, do_members_answer: !is_cut, peers });
         }
+
         let probes = self.probes.take_if(|probes| probes.ends <= now)?;
         self.isolation.probed(now, &[probes.do_members_answer], &probes.peers)
     }
@@ -94,6 +95,7 @@ impl Namespaces {
         let is_kept =
             |b: &&Balancer| !b.is_withdrawn() || self.confirms_early && self.held.contains_key(&b.id);
         self.held = balancers.iter().filter(is_kept).map(|b| (b.id.clone(), b.address)).collect();
+
         let applied: BTreeMap<_, _> =
             balancers.iter().map(|b| (b.id.clone(), Report::as_desired(b))).collect();
         self.news.extend(applied.clone().into_iter().filter(|(id, new)| self.applied.get(id) != Some(new)));
@@ -111,6 +113,7 @@ impl World {
         let now = self.now;
         let mut holders = BTreeMap::new();
         let hosts = self.state().map(|state| state.balancer.placements.clone());
+
         let fenced = self.state().map(|state| state.compute.fences.clone());
         let connected = self.hosts.iter().filter(|host| host.has_power && host.cut_until <= now);
         let reachable: Vec<IpAddr> = connected.map(|host| host.address).collect();
@@ -130,9 +133,11 @@ impl World {
                 host.waits = None;
                 host.desired.version.clear();
             }
+
             if !host.has_power {
                 own.held.clear();
             }
+
             let is_own = |id: &String| {
                 hosts.as_ref().is_some_and(|all| all.get(id).is_some_and(|p| p.host == host.name))
             };
@@ -140,6 +145,7 @@ impl World {
             own.is_excused &=
                 is_cut || is_fenced || host.agent.is_none() || own.is_busy() || !own.held.keys().all(is_own);
             own.is_excused |= own.is_vouched_for;
+
             for held in own.held.iter().filter(|_| !own.is_excused) {
                 let other = holders.insert(held.1.to_owned(), host.name.clone());
                 assert!(other.is_none(), "{held:?} has two holders at {now:?}: {} and {other:?}", host.name);
@@ -178,6 +184,7 @@ impl World {
         let shown =
             self.balancers().into_iter().map(|b| [&b["id"], &b["host"], &b["provisioning_status"]].map(text));
         let mut shown: Vec<_> = shown.collect();
+
         let held = self
             .hosts
             .iter()
@@ -185,6 +192,7 @@ impl World {
         let mut held: Vec<_> = held.collect();
         shown.sort();
         held.sort();
+
         if shown == held {
             Ok(())
         } else {
@@ -202,14 +210,17 @@ fn a_balancer_is_in_error_without_a_host_and_leaves_one_that_fails() {
         "/network/v2.0/subnets",
         json!({"subnet": {"network_id": network, "ip_version": 4, "cidr": "10.1.0.0/24"}}),
     );
+
     let mut made = w.ok(Post, BALANCERS, json!({"loadbalancer": {"vip_network_id": network}}));
     assert_eq!(made["loadbalancer"]["provisioning_status"].take(), "ERROR");
     w.run(25);
     w.check_balancers().unwrap();
     assert_eq!(w.balancers()[0]["host"], "node-0");
+
     w.kill_agent(0);
     w.run(5 * 40);
     assert_eq!(w.balancers()[0]["host"], "node-0", "its machine answers");
+
     w.power_cut(0);
     w.run(5 * 60);
     w.check_balancers().unwrap();

@@ -23,17 +23,21 @@ impl Contents {
     pub fn create(&mut self, image: String) {
         self.images.entry(image.clone()).or_insert(Some((image, 0)));
     }
+
     pub fn delete(&mut self, image: &str) {
         self.images.remove(image);
     }
+
     /// A copy may read all bytes at its very beginning.
     pub fn begin_copy(&mut self, from: &str, to: String) {
         self.reading.insert(to, self.images.get(from).cloned().flatten());
     }
+
     pub fn end_copy(&mut self, to: String) {
         let content = self.reading.get(&to).cloned().flatten();
         self.images.entry(to).or_insert(content);
     }
+
     pub fn pivot(&mut self, from: &str, to: &str) {
         let content = self.images.get(from).cloned().flatten();
         self.images.entry(to.to_owned()).and_modify(|target| *target = content);
@@ -43,6 +47,7 @@ impl Contents {
     pub fn first_image(&self, image: &str) -> Option<&str> {
         self.images.get(image)?.as_ref().map(|(first, _)| first.as_str())
     }
+
     /// True if no other image has all writes of this one's volume.
     pub fn is_only_copy(&self, image: &str) -> bool {
         let is_copy =
@@ -60,6 +65,7 @@ impl Contents {
             return;
         }
         assert!(self.is_current(image), "lost writes: a guest runs on {image}, which lacks some");
+
         if let Some(Some((first, writes))) = self.images.get_mut(image) {
             *writes += 1;
             self.writes.insert(first.clone(), *writes);
@@ -70,6 +76,7 @@ impl Contents {
     pub fn check(&self, state: &State) {
         let has_moved =
             |id| state.volume.moves.get(id).is_some() || state.volume.move_results.get(id).is_some();
+
         // One in error may have been deleted before its status was reset.
         let at_rest = state.volume.volumes.iter().filter(|v| v.task.is_none() && v.status != Status::Error);
         for v in at_rest.filter(|v| has_moved(&v.id)) {

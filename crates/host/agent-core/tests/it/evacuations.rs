@@ -110,6 +110,7 @@ fn a_host_that_returns_during_its_fence_loses_its_copy() {
 fn a_dead_agent_moves_no_server_and_no_router() {
     let (mut w, network) = site(3, 2);
     add_router(&mut w);
+
     let id = boot(&mut w, &network, "small");
     w.kill_agent(0);
     wait(&mut w, 200);
@@ -128,6 +129,7 @@ fn nothing_moves_while_most_hosts_are_silent_nor_right_afterwards() {
     cut(&mut w, 1);
     wait(&mut w, 200);
     assert!(w.fences.blocklist.is_empty());
+
     mend(&mut w, 1);
     assert!(time(&mut w, |w| !w.fences.blocklist.is_empty()) >= 15);
     until(&mut w, |w| copies(w, &id).len() == 2);
@@ -167,6 +169,7 @@ fn evacuate_follows_its_microversions() {
     let evacuate = |w: &mut World, n: usize, minor, body| act(w, &ids[n], minor, json!({"evacuate": body}));
     assert!(evacuate(&mut w, 0, "79", json!({})).1.contains("still in use"));
     force_down(&mut w, 0, true);
+
     for (minor, body, code) in [
         ("1", json!({"onSharedStorage": false}), 400),
         ("14", json!({"adminPass": "new"}), 400),
@@ -178,17 +181,20 @@ fn evacuate_follows_its_microversions() {
     ] {
         assert_eq!(evacuate(&mut w, 0, minor, body.clone()).0, code, "{body}");
     }
+
     let old = evacuate(&mut w, 0, "1", json!({"onSharedStorage": "True", "host": "node-2"}));
     assert_eq!((old.0, serde_json::from_str(&old.1).ok()), (200, Some(json!({"adminPass": null}))));
     assert_eq!(evacuate(&mut w, 1, "94", json!({"host": "node-1"})), (200, String::new()));
     assert_eq!(evacuate(&mut w, 2, "95", json!({"host": "node-1"})).0, 200);
     assert_eq!(status(&mut w, &ids[0]), "REBUILD/rebuild_spawning");
+
     for (id, status, copy) in
         [(0, "ACTIVE", (2, Running)), (1, "ACTIVE", (1, Running)), (2, "SHUTOFF", (1, Off))]
     {
         settle(&mut w, &ids[id], status);
         until(&mut w, |w| copies(w, &ids[id]) == [copy]);
     }
+
     // Its agent has answered, so no fence was needed.
     wait(&mut w, 60);
     assert_eq!((copies(&w, &bystander), w.fences.events.len()), (vec![(0, Running)], 0));
@@ -204,9 +210,11 @@ fn server_groups_do_not_block_it() {
     let ids = [&deleted, &together, &together]
         .map(|g| boot_with(&mut w, &network, "small", 0, json!({"group": g})));
     w.ok(Delete, &format!("/compute/v2.1/os-server-groups/{deleted}"), Value::Null);
+
     w.power_cut(0);
     force_down(&mut w, 0, true);
     assert_eq!(act(&mut w, &ids[0], "79", json!({"evacuate": {}})).0, 200);
+
     for id in &ids {
         until(&mut w, |w| copies(w, id).iter().any(|(host, state)| *host != 0 && *state == Running));
     }
@@ -219,15 +227,18 @@ fn a_shared_address_is_never_blocklisted() {
     w.hosts[2].address = address(0);
     w.kill_agent(2);
     w.revive(2);
+
     let id = boot(&mut w, &network, "small");
     cut(&mut w, 0);
     wait(&mut w, 70);
     assert_eq!(act(&mut w, &id, "79", json!({"evacuate": {"host": "node-1"}})).0, 200);
     wait(&mut w, 310);
+
     let fault = w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"]["fault"]["message"].take();
     assert_eq!(fault, "Host node-0 cannot be fenced: it shares the address 192.0.2.1 with host node-2.");
     assert_eq!(act(&mut w, &id, "79", json!({"os-resetState": {"state": "active"}})).0, 202);
     assert_eq!(act(&mut w, &id, "79", json!({"reboot": {"type": "HARD"}})).0, 202);
+
     wait(&mut w, 30);
     assert_eq!(copies(&w, &id), [(0, Running)], "no newer task skips the fence");
     force_down(&mut w, 0, true);

@@ -45,6 +45,7 @@ impl World {
             self.hosts[n].address_report =
                 AddressReport::Sent(self.send(Post, &path, &secret, "", &json!([address])));
         }
+
         if let AddressReport::Sent(number) = self.hosts[n].address_report
             && let Some(answer) = self.answers.remove(&number)
         {
@@ -52,6 +53,7 @@ impl World {
             self.hosts[n].address_report =
                 if answer.status == 503 { AddressReport::Due } else { AddressReport::Answered };
         }
+
         self.hosts[n].address_report == AddressReport::Answered
     }
 
@@ -80,6 +82,7 @@ impl World {
                 self.fences.blocklist.retain(|address| !addresses.contains(address));
             }
         }
+
         JobOutcome::Done
     }
 }

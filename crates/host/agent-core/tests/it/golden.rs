@@ -32,6 +32,7 @@ fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
     if MEANT.iter().any(|(path, _)| at.contains(path)) {
         return;
     }
+
     // (Keys that are ids or names of things.)
     let is_map = |o: &serde_json::Map<String, Value>| {
         o.is_empty()
@@ -48,6 +49,7 @@ fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
             .any(|n| at.ends_with(n))
             || o.keys().any(|k| k.contains(':') && k.starts_with("hw"))
     };
+
     match (stock, ours) {
         (Value::Null, _) | (_, Value::Null) => {}
         (Value::Object(s), Value::Object(o)) if is_map(s) || is_map(o) => {
@@ -78,14 +80,17 @@ fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
 
 fn filled(text: &str, ids: &BTreeMap<String, String>) -> String {
     let mut text = text.to_owned();
+
     // (Longer names first: `$k` is the beginning of `$key1`.)
     let mut names: Vec<&String> = ids.keys().collect();
     names.sort_by_key(|n| std::cmp::Reverse(n.len()));
     for name in names {
         text = text.replace(&format!("${name}"), &ids[name]);
     }
+
     text
 }
+
 fn template(target: &str) -> String {
     let part = |p: &str| match p.strip_prefix('$') {
         Some(name) if name.starts_with('k') => "{key}".to_owned(),
@@ -104,6 +109,7 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
         stock.entry(key).or_default().push(v["body"].clone());
     }
     assert!(!stock.is_empty());
+
     let mut wrong = Vec::new();
     for line in scenario.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         if let Some(rest) = line.strip_prefix("settle ") {
@@ -111,11 +117,13 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
             crate::servers::settle(w, &filled(id, ids), status);
             continue;
         }
+
         let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
         let mut words = asks.splitn(4, ' ');
         let mut word = || words.next().unwrap_or_default();
         let call = word();
         let target = word();
+
         let status = word();
         let body = word();
         let (method, minor) = call.split_once('@').unwrap();
@@ -123,16 +131,19 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
         let body: Value = serde_json::from_str(&filled(body, ids)).unwrap_or_else(|e| panic!("{line}: {e}"));
         let path = format!("/{service}{}", filled(target, ids));
         let answer = w.call(Method::parse(method).unwrap(), &path, service, minor, &body);
+
         let status: u64 = status.parse().unwrap();
         let ours: Value = answer.value();
         if u64::from(answer.status) != status {
             wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));
             continue;
         }
+
         if !name.is_empty() {
             let id = &ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null)["id"];
             ids.insert(name.to_owned(), id.as_str().map_or_else(|| id.to_string(), str::to_owned));
         }
+
         let action = body.as_object().filter(|_| target.ends_with("/action")).and_then(|o| o.keys().next());
         let key = (
             format!("{method} {}", template(target)),
@@ -140,15 +151,18 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
             minor.parse().unwrap(),
             status,
         );
+
         let all = stock.get(&key).into_iter().flatten().map(|stock| {
             let mut out = Vec::new();
             differences(stock, &ours, "", &mut out);
             out
         });
+
         if let Some(least) = all.min_by_key(Vec::len).filter(|l| !l.is_empty()) {
             wrong.push(format!("{line}\n    {}\n    {ours}", least.join(", ")));
         }
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -172,14 +186,17 @@ fn answers_have_the_form_of_stocks() {
         ("minus", "-1"),
         ("node", "node"),
     ];
+
     let mut ids: BTreeMap<String, String> = fixed.iter().map(|(k, v)| ((*k).into(), (*v).into())).collect();
     let scenario = include_str!("../golden/compute.txt");
     let recorded = include_str!("../golden/compute.jsonl");
     compare(&mut w, "compute", scenario, recorded, &mut ids);
+
     let disk = json!({"source_type": "blank", "destination_type": "local", "boot_index": 0});
     let server = json!({"name": "p", "flavorRef": ids["small"], "networks": "none", "block_device_mapping_v2": [disk]});
     let made = w.ok(Method::Post, "/compute/v2.1/servers", json!({"server": server}));
     ids.insert("server".into(), made["server"]["id"].as_str().unwrap().into());
+
     let providers = w.ok(Method::Get, "/placement/resource_providers", Value::Null);
     ids.insert("provider".into(), providers["resource_providers"][0]["uuid"].as_str().unwrap().into());
     let scenario = include_str!("../golden/placement.txt");

@@ -90,6 +90,7 @@ fn a_suspended_guest_outlasts_its_hosts_power_and_fence() {
     w.revive(0);
     until(&mut w, |w| w.state().unwrap().compute.fences.iter().next().is_none());
     assert_eq!((status(&mut w, &suspended).as_str(), copies(&w, &suspended)), ("SUSPENDED", vec![(0, Off)]));
+
     perform(&mut w, &suspended, json!({"resume": null}), "ACTIVE");
     assert!(was_restored(&w, &suspended));
 }
@@ -134,6 +135,7 @@ fn volumes_of_a_suspended_guest_come_and_go_when_it_resumes() {
     attach(&mut w, &id, &old);
     await_volume(&mut w, &old, "in-use");
     perform(&mut w, &id, json!({"suspend": null}), "SUSPENDED");
+
     attach(&mut w, &id, &new);
     w.ok(Delete, &format!("{SERVERS}/{id}/os-volume_attachments/{old}"), Value::Null);
     wait(&mut w, 10);
@@ -141,6 +143,7 @@ fn volumes_of_a_suspended_guest_come_and_go_when_it_resumes() {
     perform(&mut w, &id, json!({"resume": null}), "ACTIVE");
     await_volume(&mut w, &old, "available");
     await_volume(&mut w, &new, "in-use");
+
     let disks = Vec::from_iter(w.domains(0)[&id].disks.clone().into_keys());
     assert_eq!(disks, [format!("vms/{id}_disk"), format!("volumes/volume-{new}")]);
 }
@@ -151,12 +154,14 @@ fn at_format_level_1_a_suspended_guest_is_paused_and_shelving_makes_no_image() {
     w.go_back_to_level_1();
     crate::servers::flavors(&mut w);
     w.run(10);
+
     let root =
         json!({"source_type": "blank", "destination_type": "local", "boot_index": 0, "volume_size": 1});
     let id = create(&mut w, json!({"block_device_mapping_v2": [root]}));
     let (code, why) =
         act(&mut w, &id, "93", json!({"createBackup": {"name": "b", "backup_type": "", "rotation": 1}}));
     assert!(code == 409 && why.contains("format level 2"), "{why}");
+
     perform(&mut w, &id, json!({"suspend": null}), "SUSPENDED");
     assert_eq!(copies(&w, &id), [(0, Paused)]);
     perform(&mut w, &id, json!({"resume": null}), "ACTIVE");
@@ -172,9 +177,11 @@ fn the_image_of_a_shelved_server_waits_for_the_guest_and_goes_with_the_shelving(
     act(&mut w, &id, "93", json!({"shelve": null}));
     wait(&mut w, 10);
     assert_eq!(names(&mut w, "status=saving"), ["s-shelved"]);
+
     w.revive(0);
     settle(&mut w, &id, "SHELVED_OFFLOADED");
     assert_eq!(names(&mut w, "status=active"), ["s-shelved"]);
+
     perform(&mut w, &id, json!({"unshelve": null}), "ACTIVE");
     assert!(names(&mut w, "").is_empty());
     perform(&mut w, &id, json!({"shelve": null}), "SHELVED_OFFLOADED");
@@ -193,10 +200,12 @@ fn backups_rotate_by_type_with_their_snapshots_and_only_behind_a_complete_one() 
         w.kill_cloud();
         settle(&mut w, &id, "ACTIVE");
     }
+
     until(&mut w, |w| snapshots(w) == 3);
     assert_eq!(names(&mut w, "image_type=backup&status=active"), ["a", "c", "d"]);
     w.broken = true;
     assert_eq!(act(&mut w, &id, "93", backup("e", "daily")).0, 202);
+
     wait(&mut w, 5);
     w.broken = false;
     settle(&mut w, &id, "ACTIVE");
@@ -210,6 +219,7 @@ fn a_server_gets_the_volumes_that_its_image_lists() {
     let data = new_volume(&mut w, json!({"size": 2}));
     attach(&mut w, &id, &data);
     await_volume(&mut w, &data, "in-use");
+
     let image = image_of(&mut w, &id);
     let larger = json!({
         "source_type": "image", "uuid": image, "destination_type": "volume", "volume_size": 3, "boot_index": 0,
@@ -263,6 +273,7 @@ fn the_passphrase_of_a_volume_follows_its_guest_from_host_to_host() {
     let luks = id_of(&w.ok(Post, &types, json!({"volume_type": {"name": "luks"}})));
     let encryption = json!({"provider": "luks", "control_location": "front-end"});
     w.ok(Post, &format!("{types}/{luks}/encryption"), json!({"encryption": encryption}));
+
     let id = boot(&mut w, &network, "small");
     let volume = new_volume(&mut w, json!({"size": 1, "volume_type": luks}));
     let has_passphrase = |w: &World, host: usize| {
@@ -271,6 +282,7 @@ fn the_passphrase_of_a_volume_follows_its_guest_from_host_to_host() {
     attach(&mut w, &id, &volume);
     await_volume(&mut w, &volume, "in-use");
     assert_eq!([0, 1].map(|host| has_passphrase(&w, host)), [true, false]);
+
     crate::migrations::migrate(&mut w, &id, 1);
     until(&mut w, |w| copies(w, &id) == [(1, Running)] && !has_passphrase(w, 0));
     w.power_cut(1);

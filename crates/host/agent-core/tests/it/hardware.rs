@@ -195,6 +195,7 @@ fn an_image_in_a_cd_drive_comes_with_a_blank_disk_and_goes_with_a_rebuild() {
     let id = server(&mut w, json!({"block_device_mapping_v2": [cd], "config_drive": true}));
     assert_eq!(disks(&w, &id), ["vda:virtio:1", "hda:ide:cdrom:2", "hdb:ide:cdrom"]);
     assert!(w.disks.contains_key(&format!("{id}_disk.iso")));
+
     act(&mut w, &id, json!({"rebuild": {"imageRef": image}}), "ACTIVE");
     assert_eq!((disks(&w, &id), w.disks.len()), (vec!["vda:virtio:1".into(), "hdb:ide:cdrom".into()], 2));
     w.ok(Delete, &format!("{SERVERS}/{id}"), Value::Null);
@@ -230,6 +231,7 @@ fn what_would_not_be_obeyed_is_refused_by_name() {
     let action = format!("{SERVERS}/{id}/action");
     set_specs(&mut w, "large", json!({"hw:mem_page_size": "large"}));
     refused(&request(&mut w, json!({"imageRef": tpm})), 400, "hw_tpm_version");
+
     for (body, status, naming) in [
         (json!({"rebuild": {"imageRef": tpm}}), 400, "hw_tpm_version"),
         (json!({"rescue": {"rescue_image_ref": tpm}}), 400, "hw_tpm_version"),
@@ -305,6 +307,7 @@ fn a_guest_has_as_long_to_shut_down_as_its_image_says() {
     let id = server_of(&mut w, json!({"os_shutdown_timeout": "400"}));
     w.set_fault_profile(FaultProfile { deaf: 1000, ..FaultProfile::GOOD });
     w.ok(Post, &format!("{SERVERS}/{id}/action"), json!({"os-stop": null}));
+
     // Five steps make a second.
     w.run(390 * 5);
     assert_eq!(status(&mut w, &id), "ACTIVE/powering-off");
@@ -317,6 +320,7 @@ fn a_scsi_bus_has_disks_behind_sdz_and_virtio_has_not() {
     let project = w.state().unwrap().identity.projects.iter().find(|p| p.name == "admin").unwrap().id.clone();
     let quota = json!({"quota_set": {"volumes": 40}});
     w.ok(http_core::Method::Put, &format!("/volume/v3/any/os-quota-sets/{project}"), quota);
+
     let blank = json!({"source_type": "blank", "destination_type": "volume", "volume_size": 1});
     let [virtio, scsi] = ["virtio", "scsi"].map(|bus| {
         let image = image(&mut w, json!({"hw_disk_bus": bus}));
@@ -324,12 +328,14 @@ fn a_scsi_bus_has_disks_behind_sdz_and_virtio_has_not() {
     });
     let refusal = request(&mut w, virtio);
     assert!(refusal.status == 403 && refusal.value().to_string().contains("on the bus virtio: 26."));
+
     let id = server(&mut w, scsi);
     let more = volume(&mut w, None);
     let body = json!({"volumeAttachment": {"volumeId": more, "device": "/dev/sdab"}});
     let attached = w.ok(Post, &format!("{SERVERS}/{id}/os-volume_attachments"), body);
     assert_eq!(attached["volumeAttachment"]["device"], "/dev/sdab");
     w.run(30);
+
     let observed = libvirt_core::xml::ObservedDomain::read(&xml(&w, &id)).unwrap();
     let units =
         observed.devices.iter().filter_map(|d| d.element.inside("address", "unit")?.parse::<u32>().ok());

@@ -128,12 +128,14 @@ fn a_reader_sees_no_secret() {
         let found = w.ok(Get, &format!("/identity/v3/{kind}?name={name}"), Value::Null);
         found[kind][0]["id"].as_str().unwrap().to_owned()
     };
+
     let roles =
         format!("/identity/v3/projects/{}/users/{}/roles", find("projects", "admin"), find("users", "admin"));
     let reader = find("roles", "reader");
     let admin = find("roles", "admin");
     w.ok(Put, &format!("{roles}/{reader}"), Value::Null);
     w.ok(Delete, &format!("{roles}/{admin}"), Value::Null);
+
     let shown = w.ok(Get, &format!("{root}/attachments/{id}"), Value::Null).to_string();
     assert!(shown.contains("target_iqn") && !shown.contains("auth_password"));
 }
@@ -149,13 +151,16 @@ fn silent_gateways_leave_no_attachment_behind_and_end_none() {
         assert_eq!(w.answers[&number].status, 503);
         w.state().unwrap().volume.attachments.len()
     };
+
     let attachments = format!("{root}/attachments");
     w.stalled = w.now + Duration::from_secs(30);
     assert_eq!(refused(&mut w, Post, &attachments, attachment(&volume, "a")), 0);
+
     let path = format!("{attachments}/{}", id_of(&w.ok(Post, &attachments, attachment(&volume, "a"))));
     w.targets.is_silent = true;
     assert_eq!(refused(&mut w, Delete, &path, Value::Null), 1);
     assert!(w.ok(Get, &format!("{root}/messages"), Value::Null).to_string().contains("does not answer"));
+
     w.targets.is_silent = false;
     w.ok(Delete, &path, Value::Null);
     assert!(w.targets.logins.is_empty());
@@ -170,6 +175,7 @@ fn a_connection_without_an_attachment_ends_when_the_volume_is_free() {
     assert_eq!(w.api_request(Post, &path, of("os-initialize_connection", "a")).status, 400);
     w.ok(Post, &path, json!({"os-reserve": {}}));
     w.ok(Post, &path, of("os-initialize_connection", "a"));
+
     let info = w.ok(Post, &path, of("os-initialize_connection", "b"))["connection_info"].take();
     w.ok(Post, &path, of("os-terminate_connection", "a"));
     assert_eq!(json!(w.targets.secrets()), json!([info["data"]["auth_password"]]));
@@ -181,18 +187,22 @@ fn a_connection_without_an_attachment_ends_when_the_volume_is_free() {
 fn a_type_chooses_and_a_deletion_waits_for_the_gateways() {
     let (mut w, network, root) = iscsi_site(4);
     assert!(configure(&mut w, Protocol::Rbd, Some("iscsi")));
+
     let kind = json!({"name": "san", "extra_specs": {"storage_protocol": "iSCSI"}});
     w.ok(Post, &format!("{root}/types"), json!({"volume_type": kind}));
     server_with_volume(&mut w, &network, &root);
+
     let san = new_volume(&mut w, &root, Some("san"));
     w.ok(Post, &format!("{root}/attachments"), attachment(&san, "a"));
     assert_eq!(Vec::from_iter(w.targets.logins.keys()), [&san]);
     w.targets.is_silent = true;
+
     let reset = json!({"os-reset_status": {"status": "available", "attach_status": "detached"}});
     w.ok(Post, &format!("{root}/volumes/{san}/action"), reset);
     w.ok(Delete, &format!("{root}/volumes/{san}"), Value::Null);
     w.run(100);
     assert!(w.volumes.contains_key(&san));
+
     w.targets.is_silent = false;
     until(&mut w, |w| !w.volumes.contains_key(&san));
     assert!(w.targets.logins.is_empty());
@@ -237,6 +247,7 @@ fn a_server_restarts_elsewhere_only_when_its_failed_host_has_lost_its_login() {
     w.run(100);
     assert!(!copies(&w, &server).contains(&(1, Running)));
     assert_eq!(w.targets.secrets(), old);
+
     w.targets.is_silent = false;
     until(&mut w, |w| copies(w, &server).contains(&(1, Running)));
     assert_eq!(w.targets.secrets(), secrets_of(&w, 1));

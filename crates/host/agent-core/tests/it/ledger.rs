@@ -89,6 +89,7 @@ impl Ledger {
         for (_, first_write) in image.snapshots.values_mut() {
             first_write.get_or_insert(self.writes);
         }
+
         let owners = [Some(id_in(name)), self.roots.get(id_in(name)).map(String::as_str)];
         self.permits.retain(|permit| !permit.is_closing || !owners.contains(&Some(permit.owner.as_str())));
     }
@@ -100,6 +101,7 @@ impl Ledger {
         own.extend(of_server.into_iter().filter(|loss| !matches!(loss, Loss::Since(_))));
         let is_deleted = own.contains(&Loss::Server);
         assert!(!is_open || is_deleted, "lost writes: {name} is overwritten while its guest runs");
+
         let image = self.images.entry(name.to_owned()).or_default();
         let first = snapshot.map_or(image.first_write, |name| image.snapshots[name].1);
         let Some(first) = first.filter(|_| !is_scratch(name)) else { return };
@@ -108,10 +110,12 @@ impl Ledger {
             Loss::Content => !name.contains("_disk."),
             Loss::Server => true,
         });
+
         assert!(
             is_permitted,
             "lost writes: {name} loses those from {first} on, and its owner has allowed {own:?}"
         );
+
         for write in image.snapshots.values_mut().map(|(_, write)| write).chain([&mut image.first_write]) {
             write.take_if(|write| *write >= first);
         }
@@ -133,6 +137,7 @@ impl World {
         if self.ledger.is_none() {
             return;
         }
+
         let open = self.check_writers();
         let now = Timestamp::from(START + self.now);
         let mut ledger = self.ledger.take().expect("there is one");
@@ -166,6 +171,7 @@ impl World {
             JobSpec::Volume(job) => self.check_volume_job(&mut ledger, job, &open, now),
             _ => {}
         }
+
         self.ledger = Some(ledger);
     }
 
@@ -185,10 +191,12 @@ impl World {
         else {
             return;
         };
+
         let image = volume.to_string();
         let (Some(name), is_open) = (self.contents.first_image(&image), open.contains(&image)) else {
             return;
         };
+
         match job {
             Snapshot { snapshot, .. } => {
                 ledger.snapshots(name).entry(snapshot.clone()).or_insert((now, None));

@@ -117,6 +117,7 @@ impl Members {
             is_verbose: false,
             options: Options { expiration: 10_000_000, ..Options::default() },
         };
+
         all.slots[0].store = Some(MemoryStore::new(NodeId(1), keys, true));
         all.advance(now);
         all
@@ -159,9 +160,11 @@ impl Members {
         let Slot { store, process, down_until } = &mut self.slots[slot];
         let Some((process, store)) = process.take().zip(store.as_mut()) else { return };
         *down_until = self.now + downtime;
+
         let durable = self.rng.index(process.writes.len() + 1);
         process.writes.iter().take(durable).for_each(|w| drop(store.write::<Edge, CloudEvent>(w)));
         self.news.push_back(MemberEvent::Died(slot));
+
         for other in 0..SLOTS {
             self.disconnect(slot, other);
             self.disconnect(other, slot);
@@ -187,6 +190,7 @@ impl Members {
         let nonce = self.rng.next_u64();
         let mut key = [0; 32];
         self.rng.fill(&mut key);
+
         let Some(store) = self.slots[slot].store.as_mut().filter(|store| !store.is_retired) else { return };
         let loaded = store.open();
         let id = MemberId { name: name(slot), node: quorum::meta_id(&loaded.meta).unwrap().0 };
@@ -194,6 +198,7 @@ impl Members {
         let cloud = Cloud::load(store.keys.clone(), id, &SECRET, options, key);
         let mut quorum = quorum::Config::new(nonce, nonce);
         (quorum.timing, quorum.limits.keep_entries) = (Timing::with_election(ELECTION), 30);
+
         let (cluster, addrs) = Default::default();
         let config = MemberConfig { name: name(slot), cluster, addrs, may_found: store.may_found, quorum };
         let member = Member::new(config, cloud, &loaded, time).unwrap();
@@ -206,6 +211,7 @@ impl Members {
         let Some(hello) = self.get(from).filter(|_| self.get(to).is_some()).map(Member::hello) else {
             return;
         };
+
         self.sessions += 1;
         self.link(from, to).session = Some(self.sessions);
         self.link(from, to).queue.push_front(message(&hello));
@@ -234,6 +240,7 @@ impl Members {
                         self.input(slot, Input::Machine(Event::Own(CloudEvent::CutOff)));
                         self.news.push_back(MemberEvent::CutOff(slot));
                     }
+
                     if is_due {
                         self.input(slot, Input::Tick);
                     }
@@ -242,6 +249,7 @@ impl Members {
                 _ => {}
             }
         }
+
         let running: Vec<usize> = (0..SLOTS).filter(|n| self.get(*n).is_some()).collect();
         for (from, to) in running.iter().flat_map(|from| running.iter().map(move |to| (*from, *to))) {
             let cut = self.link(from, to).cut.clone();
@@ -249,12 +257,14 @@ impl Members {
             if cut.contains(&now) || self.rng.chance(self.lag) {
                 self.slow.insert((from, to));
             }
+
             if cut.contains(&now) && now >= cut.start + SILENCE {
                 self.disconnect(from, to);
             } else if !cut.contains(&now) && !is_up && from != to {
                 self.connect(from, to);
             }
         }
+
         self.settle();
     }
 
@@ -281,6 +291,7 @@ impl Members {
                 return;
             }
         }
+
         panic!("the members never come to rest");
     }
 
@@ -290,10 +301,12 @@ impl Members {
         if is_entry && self.rng.chance(self.mortal) {
             return self.kill(slot, Duration::ZERO);
         }
+
         let reports = store.write(&process.writes.pop_front().unwrap());
         if store.is_retired {
             return self.kill(slot, Duration::ZERO);
         }
+
         reports.into_iter().for_each(|report| self.input(slot, report));
     }
 
@@ -306,6 +319,7 @@ impl Members {
         for output in outputs {
             later.extend(self.output(slot, term, output));
         }
+
         later.into_iter().for_each(|(slot, input)| self.input(slot, input));
     }
 
@@ -326,6 +340,7 @@ impl Members {
         let Slot { store: Some(store), process: Some(process), .. } = &mut self.slots[slot] else {
             return None;
         };
+
         match output {
             Output::Write(write) => process.writes.push_back(write),
             Output::OpenView(transfer) => {
@@ -358,6 +373,7 @@ impl Members {
             Output::HangUp(_) | Output::Send(..) => panic!("nobody expects {output:?}"),
             Output::Log(..) | Output::Dial(..) | Output::Close(_) | Output::Quorum(_) => {}
         }
+
         None
     }
 
@@ -369,6 +385,7 @@ impl Members {
             member.machine().membership().members.iter().map(|m| m.name.clone()).collect();
         let mut voting = member.info().quorum.clone();
         voting.sort();
+
         // One that was removed before it had joined has no state, and goes on waiting.
         let counts = |n: &usize| {
             recorded.contains(&name(*n))
@@ -378,6 +395,7 @@ impl Members {
         if recorded != voting || !running.iter().map(|n| name(*n)).eq(recorded.iter().cloned()) {
             return Err(format!("the members are {recorded:?}, {voting:?} vote, and {running:?} run"));
         }
+
         let keys = self.keys(leader).clone();
         running
             .into_iter()

@@ -18,6 +18,7 @@ pub fn site(seed: u64, hosts: usize) -> (World, String) {
     flavors(&mut w);
     let flavor = json!({"id": "huge", "name": "huge", "vcpus": 1, "ram": 3072, "disk": 1});
     w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
+
     let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
     let subnet = json!({"network_id": network, "ip_version": 4, "cidr": "10.1.0.0/24"});
     w.ok(Post, "/network/v2.0/subnets", json!({"subnet": subnet}));
@@ -67,6 +68,7 @@ pub fn until(w: &mut World, is: impl Fn(&mut World) -> bool) {
         }
         w.run(1);
     }
+
     panic!("it never happens");
 }
 
@@ -184,6 +186,7 @@ fn a_paused_server_arrives_paused() {
     let (mut w, network) = site(2, 2);
     let id = boot(&mut w, &network, "small");
     act(&mut w, &id, "79", json!({"pause": null}));
+
     settle(&mut w, &id, "PAUSED");
     migrate(&mut w, &id, 1);
     until(&mut w, |w| {
@@ -203,6 +206,7 @@ fn a_source_that_dies_after_the_hand_over_leaves_one_copy() {
     w.kill_agent(0);
     settle(&mut w, &id, "ACTIVE");
     assert_eq!(act(&mut w, &id, "79", json!({"reboot": {"type": "HARD"}})).0, 202);
+
     settle(&mut w, &id, "ACTIVE");
     assert_eq!(copies(&w, &id), [(0, State::Paused), (1, State::Running)]);
     w.revive(0);
@@ -221,14 +225,17 @@ fn an_aborted_migration_leaves_nothing_behind() {
         (last(&mut w, &second)["status"].take(), memory_used(&mut w)),
         (json!("queued"), vec![3328, 3328])
     );
+
     assert_eq!(w.call(Delete, &queued, "compute", "64", &Value::Null).status, 400);
     assert_eq!(w.api_request(Post, &format!("{queued}/action"), json!({"force_complete": null})).status, 400);
     w.ok(Delete, &queued, Value::Null);
     assert_eq!((status(&mut w, &second), memory_used(&mut w)), ("ACTIVE".into(), vec![3328, 3072]));
     assert_eq!(w.api_request(Delete, &queued, Value::Null).status, 409);
+
     w.ok(Delete, &running, Value::Null);
     settle(&mut w, &first, "ACTIVE");
     w.run(10);
+
     for id in [&first, &second] {
         assert_eq!(
             (last(&mut w, id)["status"].take(), copies(&w, id)),
@@ -238,6 +245,7 @@ fn an_aborted_migration_leaves_nothing_behind() {
             format!("/network/v2.0/ports/{}/bindings/node-1", port(&mut w, id)["id"].as_str().unwrap());
         assert_eq!(w.api_request(Get, &binding, Value::Null).status, 404);
     }
+
     assert_eq!(memory_used(&mut w), [3328, 0]);
     assert!(w.hosts[1].desired.servers.is_empty() && w.hosts[1].desired.network.ports.is_empty());
 }
@@ -259,14 +267,17 @@ fn a_crash_at_any_step_leaves_one_running_copy_that_was_never_restarted() {
         w.revive(case % 2);
         until(&mut w, |w| copies(w, &id).len() == 1 && status(w, &id) == "ACTIVE");
         w.run(3);
+
         let outcome = last(&mut w, &id)["status"].to_string();
         let host = if outcome.contains("completed") { 1 - source } else { source };
         assert_eq!(copies(&w, &id), [(host, State::Running)], "{steps} {case}");
         assert_eq!(host_of(&mut w, &id), format!("node-{host}"));
+
         // Only a target that fails within Finish loses the memory.
         assert!(w.boots == before || case % 2 != source && host != source, "{steps} {case}");
         outcomes.insert(outcome);
     }
+
     assert_eq!(outcomes.len(), 2, "{outcomes:?}");
 }
 
@@ -296,12 +307,14 @@ fn a_refusal_names_what_the_target_lacks() {
         let (status, body) = act(w, &id, minor, json!({"os-migrateLive": arguments}));
         assert!(status == 400 && body.contains(reason), "{status} {body}");
     };
+
     let to = |host: &str, force| json!({"host": host, "block_migration": "auto", "force": force});
     refusal(&mut w, "30", to("node-1", false), "0 right for the group's policy anti-affinity");
     refusal(&mut w, "30", to("node-0", false), "to current host");
     refusal(&mut w, "67", to("nowhere", false), "Compute host nowhere could not be found");
     refusal(&mut w, "68", to("node-1", true), "'force' was unexpected");
     refusal(&mut w, "24", json!({"host": null, "block_migration": "auto"}), "block_migration");
+
     refusal(&mut w, "25", json!({"host": null, "block_migration": true}), "shared storage");
     w.hosts[0].facts.cpu_features = ["avx2", "sse2"].map(String::from).into();
     w.hosts[1].facts.cpu_features = ["sse2"].map(String::from).into();
@@ -311,10 +324,12 @@ fn a_refusal_names_what_the_target_lacks() {
         to("node-1", true),
         "1 with an agent that takes live migrations, 0 with the CPU feature avx2.",
     );
+
     w.hosts[1].facts.migration = None;
     refusal(&mut w, "30", to("node-1", true), "0 with an agent that takes live migrations.");
     w.hosts[0].facts.migration = None;
     refusal(&mut w, "30", to("node-1", true), "node-0 takes no part");
+
     // From 2.34 on, only the records tell.
     migrate(&mut w, &id, 1);
     assert_eq!((last(&mut w, &id)["status"].take(), status(&mut w, &id)), (json!("error"), "ACTIVE".into()));
@@ -326,15 +341,18 @@ fn an_upgrade_that_can_be_rolled_back_has_only_cold_migrations() {
     w.go_back_to_level_1();
     flavors(&mut w);
     w.run(30);
+
     let disk =
         json!({"source_type": "blank", "destination_type": "local", "boot_index": 0, "volume_size": 1});
     let server =
         json!({"name": "s", "flavorRef": "small", "networks": "none", "block_device_mapping_v2": [disk]});
     let id = id_of(&w.ok(Post, SERVERS, json!({"server": server})));
     settle(&mut w, &id, "ACTIVE");
+
     let (status, body) =
         act(&mut w, &id, "79", json!({"os-migrateLive": {"host": null, "block_migration": "auto"}}));
     assert!(status == 409 && body.contains("finalize"), "{body}");
+
     act(&mut w, &id, "79", json!({"migrate": null}));
     settle(&mut w, &id, "VERIFY_RESIZE");
     assert_eq!(last(&mut w, &id), Value::Null);
@@ -355,6 +373,7 @@ fn the_history_follows_cold_migrations_and_resizes() {
         settle(&mut w, &id, server);
         assert_eq!(last(&mut w, &id)["status"], then);
     }
+
     let mut kinds = |query: &str| {
         let page = w.ok(Get, &format!("/compute/v2.1/os-migrations?{query}"), Value::Null);
         let all =
@@ -366,6 +385,7 @@ fn the_history_follows_cold_migrations_and_resizes() {
     };
     assert_eq!(kinds("host=node-0").0, "resize migration");
     assert_eq!([kinds("status=reverted").0, kinds("source_compute=node-1").0], ["migration", ""]);
+
     let (first, marker) = kinds("limit=1");
     assert_eq!([first, kinds(&format!("marker={marker}")).0], ["resize", "migration"]);
 }
@@ -380,6 +400,7 @@ fn drain(w: &mut World) -> DrainReport {
         since = Some(report.since);
         w.run(3);
     }
+
     panic!("the drain never ends");
 }
 
@@ -390,9 +411,11 @@ fn a_drain_moves_what_can_move_and_names_the_rest() {
     act(&mut w, &stopped, "79", json!({"os-stop": null}));
     act(&mut w, &paused, "79", json!({"pause": null}));
     act(&mut w, &broken, "79", json!({"os-resetState": {"state": "error"}}));
+
     let report = drain(&mut w);
     assert!(matches!(&report.servers[&broken].1, DrainProgress::Stuck(why) if why.contains("in error")));
     assert_eq!(Vec::from_iter(w.domains(0).into_keys()), std::slice::from_ref(&broken));
+
     for (id, status, state) in [
         (&runs, "ACTIVE", State::Running),
         (&stopped, "SHUTOFF", State::Off),
@@ -402,9 +425,11 @@ fn a_drain_moves_what_can_move_and_names_the_rest() {
         settle(&mut w, id, status);
         assert_eq!(copies(&w, id), [(1, state)]);
     }
+
     assert_eq!(memory_used(&mut w), [256, 768]);
     migrate(&mut w, &runs, 0);
     assert_eq!(last(&mut w, &runs)["status"], "error");
+
     w.command(|_| Command::EnableHost("node-0".into())).unwrap();
     migrate(&mut w, &runs, 0);
     until(&mut w, |w| copies(w, &runs) == [(0, State::Running)]);

@@ -91,6 +91,7 @@ impl Peers {
             Message::Request(target, ..) => *at <= now && *target == to,
             Message::Response(_) => *at <= now && calls.get(token).is_some_and(|call| call.from == to),
         };
+
         let mut all = Vec::new();
         for (_, token, message) in self.messages.extract_if(.., has_come).collect::<Vec<_>>() {
             all.extend(match message {
@@ -100,6 +101,7 @@ impl Peers {
                 }
             });
         }
+
         self.calls.retain(|_, call| {
             let is_late = call.from == to && call.timeout_at <= now;
             let response = || match call.is_finish && self.takes_silence_for_no {

@@ -88,6 +88,7 @@ fn a_revert_undoes_the_last_resize_and_no_earlier_move() {
         assert_eq!(record(&w, &id).hosts().count(), 1);
         w.run(15);
         ledger(&mut w).keeps_snapshots = handled > 1;
+
         let home = host_of(&mut w, &id);
         let writes = ledger(&mut w).writes;
         complete(&mut w, &id, resize("large"), "VERIFY_RESIZE");
@@ -108,6 +109,7 @@ fn a_guest_does_not_start_on_half_a_rollback() {
     until(&mut w, |w| matches!(record(w, &id).step(), Some(Step::Disks(DiskJob::GoBack { .. }))));
     reset(&mut w, &id, "error");
     assert_eq!(status(&mut w, &id), "ERROR");
+
     complete(&mut w, &id, reboot(), "ACTIVE");
     assert_eq!((w.rollbacks, record(&w, &id).size.flavor.as_str()), (1, "small"));
 }
@@ -130,6 +132,7 @@ fn a_reset_frees_a_server_whose_work_on_disks_fails_for_good() {
     begin(&mut w, &id, resize(&other));
     until(&mut w, |w| matches!(record(w, &id).step(), Some(Step::Disks(DiskJob::Make(_)))));
     w.broken = true;
+
     settle(&mut w, &id, "ERROR");
     reset(&mut w, &id, "error");
     w.broken = false;
@@ -173,6 +176,7 @@ fn a_resize_keeps_to_the_image_and_gives_local_disks_their_sizes() {
     let id = id_of(&w.ok(Post, "/compute/v2.1/servers", json!({"server": server})));
     settle(&mut w, &id, "ACTIVE");
     assert!(act(&mut w, &id, "93", resize(&tiny)).1.contains("memory is too small"));
+
     for (flavor, end, mib) in [
         (&some, "revertResize", &[1024][..]),
         (&some, "confirmResize", &[1024, 1024, 16]),
@@ -185,6 +189,7 @@ fn a_resize_keeps_to_the_image_and_gives_local_disks_their_sizes() {
         assert_eq!(w.disks.values().map(|(bytes, _)| bytes >> 20).collect::<Vec<_>>(), mib, "{flavor} {end}");
         assert_eq!(w.domains(copies(&w, &id)[0].0)[&id].disks.len(), mib.len());
     }
+
     assert!(act(&mut w, &id, "93", resize(&some)).1.contains("Unable to resize disk down"));
 }
 

@@ -18,11 +18,13 @@ fn misfit(schema: &Value, value: &Value, at: &str) -> Option<String> {
         Value::Array(_) => kind == "array",
         Value::Object(_) => kind == "object",
     };
+
     let list = |key: &str| schema[key].as_array().into_iter().flatten();
     if schema["anyOf"].is_array() {
         let all: Option<Vec<_>> = list("anyOf").map(|schema| misfit(schema, value, at)).collect();
         return all.map(|all| all.join(", or "));
     }
+
     let has_type = schema["type"].is_null() || is_of(&schema["type"]) || list("type").any(is_of);
     if *schema == false || !has_type || schema["enum"].is_array() && !list("enum").any(|v| v == value) {
         return Some(format!("{at} cannot be {:.60}", value.to_string()));
@@ -30,6 +32,7 @@ fn misfit(schema: &Value, value: &Value, at: &str) -> Option<String> {
     if let Some(name) = list("required").filter_map(Value::as_str).find(|name| value.get(name).is_none()) {
         return Some(format!("{at} lacks {name}"));
     }
+
     match value {
         Value::Array(items) => items.iter().find_map(|item| misfit(&schema["items"], item, at)),
         Value::Object(fields) => fields.iter().find_map(|(name, value)| {
@@ -56,6 +59,7 @@ fn stocks_responses_fit_our_schemas() {
         let call = recorded["call"].as_str().unwrap();
         let action = recorded["action"].as_str().unwrap();
         let (method, path) = call.split_once(' ').unwrap();
+
         let minor = recorded["minor"].as_u64().unwrap().try_into().unwrap();
         let found =
             signature(method, path, action, minor).filter(|_| recorded["status"].as_u64() < Some(300));
@@ -67,6 +71,7 @@ fn stocks_responses_fit_our_schemas() {
             checked += 1;
         }
     }
+
     assert!(checked > 30 && wrong.is_empty(), "{checked} checked\n{}", wrong.join("\n"));
 }
 
@@ -86,6 +91,7 @@ fn requests_that_work_fit_our_schemas() {
             checked += 1;
         }
     }
+
     assert!(checked > 20, "{checked}");
 }
 
@@ -104,12 +110,14 @@ fn undescribed(
     let document = documents
         .entry(format!("GET{version} {}/openapi.json", service.prefix))
         .or_insert_with_key(|line| scene.call("member", line).value());
+
     let shape =
         |path: &str| path.split('/').map(|s| if s.starts_with('{') { "*" } else { s }).collect::<String>();
     let item = document["paths"].as_object().unwrap().iter().find(|(p, _)| shape(p) == shape(route.path));
     let mut fresh = (method != "GET").then(Scene::default);
     let answer = fresh.as_mut().unwrap_or(scene).request_with(user, line, &[("accept", "application/json")]);
     let responses = item.map_or(&Value::Null, |(_, item)| &item[method.to_lowercase()]["responses"]);
+
     let keys = [answer.status.to_string(), format!("{}XX", answer.status / 100)];
     let response = match keys.iter().find_map(|key| responses.get(key)) {
         _ if answer.status == 304 || answer.status == 404 && responses.is_null() => return None,
@@ -117,6 +125,7 @@ fn undescribed(
         Some(error) if error.get("$ref").is_some() => &document["components"]["responses"]["Error"],
         Some(response) => response,
     };
+
     match response["content"]["application/json"].get("schema") {
         Some(_) if answer.body.is_empty() && response["x-may-be-empty"] == true => None,
         Some(schema) => misfit(schema, &answer.value(), &format!("{user}: {line}: ")),
@@ -146,6 +155,7 @@ fn a_document_is_that_of_the_callers_microversion() {
         document["paths"]["/v2.1/servers/{server_id}/tags"]["put"].take()
     };
     assert_eq!(tags(25), Value::Null);
+
     let body = &tags(26)["requestBody"]["content"]["application/json"]["schema"];
     assert_eq!(body["properties"]["tags"]["maxItems"], 50);
     assert_eq!(scene.call("nobody", "GET /compute/openapi.json").status, 401);

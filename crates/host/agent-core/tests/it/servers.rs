@@ -11,6 +11,7 @@ pub fn flavors(w: &mut World) {
         w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
     }
 }
+
 /// An empty disk is enough: nothing has to boot.
 fn create(w: &mut World, name: &str, flavor: &str) -> String {
     let disk =
@@ -22,15 +23,18 @@ fn create(w: &mut World, name: &str, flavor: &str) -> String {
     let made = w.ok(Post, "/compute/v2.1/servers", json!({"server": server}));
     made["server"]["id"].as_str().unwrap().to_owned()
 }
+
 pub fn status(w: &mut World, id: &str) -> String {
     let answer = w.api_request(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null);
     if answer.status == 404 {
         return "gone".into();
     }
+
     let s = &answer.value()["server"];
     let task_state = s["OS-EXT-STS:task_state"].as_str().unwrap_or_default();
     format!("{}{}{task_state}", s["status"].as_str().unwrap(), if task_state.is_empty() { "" } else { "/" })
 }
+
 pub fn settle(w: &mut World, id: &str, expected: &str) {
     for _ in 0..600 {
         if status(w, id) == expected {
@@ -38,9 +42,11 @@ pub fn settle(w: &mut World, id: &str, expected: &str) {
         }
         w.run(1);
     }
+
     let s = w.api_request(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null).value();
     panic!("{id} is {} and not {expected}: {}", status(w, id), s["server"]["fault"]);
 }
+
 fn act(w: &mut World, id: &str, action: Value) -> u16 {
     w.api_request(Post, &format!("/compute/v2.1/servers/{id}/action"), action).status
 }
@@ -50,9 +56,11 @@ fn a_servers_lifecycle() {
     let mut w = World::new(1, 2, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(10);
+
     let id = create(&mut w, "s0", "small");
     settle(&mut w, &id, "ACTIVE");
     assert_eq!(w.disks.len(), 2, "{:?}", w.disks);
+
     for (action, then) in [
         (json!({"os-stop": null}), "SHUTOFF"),
         (json!({"os-start": null}), "ACTIVE"),
@@ -73,10 +81,12 @@ fn a_servers_lifecycle() {
         assert!(answer.status < 300, "{action}: {}", answer.value());
         settle(&mut w, &id, then);
     }
+
     // Asked twice, deleted once.
     for _ in 0..2 {
         assert_eq!(w.api_request(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null).status, 204);
     }
+
     settle(&mut w, &id, "gone");
     assert!(w.disks.is_empty(), "{:?}", w.disks);
     assert!((0..2).all(|n| w.domains(n).is_empty()));
@@ -85,6 +95,7 @@ fn a_servers_lifecycle() {
 pub fn id_of(made: &Value) -> String {
     made.as_object().and_then(|o| o.values().next()).and_then(|o| o["id"].as_str()).unwrap().to_owned()
 }
+
 /// Waits until a field of a thing has this value.
 fn until(w: &mut World, path: &str, field: &str, expected: &str) {
     let mut last = Value::Null;
@@ -95,6 +106,7 @@ fn until(w: &mut World, path: &str, field: &str, expected: &str) {
         }
         w.run(1);
     }
+
     panic!("{path}: {field} is not {expected}: {last}");
 }
 
@@ -163,23 +175,28 @@ fn a_host_that_comes_back_runs_what_it_should() {
     let mut w = World::new(2, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(10);
+
     let runs = create(&mut w, "a", "small");
     let stays = create(&mut w, "b", "small");
     let goes = create(&mut w, "c", "small");
     for id in [&runs, &stays, &goes] {
         settle(&mut w, id, "ACTIVE");
     }
+
     w.power_cut(0);
     act(&mut w, &stays, json!({"os-stop": null}));
+
     // After a minute the host is down. A server can be deleted without it.
     w.run(400);
     assert_eq!(w.api_request(Delete, &format!("/compute/v2.1/servers/{goes}"), Value::Null).status, 204);
     settle(&mut w, &goes, "gone");
+
     let refused = create(&mut w, "d", "small");
     let s = w.ok(Get, &format!("/compute/v2.1/servers/{refused}"), Value::Null);
     assert_eq!(s["server"]["fault"]["message"], "No valid host was found. There are 1 hosts, 0 up.");
     w.revive(0);
     w.run(300);
+
     let domains = w.domains(0);
     assert_eq!(domains[&runs].state, State::Running);
     assert_eq!(domains[&stays].state, State::Off);
@@ -197,12 +214,14 @@ fn with_volume() -> (World, String, String, String) {
     let mut w = World::new(4, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(1);
+
     let id = create(&mut w, "s", "small");
     let volumes = format!("{}/volumes", volume_root(&mut w));
     let volume = id_of(&w.ok(Post, &volumes, json!({"volume": {"size": 1}})));
     let path = format!("{volumes}/{volume}");
     settle(&mut w, &id, "ACTIVE");
     until(&mut w, &path, "/volume/status", "available");
+
     let attachments = format!("/compute/v2.1/servers/{id}/os-volume_attachments");
     w.ok(Post, &attachments, json!({"volumeAttachment": {"volumeId": volume}}));
     until(&mut w, &path, "/volume/status", "in-use");
@@ -219,6 +238,7 @@ fn servers_run_again_after_down_and_up_with_or_without_their_domains() {
         } else {
             w.power_cut(0)
         }
+
         w.kill_cloud();
         assert_ne!(w.domains(0), before);
         w.revive(0);
@@ -245,12 +265,14 @@ fn the_guest_of_a_silent_host_is_shut_out_before_its_volume_is_free() {
         if is_silent {
             w.kill_agent(0);
         }
+
         w.run(wait);
         w.stalled = w.now + std::time::Duration::from_secs(100);
         w.ok(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null);
         w.run(400);
         w.kill_cloud();
         until(&mut w, &volume, "/volume/status", "available");
+
         let all =
             [format!("vms/{id}_disk"), format!("volumes/volume-{}", volume.rsplit('/').next().unwrap())];
         assert_eq!(w.fenced, if is_silent { all.into() } else { [].into() });

@@ -110,12 +110,15 @@ impl Run {
         w.members.is_verbose = is_verbose;
         (1..3).for_each(|slot| add_member(&mut w, slot));
         flavors(&mut w);
+
         let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
         let subnet = json!({"network_id": network, "ip_version": 4, "cidr": "10.1.0.0/24"});
         w.ok(Post, "/network/v2.0/subnets", json!({"subnet": subnet}));
+
         let root = volume_root(&mut w);
         let first = id_of(&w.ok(Post, &format!("{root}/volumes"), json!({"volume": {"size": 1}})));
         w.run(15);
+
         let upload = json!({"os-volume_upload_image": {"image_name": "i"}});
         let made = w.ok(Post, &format!("{root}/volumes/{first}/action"), upload);
         let image = made["os-volume_upload_image"]["image_id"].as_str().unwrap().to_owned();
@@ -123,6 +126,7 @@ impl Run {
         if !seed.is_multiple_of(2) {
             add_backends(&mut w);
         }
+
         let volumes = [(first, Volume { gib: 1, server: None, dies: false })].into();
         Run {
             w,
@@ -154,14 +158,17 @@ impl Run {
             "source_type": "image", "uuid": self.image, "boot_index": 0, "volume_size": 1,
             "destination_type": if on_volume { "volume" } else { "local" }, "delete_on_termination": true,
         });
+
         let server = json!({
             "name": "s", "flavorRef": "small", "networks": [{"uuid": self.network}],
             "block_device_mapping_v2": [disk], "config_drive": has_drive,
             "metadata": {"HA_Enabled": (!self.w.rng.one_in(5)).to_string()},
         });
+
         let id = id_of(&self.try_request(Post, SERVERS, json!({"server": server}))?);
         let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
         let mut s = Server { status: "ERROR", domain: None, cores: 1, old_cores: 1, disks: Vec::new() };
+
         // (While all hosts are down there is no place for it.)
         if !shown["fault"]["message"].as_str().is_some_and(|m| m.ends_with(" 0 up.")) {
             (s.status, s.domain) = ("ACTIVE", Some(State::Running));
@@ -173,6 +180,7 @@ impl Run {
                 s.disks.push(format!("{id}_disk"));
             }
         }
+
         self.servers.insert(id, s);
         Some(())
     }
@@ -196,6 +204,7 @@ impl Run {
             "SHUTOFF" => &["os-start", "reboot", "migrate", "resize", "shelve"],
             _ => &["os-stop", "reboot", "pause", "suspend", "migrate", "resize", "shelve", "rescue"],
         };
+
         let name = *self.w.rng.pick(names);
         let body = match name {
             "reboot" => json!({"type": self.w.rng.pick(&["HARD", "SOFT"])}),
@@ -204,6 +213,7 @@ impl Run {
         };
         self.try_request(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
         let mut was_off = before == "SHUTOFF";
+
         // While members failed, the server may have stopped or started. An evacuation hides its state.
         if self.w.now != began || before == "REBUILD" {
             let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
@@ -211,6 +221,7 @@ impl Run {
             let is_shut_down = shown["OS-EXT-STS:power_state"] == 4;
             was_off = state == "stopped" || state == "resized" && is_shut_down;
         }
+
         let s = self.servers.get_mut(id)?;
         match name {
             "resize" => s.cores = 2,
@@ -220,6 +231,7 @@ impl Run {
             "unrescue" => s.disks.retain(|d| !d.ends_with(".rescue")),
             _ => {}
         }
+
         (s.status, s.domain) = match name {
             "os-stop" => ("SHUTOFF", Some(State::Off)),
             "pause" => ("PAUSED", Some(State::Paused)),
@@ -242,6 +254,7 @@ impl Run {
         let number = |key: &str| m[key].as_str()?.strip_prefix("node-")?.parse::<usize>().ok();
         let (source, target) = number("source_compute").zip(number("dest_compute"))?;
         let path = format!("{SERVERS}/{id}/migrations/{}", m["id"]);
+
         // The hand-over is short, and matters most.
         let is_paused = |w: &World| w.domains(source).get(id).is_none_or(|m| m.state != State::Running);
         let aims = self.w.rng.one_in(2);
@@ -250,6 +263,7 @@ impl Run {
                 self.w.run(1);
             }
         }
+
         for _ in 0..self.w.rng.range(1, 3) {
             let steps = self.w.rng.below(if aims { 5 } else { 25 });
             self.w.run(steps as u32);
@@ -258,6 +272,7 @@ impl Run {
             if self.is_verbose {
                 println!("{:?} fault {fault} of a migration, host {host}", self.w.now);
             }
+
             let w = &mut self.w;
             match fault {
                 0..=2 => w.kill_agent(host),
@@ -276,10 +291,12 @@ impl Run {
                 }
                 _ => {}
             }
+
             if self.w.rng.one_in(2) {
                 self.w.revive(host);
             }
         }
+
         Some(())
     }
 
@@ -296,6 +313,7 @@ impl Run {
             }
             self.w.run(1);
         }
+
         Some(())
     }
 
@@ -307,6 +325,7 @@ impl Run {
         } else {
             attached
         };
+
         let (id, server) =
             all.get(self.w.rng.index(all.len())).map(|(id, v)| ((*id).clone(), v.server.clone()))?;
         let path = format!("{}/volumes/{id}/action", self.root);
@@ -316,6 +335,7 @@ impl Run {
             1 | 2 => json!({"os-migrate_volume": {"host": format!("loligo@{to}")}}),
             _ => retype(to),
         };
+
         self.try_request(Post, &path, action)?;
         let has_ended = |w: &World| w.state().is_some_and(|state| state.volume.moves.get(&id).is_none());
         let pivots = |w: &World, n: usize| {
@@ -323,6 +343,7 @@ impl Run {
             copies.any(|copy| copy.phase == Phase::Pivot)
         };
         (0..HOSTS).for_each(|n| self.w.revive(n));
+
         // The pivot is short, and matters most.
         let aims = !self.w.rng.one_in(3);
         for _ in 0..if aims { 100 } else { self.w.rng.below(30) } {
@@ -330,6 +351,7 @@ impl Run {
                 self.w.run(1);
             }
         }
+
         let any = self.w.rng.index(HOSTS);
         let host = (0..HOSTS).find(|n| pivots(&self.w, *n)).unwrap_or(any);
         for _ in 0..self.w.rng.range(1, 3) {
@@ -339,6 +361,7 @@ impl Run {
             if self.is_verbose {
                 println!("{:?} fault {fault} of a volume's move, host {host}", self.w.now);
             }
+
             let w = &mut self.w;
             let server = server.as_ref().filter(|id| self.servers.contains_key(*id));
             match (fault, server) {
@@ -357,15 +380,18 @@ impl Run {
                 (13, Some(server)) => drop(self.evacuate(server)),
                 _ => {}
             }
+
             if self.w.rng.one_in(2) {
                 self.w.revive(host);
             }
         }
+
         for _ in 0..self.w.rng.below(150) {
             if !has_ended(&self.w) {
                 self.w.run(1);
             }
         }
+
         let shown = self.w.ok(Get, path.trim_end_matches("/action"), Value::Null)["volume"].take();
         let kind = if server.is_some() { "attached" } else { "free" };
         *self.moves.entry(format!("{kind} volume {}", shown["migration_status"].as_str()?)).or_default() += 1;
@@ -390,12 +416,15 @@ impl Run {
         if self.w.rng.one_in(2) {
             self.w.hosts[host].cut_until = self.w.now + self.w.rng.up_to(CUT_MAX);
         }
+
         force_down(&mut self.w, host, true);
         let is_accepted =
             self.try_request(Post, &format!("{path}/action"), json!({"evacuate": {}})).is_some();
+
         // It arrives as the cloud has known it, which may be behind its user's last action.
         let is_off = self.w.ok(Get, &path, Value::Null)["server"]["OS-EXT-STS:vm_state"] == "stopped";
         force_down(&mut self.w, host, false);
+
         let s = self.servers.get_mut(id).filter(|_| is_accepted)?;
         (s.status, s.domain) =
             if is_off { ("SHUTOFF", Some(State::Off)) } else { ("ACTIVE", Some(State::Running)) };
@@ -441,6 +470,7 @@ impl Run {
                         self.try_request(Post, &path(&server), json!({"volumeAttachment": {"volumeId": id}}))?
                     }
                 };
+
                 self.volumes.get_mut(&id)?.server = holder.is_none().then_some(server);
             }
             20..=27 => self.migrate_live(&server?)?,
@@ -448,6 +478,7 @@ impl Run {
             29 | 30 => self.evacuate(&server?)?,
             _ => self.act(&server?)?,
         }
+
         Some(())
     }
 
@@ -458,6 +489,7 @@ impl Run {
         if self.is_verbose {
             println!("{:?} fault {fault}, host {host}", w.now);
         }
+
         match fault {
             0 => w.power_cut(host),
             // A target that loses libvirt's files cannot know whether the guest has run there.
@@ -480,6 +512,7 @@ impl Run {
         let is_at = |id: &str, n: usize| {
             state.compute.servers.get(id).is_some_and(|s| s.host.as_ref() == Some(&self.w.hosts[n].name))
         };
+
         let mut open = BTreeMap::new();
         let all = (0..HOSTS).flat_map(|n| self.w.domains(n).into_iter().filter(move |(id, _)| is_at(id, n)));
         for (id, machine) in all {
@@ -487,6 +520,7 @@ impl Run {
                 same(&format!("{id} shares {disk} with"), open.insert(disk.clone(), id.clone()), None)?;
             }
         }
+
         Ok(())
     }
 
@@ -495,6 +529,7 @@ impl Run {
         let Run { w, root, servers, volumes, .. } = self;
         w.members.check()?;
         w.check_balancers()?;
+
         let mut domains = BTreeMap::new();
         let state = w.state().ok_or("there is no leader")?;
         for (n, (id, machine)) in (0..HOSTS).flat_map(|n| w.domains(n).into_iter().map(move |d| (n, d))) {
@@ -506,10 +541,12 @@ impl Run {
                 s.next_host.is_some() && s.old_size.is_none(),
                 false,
             )?;
+
             for port in s.nics.iter().filter_map(|nic| state.network.ports.get(&nic.port)) {
                 same(&format!("the bindings of {id}"), port.hosts().collect(), vec![&w.hosts[n].name])?;
             }
         }
+
         same("a volume that moves", state.volume.moves.iter().next(), None)?;
         same("faults", state.faults(), Vec::new())?;
         let location = |id: &String| state.volume.location(id).ok_or("a volume has no image");
@@ -517,10 +554,12 @@ impl Run {
             .keys()
             .map(|id| Ok((id.clone(), location(id)?)))
             .collect::<Result<BTreeMap<_, _>, &str>>()?;
+
         same("a fence", state.compute.fences.iter().next(), None)?;
         same("a hold", state.compute.holds.iter().next(), None)?;
         same("the blocklist", &w.fences.blocklist, &BTreeSet::new())?;
         same("leftovers", state.compute.leftovers.len(), 0)?;
+
         let in_progress = state.compute.migrations.iter().find(|m| m.live.is_some() || m.then.is_some());
         same("a migration that is under way", in_progress, None)?;
         for (id, s) in servers.iter() {
@@ -533,6 +572,7 @@ impl Run {
             disks.extend(s.disks.iter().map(|d| format!("vms/{d}")));
             same(&format!("the disks of {id}"), machine.disks.into_keys().collect(), disks)?;
         }
+
         same("domains that are left", domains, BTreeMap::new())?;
         for (id, v) in volumes.iter() {
             let shown = w.ok(Get, &format!("{root}/volumes/{id}"), Value::Null);
@@ -545,17 +585,21 @@ impl Run {
             };
             same(id, is, expected)?;
         }
+
         let disks: BTreeSet<_> = servers.values().flat_map(|s| &s.disks).collect();
         same("the pool vms", w.disks.keys().collect(), disks)?;
         for (name, _) in w.disks.iter().filter(|(_, (_, has_snapshot))| *has_snapshot) {
             same(&format!("{name} has a snapshot"), servers[&name[..36]].status, "VERIFY_RESIZE")?;
         }
+
         let stored = w.volumes.iter().map(|(id, gib)| (format!("volume-{id}"), *gib));
         let expected = volumes.iter().map(|(id, v)| (images[id].image.clone(), v.gib));
         same("the images of volumes", stored.collect::<BTreeMap<_, _>>(), expected.collect())?;
+
         let ports = w.ok(Get, "/network/v2.0/ports?device_owner=compute:nova", Value::Null);
         let placed = servers.values().filter(|s| s.status != "ERROR").count();
         same("ports", ports["ports"].as_array().unwrap().len(), placed)?;
+
         let cores: u64 = servers.values().map(|s| s.cores).sum();
         for (root, name, expected) in [
             ("/compute/v2.1", "totalInstancesUsed", servers.len() as u64),
@@ -567,6 +611,7 @@ impl Run {
             let limits = w.ok(Get, &format!("{root}/limits"), Value::Null);
             same(name, limits["limits"]["absolute"][name].as_u64(), Some(expected))?;
         }
+
         Ok(())
     }
 
@@ -581,6 +626,7 @@ impl Run {
             }
             was_right = is_right;
         }
+
         self.check().and(Err("it does not come to rest".into()))
     }
 
@@ -603,14 +649,17 @@ impl Run {
             if self.w.hosts[0].balancers.is_in_use && self.w.rng.one_in(3) {
                 self.w.balancer_deed(&self.network, round);
             }
+
             if self.is_about_migrations && !self.servers.is_empty() && self.w.rng.one_in(2) {
                 (0..HOSTS).for_each(|n| self.w.revive(n));
                 self.one_migration();
                 continue;
             }
+
             if !self.is_about_migrations && self.w.rng.one_in(3) {
                 self.move_volume();
             }
+
             self.one_deed();
             self.one_fault();
             let most = *self.w.rng.pick(&[5, 50]);
@@ -618,20 +667,24 @@ impl Run {
             self.w.run(steps);
             self.check_disks()?;
         }
+
         (0..HOSTS).for_each(|n| self.w.revive(n));
         self.w.set_fault_profile(FaultProfile::GOOD);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (0, 0, 0);
         (self.w.peers.unreliable, self.w.delayed) = (0, 0);
+
         // Volumes neither come, go nor move while a guest's memory is saved.
         self.resume_all();
         self.settle()?;
         while let Some(id) = self.servers.keys().next().cloned() {
             self.delete_server(&id);
         }
+
         self.settle()?;
         while let Some((id, _)) = self.volumes.pop_first() {
             self.w.ok(Delete, &format!("{}/volumes/{id}", self.root), Value::Null);
         }
+
         self.settle()?;
         let fences = self.w.fences.events.iter().filter(|line| line.contains(r#""fence""#)).count();
         let mut outcomes = self.moves;
@@ -639,6 +692,7 @@ impl Run {
         for m in self.w.state().ok_or("there is no leader")?.compute.migrations.iter() {
             *outcomes.entry(format!("{} {}", m.kind.word(), m.status.word())).or_default() += 1;
         }
+
         Ok(outcomes)
     }
 }
@@ -673,6 +727,7 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);
     let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(5), |_| 1);
+
     let mut outcomes = Outcomes::new();
     let mut findings = Vec::new();
     for seed in start..start + count {
@@ -685,6 +740,7 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
             Err(_) => break,
         }
     }
+
     println!("{outcomes:?}");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
     assert!(count < 5 || outcomes.contains_key("live-migration completed"), "{outcomes:?}");
@@ -700,6 +756,7 @@ fn planted_bugs_are_found() {
         |w| w.fences.misreports = true,
         |w| w.fences.confirms_blindly = true,
     ];
+
     for (n, plant) in bugs.into_iter().enumerate() {
         let mut findings = (1..=150).filter_map(|half| run(2 * half, false, plant).err());
         let finding = findings.find(|finding| finding.contains("two writers"));

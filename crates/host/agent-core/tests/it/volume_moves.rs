@@ -23,6 +23,7 @@ pub fn add_backends(w: &mut World) {
         Backend::new("twin", pool("cinder", "volumes"), Owner::Command),
         Backend::new("fast", pool("fast", "fast"), Owner::Command),
     ];
+
     let update = Update {
         backends,
         keys: vec![(Account::own("fast"), Credential("a2V5".into()))],
@@ -30,6 +31,7 @@ pub fn add_backends(w: &mut World) {
     };
     w.command(|_| Command::Storage(Change::Update(Box::new(update.clone()))))
         .expect("the backends are taken");
+
     let types = format!("{}/types", volume_root(w));
     for name in BACKENDS {
         w.ok(
@@ -56,6 +58,7 @@ impl Scene {
     fn free() -> Scene {
         let (mut w, network) = site(1, 2);
         add_backends(&mut w);
+
         let root = volume_root(&mut w);
         let server = boot(&mut w, &network, "small");
         let body = json!({"volume": {"size": 2, "volume_type": "ceph"}});
@@ -64,46 +67,57 @@ impl Scene {
         scene.until("status", "available");
         scene
     }
+
     pub fn attached() -> Scene {
         let mut s = Scene::free();
         s.w.ok(Post, &s.attachments(), json!({"volumeAttachment": {"volumeId": s.volume}}));
         s.until("status", "in-use");
         s
     }
+
     pub fn attachments(&self) -> String {
         format!("/compute/v2.1/servers/{}/os-volume_attachments", self.server)
     }
+
     fn path(&self) -> String {
         format!("{}/volumes/{}", self.root, self.volume)
     }
+
     pub fn show(&mut self, field: &str) -> Value {
         self.w.ok(Get, &self.path(), Value::Null)["volume"][field].take()
     }
+
     fn until(&mut self, field: &str, expected: &str) {
         let path = self.path();
         until(&mut self.w, |w| w.ok(Get, &path, Value::Null)["volume"][field] == expected);
     }
+
     fn action(&mut self, body: Value) -> u16 {
         self.w.api_request(Post, &format!("{}/action", self.path()), body).status
     }
+
     pub fn server_action(&mut self, body: Value) {
         assert!(act(&mut self.w, &self.server, "79", body).0 < 300);
     }
+
     pub fn message(&mut self) -> String {
         self.w
             .api_request(Get, &format!("{}/messages/{}", self.root, self.volume), Value::Null)
             .value()
             .to_string()
     }
+
     pub fn used(&mut self, quota: &str) -> Value {
         let path = format!("{0}/os-quota-sets/{1}?usage=true", self.root, &self.root["/volume/v3/".len()..]);
         self.w.ok(Get, &path, Value::Null)["quota_set"][quota]["in_use"].take()
     }
+
     pub fn until_phase(&mut self, phase: Phase) {
         let disks =
             |w: &World| w.hosts[0].desired.servers.iter().flat_map(|s| s.disks.clone()).collect::<Vec<_>>();
         until(&mut self.w, |w| disks(w).iter().any(|d| d.copy.as_ref().is_some_and(|c| c.phase == phase)));
     }
+
     /// Goes on until the disk has switched, and the cloud cannot hear of it.
     pub fn until_pivot(&mut self) {
         self.until_phase(Phase::Pivot);
@@ -111,10 +125,12 @@ impl Scene {
         let id = self.server.clone();
         until(&mut self.w, |w| w.domains(0)[&id].disks.keys().any(|image| image.starts_with("fast/")));
     }
+
     /// The move ends so, one image remains, and a guest that runs has it.
     fn ends(&mut self, status: &str, pool: &str) {
         self.until("migration_status", status);
         self.w.run(50);
+
         let at = self.w.state().unwrap().volume.location(&self.volume).unwrap();
         assert_eq!(at.pool.name, pool);
         assert_eq!(
@@ -122,6 +138,7 @@ impl Scene {
             [at.image.as_str()]
         );
         assert_eq!(self.w.state().unwrap().faults(), [""; 0]);
+
         if self.show("status") == "in-use" {
             let writers = self.w.hosts.iter().filter(|h| h.agent.is_some()).flat_map(|h| h.fake.writers());
             assert!(writers.into_iter().all(|writer| writer.disks.contains(&at.to_string())));
@@ -134,21 +151,25 @@ fn a_free_volume_moves_and_its_quota_follows_its_type() {
     let mut s = Scene::free();
     assert_eq!(s.action(json!({"os-retype": {"new_type": "fast"}})), 202);
     assert!(s.show("volume_type") == "ceph" && s.message().contains("migration_policy is 'never'"));
+
     let quota = format!("{0}/os-quota-sets/{1}", s.root, &s.root["/volume/v3/".len()..]);
     for (limit, status) in [(1, 413), (2, 202)] {
         s.w.ok(Put, &quota, json!({"quota_set": {"gigabytes_fast": limit}}));
         assert_eq!(s.action(retype("fast")), status);
     }
+
     assert_eq!(
         [s.show("status"), s.used("gigabytes_ceph"), s.used("gigabytes_fast")],
         [json!("retyping"), json!(2), json!(2)]
     );
+
     s.ends("success", "fast");
     assert_eq!(["gigabytes", "gigabytes_ceph", "gigabytes_fast"].map(|quota| s.used(quota)), [2, 0, 2]);
     assert_eq!(
         ["status", "os-vol-host-attr:host"].map(|field| s.show(field)),
         ["available", "loligo@fast#fast"]
     );
+
     let name_id = s.show("os-vol-mig-status-attr:name_id");
     assert!(s.w.volumes.contains_key(name_id.as_str().unwrap()));
 }
@@ -163,6 +184,7 @@ fn within_one_pool_only_the_record_changes_and_snapshots_follow_a_new_type() {
     assert_eq!(s.action(migrate), 202);
     s.ends("success", "volumes");
     assert_eq!((s.show("os-vol-host-attr:host"), s.w.ordered), (json!("loligo@twin#twin"), ordered));
+
     s.w.ok(Post, &format!("{}/snapshots", s.root), json!({"snapshot": {"volume_id": s.volume}}));
     assert_eq!(s.action(retype("fast")), 400, "the snapshot is still being made");
     assert_eq!([s.action(retype("ceph")), s.action(retype("twin"))], [202, 202]);
@@ -180,13 +202,16 @@ fn snapshots_move_with_their_volume_and_do_not_change_meanwhile() {
         [(); 2].map(|()| id_of(&s.w.ok(Post, &snapshots, json!({"snapshot": {"volume_id": s.volume}}))));
     s.w.run(50);
     assert_eq!(s.action(retype("fast")), 202);
+
     let clone = json!({"volume": {"snapshot_id": kept}});
     let output = s.w.api_request(Post, &format!("{}/volumes", s.root), clone).value().to_string();
     assert!(output.contains("is being migrated"), "{output}");
+
     s.w.ok(Delete, &format!("{snapshots}/{deleted}"), Value::Null);
     s.until_pivot();
     s.w.run(50);
     assert_eq!(s.w.ok(Get, &format!("{snapshots}/{deleted}"), Value::Null)["snapshot"]["status"], "deleting");
+
     s.w.hosts[0].cut_until = Duration::ZERO;
     s.ends("success", "fast");
     assert_eq!(["snapshots_fast", "gigabytes_fast", "gigabytes_ceph"].map(|quota| s.used(quota)), [1, 4, 0]);
@@ -197,6 +222,7 @@ fn a_guest_keeps_running_and_has_the_new_image_after_a_hard_reboot() {
     let mut s = Scene::attached();
     let boots = s.w.boots;
     assert_eq!(s.action(retype("fast")), 202);
+
     s.ends("success", "fast");
     assert_eq!((s.w.boots, copies(&s.w, &s.server)), (boots, vec![(0, Running)]));
     s.server_action(json!({"reboot": {"type": "HARD"}}));
@@ -209,6 +235,7 @@ fn a_moving_volume_takes_no_other_work() {
     let mut s = Scene::attached();
     s.action(retype("__DEFAULT__"));
     assert_eq!(s.action(json!({"os-migrate_volume": {"host": "loligo@fast"}})), 202);
+
     let root = s.root.clone();
     let id = s.volume.clone();
     for (method, path, body) in [
@@ -223,8 +250,10 @@ fn a_moving_volume_takes_no_other_work() {
         let output = s.w.api_request(method, &path, body).value().to_string();
         assert!(output.contains("is being migrated"), "{path}: {output}");
     }
+
     let live = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
     assert!(act(&mut s.w, &s.server, "30", live).1.contains("is being migrated"));
+
     let remove = Change::Remove("fast".into());
     assert!(s.w.command(|_| Command::Storage(remove.clone())).is_none());
     s.ends("success", "fast");
@@ -272,6 +301,7 @@ fn a_guest_stays_paused_until_the_cloud_has_recorded_the_pivot() {
     s.w.kill_cloud();
     s.w.run(50);
     assert_eq!((copies(&s.w, &s.server), s.show("volume_type")), (vec![(0, Paused)], json!("ceph")));
+
     // The cancellation comes too late.
     assert_eq!(s.action(json!({"os-reset_status": {"migration_status": "none"}})), 202);
     s.w.hosts[0].cut_until = Duration::ZERO;
@@ -287,6 +317,7 @@ fn a_host_that_dies_after_the_pivot_leaves_the_old_image_whole() {
         s.action(retype("fast"));
         s.until_pivot();
         s.w.power_cut(0);
+
         if is_evacuated {
             force_down(&mut s.w, 0, true);
             s.server_action(json!({"evacuate": {}}));
@@ -294,6 +325,7 @@ fn a_host_that_dies_after_the_pivot_leaves_the_old_image_whole() {
             s.w.hosts[0].cut_until = Duration::ZERO;
             s.w.revive(0);
         }
+
         s.ends("success", "fast");
         assert!(copies(&s.w, &s.server).contains(&(is_evacuated.into(), Running)));
     }
@@ -307,6 +339,7 @@ fn a_move_that_fails_or_is_cancelled_leaves_the_volume_where_it_was() {
         s.w.hosts[0].fake.fail_copies();
         s.w.run(1);
     }
+
     s.ends("error", "volumes");
     assert!(s.message().contains("QEMU's copy has failed") && s.used("volumes_fast") == 0);
     s.action(retype("fast"));
@@ -327,6 +360,7 @@ fn the_volume_of_a_deleted_server_moves_on_or_goes_with_it() {
         s.action(retype("fast"));
         s.until_phase(Phase::Copy);
         s.w.ok(Delete, &format!("/compute/v2.1/servers/{}", s.server), Value::Null);
+
         if dies {
             until(&mut s.w, |w| w.volumes.is_empty() && w.state().unwrap().volume.usage.is_empty());
         } else {

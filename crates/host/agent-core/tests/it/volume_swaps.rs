@@ -33,27 +33,33 @@ impl Swap {
         s.w.run(50);
         Swap { s, new }
     }
+
     fn begun() -> Swap {
         let mut swap = Swap::to("fast", 2);
         assert_eq!(swap.request().0, 202);
         swap
     }
+
     fn request(&mut self) -> (u16, String) {
         let path = format!("{}/{}", self.s.attachments(), self.s.volume);
         let body = json!({"volumeAttachment": {"volumeId": self.new, "delete_on_termination": true}});
         let answer = self.s.w.call(Put, &path, "compute", "85", &body);
         (answer.status, String::from_utf8_lossy(&answer.body).into_owned())
     }
+
     fn new_action(&mut self, body: Value) -> u16 {
         self.s.w.api_request(Post, &format!("{}/volumes/{}/action", self.s.root, self.new), body).status
     }
+
     fn statuses(&mut self) -> [Value; 2] {
         [self.s.show("status"), show(&mut self.s, &self.new)["status"].take()]
     }
+
     /// Each volume has one image and no other remains.
     fn await_end(&mut self) {
         until(&mut self.s.w, |w| w.state().is_some_and(|state| state.volume.swaps.is_empty()));
         self.s.w.run(100);
+
         let state = self.s.w.state().unwrap();
         let mut named: Vec<_> =
             state.volume.volumes.iter().map(|v| state.volume.location(&v.id).unwrap().image).collect();
@@ -61,11 +67,13 @@ impl Swap {
         assert_eq!(Vec::from_iter(self.s.w.volumes.keys().map(|id| format!("volume-{id}"))), named);
         assert_eq!(state.faults(), [""; 0]);
     }
+
     /// The server has just one of the two volumes, in its records and in its guest, and the history says so.
     fn ends(&mut self, is_swapped: bool) {
         self.await_end();
         let statuses = if is_swapped { ["available", "in-use"] } else { ["in-use", "available"] };
         assert_eq!(self.statuses(), statuses);
+
         let s = &mut self.s;
         let new = &self.new;
         let volume = if is_swapped { new.clone() } else { s.volume.clone() };
@@ -74,8 +82,10 @@ impl Swap {
         assert_eq!([&attachment["volumeId"], &attachment["device"]], [volume.as_str(), "/dev/vdb"]);
         assert_eq!(attachment["delete_on_termination"], true);
         assert_eq!(show(s, &volume)["attachments"][0]["device"], "/dev/vdb");
+
         let writers = s.w.hosts.iter().filter(|h| h.agent.is_some()).flat_map(|h| h.fake.writers());
         assert!(writers.into_iter().all(|writer| writer.disks.contains(&image(&s.w, &volume))));
+
         let actions = &s.w.state().unwrap().compute.actions;
         let last = actions.iter().filter(|a| a.action == "swap_volume").max_by_key(|a| a.begun).unwrap();
         assert_eq!((last.ended.is_some(), last.failed.is_none()), (true, is_swapped));
@@ -93,13 +103,16 @@ fn a_running_guest_gets_the_new_volume_with_its_size_and_the_old_one_keeps_its_i
             &format!("{}/snapshots", swap.s.root),
             json!({"snapshot": {"volume_id": swap.s.volume}}),
         );
+
         assert_eq!(swap.request().0, 202);
         assert_eq!(swap.statuses(), ["detaching", "reserved"]);
         swap.ends(true);
+
         let s = &mut swap.s;
         assert_eq!((s.w.boots, copies(&s.w, &s.server)), (boots, vec![(0, Running)]));
         assert_eq!((image(&s.w, &s.volume), s.show("migration_status")), (old, Value::Null));
         assert_eq!((show(s, &swap.new)["size"].take(), s.used("gigabytes")), (json!(size), json!(4 + size)));
+
         let new = image(&s.w, &swap.new);
         assert_eq!(s.w.volumes[new.split_once("/volume-").unwrap().1], size);
         assert_eq!(s.w.domains(0)[&s.server].disks[&new], (size > 2).then_some(size << 30));
@@ -138,6 +151,7 @@ fn a_crash_of_cloud_or_agent_at_any_time_loses_no_write() {
         swap.s.w.revive(0);
         swap.ends(true);
         assert_eq!(copies(&swap.s.w, &swap.s.server), [(0, Running)]);
+
         if is_over {
             break;
         }
@@ -153,6 +167,7 @@ fn a_host_that_dies_after_the_pivot_leaves_the_server_its_old_volume_until_the_n
         assert_eq!(copies(&swap.s.w, &swap.s.server), [(0, Paused)]);
         assert_eq!(swap.statuses(), ["detaching", "reserved"]);
         swap.s.w.power_cut(0);
+
         if is_evacuated {
             force_down(&mut swap.s.w, 0, true);
             swap.s.server_action(json!({"evacuate": {}}));
@@ -160,6 +175,7 @@ fn a_host_that_dies_after_the_pivot_leaves_the_server_its_old_volume_until_the_n
             swap.s.w.hosts[0].cut_until = Duration::ZERO;
             swap.s.w.revive(0);
         }
+
         swap.ends(true);
     }
 }
@@ -171,9 +187,11 @@ fn a_swap_that_fails_or_is_cancelled_leaves_both_volumes_as_they_were() {
         swap.s.w.hosts[0].fake.fail_copies();
         swap.s.w.run(1);
     }
+
     swap.ends(false);
     assert!(swap.s.message().contains("was not swapped"));
     assert_eq!(swap.request().0, 202);
+
     swap.s.until_phase(Phase::Copy);
     assert_eq!(swap.new_action(json!({"os-reset_status": {"migration_status": "none"}})), 202);
     swap.ends(false);
@@ -203,11 +221,13 @@ fn neither_volume_of_a_swap_takes_other_work() {
             [json!({"os-extend": {"new_size": 3}}), json!({"os-force_detach": {}}), detached, retype("twin")];
         requests.extend(actions.map(|body| (Post, format!("{}/volumes/{volume}/action", s.root), body)));
     }
+
     for (method, path, body) in requests {
         let output = s.w.api_request(method, &path, body).value().to_string();
         assert!(output.contains("is being swapped"), "{path}: {output}");
     }
     assert_eq!(s.w.api_request(Delete, &format!("{}/attachments/{new}", s.root), Value::Null).status, 409);
+
     let live = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
     assert!(act(&mut s.w, &s.server, "30", live).1.contains("is being swapped"));
     assert_eq!([swap.new_action(json!({"os-force_delete": {}})), swap.request().0], [400, 400]);
@@ -243,6 +263,7 @@ fn a_swap_is_refused_with_its_reason() {
             "vm_state" => s.server_action(json!({"os-stop": null})),
             _ => {}
         }
+
         swap.s.w.run(100);
         let refusal = swap.request();
         assert!(refusal.0 == status && refusal.1.contains(reason), "{refusal:?}");

@@ -197,6 +197,7 @@ impl World {
             let secret = made["agent"]["secret"].as_str().unwrap().to_owned();
             let mut fake = Fake::new(seed + n as u64, fault_profile, JobTimeouts::default());
             keep_secret(&mut fake, w.now);
+
             let agent = Some(Agent::new(storage()));
             w.hosts.push(Host {
                 name,
@@ -248,6 +249,7 @@ impl World {
     pub fn command(&mut self, make: impl Fn(Member) -> Command) -> Option<Response> {
         let mut random = [0; 32];
         self.rng.fill(&mut random);
+
         let answer = self.until_answered(|w, slot| {
             let node = w.members.get(slot).map(|m| m.machine().view().own.node);
             make(Member { node, ..members::record(slot) }).request(random)
@@ -303,9 +305,11 @@ impl World {
                         self.jobs_term = term;
                         self.break_off_jobs(|other| other != member);
                     }
+
                     if let Job::Volume(volume::VolumeJob::Copy { from, to, with_data: true, .. }) = &job {
                         self.contents.begin_copy(&from.to_string(), to.to_string());
                     }
+
                     let ends = self.now + self.rng.up_to(Duration::from_secs(2));
                     self.jobs.push(Running { ends, member, number, job, is_fenced });
                     self.ordered += 1;
@@ -334,6 +338,7 @@ impl World {
         let member = serving.get(self.rng.index(serving.len())).copied();
         let request = member.map(|member| make(self, member));
         self.last += 1;
+
         let number = self.last;
         match member.zip(request) {
             Some((member, request)) => {
@@ -342,11 +347,14 @@ impl World {
             }
             None => drop(self.answers.insert(number, Answer::empty(503))),
         }
+
         number
     }
+
     pub fn send(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> u64 {
         self.send_with(|w, _| w.request(method, target, token, version, body))
     }
+
     /// Asks again after each 503, while time passes: members may be killed or cut off.
     fn until_answered(&mut self, make: impl Fn(&mut World, usize) -> Request) -> Answer {
         let mut number = self.send_with(&make);
@@ -361,8 +369,10 @@ impl World {
                 }
             }
         }
+
         panic!("the cloud does not answer")
     }
+
     fn request(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> Request {
         self.last += 1;
         let mut r = Request::new(method, target);
@@ -372,18 +382,22 @@ impl World {
             ("x-auth-token".into(), token.into()),
             (levels::HEADER.into(), Cloud::NEWEST_LEVEL.to_string()),
         ];
+
         if !version.is_empty() {
             r.headers.push(("openstack-api-version".into(), version.into()));
         }
+
         r.host = "http://cloud".into();
         r.body = if body.is_null() { String::new().into() } else { body.to_string().into() };
         r
     }
+
     /// Asks until there is an answer: the cloud may be killed before it gives one.
     pub fn api_request(&mut self, method: Method, target: &str, body: Value) -> Answer {
         let version = if target.starts_with("/volume") { "volume 3.70" } else { "compute 2.79" };
         self.api_request_at(version, method, target, body)
     }
+
     /// The same with this header of a microversion.
     pub fn api_request_at(&mut self, version: &str, method: Method, target: &str, body: Value) -> Answer {
         let token = self.admin.clone();
@@ -394,6 +408,7 @@ impl World {
             request
         })
     }
+
     /// The same with a microversion: its second number.
     pub fn call(&mut self, method: Method, target: &str, service: &str, minor: &str, body: &Value) -> Answer {
         let token = self.admin.clone();
@@ -401,11 +416,13 @@ impl World {
         let number = self.send(method, target, &token, &format!("{service} {major}.{minor}"), body);
         self.answers.remove(&number).unwrap_or_else(|| panic!("no answer to {target}"))
     }
+
     pub fn ok(&mut self, method: Method, target: &str, body: Value) -> Value {
         let answer = self.api_request(method, target, body);
         assert!(answer.status < 300, "{method:?} {target}: {}", String::from_utf8_lossy(&answer.body));
         answer.value()
     }
+
     fn login(&mut self) {
         let user = json!({"name": "admin", "domain": {"id": "default"}, "password": "x"});
         let body = json!({"auth": {
@@ -423,16 +440,19 @@ impl World {
         self.hosts[n].has_power = false;
         self.kill_agent(n);
     }
+
     /// The host forgets all domains, as one with `--fake` does when its agent ends.
     pub fn wipe(&mut self, n: usize, fault_profile: FaultProfile) {
         self.hosts[n].fake = Fake::new(self.rng.next_u64(), fault_profile, JobTimeouts::default());
         self.writers.forget(n);
         self.kill_agent(n);
     }
+
     pub fn kill_agent(&mut self, n: usize) {
         self.hosts[n].fake.hang_up(self.now, JobTimeouts::default());
         self.hosts[n].agent = None;
     }
+
     pub fn revive(&mut self, n: usize) {
         let host = &mut self.hosts[n];
         if host.agent.is_none() {
@@ -441,6 +461,7 @@ impl World {
             host.news.clear();
             host.balancers.restart_agent();
             host.report_in_flight = None;
+
             // (Its request at the cloud waits for nobody any more.)
             (host.desired.version, host.waits, host.facts_reported) = (String::new(), None, false);
             (host.starts, host.sequence) = (host.starts + 1, Sequence::default());
@@ -451,6 +472,7 @@ impl World {
             host.mirror.iter_mut().for_each(|mirror| *mirror = Mirror::default());
         }
     }
+
     pub fn set_fault_profile(&mut self, fault_profile: FaultProfile) {
         self.hosts.iter_mut().for_each(|h| h.fake.set_fault_profile(fault_profile));
     }
@@ -497,11 +519,13 @@ impl World {
         for (from, to) in self.hosts.iter_mut().flat_map(|h| h.fake.take_pivots()) {
             self.contents.pivot(&from, &to);
         }
+
         let hosts =
             self.hosts.iter().enumerate().filter(|(_, h)| !self.fences.blocklist.contains(&h.address));
         let running: Vec<_> =
             hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))).collect();
         self.writers.check(running.iter().cloned());
+
         let unfenced = running.iter().filter(|(n, w)| !self.writers.fenced.contains(&(*n, w.uuid)));
         let images: Vec<String> = unfenced.flat_map(|(_, w)| w.disks.iter().cloned()).collect();
         for image in &images {
@@ -510,6 +534,7 @@ impl World {
                 ledger.write(self.contents.first_image(image).unwrap_or(image));
             }
         }
+
         self.state().into_iter().for_each(|state| self.contents.check(state));
         images
     }
@@ -519,17 +544,20 @@ impl World {
         while let Some(due) = self.jobs.iter().position(|job| self.stalled.max(job.ends) <= self.now) {
             let Running { member, number, job, is_fenced, .. } = self.jobs.remove(due);
             let fails = is_fenced || self.broken || self.rng.chance(self.clumsy);
+
             // (An order that fails may have done its work.)
             let done = if !fails || !is_fenced && self.rng.one_in(2) {
                 self.execute(&job)
             } else {
                 JobOutcome::Done
             };
+
             let why = "the seed wants it so".to_owned();
             let outcome = if fails { JobOutcome::Failed { why, again: !self.broken } } else { done };
             self.event(member, CloudEvent::JobDone(number, outcome));
         }
     }
+
     fn execute(&mut self, job: &Job) -> JobOutcome {
         self.check_job(job);
         match job {
@@ -581,8 +609,10 @@ impl World {
             }
             Job::Volume(_) | Job::Image(_) => {}
         }
+
         JobOutcome::Done
     }
+
     fn work_on(&mut self, job: &DiskJob) {
         match job {
             DiskJob::Make(all) => {
@@ -621,16 +651,19 @@ impl World {
 
     fn host(&mut self, n: usize) {
         let now = self.now;
+
         // (The hypervisor goes on while its agent is dead; nobody hears it.)
         let mut reports = Vec::new();
         while let Some(report) = self.hosts[n].fake.poll(now) {
             reports.push(report);
         }
+
         // (The key has to be there again after each new connection, as the agent's shell does it.)
         let is_lost = |r: &Report| matches!(r, Report::Connected(_) | Report::Done(OWN_TICKET, Err(_)));
         if reports.iter().any(is_lost) {
             keep_secret(&mut self.hosts[n].fake, now);
         }
+
         let is_pivot =
             |r: &Report| matches!(r, Report::Done(_, Ok(libvirt_core::Outcome::Copy(CopyState::Pivoted))));
         if self.contents.resumes_early && reports.iter().any(is_pivot) {
@@ -639,23 +672,28 @@ impl World {
                 fake.submit(now, OWN_TICKET, VirtCommand::Resume(s.id.parse().unwrap()));
             }
         }
+
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
         reports.into_iter().for_each(|r| agent.report(now, r));
         let is_connected = self.hosts[n].cut_until <= now;
         if is_connected && self.report_address(n) && !self.hosts[n].balancers.is_busy() {
             self.listen(n, &mut agent);
         }
+
         self.exchange(n, &mut agent);
         while let Some((ticket, command)) = agent.poll_command() {
             self.boots += u64::from(matches!(command, VirtCommand::Start(_)));
             self.hosts[n].fake.submit(now, ticket, command);
         }
+
         self.hosts[n]
             .news
             .extend(agent.poll_reports().into_iter().map(|observed| (observed.id.clone(), observed)));
+
         if is_connected && self.report(n) {
             self.report(n);
         }
+
         self.hosts[n].agent = Some(agent);
     }
 
@@ -673,10 +711,12 @@ impl World {
                 Delivery::Response(ticket, response) => agent.peer_response(now, ticket, response),
             }
         }
+
         agent.tick(now);
         while let Some((ticket, part, request)) = agent.poll_peer_request() {
             self.peers.request(now, process, ticket, part, request);
         }
+
         while let Some((token, response)) = agent.poll_peer_response() {
             self.peers.respond(now, token, response);
         }
@@ -700,6 +740,7 @@ impl World {
                 balancers: host.balancers.news.clone(),
                 ..AgentReport::default()
             };
+
             let report = json!(news);
             if has_news && self.rng.chance(self.delayed) {
                 self.delayed_reports.push((self.now + self.rng.up_to(Duration::from_secs(60)), n, report));
@@ -708,6 +749,7 @@ impl World {
             self.hosts[n].balancers.reported_at = self.now;
             self.hosts[n].report_in_flight = Some((self.send_report(n, &report), news));
         }
+
         let host = &mut self.hosts[n];
         if let Some(answer) =
             host.report_in_flight.as_ref().and_then(|(number, _)| self.answers.remove(number))
@@ -722,6 +764,7 @@ impl World {
             host.news.retain(|_, observed| !report.servers.contains(observed));
             host.balancers.acknowledge(&report);
         }
+
         false
     }
 
@@ -740,18 +783,21 @@ impl World {
                     ),
                     None => (Method::Get, format!("state?version={}", h.desired.version), Value::Null),
                 };
+
                 let path = format!("/compute/agents/{}/{path}", h.name);
                 let secret = h.secret.clone();
                 self.send(method, &path, &secret, "", &body)
             }
         };
         self.hosts[n].waits = Some(number);
+
         let Some(answer) = self.answers.remove(&number) else { return };
         self.hosts[n].waits = None;
         if matches!(answer.status, 304 | 503) {
             return;
         }
         assert_eq!(answer.status, 200, "{}", answer.value());
+
         let mut desired: DesiredHostState = match &mut self.hosts[n].mirror {
             Some(mirror) => {
                 let response: SyncResponse = serde_json::from_slice(&answer.body).unwrap();
@@ -759,18 +805,22 @@ impl World {
             }
             None => serde_json::from_slice(&answer.body).unwrap(),
         };
+
         if !self.hosts[n].balancers.admit(self.now, &desired) {
             return;
         }
+
         if self.forgets_role && self.hosts[n].desired.version.is_empty() {
             for s in &mut desired.servers {
                 s.migration.take_if(|m| m.role == Role::Source && m.phase != Phase::Preparing);
             }
         }
+
         if self.fences.confirms_blindly {
             let removals = desired.servers.extract_if(.., |s| s.revision == u64::MAX);
             self.hosts[n].news.extend(removals.map(|s| (s.id.clone(), ObservedServer::as_desired(&s))));
         }
+
         let takes =
             if desired.network.balancers.is_empty() { Duration::ZERO } else { self.rng.up_to(3 * STEP) };
         self.hosts[n].balancers.desire(self.now + takes, &desired.network.balancers);

@@ -26,12 +26,14 @@ impl Writers {
                 let other = writing.insert(disk.clone(), (host, w.uuid));
                 assert_eq!(other, None, "two writers: {} on host {host} shares {disk}", w.uuid);
             }
+
             let qemu = (host, w.process);
             assert!(
                 !self.outdated.contains(&(w.uuid, qemu)),
                 "two writers: {} goes on on host {host}, but has run elsewhere meanwhile",
                 w.uuid
             );
+
             self.outdated
                 .extend(self.last.insert(w.uuid, qemu).filter(|old| *old != qemu).map(|old| (w.uuid, old)));
         }

@@ -129,9 +129,11 @@ impl Peers {
         if let Some((.., task)) = listener.take_if(|(old, ..)| *old != address) {
             task.abort();
         }
+
         if let Some((_, endpoint, _)) = &*listener {
             return Ok(endpoint.clone());
         }
+
         let (endpoint, task) = target::listen(self.0.clone(), address)?;
         *listener = Some((address, endpoint.clone(), task));
         Ok(endpoint)
@@ -166,6 +168,7 @@ impl Peers {
             party.migration.replace(migration.clone());
             self.0.parties.borrow_mut().insert(migration.id.clone(), party);
         }
+
         for party in old.into_values() {
             party.is_over.send_replace(true);
         }
@@ -194,6 +197,7 @@ impl Peers {
         let (Some(sockets), VirtCommand::Migrate(server, step)) = (&self.0.sockets, command) else {
             return Ok(None);
         };
+
         let party = |role| {
             let is_it = |party: &&Rc<Party>| party.server == *server && party.migration.borrow().role == role;
             self.0.parties.borrow().values().find(is_it).cloned().context("the migration is over")
@@ -202,6 +206,7 @@ impl Peers {
             let migration = party(Role::Target)?.migration.borrow().id.clone();
             anyhow::Ok(Handover { file: self.0.folder.handover(*server), migration })
         };
+
         match step {
             MigrationStep::Prepare { domain, socket, .. } => {
                 handover()?.clear().context(NO_NOTE)?;
@@ -226,6 +231,7 @@ impl Peers {
             }
             _ => {}
         }
+
         Ok(None)
     }
 

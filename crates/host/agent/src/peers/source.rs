@@ -35,14 +35,17 @@ pub async fn request(
         };
         let Some(mut wire) = wire else { return Ok(PeerResponse::Unknown) };
         let response = wire.call(&Message::Request(request)).await?;
+
         if let Some(party) = party {
             party.idle.set(Some(wire));
             if is_finish {
                 party.finished.notify_one();
             }
         }
+
         Ok(response)
     };
+
     timeout(if is_finish { FINISH_TIMEOUT } else { PREPARE_TIMEOUT }, exchange)
         .await
         .context("it does not answer")?
@@ -65,6 +68,7 @@ async fn send_state(party: &Party, wire: &mut Wire, messages: anyhow::Result<Vec
         }
         anyhow::Ok(())
     };
+
     if let Err(e) = timeout(STATE_TIMEOUT, sent).await.unwrap_or_else(|late| Err(late.into())) {
         tracing::warn!("server {} may lose connections or console text: {e:#}", party.server);
     }
@@ -83,11 +87,13 @@ pub async fn send(
     let migration = party.migration.borrow().clone();
     let mut wire = Wire::open(&migration, false).await?.context(UNKNOWN)?;
     send_state(&party, &mut wire, export(&shared, &party).await).await;
+
     let memory = async move {
         let (qemu, _) = listener.accept().await?;
         Wire::open(&migration, true).await?.context(UNKNOWN)?.relay(qemu).await;
         Ok(())
     };
+
     let state = async {
         succeeded.await.context("libvirt has given up")?;
         let exporting = shared.exporting.read().await;

@@ -30,6 +30,7 @@ pub fn listen(shared: Rc<Shared>, address: IpAddr) -> anyhow::Result<(Endpoint, 
     let listener = PORTS.into_iter().find_map(|port| std::net::TcpListener::bind((address, port)).ok());
     let listener = listener.with_context(|| format!("{address} has no free port in {PORTS:?}"))?;
     listener.set_nonblocking(true)?;
+
     let cas = authority::create(tls::now())?;
     let endpoint =
         Endpoint { address: listener.local_addr()?.to_string(), certificate: cas.fingerprint.to_string() };
@@ -46,6 +47,7 @@ async fn accept(shared: Rc<Shared>, listener: TcpListener, ca: Identity) {
             sleep(ACCEPT_PAUSE).await;
             continue;
         };
+
         if renew_at <= Instant::now() {
             let issued = authority::issue(&ca, &[INTERNAL_NAME.into()], tls::now());
             match issued.and_then(|own| acceptor.serve(&own, None)) {
@@ -55,6 +57,7 @@ async fn accept(shared: Rc<Shared>, listener: TcpListener, ca: Identity) {
                 Err(e) => tracing::warn!("no certificate for migrations: {e:#}"),
             }
         }
+
         let admitted = timeout(HELLO_TIMEOUT, admit(shared.clone(), acceptor.clone(), tcp, permit));
         spawn_local(async move {
             if let Err(e) = admitted.await.unwrap_or_else(|late| Err(late.into())) {
@@ -74,6 +77,7 @@ async fn admit(
     tune(&tcp)?;
     let connection = acceptor.accept(tcp, ()).await?;
     ensure!(connection.is_tls, "it does not speak TLS");
+
     let mut wire = Wire(connection.stream);
     let hello: Hello = wire.receive(HELLO_BYTES_MAX).await?.context("it has said nothing")?;
     let party = shared.parties.borrow().get(&hello.migration).cloned().filter(|party| {
@@ -81,12 +85,14 @@ async fn admit(
         migration.role == Role::Target && migration.secret.as_bytes().ct_eq(hello.secret.as_bytes()).into()
     });
     wire.send(&party.is_some()).await?;
+
     let party = party.context("its migration or its secret is unknown")?;
     if hello.is_memory {
         party.spawn("receiving memory", receive_memory(shared, party.clone(), wire));
     } else {
         party.spawn("serving the source", serve(shared, party.clone(), wire));
     }
+
     Ok(())
 }
 
@@ -115,11 +121,13 @@ async fn serve(shared: Rc<Shared>, party: Rc<Party>, mut wire: Wire) -> anyhow::
                 std::fs::write(shared.folder.earlier_console(party.server), text).map_err(anyhow::Error::from)
             }
         };
+
         if let Err(e) = stored {
             tracing::warn!("server {} may lose connections or console text: {e:#}", party.server);
         }
         wire.send(&()).await?;
     }
+
     Ok(())
 }
 

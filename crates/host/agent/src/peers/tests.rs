@@ -27,12 +27,14 @@ impl Host {
         std::fs::create_dir(dir.path().join("qemu")).unwrap();
         let folder = Folder(dir.path().into());
         folder.add(SERVER).unwrap();
+
         let libvirt = Address { socket: dir.path().join("libvirt-sock"), ..Address::system() };
         let (peers, events) = Peers::new("t", folder, Some(Sockets::new("t", &libvirt, dir.path())));
         let (role, peer) = match target {
             Some(target) => (Role::Source, target.peers.listen([127, 0, 0, 1].into()).unwrap()),
             None => (Role::Target, Endpoint::default()),
         };
+
         let id = "m".into();
         let secret = "secret".into();
         let migration = Migration { id, role, phase: Phase::Running, peer, secret, force_complete: false };
@@ -41,6 +43,7 @@ impl Host {
             "hard": false, "vcpus": 1, "memory_mib": 1, "disks": [], "ports": [],
             "guest": host_state::Guest::default(), "migration": migration,
         });
+
         peers.update(&DesiredHostState {
             servers: vec![serde_json::from_value(server).unwrap()],
             ..DesiredHostState::default()
@@ -146,9 +149,11 @@ async fn a_guest_that_was_handed_over_before_a_power_cut_has_arrived() {
         let finish = || MigrationStep::Finish { name: DOMAIN.into(), cookie: String::new(), paused: false };
         let reboot = || std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + "0").unwrap();
         assert_eq!(before(MigrationStep::Discard), None);
+
         std::fs::write(&file, "").unwrap();
         before(finish());
         assert_eq!(before(MigrationStep::Discard), None);
+
         target.peers.after(1, &mut Ok(Outcome::Arrived(false)));
         reboot();
         assert_eq!(before(MigrationStep::Discard), None, "the source has resumed the guest");

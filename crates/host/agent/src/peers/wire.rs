@@ -60,6 +60,7 @@ impl Wire {
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             other => other?,
         };
+
         let length = peer::length(head, limit).with_context(|| format!("a frame is over {limit} bytes"))?;
         let mut json = vec![0; length];
         self.0.read_exact(&mut json).await?;

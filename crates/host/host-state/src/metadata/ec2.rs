@@ -44,9 +44,11 @@ pub fn meta_data(server: &Server) -> Value {
         "reservation-id": guest.reservation,
         "security-groups": guest.security_groups,
     });
+
     if let Some(key) = &guest.key {
         all["public-keys"] = json!({"0": {LISTED_AS: format!("0={}", key.name), "openssh-key": key.public}});
     }
+
     all
 }
 
@@ -57,6 +59,7 @@ fn block_device_mapping(server: &Server) -> Map<String, Value> {
         roles.insert("ami".into(), root.target.as_str().into());
         roles.insert("root".into(), format!("/dev/{}", root.target).into());
     }
+
     let mut volumes = 0;
     for disk in server.disks.iter().filter(|d| !d.leaves) {
         let role = match disk.id.split_once("_disk").map(|(_, suffix)| suffix) {
@@ -69,6 +72,7 @@ fn block_device_mapping(server: &Server) -> Map<String, Value> {
         };
         roles.extend(role.map(|role| (role, format!("/dev/{}", disk.target).into())));
     }
+
     roles
 }
 
@@ -78,6 +82,7 @@ pub fn get(server: &Server, path: &[&str]) -> Option<Vec<u8>> {
     if !VERSIONS.contains(version) {
         return None;
     }
+
     match path {
         [] if server.guest.user_data.is_some() => Some("meta-data/\nuser-data".into()),
         [] => Some("meta-data/".into()),
@@ -97,6 +102,7 @@ fn render(node: &Value) -> String {
         None if entry.is_object() => format!("{name}/"),
         None => name.clone(),
     };
+
     let lines: Vec<String> = match node {
         Value::Object(entries) => entries.iter().filter(|(name, _)| *name != LISTED_AS).map(line).collect(),
         Value::Array(items) => items.iter().map(render).collect(),

@@ -56,6 +56,7 @@ impl Document {
     pub fn text(body: impl Into<Vec<u8>>) -> Document {
         Document { content_type: "text/plain; charset=UTF-8", body: body.into() }
     }
+
     fn json(value: &Value) -> Document {
         Document { content_type: "application/json", body: value.to_string().into() }
     }
@@ -80,10 +81,12 @@ impl ConfigDrive {
             files.push((format!("ec2/{version}/meta-data.json"), ec2::meta_data(server).to_string().into()));
             files.extend(user_data(server).map(|data| (format!("ec2/{version}/user-data"), data)));
         }
+
         for name in FILES.iter().filter(|name| **name != "password") {
             let Some(document) = file(server, name, seed, self.admin_pass.as_deref()) else { continue };
             files.extend(VERSIONS.iter().map(|v| (format!("openstack/{v}/{name}"), document.body.clone())));
         }
+
         files
     }
 }
@@ -138,13 +141,16 @@ fn meta_data(server: &Server, seed: &RandomSeed, admin_pass: Option<&str>) -> Va
         "random_seed": STANDARD.encode(seed), "devices": nics.chain(disks).collect::<Value>(),
         "dedicated_cpus": [],
     });
+
     if let Some(key) = &guest.key {
         all["public_keys"] = json!({key.name.as_str(): key.public});
         all["keys"] = json!([{"name": key.name, "type": key.kind, "data": key.public}]);
     }
+
     if let Some(password) = admin_pass {
         all["admin_pass"] = password.into();
     }
+
     all
 }
 
@@ -157,6 +163,7 @@ fn tagged_disk(disk: &Disk) -> Option<Value> {
         bus @ ("ide" | "scsi" | "usb") => bus,
         _ => UNKNOWN,
     };
+
     let mut device = json!({
         "type": "disk", "bus": bus, "address": UNKNOWN, "path": format!("/dev/{}", disk.target),
         "tags": [disk.tag.as_ref()?],
@@ -164,6 +171,7 @@ fn tagged_disk(disk: &Disk) -> Option<Value> {
     if let Some(serial) = &disk.serial {
         device["serial"] = serial.as_str().into();
     }
+
     Some(device)
 }
 

@@ -13,6 +13,7 @@ pub fn network_data(server: &Server) -> Value {
             "id": link_id(port), "vif_id": port.id, "type": "bridge", "mtu": port.mtu,
             "ethernet_mac_address": port.mac,
         }));
+
         for address in &port.addresses {
             networks.push(network(port, networks.len(), address));
             // Resolvers ask name servers in this order.
@@ -23,6 +24,7 @@ pub fn network_data(server: &Server) -> Value {
             }
         }
     }
+
     json!({"links": links, "networks": networks, "services": services})
 }
 
@@ -43,11 +45,13 @@ fn network(port: &Port, number: usize, address: &Address) -> Value {
         network["type"] = format!("{family}_dhcp").into();
         return network;
     }
+
     network["type"] = address.ipv6_mode.as_ref().map_or(family.into(), |mode| format!("ipv6_{mode}").into());
     let route =
         |to: &str, prefix, via: &str| json!({"network": to, "netmask": netmask(to, prefix), "gateway": via});
     let default = address.gateway.iter().map(|gateway| route(any, 0, gateway));
     let host_routes = address.routes.iter().map(|r| route(&r.network, r.prefix, &r.gateway));
+
     network["ip_address"] = address.ip.as_str().into();
     network["netmask"] = netmask(&address.ip, address.prefix).into();
     network["routes"] = default.chain(host_routes).collect();

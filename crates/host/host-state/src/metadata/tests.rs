@@ -9,6 +9,7 @@ fn server() -> Server {
     let mut disks =
         [disk("s_disk", "vda"), disk("s_disk.eph0", "vdb"), disk("s_disk.swap", "vdc"), disk("v", "vdd")];
     (disks[1]["tag"], disks[3]["tag"], disks[3]["serial"]) = (json!("scratch"), json!("data"), json!("v"));
+
     let addresses = json!([
         {"ip": "10.0.0.5", "prefix": 24, "gateway": "10.0.0.1", "dhcp": true, "dns": ["192.0.2.9"]},
         {
@@ -19,6 +20,7 @@ fn server() -> Server {
         {"ip": "fd00:1::5", "prefix": 64, "gateway": "fd00:1::1", "dhcp": false},
         {"ip": "fd00:2::5", "prefix": 64, "gateway": null, "dhcp": true, "ipv6_mode": "slaac"},
     ]);
+
     let server = json!({
         "id": "s", "number": 15, "wish": 1, "power": "running", "start": 1, "started": 0, "hard": false,
         "vcpus": 1, "memory_mib": 64, "disks": disks,
@@ -53,8 +55,10 @@ fn every_listed_version_has_every_listed_file() {
         assert_eq!(files.lines().collect::<Vec<_>>(), FILES);
         files.lines().for_each(|name| drop(text(&format!("/openstack/{version}/{name}"))));
     }
+
     assert_eq!(text("/openstack/2018-08-27/user_data"), "#cloud-config");
     assert_eq!(value("/openstack/2018-08-27/vendor_data2.json"), json!({"static": {}}));
+
     for version in text("/").lines() {
         assert_eq!(text(&format!("/{version}/user-data")), "#cloud-config");
         assert_eq!(text(&format!("/ec2/{version}//meta-data/hostname/")), "web");
@@ -72,6 +76,7 @@ fn what_is_absent_is_neither_listed_nor_served() {
         assert!(!String::from_utf8(listing).unwrap().contains(name), "{name}");
         assert_eq!(get(&bare, &format!("{directory}/{name}"), &SEED), None, "{name}");
     }
+
     for path in ["x", "openstack/1999", "openstack/latest/x", "latest/meta-data/hostname/x", "2021-03-23"] {
         assert_eq!(get(&server(), path, &SEED), None, "{path}");
     }
@@ -87,6 +92,7 @@ fn the_ec2_tree_can_be_crawled() {
             }
         }
     }
+
     let mut leaves = Vec::new();
     crawl("2009-04-04/meta-data", &mut leaves);
     for leaf in [
@@ -104,6 +110,7 @@ fn the_ec2_tree_can_be_crawled() {
     ] {
         assert!(leaves.iter().any(|l| l == leaf), "{leaf} is not in {leaves:?}");
     }
+
     // Afterburn fails at a line without `=`.
     assert_eq!(text("latest/meta-data/public-keys"), "0=mine");
 }
@@ -120,9 +127,11 @@ fn only_the_config_drive_has_the_root_password() {
     let mut served = value("openstack/latest/meta_data.json");
     assert_eq!(served.get("admin_pass"), None);
     assert_eq!(STANDARD.decode(served["random_seed"].as_str().unwrap()).unwrap(), SEED);
+
     let files = ConfigDrive { server: server(), admin_pass: Some("secret".into()) }.files(&SEED);
     let read = |path: &str| files.iter().find(|(p, _)| p == path).map(|(_, bytes)| &bytes[..]);
     let parse = |path| serde_json::from_slice::<Value>(read(path).unwrap()).unwrap();
+
     served["admin_pass"] = "secret".into();
     assert_eq!(parse("openstack/2012-08-10/meta_data.json"), served);
     assert_eq!(parse("ec2/latest/meta-data.json")["block-device-mapping"]["swap"], "/dev/vdc");
@@ -151,9 +160,11 @@ fn network_data_has_modes_masks_routes_and_ordered_name_servers() {
         |list: &Value, key: &str| list.as_array().unwrap().iter().map(|v| v[key].clone()).collect::<Value>();
     let networks = &data["networks"];
     assert_eq!(column(networks, "type"), json!(["ipv4_dhcp", "ipv4", "ipv6", "ipv6_slaac"]));
+
     let v6 = "ffff:ffff:ffff:ffff::";
     assert_eq!(column(networks, "netmask"), json!([null, "255.255.240.0", v6, v6]));
     assert_eq!((&networks[3]["id"], &networks[3]["link"]), (&json!("network3"), &data["links"][0]["id"]));
+
     let routes = json!([
         {"network": "0.0.0.0", "netmask": "0.0.0.0", "gateway": "10.1.0.1"},
         {"network": "198.51.100.7", "netmask": "255.255.255.255", "gateway": "10.1.0.9"},

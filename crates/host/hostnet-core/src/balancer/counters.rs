@@ -42,6 +42,7 @@ pub fn read(datagram: &[u8], stats: &mut BTreeMap<String, Stats>) -> bool {
         counter(message, stats);
         has_more = true;
     }
+
     has_more
 }
 
@@ -60,6 +61,7 @@ pub fn count_active(
         (is_open && first("dst=")?.parse() == Ok(balancer.address)).then_some(())?;
         listeners.get(&(transport, first("dport=")?.parse().ok()?))
     };
+
     for id in lines.filter_map(|line| listener(&line)) {
         stats.entry((*id).clone()).or_default().active += 1;
     }

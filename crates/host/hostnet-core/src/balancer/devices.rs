@@ -52,6 +52,7 @@ pub fn outer(netns: &str, links: &[Link], present: &[String]) -> String {
         }
         let _ = writeln!(t, "link set dev {outer} mtu {mtu} master {bridge} up");
     }
+
     t
 }
 
@@ -68,6 +69,7 @@ pub fn inner(links: &[Link], is_v6: bool) -> String {
                 let _ = writeln!(t, "route replace {to} dev {inner} proto static{table}");
             };
             routes().for_each(|r| route(format!("{} via {} onlink", r.to.trunc(), r.via), ""));
+
             // A client in a members' subnet comes through the router, which must see the replies, too.
             if number == 0 && links.len() > 1 {
                 let table = format!(" table {REPLY}");
@@ -77,8 +79,10 @@ pub fn inner(links: &[Link], is_v6: bool) -> String {
                 let _ = writeln!(t, "rule add pref 1 from {}{table}", address.addr());
             }
         }
+
         // Setting a MAC address makes the kernel announce the device's addresses.
         let _ = writeln!(t, "link set dev {inner} address {}", interface.endpoint.mac);
     }
+
     t
 }

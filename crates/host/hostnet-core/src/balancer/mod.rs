@@ -91,6 +91,7 @@ impl Report {
     pub fn as_desired(balancer: &Balancer) -> Report {
         Report { revision: balancer.revision, ..Report::default() }
     }
+
     /// At least the length of its JSON.
     pub fn size(&self) -> usize {
         1200 + 50 * self.health.len() + 170 * self.stats.len()
@@ -158,6 +159,7 @@ impl Balancer {
                 || children(&self.members, &pool.id)
                     .any(|member| member.settings.address.is_ipv6() != self.address.is_ipv6())
         };
+
         match listener.protocol {
             Protocol::Udp => false,
             Protocol::Http => true,
@@ -181,6 +183,7 @@ impl Balancer {
                 probes.insert(id, probe);
             }
         }
+
         probes
     }
 
@@ -190,6 +193,7 @@ impl Balancer {
         fn ids<T>(all: &[Item<T>]) -> impl Iterator<Item = &String> {
             all.iter().map(|item| &item.id)
         }
+
         let is_id = |id: &String| id.len() == 36 && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
         let endpoints = || self.interfaces.iter().map(|interface| &interface.endpoint);
         let items = ids(&self.listeners).chain(ids(&self.pools)).chain(ids(&self.members));

@@ -48,10 +48,12 @@ fn backend(t: &mut String, balancer: &Balancer, of: &Item<Listener>, item: &Item
             "hash src,concat(:,sess.port)\ntcp-request content set-var(sess.port) src_port"
         }
     };
+
     let _ = writeln!(t, "backend {}:{}\nmode {mode}\nbalance {balance}", of.id, item.id);
     let connect = listener.timeouts.member_connect;
     let data = listener.timeouts.member_data;
     let _ = writeln!(t, "timeout connect {connect}\ntimeout server {data}");
+
     if let Some(persistence) = &pool.persistence {
         // Without an expiry the oldest entries make room when the table is full.
         let expiry = persistence.timeout.map(|seconds| format!(" expire {seconds}s")).unwrap_or_default();
@@ -67,11 +69,13 @@ fn backend(t: &mut String, balancer: &Balancer, of: &Item<Listener>, item: &Item
             ),
         };
     }
+
     let header = match pool.protocol {
         Protocol::Proxy => " send-proxy",
         Protocol::ProxyV2 => " send-proxy-v2",
         _ => "",
     };
+
     for Item { id, settings: member, .. } in children(&balancer.members, &item.id) {
         let backup = if member.is_backup { " backup" } else { "" };
         let cookie = if pool.has_cookie() { format!(" cookie {id}") } else { String::new() };
@@ -87,6 +91,7 @@ fn proxied(balancer: &Balancer) -> impl Iterator<Item = &Item<Listener>> {
 /// `None` for a balancer that needs no proxy. It does not depend on the members' health.
 pub fn configuration(balancer: &Balancer) -> Option<String> {
     proxied(balancer).next()?;
+
     // The local peer hands the tables of persistence to the next process.
     let mut t = format!(
         "global\nnbthread 1\nmaxconn {CONNECTIONS_MAX}\nno strict-limits\nlocalpeer local\n\
@@ -94,6 +99,7 @@ pub fn configuration(balancer: &Balancer) -> Option<String> {
          defaults\nretries 3\noption redispatch\noption allbackups\n\
          peers local\npeer local 127.0.0.1:1024\n"
     );
+
     for item @ Item { id, settings: listener, .. } in proxied(balancer) {
         let mode = if listener.protocol == Protocol::Http { "http" } else { "tcp" };
         let address = SocketAddr::new(balancer.address, listener.port);
@@ -102,6 +108,7 @@ pub fn configuration(balancer: &Balancer) -> Option<String> {
         if listener.timeouts.tcp_inspect > 0 {
             let _ = writeln!(t, "tcp-request inspect-delay {}", listener.timeouts.tcp_inspect);
         }
+
         for (header, _) in listener.insert_headers.iter().filter(|(_, is_on)| **is_on) {
             let _ = match header {
                 ForwardedHeader::For => writeln!(t, "option forwardfor"),
@@ -109,12 +116,14 @@ pub fn configuration(balancer: &Balancer) -> Option<String> {
                 ForwardedHeader::Proto => writeln!(t, "http-request set-header X-Forwarded-Proto http"),
             };
         }
+
         l7::write_policies(&mut t, balancer, id);
         if let Some(pool) = balancer.default_pool(listener) {
             let _ = writeln!(t, "default_backend {id}:{}", pool.id);
         }
         balancer.pools_of(item).into_iter().for_each(|pool| backend(&mut t, balancer, item, pool));
     }
+
     Some(t)
 }
 
@@ -142,6 +151,7 @@ pub fn commands(balancer: &Balancer, old: &Health, new: &Health) -> Vec<String> 
             }
         }
     }
+
     commands
 }
 

@@ -115,6 +115,7 @@ fn pool(t: &mut String, address: IpAddr, pool: &Item<Pool>, targets: &[&Item<Mem
         for Item { id, .. } in targets {
             let _ = writeln!(t, "jump member-{id}");
         }
+
         let _ = writeln!(
             t,
             "meta mark set {LAST_RESORT} {}",
@@ -132,6 +133,7 @@ fn admission(t: &mut String, ip: &str, Item { id, settings: listener, .. }: &Ite
             ipnet::IpNet::aggregate(&listener.allowed_cidrs).iter().map(ToString::to_string).collect();
         let _ = writeln!(rules, "{ip} saddr != {{ {} }} drop", allowed.join(", "));
     }
+
     // Octavia takes a limit of 0 for none.
     if let Some(limit) = listener.connection_limit.filter(|limit| *limit > 0) {
         // The count is in a set, which outlasts a new load of the rules.
@@ -139,6 +141,7 @@ fn admission(t: &mut String, ip: &str, Item { id, settings: listener, .. }: &Ite
         let _ = writeln!(t, "set {set} {{\ntype inet_proto; size 2; flags dynamic;\n}}");
         let _ = writeln!(rules, "ct state new add @{set} {{ meta l4proto ct count over {limit} }} drop");
     }
+
     let _ = writeln!(t, "chain admit-{id} {{\n{rules}counter name \"in-{id}\"\n}}");
 }
 
@@ -156,6 +159,7 @@ pub fn rules(balancer: &Balancer, health: &Health) -> String {
             let _ = writeln!(t, "counter {counter}{id} {{\n}}");
         }
         admission(&mut t, ip, item);
+
         // Without a verdict the namespace's own stack gets the connection: the proxy, or a refusal.
         let mut verdict = String::new();
         if let Some(to) = balancer.default_pool(listener).filter(|_| !balancer.is_proxied(listener)) {
@@ -166,6 +170,7 @@ pub fn rules(balancer: &Balancer, health: &Health) -> String {
             });
             verdict.extend(has_targets.map(|()| format!("goto pool-{}\n", to.id)));
         }
+
         let _ = writeln!(t, "chain listener-{id} {{\ncounter name \"new-{id}\"\n{verdict}}}");
         let key = format!("{} . {}", listener.transport(), listener.port);
         admit.push(format!("{key} : goto admit-{id}"));

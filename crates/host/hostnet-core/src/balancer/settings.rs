@@ -132,6 +132,7 @@ impl Member {
     pub fn endpoint(&self) -> SocketAddr {
         SocketAddr::new(self.address, self.port)
     }
+
     /// Where probes go.
     pub fn probed(&self) -> SocketAddr {
         SocketAddr::new(self.monitor_address.unwrap_or(self.address), self.monitor_port.unwrap_or(self.port))

@@ -20,6 +20,7 @@ fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
         insert_headers: BTreeMap::new(),
         timeouts: Timeouts::default(),
     };
+
     let member = |(n, weight): (u8, &u16)| {
         let address = [10, 0, 0, n].into();
         let is_backup = usize::from(n) == 9 + weights.len();
@@ -39,6 +40,7 @@ fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
             },
         )
     };
+
     Balancer {
         id: pool.parent.clone(),
         revision: 1,
@@ -62,6 +64,7 @@ fn shares_follow_the_weights_and_a_backup_waits_for_all_others() {
         text.lines()
             .find_map(|line| Some(line.strip_prefix("numgen inc ")?.replace("jump member-000000", "")))
     };
+
     assert_eq!(choice(&[]).unwrap(), "mod 4 vmap { 0-2 : 0a, 3 : 0b }");
     assert_eq!(choice(&[0]).unwrap(), "mod 1 vmap { 0 : 0b }");
     assert_eq!(choice(&[0, 1]).unwrap(), "mod 1 vmap { 0 : 0d }");
@@ -83,6 +86,7 @@ fn users_text_is_no_configuration() {
     let text = "x\nprogram evil # \"$HOME\" %[env(HOME)] \\";
     let mut b = balancer(Protocol::Http, &[1]);
     b.policies.push(item(3, 1, Policy { position: 1, action: Action::Url(text.into(), 302) }));
+
     let kind = RuleType::Header;
     let comparison = Comparison::EqualTo;
     b.rules.push(item(
@@ -90,6 +94,7 @@ fn users_text_is_no_configuration() {
         3,
         Rule { kind, comparison, key: Some("k".into()), value: text.into(), is_inverted: false },
     ));
+
     let configuration = proxy::configuration(&b).unwrap();
     assert!(b.is_well_formed() && configuration.contains("\\x25\\x25\\x5b"));
     assert!(!["evil", "HOME", "#", "\""].iter().any(|word| configuration.contains(word)), "{configuration}");
@@ -107,6 +112,7 @@ fn health_changes_after_enough_results_in_a_row() {
         max_retries_down: 3,
         http: None,
     };
+
     let mut tracker = health::Tracker::default();
     let changes = "+--+---+-++".chars().map(|c| match tracker.note(&monitor, c == '+') {
         Some(true) => '+',

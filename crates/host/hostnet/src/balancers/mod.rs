@@ -76,6 +76,7 @@ async fn keep(id: String, netns: String, mut desired: watch::Receiver<Option<Des
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks.tick().await;
+
     for round in 0_u64.. {
         let Some(now) = desired.borrow_and_update().clone() else { break };
         probes.retain(&now.balancer);
@@ -83,6 +84,7 @@ async fn keep(id: String, netns: String, mut desired: watch::Receiver<Option<Des
         let balancer = now.balancer.clone();
         let report;
         (namespace, report) = work(namespace, move |namespace| namespace.apply(&now, health)).await;
+
         match &report.fault {
             None => probes.start(&balancer),
             Some(fault) if reported.as_ref().is_none_or(|old| old.fault != report.fault) => {
@@ -90,15 +92,18 @@ async fn keep(id: String, netns: String, mut desired: watch::Receiver<Option<Des
             }
             Some(_) => {}
         }
+
         if reported.as_ref() != Some(&report) || round.is_multiple_of(REPETITION) {
             reporter(&id, reported.insert(report).clone());
         }
+
         tokio::select! {
             changed = desired.changed() => if changed.is_err() { return },
             _ = health_changes.changed() => {}
             _ = ticks.tick() => {}
         }
     }
+
     drop(probes);
     if let (_, Err(e)) = work(namespace, Namespace::remove).await {
         tracing::error!("load balancer {id} was not removed: {e}");
@@ -129,9 +134,11 @@ impl Balancers {
         (self.running, gone) =
             std::mem::take(&mut self.running).into_iter().partition(|(id, _)| ids.contains(id));
         gone.iter().for_each(|(_, (desired, _))| drop(desired.send_replace(None)));
+
         for (_, (_, task)) in gone {
             drop(task.await);
         }
+
         if !self.has_swept {
             let tag = self.tag.clone();
             let kept: Vec<_> = ids.into_iter().cloned().collect();
@@ -155,6 +162,7 @@ impl Balancers {
                 |l: &Link| *indexes.entry(l.bridge.clone()).or_insert_with(|| devices::index(&l.bridge).ok());
             let bridges = links.iter().flatten().map(index).collect();
             let new = Some(Desired { balancer, links, bridges });
+
             match self.running.get(&id) {
                 Some((desired, _)) if *desired.borrow() == new => {}
                 Some((desired, _)) => drop(desired.send_replace(new)),

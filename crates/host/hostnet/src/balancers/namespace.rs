@@ -85,6 +85,7 @@ fn netfilter(request: &[u8]) -> io::Result<BTreeMap<String, Stats>> {
     let mut socket = Socket::new(Domain::from(libc::AF_NETLINK), Type::RAW, Some(protocol))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
     socket.send(request)?;
+
     let mut stats = BTreeMap::new();
     let mut datagram = vec![0; 1 << 15];
     loop {
@@ -107,6 +108,7 @@ impl Known {
             run("nft", &["-f", "-"], &rules::replacement(&old, &new), false)?;
             self.rules = Some(new);
         }
+
         let marks = rules::udp_marks(balancer, health);
         for mark in self.udp_marks.difference(&marks) {
             netfilter(&counters::delete_request(*mark)).map_err(failed("conntrack"))?;
@@ -117,6 +119,7 @@ impl Known {
 
     fn read_stats(&mut self, balancer: &Balancer) -> io::Result<()> {
         let mut stats = netfilter(&counters::list_request())?;
+
         // The kernel walks the flows of all namespaces, so an idle balancer does not ask.
         let is_idle = |(id, new): (&String, &Stats)| {
             self.stats.get(id).is_some_and(|old| old.active == 0 && old.totals[..3] == new.totals[..3])
@@ -125,6 +128,7 @@ impl Known {
             let flows = BufReader::new(File::open("/proc/thread-self/net/nf_conntrack")?);
             counters::count_active(balancer, flows.lines().map_while(Result::ok), &mut stats);
         }
+
         for (listener, errors) in self.proxy.request_errors() {
             stats.entry(listener.clone()).or_default().totals[3] = *errors;
         }
@@ -179,6 +183,7 @@ impl Namespace {
             })?;
             run("ip", &["netns", "delete", &self.name], "", false)?;
         }
+
         self.known = Known::default();
         Ok(())
     }
@@ -190,6 +195,7 @@ impl Namespace {
             self.known = Known { proxy: Proxy::absent(), ..Known::default() };
             run("ip", &["netns", "add", &self.name], "", false)?;
         }
+
         let desired_state = Some((links.to_vec(), desired.bridges.clone()));
         if self.known.links != desired_state {
             // The rules come before the devices, so that nothing passes unfiltered.
@@ -205,6 +211,7 @@ impl Namespace {
             self.inside(|_| configure(links))?;
             self.known.links = desired_state;
         }
+
         self.inside(|known| {
             // A listener that changes from the rules to the proxy finds that running. If the proxy fails, the
             // other listeners still follow their members' health.
@@ -226,6 +233,7 @@ impl Namespace {
             Some(links) => self.set_up(desired, links, &health),
             None => Err(Failure::Undone("connect a physical network that the host lacks".to_owned())),
         };
+
         let first_line = |e: Failure| e.to_string().lines().next().unwrap_or_default().to_owned();
         let fault =
             result.err().map(|e| format!("The host cannot set up the load balancer: {}", first_line(e)));

@@ -53,6 +53,7 @@ fn receive_errors(socket: &Socket, is_v6: bool) -> io::Result<()> {
     let (level, name) =
         if is_v6 { (libc::SOL_IPV6, libc::IPV6_RECVERR) } else { (libc::SOL_IP, libc::IP_RECVERR) };
     let on: libc::c_int = 1;
+
     // SAFETY: the descriptor is open, and the pointer and the length are those of `on`.
     let result = unsafe {
         libc::setsockopt(
@@ -74,10 +75,12 @@ fn open(netns: &str, kind: MonitorType, to: SocketAddr) -> io::Result<Socket> {
         MonitorType::Udp => (Type::DGRAM, Protocol::UDP),
         MonitorType::Ping => (Type::DGRAM, if to.is_ipv6() { Protocol::ICMPV6 } else { Protocol::ICMPV4 }),
     };
+
     let socket = inside(netns, || Socket::new(Domain::for_address(to), kind.nonblocking(), Some(protocol)))?;
     if protocol == Protocol::UDP {
         receive_errors(&socket, to.is_ipv6())?;
     }
+
     Ok(socket)
 }
 
@@ -140,10 +143,12 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
     let mut tracker = Tracker::new(shared.health.borrow().get(&member).copied());
     let mut ticks = interval(seconds(monitor.delay));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     loop {
         ticks.tick().await;
         let _permit = shared.permits.acquire().await;
         await_turn(&shared.turn).await;
+
         let socket = match open(&shared.netns, monitor.kind, probe.to) {
             Ok(socket) => socket,
             // The host's own trouble says nothing about the member.
@@ -152,11 +157,13 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
                 continue;
             }
         };
+
         let has_passed = match timeout(seconds(monitor.timeout), run_probe(socket, &probe)).await {
             Ok(result) => result.unwrap_or(false),
             // A service of UDP need not answer.
             Err(_) => monitor.kind == MonitorType::Udp,
         };
+
         if let Some(is_up) = tracker.note(monitor, has_passed) {
             shared.health.send_modify(|health| health.extend([(member.clone(), is_up)]));
         }
@@ -207,6 +214,7 @@ mod tests {
                 });
             }
         }
+
         waiting.join_all().await
     }
 

@@ -42,6 +42,7 @@ fn processes() -> Vec<Pid> {
         let started: u64 = stat.split_once("(haproxy) ")?.1.split(' ').nth(19)?.parse().ok()?;
         Some((started, pid))
     };
+
     let mut all: Vec<_> = fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(found).collect();
     all.sort_by_key(|(started, _)| std::cmp::Reverse(*started));
     all.into_iter().map(|(_, pid)| pid).collect()
@@ -142,6 +143,7 @@ impl Proxy {
         if matches!(self.running, Some(Some(_))) {
             self.read_counters();
         }
+
         let desired = proxy::configuration(balancer);
         if self.running.as_ref() != Some(&desired) {
             match &desired {
@@ -153,6 +155,7 @@ impl Proxy {
             self.errors[0].retain(|id, _| balancer.listeners.iter().any(|listener| listener.id == *id));
             (self.running, self.health, self.errors[1]) = (Some(desired), health.clone(), BTreeMap::new());
         }
+
         for some in proxy::commands(balancer, &self.health, health).chunks(COMMANDS_MAX) {
             command(&some.join(";")).map_err(failed(PROGRAM))?;
         }

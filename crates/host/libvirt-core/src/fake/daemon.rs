@@ -243,6 +243,7 @@ impl Daemon {
                 if call.flags & LIVE != 0 {
                     self.check_passphrase(&device)?;
                 }
+
                 self.change(call.domain.uuid, call.flags, |devices| match name_of(&device) {
                     Some(name) if devices.iter().any(|d| name_of(d).as_ref() == Some(&name)) => {
                         refuse(ErrorNumber::OPERATION_FAILED, "the device is there already")
@@ -273,6 +274,7 @@ impl Daemon {
                 {
                     return refuse(ErrorNumber::INTERNAL_ERROR, "no device found with this alias");
                 }
+
                 live.leaving.insert(call.alias.clone());
                 self.acts.push(Act::LetGo(call.domain.uuid, call.alias));
                 Ok(())
@@ -372,6 +374,7 @@ impl Daemon {
         if self.guests.iter().any(|(other, g)| *other != uuid && g.name == name) {
             return refuse(ErrorNumber::OPERATION_FAILED, &format!("domain '{name}' already exists"));
         }
+
         let guest = self.guests.entry(uuid).or_insert_with(|| Guest { name, defined: None, live: None });
         guest.defined = Some(xml);
         self.push_event(uuid, Lifecycle::Defined);
@@ -383,15 +386,18 @@ impl Daemon {
         let Some(guest) = self.guests.get(&uuid).filter(|g| g.live.is_none()) else {
             return refuse(ErrorNumber::OPERATION_INVALID, "domain is already running");
         };
+
         if flags & START_FORCE_BOOT != 0 {
             self.saved.remove(&uuid);
         }
+
         let mut xml = self.saved.get(&uuid).or(guest.defined.as_ref()).cloned().unwrap_or_default();
         devices(&mut xml).into_iter().flatten().try_for_each(|device| self.check_secret(device))?;
         match self.saved.remove(&uuid) {
             Some(_) => self.restored.insert(uuid),
             None => self.restored.remove(&uuid),
         };
+
         self.started += 1;
         name_devices(&mut xml);
         for graphics in devices(&mut xml).into_iter().flatten().filter(|d| d.name == "graphics") {
@@ -402,6 +408,7 @@ impl Daemon {
             graphics.attributes.retain(|(other, _)| other != name);
             graphics.attributes.push((name.to_owned(), address));
         }
+
         let live = Live { id: self.started, xml, is_paused: flags & START_PAUSED != 0, ..Live::default() };
         self.guests.entry(uuid).and_modify(|guest| guest.live = Some(live));
         self.push_event(uuid, Lifecycle::Started);
@@ -431,6 +438,7 @@ impl Daemon {
         let Some(devices) = devices(&mut live.xml) else { return };
         let before = devices.len();
         devices.retain(|d| d.inside("alias", "name") != Some(alias));
+
         if devices.len() < before
             && let Ok(domain) = self.by_uuid(uuid)
         {
@@ -458,6 +466,7 @@ impl Daemon {
             devices(xml).map_or(Ok(()), &change)?;
             name_devices(xml);
         }
+
         let defined = self.guests.get_mut(&uuid).and_then(|g| g.defined.as_mut());
         match defined.filter(|_| flags & CONFIG != 0) {
             Some(xml) => devices(xml).map_or(Ok(()), change),
@@ -506,6 +515,7 @@ impl Daemon {
         if self.secrets.iter().any(|(other, (used, _))| (*other == uuid) != (*used == usage)) {
             return refuse(ErrorNumber::INTERNAL_ERROR, "a secret is already defined for this use");
         }
+
         self.secrets.entry(uuid).or_insert((usage, false));
         self.secret(uuid)
     }

@@ -138,6 +138,7 @@ impl Fake {
                 MigratePrepare::NUMBER | MigratePerform::NUMBER | MigrateFinish::NUMBER
             )
         };
+
         for (at, due) in std::mem::take(&mut self.agenda) {
             match due {
                 Due::Call(_, request) if request.procedure().1 == MigrateFinish::NUMBER => {
@@ -151,6 +152,7 @@ impl Fake {
                 due => drop(self.agenda.insert(at, due)),
             }
         }
+
         let was_complete = !std::mem::take(&mut self.performing).is_empty() && self.rng.one_in(2);
         self.daemon.disconnect(was_complete);
         (self.daemon.events, self.daemon.performed) = Default::default();
@@ -205,10 +207,12 @@ impl Fake {
                 } else {
                     self.daemon.handle(&request)
                 };
+
                 let is_long = answer.is_ok() && request.procedure().1 == MigratePerform::NUMBER;
                 if is_long && let Ok(call) = xdr::decode::<MigratePerform>(request.arguments()) {
                     self.performing.insert(call.domain.uuid, id);
                 }
+
                 if self.rng.chance(self.fault_profile.lost) {
                     self.disconnect();
                     self.jobs.lost("the connection broke");
@@ -217,17 +221,20 @@ impl Fake {
                 }
             }
         }
+
         for (uuid, answer) in std::mem::take(&mut self.daemon.performed) {
             if let Some(id) = self.performing.remove(&uuid) {
                 self.jobs.answer(now, id, answer.map_err(CallError::Refused));
             }
         }
+
         for event in std::mem::take(&mut self.daemon.events) {
             // (Nobody hears them without a connection.)
             if !self.jobs.is_away() {
                 self.jobs.event(now, event);
             }
         }
+
         for act in std::mem::take(&mut self.daemon.acts) {
             if matches!(act, Act::Send(_) | Act::Copy(..)) {
                 self.schedule(now + SLICE_TIME, Due::Guest(act));
@@ -236,6 +243,7 @@ impl Fake {
                 self.schedule(at, Due::Guest(act));
             }
         }
+
         self.dial(now);
     }
 
@@ -258,6 +266,7 @@ impl Hypervisor for Fake {
             if let Some(report) = self.jobs.poll_report() {
                 return Some(report);
             }
+
             let at = self.wake_at().filter(|at| *at <= now)?;
             self.jobs.tick(at);
             if let Some(entry) = self.agenda.first_entry().filter(|e| e.key().0 <= at) {

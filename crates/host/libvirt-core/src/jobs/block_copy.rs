@@ -40,10 +40,12 @@ async fn inspect(
     if !state.is_active() {
         return Ok(Err(CopyState::Off));
     }
+
     let observed = ObservedDomain::read(&ctx.call(DomainXml { domain: domain.clone(), flags: 0 }).await?)?;
     if observed.devices.iter().any(|d| d.source == copy.to.source.name()) {
         return Ok(Err(CopyState::Pivoted));
     }
+
     let disk = observed.devices.iter().filter(|d| d.source == copy.from).find_map(|d| match &d.name {
         DeviceName::Disk(target) => Some((target.clone(), d.mirror())),
         DeviceName::Interface(_) => None,
@@ -78,6 +80,7 @@ pub(super) async fn step(ctx: &JobContext, uuid: Uuid, copy: &DiskCopy) -> Resul
                 continue;
             }
         }
+
         ctx.next_event(ctx.now() + POLL).await;
     }
 }
@@ -118,12 +121,14 @@ async fn without_job(ctx: &JobContext, disk: &Inspected, copy: &DiskCopy) -> Res
     if !disk.is_paused || copy.step == CopyStep::Poll {
         return Ok(CopyState::NoJob);
     }
+
     let command = r#"{"execute":"query-block"}"#.to_owned();
     let devices = ctx.call(MonitorCommand { domain: disk.domain.clone(), command, flags: 0 }).await?;
     let image = copy.to.source.name().rsplit('/').next().unwrap_or_default();
     if !names_image(&devices, image) {
         return Ok(CopyState::NoJob);
     }
+
     cut(ctx, disk.domain.uuid).await.map(|()| CopyState::Off)
 }
 

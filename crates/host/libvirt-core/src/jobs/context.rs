@@ -37,9 +37,11 @@ impl JobContext {
         // (Nothing that can panic happens under the lock.)
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     pub(super) fn now(&self) -> Duration {
         self.state().now
     }
+
     pub(super) fn push_event(&self, event: &Event) {
         let mut state = self.state();
         if state.events.len() == NEWS_MAX {

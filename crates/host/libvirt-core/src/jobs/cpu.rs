@@ -61,11 +61,13 @@ pub(super) async fn processor(ctx: &JobContext, accelerated: bool) -> Result<Out
             other => other?,
         };
         all.retain(|feature| !is_vmx_detail(feature));
+
         let missing = if is_usable { BTreeSet::new() } else { &all - &features };
         if missing.len() <= ModelSupport::MISSING_MAX {
             models.insert(name, ModelSupport { features: all.len(), missing });
         }
     }
+
     let vendor = own.child("vendor").filter(|_| accelerated).map(|vendor| vendor.text.clone());
     Ok(Outcome::Processor(Processor { vendor, features, models }))
 }

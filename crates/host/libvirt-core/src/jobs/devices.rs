@@ -34,6 +34,7 @@ pub(super) async fn attach(ctx: &JobContext, uuid: Uuid, device: &Device) -> Res
         if part == LIVE && !runs {
             continue;
         }
+
         match read_domain(ctx, &domain, view).await?.device(&device.name()) {
             Some(there) if there.source == device.source() => {}
             Some(_) => return Err(Fault::Taken(device.name())),
@@ -43,6 +44,7 @@ pub(super) async fn attach(ctx: &JobContext, uuid: Uuid, device: &Device) -> Res
             }
         }
     }
+
     Ok(())
 }
 
@@ -57,10 +59,12 @@ pub(super) async fn detach(
         let xml = there.element.to_xml();
         ctx.call(Detach { domain: domain.clone(), xml, flags: CONFIG }).await?;
     }
+
     for _ in 0..timeouts.max_attempts {
         if !state(ctx, &domain).await?.is_active() {
             return Ok(());
         }
+
         let observed = read_domain(ctx, &domain, 0).await?;
         let Some(device) = observed.device(name) else { return Ok(()) };
         let alias = device.alias.clone().unwrap_or_default();
@@ -68,6 +72,7 @@ pub(super) async fn detach(
             Err(fault) if UNPLUG_PENDING_OR_GONE.iter().any(|n| fault.is(*n)) => {}
             other => other?,
         }
+
         let again = ctx.now() + timeouts.retry_interval;
         while let Some(event) = ctx.next_event(again).await {
             match event {
@@ -78,6 +83,7 @@ pub(super) async fn detach(
             }
         }
     }
+
     let is_there = read_domain(ctx, &domain, 0).await?.device(name).is_some();
     if is_there { Err(Fault::Kept(name.clone())) } else { Ok(()) }
 }
@@ -87,11 +93,13 @@ pub(super) async fn grow(ctx: &JobContext, uuid: Uuid, disk: String, bytes: u64)
     if !state(ctx, &domain).await?.is_active() {
         return Ok(());
     }
+
     // QEMU would cut the image off.
     let sizes = ctx.call(BlockSizes { domain: domain.clone(), disk: disk.clone(), flags: 0 }).await?;
     if sizes.capacity > bytes {
         return Err(Fault::Shrinks(disk, sizes.capacity, bytes));
     }
+
     ctx.call(BlockResize { domain, disk, size: bytes, flags: RESIZE_BYTES }).await
 }
 

@@ -19,10 +19,12 @@ pub(super) async fn handshake(ctx: JobContext, driver: String) -> Result<Outcome
     if !auth_types.is_empty() && !auth_types.contains(&0) {
         return Err(Fault::Login);
     }
+
     ctx.call(Open { name: Some(driver), flags: 0 }).await?;
     for event in SUBSCRIBED {
         ctx.call(Register { event, domain: None }).await?;
     }
+
     observe(&ctx).await
 }
 
@@ -56,6 +58,7 @@ fn description(secret: &Secret) -> Element {
         SecretKind::Iscsi => ("iscsi", "target"),
         SecretKind::Luks => ("volume", "volume"),
     };
+
     let usage = Element::new("usage").with("type", kind).holding([Element::text(field, &secret.usage)]);
     Element::new("secret")
         .with("ephemeral", if secret.on_disk { "no" } else { "yes" })

@@ -65,6 +65,7 @@ pub(super) async fn step(ctx: &JobContext, uuid: Uuid, step: MigrationStep) -> R
             ctx.call(MigrationDowntime { domain: find(ctx, uuid).await?, ms, flags: 0 }).await?;
         }
     }
+
     Ok(Outcome::Done)
 }
 
@@ -95,6 +96,7 @@ async fn discard(ctx: &JobContext, uuid: Uuid) -> Result<bool, Fault> {
         // The Finish of an earlier connection may have overtaken us.
         is_persistent(ctx, uuid).await
     };
+
     match discarded.await {
         // A domain that is not persistent goes with its QEMU.
         Err(fault) if fault.is(ErrorNumber::NO_DOMAIN) => Ok(false),

@@ -97,6 +97,7 @@ impl Jobs {
     pub fn is_open(&self) -> bool {
         self.connection == Connection::Open
     }
+
     /// True when there is no connection, or the last one was of no use.
     pub fn is_away(&self) -> bool {
         self.connection == Connection::None
@@ -107,6 +108,7 @@ impl Jobs {
         if !self.is_open() && !is_repeatable(&command) {
             return self.reports.push_back(Report::Done(ticket, Err(Fault::Lost)));
         }
+
         let guest = match &command {
             VirtCommand::Detach(..) => self.timeouts.retry_interval * self.timeouts.max_attempts,
             VirtCommand::Stop(_, Stop::Guest(timeout)) => *timeout,
@@ -144,9 +146,11 @@ impl Jobs {
             }
             command => command.is_some(),
         });
+
         for job in self.jobs.values_mut() {
             (job.steps, job.ctx) = (None, JobContext::default());
         }
+
         self.reports.push_back(Report::Lost(why.to_owned()));
     }
 
@@ -171,6 +175,7 @@ impl Jobs {
                 self.step(now, number);
             }
         }
+
         self.reports.push_back(Report::Event(event));
     }
 
@@ -198,6 +203,7 @@ impl Jobs {
     pub fn poll_call(&mut self) -> Option<(JobCall, Request, Duration)> {
         self.calls.pop_front()
     }
+
     /// The next thing to report.
     pub fn poll_report(&mut self) -> Option<Report> {
         self.reports.pop_front()
@@ -206,6 +212,7 @@ impl Jobs {
     fn begin(&mut self, now: Duration, number: u64) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         job.ctx = JobContext::default();
+
         let ctx = job.ctx.clone();
         job.steps = Some(match &job.command {
             Some((_, command)) => steps(command.clone(), ctx, self.timeouts),
@@ -222,6 +229,7 @@ impl Jobs {
         if let Poll::Ready(result) = steps.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return self.end(now, number, result);
         }
+
         if let Some(request) = job.ctx.state().request.take() {
             self.numbers += 1;
             self.waiting_jobs.insert(self.numbers, number);
@@ -297,6 +305,7 @@ fn steps(command: VirtCommand, ctx: JobContext, timeouts: JobTimeouts) -> Steps 
             VirtCommand::Processor { accelerated } => return cpu::processor(&ctx, accelerated).await,
             VirtCommand::GuestCpu(uuid) => return cpu::guest_features(&ctx, uuid).await,
         }
+
         Ok(Outcome::Done)
     })
 }

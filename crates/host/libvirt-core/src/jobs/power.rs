@@ -119,6 +119,7 @@ pub(super) async fn stop(
             Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) => break,
             other => other?,
         }
+
         let again = end.min(ctx.now() + timeouts.retry_interval);
         while let Some(event) = ctx.next_event(again).await {
             if matches!(event, Event::Lifecycle(_, Lifecycle::Stopped)) {
@@ -126,6 +127,7 @@ pub(super) async fn stop(
             }
         }
     }
+
     cut(ctx, uuid).await
 }
 

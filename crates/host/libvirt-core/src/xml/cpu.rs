@@ -15,6 +15,7 @@ pub(super) fn of_domain(hardware: &Hardware, accelerated: bool) -> Element {
     if hardware.cpu == CpuModel::Qemu64 {
         return cpu;
     }
+
     let CustomCpu { mut model, mut flags } = hardware.custom_cpu.clone().unwrap_or_default();
     if model.is_none() && !accelerated {
         model = Some(EMULATED.0.to_owned());
@@ -22,6 +23,7 @@ pub(super) fn of_domain(hardware: &Hardware, accelerated: bool) -> Element {
             flags.entry(name.to_owned()).or_insert(true);
         }
     }
+
     let cpu = match model {
         None => cpu.with("mode", "host-model"),
         // libvirt's own check refuses models that QEMU calls usable, where the two define them differently.
@@ -30,6 +32,7 @@ pub(super) fn of_domain(hardware: &Hardware, accelerated: bool) -> Element {
             cpu.with("mode", "custom").with("check", "none").holding([Element::text("model", model)])
         }
     };
+
     cpu.holding(flags.into_iter().map(|(name, is_on)| {
         Element::new("feature").with("policy", if is_on { "require" } else { "disable" }).with("name", name)
     }))

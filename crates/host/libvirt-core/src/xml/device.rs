@@ -121,6 +121,7 @@ impl Device {
             Device::Interface(i) => DeviceName::Interface(i.mac.clone()),
         }
     }
+
     /// The image, file or tap behind it. Two devices with one name and one source are the same.
     pub fn source(&self) -> &str {
         match self {
@@ -128,6 +129,7 @@ impl Device {
             Device::Interface(i) => &i.tap,
         }
     }
+
     /// For libvirt.
     pub fn element(&self) -> Element {
         match self {
@@ -152,12 +154,14 @@ impl Disk {
     pub(super) fn element(&self) -> Element {
         let kind = if matches!(self.source, Source::File(_)) { "file" } else { "network" };
         let options = &self.options;
+
         // (The guest's flushes reach the disk, so nothing that it may rely on stays in the cache.)
         let driver = Element::new("driver")
             .with("name", "qemu")
             .with("type", "raw")
             .with("cache", if options.shared { "none" } else { options.cache.name() })
             .with("discard", if options.ignores_discard { "ignore" } else { "unmap" });
+
         Element::new("disk")
             .with("type", kind)
             .with("device", if self.cdrom { "cdrom" } else { "disk" })
@@ -176,6 +180,7 @@ impl Disk {
     fn scsi_address(&self) -> Option<Element> {
         /// libvirt keeps this unit for the controller itself.
         const RESERVED: u32 = 7;
+
         let letter_index = |letter: &u8| u32::from(letter - b'a');
         let index = match (self.bus.as_str(), self.target.as_bytes()) {
             ("scsi", [b's', b'd', only @ b'a'..=b'z']) => letter_index(only),
@@ -196,6 +201,7 @@ impl Source {
             let secret = Element::new("secret").with("type", "passphrase").with("uuid", uuid);
             Element::new("encryption").with("format", "luks").holding([secret])
         });
+
         let (protocol, secret_kind, user, secret, hosts) = match self {
             Source::File(path) => return vec![Element::new("source").with("file", path).holding(encryption)],
             Source::Rbd(rbd) => ("rbd", "ceph", &rbd.user, rbd.secret, rbd.monitors.clone()),
@@ -203,6 +209,7 @@ impl Source {
                 ("iscsi", "iscsi", user, *secret, vec![(portal.ip().to_string(), portal.port())])
             }
         };
+
         let secret = Element::new("secret").with("type", secret_kind).with("uuid", secret);
         let host = |(host, port): &(String, u16)| Element::new("host").with("name", host).with("port", port);
         let source = Element::new("source").with("protocol", protocol).with("name", self.name());

@@ -43,15 +43,18 @@ impl Element {
     pub fn new(name: &str) -> Element {
         Element { name: name.to_owned(), ..Element::default() }
     }
+
     /// One that holds only text.
     pub fn text(name: &str, text: impl ToString) -> Element {
         Element { text: text.to_string(), ..Element::new(name) }
     }
+
     /// Adds an attribute.
     pub fn with(mut self, name: &str, value: impl ToString) -> Element {
         self.attributes.push((name.to_owned(), value.to_string()));
         self
     }
+
     /// Adds elements inside.
     pub fn holding(mut self, children: impl IntoIterator<Item = Element>) -> Element {
         self.children.extend(children);
@@ -62,10 +65,12 @@ impl Element {
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.attributes.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str())
     }
+
     /// The first element with this name.
     pub fn child(&self, name: &str) -> Option<&Element> {
         self.children.iter().find(|c| c.name == name)
     }
+
     /// An attribute of an element inside.
     pub fn inside(&self, child: &str, attribute: &str) -> Option<&str> {
         self.child(child)?.attribute(attribute)
@@ -77,14 +82,17 @@ impl Element {
         self.write(&mut out);
         out
     }
+
     fn write(&self, out: &mut String) {
         out.extend(["<", &self.name]);
         for (name, value) in &self.attributes {
             out.extend([" ", name, "='", &escape(legal(value)), "'"]);
         }
+
         if self.text.is_empty() && self.children.is_empty() {
             return out.push_str("/>");
         }
+
         out.extend([">", &escape(legal(&self.text))]);
         self.children.iter().for_each(|c| c.write(out));
         out.extend(["</", &self.name, ">"]);
@@ -126,6 +134,7 @@ impl Element {
                 Event::Eof => return Err(BadXml::Short),
                 Event::Comment(_) | Event::Decl(_) | Event::PI(_) => None,
             };
+
             let Some(mut ended) = ended else { continue };
             ended.text = ended.text.trim().to_owned();
             match open.last_mut() {
@@ -148,6 +157,7 @@ fn begin(start: &BytesStart<'_>, elements: &mut usize) -> Result<Element, BadXml
         return Err(BadXml::Strange("too many elements"));
     }
     let mut element = Element::new(start.name().0);
+
     // (Names are compared with each other below, so their number has a bound.)
     for attribute in start.attributes().with_checks(false) {
         let attribute = attribute.map_err(quick_xml::Error::from)?;
@@ -157,6 +167,7 @@ fn begin(start: &BytesStart<'_>, elements: &mut usize) -> Result<Element, BadXml
         let value = attribute.normalized_value(quick_xml::XmlVersion::Implicit1_0)?;
         element.attributes.push((attribute.key.0.to_owned(), value.into_owned()));
     }
+
     Ok(element)
 }
 

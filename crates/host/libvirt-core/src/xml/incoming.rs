@@ -29,11 +29,14 @@ impl Domain {
                 return Err(format!("the incoming guest has another {part} than {}", self.name));
             }
         }
+
         if running.attribute("type") != own.attribute("type") {
             return Err("a guest cannot move between KVM and emulation while it runs".to_owned());
         }
+
         running.attributes.retain(|(name, _)| name == "type");
         replace(&mut running, Some(&own), &HOST_PARTS);
+
         let known = ObservedDomain::of(&own);
         let own = own.child("devices");
         for devices in running.children.iter_mut().filter(|c| c.name == "devices") {
@@ -51,6 +54,7 @@ impl Domain {
                 }
             }
         }
+
         Ok(running)
     }
 }

@@ -24,10 +24,12 @@ pub(super) fn cputune(hardware: &Hardware) -> Option<Element> {
     /// Linux's default.
     const PERIOD_US: u64 = 100_000;
     let mut limits = hardware.cpu_limits.clone();
+
     // A libvirt without cgroups ignores shares, but refuses to start a domain with a period.
     if limits.contains_key("shares") {
         limits.entry("period".into()).or_insert(PERIOD_US);
     }
+
     tune("cputune", &limits, &CPU_LIMITS)
 }
 
@@ -49,6 +51,7 @@ pub(super) fn os(hardware: &Hardware, has_boot_order: bool) -> Element {
         let features = ["enrolled-keys", "secure-boot"].map(feature);
         os = os.with("firmware", "efi").holding([Element::new("firmware").holding(features)]);
     }
+
     os.holding((!has_boot_order).then(|| Element::new("boot").with("dev", "hd")))
         .holding(hardware.boot_menu.then(|| Element::new("bootmenu").with("enable", "yes")))
         .holding([Element::new("smbios").with("mode", "sysinfo")])
@@ -64,6 +67,7 @@ pub(super) fn features(hardware: &Hardware, accelerated: bool) -> Element {
             .holding([switch("relaxed", true), switch("vapic", true), spinlocks])
             .holding(vendor)
     };
+
     let hidden = || Element::new("kvm").holding([switch("hidden", true)]);
     Element::new("features")
         .holding([Element::new("acpi"), Element::new("apic"), switch("vmcoreinfo", true)])
@@ -80,6 +84,7 @@ pub(super) fn clock(hardware: &Hardware, accelerated: bool) -> Element {
     if !accelerated {
         return clock;
     }
+
     clock
         .holding([
             timer("pit", "tickpolicy", "delay"),
@@ -102,6 +107,7 @@ pub(super) fn controllers(hardware: &Hardware, devices: usize) -> Vec<Element> {
             all.push(controller("pci", "pcie-to-pci-bridge"));
         }
     }
+
     all
 }
 
@@ -111,27 +117,33 @@ pub(super) fn built_in_devices(hardware: &Hardware) -> Vec<Element> {
     if let Some(mib) = hardware.video_ram_mib {
         video = video.with("vram", mib.saturating_mul(1024));
     }
+
     let mut all = vec![
         Element::new("input").with("type", "tablet").with("bus", &hardware.input_bus),
         Element::new("video").holding([video]),
         virtio("memballoon").holding([Element::new("stats").with("period", 10)]),
     ];
+
     if hardware.rng {
         let rate = hardware.rng_rate;
         let rate = rate.map(|r| Element::new("rate").with("bytes", r.bytes).with("period", r.period_ms));
         let source = Element::text("backend", "/dev/urandom").with("model", "random");
         all.push(virtio("rng").holding(rate).holding([source]));
     }
+
     if let Some(action) = &hardware.watchdog {
         all.push(Element::new("watchdog").with("model", "i6300esb").with("action", action));
     }
+
     if let Some(model) = &hardware.tpm {
         let backend = Element::new("backend").with("type", "emulator").with("version", "2.0");
         all.push(Element::new("tpm").with("model", model).holding([backend]));
     }
+
     if hardware.guest_agent {
         let target = Element::new("target").with("type", "virtio").with("name", "org.qemu.guest_agent.0");
         all.push(Element::new("channel").with("type", "unix").holding([target]));
     }
+
     all
 }

@@ -58,6 +58,7 @@ impl NovaMetadata {
             Element::text("nova:ephemeral", f.ephemeral_gib),
             Element::text("nova:vcpus", f.vcpus),
         ]);
+
         let person = |kind, (id, name): &(String, String)| Element::text(kind, name).with("uuid", id);
         let root = |id: &Uuid| Element::new("nova:root").with("type", "image").with("uuid", id);
         Element::new("nova:instance")

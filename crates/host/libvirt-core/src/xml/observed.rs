@@ -84,6 +84,7 @@ impl ObservedDevice {
             }
             _ => return None,
         };
+
         let alias = element.inside("alias", "name").map(str::to_owned);
         Some(ObservedDevice {
             name,

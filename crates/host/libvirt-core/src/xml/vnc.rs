@@ -39,6 +39,7 @@ impl Vnc {
         if let Some(path) = device.attribute("socket") {
             return Some(Vnc::Socket(path.to_owned()));
         }
+
         // (It is -1 while the domain does not run.)
         let port = device.attribute("port")?.parse().ok()?;
         Some(Vnc::Port(device.attribute("listen").unwrap_or("127.0.0.1").to_owned(), port))

@@ -66,6 +66,7 @@ impl World {
                 other => return other,
             }
         }
+
         panic!("{command:?} never ends");
     }
 
@@ -135,6 +136,7 @@ fn running(fault_profile: FaultProfile) -> World {
     {
         assert!(matches!(w.execute(command.clone()), Ok(Outcome::Done)), "{command:?}");
     }
+
     w
 }
 
@@ -168,6 +170,7 @@ fn a_deaf_guest_is_asked_eight_times_and_keeps_its_disk() {
     let kept = w.execute(VirtCommand::Detach(ID, name.clone()));
     assert!(matches!(&kept, Err(Fault::Kept(n)) if *n == name), "{kept:?}");
     assert!((SECOND * 160..SECOND * 165).contains(&(w.now - began)), "{:?}", w.now - began);
+
     // Pressing reset makes the machine give it up, and then there is nothing to do.
     assert!(w.execute(VirtCommand::Reset(ID)).is_ok());
     assert!(w.execute(VirtCommand::Detach(ID, name)).is_ok());
@@ -180,6 +183,7 @@ fn a_deaf_guest_is_stopped_when_its_time_is_over() {
     assert!(w.execute(VirtCommand::Stop(ID, Stop::Guest(SECOND * 60))).is_ok());
     assert!((SECOND * 60..SECOND * 62).contains(&(w.now - began)), "{:?}", w.now - began);
     assert_eq!(w.states(), [State::Off]);
+
     // One that hears needs two seconds at most.
     let mut w = running(FaultProfile::GOOD);
     let began = w.now;
@@ -195,6 +199,7 @@ fn an_order_lives_through_a_power_cut() {
     assert!(w.wait(detach).is_ok());
     assert!(w.log.iter().any(|l| l.contains("Lost")) && w.log.iter().any(|l| l.contains("Connected")));
     assert_eq!(w.states(), [State::Off]);
+
     // Secrets in memory went with the power.
     assert!(w.execute(VirtCommand::Start(ID)).is_err_and(|f| f.is(ErrorNumber::NO_SECRET)));
 }
@@ -235,16 +240,19 @@ fn a_guest_whose_pivot_libvirt_has_forgotten_does_not_go_on() {
         let mut w = running(FaultProfile::GOOD);
         while w.execute(copy("fast/new", CopyStep::Start)).unwrap() != Outcome::Copy(CopyState::Converged) {}
         let ticket = w.give(copy("fast/new", CopyStep::Pivot));
+
         // The job is asked to pivot some calls after the pause, and takes its time then.
         while w.fake.machines()[&ID].state != State::Paused {
             w.now = w.fake.wake_at().unwrap();
             while w.fake.poll(w.now).is_some() {}
         }
+
         w.now += Duration::from_millis(200);
         while w.fake.poll(w.now).is_some() {}
         (0..=seed).for_each(|_| w.fake.restart_daemon(w.now));
         ends.push((w.wait(ticket).unwrap(), w.fake.machines()[&ID].state));
     }
+
     let forgotten = (Outcome::Copy(CopyState::Off), State::Off);
     let known = (Outcome::Copy(CopyState::Pivoted), State::Paused);
     assert!(

@@ -87,6 +87,7 @@ fn disk(target: &str, image: String, secret: u128) -> Disk {
         secret: id(secret),
         monitors: vec![("127.0.0.1".to_owned(), 6789); 3],
     };
+
     let source = Source::Rbd(rbd);
     Disk {
         target: target.to_owned(),
@@ -172,6 +173,7 @@ fn many_disks() -> Domain {
     let about = d.about.as_mut().expect("a server");
     about.image = Some(id(2));
     about.flavor = Flavor { memory_mib: 256, swap_mib: 64, ephemeral_gib: 1, ..about.flavor.clone() };
+
     let of_server = |target, suffix: &str| disk(target, format!("vms/{}_disk{suffix}", id(1)), 3);
     let config = Disk { bus: "ide".to_owned(), cdrom: true, ..of_server("hda", ".config") };
     d.disks = vec![
@@ -189,6 +191,7 @@ fn compare(stock: &Element, ours: &Element, path: &str, found: &mut BTreeSet<Str
     if stock.text != ours.text {
         found.insert(format!("! {path} '{}' '{}'", stock.text, ours.text));
     }
+
     for (name, value) in &stock.attributes {
         match ours.attribute(name) {
             None => drop(found.insert(format!("- {path}@{name}"))),
@@ -196,9 +199,11 @@ fn compare(stock: &Element, ours: &Element, path: &str, found: &mut BTreeSet<Str
             Some(_) => {}
         }
     }
+
     for (name, _) in ours.attributes.iter().filter(|(name, _)| stock.attribute(name).is_none()) {
         found.insert(format!("+ {path}@{name}"));
     }
+
     let names: BTreeSet<&str> =
         stock.children.iter().chain(&ours.children).map(|c| c.name.as_str()).collect();
     for name in names {
@@ -230,6 +235,7 @@ fn our_domains_mean_what_stocks_mean() {
         let ours = Element::parse(&ours().element().to_xml()).expect("we wrote it");
         compare(&stock, &ours, "", &mut found);
     }
+
     let known: BTreeSet<String> =
         DIFFERENCES.iter().flat_map(|(_, all)| all.iter().map(|what| (*what).to_owned())).collect();
     let new: Vec<&String> = found.difference(&known).collect();
@@ -244,6 +250,7 @@ fn devices_screen_and_console_are_read_back() {
         |name| observed.device(&name).map(|d| (d.alias.as_deref().unwrap_or_default(), d.source.as_str()));
     let volume = format!("volumes/volume-{}", id(5));
     assert_eq!(find(DeviceName::Disk("vdb".to_owned())), Some(("virtio-disk1", &*volume)));
+
     let card = DeviceName::Interface("FA:16:3E:00:00:01".to_owned());
     assert_eq!(find(card), Some(("net0", "tap00000000-00")));
     assert_eq!(find(DeviceName::Disk("vdc".to_owned())), None);
@@ -256,6 +263,7 @@ fn devices_screen_and_console_are_read_back() {
 fn what_only_kvm_or_a_full_host_can_run_is_described() {
     let mut domain = Domain { accelerated: true, ..image_and_volume() };
     assert!(domain.element().to_xml().contains("<cpu><topology"));
+
     let limit = |name: &str| [(name.to_owned(), 2000), ("x/><y".to_owned(), 1)].into();
     domain.hardware = Hardware {
         cpu: host_state::hardware::CpuModel::Host,
@@ -263,6 +271,7 @@ fn what_only_kvm_or_a_full_host_can_run_is_described() {
         cpu_limits: limit("shares"),
         ..Hardware::default()
     };
+
     domain.interfaces[0].nic.inbound = limit("average");
     let xml = domain.element().to_xml();
     for part in [
@@ -286,10 +295,12 @@ fn a_chosen_cpu_model_is_described_with_its_flags() {
             Hardware { cpu: host_state::hardware::CpuModel::Host, custom_cpu, ..Hardware::default() };
         Domain { accelerated, hardware, ..image_and_volume() }.element().child("cpu").unwrap().to_xml()
     };
+
     let flags = "<feature policy='require' name='pcid'/><feature policy='disable' name='sse4.2'/>";
     let custom = format!("<cpu mode='custom' check='none'><model>EPYC</model>{flags}<topology");
     assert!(xml(true, Some("EPYC")).starts_with(&custom) && xml(false, Some("EPYC")).starts_with(&custom));
     assert!(xml(true, None).starts_with(&format!("<cpu mode='host-model'>{flags}<topology")));
+
     // libvirt refuses a feature that is named twice.
     let emulated = xml(false, None);
     assert!(emulated.contains("Opteron_G3") && emulated.matches("sse4.2").count() == 1, "{emulated}");
@@ -305,6 +316,7 @@ fn shares_fit_the_cgroups_of_each_host() {
         }
         domain
     };
+
     let tune = |domain: Element| domain.child("cputune").unwrap().to_xml();
     for (shares, weight) in [(2, 2), (10_000, 10_000), (10_001, 10_000), (262_144, 10_000)] {
         let expected = tune(with(weight, false).element());
@@ -318,6 +330,7 @@ fn shares_fit_the_cgroups_of_each_host() {
 fn a_library_path_becomes_a_variable_of_qemu() {
     let plain = boot_from_volume();
     assert!(!plain.element().to_xml().contains("qemu:"));
+
     let xml = Domain { library_path: Some("/usr/lib/loligo".to_owned()), ..plain }.element().to_xml();
     assert!(xml.ends_with(
         "<qemu:commandline xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'>\

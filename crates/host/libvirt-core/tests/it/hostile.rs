@@ -18,6 +18,7 @@ fn changed_exchanges_of_stock_end_well() {
                 _ => drop(input.splice(at..at, (0..rng.below(8)).map(|n| n as u8).collect::<Vec<_>>())),
             }
         }
+
         fuzz_daemon(&input);
     }
 }

@@ -45,6 +45,7 @@ fn stocks_calls_and_answers_are_read_and_written_again() {
             assert!(!refusal.message.is_empty(), "{}", e.name);
             continue;
         }
+
         let call = &e.call[HEAD..];
         let answer = &e.answer[HEAD..];
         match calls::rewrite(program, procedure, call, answer) {
@@ -53,6 +54,7 @@ fn stocks_calls_and_answers_are_read_and_written_again() {
         }
         count += 1;
     }
+
     // (The limits of a disk that stock's client first asks for.)
     assert_eq!(unknown, ["block limits", "block limits"]);
     assert!(count > 50, "{count}");
@@ -68,6 +70,7 @@ fn our_calls_are_stocks_to_the_byte() {
         usage_type: 2,
         usage: "golden".to_owned(),
     };
+
     let param = |field: &str, value| Param { field: field.to_owned(), value };
     let to = Some("qemu+unix:///system?socket=/nowhere".to_owned());
     let params =
@@ -94,6 +97,7 @@ fn our_calls_are_stocks_to_the_byte() {
             Request::of(&MigratePerform { domain: domain(), to, params, cookie: String::new(), flags: 3 }),
         ),
     ];
+
     let recorded = recorded();
     for (name, request) in ours {
         let of = |e: &&Exchange| e.name == name && number(&e.call, 2) == request.procedure().1;
@@ -123,12 +127,15 @@ fn events_are_read() {
         let length = u32::try_from(e.answer.len() + 4).expect("it is short").to_be_bytes();
         link.receive(Duration::ZERO, &[&length[..], &e.answer].concat()).expect("an event");
     }
+
     let events: Vec<Event> = std::iter::from_fn(|| link.poll_event()).collect();
     assert!(events.iter().all(|e| e.domain() == ID), "{events:?}");
+
     let lives: Vec<Lifecycle> = events
         .iter()
         .filter_map(|e| if let Event::Lifecycle(_, what) = e { Some(*what) } else { None })
         .collect();
+
     use Lifecycle::{Defined, Resumed, Started, Stopped, Suspended, Undefined};
     assert_eq!(lives, [Defined, Resumed, Started, Suspended, Resumed, Suspended, Stopped, Undefined]);
     assert!(events.iter().any(|e| matches!(e, Event::DeviceRemoved(_, alias) if alias == "virtio-disk1")));

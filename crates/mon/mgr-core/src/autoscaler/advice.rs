@@ -120,14 +120,17 @@ impl Subtree<'_> {
             }
             a.capacity_ratio = (a.expected_raw() / capacity).max(a.effective_ratio);
         }
+
         let mut left = self.osds.len() as f64 * pgs_per_osd;
         let mut grant_by_use = |a: &mut Advice<'_>| {
             let copies = a.capacity_ratio * left;
             a.grant(copies);
             left = (left - copies.floor()).max(0.0);
         };
+
         let (bulk, others): (Vec<_>, Vec<_>) = self.pools.iter_mut().partition(|a| a.is_bulk());
         others.into_iter().for_each(&mut grant_by_use);
+
         // A bulk pool gets an even share of the rest, unless it uses more than that.
         let mut sharing = bulk.len();
         let mut even = Vec::new();
@@ -139,6 +142,7 @@ impl Subtree<'_> {
                 even.push(a);
             }
         }
+
         even.into_iter().for_each(|a| a.grant(left / sharing as f64));
     }
 }
@@ -154,6 +158,7 @@ fn nearest_power_of_two(n: f64) -> u32 {
 pub(crate) fn advise<'a>(pgs: &PgMap, c: &Cluster<'a>) -> Vec<Subtree<'a>> {
     let map = c.osdmap;
     let mut subtrees: Vec<Subtree<'a>> = Vec::new();
+
     // Many pools have the same rule.
     let mut by_rule: BTreeMap<Option<i32>, usize> = BTreeMap::new();
     for (id, pool) in map.pools.iter() {
@@ -172,6 +177,7 @@ pub(crate) fn advise<'a>(pgs: &PgMap, c: &Cluster<'a>) -> Vec<Subtree<'a>> {
         });
         subtrees[at].pools.push(Advice::new(pgs, c, *id, pool));
     }
+
     let pgs_per_osd = c.settings.num("mon_target_pg_per_osd").max(1.0);
     subtrees.iter_mut().for_each(|s| s.divide(pgs_per_osd));
     subtrees

@@ -65,6 +65,7 @@ pub(crate) fn mode_in_force(c: &Cluster<'_>, subtree: &Subtree<'_>, a: &Advice<'
     if !c.can_resize || is_stopped(c) || subtree.capacity == 0 {
         return autoscale::OFF;
     }
+
     let is_held =
         subtree.overlaps || a.pool.has_flag(flag::NOPGCHANGE) || c.keys.contains_key(&unconfirmed_key(a.id));
     match a.pool.pg_autoscale_mode {
@@ -89,14 +90,17 @@ pub(crate) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects)
     if c.now.since(scaler.last_round) < interval {
         return;
     }
+
     scaler.last_round = c.now;
     let subtrees = advise(pgs, c);
     scaler.checks = checks(c, &subtrees);
     scaler.chosen.retain(|id, _| c.osdmap.pool(*id).is_some());
+
     let oversized_before = std::mem::take(&mut scaler.oversized_rounds);
     if !is_healthy(pgs, c) {
         return;
     }
+
     let mut load = PgLoad::of(c, &subtrees);
     for subtree in &subtrees {
         for a in subtree.pools.iter().filter(|a| a.is_off() && mode_in_force(c, subtree, a) == autoscale::ON)
@@ -108,6 +112,7 @@ pub(crate) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects)
                 scaler.oversized_rounds.insert(a.id, rounds);
                 (rounds >= SHRINK_AFTER_ROUNDS).then_some(a.pg_num)
             };
+
             if let Some(pg_num) = pg_num {
                 scaler.chosen.insert(a.id, pg_num);
                 out.set_pool(c.osdmap.pool_name(a.id).unwrap_or_default(), "pg_num", &pg_num.to_string());
@@ -136,6 +141,7 @@ impl PgLoad {
                 load.add(&shares(c, subtree, a.pool.size), a.pool.pg_num.max(a.pool.pg_num_target));
             }
         }
+
         load
     }
 
@@ -155,6 +161,7 @@ impl PgLoad {
             f64::from(*n) <= c.settings.num("mon_max_pool_pg_num")
                 && shares.iter().all(|(osd, share)| self.0[osd] + share * added <= per_osd)
         };
+
         let least = option(a.pool, opt::PG_NUM_MIN).map_or(0, |n| n as u32);
         let halves = std::iter::successors(Some(a.pg_num), |n| Some(n / 2));
         let pg_num = halves.take_while(|n| *n > a.pool.pg_num_target && *n >= least).find(fits)?;
@@ -177,6 +184,7 @@ fn checks(c: &Cluster<'_>, subtrees: &[Subtree<'_>]) -> HealthCheckMap {
                 list.push(format!("Pool {} has {has} placement groups, should have {}", name(a), a.pg_num));
             }
         }
+
         let used = subtree.pools.iter().map(Advice::expected_raw).sum::<f64>() / subtree.capacity as f64;
         if used > 1.0 && subtree.target_raw() > 0.0 {
             let names = |all: bool| {
@@ -191,6 +199,7 @@ fn checks(c: &Cluster<'_>, subtrees: &[Subtree<'_>]) -> HealthCheckMap {
             ));
         }
     }
+
     let mut checks = HealthCheckMap::default();
     for (code, summary, detail) in [
         ("POOL_TOO_FEW_PGS", "pools have too few placement groups", too_few),
@@ -210,5 +219,6 @@ fn checks(c: &Cluster<'_>, subtrees: &[Subtree<'_>]) -> HealthCheckMap {
             checks.add(code, HealthStatus::Warn, format!("{} {summary}", detail.len()), detail.len(), detail);
         }
     }
+
     checks
 }

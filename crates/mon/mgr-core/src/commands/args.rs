@@ -26,9 +26,11 @@ pub(crate) fn osds_arg(
             (Errno::EINVAL, format!("Expected option value to be integer, got '{w}'invalid osd id '{w}'"))
         })?);
     }
+
     if out.is_empty() {
         return Err((Errno::EINVAL, "must specify one or more OSDs".into()));
     }
+
     Ok(out)
 }
 

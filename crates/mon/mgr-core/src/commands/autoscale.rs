@@ -33,6 +33,7 @@ fn set_noautoscale(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a
         let text = "the autoscaler needs a finalized upgrade: run `ceph format-level finalize` first";
         return fail(Errno::EOPNOTSUPP, text);
     }
+
     out.set_option(NOAUTOSCALE, &stop.to_string());
     let default = "osd_pool_default_pg_autoscale_mode";
     out.mon_commands.push(json!({"prefix": "config set", "who": "global", "name": default, "value": mode}));
@@ -57,6 +58,7 @@ fn status(mgr: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
             would_adjust: advice.is_off() && mode_in_force(c, subtree, advice) == autoscale::ON,
         }));
     }
+
     rows.sort_by_key(|row| (row.advice.is_bulk(), row.advice.id));
     match a.format() {
         Format::Plain => text(table(c.osdmap, &rows)),
@@ -101,6 +103,7 @@ fn table(m: &OsdMap, rows: &[Row<'_>]) -> String {
     ] {
         t.define(h, al, al);
     }
+
     for row in rows {
         let x = row.advice;
         let p = row.advice.pool;
@@ -121,6 +124,7 @@ fn table(m: &OsdMap, rows: &[Row<'_>]) -> String {
             if x.is_bulk() { "True" } else { "False" }.to_owned(),
         ]);
     }
+
     // The module's tables pad the last column too.
     t.to_string().lines().map(|x| format!("{x}  \n")).collect()
 }
@@ -132,9 +136,11 @@ pub(crate) fn short_size(bytes: u64) -> String {
     while unit + 1 < units.len() && (bytes / 1024u64.pow(unit as u32)).to_string().len() > 5 {
         unit += 1;
     }
+
     if unit == 0 {
         return bytes.to_string();
     }
+
     let t: String = format!("{:?}", bytes as f64 / 1024f64.powi(unit as i32)).chars().take(5).collect();
     match t.strip_suffix('.') {
         Some(t) => format!(" {t}{}", units[unit]),

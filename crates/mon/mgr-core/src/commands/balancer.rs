@@ -57,6 +57,7 @@ impl Plan {
         let mut m = cluster.osdmap.clone();
         let before = upmaps::score(&m, pools).0;
         upmaps::optimize(&mut m, &steady, limits(cluster));
+
         let old = &cluster.osdmap.pg_upmap_items;
         let new = &m.pg_upmap_items;
         let changed = new.iter().filter(|(pg, i)| old.get(pg) != Some(i));
@@ -77,6 +78,7 @@ impl Plan {
                 all.insert(*pg, items.clone());
             }
         }
+
         m
     }
 
@@ -112,13 +114,16 @@ fn active(cluster: &Cluster<'_>) -> bool {
     setting(cluster, "active")
         .is_some_and(|v| matches!(v.to_lowercase().as_str(), "true" | "1" | "yes" | "on"))
 }
+
 fn current_mode<'a>(cluster: &Cluster<'a>) -> &'a str {
     setting(cluster, "mode").unwrap_or("upmap")
 }
+
 fn number(cluster: &Cluster<'_>, name: &str, default: f64) -> f64 {
     let set = setting(cluster, name).and_then(|v| v.parse().ok());
     set.filter(|v: &f64| v.is_finite()).unwrap_or(default)
 }
+
 fn limits(cluster: &Cluster<'_>) -> Limits {
     Limits {
         deviation: number(cluster, "upmap_max_deviation", 5.0).max(1.0),
@@ -131,12 +136,14 @@ fn chosen(cluster: &Cluster<'_>) -> Vec<PoolId> {
     let ids = setting(cluster, "pool_ids").unwrap_or_default();
     ids.split(',').filter_map(|p| p.trim().parse().ok().map(PoolId)).collect()
 }
+
 /// Pools that are balanced: those chosen that there are, or all.
 fn pools(cluster: &Cluster<'_>) -> Vec<PoolId> {
     let m = cluster.osdmap;
     let some: Vec<PoolId> = chosen(cluster).into_iter().filter(|p| m.pool(*p).is_some()).collect();
     if some.is_empty() { m.pools.keys().copied().collect() } else { some }
 }
+
 /// Pools of a command, and the names (in quotes) that no pool has.
 fn pools_arg(cluster: &Cluster<'_>, a: &CommandRequest) -> (Vec<PoolId>, Vec<String>) {
     let mut ids = Vec::new();
@@ -147,6 +154,7 @@ fn pools_arg(cluster: &Cluster<'_>, a: &CommandRequest) -> (Vec<PoolId>, Vec<Str
             None => bad.push(format!("'{n}'")),
         }
     }
+
     (ids, bad)
 }
 
@@ -179,6 +187,7 @@ fn mode(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &Co
         "crush-compat" => return fail(Errno::EOPNOTSUPP, "mode crush-compat is not supported; use upmap"),
         _ => return fail(Errno::EINVAL, format!("{m} not in none|crush-compat|upmap")),
     }
+
     out.set_option("mgr/balancer/mode", &m);
     done("")
 }
@@ -202,6 +211,7 @@ fn eval(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     if let Some(p) = mgr.balancer.plans.get(&option) {
         return line(&format!("plan {option} final"), upmaps::score(&p.map(cluster), &all).0);
     }
+
     match map.pool_by_name(&option) {
         Some(id) => line(&format!("pool \"{option}\""), upmaps::score(map, &[id]).0),
         None => fail(Errno::EINVAL, format!("option \"{option}\" not a plan or a pool")),
@@ -212,6 +222,7 @@ fn optimize(mgr: &mut Manager, cluster: &Cluster<'_>, _: &mut ManagerEffects, a:
     if active(cluster) {
         return fail(Errno::EINVAL, "Balancer enabled, disable to optimize manually");
     }
+
     let name = need(a, "plan")?;
     let (ids, bad) = pools_arg(cluster, a);
     if !bad.is_empty() {
@@ -220,15 +231,18 @@ fn optimize(mgr: &mut Manager, cluster: &Cluster<'_>, _: &mut ManagerEffects, a:
     if current_mode(cluster) != "upmap" {
         return fail(Errno::EINVAL, "Please do \"ceph balancer mode\" to choose a valid mode first");
     }
+
     let b = &mut mgr.balancer;
     if b.plans.len() >= PLANS_MAX && !b.plans.contains_key(&name) {
         return fail(Errno::ENOSPC, "too many plans; remove some");
     }
+
     let ids = if ids.is_empty() { pools(cluster) } else { ids };
     match b.plan(cluster, &ids) {
         Some(plan) => b.plans.insert(name, plan),
         None => return fail(Errno::EALREADY, NOTHING),
     };
+
     text("")
 }
 
@@ -241,6 +255,7 @@ impl Balancer {
         self.result = if self.nothing_to_do { NOTHING } else { MADE }.into();
         Some(plan).filter(|p| !p.items.is_empty())
     }
+
     fn find(&self, name: &str) -> Result<&Plan, (Errno, String)> {
         self.plans.get(name).ok_or_else(|| (Errno::ENOENT, format!("plan {name} not found")))
     }
@@ -252,6 +267,7 @@ fn show(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
         "# starting osdmap epoch {}\n# starting score {:.6}\n# final score {:.6}\n# mode upmap\n",
         p.epoch, p.before, p.after
     );
+
     for (pg, items) in &p.items {
         if items.is_empty() {
             out += &format!("ceph osd rm-pg-upmap-items {pg}\n");
@@ -260,6 +276,7 @@ fn show(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
             out += &format!("ceph osd pg-upmap-items {pg} {}\n", list.join(" "));
         }
     }
+
     text(out)
 }
 
@@ -277,6 +294,7 @@ fn execute(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a
     if active(cluster) {
         return fail(Errno::EINVAL, "Balancer enabled, disable to execute a plan");
     }
+
     let name = need(a, "plan")?;
     mgr.balancer.find(&name)?.execute(out);
     mgr.balancer.plans.remove(&name);
@@ -299,12 +317,14 @@ fn pool_change(
     if !bad.is_empty() && add {
         return fail(Errno::EINVAL, format!("pool(s) [{}] not found", bad.join(", ")));
     }
+
     let mut ids = chosen(cluster);
     if add {
         ids.extend(named);
     } else {
         ids.retain(|i| !named.contains(i));
     }
+
     ids.sort_unstable();
     ids.dedup();
     let list: Vec<String> = ids.iter().map(PoolId::to_string).collect();
@@ -319,6 +339,7 @@ fn wait_for(mgr: &Manager, cluster: &Cluster<'_>) -> Option<String> {
     let share = |f: &dyn Fn(u64) -> bool| pgs.values().filter(|s| f(s.state)).count() as f64 / all;
     let unknown = share(&|s| s == 0).max(mgr.pgmap.outdated.len() as f64 / all);
     let inactive = share(&|s| s & pg_state::ACTIVE == 0);
+
     let sum = mgr.pgmap.total();
     let copies = sum.num_object_copies.max(1) as f64;
     let degraded = sum.num_objects_degraded as f64 / copies;
@@ -342,15 +363,18 @@ pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEf
     if !active(cluster) || current_mode(cluster) != "upmap" {
         return;
     }
+
     let every = Duration::from_secs_f64(number(cluster, "sleep_interval", 60.0).clamp(1.0, 86_400.0));
     if cluster.now.since(mgr.balancer.last_started) < every {
         return;
     }
+
     if let Some(reason) = wait_for(mgr, cluster) {
         let b = &mut mgr.balancer;
         (b.last_started, b.nothing_to_do, b.result) = (cluster.now, false, reason);
         return;
     }
+
     if let Some(plan) = mgr.balancer.plan(cluster, &pools(cluster)) {
         plan.execute(out);
     }
@@ -384,12 +408,14 @@ mod tests {
         w.options.insert("mgr/balancer/upmap_max_deviation".into(), "1".into());
         w.text(r#"{"prefix":"balancer optimize","plan":"x"}"#);
         assert_eq!(w.json(r#"{"prefix":"balancer ls"}"#)[0], "x");
+
         let shown = w.text(r#"{"prefix":"balancer show","plan":"x"}"#);
         let predicted = w.text(r#"{"prefix":"balancer eval","option":"x"}"#);
         let (answer, out) = w.run(r#"{"prefix":"balancer execute","plan":"x"}"#);
         assert!(answer.is_ok() && !out.mon_commands.is_empty());
         assert_eq!(shown.lines().filter(|l| l.starts_with("ceph osd ")).count(), out.mon_commands.len());
         w.change(|m| carry_out(m, &out.mon_commands));
+
         let reached = w.text(r#"{"prefix":"balancer eval"}"#);
         let score = |t: &str| t.split(" score ").nth(1).map(str::to_owned);
         assert_eq!(score(&predicted), score(&reached), "the monitors' map is the plan's");
@@ -402,13 +428,16 @@ mod tests {
         w.options.insert("mgr/balancer/upmap_max_deviation".into(), "1".into());
         w.report();
         assert!(w.tick(100).mon_commands.is_empty(), "it is off");
+
         w.text(r#"{"prefix":"balancer on"}"#);
         assert_eq!(w.options["mgr/balancer/active"], "true");
         w.report_as(|pg| if pg.seed == 7 { 0 } else { crate::testing::CLEAN }, |_| Default::default());
         assert!(w.tick(100).mon_commands.is_empty(), "a PG is unknown");
+
         let status = w.json(r#"{"prefix":"balancer status"}"#);
         assert!(status["optimize_result"].as_str().unwrap().contains("are unknown"), "{status}");
         w.report();
+
         let mon_commands = w.tick(100).mon_commands;
         assert!((1..=10).contains(&mon_commands.len()), "a few at a time: {}", mon_commands.len());
         assert!(w.tick(5).mon_commands.is_empty(), "then it waits");

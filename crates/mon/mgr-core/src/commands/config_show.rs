@@ -27,19 +27,23 @@ fn config_of(mgr: &Manager, cluster: &Cluster<'_>, who: &str) -> Result<DaemonCo
     if let Some(d) = daemon.filter(|d| d.config != DaemonConfig::default()) {
         return Ok(d.config.clone());
     }
+
     let central = (cluster.options_of)(who);
     if daemon.is_none() && central.is_none() {
         return Err((Errno::ENOENT, format!("no config state for daemon {who}")));
     }
+
     let central = central.unwrap_or_default();
     let mut values: BTreeMap<String, Layers> =
         central.into_iter().map(|(k, v)| (k, Layers::from([(MON, v)]))).collect();
+
     // The leading monitor's own process is this one.
     if who.strip_prefix("mon.") == Some(&cluster.mgrmap.active_name) {
         for (name, layers) in &cluster.settings.layers {
             values.entry(name.clone()).or_default().extend(layers.clone());
         }
     }
+
     Ok(DaemonConfig { values, ignored: BTreeMap::new() })
 }
 
@@ -67,16 +71,19 @@ impl Rows {
         if !below.is_empty() {
             j["overrides"] = below.iter().map(|(s, v)| json!({"source": s, "value": v})).collect();
         }
+
         if ignored {
             j["ignores"] = "mon".into();
         }
         self.json.push(j);
+
         // The nearest comes first; one of the same value stands in parentheses.
         let words: Vec<String> = below
             .iter()
             .rev()
             .map(|(s, v)| if *v == value { format!("({s}[{v}])") } else { format!("{s}[{v}]") })
             .collect();
+
         let ignores = if ignored { "mon" } else { "" };
         let cells = [name, value, source, &words.join(","), ignores];
         self.table.row(cells.map(str::to_owned));
@@ -101,10 +108,12 @@ fn show(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
             None => fail(Errno::ENOENT, ""),
         };
     }
+
     let mut rows = Rows::new(a.secrets);
     for (name, layers) in &config.values {
         rows.add(name, layers, config.ignored.contains_key(name));
     }
+
     rows.answer(a)
 }
 
@@ -113,12 +122,14 @@ fn show_with_defaults(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) 
     let config = config_of(mgr, cluster, &need(a, "who")?)?;
     let mut all: BTreeMap<String, Layers> =
         options::all().map(|o| (o.name.to_owned(), Layers::from([(0, o.default.to_owned())]))).collect();
+
     // A default is no override: stock names only the sources that the daemon told of.
     all.extend(config.values.iter().filter(|(_, l)| !l.is_empty()).map(|(k, l)| (k.clone(), l.clone())));
     let mut rows = Rows::new(a.secrets);
     for (name, layers) in &all {
         rows.add(name, layers, config.ignored.contains_key(name));
     }
+
     rows.answer(a)
 }
 
@@ -138,6 +149,7 @@ mod tests {
             "{}",
             rows.table
         );
+
         assert_eq!(rows.json[0]["overrides"][1], json!({"source": "mon", "value": "22/22"}));
         assert!(DaemonConfig::read(&bytes::Bytes::new()).is_none());
     }

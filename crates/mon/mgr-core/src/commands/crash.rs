@@ -48,22 +48,28 @@ impl Crash {
     fn get(&self, key: &str) -> Option<&str> {
         self.data.get(key).and_then(Value::as_str)
     }
+
     fn is_new(&self) -> bool {
         !self.data.contains_key("archived")
     }
+
     fn since(&self) -> Option<Utime> {
         self.get("timestamp").and_then(parse_stamp)
     }
+
     fn json(&self) -> Value {
         sorted(&Value::Object(self.data.clone()))
     }
+
     fn key(&self) -> String {
         format!("{PREFIX}{}", self.id)
     }
+
     /// True when it happened at most `limit` ago.
     fn within(&self, limit: Duration, now: Utime) -> bool {
         self.since().is_some_and(|t| now.since(t) <= limit)
     }
+
     /// True when it happened longer ago.
     fn before(&self, limit: Duration, now: Utime) -> bool {
         self.since().is_some_and(|t| now.since(t) > limit)
@@ -75,6 +81,7 @@ fn parse_stamp(t: &str) -> Option<Utime> {
     let (date, time) = t.trim_end_matches('Z').split_once(['T', ' '])?;
     let mut d = date.split('-').map(|x| x.parse::<i64>().ok());
     let y = d.next()??;
+
     let m = d.next()??;
     let day = d.next()??;
     let (hms, frac) = time.split_once('.').unwrap_or((time, "0"));
@@ -82,6 +89,7 @@ fn parse_stamp(t: &str) -> Option<Utime> {
     let hh = h.next()??;
     let mm = h.next()??;
     let ss = h.next()??;
+
     if !(1970..2100).contains(&y)
         || !(1..=12).contains(&m)
         || !(1..=31).contains(&day)
@@ -91,6 +99,7 @@ fn parse_stamp(t: &str) -> Option<Utime> {
     {
         return None;
     }
+
     // Days since 1970 of the civil calendar.
     let (yy, mp) = if m <= 2 { (y - 1, m + 9) } else { (y, m - 3) };
     let days = 365 * yy + yy / 4 - yy / 100 + yy / 400 + (153 * mp + 2) / 5 + day - 1 - 719_468;
@@ -120,6 +129,7 @@ fn all(cluster: &Cluster<'_>) -> Vec<Crash> {
             _ => None,
         }
     };
+
     let ours = cluster.keys.range(PREFIX.to_owned()..).take_while(|(k, _)| k.starts_with(PREFIX));
     let mut v: Vec<Crash> = ours.filter_map(read).collect();
     v.sort_by(|a, b| a.get("timestamp").cmp(&b.get("timestamp")));
@@ -143,11 +153,13 @@ fn fit(data: &mut Map<String, Value>) -> bool {
     let parts = data.iter().filter(|(k, _)| !matches!(k.as_str(), "crash_id" | "timestamp"));
     let mut parts: Vec<(usize, String)> = parts.map(|(k, v)| (size((k, v)), k.clone())).collect();
     parts.sort_unstable();
+
     while total > REPORT_BYTES_MAX {
         let Some((bytes, key)) = parts.pop() else { return false };
         data.remove(&key);
         total -= bytes;
     }
+
     true
 }
 
@@ -159,14 +171,17 @@ fn parse(input: &[u8]) -> Result<Crash, String> {
         Err(_) if input.is_empty() => return Err("Expecting value: line 1 column 1 (char 0)".into()),
         Err(e) => return Err(e.to_string()),
     };
+
     for field in ["crash_id", "timestamp"] {
         if data.get(field).and_then(Value::as_str).is_none() {
             return Err(format!("missing '{field}' field"));
         }
     }
+
     if !fit(&mut data) {
         return Err("'crash_id' or 'timestamp' is too long".into());
     }
+
     let c = Crash { id: data["crash_id"].as_str().unwrap_or_default().to_owned(), data };
     if c.since().is_none() {
         return Err("time data does not match format".into());
@@ -174,6 +189,7 @@ fn parse(input: &[u8]) -> Result<Crash, String> {
     if c.id.len() > ID_MAX || c.id.chars().any(|x| x.is_control() || x == '/') {
         return Err("bad 'crash_id'".into());
     }
+
     Ok(c)
 }
 
@@ -188,6 +204,7 @@ fn post(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &Co
         have.iter().take(over).for_each(|old| out.remove_key(&old.key()));
         save(out, &c);
     }
+
     done("")
 }
 
@@ -201,12 +218,14 @@ fn ls(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     if list.is_empty() {
         return text("");
     }
+
     let l = Align::Left;
     let mut t = TextTable::new().column("ID", l, l).column("ENTITY", l, l).column("NEW", l, l);
     for c in &list {
         let new = if c.is_new() { " *" } else { "" };
         t.row([c.id.clone(), c.get("entity_name").unwrap_or("").to_owned(), new.into()]);
     }
+
     // The module's tables pad the last column too.
     text(t.to_string().lines().map(|x| format!("{x}  \n")).collect::<String>())
 }
@@ -234,6 +253,7 @@ fn stat(_: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
             old.iter().for_each(|c| out += &format!("{}\n", c.id));
         }
     }
+
     text(out)
 }
 
@@ -247,6 +267,7 @@ fn prune(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &C
     if a.has("keep") && a.int("keep").is_none() {
         return wrong("keep argument must be integer".into());
     }
+
     let keep = need_int(a, "keep")?.max(0) as u64;
     let limit = Duration::from_secs(keep.saturating_mul(DAY));
     all(cluster).iter().filter(|c| c.before(limit, cluster.now)).for_each(|c| out.remove_key(&c.key()));
@@ -285,12 +306,14 @@ fn json_report(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer
     if a.has("hours") && a.int("hours").is_none() {
         return wrong("<hours> argument must be integer".into());
     }
+
     let hours = need_int(a, "hours")?.max(0) as u64;
     let limit = Duration::from_secs(hours.saturating_mul(3600));
     let mut n: BTreeMap<String, u64> = BTreeMap::new();
     for c in all(cluster).iter().filter(|c| c.within(limit, cluster.now)) {
         *n.entry(c.get("process_name").unwrap_or("unknown").to_owned()).or_insert(0) += 1;
     }
+
     text_outs("", json!(n).to_string().replace(':', ": ").replace(',', ", "))
 }
 
@@ -305,6 +328,7 @@ pub(crate) fn recent(cluster: &Cluster<'_>) -> Vec<String> {
             c.get("timestamp").unwrap_or("unknown timestamp")
         )
     };
+
     let all = all(cluster);
     all.iter().filter(|c| c.is_new() && c.within(limit, cluster.now)).map(line).collect()
 }
@@ -322,6 +346,7 @@ mod tests {
             parse_stamp("2000-02-29 00:00:01").expect("a stamp").to_string(),
             "2000-02-29T00:00:01.000000+0000"
         );
+
         for bad in ["", "x", "2026-13-01T00:00:00Z", "2026-11-27", "9999-01-01T00:00:00"] {
             assert!(parse_stamp(bad).is_none(), "{bad}");
         }
@@ -344,9 +369,11 @@ mod tests {
         post(&mut w, "new", "2026-11-27T00:00:00.000000Z", 1);
         assert!(w.keys.contains_key("mgr/crash/crash/old"));
         assert_eq!(recent(&w.cluster()).len(), 2);
+
         w.text(r#"{"prefix":"crash archive","id":"old"}"#);
         assert_eq!(recent(&w.cluster()), ["osd.1 crashed on host (unknown) at 2026-11-27T00:00:00.000000Z"]);
         assert!(w.text(r#"{"prefix":"crash ls"}"#).contains("old  osd.1"));
+
         w.text(r#"{"prefix":"crash prune","keep":3}"#);
         assert_eq!(w.keys.keys().collect::<Vec<_>>(), ["mgr/crash/crash/new"]);
         w.text(r#"{"prefix":"crash rm","id":"new"}"#);

@@ -43,6 +43,7 @@ pub(crate) fn devices(cluster: &Cluster<'_>) -> BTreeMap<String, Vec<User>> {
             }
         }
     }
+
     out
 }
 
@@ -66,6 +67,7 @@ fn device_json(cluster: &Cluster<'_>, id: &str, users: &[User]) -> Value {
         .iter()
         .map(|user| json!({"host": user.1, "dev": user.2, "path": slot(cluster, user)}))
         .collect();
+
     let daemons: Vec<String> = users.iter().map(|(o, _, _)| format!("osd.{o}")).collect();
     let mut device = json!({"devid": id, "location": at, "daemons": daemons});
     let ends = ["life_expectancy_min", "life_expectancy_max"]
@@ -74,9 +76,11 @@ fn device_json(cluster: &Cluster<'_>, id: &str, users: &[User]) -> Value {
     for (name, time) in ends.filter_map(|(name, time)| Some((name, time?))) {
         device[name] = schedule::timestamp(time).to_string().into();
     }
+
     if let Some(percent) = record(cluster, id).wear_percent {
         device["wear_level"] = (percent as f64 / 100.0).into();
     }
+
     device
 }
 
@@ -94,6 +98,7 @@ fn device_ls(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
         let mut t = ["DEVICE", "HOST:DEV", "DAEMONS", "WEAR", "LIFE EXPECTANCY"]
             .iter()
             .fold(TextTable::new(), |t, h| t.column(h, l, l));
+
         for (id, u) in &all {
             let at: Vec<String> = u.iter().map(|(_, h, d)| format!("{h}:{d}")).collect();
             let who: Vec<String> = u.iter().map(|(o, _, _)| format!("osd.{o}")).collect();
@@ -101,6 +106,7 @@ fn device_ls(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
                 record(cluster, id).wear_percent.map_or(String::new(), |percent| format!("{percent}%"));
             t.row([id.clone(), at.join(" "), who.join(" "), wear, expected_failure(cluster, id)]);
         }
+
         t.to_string()
     })
 }
@@ -112,6 +118,7 @@ fn device_by(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     all.values_mut()
         .for_each(|u| u.retain(|(o, h, _)| if by_host { *h == who } else { format!("osd.{o}") == who }));
     all.retain(|_, u| !u.is_empty());
+
     let v: Vec<Value> = all.iter().map(|(id, u)| device_json(cluster, id, u)).collect();
     render(a, &Value::Array(v), || {
         let l = Align::Left;
@@ -130,6 +137,7 @@ fn device_by(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
                 t.row([id.clone(), at.join(" "), expected_failure(cluster, id)]);
             }
         }
+
         t.to_string()
     })
 }
@@ -193,6 +201,7 @@ fn life_expectancy(
         return done("");
     }
     known(cluster, a)?;
+
     let time = |name: &str| {
         let parse = |text: String| {
             schedule::parse_time(&text).ok_or((Errno::EINVAL, format!("unable to parse datetime '{text}'")))

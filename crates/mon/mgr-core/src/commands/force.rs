@@ -29,6 +29,7 @@ struct Job {
     needed_in: u64,
     forced: u64,
 }
+
 const RECOVERY: Job = Job {
     name: "recovery",
     activity: "recovery",
@@ -62,6 +63,7 @@ fn pgs_arg(
         }
         return Ok((pgs, text));
     }
+
     for t in a.list("pgid") {
         match t.parse::<PgId>() {
             Ok(pg) if cluster.osdmap.pg_exists(pg) => drop(pgs.insert(pg)),
@@ -69,10 +71,12 @@ fn pgs_arg(
             Err(()) => text += &format!("invalid pgid '{t}'; "),
         }
     }
+
     if pgs.is_empty() {
         let code = if text.starts_with("invalid") { Errno::EINVAL } else { Errno::ENOENT };
         return Err((code, text + "\n"));
     }
+
     Ok((pgs, text))
 }
 
@@ -100,6 +104,7 @@ fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: 
             error = Some(Errno::EAGAIN);
         }
     }
+
     error = error.filter(|_| by_primary.is_empty());
     let verb = a.prefix.rsplit(' ').next().unwrap_or_default();
     for (osd, pgs) in by_primary {
@@ -110,6 +115,7 @@ fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: 
         };
         let names: Vec<String> = pgs.iter().map(PgId::to_string).collect();
         text += &format!("instructing pg(s) [{}] on osd.{osd} to {verb}; ", names.join(","));
+
         let m = MOsdForceRecovery {
             fsid: cluster.fsid,
             forced_pgs: pgs.into_iter().map(|pg| primary_shard(cluster.osdmap, pg)).collect(),
@@ -117,6 +123,7 @@ fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: 
         };
         out.to_osds.push((osd, Message::new(&m, daemon.features)));
     }
+
     match error {
         Some(errno) => fail(errno, text + "\n"),
         None => text_outs("", text + "\n"),

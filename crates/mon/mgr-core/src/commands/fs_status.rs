@@ -20,6 +20,7 @@ struct Cell {
     text: String,
     style: &'static str,
 }
+
 fn cell(text: impl Into<String>) -> Cell {
     Cell { text: text.into(), style: "" }
 }
@@ -36,9 +37,11 @@ fn pretty_table(head: &[&str], rows: &[Vec<Cell>]) -> String {
             .max()
             .unwrap_or(0)
     };
+
     let centre = |out: &mut String, text: &str, style: &str, width: usize| {
         let have = text_width(text);
         let excess = width - text_width(text);
+
         // Of an odd excess the greater half goes behind a text of odd length and before one of even length.
         let left = if excess % 2 == 1 && have % 2 == 0 { excess / 2 + 1 } else { excess / 2 };
         out.push_str(&" ".repeat(left));
@@ -47,12 +50,15 @@ fn pretty_table(head: &[&str], rows: &[Vec<Cell>]) -> String {
         } else {
             let _ = write!(out, "\x1b[{style}m{text}\x1b[0m");
         }
+
         out.push_str(&" ".repeat(excess - left + 2));
     };
+
     let mut s = String::new();
     for (n, h) in head.iter().enumerate() {
         centre(&mut s, h, "", width(n));
     }
+
     s.push('\n');
     for r in rows {
         for n in 0..head.len() {
@@ -61,6 +67,7 @@ fn pretty_table(head: &[&str], rows: &[Vec<Cell>]) -> String {
         }
         s.push('\n');
     }
+
     s
 }
 
@@ -77,6 +84,7 @@ pub(crate) fn short(n: u64, base: f64) -> String {
         v /= base;
         unit += 1;
     }
+
     let digits = if unit == 0 { n.to_string() } else { format!("{v:.8}").chars().take(4).collect() };
     let digits = digits.trim_end_matches('.');
     format!("{digits:>4}{}", units[unit])
@@ -123,12 +131,14 @@ fn row_json(r: &Row) -> Value {
     if r.follows {
         v.insert("events".into(), r.rate.into());
     }
+
     v.insert("inos".into(), r.stats[1].into());
     v.insert("name".into(), r.name.clone().into());
     v.insert("rank".into(), r.rank.into());
     if !r.follows {
         v.insert("rate".into(), r.rate.into());
     }
+
     v.insert("state".into(), r.state.clone().into());
     Value::Object(v)
 }
@@ -138,11 +148,13 @@ fn row_cells(r: &Row) -> Vec<Cell> {
         text: if r.follows { format!("{}-s", r.rank) } else { r.rank.to_string() },
         style: if r.follows { "" } else { "1" },
     };
+
     let style = match (r.follows, r.state.as_str()) {
         (true, _) => "",
         (_, "active") => "1;32",
         _ => "1;33",
     };
+
     let activity = if r.follows {
         format!("Evts: {}/s", short(r.rate, 1000.0))
     } else if r.state == "active" {
@@ -182,11 +194,13 @@ fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
         let outs = format!("Invalid filesystem: {w}");
         return Ok(command::Output { outs, ret: -Errno::EINVAL.negated(), ..Default::default() });
     }
+
     let mut versions = Versions::new();
     for i in m.daemons() {
         let v = cluster.mds_metadata.get(&i.global_id.to_string()).and_then(|m| m.get("ceph_version"));
         versions.entry(v.cloned().unwrap_or_else(|| "unknown".to_owned())).or_default().push(i.name.clone());
     }
+
     match a.format() {
         Format::Plain => text(plain(mgr, cluster, &all, versions)),
         Format::Json => text(python(&status_json(mgr, cluster, &all, versions)) + "\n"),
@@ -206,11 +220,13 @@ fn plain(mgr: &Manager, cluster: &Cluster<'_>, all: &[&Filesystem], versions: Ve
         let rows: Vec<Vec<Cell>> = pools.map(|p| pool_row(mgr, cluster, f, p).1).collect();
         s += &pretty_table(&["POOL", "TYPE", "USED", "AVAIL"], &rows);
     }
+
     let waiting = &cluster.fsmap.standby_daemons;
     if !waiting.is_empty() {
         let rows: Vec<Vec<Cell>> = waiting.values().map(|i| vec![cell(i.name.clone())]).collect();
         s += &pretty_table(&["STANDBY MDS"], &rows);
     }
+
     match versions.len() {
         0 => {}
         1 => {
@@ -222,6 +238,7 @@ fn plain(mgr: &Manager, cluster: &Cluster<'_>, all: &[&Filesystem], versions: Ve
             s += &pretty_table(&["VERSION", "DAEMONS"], &rows);
         }
     }
+
     s
 }
 
@@ -235,13 +252,16 @@ fn status_json(mgr: &Manager, cluster: &Cluster<'_>, all: &[&Filesystem], versio
         mds.extend(f.mds_map.failed.iter().map(|r| json!({"rank": r, "state": "failed"})));
         pools.extend(pools_of(f).into_iter().map(|p| pool_row(mgr, cluster, f, p).0));
     }
+
     let waiting = cluster.fsmap.standby_daemons.values();
     mds.extend(waiting.map(|i| json!({"name": i.name, "state": "standby"})));
+
     let version = match versions.len() {
         0 => None,
         1 => versions.into_keys().next().map(Value::from),
         _ => Some(versions.into_iter().map(|(v, d)| json!({"daemon": d, "version": v})).collect()),
     };
+
     // Only what there is, as stock's module leaves empty parts out.
     let parts = [
         ("clients", (!clients.is_empty()).then_some(Value::from(clients))),

@@ -55,6 +55,7 @@ fn all() -> impl Iterator<Item = &'static (&'static str, Run)> {
 pub fn command(prefix: &str) -> Option<Run> {
     all().find(|(p, _)| *p == prefix).map(|(_, run)| *run)
 }
+
 /// All commands that have a handler.
 pub fn commands() -> impl Iterator<Item = &'static str> {
     all().map(|(p, _)| *p)

@@ -26,6 +26,7 @@ fn space(pgmap: &PgMap, m: &OsdMap, id: i32) -> StoreStatfs {
             s.add(&x.statfs);
         }
     }
+
     s
 }
 
@@ -63,6 +64,7 @@ fn filter(pgmap: &PgMap, m: &OsdMap, a: &CommandRequest) -> Result<Option<BTreeS
         },
         _ => return Err((Errno::EINVAL, String::new())),
     };
+
     let unknown = || (Errno::EINVAL, format!("'{name}' not a pool, crush node or device class name"));
     found.map(Some).ok_or_else(unknown)
 }
@@ -107,11 +109,13 @@ impl Report<'_> {
             max: 0.0,
             dev: 0.0,
         };
+
         r.sum_up();
         if !tree {
             // A list is in order of device class.
             r.lines.sort_by_key(|l| (c.device_class(l.node.id).unwrap_or("").to_owned(), l.node.id));
         }
+
         r
     }
 
@@ -121,6 +125,7 @@ impl Report<'_> {
         let mut sum = StoreStatfs::default();
         osds.iter().for_each(|l| sum.add(&l.space));
         self.average = percent(&sum);
+
         let used = osds.iter().filter(|l| m.exists(OsdId(l.node.id)) && m.is_in(OsdId(l.node.id)));
         let loads: Vec<f64> = used.map(|l| percent(&l.space)).collect();
         if !loads.is_empty() {
@@ -130,6 +135,7 @@ impl Report<'_> {
             let squares = loads.iter().fold(0.0, |sum, p| sum + (self.average - p).powi(2));
             self.dev = (squares / loads.len() as f64).sqrt();
         }
+
         self.sum = sum;
     }
 
@@ -137,9 +143,11 @@ impl Report<'_> {
     fn part(&self, percent: f64) -> f64 {
         if self.average > 0.0 { percent / self.average } else { 0.0 }
     }
+
     fn pgs_of(&self, id: i32) -> usize {
         self.pgs.get(&OsdId(id)).copied().unwrap_or(0)
     }
+
     fn status(&self, id: i32) -> &'static str {
         if self.map.is_up(OsdId(id)) { "up" } else { "down" }
     }
@@ -150,6 +158,7 @@ impl Report<'_> {
         let mut j = node_json(&self.map.crush, n);
         let reweight = if n.id >= 0 { f64::from(self.map.weight_of(OsdId(n.id))) / 65536.0 } else { -1.0 };
         j.insert("reweight".into(), json!(reweight));
+
         let [data, omap, meta] = used(s);
         for (k, v) in [
             ("kb", s.total),
@@ -161,14 +170,17 @@ impl Report<'_> {
         ] {
             j.insert(k.into(), (v / 1024).into());
         }
+
         j.insert("utilization".into(), json!(percent(s)));
         j.insert("var".into(), json!(self.part(percent(s))));
         j.insert("pgs".into(), if n.id >= 0 { self.pgs_of(n.id) } else { 0 }.into());
+
         if n.id >= 0 {
             j.insert("status".into(), self.status(n.id).into());
         } else {
             j.insert("children".into(), n.children.clone().into());
         }
+
         Value::Object(j)
     }
 
@@ -195,12 +207,15 @@ impl Report<'_> {
         for h in ["ID", "CLASS", "WEIGHT", "REWEIGHT", "SIZE", "RAW USE", "DATA", "OMAP", "META", "AVAIL"] {
             t.define(h, l, r);
         }
+
         for h in ["%USE", "VAR", "PGS", "STATUS"] {
             t.define(h, l, r);
         }
+
         if tree {
             t.define("TYPE NAME", l, l);
         }
+
         for l in self.lines.iter().chain(&self.strays) {
             let mut row = self.cells(l);
             if tree {
@@ -208,6 +223,7 @@ impl Report<'_> {
             }
             t.row(row);
         }
+
         let mut row = vec![String::new(), String::new(), String::new(), "TOTAL".into()];
         row.extend(sizes(&self.sum));
         row.push(lowprec(self.average));
@@ -224,6 +240,7 @@ impl Report<'_> {
         let reweight = if osd { weightf(to_f32(self.map.weight_of(OsdId(n.id)))) } else { "-".into() };
         let mut row = vec![n.id.to_string(), class, weightf(n.weight), reweight];
         row.extend(sizes(&l.space));
+
         row.extend([lowprec(load), lowprec(self.part(load))]);
         row.extend(match osd {
             true => [self.pgs_of(n.id).to_string(), self.status(n.id).into()],
@@ -243,6 +260,7 @@ fn df(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
         Ok(only) => only,
         Err((e, text)) => return fail(e, text),
     };
+
     let tree = a.text("output_method") == "tree";
     let r = Report::new(&mgr.pgmap, cluster.osdmap, tree, only.as_ref());
     match a.format() {

@@ -32,10 +32,12 @@ fn perf(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
             }})
         })
         .collect();
+
     let v = json!({"pg_ready": true, "osdstats": {"osd_perf_infos": infos}});
     if a.format() == Format::Json {
         return text(compact(&v) + "\n");
     }
+
     render(a, &v, || {
         let l = Align::Left;
         let r = Align::Right;
@@ -44,6 +46,7 @@ fn perf(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
             l,
             r,
         );
+
         for (o, s) in mgr.pgmap.osds.iter().rev() {
             t.row([o.to_string(), ms(s.commit_latency_ns).to_string(), ms(s.apply_latency_ns).to_string()]);
         }
@@ -64,6 +67,7 @@ fn short(bytes: u64) -> String {
         }
         v /= 1024.0;
     }
+
     format!("{v:.0}E")
 }
 
@@ -86,6 +90,7 @@ fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     ] {
         t.define(h, hl, al);
     }
+
     for o in m.osds() {
         let s = mgr.pgmap.osds.get(&o);
         let (used, avail) = s.map_or((0, 0), |s| (s.statfs.used_raw(), s.statfs.available));
@@ -102,11 +107,13 @@ fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
             "0".into(),
             states.join(","),
         ]);
+
         v.push(json!({
             "id": o.0, "host name": host, "kb used": used, "kb available": avail, "write ops rate": 0,
             "write byte rate": 0, "read ops rate": 0, "read byte rate": 0, "state": states,
         }));
     }
+
     render(a, &json!({ "OSDs": v }), || {
         // The module pads each line with two blanks.
         t.to_string().lines().map(|x| format!("{x}  \n")).collect()
@@ -122,6 +129,7 @@ fn pool_stats(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answe
         },
         None => m.pools.keys().copied().collect(),
     };
+
     let v = ids.iter().map(|id| pool_stats_json(&mgr.pgmap, m, *id)).collect();
     render(a, &Value::Array(v), || match ids.is_empty() {
         true => "there are no pools!\n".to_owned(),
@@ -137,6 +145,7 @@ fn pool_stats_text(pgmap: &PgMap, m: &OsdMap, id: PoolId) -> String {
     if lines.is_empty() {
         lines.push("nothing is going on".into());
     }
+
     let lines: String = lines.into_iter().map(|l| format!("  {l}\n")).collect();
     format!("pool {} id {id}\n{lines}\n", m.pool_name(id).unwrap_or(""))
 }
@@ -146,12 +155,14 @@ fn pool_stats_json(pgmap: &PgMap, m: &OsdMap, id: PoolId) -> Value {
     recovery_json(&pgmap.pool_sum(id), &mut recovery);
     let mut rates = json!({});
     rates_json(&pgmap.pool_rates(id), &mut rates);
+
     let mut of_recovery = Map::new();
     let mut of_clients = Map::new();
     for (k, x) in rates.as_object().into_iter().flatten() {
         let part = if k.starts_with("recovering") { &mut of_recovery } else { &mut of_clients };
         part.insert(k.clone(), x.clone());
     }
+
     json!({
         "pool_name": m.pool_name(id).unwrap_or(""), "pool_id": id.0, "recovery": recovery,
         "recovery_rate": of_recovery, "client_io_rate": of_clients,
@@ -163,11 +174,13 @@ fn blocked_by(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     for s in mgr.pgmap.pgs.values() {
         s.blocked_by.iter().for_each(|o| *n.entry(*o).or_insert(0) += 1);
     }
+
     let list: Vec<Value> = n.iter().map(|(o, c)| json!({"id": o.0, "num_blocked": c})).collect();
     let v = json!({"pg_ready": true, "osd_blocked_by": {"osd_blocked_by_infos": list}});
     if a.format() == Format::Json {
         return text(compact(&v) + "\n");
     }
+
     render(a, &v, || {
         let l = Align::Left;
         let r = Align::Right;

@@ -68,6 +68,7 @@ fn pg_table(rows: &[(&PgId, &PgStat)]) -> String {
     ] {
         t.define(h, Align::Left, Align::Right);
     }
+
     for (pg, s) in rows {
         let mut c = vec![pg.to_string()];
         c.extend(sum_cells(&s.stats.sum, s.log_size, s.ondisk_log_size));
@@ -88,6 +89,7 @@ fn pg_table(rows: &[(&PgId, &PgStat)]) -> String {
         ]);
         t.row(c);
     }
+
     t.to_string()
 }
 
@@ -96,10 +98,12 @@ pub(super) fn brief(rows: &[(&PgId, &PgStat)], empty_when_none: bool) -> String 
     if rows.is_empty() && empty_when_none {
         return String::new();
     }
+
     let mut t = TextTable::new().column("PG_STAT", Align::Left, Align::Left);
     for h in ["STATE", "UP", "UP_PRIMARY", "ACTING", "ACTING_PRIMARY"] {
         t.define(h, Align::Left, Align::Right);
     }
+
     for (pg, s) in rows {
         t.row([
             pg.to_string(),
@@ -110,6 +114,7 @@ pub(super) fn brief(rows: &[(&PgId, &PgStat)], empty_when_none: bool) -> String 
             s.acting_primary.to_string(),
         ]);
     }
+
     t.to_string()
 }
 
@@ -132,9 +137,11 @@ pub(super) fn ls_table(now: Utime, rows: &[(&PgId, &PgStat)]) -> String {
     ] {
         t.define(h, l, r);
     }
+
     for h in ["VERSION", "REPORTED", "UP", "ACTING", "SCRUB_STAMP", "DEEP_SCRUB_STAMP"] {
         t.define(h, l, r);
     }
+
     for (pg, s) in rows {
         let m = &s.stats.sum;
         t.row([
@@ -157,6 +164,7 @@ pub(super) fn ls_table(now: Utime, rows: &[(&PgId, &PgStat)]) -> String {
             s.last_deep_scrub_stamp.to_string(),
         ]);
     }
+
     t.to_string() + "\n" + NOTE
 }
 
@@ -176,6 +184,7 @@ fn pool_table(pgmap: &PgMap, map: &OsdMap, headings: bool) -> String {
         c.extend(sum_cells(&p.stats.sum, p.log_size, p.ondisk_log_size));
         t.row(c);
     }
+
     if headings { t.to_string() } else { bare(&t) }
 }
 
@@ -184,6 +193,7 @@ fn bare(t: &TextTable) -> String {
     let full = t.to_string();
     let rows: Vec<Vec<&str>> = full.lines().skip(1).map(|l| l.split_whitespace().collect()).collect();
     let n = rows.iter().map(Vec::len).max().unwrap_or(0);
+
     let width: Vec<usize> =
         (0..n).map(|i| rows.iter().filter_map(|r| r.get(i)).map(|c| c.len()).max().unwrap_or(0)).collect();
     let mut out = " ".repeat(width.iter().sum::<usize>() + 2 * n.saturating_sub(1)) + "\n";
@@ -199,6 +209,7 @@ fn bare(t: &TextTable) -> String {
             .collect();
         out.push_str(&(cells.join("  ") + "\n"));
     }
+
     out
 }
 
@@ -218,10 +229,12 @@ fn osd_table(pgmap: &PgMap, rows: bool) -> String {
     for h in ["USED", "AVAIL", "USED_RAW", "TOTAL"] {
         t.define(h, l, r);
     }
+
     if rows {
         for h in ["HB_PEERS", "PG_SUM", "PRIMARY_PG_SUM"] {
             t.define(h, l, r);
         }
+
         let by = pgmap.pgs_by_osd();
         for (o, s) in pgmap.osds.iter().rev() {
             let f = &s.statfs;
@@ -238,6 +251,7 @@ fn osd_table(pgmap: &PgMap, rows: bool) -> String {
             ]);
         }
     }
+
     let f = pgmap.osd_sum();
     t.row(["sum".into(), byte_u(f.used_raw()), byte_u(f.available), byte_u(f.used_raw()), byte_u(f.total)]);
     t.to_string()
@@ -245,6 +259,7 @@ fn osd_table(pgmap: &PgMap, rows: bool) -> String {
 
 /// The parts that are asked for: `all`, `sum`, `pgs`, `pgs_brief`, `pools`, `osds`.
 struct Parts(Vec<String>);
+
 impl Parts {
     fn has(&self, part: &str) -> bool {
         self.0.iter().any(|p| p == part)
@@ -256,6 +271,7 @@ pub(super) fn dump(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> 
     if parts.0.is_empty() {
         parts.0.push("all".into());
     }
+
     let outs = format!("dumped {}", parts.0.join(","));
     let pgmap = &mgr.pgmap;
     let map = cluster.osdmap;
@@ -274,26 +290,32 @@ fn json_of(pgmap: &PgMap, map: &OsdMap, parts: &Parts) -> Value {
         m.insert("pg_map".into(), all_json(pgmap, map));
         return Value::Object(m);
     }
+
     if parts.has("sum") {
         m.insert("pg_stats_sum".into(), pool_sum_json(&total_stat(pgmap)).into());
         m.insert("osd_stats_sum".into(), osd_json(None, &osd_total(pgmap)));
     }
+
     let pgs = |of: fn(PgId, &PgStat) -> Value| -> Value {
         pg_list(pgmap).into_iter().map(|(p, s)| of(*p, s)).collect()
     };
     if parts.has("pgs") {
         m.insert("pg_stats".into(), pgs(pg_json));
     }
+
     if parts.has("pgs_brief") {
         m.insert("pg_stats".into(), pgs(brief_json));
     }
+
     if parts.has("pools") {
         m.insert("pool_stats".into(), pools_json(pgmap, map).into());
     }
+
     if parts.has("osds") {
         let osds = pgmap.osds.iter().rev().map(|(o, s)| osd_json(Some(*o), s));
         m.insert("osd_stats".into(), osds.collect());
     }
+
     Value::Object(m)
 }
 
@@ -315,26 +337,33 @@ fn plain(pgmap: &PgMap, map: &OsdMap, parts: &Parts) -> String {
             + "\n"
             + NOTE;
     }
+
     let mut s = String::new();
     if parts.has("sum") {
         s += &(head(pgmap) + &sum_row(pgmap, true) + &osd_table(pgmap, false));
     }
+
     if parts.has("pgs") {
         s += &pg_table(&rows);
     }
+
     if parts.has("pgs_brief") {
         s += &brief(&rows, false);
     }
+
     if parts.has("pools") {
         s += &pool_table(pgmap, map, true);
     }
+
     if parts.has("osds") {
         s += &osd_table(pgmap, true);
     }
+
     if parts.has("sum") || parts.has("pgs") || parts.has("pools") {
         s += "\n";
         s += NOTE;
     }
+
     s
 }
 

@@ -62,12 +62,14 @@ pub(super) fn pg_json(pg: PgId, s: &PgStat) -> Value {
     let whole: Vec<String> = s.avail_no_missing.iter().map(PgShard::to_string).collect();
     let places: Vec<Value> =
         s.object_location_counts.iter().map(|(at, n)| json!({"shards": shards(at), "objects": n})).collect();
+
     // (Snapshot ids are printed in hexadecimal, and the length counts as one.)
     let purged: Vec<Value> = s
         .purged_snaps
         .iter()
         .map(|(start, length)| json!({"start": format!("{start:x}"), "length": format!("{length:x}")}))
         .collect();
+
     json!({
         "pgid": pg.to_string(), "version": v(s.version), "reported_seq": s.reported_seq,
         "reported_epoch": s.reported_epoch.0, "state": pg_state::name(s.state), "last_fresh": t(s.last_fresh),
@@ -111,6 +113,7 @@ fn ping_times(s: &OsdStat) -> Vec<Value> {
             "last": ms(t.last),
         })
     };
+
     let entry = |(osd, p): (&OsdId, &HbPingTime)| {
         let mut interfaces = vec![one("back", &p.back)];
         if p.front.average[0] != 0 {
@@ -127,6 +130,7 @@ pub(super) fn osd_json(osd: Option<OsdId>, s: &OsdStat) -> Value {
     if let Some(o) = osd {
         m.insert("osd".into(), o.0.into());
     }
+
     let f = &s.statfs;
     let kb = |b: u64| b / 1024;
     let rest = json!({
@@ -145,9 +149,11 @@ pub(super) fn osd_json(osd: Option<OsdId>, s: &OsdStat) -> Value {
         },
         "alerts": alerts(s), "network_ping_times": ping_times(s),
     });
+
     if let Value::Object(r) = rest {
         m.extend(r);
     }
+
     Value::Object(m)
 }
 
@@ -163,6 +169,7 @@ pub(super) fn pool_sum_json(p: &PoolStat) -> Map<String, Value> {
         "log_size": p.log_size, "ondisk_log_size": p.ondisk_log_size, "up": p.up, "acting": p.acting,
         "num_store_stats": p.num_store_stats,
     });
+
     match v {
         Value::Object(m) => m,
         _ => Map::new(),
@@ -178,6 +185,7 @@ pub(super) fn total_stat(pgmap: &PgMap) -> PoolStat {
         t.up += s.up.len() as i32;
         t.acting += s.acting.len() as i32;
     }
+
     t
 }
 
@@ -206,6 +214,7 @@ pub(super) fn all_json(pgmap: &PgMap, map: &OsdMap) -> Value {
     growth.stats.sum = sum;
     let mut delta = pool_sum_json(&growth);
     delta.insert("stamp_delta".into(), format!("{}.{:06}", over.as_secs(), over.subsec_micros()).into());
+
     let fs: Vec<Value> = pgmap
         .pool_statfs
         .iter()
@@ -219,6 +228,7 @@ pub(super) fn all_json(pgmap: &PgMap, map: &OsdMap) -> Value {
             Value::Object(m)
         })
         .collect();
+
     json!({
         "version": pgmap.version, "stamp": pgmap.stamp.to_string(), "last_osdmap_epoch": 0, "last_pg_scan": 0,
         "pg_stats_sum": pool_sum_json(&total_stat(pgmap)), "osd_stats_sum": osd_json(None, &osd_total(pgmap)),

@@ -31,15 +31,18 @@ fn stat(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let space = m.osd_sum();
     let mut states = m.states_by_count();
     states.reverse();
+
     let by: Vec<Value> = states.iter().map(|(n, s)| json!({"name": s, "num": n})).collect();
     let mut summary = json!({
         "num_pg_by_state": by, "num_pgs": m.num_pgs(), "num_bytes": sum.num_bytes, "total_bytes": space.total,
         "total_avail_bytes": space.available, "total_used_bytes": space.used_raw(),
         "total_used_raw_bytes": space.used_raw(),
     });
+
     let r = m.rates();
     rates_json(&r, &mut summary);
     recovery_json(&sum, &mut summary);
+
     let list: Vec<String> = states.iter().map(|(n, s)| format!("{n} {s}")).collect();
     let mut plain = format!(
         "{} pgs: {}; {} data, {} used, {} / {} avail",
@@ -50,15 +53,19 @@ fn stat(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
         byte_u(space.available),
         byte_u(space.total)
     );
+
     if let Some(s) = client_rate(&r) {
         plain.push_str(&format!("; {s}"));
     }
+
     for l in recovery_lines(&sum) {
         plain.push_str(&format!("; {l}"));
     }
+
     if let Some(s) = recovery_rate(&r) {
         plain.push_str(&format!("; {s} recovering"));
     }
+
     let v = json!({"pg_ready": true, "pg_summary": summary});
     render(a, &v, || plain + "\n")
 }
@@ -99,6 +106,7 @@ fn states_arg(a: &CommandRequest) -> Result<u64, (Errno, String)> {
             (Errno::EINVAL, format!("'{s}' is not a valid pg state, available choices: {choices}"))
         })?;
     }
+
     Ok(states)
 }
 
@@ -111,6 +119,7 @@ fn ls(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
         true => s.acting_primary == o,
         false => s.acting.contains(&o) || s.up.contains(&o),
     };
+
     let rows: Vec<(&PgId, &PgStat)> = mgr
         .pgmap
         .pgs
@@ -120,6 +129,7 @@ fn ls(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
         .filter(|(_, s)| osd.is_none_or(|o| is_on(s, o)))
         .map(|(pg, s)| (pg, &**s))
         .collect();
+
     let v: Vec<Value> = rows.iter().map(|(pg, s)| pg_json(**pg, s)).collect();
     let v = json!({"pg_ready": true, "pg_stats": v});
     render(a, &v, || if rows.is_empty() { String::new() } else { ls_table(cluster.now, &rows) })
@@ -144,6 +154,7 @@ fn dump_stuck(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answe
         })
         .map(|(pg, s)| (pg, &**s))
         .collect();
+
     let v: Vec<Value> = rows.iter().map(|(pg, s)| pg_json(**pg, s)).collect();
     let v = json!({"pg_ready": true, "stuck_pg_stats": v});
     let mut o = match a.format() {
@@ -151,6 +162,7 @@ fn dump_stuck(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answe
         Format::Json => text(compact(&v) + "\n")?,
         Format::JsonPretty => as_json(a, &v)?,
     };
+
     o.outs = "ok".into();
     Ok(o)
 }
@@ -163,6 +175,7 @@ fn debug(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
         Some(_) => return fail(Errno::EINVAL, format!("No handler found for '{}'", a.prefix)),
     };
     let label = if yes { "TRUE\n" } else { "FALSE\n" };
+
     // With a format asked for, stock's envelope of PG commands follows, empty.
     let ready = json!({ "pg_ready": true });
     text(match a.format() {

@@ -104,11 +104,13 @@ fn on_off(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a:
     if enabled(cluster) == on {
         return text_outs("", format!("progress already {label}!"));
     }
+
     out.set_option(ENABLED, if on { "true" } else { "false" });
     if !on {
         mgr.progress.clear();
         keep(mgr, cluster, out);
     }
+
     text_outs("", format!("progress {label}"))
 }
 
@@ -134,14 +136,18 @@ mod tests {
         mark(&mut w, osd, 0);
         w.report_as(|_| MOVING, |_| Default::default());
         assert!(w.tick(1).mon_commands.is_empty(), "nothing is complete");
+
         let v = w.json(r#"{"prefix":"progress json"}"#);
         assert_eq!(v["events"][0]["message"], format!("Rebalancing after osd.{osd} marked out"));
         assert_eq!(v["events"][1]["message"], "Global Recovery Event");
+
         w.report_as(|_| CLEAN, |_| Default::default());
         let mon_commands = w.tick(1).mon_commands;
         assert_eq!((mon_commands.len(), &mon_commands[0]["prefix"]), (1, &"config-key set".into()));
+
         let v = w.json(r#"{"prefix":"progress json"}"#);
         assert_eq!(v["completed"].as_array().unwrap().len(), 2);
+
         // The next manager reads them from the keys.
         let mut next = World::new(4, 8);
         next.keys = w.keys.clone();
@@ -154,10 +160,12 @@ mod tests {
         let mut w = World::new(4, 8);
         w.report();
         mark(&mut w, OsdId(0), 0);
+
         let (answer, _) = w.run(r#"{"prefix":"progress off"}"#);
         assert_eq!(answer.unwrap().outs, "progress disabled");
         assert_eq!(w.options[ENABLED], "false");
         mark(&mut w, OsdId(1), 0);
+
         let (answer, _) = w.run(r#"{"prefix":"progress"}"#);
         assert_eq!(answer.unwrap().outs, "Nothing in progress");
         assert_eq!(w.run(r#"{"prefix":"progress off"}"#).0.unwrap().outs, "progress already disabled!");

@@ -38,17 +38,20 @@ impl Offline {
                 r.unknown.push(pg.to_string());
                 continue;
             }
+
             let real = || s.acting.iter().filter(|o| **o != OsdId::NONE);
             if !real().any(|o| ids.contains(o)) {
                 continue;
             }
             let pool = cluster.osdmap.pool(pg.pool);
             let mut left = real().filter(|o| !ids.contains(o)).count();
+
             // Shards that still miss objects act, but cannot help to decode those.
             if pool.is_some_and(|p| p.is_erasure()) && s.state & pg_state::DEGRADED != 0 {
                 let complete = s.avail_no_missing.iter().filter(|member| !ids.contains(&member.osd));
                 left = left.min(complete.map(|member| member.shard).collect::<BTreeSet<_>>().len());
             }
+
             let (min, size) = pool.map_or((1, 1), |p| (usize::from(p.min_size), usize::from(p.size)));
             let list = if s.state & pg_state::ACTIVE == 0 {
                 &mut r.bad_already
@@ -61,17 +64,21 @@ impl Offline {
             };
             list.push(pg.to_string());
         }
+
         r
     }
+
     fn bad(&self) -> usize {
         self.unknown.len() + self.bad_already.len() + self.bad_become.len()
     }
+
     fn json(&self, ids: &BTreeSet<OsdId>) -> Value {
         let nums: Vec<i32> = ids.iter().map(|o| o.0).collect();
         let mut v = json!({
             "ok_to_stop": self.bad() == 0, "osds": nums,
             "num_ok_pgs": self.ok_already.len() + self.ok_become.len(), "num_not_ok_pgs": self.bad(),
         });
+
         for (key, list) in [
             ("bad_no_pg_stats", &self.unknown),
             ("bad_already_inactive", &self.bad_already),
@@ -83,6 +90,7 @@ impl Offline {
                 v[key] = json!(list);
             }
         }
+
         v
     }
 }
@@ -108,9 +116,11 @@ fn ok_to_stop(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answe
                     (ids, r) = (more, next);
                 }
             }
+
             at = Some(p);
         }
     }
+
     let data = match a.format() {
         Format::JsonPretty => pretty(&r.json(&ids)) + "\n",
         _ => compact(&r.json(&ids)) + "\n",
@@ -119,6 +129,7 @@ fn ok_to_stop(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answe
     if r.bad() == 0 {
         return Ok(Output { data, ..Output::default() });
     }
+
     let outs = format!("unsafe to stop osd(s) at this time ({} PGs are or would become offline)", r.bad());
     Ok(Output { ret: Errno::EBUSY.negated(), outs, data })
 }
@@ -146,6 +157,7 @@ impl Safety {
             let text = format!("{unknown} pgs have unknown state; cannot draw any conclusions");
             return Err((Errno::EAGAIN, text));
         }
+
         const WELL: u64 = pg_state::ACTIVE | pg_state::CLEAN;
         let all_well = pgs.values().all(|s| s.state & WELL == WELL);
         let by_osd = mgr.pgmap.pgs_by_osd();
@@ -169,6 +181,7 @@ impl Safety {
             };
             list.push(*o);
         }
+
         Ok(s)
     }
 
@@ -178,6 +191,7 @@ impl Safety {
         if !busy && self.silent.is_empty() {
             return None;
         }
+
         let osds = |l: &[OsdId]| joined(l.iter().copied());
         let mut t = String::new();
         if !self.safe.is_empty() {
@@ -186,9 +200,11 @@ impl Safety {
                 osds(&self.safe)
             );
         }
+
         if !self.active.is_empty() {
             t += &format!("OSD(s) {} have {} pgs currently mapped to them. ", osds(&self.active), self.pgs);
         }
+
         if !self.silent.is_empty() {
             t += &format!(
                 "OSD(s) {} have no reported stats, and not all PGs are active+clean; \
@@ -196,6 +212,7 @@ impl Safety {
                 osds(&self.silent)
             );
         }
+
         if !self.stored.is_empty() {
             t += &format!(
                 "OSD(s) {} last reported they still store some PG data, and not all PGs are active+clean; \
@@ -203,6 +220,7 @@ impl Safety {
                 osds(&self.stored)
             );
         }
+
         Some((if busy { Errno::EBUSY } else { Errno::EAGAIN }, t))
     }
 
@@ -224,6 +242,7 @@ fn safe_to_destroy(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> 
     if let Some((e, text)) = s.objection() {
         return fail(e, text);
     }
+
     let text = format!("OSD(s) {} are safe to destroy without reducing data durability.", joined(ids));
     text_outs("", text)
 }
@@ -237,6 +256,7 @@ fn destroy(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a
         Ok(s) => s.objection(),
         Err(e) => Some(e),
     };
+
     if let Some((e, text)) = objection
         && !a.flag("force")
         && !a.flag("yes_i_really_mean_it")
@@ -245,8 +265,10 @@ fn destroy(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a
                      permanent data loss.";
         return fail(e, format!("{text}\n{force}"));
     }
+
     let mut command_map = a.map.clone();
     command_map.insert("prefix".into(), format!("{}-actual", a.prefix).into());
+
     // The monitors ask whether somebody is sure. By now it is.
     command_map.insert("yes_i_really_mean_it".into(), true.into());
     out.answered_by = Some(Value::Object(command_map));
@@ -274,12 +296,14 @@ mod tests {
         let (refused, out) = w.run(r#"{"prefix":"osd purge","id":1}"#);
         let (e, text) = refused.unwrap_err();
         assert_eq!(e, Errno::EBUSY);
+
         let lines: Vec<&str> = text.lines().collect();
         assert!(
             lines[0].starts_with("OSD(s) 1 have ") && lines[0].ends_with(" pgs currently mapped to them. ")
         );
         assert!(lines[1].starts_with("You can proceed by passing --force, but be warned that "));
         assert!(out.answered_by.is_none() && out.mon_commands.is_empty());
+
         let (_, out) = w.run(r#"{"prefix":"osd purge","id":"osd.1","force":true}"#);
         let forwarded = out.answered_by.expect("the monitors are asked");
         assert_eq!((&forwarded["prefix"], &forwarded["id"]), (&"osd purge-actual".into(), &"osd.1".into()));
@@ -291,12 +315,14 @@ mod tests {
         let mut w = World::new(4, 8);
         down(&mut w, 1);
         w.report();
+
         for (command, forwarded) in [("osd destroy", "osd destroy-actual"), ("osd purge", "osd purge-actual")]
         {
             let (answer, out) = w.run(&format!(r#"{{"prefix":"{command}","id":1}}"#));
             assert!(answer.is_ok(), "{answer:?}");
             assert_eq!(out.answered_by.expect("the monitors are asked")["prefix"], forwarded);
         }
+
         assert_eq!(w.run(r#"{"prefix":"osd purge"}"#).0.unwrap_err().1, "must specify OSD id");
     }
 
@@ -308,9 +334,11 @@ mod tests {
         assert!(
             e == Errno::EAGAIN && text.starts_with("8 pgs have unknown state; cannot draw any conclusions\n")
         );
+
         // A PG moves, and the OSD that is down might have its last copy.
         down(&mut w, 1);
         w.report_as(|pg| if pg.seed == 0 { pg_state::ACTIVE } else { CLEAN }, |_| Default::default());
+
         let (refused, _) = w.run(r#"{"prefix":"osd safe-to-destroy","ids":["1"]}"#);
         let (e, text) = refused.unwrap_err();
         assert!(
@@ -327,11 +355,13 @@ mod tests {
             let pools = Arc::make_mut(&mut m.pools).values_mut();
             pools.for_each(|pool| Arc::make_mut(pool).kind = types::PoolType::Erasure);
         });
+
         let stat = w.mgr.pgmap.pgs.values_mut().next().unwrap();
         let acting = stat.acting.clone();
         let member = |at: usize| types::pgstat::PgShard { osd: acting[at], shard: types::ShardId(at as i8) };
         (stat.state, stat.avail_no_missing) =
             (pg_state::ACTIVE | pg_state::DEGRADED, vec![member(0), member(1)]);
+
         let command = |osd| format!(r#"{{"prefix":"osd ok-to-stop","ids":["{osd}"]}}"#);
         let codes: Vec<i32> = acting.iter().map(|osd| w.run(&command(*osd)).0.unwrap().ret).collect();
         assert_eq!(codes, [-16, -16, 0]);

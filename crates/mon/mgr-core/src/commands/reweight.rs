@@ -35,6 +35,7 @@ fn plan(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<Plan, (Errno, Strin
         max_osds: a.int("max_osds").unwrap_or(cluster.settings.num("mon_reweight_max_osds") as i64),
         no_increasing: a.flag("no_increasing"),
     };
+
     let bad = |t: String| Err((Errno::EINVAL, t));
     if p.oload <= 100 {
         return bad(
@@ -44,12 +45,14 @@ fn plan(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<Plan, (Errno, Strin
                 .into(),
         );
     }
+
     if p.max_change <= 0.0 {
         return bad(format!("max_change {} must be positive", fmt_g(p.max_change, 6)));
     }
     if p.max_osds <= 0 {
         return bad(format!("max_osds {} must be positive", p.max_osds));
     }
+
     Ok(p)
 }
 
@@ -67,12 +70,14 @@ fn utilization(mgr: &Manager, cluster: &Cluster<'_>) -> Result<Loads, (Errno, St
             sum.total / 1024
         ));
     }
+
     if sum.used_raw() / n < least {
         let used = sum.used_raw() / 1024;
         return edom(format!(
             "Refusing to reweight: we only have {used} kb used across all osds!\nFAILED reweight-by-pg"
         ));
     }
+
     let of = |used: u64, total: u64| if total > 0 { used as f64 / total as f64 } else { 0.0 };
     let by = mgr.pgmap.osds.iter().map(|(o, s)| (*o, of(s.statfs.used_raw(), s.statfs.total))).collect();
     Ok((of(sum.used_raw(), sum.total), by))
@@ -98,6 +103,7 @@ fn pg_loads(
             *n.entry(*o).or_insert(0) += 1;
         }
     }
+
     let copies: u64 = n.values().sum();
     let osds = n.len() as u64;
     if osds == 0 || copies / osds < cluster.settings.num("mon_reweight_min_pgs_per_osd") as u64 {
@@ -106,6 +112,7 @@ fn pg_loads(
         );
         return Err((Errno::EDOM, t));
     }
+
     let weight = |o: OsdId| f64::from(to_f32(weight_of(m, o)));
     let sum: f64 = n.keys().map(|o| weight(*o)).sum();
     Ok((copies as f64 / sum, n.iter().map(|(o, c)| (*o, *c as f64 / weight(*o))).collect()))
@@ -122,6 +129,7 @@ fn decide(m: &OsdMap, p: &Plan, (average, mut by): Loads) -> Weights {
         if weight == 0 {
             continue;
         }
+
         let ideal = (average / load * f64::from(weight)).min(f64::from(u32::MAX)) as u32;
         if load >= overload {
             out.push((o, weight, ideal.max(weight.saturating_sub(step))));
@@ -131,10 +139,12 @@ fn decide(m: &OsdMap, p: &Plan, (average, mut by): Loads) -> Weights {
                 out.push((o, weight, new));
             }
         }
+
         if out.len() as i64 >= p.max_osds {
             break;
         }
     }
+
     out
 }
 
@@ -154,10 +164,12 @@ fn summary(old: &OsdMap, new: &OsdMap, pools: &BTreeSet<PoolId>) -> Option<(Valu
             moved += was.iter().filter(|o| !is.contains(o)).count() as u64;
         }
     }
+
     let live: Vec<OsdId> = old.osds().filter(|o| old.is_up(*o) && old.is_in(*o)).collect();
     if live.is_empty() {
         return None;
     }
+
     let n = live.len() as f32;
     let avg = total as f32 / n;
     let of = |o: &OsdId| by.get(o).copied().unwrap_or_default();
@@ -166,11 +178,13 @@ fn summary(old: &OsdMap, new: &OsdMap, pools: &BTreeSet<PoolId>) -> Option<(Valu
     };
     let base = dev(&|o| of(o).0);
     let next = dev(&|o| of(o).1);
+
     let edev = (f64::from(avg) * (1.0 - 1.0 / f64::from(n))).sqrt() as f32;
     let min = live.iter().min_by_key(|o| (of(o).0, o.0))?;
     let max = live.iter().min_by_key(|o| (u64::MAX - of(o).0, o.0))?;
     let g = |f: f32| fmt_g(f64::from(f), 6);
     let percent = if total > 0 { moved as f32 * 100.0 / total as f32 } else { 0.0 };
+
     let line = |what: &str, o: &OsdId| {
         let (a, b) = of(o);
         format!(
@@ -179,6 +193,7 @@ fn summary(old: &OsdMap, new: &OsdMap, pools: &BTreeSet<PoolId>) -> Option<(Valu
             g(b as f32 / avg)
         )
     };
+
     let text = format!(
         "moved {moved} / {total} ({}%)\navg {}\nstddev {} -> {} (expected baseline {})\n{}{}",
         g(percent),
@@ -189,6 +204,7 @@ fn summary(old: &OsdMap, new: &OsdMap, pools: &BTreeSet<PoolId>) -> Option<(Valu
         line("min", min),
         line("max", max)
     );
+
     let f = f64::from;
     let v = json!({
         "moved_pgs": moved, "total_pgs": total, "avg_pgs": f(avg), "std_dev": f(base),
@@ -211,6 +227,7 @@ fn with_weights(m: &OsdMap, changes: &Weights) -> OsdMap {
             *slot = *w;
         }
     }
+
     new
 }
 
@@ -227,12 +244,14 @@ fn planned(
         let id = m.pool_by_name(n);
         pools.insert(id.ok_or_else(|| (Errno::ENOENT, format!("pool '{n}' does not exist")))?);
     }
+
     let p = plan(cluster, a)?;
     let loads = if by_pg { pg_loads(mgr, cluster, &pools)? } else { utilization(mgr, cluster)? };
     let average = loads.0;
     let changes = decide(m, &p, loads);
     let (sum, sum_text) =
         summary(m, &with_weights(m, &changes), &pools).ok_or((Errno::EINVAL, String::new()))?;
+
     let overload = average * p.oload as f64 / 100.0;
     let unit = |w: u32| f64::from(to_f32(w));
     let mut out = if a.format() == Format::Plain {
@@ -243,6 +262,7 @@ fn planned(
             fmt_g(p.max_change, 6),
             p.max_osds
         );
+
         for (o, was, is) in &changes {
             t += &format!("osd.{o} weight {:.4} -> {:.4}\n", unit(*was), unit(*is));
         }
@@ -253,6 +273,7 @@ fn planned(
             let is = unit(*is);
             json!({"osd": o.0, "weight": was, "new_weight": is})
         };
+
         let v = json!({
             "overload_min": p.oload, "max_change": p.max_change, "max_change_osds": p.max_osds,
             "average_utilization": average, "overload_utilization": overload,
@@ -260,9 +281,11 @@ fn planned(
         });
         as_json(a, &v)?
     };
+
     if changes.is_empty() {
         out.outs = "no change".into();
     }
+
     Ok((out, changes))
 }
 
@@ -279,6 +302,7 @@ fn reweight(
         let weights = Value::Object(weights).to_string();
         out.mon_commands.push(json!({"prefix": "osd reweightn", "weights": weights}));
     }
+
     Ok(answer)
 }
 
@@ -305,9 +329,11 @@ mod tests {
         report(&mut w);
         let (tried, none) = w.run(r#"{"prefix":"osd test-reweight-by-utilization"}"#);
         assert!(none.mon_commands.is_empty());
+
         let (done, out) = w.run(r#"{"prefix":"osd reweight-by-utilization"}"#);
         assert_eq!(tried.unwrap().data, done.unwrap().data);
         assert_eq!((out.mon_commands.len(), &out.mon_commands[0]["prefix"]), (1, &"osd reweightn".into()));
+
         // The fullest OSD loses a twentieth, as much as one step may change.
         assert_eq!(out.mon_commands[0]["weights"], r#"{"2":"62260"}"#);
     }

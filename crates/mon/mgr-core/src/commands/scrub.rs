@@ -73,10 +73,12 @@ fn scrub_pg(
     let Some(osd) = cluster.osdmap.acting_primary(pg) else {
         return fail(Errno::EAGAIN, format!("pg {pg} has no primary osd"));
     };
+
     require_scrubs(cluster, [osd].into_iter())?;
     if !send(mgr, cluster, out, osd, vec![pg], action(a)) {
         return fail(Errno::EAGAIN, format!("pg {pg} primary osd.{osd} is not currently connected"));
     }
+
     text_outs("", format!("instructing pg {pg} on osd.{osd} to {}", action(a)))
 }
 
@@ -90,6 +92,7 @@ fn scrub_osds(
     if let Some(o) = ids.iter().find(|o| !cluster.osdmap.exists(**o)) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
+
     require_scrubs(cluster, ids.iter().copied())?;
     let mut sent = Vec::new();
     let mut not = Vec::new();
@@ -98,14 +101,17 @@ fn scrub_osds(
         let was_sent = cluster.osdmap.is_up(o) && send(mgr, cluster, out, o, pgs, action(a));
         if was_sent { sent.push(o) } else { not.push(o) }
     }
+
     let not_up = format!("osd(s) {} are not up", joined(not.iter().copied()));
     if sent.is_empty() {
         return fail(Errno::EAGAIN, not_up);
     }
+
     let mut t = format!("instructed osd(s) {} to {}", joined(sent), action(a));
     if !not.is_empty() {
         t += &format!("; {not_up}");
     }
+
     text_outs("", t)
 }
 
@@ -119,15 +125,18 @@ fn scrub_pools(
         let Some(id) = cluster.osdmap.pool_by_name(&n) else {
             return fail(Errno::ENOENT, format!("unrecognized pool '{n}'"));
         };
+
         let mut by: BTreeMap<OsdId, Vec<PgId>> = BTreeMap::new();
         for (pg, s) in mgr.pgmap.pool_pgs(id) {
             by.entry(s.acting_primary).or_default().push(*pg);
         }
+
         require_scrubs(cluster, by.keys().copied())?;
         for (o, pgs) in by {
             send(mgr, cluster, out, o, pgs, action(a));
         }
     }
+
     need(a, "who")?;
     text("")
 }

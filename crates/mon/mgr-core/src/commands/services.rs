@@ -27,6 +27,7 @@ fn status(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
         let last = h.last_beacon.to_string();
         s[id] = json!({"status_stamp": since, "last_beacon": last, "status": h.status});
     }
+
     as_json(a, &Value::Object(out))
 }
 

@@ -38,6 +38,7 @@ fn entry(c: &Cluster<'_>, a: &CommandRequest) -> Result<FsPath, Refusal> {
     if names.contains(&"..") || given.contains(char::is_control) || given.len() > 1024 {
         return Err((Errno::EINVAL, format!("{given:?} is not a plain path")));
     }
+
     let new = FsPath { fs, path: format!("/{}", names.join("/")), ..FsPath::default() };
     Ok(c.stored(&key(&new)).unwrap_or(new))
 }
@@ -99,6 +100,7 @@ fn status(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
         })
         .to_string()
     };
+
     let reports: Vec<String> = entry.repeats.iter().map(report).collect();
     text(if a.format() == Format::Plain {
         reports.join("\n===\n")
@@ -115,6 +117,7 @@ fn list(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
         [top.clone()].into_iter().chain(others.filter_map(|key| c.stored(key))).collect();
     let all: Vec<_> =
         entries.iter().flat_map(|entry| entry.repeats.iter().map(move |repeat| (entry, repeat))).collect();
+
     match a.format() {
         Format::Plain if all.is_empty() => existing(c, a).and(done("")),
         Format::Plain => {
@@ -142,10 +145,12 @@ fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRe
     if c.fsmap.fs_by_name(&entry.fs).is_none() {
         return fail(Errno::EINVAL, format!("no such filesystem: {}", entry.fs));
     }
+
     // Ceph 16 writes minutes as `M`, and means months by `m` in retentions.
     let span = text.replace('M', "m").parse::<Span>().ok().filter(|_| text.ends_with(['M', 'h', 'd', 'w']));
     let span =
         span.ok_or((Errno::ENOENT, format!("{text:?} is no schedule: write a number and M, h, d or w")))?;
+
     let start = start(a)?.unwrap_or(now - now % 86_400);
     if entry.repeats.iter().any(|repeat| (repeat.span, repeat.start) == (span, start)) {
         return fail(Errno::EEXIST, format!("Found existing schedule {} {text}", entry.path));
@@ -153,6 +158,7 @@ fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRe
     if !c.keys.contains_key(keys::LEASE) {
         return fail(Errno::EAGAIN, NO_STEWARD);
     }
+
     entry.repeats.push(Repeat { text, span, start, created: now, is_active: true });
     save(out, &entry, "Schedule set for")
 }
@@ -163,6 +169,7 @@ fn remove(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &Comman
     if !entry.repeats.iter().any(&is_named) {
         return fail(Errno::ENOENT, format!("No schedule found for {}", a.text("repeat")));
     }
+
     entry.repeats.retain(|repeat| !is_named(repeat));
     save(out, &entry, "Schedule removed for")
 }
@@ -176,6 +183,7 @@ fn activate(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &Comm
         .iter_mut()
         .filter(|repeat| is_named(repeat))
         .for_each(|repeat| repeat.is_active = is_active);
+
     save(out, &entry, if is_active { "Schedule activated for" } else { "Schedule deactivated for" })
 }
 
@@ -207,5 +215,6 @@ fn retention(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &Com
             }
         };
     }
+
     save(out, &entry, if adds { "Retention added to" } else { "Retention removed from" })
 }

@@ -15,6 +15,7 @@ pub(super) fn checks(c: &Cluster<'_>, out: &mut HealthCheckMap) {
     if !has_records || c.options.get(MONITORING).is_some_and(|on| on == "false") {
         return;
     }
+
     let mut failing = Vec::new();
     let mut worn = Vec::new();
     for (id, mut users) in devices(c) {
@@ -24,6 +25,7 @@ pub(super) fn checks(c: &Cluster<'_>, out: &mut HealthCheckMap) {
         let end = expectancy(c, &id).and_then(|[from, to]| to.or(from));
         let end = end.filter(|end| end - i64::from(c.now.sec) < WARN_SECONDS).map(schedule::timestamp);
         device.faults.extend(end.map(|end| format!("it is expected to fail by {}", end.strftime("%F"))));
+
         let daemons = Vec::from_iter(users.iter().map(|(osd, ..)| format!("osd.{osd}"))).join(", ");
         let known = [("serial number", device.serial.as_str()), ("slot", slot(c, first))];
         let known: String =
@@ -33,6 +35,7 @@ pub(super) fn checks(c: &Cluster<'_>, out: &mut HealthCheckMap) {
         let wear = device.wear_percent.filter(|percent| *percent >= WORN_PERCENT);
         worn.extend(wear.map(|percent| format!("{disk} has had {percent}% of its rated writes")));
     }
+
     for (code, what, detail) in
         [("DEVICE_HEALTH", "expected to fail soon", failing), ("DEVICE_WEAR", "worn", worn)]
     {

@@ -24,6 +24,7 @@ pub(super) fn checks(services: &Services, out: &mut HealthCheckMap) {
             );
         }
     }
+
     lines.truncate(LINES_MAX);
     if let Some(first) = lines.first() {
         out.add(

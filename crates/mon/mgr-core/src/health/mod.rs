@@ -22,6 +22,7 @@ impl Manager {
         pgs::checks(&self.pgmap, c.now, c.now.since(self.since), stuck, out);
         scrubs::checks(self, c, out);
         self.slow_disks.checks(out);
+
         out.0.extend(self.autoscaler.checks.0.clone());
         crate::resize::checks(c.osdmap, out);
         crashes(c, out);
@@ -46,10 +47,12 @@ fn crashes(c: &Cluster<'_>, out: &mut HealthCheckMap) {
     if n == 0 {
         return;
     }
+
     if n > SHOWN {
         detail.truncate(SHOWN);
         detail.push(format!("and {} more", n - SHOWN));
     }
+
     out.add("RECENT_CRASH", HealthStatus::Warn, format!("{n} daemons have recently crashed"), n, detail);
 }
 
@@ -63,6 +66,7 @@ fn store_alerts(pgmap: &PgMap, out: &mut HealthCheckMap) {
             by_code.entry(code).or_default().push(format!(" osd.{osd} {text}"));
         }
     }
+
     by_code.retain(|code, _| !out.contains_key(*code));
     for (code, mut detail) in by_code {
         let n = detail.len();

@@ -27,9 +27,11 @@ impl PgProblems {
     fn count(&mut self, state: &'static str) {
         *self.by_state.entry(state).or_insert(0) += 1;
     }
+
     fn total(&self) -> usize {
         self.by_state.values().sum()
     }
+
     /// `1 pg down, 3 pgs peering`.
     fn summary(&self) -> String {
         let one = |(state, n): (&&str, &usize)| format!("{n} {} {state}", pgs(*n));
@@ -53,25 +55,31 @@ impl UnhealthyPg<'_> {
     fn is(&self, bits: u64) -> bool {
         self.stat.state & bits != 0
     }
+
     /// A stamp that was never set says nothing about how long.
     fn age(&self, t: Utime) -> Duration {
         if t.is_zero() { Duration::ZERO } else { self.now.since(t) }
     }
+
     fn state(&self) -> String {
         pg_state::name(self.stat.state)
     }
+
     fn acting(&self) -> String {
         osd_list(&self.stat.acting)
     }
+
     fn line(&self) -> String {
         format!("pg {} is {}, acting {}", self.pg, self.state(), self.acting())
     }
+
     /// The same, or for how long it has been `what` when that is long.
     fn line_since(&self, what: &str, since: Utime) -> String {
         let age = self.age(since);
         if age < self.stuck {
             return self.line();
         }
+
         format!(
             "pg {} is stuck {what} for {}, current state {}, last acting {}",
             self.pg,
@@ -135,27 +143,33 @@ impl UnhealthyPgs {
             let what = if state == "stale" { "stale" } else { "inactive" };
             self.unavailable.detail.push(p.line_since(what, s.last_active));
         }
+
         if p.is(pg_state::DEGRADED | pg_state::UNDERSIZED) && p.is(pg_state::ACTIVE) {
             if p.is(pg_state::DEGRADED) {
                 self.degraded.count("degraded");
             }
+
             if p.is(pg_state::UNDERSIZED) {
                 self.degraded.count("undersized");
             }
+
             let (what, since) = match p.is(pg_state::UNDERSIZED) {
                 true => ("undersized", s.last_fullsized),
                 false => ("degraded", s.last_undegraded),
             };
             self.degraded.detail.push(p.line_since(what, since));
         }
+
         if p.is(pg_state::INCONSISTENT) {
             self.damaged.count("inconsistent");
             self.damaged.detail.push(p.line());
         }
+
         if p.is(pg_state::RECOVERY_UNFOUND) {
             self.damaged.count("recovery_unfound");
             self.damaged.detail.push(format!("{}, {} unfound", p.line(), s.stats.sum.num_objects_unfound));
         }
+
         if p.is(pg_state::RECOVERY_TOOFULL | pg_state::BACKFILL_TOOFULL) {
             self.too_full.push(p.line());
         }
@@ -169,6 +183,7 @@ impl UnhealthyPgs {
             let text = format!("Reduced data availability: {}", unavailable.summary());
             out.add("PG_AVAILABILITY", warn, text, unavailable.total(), unavailable.detail);
         }
+
         let mut parts = Vec::new();
         if sum.num_objects_degraded > 0 {
             let percent = sum.num_objects_degraded as f64 * 100.0 / sum.num_object_copies.max(1) as f64;
@@ -176,17 +191,21 @@ impl UnhealthyPgs {
             let of = sum.num_object_copies;
             parts.push(format!("{n}/{of} objects degraded ({percent:.3}%)"));
         }
+
         if degraded.total() > 0 {
             parts.push(degraded.summary());
         }
+
         if !parts.is_empty() {
             let text = format!("Degraded data redundancy: {}", parts.join(", "));
             out.add("PG_DEGRADED", warn, text, degraded.total(), degraded.detail);
         }
+
         if damaged.total() > 0 {
             let text = format!("Possible data damage: {}", damaged.summary());
             out.add("PG_DAMAGED", err, text, damaged.total(), damaged.detail);
         }
+
         if !too_full.is_empty() {
             let n = too_full.len();
             let text = format!(
@@ -211,6 +230,7 @@ pub fn checks(pgmap: &PgMap, now: Utime, listening: Duration, stuck: Duration, o
             _ => unhealthy.admit(&UnhealthyPg { pg: *pg, stat, now, stuck }),
         }
     }
+
     let sum = pgmap.total();
     unhealthy.report(&sum, out);
     objects(&sum, out);
@@ -224,6 +244,7 @@ fn objects(sum: &ObjectStatSum, out: &mut HealthCheckMap) {
         let text = format!("{n}/{of} objects unfound ({:.3}%)", n as f64 * 100.0 / of as f64);
         out.add("OBJECT_UNFOUND", HealthStatus::Warn, text, n as usize, Vec::new());
     }
+
     if sum.num_scrub_errors > 0 {
         let n = sum.num_scrub_errors;
         out.add("OSD_SCRUB_ERRORS", HealthStatus::Err, format!("{n} scrub errors"), n as usize, Vec::new());

@@ -53,6 +53,7 @@ fn late(mgr: &Manager, c: &Cluster<'_>, deadline: &Deadline, out: &mut HealthChe
     if ratio <= 0.0 {
         return;
     }
+
     let ours_count = mgr.scrubs_since.is_some_and(|since| c.now.since(since) >= FIRST_REPORTS);
     let mut count = 0;
     let mut detail = Vec::new();
@@ -72,9 +73,11 @@ fn late(mgr: &Manager, c: &Cluster<'_>, deadline: &Deadline, out: &mut HealthChe
             }
         }
     }
+
     if count > SHOWN {
         detail.push(format!("{} more pgs... ", count - SHOWN));
     }
+
     if count > 0 {
         let text = format!("{count} pgs not {} in time", deadline.participle);
         out.add(deadline.code, HealthStatus::Warn, text, count, detail);
@@ -98,6 +101,7 @@ fn large_omaps(mgr: &Manager, c: &Cluster<'_>, out: &mut HealthCheckMap) {
         let counts = mgr.pgmap.pool_pgs(pool).map(|(_, stat)| stat.stats.sum.num_large_omap_objects);
         counts.fold(0, i64::saturating_add)
     };
+
     let mut total = 0i64;
     let mut detail = Vec::new();
     for (pool, name) in c.osdmap.pool_names.iter() {
@@ -107,6 +111,7 @@ fn large_omaps(mgr: &Manager, c: &Cluster<'_>, out: &mut HealthCheckMap) {
             detail.push(format!("{count} large objects found in pool '{name}'"));
         }
     }
+
     if total > 0 {
         detail.push("Search the cluster log for 'Large omap object found' for more details.".to_owned());
         let text = format!("{total} large omap objects");
@@ -130,6 +135,7 @@ mod tests {
         }
         w
     }
+
     fn codes(w: &World) -> String {
         let mut out = HealthCheckMap::default();
         checks(&w.mgr, &w.cluster(), &mut out);
@@ -142,6 +148,7 @@ mod tests {
         let mut w = scrubbed_now();
         w.tick(10 * DAY);
         assert_eq!(codes(&w), "");
+
         w.tick(DAY);
         assert_eq!(codes(&w), "PG_NOT_SCRUBBED");
         w.tick(2 * DAY);
@@ -156,6 +163,7 @@ mod tests {
         w.can_scrub = false;
         w.tick(100 * DAY);
         assert_eq!(codes(&w), "");
+
         for command in [
             r#"{"prefix":"pg repair","pgid":"1.0"}"#,
             r#"{"prefix":"osd scrub","who":"all"}"#,
@@ -166,6 +174,7 @@ mod tests {
         ] {
             assert!(matches!(w.run(command).0, Err((Errno::EPERM, _))), "{command}");
         }
+
         w.can_scrub = true;
         w.tick(1);
         assert_eq!(codes(&w), "");

@@ -24,14 +24,17 @@ pub(super) fn checks(c: &Cluster<'_>, listened: Duration, out: &mut HealthCheckM
         let text = format!("no steward has run since {}", schedule::timestamp(lease.time));
         return out.add("STEWARD_DOWN", HealthStatus::Warn, text, 1, Vec::new());
     }
+
     let mut by_code: BTreeMap<String, Vec<Check>> = BTreeMap::new();
     for check in c.stored::<Checks>(keys::STATE).into_iter().flat_map(|state| state.checks) {
         by_code.entry(check.code.clone()).or_default().push(check);
     }
+
     // The steward learns of that only at its next scrape.
     if c.options.get(MONITORING).is_some_and(|on| on == "false") {
         by_code.remove(UNWATCHED);
     }
+
     for (code, all) in by_code {
         let severity =
             if all.iter().any(|check| check.is_error) { HealthStatus::Err } else { HealthStatus::Warn };

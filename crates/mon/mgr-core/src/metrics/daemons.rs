@@ -42,10 +42,12 @@ pub fn mons(p: &mut Page, c: &Cluster<'_>) {
             ("rank", rank.as_str()),
             ("ceph_version", metadata_value(metadata, "ceph_version")),
         ];
+
         p.untyped("mon_metadata", "MON Metadata", &labels, 1.0);
         let in_quorum = f64::from(u8::from(c.quorum.contains(name)));
         p.gauge("mon_quorum_status", "Monitors in quorum", &labels[..1], in_quorum);
     }
+
     let active = &c.mgrmap.active_name;
     if !active.is_empty() {
         let daemon = format!("mgr.{active}");
@@ -67,6 +69,7 @@ pub fn osds(p: &mut Page, mgr: &Manager, c: &Cluster<'_>) {
         let on = f64::from(u8::from(m.has_flag(bit)));
         p.untyped(&format!("osd_flag_{name}"), &format!("OSD Flag {name}"), &[], on);
     }
+
     let pgs = mgr.pgmap.pgs_by_osd();
     for o in m.osds() {
         let daemon = format!("osd.{o}");
@@ -76,6 +79,7 @@ pub fn osds(p: &mut Page, mgr: &Manager, c: &Cluster<'_>) {
         p.untyped("osd_in", "OSD status in", &d, f64::from(u8::from(m.is_in(o))));
         osd_metadata(p, c, o, &daemon);
         p.gauge("osd_numpg", "Placement groups", &d, pgs.get(&o).map_or(0, |n| n.0) as f64);
+
         if let Some(s) = mgr.pgmap.osds.get(&o) {
             osd_stat(p, s, &d);
         }
@@ -99,6 +103,7 @@ fn osd_metadata(p: &mut Page, c: &Cluster<'_>, o: OsdId, daemon: &str) {
         ("public_addr", public.as_str()),
         ("ceph_version", metadata("ceph_version")),
     ];
+
     p.untyped("osd_metadata", "OSD Metadata", &labels, 1.0);
     let node = metadata("bluestore_bdev_dev_node");
     if !node.is_empty() && node != "unknown" {
@@ -138,6 +143,7 @@ pub fn mdss(p: &mut Page, c: &Cluster<'_>) {
             ("metadata_pool", meta.as_str()),
             ("name", m.fs_name.as_str()),
         ];
+
         p.untyped("fs_metadata", "FS Metadata", &labels, 1.0);
         for i in m.mds_info.values() {
             let metadata = c.mds_metadata.get(&i.global_id.to_string());

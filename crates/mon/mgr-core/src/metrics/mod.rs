@@ -35,16 +35,19 @@ impl Manager {
             HealthStatus::Warn => 1.0,
             HealthStatus::Err => 2.0,
         };
+
         p.untyped("health_status", "Cluster health status", &[], status);
         for (code, c) in checks.iter() {
             let labels = [("name", code.as_str()), ("severity", c.severity.name())];
             p.gauge("health_detail", "healthcheck status by type (0=inactive, 1=active)", &labels, 1.0);
         }
+
         for d in self.daemons.values().filter(|d| d.slow.is_reported) {
             let labels = [("type", "SLOW_OPS"), ("ceph_daemon", d.name.as_str())];
             let help = "Health metrics for Ceph daemons";
             p.gauge("daemon_health_metrics", help, &labels, d.slow.number as f64);
         }
+
         let slow: u64 = self.daemons.values().map(|d| d.slow.number).sum();
         let help = "OSD or Monitor requests taking a long time to process";
         p.gauge("healthcheck_slow_ops", help, &[], slow as f64);
@@ -53,6 +56,7 @@ impl Manager {
     /// Everything that daemons count. A daemon cannot add to the metrics that this page has already.
     fn counter_metrics(&self, p: &mut Page) {
         let taken = p.names();
+
         // (Of two sessions of one daemon the newer one speaks.)
         let daemons: BTreeMap<&str, &Counters> =
             self.daemons.values().map(|d| (d.name.as_str(), &d.counters)).collect();
@@ -64,12 +68,14 @@ impl Manager {
                     0 => r.value as f64,
                     _ => r.value as f64 / 1e9,
                 };
+
                 let stat = if kind.bits & (COUNTER | LONG_RUN_AVG) != 0 { "counter" } else { "gauge" };
                 let mut add = |name: &str, stat, what: &str, value| {
                     if !taken.contains(name) {
                         p.add(name, stat, &format!("{}{what}", kind.about), &labels, value);
                     }
                 };
+
                 if kind.bits & LONG_RUN_AVG == 0 {
                     add(&name, stat, "", value);
                 } else {
@@ -91,6 +97,7 @@ mod tests {
         let mut w = World::new(3, 4);
         w.rename_pool("a\"b");
         w.report();
+
         let text = w.mgr.metrics(&w.cluster(), &HealthCheckMap::default(), HealthStatus::Warn);
         for line in [
             "ceph_health_status 1.0",
@@ -103,6 +110,7 @@ mod tests {
             assert!(text.lines().any(|l| l == line), "no {line} in:\n{text}");
         }
         assert!(text.contains(r#"name="a\"b""#), "labels are quoted");
+
         // Every series has its type before it, once.
         for l in text.lines().filter(|l| !l.starts_with('#') && !l.is_empty()) {
             let name = l.split(['{', ' ']).next().unwrap_or_default();

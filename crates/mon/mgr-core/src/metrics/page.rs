@@ -20,19 +20,24 @@ impl Page {
         let labels = if list.is_empty() { String::new() } else { format!("{{{}}}", list.join(",")) };
         series.2.push(format!("ceph_{name}{labels} {value:?}"));
     }
+
     pub fn gauge(&mut self, name: &str, help: &str, labels: &[(&str, &str)], value: f64) {
         self.add(name, "gauge", help, labels, value);
     }
+
     pub fn untyped(&mut self, name: &str, help: &str, labels: &[(&str, &str)], value: f64) {
         self.add(name, "untyped", help, labels, value);
     }
+
     pub fn counter(&mut self, name: &str, help: &str, labels: &[(&str, &str)], value: f64) {
         self.add(name, "counter", help, labels, value);
     }
+
     /// Names that are on the page, without `ceph_`.
     pub fn names(&self) -> BTreeSet<String> {
         self.0.keys().filter_map(|n| n.strip_prefix("ceph_")).map(str::to_owned).collect()
     }
+
     pub fn text(self) -> String {
         let mut out = String::new();
         for (name, (kind, help, lines)) in self.0 {
@@ -40,6 +45,7 @@ impl Page {
             let _ = write!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
             lines.iter().for_each(|l| out += &format!("{l}\n"));
         }
+
         out
     }
 }

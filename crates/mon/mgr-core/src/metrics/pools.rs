@@ -54,11 +54,13 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
     p.gauge("cluster_total_bytes", &df("total_bytes"), &[], sum.total as f64);
     p.gauge("cluster_total_used_bytes", &df("total_used_bytes"), &[], sum.used() as f64);
     p.gauge("cluster_total_used_raw_bytes", &df("total_used_raw_bytes"), &[], sum.used_raw() as f64);
+
     for (id, pool) in m.pools.iter() {
         let num = id.to_string();
         let l = [("pool_id", num.as_str())];
         let name = m.pool_name(*id).unwrap_or("");
         let kind = if pool.is_erasure() { "erasure" } else { "replicated" };
+
         let description = match shards::data_shards(m, pool) {
             k if pool.is_erasure() => format!("ec:{k}+{}", pool.size.saturating_sub(k)),
             _ => format!("replica:{}", pool.size),
@@ -71,6 +73,7 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
             ("compression_mode", "none"),
         ];
         p.untyped("pool_metadata", "POOL Metadata", &labels, 1.0);
+
         let s = pgmap.pool_stat(*id).stats.sum;
         let space = pool_space(pgmap, m, *id);
         let mut g = |n: &str, v: f64| p.gauge(&format!("pool_{n}"), &format!("DF pool {n}"), &l, v);
@@ -78,6 +81,7 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
         g("stored_raw", space.stored_raw as f64);
         g("max_avail", space.avail as f64);
         g("avail_raw", space.raw_avail as f64);
+
         g("bytes_used", space.used as f64);
         g("percent_used", space.percent.into());
         g("objects", s.num_objects.max(0) as f64);
@@ -86,15 +90,18 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
         g("dirty", s.num_objects_dirty.max(0) as f64);
         g("quota_bytes", pool.quota_max_bytes as f64);
         g("quota_objects", pool.quota_max_objects as f64);
+
         let mut c = |n: &str, v: f64| p.counter(&format!("pool_{n}"), &format!("DF pool {n}"), &l, v);
         c("rd", s.num_rd.max(0) as f64);
         c("rd_bytes", s.num_rd_kb.max(0) as f64 * 1024.0);
         c("wr", s.num_wr.max(0) as f64);
         c("wr_bytes", s.num_wr_kb.max(0) as f64 * 1024.0);
+
         // (Stock calls the label so in this one.)
         let own = [("poolid", num.as_str())];
         let repaired = s.num_objects_repaired.max(0) as f64;
         p.counter("pool_objects_repaired", "Number of objects repaired in a pool", &own, repaired);
+
         let r = pgmap.pool_rates(*id);
         for (n, v) in [
             ("recovering_objects_per_sec", r.rec_objects),
@@ -112,6 +119,7 @@ pub fn pgs(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
     for id in m.pools.keys() {
         by.entry(*id).or_default();
     }
+
     for (pg, s) in &pgmap.pgs {
         let (total, states) = by.entry(pg.pool).or_default();
         *total += 1;
@@ -122,6 +130,7 @@ pub fn pgs(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
             }
         }
     }
+
     for (id, (total, states)) in by {
         let num = id.to_string();
         let l = [("pool_id", num.as_str())];
@@ -131,6 +140,7 @@ pub fn pgs(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
             p.gauge(&format!("pg_{name}"), &format!("PG {name} per Pool"), &l, n as f64);
         }
     }
+
     let sum = pgmap.total();
     for (n, v) in [
         ("num_objects_degraded", sum.num_objects_degraded),

@@ -23,20 +23,24 @@ impl PgMap {
             for child in was.pg_num..is.pg_num {
                 changed.extend([child, is.ancestor_of(child, was.pg_num)]);
             }
+
             for source in (is.pg_num..was.pg_num).rev() {
                 self.merge_report(*id, source);
                 changed.push(parent_seed(source));
             }
+
             if was.pending_merge() != is.pending_merge() {
                 let pairs = [was.pending_merge(), is.pending_merge()].into_iter().flatten();
                 changed.extend(pairs.flat_map(<[u32; 2]>::from));
             }
+
             if was.pgp_num != is.pgp_num || upmaps_differ {
                 changed.extend(
                     (0..is.pg_num)
                         .filter(|seed| has_moved(old, was, new, is, PgId { pool: *id, seed: *seed })),
                 );
             }
+
             let pgs =
                 changed.into_iter().filter(|seed| *seed < is.pg_num).map(|seed| PgId { pool: *id, seed });
             self.outdated.extend(pgs.map(|pg| (pg, new.epoch)));

@@ -37,6 +37,7 @@ impl Action {
             Action::MigrationAbort => "migrate abort",
         }
     }
+
     /// By its name in a task.
     pub fn read(name: &str) -> Option<Action> {
         Action::ALL.into_iter().find(|a| a.name() == name)

@@ -37,15 +37,18 @@ pub(super) fn add(
         "migration commit" => (Action::MigrationCommit, "image_spec"),
         _ => (Action::MigrationAbort, "image_spec"),
     };
+
     let spec = ImageSpec::read(c, &a.request.str(argument).ok_or_else(|| missing(argument))?)?;
     if !(a.may_use)(&spec.pool, &spec.namespace) {
         let why = format!("not authorized on pool={}, namespace={}", spec.pool, spec.namespace);
         return Err((Errno::EACCES, why));
     }
+
     let at = spec.pool_namespace(c)?;
     if !mgr.rbd.knows(c, at.pool) {
         return not_ready();
     }
+
     let request = TaskRequest { token: a.token, action, spec, at: at.clone() };
     let image = request.spec.image.clone();
     let job = match action {
@@ -90,13 +93,16 @@ fn add_found(
         Err(e) if in_trash => return Err((e, rbd(e, "error retrieving image from trash"))),
         Err(e) => return Err((e, rbd(e, &format!("error opening image {}", request.spec.image)))),
     };
+
     let refs = request.refs(image.as_ref().map(|i| i.id.clone()));
     if let Some(answer) = answer_of_same(mgr, &refs, request.token) {
         return answer;
     }
+
     if !in_trash {
         request.check(image.as_ref())?;
     }
+
     let id = c.new_id();
     let message = request.message();
     let task = mgr.rbd.tasks.add(request.at.clone(), refs, message, id.clone(), request.token);

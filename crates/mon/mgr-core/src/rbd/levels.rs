@@ -30,6 +30,7 @@ impl Kind {
         }
     }
 }
+
 const KINDS: [Kind; 2] = [Kind::Purge, Kind::MirrorSnapshot];
 
 pub(super) fn run(
@@ -40,6 +41,7 @@ pub(super) fn run(
 ) -> Later {
     let s = &mut mgr.rbd;
     let kind = KINDS[usize::from(a.request.prefix.starts_with("rbd mirror "))];
+
     // (A command may set the option and the next one come before that is committed.)
     s.follow_option(c);
     let new = Cell::new(None);
@@ -48,6 +50,7 @@ pub(super) fn run(
         new.set((!is_there).then_some(pool));
         is_there
     };
+
     let find = |at: &PoolNamespace, name: &str| {
         // The name may be another image's by now.
         new.set(Some(at.pool));
@@ -56,6 +59,7 @@ pub(super) fn run(
         };
         s.mirrored.iter().find(is_it).map(|(_, image)| image.id.clone())
     };
+
     let level =
         Level::read(c, &a.request.text("level_spec"), knows, (kind == Kind::MirrorSnapshot).then_some(&find));
     if let (Some(pool), false) = (new.get(), a.looked_up) {
@@ -64,12 +68,14 @@ pub(super) fn run(
         s.begin(Job::ReadPool(pool), Purpose::Command(pool, a), out);
         return Ok(None);
     }
+
     let level = level?;
     let pool = level.pool.and_then(|p| c.osdmap.pool_name(p)).unwrap_or_default();
     let namespace = level.namespace.as_deref().unwrap_or_default();
     if !(a.may_use)(pool, namespace) {
         return Err((Errno::EACCES, format!("not authorized on pool={pool}, namespace={namespace}")));
     }
+
     match a.request.prefix.rsplit(' ').next().unwrap_or_default() {
         "list" => {
             let table = if kind == Kind::Purge { &s.purges } else { &s.mirror_snapshots };
@@ -92,6 +98,7 @@ fn change(
     if level.pool.is_some_and(|pool| !s.knows(c, pool)) {
         return not_ready();
     }
+
     let mut schedule = s.table(kind).get(&level);
     let start = a.request.text("start_time");
     let invalid = |why: String| -> Failure { (Errno::EINVAL, why) };
@@ -101,9 +108,11 @@ fn change(
         None if adds => return Err(missing("interval")),
         None => schedule = Schedule::default(),
     }
+
     let value = (!schedule.is_empty()).then(|| schedule.text());
     let key = level.key();
     s.table(kind).set(level.clone(), schedule, c.now);
+
     let Some(pool) = level.pool else {
         match value {
             Some(text) => out.set_option(option, &text),
@@ -111,10 +120,12 @@ fn change(
         }
         return Ok(Some(Output::default()));
     };
+
     if let Some(PoolState::Read(_, read)) = s.pools.get_mut(&pool) {
         // Its namespaces count from now on.
         *read = Utime::ZERO;
     }
+
     let at = PoolNamespace { pool, namespace: String::new() };
     let job = Job::Keep { at, object, key, value };
     s.begin(job, Purpose::Schedule(a.token, pool, object), out);
@@ -165,6 +176,7 @@ impl Support {
                 );
             }
         }
+
         let primary =
             self.mirrored.iter().filter(|(_, image)| kind == Kind::MirrorSnapshot && image.is_primary);
         members.extend(primary.map(|(level, _)| level.clone()));
@@ -177,6 +189,7 @@ impl Support {
             let json = |(time, image)| json!({"image": self.name(c, image), "schedule_time": time});
             return json!({"scheduled_images": Vec::from_iter(self.mirror_snapshots.turns(level).into_iter().map(json))});
         }
+
         let json = |(time, member): (String, &Level)| {
             let PoolNamespace { pool, namespace } = member.pool_namespace()?;
             let id = pool.0.to_string();
@@ -194,6 +207,7 @@ pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects)
     if s.purges.is_empty() && s.mirror_snapshots.is_empty() {
         return;
     }
+
     let mut old = Vec::new();
     for (pool, known) in &mut s.pools {
         if let PoolState::Read(_, at) = known
@@ -204,6 +218,7 @@ pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects)
             old.push(*pool);
         }
     }
+
     for pool in old {
         s.begin(Job::ReadPool(pool), Purpose::Namespaces(pool), out);
     }
@@ -218,6 +233,7 @@ pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEff
         if s.table(kind).is_empty() || running >= kind.facts().2 {
             continue;
         }
+
         s.follow_members(c, kind);
         for _ in running..kind.facts().2 {
             let table = if kind == Kind::Purge { &mut s.purges } else { &mut s.mirror_snapshots };

@@ -65,6 +65,7 @@ impl Image {
         if secs == 0 || secs > FORGET.as_secs() {
             return 0.0;
         }
+
         let rate = numbers[at] as f64 / secs as f64;
         match OPS_OF[at] {
             Some(ops) => rate / self.rate(ops).max(1.0),
@@ -104,6 +105,7 @@ fn literal(text: &str) -> String {
         }
         out.push(c);
     }
+
     out
 }
 
@@ -116,6 +118,7 @@ fn query(scope: &Scope) -> LoadQuery {
             (format!("^({})$", pool.0), namespace)
         }
     };
+
     let object = r"^(?:rbd|journal)_data\.(?:([0-9]+)\.)?([^.]+)\.".to_owned();
     let key = [(key::POOL, pool), (key::NAMESPACE, namespace), (key::OBJECT, object)];
     let key = key.into_iter().map(|(kind, regex)| KeyPart { kind, regex }).collect();
@@ -143,6 +146,7 @@ impl Loads {
     pub fn has_capacity(&self, scope: &Scope) -> bool {
         self.active.len() < QUERIES_MAX || self.active.contains_key(scope)
     }
+
     /// Somebody wants to know. True when that is new to the OSDs.
     pub fn add_query(&mut self, scope: &Scope, now: Utime) -> bool {
         if let Some(a) = self.active.get_mut(scope) {
@@ -152,6 +156,7 @@ impl Loads {
         if self.active.len() >= QUERIES_MAX {
             return false;
         }
+
         let new =
             ActiveQuery { query: query(scope), last: now, fresh: BTreeMap::new(), images: BTreeMap::new() };
         self.active.insert(scope.clone(), new);
@@ -165,6 +170,7 @@ impl Loads {
             if report.counters != KINDS {
                 continue;
             }
+
             for (key, packed) in &report.groups {
                 let (Some(image), Ok(numbers)) = (image_of(key), unpack(&report.counters, packed)) else {
                     continue;
@@ -184,11 +190,13 @@ impl Loads {
         if self.active.is_empty() {
             self.names.clear();
         }
+
         if now.since(self.stepped) >= STEP {
             self.stepped = now;
             self.names.retain(|_, names| names.as_ref().is_none_or(|n| now.since(n.read) < NAMES_OLD));
             self.active.values_mut().for_each(|a| a.step(now.sec.into()));
         }
+
         self.active.len() != before
     }
 
@@ -200,6 +208,7 @@ impl Loads {
             Some(None) => false,
             Some(Some(names)) => !names.by_id.contains_key(id),
         };
+
         let namespaces: BTreeSet<PoolNamespace> =
             images.filter(is_new).map(|(pool_namespace, _)| pool_namespace.clone()).collect();
         namespaces.iter().for_each(|p| drop(self.names.insert(p.clone(), None)));
@@ -224,6 +233,7 @@ impl Loads {
         if let Some(a) = self.active.get(scope) {
             images.extend(a.images.iter().map(|(k, i)| (i.rate(sort_by), k, i)));
         }
+
         images.sort_by(|a, b| b.0.total_cmp(&a.0));
         let mut pools = Vec::<String>::new();
         let mut shown = Vec::new();
@@ -236,17 +246,21 @@ impl Loads {
                 "" => pool.to_owned(),
                 namespace => format!("{pool}/{namespace}"),
             };
+
             let number = |at: usize| if rates { json!(image.rate(at)) } else { json!(image.sum[at]) };
             if (0..KINDS.len()).all(|at| if rates { image.rate(at) == 0.0 } else { image.sum[at] == 0 }) {
                 continue;
             }
+
             let at = pools.iter().position(|p| *p == pool).unwrap_or(pools.len());
             if at == pools.len() {
                 pools.push(pool);
             }
+
             let numbers: Vec<Value> = (0..KINDS.len()).map(number).collect();
             shown.push(json!({ format!("{at}/{name}"): numbers }));
         }
+
         let pools: Map<String, Value> =
             pools.into_iter().enumerate().map(|(at, p)| (at.to_string(), p.into())).collect();
         let label = if rates { "stat" } else { "counter" };
@@ -266,6 +280,7 @@ impl ActiveQuery {
                 image.sum.iter_mut().zip(numbers).for_each(|(s, n)| *s = s.saturating_add(n));
             }
         }
+
         for image in self.images.values_mut().filter(|i| i.now.is_some_and(|(at, _)| at < now)) {
             image.before = image.now.replace((now, [0; 6]));
         }
@@ -294,6 +309,7 @@ mod tests {
         let mut now = Utime::from_secs(1000);
         assert!(l.add_query(&all, now) && !l.add_query(&all, now));
         assert_eq!(l.queries().values().next().unwrap().len(), 6);
+
         let pool_namespace = PoolNamespace { pool: POOL, namespace: "ns".into() };
         for _ in 0..2 {
             // Two OSDs have objects of the image.
@@ -303,14 +319,18 @@ mod tests {
             now = now + STEP;
             assert!(!l.tick(now));
         }
+
         assert_eq!(l.nameless(), std::slice::from_ref(&pool_namespace));
         assert!(l.nameless().is_empty());
         l.named(pool_namespace, [("ab".to_owned(), "image".to_owned())].into(), now);
+
         let v = l.show(&w.cluster(), &all, 0, true);
         assert_eq!(v["pool_descriptors"], json!({"0": "p/ns"}));
         assert_eq!(v["stats"], json!([{"0/image": [3.0, 0.0, 1638.4, 0.0, 500.0, 0.0]}]));
+
         let v = l.show(&w.cluster(), &all, 0, false);
         assert_eq!(v["counters"], json!([{"0/image": [30, 0, 16384, 0, 15000, 0]}]));
+
         // An idle image has no rates, and keeps its sums.
         l.tick(now + STEP);
         assert_eq!(l.show(&w.cluster(), &all, 0, true)["stats"], json!([]));
@@ -325,12 +345,14 @@ mod tests {
         l.take(&report(&all, "1", "ab", [1; 6]));
         l.add_query(&all, Utime::from_secs(1));
         l.take(&report(&all, "x", "ab", [1; 6]));
+
         let mut short = report(&all, "", "ab", [1; 6]);
         let groups = &mut short.values_mut().next().unwrap().groups;
         groups.values_mut().for_each(|p| *p = p.slice(..9));
         l.take(&short);
         groups_with_odd_keys(&mut l, &all);
         assert!(l.active[&all].fresh.is_empty());
+
         l.take(&report(&all, "", "ab", [1; 6]));
         let (pool_namespace, _) = l.active[&all].fresh.keys().next().unwrap();
         assert_eq!(pool_namespace.pool, PoolId(5), "the object's own pool");

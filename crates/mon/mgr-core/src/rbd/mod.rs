@@ -62,6 +62,7 @@ pub(crate) fn submit(
     deferred: DeferredCommand,
 ) {
     mgr.rbd.read_pools(c, out);
+
     // (Loads are nothing that pools keep.)
     let waits = mgr.rbd.is_reading(c.now) && !deferred.request.prefix.starts_with("rbd perf ");
     match (waits, mgr.rbd.has_capacity()) {
@@ -113,6 +114,7 @@ impl Manager {
             Purpose::Turn(member) => drop(self.rbd.busy.remove(&member)),
             Purpose::Names(pool_namespace) => perf::named(self, c, pool_namespace, result),
         }
+
         self.go_on_with_images(c, out);
     }
 

@@ -24,6 +24,7 @@ pub(super) fn run(
         let why = format!("not authorized on pool={pool}, namespace={namespace}");
         return Err((Errno::EACCES, why));
     }
+
     let scope: Scope = match spec {
         None => None,
         Some((pool, namespace)) => {
@@ -32,15 +33,18 @@ pub(super) fn run(
             Some((id, namespace))
         }
     };
+
     let sort_by = COUNTERS.iter().position(|name| *name == sort_by);
     let sort_by =
         sort_by.ok_or_else(|| (Errno::EINVAL, format!("'{}' is not in list", a.request.text("sort_by"))))?;
     if !mgr.rbd.loads.has_capacity(&scope) {
         return Err((Errno::EAGAIN, "too many questions about loads at a time".to_owned()));
     }
+
     if mgr.rbd.loads.add_query(&scope, c.now) {
         tell_osds(mgr, out);
     }
+
     let rates = a.request.prefix.ends_with("stats");
     Ok(Some(line(python(&mgr.rbd.loads.show(c, &scope, sort_by, rates)))))
 }

@@ -23,9 +23,11 @@ fn interval(text: &str) -> Result<u64, String> {
         "d" => Some(DAY),
         _ => None,
     };
+
     let is_number = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
     let number = digits.parse::<u64>().ok().filter(|_| is_number);
     let minutes = number.zip(unit).and_then(|(n, unit)| n.checked_mul(unit));
+
     // (Stock takes an interval of nothing, and its thread that purges dies of it.)
     let minutes = minutes.filter(|m| (1..=MINUTES_MAX).contains(m));
     minutes.ok_or_else(|| format!("Invalid interval ({text})"))
@@ -45,6 +47,7 @@ struct Start {
     text: String,
     minutes: u64,
 }
+
 impl PartialEq for Start {
     fn eq(&self, other: &Start) -> bool {
         self.minutes == other.minutes
@@ -57,6 +60,7 @@ impl Start {
         if text.is_empty() {
             return Ok(None);
         }
+
         let bad = |why: &str| format!("Invalid start time {text}: {why}: {text}");
         let unclear = || bad("Unknown string format");
         let time = text.trim();
@@ -65,11 +69,13 @@ impl Start {
             Some(_) => return Err(unclear()),
             None => time,
         };
+
         let (time, zone) = match time.find(['Z', '+', '-']) {
             Some(at) => time.split_at(at),
             None => (time, ""),
         };
         let parts: Vec<&str> = time.trim_end().split(':').collect();
+
         let number = |t: &str| t.parse::<u64>().ok().filter(|_| (1..=2).contains(&t.len()));
         let (hour, minute) = match parts[..] {
             [h, m] => (number(h), number(m)),
@@ -78,6 +84,7 @@ impl Start {
             }
             _ => return Err(unclear()),
         };
+
         let (hour, minute) = hour.zip(minute).ok_or_else(unclear)?;
         if hour > 23 {
             return Err(bad("hour must be in 0..23"));
@@ -85,6 +92,7 @@ impl Start {
         if minute > 59 {
             return Err(bad("minute must be in 0..59"));
         }
+
         let (offset, zone) = offset(zone).ok_or_else(unclear)?;
         let text = format!("{hour:02}:{minute:02}:00{zone}");
         Ok(Some(Start { text, minutes: hour * 60 + minute + offset }))
@@ -104,11 +112,13 @@ fn offset(zone: &str) -> Option<(u64, String)> {
     if zone == "Z" {
         return Some((0, "+00:00".to_owned()));
     }
+
     let (sign, digits) = zone.split_at(1);
     let digits = digits.replace(':', "");
     if !matches!(digits.len(), 2 | 4) || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }
+
     let number = |t: &str| if t.is_empty() { Some(0) } else { t.parse::<u64>().ok() };
     let hours = number(&digits[..2])?;
     let minutes = number(&digits[2..])?;
@@ -132,12 +142,15 @@ impl Schedule {
             let every = item["interval"].as_str().unwrap_or_default();
             let _ = all.add(every, item["start_time"].as_str().unwrap_or_default());
         }
+
         all
     }
+
     /// The same, to be kept.
     pub fn text(&self) -> String {
         python_indented(&self.json())
     }
+
     /// As commands show it.
     pub fn json(&self) -> Value {
         let item = |(every, start): &(u64, Option<Start>)| json!({"interval": interval_text(*every), "start_time": start.as_ref().map(|s| &s.text)});
@@ -147,6 +160,7 @@ impl Schedule {
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
+
     pub fn add(&mut self, every: &str, start: &str) -> Result<(), String> {
         let item = (interval(every)?, Start::read(start)?);
         if !self.items.contains(&item) {
@@ -155,8 +169,10 @@ impl Schedule {
             }
             self.items.push(item);
         }
+
         Ok(())
     }
+
     pub fn remove(&mut self, every: &str, start: &str) -> Result<(), String> {
         let item = (interval(every)?, Start::read(start)?);
         self.items.retain(|i| *i != item);
@@ -191,6 +207,7 @@ mod tests {
             "[\n    {\n        \"interval\": \"2d\",\n        \"start_time\": \"10:20:00+02:00\"\n    }\n]";
         assert_eq!(of(&[("2d", "2020-01-01T10:20:30+02:00")]).text(), text);
         assert_eq!(Schedule::read(text).text(), text);
+
         let shown =
             of(&[("60", ""), ("1h", ""), ("90m", "10:00Z"), ("15", "14:07"), ("48h", "9:05:59.5-0130")]);
         let shown: Vec<String> = shown.json().as_array().unwrap().iter().map(ToString::to_string).collect();
@@ -201,6 +218,7 @@ mod tests {
             r#"{"interval":"2d","start_time":"09:05:00-01:30"}"#,
         ];
         assert_eq!(shown, want);
+
         for broken in ["", "{}", "[1]", r#"[{"interval":"0d","start_time":null}]"#, r#"[{"interval":5}]"#] {
             assert!(Schedule::read(broken).is_empty(), "{broken}");
         }
@@ -216,11 +234,13 @@ mod tests {
         }
         assert_eq!(no("1d", "99:00"), "Invalid start time 99:00: hour must be in 0..23: 99:00");
         assert_eq!(no("1d", "9:60"), "Invalid start time 9:60: minute must be in 0..59: 9:60");
+
         for bad in
             ["now", "12", "1:2:3:4", "10:00+", "10:00+99:00", "10:00*", "2020-1-1 10:00", "ü:00", "1:2:é"]
         {
             assert_eq!(no("1d", bad), format!("Invalid start time {bad}: Unknown string format: {bad}"));
         }
+
         assert_eq!(s, of(&[("1d", "")]));
         s.remove("24h", "").unwrap();
         assert!(s.is_empty());
@@ -235,6 +255,7 @@ mod tests {
             assert!(next > now && next.is_multiple_of(60));
             format!("{}", types::Utime::from_secs(next as u32))[..16].to_owned()
         };
+
         assert_eq!(at(&[("1m", "")]), "2026-12-22T12:28");
         assert_eq!(at(&[("90m", "")]), "2026-12-22T13:30");
         assert_eq!(at(&[("15m", "14:07")]), "2026-12-22T12:37");
@@ -242,6 +263,7 @@ mod tests {
         assert_eq!(at(&[("1d", "10:00+02:00")]), "2026-12-23T12:00");
         assert_eq!(at(&[("1d", "10:00"), ("1h", "")]), "2026-12-22T13:00");
         assert_eq!(Schedule::default().next_run(now), None);
+
         // On the minute of a run it is the next one's turn.
         assert_eq!(of(&[("1h", "")]).next_run(3600), Some(7200));
     }

@@ -21,6 +21,7 @@ impl ImageSpec {
         let Some(image) = parts.last().filter(|i| !bad && !i.contains('@')) else {
             return Err((Errno::EINVAL, format!("Invalid image spec: {text}")));
         };
+
         let default = || c.options.get("rbd_default_pool").map_or("rbd", String::as_str);
         let pool = if parts.len() > 1 { parts[0] } else { default() };
         let namespace = if parts.len() > 2 { parts[1] } else { "" };
@@ -32,6 +33,7 @@ impl ImageSpec {
         Ok(PoolNamespace { pool, namespace: self.namespace.clone() })
     }
 }
+
 impl std::fmt::Display for ImageSpec {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.namespace.as_str() {
@@ -79,6 +81,7 @@ impl Level {
             if text.is_empty() {
                 return Ok(Level::default());
             }
+
             let unclear = || format!("failed to parse {text}");
             let (pool, rest) = text.split_once('/').filter(|(p, _)| !p.is_empty()).ok_or_else(unclear)?;
             let (namespace, image) = match rest.split_once('/') {
@@ -91,6 +94,7 @@ impl Level {
             if !image.is_empty() && find.is_none() {
                 return Err(format!("invalid name {text}: image level is not allowed"));
             }
+
             let id = c.osdmap.pool_by_name(pool).ok_or_else(|| format!("pool {pool} does not exist"))?;
             if !is_for_images(c, id) {
                 return Err(format!("{pool} is not an RBD pool"));
@@ -101,6 +105,7 @@ impl Level {
             let Some(find) = find.filter(|_| !image.is_empty()) else {
                 return Ok(Level { pool: Some(id), namespace: namespace.map(str::to_owned), image: None });
             };
+
             let at = PoolNamespace { pool: id, namespace: namespace.unwrap_or_default().to_owned() };
             let found =
                 find(&at, image).ok_or_else(|| format!("image {image} is not in snapshot mirror mode"))?;
@@ -113,6 +118,7 @@ impl Level {
     pub fn of(at: PoolNamespace, image: Option<String>) -> Level {
         Level { pool: Some(at.pool), namespace: Some(at.namespace), image }
     }
+
     /// Its namespace, unless it is wider.
     pub fn pool_namespace(&self) -> Option<PoolNamespace> {
         Some(PoolNamespace { pool: self.pool?, namespace: self.namespace.clone()? })
@@ -123,22 +129,26 @@ impl Level {
         if key.is_empty() {
             return Some(Level::default());
         }
+
         let mut parts = key.split('/').map(str::to_owned);
         let pool = parts.next()?.parse().ok().filter(|id| *id > 0)?;
         let level = Level { pool: Some(PoolId(pool)), namespace: parts.next(), image: parts.next() };
         parts.next().is_none().then_some(level)
     }
+
     /// The same key.
     pub fn key(&self) -> String {
         let parts = [self.pool.map(|pool| pool.0.to_string()), self.namespace.clone(), self.image.clone()];
         Vec::from_iter(parts.into_iter().flatten()).join("/")
     }
+
     /// As commands name it, without its image.
     pub fn name(&self, c: &Cluster<'_>) -> String {
         let pool = self.pool.and_then(|p| c.osdmap.pool_name(p)).map(|p| format!("{p}/"));
         let namespace = self.namespace.as_ref().filter(|name| !name.is_empty() || self.image.is_none());
         pool.unwrap_or_default() + &namespace.map(|name| format!("{name}/")).unwrap_or_default()
     }
+
     /// The next wider level.
     pub fn above(&self) -> Option<Level> {
         let mut wider = self.clone();
@@ -146,6 +156,7 @@ impl Level {
             wider.image.take().is_some() || wider.namespace.take().is_some() || wider.pool.take().is_some();
         has_lost.then_some(wider)
     }
+
     /// True for a part of `other` that is not all of it.
     pub fn is_in(&self, other: &Level) -> bool {
         std::iter::successors(self.above(), Level::above).any(|level| level == *other)
@@ -169,9 +180,11 @@ mod tests {
         assert_eq!(read("a").as_deref(), Ok("rbd/a"));
         assert_eq!(read("p/a").as_deref(), Ok("p/a"));
         assert_eq!(read("p/n/a").as_deref(), Ok("p/n/a"));
+
         for bad in ["", "/", "p//a", "p/a@s", "p/", "a/b/c/d"] {
             assert_eq!(read(bad), Err((Errno::EINVAL, format!("Invalid image spec: {bad}"))));
         }
+
         let spec = ImageSpec::read(&w.cluster(), "q/a").unwrap();
         let text = "[errno 2] RADOS object not found (error opening pool 'q')";
         assert_eq!(spec.pool_namespace(&w.cluster()), Err((Errno::ENOENT, text.to_owned())));
@@ -183,6 +196,7 @@ mod tests {
         assert_eq!(pool_spec(""), Ok(None));
         assert_eq!(pool_spec("p"), some("p", None));
         assert_eq!(pool_spec("p/n"), some("p", Some("n")));
+
         for bad in ["/", "p/", "p/n/x", "/n"] {
             assert_eq!(pool_spec(bad), Err((Errno::EINVAL, format!("Invalid pool spec: {bad}"))));
         }
@@ -197,11 +211,13 @@ mod tests {
         };
         let not = |t: &str, why: &str| Err(format!("Invalid level spec {t}: {why}"));
         assert_eq!(read(&w, "p/"), not("p/", "p is not an RBD pool"));
+
         w.for_images();
         let is = |key: &str, name: &str| Ok((key.to_owned(), name.to_owned()));
         assert_eq!(read(&w, ""), is("", ""));
         assert_eq!(read(&w, "p/"), is("1", "p/"));
         assert_eq!(read(&w, "p//"), is("1/", "p//"));
+
         assert_eq!(read(&w, "p/ns/"), is("1/ns", "p/ns/"));
         assert_eq!(read(&w, "p"), not("p", "failed to parse p"));
         assert_eq!(read(&w, "/"), not("/", "failed to parse /"));
@@ -220,6 +236,7 @@ mod tests {
         }
         assert!(!level("1/n").is_in(&level("2")) && !level("1").is_in(&level("1")));
         assert_eq!(level("1").pool, Some(POOL));
+
         for bad in ["x", "1/n/image/x", "-1", "0", "/"] {
             assert_eq!(Level::of_key(bad), None, "{bad}");
         }

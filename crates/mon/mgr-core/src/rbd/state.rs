@@ -86,6 +86,7 @@ impl Support {
     pub(crate) fn load_queries(&self) -> LoadQueries {
         self.loads.queries()
     }
+
     /// An OSD's answers to them.
     pub(crate) fn take_loads(&mut self, reports: &LoadReports) {
         self.loads.take(reports);
@@ -103,11 +104,13 @@ impl Support {
     pub(super) fn read_pools(&mut self, c: &Cluster<'_>, out: &mut ManagerEffects) {
         self.pools.retain(|pool, _| is_for_images(c, *pool));
         self.mirrored.retain(|level, _| level.pool.is_some_and(|pool| self.pools.contains_key(&pool)));
+
         let needs_reading = |pool: &PoolId| match self.pools.get(pool) {
             None => is_for_images(c, *pool),
             Some(PoolState::Failed(at)) => c.now.since(*at) >= READ_AGAIN,
             _ => false,
         };
+
         let new: Vec<PoolId> = c.osdmap.pools.keys().copied().filter(needs_reading).collect();
         for pool in new {
             self.pools.insert(pool, PoolState::Reading(c.now));
@@ -119,14 +122,17 @@ impl Support {
     pub(super) fn has_capacity(&self) -> bool {
         self.held.len() < HELD_MAX
     }
+
     /// True while commands had better wait.
     pub(super) fn is_reading(&self, now: Utime) -> bool {
         self.pools.values().any(|k| matches!(k, PoolState::Reading(since) if now.since(*since) < READ_MAX))
     }
+
     /// True for a pool whose tasks and schedules are known. One that is not for images has none.
     pub(super) fn knows(&self, c: &Cluster<'_>, pool: PoolId) -> bool {
         matches!(self.pools.get(&pool), Some(PoolState::Read(..))) || !is_for_images(c, pool)
     }
+
     pub(super) fn has_namespace(&self, pool: PoolId, name: &str) -> bool {
         matches!(self.pools.get(&pool), Some(PoolState::Read(all, _)) if all.contains(name))
     }
@@ -145,6 +151,7 @@ impl Support {
                 }
             }
         }
+
         self.take_mirrored(pool, kept.mirrored);
     }
 

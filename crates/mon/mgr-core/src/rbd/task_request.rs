@@ -27,6 +27,7 @@ impl TaskRequest {
             id: if in_trash { Some(self.spec.image.clone()) } else { id },
         }
     }
+
     pub fn message(&self) -> String {
         match self.action {
             Action::Flatten => format!("Flattening image {}", self.spec),
@@ -48,6 +49,7 @@ impl TaskRequest {
                 false => (Errno::EINVAL, rbd(Errno::EINVAL, &format!("Image {spec} is not migrating"))),
             });
         }
+
         match found {
             None => Err(no_image(format!("Image {spec} does not exist"))),
             Some(i) if action == Action::Flatten && !i.has_parent => {

@@ -41,6 +41,7 @@ impl Refs {
             id: text("image_id"),
         })
     }
+
     /// As stock writes it.
     pub fn json(&self) -> Value {
         let action = self.action.name();
@@ -49,8 +50,10 @@ impl Refs {
         for (key, text) in more.into_iter().filter_map(|(k, t)| Some((k, t.as_ref()?))) {
             v[key] = text.as_str().into();
         }
+
         v
     }
+
     /// True for the refs of an image that may have gone meanwhile, with its id.
     fn is(&self, requested: &Refs) -> bool {
         match &requested.id {
@@ -114,9 +117,11 @@ impl Task {
         if let Some(why) = &self.failure {
             v["retry_message"] = why.as_str().into();
         }
+
         if self.attempts > 0 {
             v["retry_attempts"] = self.attempts.into();
         }
+
         match &self.state {
             State::Waits(until) if !until.is_zero() => {
                 v["retry_time"] = until.to_string().trim_end_matches("+0000").into();
@@ -127,9 +132,11 @@ impl Task {
             }
             _ => {}
         }
+
         if self.canceled {
             v["canceled"] = true.into();
         }
+
         v
     }
 
@@ -160,6 +167,7 @@ impl Tasks {
         if !self.loaded.insert(pool) {
             return;
         }
+
         for (namespace, text) in kept {
             let Some(task) = Task::read(PoolNamespace { pool, namespace }, &text) else { continue };
             self.sequence = self.sequence.max(task.sequence);
@@ -194,6 +202,7 @@ impl Tasks {
     pub fn get(&mut self, id: &str) -> Option<&mut Task> {
         self.all.get_mut(id)
     }
+
     /// All, in the order in which they were added.
     pub fn list(&self) -> Vec<&Task> {
         let mut all: Vec<&Task> = self.all.values().collect();
@@ -212,6 +221,7 @@ impl Tasks {
                 next.insert(t.at.pool, t);
             }
         }
+
         next.into_values().map(|t| t.id.clone()).collect()
     }
 
@@ -236,6 +246,7 @@ mod tests {
     fn at(pool: PoolId) -> PoolNamespace {
         PoolNamespace { pool, namespace: String::new() }
     }
+
     fn refs(image: &str, id: Option<&str>) -> Refs {
         Refs {
             action: Action::Remove,
@@ -245,6 +256,7 @@ mod tests {
             id: id.map(str::to_owned),
         }
     }
+
     fn add(t: &mut Tasks, pool: PoolId, image: &str) -> String {
         let id = format!("{}-{image}", pool.0);
         t.add(at(pool), refs(image, Some("1")), format!("Removing image p/{image}"), id.clone(), 0);
@@ -264,13 +276,16 @@ mod tests {
             vec![(String::new(), KEPT.into()), (String::new(), bad.into()), ("n".into(), "[".into())],
         );
         assert_eq!(t.list().len(), 1);
+
         let task = t.get("df951916-d94f-48ef-9535-59ffa4da403f").unwrap();
         assert_eq!((python(&task.json()), task.key()), (KEPT.to_owned(), "0000000000000005".to_owned()));
+
         let why = "[errno 16] RBD image is busy (error removing image)";
         task.failed(Utime { sec: 1_797_942_355, nsec: 859_980_000 }, why.into());
         let shown = python(&task.json());
         let more = r#", "retry_message": "[errno 16] RBD image is busy (error removing image)", "retry_attempts": 1, "retry_time": "2026-12-22T12:26:25.859980"}"#;
         assert_eq!(shown, KEPT[..KEPT.len() - 1].to_owned() + more);
+
         task.state = State::Runs(JobId(1), 0.81);
         assert!(
             python(&task.json()).ends_with(r#""retry_attempts": 1, "in_progress": true, "progress": 0.81}"#)
@@ -286,14 +301,17 @@ mod tests {
         let b = add(&mut t, ONE, "b");
         let c = add(&mut t, PoolId(2), "c");
         assert_eq!(t.due(now), [a.clone(), c.clone()]);
+
         t.get(&a).unwrap().state = State::Runs(JobId(1), 0.0);
         assert_eq!(t.due(now), std::slice::from_ref(&c));
         t.get(&a).unwrap().failed(now, "busy".into());
         assert_eq!(t.due(now), [b.clone(), c.clone()]);
+
         t.get(&b).unwrap().state = State::Ends(None);
         assert_eq!(t.due(now + RETRY), std::slice::from_ref(&c));
         t.remove(&b, true);
         assert_eq!(t.due(now + RETRY), [a.clone(), c]);
+
         // Each failure more makes the wait longer, up to five minutes.
         let waits = |t: &mut Tasks| {
             t.get(&a).unwrap().failed(now, "busy".into());
@@ -313,11 +331,13 @@ mod tests {
         assert_eq!(t.find(&refs("a", None)).unwrap().id, a);
         t.remove(&a, true);
         assert_eq!(t.find(&refs("a", None)).unwrap().id, a, "it was done a moment ago");
+
         for n in 0..DONE_MAX {
             let id = add(&mut t, ONE, &format!("n{n}"));
             t.remove(&id, true);
         }
         assert!(t.find(&refs("a", None)).is_none());
+
         let b = add(&mut t, ONE, "b");
         t.remove(&b, false);
         assert!(t.find(&refs("b", None)).is_none(), "it failed: who asks again wants it done again");

@@ -58,14 +58,17 @@ pub(super) fn rados(e: Errno, what: &str) -> String {
 pub(super) fn no_image(text: String) -> Failure {
     (Errno::ENOENT, rbd(Errno::ENOENT, &text))
 }
+
 /// A pool that does not exist.
 pub(super) fn no_pool(name: &str) -> Failure {
     (Errno::ENOENT, rados(Errno::ENOENT, &format!("error opening pool '{name}'")))
 }
+
 /// An argument that is not there: stock's module answers the name of the key alone.
 pub(super) fn missing(name: &str) -> Failure {
     (Errno::ENOENT, format!("'{name}'"))
 }
+
 /// Nobody knows yet what is kept in the pools.
 pub(super) fn not_ready<T>() -> Result<T, Failure> {
     Err((Errno::EAGAIN, "rbd_support module is not ready, try again".to_owned()))

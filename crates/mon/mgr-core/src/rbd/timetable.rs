@@ -22,10 +22,12 @@ impl Timetable {
     pub fn is_empty(&self) -> bool {
         self.levels.is_empty()
     }
+
     /// The schedule of a level itself.
     pub fn get(&self, level: &Level) -> Schedule {
         self.levels.get(level).cloned().unwrap_or_default()
     }
+
     /// Gives a level another schedule, or none. What is due already stays so.
     pub fn set(&mut self, level: Level, schedule: Schedule, now: Utime) {
         match schedule.is_empty() {
@@ -34,6 +36,7 @@ impl Timetable {
         }
         self.due.retain(|_, at| *at <= now.sec.into());
     }
+
     /// Forgets the schedules of a pool.
     pub fn forget(&mut self, pool: PoolId) {
         self.levels.retain(|level, _| level.pool != Some(pool));
@@ -88,6 +91,7 @@ impl Timetable {
         let namespace = level.namespace.clone().filter(|name| !name.is_empty() || level.image.is_some());
         let level = Level { namespace, ..level.clone() };
         let shown = self.due.iter().filter(|(member, _)| **member == level || member.is_in(&level));
+
         let time = |at: u64| {
             let time = Utime::from_secs(u32::try_from(at).unwrap_or(u32::MAX)).to_string();
             format!("{}:00", time.get(..16).unwrap_or_default().replace('T', " "))
@@ -107,11 +111,13 @@ mod tests {
     fn level(key: &str) -> Level {
         Level::of_key(key).unwrap()
     }
+
     fn every(interval: &str) -> Schedule {
         let mut s = Schedule::default();
         s.add(interval, "").unwrap();
         s
     }
+
     fn turns(table: &Timetable, key: &str) -> String {
         let all = table
             .turns(&level(key))
@@ -129,16 +135,20 @@ mod tests {
         for (key, interval) in [("1", "1h"), ("1/a", "1m"), ("1/b/i", "10m")] {
             p.set(level(key), every(interval), now);
         }
+
         p.follow(members.clone(), now);
         let all = "1/a@12:28 1/b/i@12:30 1/@13:00 1/b@13:00";
         assert_eq!([turns(&p, ""), turns(&p, "1/"), turns(&p, "1/a")], [all, all, "1/a@12:28"]);
         assert_eq!(p.take_due(now, &idle), None);
+
         let now = now + Duration::from_secs(60);
         assert_eq!(p.take_due(now, &members), None);
         assert_eq!((p.take_due(now, &idle), p.take_due(now, &idle)), (Some(level("1/a")), None));
+
         // After its run it gets its next turn; one that is gone gets none.
         p.follow([level("1/a")].into(), now);
         assert_eq!(turns(&p, ""), "1/a@12:29");
+
         p.set(level("1/a"), Schedule::default(), now);
         p.follow(members, now);
         assert_eq!(turns(&p, "1/a"), "1/a@13:00");
@@ -153,6 +163,7 @@ mod tests {
         for key in ["", "1", "1/", "1/ns"] {
             p.set(level(key), every("1d"), now);
         }
+
         let list = |p: &Timetable, key: &str| {
             let all = p.list(&level(key), |_| Some(String::new()));
             Vec::from_iter(all.as_object().unwrap().keys().map(|key| format!("[{key}]"))).concat()
@@ -160,6 +171,7 @@ mod tests {
         assert_eq!(list(&p, ""), "[][1][1/][1/ns]");
         assert_eq!(list(&p, "1"), "[1][1/][1/ns]");
         assert_eq!([list(&p, "1/ns"), list(&p, "1/ns/i"), list(&p, "1/x")], ["[1/ns]", "[1/ns]", "[1]"]);
+
         p.set(level("1"), Schedule::default(), now);
         assert_eq!([list(&p, "1/x"), list(&p, "1")], ["[]", "[][1/][1/ns]"]);
     }

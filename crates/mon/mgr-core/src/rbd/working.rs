@@ -33,6 +33,7 @@ pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEff
             end(mgr, c, &id, None);
             continue;
         }
+
         let name = task.refs.name.clone();
         let image = task.refs.id.clone();
         let job = Job::Work {
@@ -41,6 +42,7 @@ pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEff
             name: name.unwrap_or_default(),
             id: image.unwrap_or_default(),
         };
+
         let job = mgr.rbd.begin(job, Purpose::Work(id.clone()), out);
         if let Some(task) = mgr.rbd.tasks.get(&id) {
             task.state = State::Runs(job, 0.0);
@@ -107,6 +109,7 @@ pub(super) fn ended(
         // (Everybody was told so already, and its key is gone.)
         return drop(mgr.rbd.tasks.remove(id, false));
     }
+
     let why = match result {
         Ok(_) => None,
         // The worker lost its connection.
@@ -150,12 +153,14 @@ pub(super) fn cancel(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffect
     if let State::Runs(job, _) = task.state {
         out.jobs.push(WorkerRequest::End(job));
     }
+
     // (It is too late for one whose work is done.)
     if !task.canceled && !matches!(task.state, State::Ends(_)) {
         task.canceled = true;
         let why = Some("Operation canceled".to_owned());
         progress::ended(&mut mgr.progress, c, id, &task.message, refs(task), why);
     }
+
     let job = Job::Keep { at: task.at.clone(), object: TASKS, key: task.key(), value: None };
     mgr.rbd.begin(job, Purpose::Cancel(token, id.to_owned()), out);
 }
@@ -174,5 +179,6 @@ pub(super) fn canceled(
             mgr.rbd.tasks.remove(id, false);
         }
     }
+
     out.answers.push((token, result.map(|_| Output::default()).map_err(|e| (e, rados(e, NOT_KEPT)))));
 }

@@ -42,6 +42,7 @@ pub fn summary(m: &FsMap) -> String {
             }
         }
     }
+
     let mut by_state: BTreeMap<i32, usize> = BTreeMap::new();
     let mut by_rank: BTreeMap<(i32, i32), (i32, String)> = BTreeMap::new();
     for (gid, fscid) in &m.mds_roles {
@@ -51,6 +52,7 @@ pub fn summary(m: &FsMap) -> String {
             by_rank.insert((*fscid, i.rank), (i.state, format!("{}={}", i.name, state_text(i))));
         }
     }
+
     if (1..=RANKS_NAMED_MAX).contains(&by_rank.len()) {
         let mut named: BTreeMap<String, String> = BTreeMap::new();
         for ((fscid, rank), (st, text)) in by_rank {
@@ -61,15 +63,19 @@ pub fn summary(m: &FsMap) -> String {
                 *n -= 1;
             }
         }
+
         let list: Vec<String> = named.into_iter().map(|(k, v)| format!("{k}={v}")).collect();
         let _ = write!(s, " {{{}}}", list.join(","));
     }
+
     for (st, n) in by_state.into_iter().filter(|(_, n)| *n > 0) {
         let _ = write!(s, " {n} {}", state::name(st));
     }
+
     for (n, what) in lost_ranks(m) {
         let _ = write!(s, ", {n} {what}");
     }
+
     s
 }
 
@@ -90,6 +96,7 @@ pub fn summary_json(m: &FsMap) -> Value {
         v.insert("in".into(), f.mds_map.in_ranks.len().into());
         v.insert("max".into(), f.mds_map.max_mds.into());
     }
+
     let by_rank: Vec<Value> = m
         .mds_roles
         .iter()
@@ -99,11 +106,13 @@ pub fn summary_json(m: &FsMap) -> Value {
             json!({"filesystem_id": fscid, "rank": i.rank, "name": i.name, "status": state_text(i), "gid": gid})
         })
         .collect();
+
     v.insert("by_rank".into(), by_rank.into());
     v.insert("up:standby".into(), m.standby_daemons.len().into());
     for (n, what) in lost_ranks(m) {
         v.insert(what.into(), n.into());
     }
+
     Value::Object(v)
 }
 
@@ -112,19 +121,23 @@ pub fn daemons_line(m: &FsMap) -> Option<String> {
     if m.filesystems.is_empty() {
         return None;
     }
+
     let sum = |f: &dyn Fn(&Filesystem) -> usize| m.filesystems.values().map(f).sum::<usize>();
     let mut s = format!("{}/{} daemons up", sum(&|f| f.mds_map.up.len()), sum(&|f| f.mds_map.in_ranks.len()));
     let failed = sum(&|f| f.mds_map.failed.len());
     if failed > 0 {
         let _ = write!(s, " ({failed} failed)");
     }
+
     if !m.standby_daemons.is_empty() {
         let _ = write!(s, ", {} standby", m.standby_daemons.len());
     }
+
     let hot = sum(&|f| f.mds_map.num_in_state(state::STANDBY_REPLAY));
     if hot > 0 {
         let _ = write!(s, ", {hot} hot standby");
     }
+
     Some(s)
 }
 
@@ -133,6 +146,7 @@ pub fn volumes_line(m: &FsMap) -> String {
     if m.filesystems.is_empty() {
         return String::new();
     }
+
     let mut healthy = 0;
     let mut recovering = 0;
     let mut failed = 0;
@@ -151,14 +165,17 @@ pub fn volumes_line(m: &FsMap) -> String {
             healthy += 1;
         }
     }
+
     let mut s = format!("    volumes: {healthy}/{} healthy", m.filesystems.len());
     for (n, what) in [(recovering, "recovering"), (failed, "failed"), (stopped, "stopped")] {
         if n > 0 {
             let _ = write!(s, ", {n} {what}");
         }
     }
+
     if damaged > 0 {
         let _ = write!(s, "; {damaged} damaged");
     }
+
     s + "\n"
 }

@@ -41,10 +41,12 @@ pub fn client_rate(r: &Rates) -> Option<String> {
     if !r.client_active() {
         return None;
     }
+
     let mut s = String::new();
     if r.rd_bytes > 0 {
         s.push_str(&format!("{}/s rd, ", byte_u(r.rd_bytes)));
     }
+
     if r.wr_bytes > 0 {
         s.push_str(&format!("{}/s wr, ", byte_u(r.wr_bytes)));
     }
@@ -57,13 +59,16 @@ pub fn recovery_rate(r: &Rates) -> Option<String> {
     if !r.recovery_active() {
         return None;
     }
+
     let mut s = format!("{}/s", byte_u(r.rec_bytes));
     if r.rec_keys > 0 {
         s.push_str(&format!(", {} keys/s", si_u(r.rec_keys)));
     }
+
     if r.rec_objects > 0 {
         s.push_str(&format!(", {} objects/s", si_u(r.rec_objects)));
     }
+
     Some(s)
 }
 
@@ -74,9 +79,11 @@ pub fn rate_lines(pgmap: &PgMap) -> Vec<(&'static str, String)> {
     if let Some(s) = client_rate(&r) {
         out.push(("client", s));
     }
+
     if let Some(s) = recovery_rate(&r) {
         out.push(("recovery", s));
     }
+
     out
 }
 
@@ -95,9 +102,11 @@ pub fn pg_bars(pgmap: &PgMap) -> String {
     if unknown > 0.0 {
         lines.push(format!("{:.3}% pgs unknown", unknown * 100.0));
     }
+
     if inactive > 0.0 {
         lines.push(format!("{:.3}% pgs not active", inactive * 100.0));
     }
+
     lines.extend(recovery_lines(&pgmap.total()));
     let states = pgmap.states_by_count();
     let width = states.iter().map(|(n, _)| n.to_string().len()).max().unwrap_or(1);
@@ -105,6 +114,7 @@ pub fn pg_bars(pgmap: &PgMap) -> String {
     if lines.is_empty() {
         return "\n".to_owned();
     }
+
     lines.join("\n             ") + "\n"
 }
 
@@ -119,13 +129,16 @@ pub fn pgmap_json(m: &PgMap, map: &OsdMap) -> Value {
         "num_objects": sum.num_objects, "data_bytes": sum.num_bytes, "bytes_used": space.used_raw(),
         "bytes_avail": space.available, "bytes_total": space.total,
     });
+
     let (unknown, inactive) = ratios(m);
     if unknown > 0.0 {
         v["unknown_pgs_ratio"] = json!(f64::from(unknown));
     }
+
     if inactive > 0.0 {
         v["inactive_pgs_ratio"] = json!(f64::from(inactive));
     }
+
     recovery_json(&sum, &mut v);
     let r = m.rates();
     rates_json(&r, &mut v);
@@ -139,12 +152,15 @@ pub fn rates_json(r: &Rates, v: &mut Value) {
         v["recovering_bytes_per_sec"] = r.rec_bytes.into();
         v["recovering_keys_per_sec"] = r.rec_keys.into();
     }
+
     if r.rd_bytes > 0 {
         v["read_bytes_sec"] = r.rd_bytes.into();
     }
+
     if r.wr_bytes > 0 {
         v["write_bytes_sec"] = r.wr_bytes.into();
     }
+
     if r.client_active() {
         v["read_op_per_sec"] = r.rd_ops.into();
         v["write_op_per_sec"] = r.wr_ops.into();

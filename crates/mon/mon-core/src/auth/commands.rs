@@ -46,11 +46,13 @@ fn caps_arg(a: &CommandRequest) -> Result<BTreeMap<String, String>, Fail> {
     if !list.len().is_multiple_of(2) {
         return Err((Errno::EINVAL, "bad capabilities request; odd number of arguments".into()));
     }
+
     let mut m = BTreeMap::new();
     for pair in list.chunks(2) {
         check_cap(&pair[0], &pair[1]).map_err(|e| (Errno::EINVAL, e))?;
         m.insert(pair[0].clone(), pair[1].clone());
     }
+
     Ok(m)
 }
 
@@ -77,6 +79,7 @@ fn ls(v: &View, a: &CommandRequest) -> Answer {
         let list: Vec<Value> = all.iter().map(|(n, e)| entity_json(n, e)).collect();
         return as_json(a, &json!({"auth_dump": list}));
     }
+
     let mut out = String::new();
     for (n, e) in &all {
         out.push_str(&format!("{n}\n\tkey: {}\n", e.key.to_base64()));
@@ -87,6 +90,7 @@ fn ls(v: &View, a: &CommandRequest) -> Answer {
             out.push_str(&format!("\tcaps: [{s}] {c}\n"));
         }
     }
+
     text_outs(out, "installed auth entries:\n")
 }
 
@@ -111,6 +115,7 @@ fn export(v: &View, a: &CommandRequest) -> Answer {
         o.outs = format!("export auth(key={})", e.key.to_base64());
         return Ok(o);
     }
+
     let all = listed(v);
     let list: Vec<Value> = all.iter().map(|(n, e)| entity_json(n, e)).collect();
     let mut o =
@@ -153,6 +158,7 @@ pub(crate) fn add_or_match(
         }
         return Ok(e);
     }
+
     let key = CryptoKey::generate(KeyType::Aes, &*v.env);
     let e = make_entity(key, caps);
     auth.entities.set(name.to_owned(), e.clone());
@@ -183,11 +189,13 @@ fn add(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
         if !caps.is_empty() && !e.caps.is_empty() {
             return fail(Errno::EINVAL, "caps cannot be specified both in keyring and in command");
         }
+
         if caps.is_empty() {
             caps = caps_of(&e);
         }
         key = Some(e.key);
     }
+
     if let Some(e) = auth.entities.get(&name) {
         if let Some(k) = &key
             && !k.same_secret(&e.key)
@@ -200,8 +208,10 @@ fn add(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
         if let Some((s, _)) = caps.iter().find(|(s, c)| e.caps_text(s).as_ref() != Some(c)) {
             return fail(Errno::EINVAL, format!("entity {name} exists but cap {s} does not match"));
         }
+
         return done("");
     }
+
     let key = key.unwrap_or_else(|| CryptoKey::generate(KeyType::Aes, &*v.env));
     auth.entities.set(name.clone(), make_entity(key, &caps));
     done(format!("added key for {name}"))
@@ -233,6 +243,7 @@ fn rotatable(auth: &auth::Pending<'_>, a: &CommandRequest) -> Result<(String, En
         let why = "the monitors know each other by the key in their keyring files; it is not rotated here";
         return Err((Errno::EINVAL, format!("{name}: {why}")));
     }
+
     let e = auth.entities.get(&name).cloned();
     e.map(|e| (name.clone(), e)).ok_or((Errno::ENOENT, format!("entity {name} does not exist")))
 }
@@ -263,6 +274,7 @@ fn clear_pending(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> 
     if e.pending_key.is_empty() {
         return done("no pending key");
     }
+
     e.pending_key = CryptoKey::default();
     auth.entities.set(name, e);
     done("")
@@ -273,6 +285,7 @@ fn commit_pending(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) ->
     if e.pending_key.is_empty() {
         return done("no pending key");
     }
+
     e.key = std::mem::take(&mut e.pending_key);
     auth.entities.set(name, e);
     done("")
@@ -282,10 +295,12 @@ fn import(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer 
     if a.input.is_empty() {
         return fail(Errno::EINVAL, "auth import: no data supplied");
     }
+
     let parsed = std::str::from_utf8(&a.input).ok().and_then(parse_keyring).filter(|l| !l.is_empty());
     let Some(list) = parsed else {
         return fail(Errno::EINVAL, "error decoding keyring cannot parse buffer: Malformed input");
     };
+
     // All or nothing: an import replaces principals, and must not take away what their keyring does not speak
     // of.
     for (name, e) in &list {
@@ -298,8 +313,10 @@ fn import(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer 
             return fail(Errno::EINVAL, format!("auth import: no key for {}", key_name(name)));
         }
     }
+
     for (name, e) in list {
         auth.entities.set(key_name(&name), e);
     }
+
     done("imported keyring")
 }

@@ -27,6 +27,7 @@ impl Ids {
     pub fn new(name: &str, incarnation: u64) -> Ids {
         Ids { name: name.to_owned(), incarnation, next: 0, end: 0 }
     }
+
     /// Takes over a range that a committed batch reserves for this life.
     pub fn commit(&mut self, batch: &Batch) {
         if let Some(Some(v)) = batch.changes.get(&format!("{GID_RANGE}{}", self.name))
@@ -36,14 +37,17 @@ impl Ids {
             (self.next, self.end) = (start, end);
         }
     }
+
     /// This process's life.
     pub fn incarnation(&self) -> u64 {
         self.incarnation
     }
+
     /// When few ids are left: the life that wants more.
     pub fn refill_request(&self) -> Option<u64> {
         (self.end - self.next < LOW).then_some(self.incarnation)
     }
+
     /// A new id, if one is reserved.
     pub fn give(&mut self) -> Option<u64> {
         (self.next < self.end).then(|| {

@@ -30,11 +30,13 @@ pub fn keyring_text(name: &str, e: &EntityAuth, with_caps: bool) -> String {
     if !e.pending_key.is_empty() {
         out.push_str(&format!("\tpending key = {}\n", e.pending_key.to_base64()));
     }
+
     if with_caps {
         for (s, c) in caps_of(e) {
             out.push_str(&format!("\tcaps {s} = \"{}\"\n", c.replace('\\', "\\\\").replace('"', "\\\"")));
         }
     }
+
     out
 }
 

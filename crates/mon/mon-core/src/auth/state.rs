@@ -49,6 +49,7 @@ impl State {
             gid_max: stored.get(GID_KEY).and_then(|b| Decoder::new(b).u64().ok()).unwrap_or(GID_FIRST),
         }
     }
+
     /// Takes over a committed batch; true when logins may see something else now.
     pub fn commit(&mut self, batch: &Batch) -> bool {
         let entities = self.entities.commit(batch);
@@ -59,14 +60,17 @@ impl State {
                 None => drop(self.bad_caps.remove(name)),
             }
         }
+
         let rotating = self.rotating.commit(batch);
         if let Some(Some(v)) = batch.changes.get(GID_KEY)
             && let Ok(max) = Decoder::new(v).u64()
         {
             self.gid_max = max;
         }
+
         entities || rotating
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_auth<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
@@ -77,14 +81,17 @@ impl State {
             skipped_ids: &mut work.skipped_ids,
         }
     }
+
     /// A principal.
     pub fn entity(&self, name: &AuthName) -> Option<EntityAuth> {
         self.entities.get(&key_name(name)).cloned()
     }
+
     /// A service's secrets.
     pub fn rotating(&self, service: u32) -> Option<RotatingSecrets> {
         self.rotating.get(&service.to_string()).cloned()
     }
+
     /// Principals in stock's order: by type's number (mon, mds, osd, client, mgr), then by id.
     pub fn sorted(&self) -> Vec<(String, EntityAuth)> {
         let mut v: Vec<(AuthName, String, EntityAuth)> = self
@@ -131,11 +138,13 @@ impl Pending<'_> {
     pub fn reserve_global_ids(&mut self, name: &str, incarnation: u64) {
         self.id_requests.insert(name.to_owned(), incarnation);
     }
+
     /// Leaves out the ids that lost monitors may have reserved without our knowledge. With a reused id, an
     /// OSD would take a new client's write for a repeat.
     pub fn skip_global_ids(&mut self) {
         *self.skipped_ids = GID_SKIP;
     }
+
     /// A principal's pending key was used, and replaces its key.
     pub fn take_pending(&mut self, name: &str, proof: &[u8; 32]) {
         if let Some(mut e) = self.entities.get(name).cloned()
@@ -144,6 +153,7 @@ impl Pending<'_> {
             self.entities.set(name.to_owned(), e);
         }
     }
+
     /// Rotates secrets that ended.
     pub fn rotate(&mut self, config: &AuthConfig, env: &dyn Env) {
         let mut data = KeyServerData::default();
@@ -152,12 +162,14 @@ impl Pending<'_> {
                 data.rotating_secrets.insert(service, v);
             }
         }
+
         if data.rotate(config, env) {
             for (service, v) in data.rotating_secrets {
                 self.rotating.set(service.to_string(), v);
             }
         }
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_auth(&mut self, batch: &mut Batch) {
         self.entities.encode_pending(batch);
@@ -167,6 +179,7 @@ impl Pending<'_> {
             batch.put(format!("{GID_RANGE}{name}"), encoded(&((max, max + GID_BATCH), incarnation)));
             max += GID_BATCH;
         }
+
         if max != self.gid_max {
             batch.put(GID_KEY, encoded(&max));
         }

@@ -116,6 +116,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
     let mut keys: Vec<(String, String)> =
         v.config.values.iter().map(|(k, v)| (k.clone(), v.clone())).collect();
     keys.sort_by_key(|(k, _)| sort_key(k));
+
     let mut list = Vec::new();
     let mut t = table();
     for (k, v) in &keys {
@@ -133,6 +134,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
                 None => {}
             }
         }
+
         list.push(j);
         let indent = "  ".repeat(w.depth());
         t.row([
@@ -144,6 +146,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
             if runtime { "".into() } else { "*".into() },
         ]);
     }
+
     render(a, &Value::Array(list), || t.to_string())
 }
 
@@ -152,6 +155,7 @@ fn get(v: &View, a: &CommandRequest) -> Answer {
     let parsed = Who::parse(&w).ok_or((Errno::EINVAL, format!("unrecognized entity '{w}'")))?;
     let entity = parsed.section;
     let all = v.config.effective(&entity, &ConfigLocation::of(&v.osd.map.crush, &entity, ""));
+
     if let Some(key) = a.str("key") {
         let key = options::normalize(&key);
         if key == "fsid" {
@@ -163,6 +167,7 @@ fn get(v: &View, a: &CommandRequest) -> Answer {
             (None, None) => fail(Errno::ENOENT, format!("unrecognized key '{key}'")),
         };
     }
+
     let mut out = Map::new();
     let mut t = table();
     for (o, (who, value)) in &all {
@@ -179,13 +184,16 @@ fn get(v: &View, a: &CommandRequest) -> Answer {
                 None => {}
             }
         }
+
         out.insert(
             o.clone(),
             json!({"value": value, "section": who.section, "mask": mask, "can_update_at_runtime": runtime}),
         );
+
         let ro = if runtime { "" } else { "*" };
         t.row([who.section.clone(), who.mask.clone(), level.into(), o.clone(), value.to_owned(), ro.into()]);
     }
+
     render(a, &Value::Object(out), || t.to_string())
 }
 
@@ -204,6 +212,7 @@ fn log(v: &View, a: &CommandRequest) -> Answer {
         if !c.name.is_empty() {
             plain.push_str(&format!(" {}", c.name));
         }
+
         plain.push('\n');
         let mut changes = Vec::new();
         for (k, old, new) in &c.diff {
@@ -215,16 +224,19 @@ fn log(v: &View, a: &CommandRequest) -> Answer {
                 plain.push_str(&format!("- {k} = {o}\n"));
                 j["previous_value"] = o.into();
             }
+
             if let Some(v) = new {
                 plain.push_str(&format!("+ {k} = {v}\n"));
                 j["new_value"] = v.into();
             }
             changes.push(j);
         }
+
         list.push(
             json!({"version": n, "timestamp": c.stamp.to_string(), "name": c.name, "changes": changes}),
         );
     }
+
     render(a, &Value::Array(list), || plain)
 }
 
@@ -241,11 +253,13 @@ fn reset(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answ
              versions",
         );
     };
+
     let mut back: std::collections::BTreeMap<String, Option<String>> = Default::default();
     for (_, c) in v.config.history.iter().rev().filter(|(k, _)| k.parse().is_ok_and(|n: u64| n > to)) {
         // Older changes come later and win.
         back.extend(c.diff.iter().map(|(key, old, _)| (key.clone(), old.clone())));
     }
+
     let now = v.now;
     config.change(now, &format!("reset to {to} ---"), back.into_iter().collect());
     done("")
@@ -279,6 +293,7 @@ fn assimilate(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) ->
         (Errno::EINVAL, format!("parse error: invalid UTF-8 found at line {line}"))
     })?;
     let file = ConfFile::parse(text).map_err(|e| (Errno::EINVAL, format!("parse error: {e}")))?;
+
     let mut changes = Vec::new();
     let mut rest = String::new();
     for (section, lines) in &file.sections {
@@ -294,10 +309,12 @@ fn assimilate(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) ->
                 _ => left += &format!("\t{name} = {value}\n"),
             }
         }
+
         if !left.is_empty() {
             rest += &format!("\n[{section}]\n{left}");
         }
     }
+
     let now = v.now;
     config.change(now, "assimilate-conf", changes);
     Ok(Output { outs: String::new(), data: rest.into_bytes(), ret: 0 })
@@ -308,10 +325,12 @@ fn assimilated(name: &str, value: &str) -> Option<String> {
     if name.starts_with("mgr/") {
         return Some(value.to_owned());
     }
+
     let opt = options::find(name)?;
     if opt.flags.split(',').any(|f| matches!(f, "no_mon_update" | "cluster_create")) {
         return None;
     }
+
     options::check(&opt, value).ok()
 }
 
@@ -329,6 +348,7 @@ fn key_set(_: &View, keys: &mut state::Keys<'_>, a: &CommandRequest) -> Answer {
         Some(v) => Bytes::from(v),
         None => a.input.clone(),
     };
+
     if value.len() > KEY_VALUE_MAX {
         let n = value.len();
         return fail(
@@ -338,6 +358,7 @@ fn key_set(_: &View, keys: &mut state::Keys<'_>, a: &CommandRequest) -> Answer {
             ),
         );
     }
+
     keys.set(key.clone(), value);
     done(format!("set {key}"))
 }
@@ -350,17 +371,20 @@ fn key_swap(_: &View, keys: &mut state::Keys<'_>, a: &CommandRequest) -> Answer 
     if a.input.len() > INPUT_MAX {
         return fail(Errno::EFBIG, format!("the changes have more than {INPUT_MAX} bytes"));
     }
+
     let changes: BTreeMap<String, Option<String>> = serde_json::from_slice(&a.input)
         .map_err(|_| (Errno::EINVAL, "the input is no JSON object of texts and nulls".to_owned()))?;
     if keys.get(&key).map(|value| &value[..]) != a.str("old").as_deref().map(str::as_bytes) {
         return fail(Errno::ECANCELED, format!("key '{key}' has another value"));
     }
+
     for (key, value) in changes {
         match value {
             Some(value) => keys.set(key, value.into()),
             None => keys.remove(&key),
         }
     }
+
     done("")
 }
 
@@ -393,9 +417,11 @@ fn key_dump(v: &View, a: &CommandRequest) -> Answer {
         };
         m.insert(k.clone(), shown.into());
     }
+
     let mut o = as_json(a, &Value::Object(m))?;
     if a.format() == Format::Plain {
         o.outs = String::new();
     }
+
     Ok(o)
 }

@@ -32,6 +32,7 @@ fn as_json(o: &Opt) -> Value {
     put("name", o.name.into());
     put("type", o.type_name().into());
     put("level", o.level.into());
+
     put("desc", desc.into());
     put("long_desc", long.into());
     put("default", typed(o, o.default));
@@ -39,9 +40,11 @@ fn as_json(o: &Opt) -> Value {
     put("tags", json!(list(o.tags)));
     put("services", json!(list(o.services)));
     put("see_also", json!(list(o.see_also)));
+
     if o.type_name() == "str" {
         put("enum_values", json!(list(o.choices)));
     }
+
     put("min", typed(o, o.min));
     put("max", typed(o, o.max));
     put("can_update_at_runtime", o.runtime.into());
@@ -59,18 +62,22 @@ fn as_text(o: &Opt) -> String {
     if !o.choices.is_empty() {
         t += &format!("  Possible values:  {}\n", o.choices.replace(',', " "));
     }
+
     if !o.min.is_empty() {
         t += &format!("  Minimum: {}\n  Maximum: {}\n", o.min, o.max);
     }
+
     t += &format!("  Can update at runtime: {}\n", o.runtime);
     for (name, values) in [("Services", o.services), ("Tags", o.tags), ("See also", o.see_also)] {
         if !values.is_empty() {
             t += &format!("  {name}: [{values}]\n");
         }
     }
+
     if !long.is_empty() {
         t += &format!("\n{long}\n");
     }
+
     t
 }
 

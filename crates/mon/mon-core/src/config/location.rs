@@ -23,12 +23,15 @@ impl ConfigLocation {
         if host.is_empty() {
             return ConfigLocation::default();
         }
+
         let mut buckets = vec![("host".to_owned(), host.to_owned())];
         if let Some(id) = crush.item_id(host) {
             buckets.extend(crush.above(id));
         }
+
         ConfigLocation { class: String::new(), buckets }
     }
+
     /// How closely a mask fits; `None` where it does not. No mask at all is the loosest.
     pub(crate) fn fit(&self, mask: &str) -> Option<Reverse<usize>> {
         let mut fit = usize::MAX;
@@ -40,6 +43,7 @@ impl ConfigLocation {
             };
             fit = fit.min(at);
         }
+
         Some(Reverse(fit))
     }
 }

@@ -25,6 +25,7 @@ pub struct Change {
     /// Full key, old and new value.
     pub diff: Vec<(String, Option<String>, Option<String>)>,
 }
+
 impl Encode for Change {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -39,6 +40,7 @@ impl Encode for Change {
         });
     }
 }
+
 impl Decode for Change {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("config change", 1)?;
@@ -69,6 +71,7 @@ impl State {
         state.of_manager = state.values_for("mgr", &ConfigLocation::default());
         state
     }
+
     /// Takes over a committed batch; true when values changed.
     pub fn commit(&mut self, batch: &Batch) -> bool {
         self.history.commit(batch);
@@ -78,10 +81,12 @@ impl State {
         }
         changed
     }
+
     /// The values for `entity` at this place, by option.
     pub fn values_for(&self, entity: &str, location: &ConfigLocation) -> BTreeMap<String, String> {
         self.effective(entity, location).into_iter().map(|(k, (_, v))| (k, v)).collect()
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_config<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
@@ -89,10 +94,12 @@ impl State {
             history: replica::PendingTable::new(&self.history, &mut work.history),
         }
     }
+
     /// True when some value is for a place only.
     pub fn has_masks(&self) -> bool {
         self.values.iter().any(|(k, _)| !Who::split(k).0.mask.is_empty())
     }
+
     /// What `entity` at this place is configured to: option to (section and mask that it comes from, value).
     pub fn effective(&self, entity: &str, location: &ConfigLocation) -> BTreeMap<String, (Who, String)> {
         type Rank = (usize, Reverse<usize>);
@@ -106,6 +113,7 @@ impl State {
                 found.insert(option, (rank, who, value.clone()));
             }
         }
+
         found.into_iter().map(|(k, (_, w, v))| (k, (w, v))).collect()
     }
 }
@@ -136,6 +144,7 @@ impl Pending<'_> {
     pub fn version(&self) -> u64 {
         self.history.all().keys().next_back().and_then(|k| k.parse().ok()).unwrap_or(0)
     }
+
     /// Stages a value (or its removal) with its history.
     pub fn change(&mut self, now: Utime, name: &str, changes: Vec<(String, Option<String>)>) {
         let mut diff = Vec::new();
@@ -150,9 +159,11 @@ impl Pending<'_> {
             }
             diff.push((key, old, value));
         }
+
         if diff.is_empty() {
             return;
         }
+
         let n = self.version() + 1;
         self.history.set(num_key("", n), Change { stamp: now, name: name.to_owned(), diff });
         let all = self.history.all();
@@ -160,6 +171,7 @@ impl Pending<'_> {
             self.history.remove(k);
         }
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_config(&mut self, batch: &mut Batch) {
         self.values.encode_pending(batch);
@@ -177,11 +189,13 @@ mod tests {
         is: State,
         work: Work,
     }
+
     impl Default for Config {
         fn default() -> Self {
             Config { is: State::load(&mut Stored::new()), work: Work::default() }
         }
     }
+
     impl Config {
         fn pending(&mut self) -> Pending<'_> {
             self.is.pending_config(&mut self.work)
@@ -198,9 +212,11 @@ mod tests {
         set(&mut c, "osd/a", "t");
         set(&mut c, "osd.1/a", "i");
         set(&mut c, "osd/class:ssd/a", "m");
+
         let mut b = Batch::default();
         c.pending().encode_config(&mut b);
         assert!(c.is.commit(&b));
+
         let get = |e: &str, class: &str| {
             let location = ConfigLocation { class: class.into(), ..ConfigLocation::default() };
             c.is.effective(e, &location).get("a").map(|x| x.1.clone()).unwrap()
@@ -209,11 +225,13 @@ mod tests {
         assert_eq!(get("osd.2", ""), "t");
         assert_eq!(get("osd.2", "ssd"), "m");
         assert_eq!(get("client.x", ""), "g");
+
         set(&mut c, "client.foo/a", "f");
         set(&mut c, "client.foo.bar/a", "b");
         let mut b = Batch::default();
         c.pending().encode_config(&mut b);
         c.is.commit(&b);
+
         let get =
             |e: &str| c.is.effective(e, &ConfigLocation::default()).get("a").map(|x| x.1.clone()).unwrap();
         assert_eq!((get("client.foo.x"), get("client.foo.bar.x")), ("f".into(), "b".into()));
@@ -254,10 +272,12 @@ mod tests {
                 c.pending().encode_config(&mut b);
                 c.is.commit(&b);
             };
+
             for other in ["osd/host:h2", "osd/class:hdd", "osd/rack:h1", "osd.1/host:h2", "osd/nonsense:h1"] {
                 add(&mut c, other, "x".into());
             }
             add(&mut c, who, n.to_string());
+
             // The host that an OSD names does not count: it may have been moved in the tree.
             let all = c.is.effective("osd.1", &ConfigLocation::of(&crush, "osd.1", "h2"));
             assert_eq!(all["a"].1, n.to_string(), "{who}");
@@ -277,11 +297,13 @@ mod tests {
         assert!(Who::parse("zzz").is_none());
         assert_eq!(Who::parse("osd/host:x").unwrap().key("o"), "osd/host:x/o");
         assert_eq!(Who::split("osd/host:x/o").0, Who::parse("osd/host:x").unwrap());
+
         let (who, option) = Who::split("mgr/mgr/balancer/mode");
         assert_eq!(
             (who.section.as_str(), who.mask.as_str(), option.as_str()),
             ("mgr", "", "mgr/balancer/mode")
         );
+
         let (who, option) = Who::split("osd.0/host:a/class:b/mgr/x/y");
         assert_eq!((who.mask.as_str(), option.as_str()), ("host:a/class:b", "mgr/x/y"));
     }

@@ -29,6 +29,7 @@ impl Who {
             }
             who.section = first.to_owned();
         }
+
         masks.extend(parts);
         for m in &masks {
             match m.split_once(':') {
@@ -37,11 +38,13 @@ impl Who {
                 _ => return None,
             }
         }
+
         // Stock names the place before the class.
         masks.sort_by_key(|m| m.starts_with("class:"));
         who.mask = masks.join("/");
         Some(who)
     }
+
     /// The key of an option under this.
     pub fn key(&self, option: &str) -> String {
         if self.mask.is_empty() {
@@ -50,6 +53,7 @@ impl Who {
             format!("{}/{}/{option}", self.section, self.mask)
         }
     }
+
     /// Splits a key. Masks are what has a colon; the rest is the option, which may have slashes
     /// (`mgr/balancer/mode`).
     pub fn split(key: &str) -> (Who, String) {
@@ -59,10 +63,12 @@ impl Who {
         let option = parts.split_off(masks).join("/");
         (Who { section, mask: parts.join("/") }, option)
     }
+
     /// 0 for global, 1 for a type, 2 for an id.
     pub fn depth(&self) -> usize {
         if self.section == "global" { 0 } else { 1 + self.section.matches('.').count().min(1) }
     }
+
     pub(crate) fn is_for(&self, entity: &str) -> bool {
         let kind = entity.split_once('.').map_or(entity, |(k, _)| k);
         // `client.foo` is for `client.foo.bar` too.

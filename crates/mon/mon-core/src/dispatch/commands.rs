@@ -60,6 +60,7 @@ impl Caller {
     fn entity(&self) -> &str {
         self.peer.as_ref().map_or("client.admin", |p| &p.entity)
     }
+
     /// Stock's words for a refusal.
     fn denial(&self) -> &'static str {
         match (self.role, self.channel) {
@@ -175,10 +176,12 @@ impl MonCore {
 
     pub(crate) fn tell_command(&mut self, id: SessionId, m: MCommand, tid: u64) {
         let Some(mut caller) = self.caller(id, Channel::Service) else { return };
+
         // Without a cluster id it is an old client's command to the manager's service.
         if caller.role != Role::Mgr || !m.fsid.is_zero() {
             caller.channel = Channel::Tell;
         }
+
         if caller.role == Role::Mon
             && let Ok(request) = CommandRequest::parse(&m.cmd)
         {
@@ -186,6 +189,7 @@ impl MonCore {
             if allowed {
                 self.audit_own(&request);
             }
+
             if is_of_process(&request.prefix) {
                 if allowed {
                     let command = m.cmd.concat();
@@ -196,6 +200,7 @@ impl MonCore {
                 return self.reply(id, &MCommandReply { r, rs, data: Bytes::new() }, tid, false);
             }
         }
+
         self.run(&m.cmd, &m.data, &caller, ReplyTo::Tell(id, tid));
     }
 
@@ -216,13 +221,16 @@ impl MonCore {
             let data = Bytes::new();
             return self.effects.push(MonEffect::LocalReply { token, ret, outs, data });
         }
+
         if self.proposals.is_in_flight() && writes {
             return self.defer(MonEvent::LocalCommand { token, command });
         }
+
         let cmd = [command];
         if let Ok(request) = CommandRequest::parse(&cmd) {
             self.audit_own(&request);
         }
+
         let caller = Caller { role: Role::Local, channel: Channel::Tell, peer: None };
         self.run(&cmd, &Bytes::new(), &caller, ReplyTo::Local(token));
     }
@@ -235,6 +243,7 @@ impl MonCore {
             Ok(a) => a,
             Err(text) => return self.answer(to, Reply::of(fail(Errno::EINVAL, text)), false),
         };
+
         if request.prefix == DESCRIPTIONS {
             let data = match self.view.mgr.external
                 && (caller.role, caller.channel) == (Role::Mon, Channel::Service)
@@ -244,19 +253,23 @@ impl MonCore {
             };
             return self.answer(to, Reply { data, ..Reply::default() }, false);
         }
+
         let row = match self.allowed(cmd, &request, caller) {
             Ok(row) => row,
             Err(refusal) => return self.answer(to, Reply::of(Err(refusal)), false),
         };
+
         request.input = input.clone();
         request.entity = caller.entity().to_owned();
         request.is_tell = caller.channel == Channel::Tell;
         request.secrets = sees_secrets(caller.peer.as_ref(), caller.role);
         request.file_systems = caller.peer.as_ref().and_then(mds::file_systems);
+
         if let Run::Manager(mgr_core::Run::Later(f)) = row.run {
             let may_use = rights::of_module(caller.peer.clone().filter(|_| caller.role == Role::Mgr), row);
             return self.defer_to_manager(f, request, may_use, to);
         }
+
         let reply = Reply::of(self.execute(request));
         self.answer(to, reply, row.changes());
     }
@@ -282,6 +295,7 @@ impl MonCore {
                 _ => (Errno::EINVAL, format!("unknown command prefix {prefix}")),
             });
         };
+
         if v.mgr.external && row.flags & FLAG_MGR != 0 {
             return Err((Errno::EOPNOTSUPP, descriptions::elsewhere(v)));
         }
@@ -289,8 +303,10 @@ impl MonCore {
             let text = "command is obsolete; please check usage and/or man page";
             return Err((Errno::EOPNOTSUPP, text.to_owned()));
         }
+
         let allowed =
             caller.role == Role::Local || peer.is_some_and(|p| rights::command(p, caller.channel, request));
+
         // Arguments that may hold a secret are in no log.
         let silent = matches!(prefix, "config set" | "config-key set" | "config-key put" | "config-key swap");
         let audit = |what: &str| {
@@ -303,9 +319,11 @@ impl MonCore {
             }
             return Err((Errno::EACCES, caller.denial().to_owned()));
         }
+
         if row.changes() && !silent && !prefix.starts_with("config-key") && !prefix.starts_with("log") {
             audit(": dispatch");
         }
+
         Ok(row)
     }
 
@@ -315,6 +333,7 @@ impl MonCore {
             return fail(Errno::EINVAL, format!("'{}' is no command", request.prefix));
         };
         request.json_end = row.json_end;
+
         let v = &self.view;
         let a = &request;
         let d = &mut self.work.pending(v);
@@ -341,9 +360,11 @@ impl MonCore {
                 answer
             }
         };
+
         if let Some(name) = self.work.take_expelled() {
             self.expel(name);
         }
+
         answer
     }
 
@@ -381,6 +402,7 @@ fn show(cmd: &[String]) -> String {
     {
         s = format!("[{}]", json!(m));
     }
+
     cut(&mut s, AUDIT_MAX);
     s
 }

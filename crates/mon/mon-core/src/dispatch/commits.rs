@@ -15,6 +15,7 @@ impl MonCore {
     pub(crate) fn committed(&mut self, p: &Proposal) {
         // One history: each batch follows the one before it, whoever proposed it.
         assert_eq!(p.version, self.view.version + 1, "a batch is missing from the history");
+
         let before = self.leads().then(|| self.view.osd.map.clone());
         let crush = self.view.osd.map.crush.clone();
         let newest_line = self.view.log.newest();
@@ -23,14 +24,17 @@ impl MonCore {
         if !derived.is_empty() {
             self.effects.push(MonEffect::Derived(derived));
         }
+
         self.ids.commit(&p.batch);
         self.answers.commit(&p.batch);
+
         // Masks name places of the CRUSH map: who moves in it may be configured otherwise.
         changed.config |= !Arc::ptr_eq(&crush, &self.view.osd.map.crush) && self.view.config.has_masks();
         if changed.osdmap {
             self.map_changed = self.view.now;
             self.follow_osdmap_from(before.as_ref());
         }
+
         let lines = self.view.log.since(&newest_line);
         self.changed(changed, &lines);
         self.keys_committed(&p.batch);
@@ -38,10 +42,12 @@ impl MonCore {
             // The built-in manager waited for global ids.
             self.mgr_tick();
         }
+
         if changed.mgrmap && self.leads() && self.view.mgr.external {
             let line = crate::health::status::manager_line(&self.view);
             self.view.clog(LogPrio::DEBUG, format!("mgrmap e{}: {line}", self.view.mgr.map.epoch));
         }
+
         for a in self.proposals.committed(p) {
             self.release(a);
         }
@@ -64,6 +70,7 @@ impl MonCore {
             // A member gave this state, and serves its own clients from the same.
             Err(e) => panic!("the state that the quorum gave does not load: {e}"),
         }
+
         self.answers = Answers::take(&mut stored);
         self.proposals = Proposals::load(&stored);
         self.discard_pending();
@@ -98,6 +105,7 @@ impl MonCore {
             msg,
             channel: channel.to_owned(),
         };
+
         match self.leads() {
             true => self.work.pending(&self.view).log.add(entry),
             false => self.tell_leader(MemberReport { name, log: vec![entry], ..MemberReport::default() }),
@@ -155,6 +163,7 @@ impl MonCore {
                 return true;
             }
         }
+
         false
     }
 

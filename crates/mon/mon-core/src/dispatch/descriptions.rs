@@ -26,6 +26,7 @@ fn describe(mut all: Vec<Value>, role: Role, channel: Channel, builtin: bool) ->
             && !(is_tell && of_process::is_of_process(s.prefix))
             && (builtin || s.flags & FLAG_MGR == 0)
     };
+
     for s in rows().iter().filter(own) {
         let mut d = Map::new();
         d.insert("sig".into(), command::signature::json(s.sig));
@@ -37,9 +38,11 @@ fn describe(mut all: Vec<Value>, role: Role, channel: Channel, builtin: bool) ->
         }
         all.push(Value::Object(d));
     }
+
     if is_tell {
         all.extend(of_process::descriptions());
     }
+
     compact(&Value::Object(command::signature::numbered(all)))
 }
 
@@ -70,6 +73,7 @@ fn signature(cmdstring: &str) -> Value {
         if !w.contains([',', '=']) {
             return Value::from(w);
         }
+
         let field = |p: &str| {
             let (k, v) = p.split_once('=').unwrap_or((p, "True"));
             (k.to_owned(), Value::from(v))

@@ -18,6 +18,7 @@ impl MonCore {
         if self.leads() {
             return self.work.pending(&self.view).auth.reserve_global_ids(&name, incarnation);
         }
+
         self.tell_leader(MemberReport {
             name,
             wants_global_ids: Some(incarnation),
@@ -39,11 +40,13 @@ impl MonCore {
             self.own_line(format!("the metadata of mon.{} is too large: it is not kept", report.name));
             report.metadata.clear();
         }
+
         let own = report.name == self.view.cfg.name;
         if own && !report.mgr_addrs.0.is_empty() {
             self.members.reports.insert(report.name.clone(), about(&report));
             self.read_central();
         }
+
         let known = self.view.monmap().mons.contains_key(&report.name);
         if !self.leads() {
             if own {
@@ -53,24 +56,30 @@ impl MonCore {
             }
             return;
         }
+
         if self.proposals.is_in_flight() {
             return self.defer(MonEvent::MemberReport(report));
         }
+
         let summary = about(&report);
         let mut d = self.work.pending(&self.view);
         report.log.into_iter().for_each(|e| d.log.add(e));
         if let Some(incarnation) = report.wants_global_ids {
             d.auth.reserve_global_ids(&report.name, incarnation);
         }
+
         if let Some((name, proof)) = report.used_pending {
             d.auth.take_pending(&name, &proof);
         }
+
         if !known {
             return;
         }
+
         if !report.metadata.is_empty() {
             d.mon.metadata.set(report.name.clone(), report.metadata);
         }
+
         if !report.mgr_addrs.0.is_empty() {
             self.members.reports.insert(report.name, summary);
             self.mgr_tick();
@@ -82,6 +91,7 @@ impl MonCore {
         if !self.leads() || self.members.leaving.contains_key(name) {
             return;
         }
+
         let v = &self.view;
         let Some(info) = v.monmap().mons.get(name) else {
             // It asks several times a second.
@@ -93,11 +103,14 @@ impl MonCore {
                 let line = format!("mon.{name} ({addrs}) asks to join, but is not in the monmap: {advice}");
                 v.note(LogLevel::Info, line);
             }
+
             return;
         };
+
         if !addrs.0.is_empty() && info.public_addrs != addrs && !self.proposals.is_in_flight() {
             self.work.pending(v).mon.set(name, addrs, v.now);
         }
+
         self.effects.push(MonEffect::Admit { name: name.to_owned(), node });
     }
 
@@ -109,6 +122,7 @@ impl MonCore {
             d.mon.remove(&name, self.view.now);
             return d.mon.metadata.remove(&name);
         }
+
         self.members.leaving.entry(name.clone()).or_default();
         self.members.waits_for = Some(name.clone());
         self.effects.push(MonEffect::Expel(name));
@@ -121,10 +135,12 @@ impl MonCore {
         if !self.leads() {
             return;
         }
+
         let gone: Vec<String> = self.members.leaving.keys().filter(|n| !names.contains(n)).cloned().collect();
         if !gone.is_empty() && self.proposals.is_in_flight() {
             return self.defer(MonEvent::Members(names.to_vec()));
         }
+
         for name in gone {
             let v = &self.view;
             let mut d = self.work.pending(v);

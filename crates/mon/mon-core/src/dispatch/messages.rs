@@ -81,10 +81,12 @@ impl MonCore {
             let line = format!("dropping {} ({kind}) from {}: {why}", kinds::name(kind), s.peer.entity);
             return self.view.note(level, line);
         }
+
         if s.peer.role == Role::Mgr && self.view.mgr.external {
             // Whoever comes here has an old map.
             return self.effects.push(MonEffect::Close(id));
         }
+
         // A command that is told to this very daemon concerns nobody else.
         let is_tell = kind == kinds::COMMAND && s.peer.role == Role::Mon;
         if !is_tell && !answers_alone(&msg) {
@@ -95,6 +97,7 @@ impl MonCore {
                 return self.forward(id, msg);
             }
         }
+
         if self.leads()
             && let Some(request_id) = self.request_id(id, &msg)
         {
@@ -106,10 +109,12 @@ impl MonCore {
                 return;
             }
         }
+
         let alone = msg.len() > BATCH_INPUT_BYTES && self.is_dirty();
         if !is_tell && (self.proposals.is_in_flight() || alone) && may_change(&msg) {
             return self.defer(MonEvent::Message(id, msg));
         }
+
         match self.dispatch(id, &msg) {
             Ok(then) => self.then(id, then),
             Err(e) => {
@@ -173,6 +178,7 @@ impl MonCore {
                 };
             }
         }
+
         Ok(Response::Nothing)
     }
 
@@ -181,10 +187,12 @@ impl MonCore {
         let Some(from) = self.volatile.sessions.get(&id).and_then(Session::osd_id).map(OsdId) else {
             return Response::Nothing;
         };
+
         let mut osd = self.work.pending(&self.view).osd;
         if m.target_osd != from {
             return osd.failure(&self.view, from, m);
         }
+
         self.volatile.stalls.report(&self.view, &mut osd, &m);
         Response::Nothing
     }
@@ -200,14 +208,17 @@ impl MonCore {
             addr: s.peer.addrs.0.first().copied().unwrap_or_default(),
             features: s.features(),
         };
+
         let mut effects = ManagerEffects::default();
         let manager = &mut self.volatile.manager;
         let answer = self.view.with_cluster(|c| manager.message(c, &from, msg, &mut effects))?;
+
         // (Reports make no wishes.)
         let _ = self.carry_out(effects);
         if msg.header.kind == kinds::PG_STATS && self.volatile.manager.pgmap.pgs.len() <= PROMPT_PGS_MAX {
             self.resize_pools();
         }
+
         Ok(answer.map_or(Response::Nothing, |m| Response::Send(m.with_tid(msg.header.tid))))
     }
 
@@ -218,6 +229,7 @@ impl MonCore {
         if let Some(reply) = d.osd.pool_op(v, &d.mds, &s.peer, &msg.decode()?) {
             self.answer_later(id, kinds::POOLOP, &reply, msg.header.tid);
         }
+
         Ok(())
     }
 
@@ -269,14 +281,17 @@ fn of_manager(v: &View, work: &mut Work, s: &Session, msg: &Message) -> Result<R
         v.note(LogLevel::Error, format!("ignoring a manager's report of {} bytes", msg.len()));
         return Ok(Response::Nothing);
     }
+
     let m: MMonMgrReport = msg.decode()?;
     let active = d.mgr.peek().active_gid;
+
     // (Before version 3 a report does not say whose it is; the session does.)
     let gid = if m.gid == 0 { active } else { m.gid };
     let its = active != 0 && gid == active && mgr::is_manager(s, None, active);
     if d.mgr.peek_external() && its {
         d.mgr.reported(m)?;
     }
+
     Ok(Response::Nothing)
 }
 
@@ -293,6 +308,7 @@ fn take_log(v: &View, work: &mut Work, s: &Session, m: MLog) -> Response {
         }
         d.log.add(e);
     }
+
     Response::Later(Message::new(&ack, s.features()))
 }
 
@@ -301,6 +317,7 @@ fn read(v: &View, volatile: &VolatileState, s: &Session, msg: &Message) -> Resul
     fn reply<P: Payload>(s: &Session, msg: &Message, p: &P) -> Response {
         Response::Send(Message::new(p, s.features()).with_tid(msg.header.tid))
     }
+
     let pgs = &volatile.manager.pgmap;
     Ok(match msg.header.kind {
         kinds::MON_GET_MAP => Response::Send(crate::mon::map_message(v, s)),
@@ -336,6 +353,7 @@ fn statfs(v: &View, pgs: &PgMap, m: &MStatfs) -> Option<MStatfsReply> {
     if m.fsid != v.fsid() {
         return None;
     }
+
     let (total, used, avail, objects) = match m.data_pool.filter(|p| v.osd.map.pool(*p).is_some()) {
         Some(pool) => {
             // In bytes of clients: a file system's `df` shows it.
@@ -349,6 +367,7 @@ fn statfs(v: &View, pgs: &PgMap, m: &MStatfs) -> Option<MStatfsReply> {
             (s.total, s.used_raw(), s.available, pgs.total().num_objects.max(0) as u64)
         }
     };
+
     Some(MStatfsReply {
         fsid: m.fsid,
         version: pgs.version,

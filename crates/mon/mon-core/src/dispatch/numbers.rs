@@ -42,14 +42,17 @@ impl MonCore {
             ("osd_epoch", "Current epoch of OSD map", m.epoch.0.into()),
             ("num_pool", "Pools", m.pools.len() as u64),
         ];
+
         if !self.view.quorum.leads {
             return all;
         }
+
         let by_state = self.volatile.manager.pgmap.by_state();
         let pgs = |all_of: u64, none_of: u64| {
             let is = |s: u64| s & all_of == all_of && s & none_of == 0;
             by_state.iter().filter(|(s, _)| is(**s)).map(|(_, n)| *n as u64).sum()
         };
+
         let space = self.volatile.manager.pgmap.osd_sum();
         let sum = self.volatile.manager.pgmap.total();
         let count = |n: i64| u64::try_from(n).unwrap_or(0);
@@ -75,6 +78,7 @@ impl MonCore {
             ("num_object_unfound", "Unfound objects", count(sum.num_objects_unfound)),
             ("num_bytes", "Size of all objects", count(sum.num_bytes)),
         ]);
+
         all
     }
 }

@@ -27,22 +27,28 @@ impl MonCore {
         if c.osdmap {
             self.published.maps.clear();
         }
+
         if c.mgrmap || c.servicemap {
             self.follow_manager();
         }
+
         if c.config {
             self.read_central();
         }
+
         if c.auth {
             self.effects.push(MonEffect::AuthChanged);
         }
+
         if c.mgrmap {
             self.published.descriptions = None;
             self.end_manager_sessions();
         }
+
         if c.monmap {
             self.effects.push(MonEffect::MonmapChanged);
         }
+
         let v = &self.view;
         let maps = &mut self.published.maps;
         for (id, s) in &mut self.volatile.sessions {
@@ -50,31 +56,39 @@ impl MonCore {
             if c.level {
                 out.extend(mon::level::subscribed(v, s));
             }
+
             if c.monmap {
                 out.extend(monmap(v, s));
             }
+
             if c.osdmap {
                 out.extend(maps.subscribed(v, s));
                 out.extend(osd::publish::creates(v, s));
             }
+
             if c.mgrmap {
                 out.extend(mgrmap(v, s));
             }
+
             if c.servicemap {
                 out.extend(servicemap(v, s));
             }
+
             if c.fsmap {
                 let subs: Vec<String> = s.subs.keys().filter(|k| mds::is_ours(k)).cloned().collect();
                 out.extend(subs.iter().filter_map(|what| mds::subscribed(v, s, what)));
             }
+
             if c.config {
                 out.extend(config(v, s, false));
             }
             self.effects.extend(out.into_iter().map(|m| MonEffect::Send(*id, m)));
         }
+
         if c.osdmap {
             self.share_with_random_osd();
         }
+
         if !log.is_empty() {
             self.publish_log(log);
         }
@@ -85,6 +99,7 @@ impl MonCore {
         if !m.hostname.is_empty() && m.hostname.len() < 256 {
             s.hostname.clone_from(&m.hostname);
         }
+
         let mut allowed = Vec::new();
         for (what, item) in &m.what {
             // Stock's older name.
@@ -93,15 +108,18 @@ impl MonCore {
             if !has_capacity || !authz::subscription(&s.peer, what) {
                 continue;
             }
+
             if what.starts_with("log-") {
                 s.subs.retain(|k, _| !k.starts_with("log-"));
             }
             s.subs.insert(what.to_owned(), *item);
             allowed.push(what.to_owned());
         }
+
         let v = &self.view;
         let maps = &mut self.published.maps;
         let keys = self.published.keys;
+
         if let (Some(osd), Some(sub)) = (s.osd_id(), m.what.get("osdmap"))
             && sub.start > u64::from(v.osd.map.epoch.0) + 1
         {
@@ -114,6 +132,7 @@ impl MonCore {
             v.note(LogLevel::Error, line.clone());
             v.clog(LogPrio::ERROR, line);
         }
+
         let mut digest = None;
         for what in allowed {
             let out: Vec<Message> = match what.as_str() {
@@ -138,6 +157,7 @@ impl MonCore {
             };
             self.effects.extend(out.into_iter().map(|m| MonEffect::Send(id, m)));
         }
+
         if let Some(item) = digest {
             self.digest_subscribed(id, item);
         }
@@ -164,6 +184,7 @@ impl MonCore {
         if ids.is_empty() {
             return;
         }
+
         let id = ids[(cephx::env::random_u64(&*self.view.env) % ids.len() as u64) as usize];
         let Some(s) = self.volatile.sessions.get_mut(&id) else { return };
         let maps = self.published.maps.shared(&self.view, s);
@@ -214,6 +235,7 @@ impl MonCore {
             let f = self.volatile.sessions.get(&id).map(Session::features);
             return self.effects.extend(f.map(|f| MonEffect::Send(id, Message::new(&digest, f))));
         }
+
         let what = BTreeMap::from([(DIGEST.to_owned(), item)]);
         let m = MMonSubscribe { what, ..MMonSubscribe::default() };
         self.forward(id, Message::new(&m, Features(types::features::SUPPORTED)));
@@ -231,12 +253,14 @@ impl MonCore {
         if v.now.since(self.published.digests_sent) < period {
             return;
         }
+
         let wants = |s: &&Session| s.peer.role == Role::Mon && s.subs.contains_key(DIGEST);
         let to: Vec<(SessionId, Features)> =
             self.volatile.sessions.values().filter(wants).map(|s| (s.id, s.features())).collect();
         if to.is_empty() {
             return;
         }
+
         self.published.digests_sent = v.now;
         let digest = self.digest();
         self.effects.extend(to.into_iter().map(|(id, f)| MonEffect::Send(id, Message::new(&digest, f))));
@@ -291,6 +315,7 @@ fn config(v: &View, s: &mut Session, always: bool) -> Option<Message> {
     if !always && s.config_sent.as_ref() == Some(&config) {
         return None;
     }
+
     if sub.is_onetime() {
         s.subs.remove("config");
     }

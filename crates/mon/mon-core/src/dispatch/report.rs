@@ -14,9 +14,11 @@ impl MonCore {
             let data = data.ok().and_then(Result::ok).map(|o| o.data).unwrap_or_default();
             serde_json::from_slice(&data).unwrap_or(Value::Null)
         };
+
         let quorum = part("quorum_status");
         let health = part("health");
         let osdmap = part("osd dump");
+
         let monmap = part("mon dump");
         let mgr = part("mgr dump");
         let fs = part("fs dump");
@@ -24,6 +26,7 @@ impl MonCore {
         let osds = part("osd metadata");
         let crush = part("osd crush dump");
         let mons = part("mon metadata");
+
         let v = &self.view;
         let known = &self.volatile.manager.pgmap;
         let (unknown, active) = known.unknown_and_active();
@@ -54,6 +57,7 @@ impl MonCore {
             ("osd_stats", pgs["pg_map"]["osd_stats"].clone()),
             ("paxos", json!({"first_committed": 1, "last_committed": v.version})),
         ];
+
         let all: Map<String, Value> = all.into_iter().map(|(k, v)| (k.to_owned(), v)).collect();
         let body = pretty(&Value::Object(all));
         let crc = crc(body.as_bytes());
@@ -70,5 +74,6 @@ fn crc(data: &[u8]) -> u32 {
             crc = if crc & 1 != 0 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 };
         }
     }
+
     crc
 }

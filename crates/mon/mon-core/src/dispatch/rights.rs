@@ -22,6 +22,7 @@ fn cap_args(a: &CommandRequest) -> BTreeMap<String, String> {
     if a.prefix == "config-key swap" {
         return out;
     }
+
     for k in a.map.keys().filter(|k| *k != "prefix") {
         let list = if k == "caps" { a.list(k) } else { Vec::new() };
         if !list.is_empty() && list.len().is_multiple_of(2) {
@@ -32,6 +33,7 @@ fn cap_args(a: &CommandRequest) -> BTreeMap<String, String> {
             out.insert(k.clone(), a.text(k));
         }
     }
+
     out
 }
 
@@ -91,6 +93,7 @@ pub fn command(peer: &Peer, channel: Channel, a: &CommandRequest) -> bool {
     if (peer.role, channel) == (Role::Mon, Channel::Tell) && is_of_process(&a.prefix) {
         return mon_capable(peer, "mon", &a.prefix, &cap_args(a), R | W | X);
     }
+
     let Some(sig) = row(&a.prefix).filter(|_| known(peer.role, channel, &a.prefix)) else { return false };
     let op = op(sig);
     let args = cap_args(a);
@@ -158,6 +161,7 @@ pub fn py_module(prefix: &str) -> Option<&'static str> {
         ("test_orchestrator", "test_orchestrator"),
         ("zabbix", "zabbix"),
     ];
+
     MODULES
         .iter()
         .find(|(p, _)| prefix.strip_prefix(p).is_some_and(|rest| rest.is_empty() || rest.starts_with(' ')))

@@ -34,6 +34,7 @@ impl Row {
     pub fn changes(&self) -> bool {
         self.perm.contains('w') && self.flags & FLAG_TELL != FLAG_TELL
     }
+
     /// True when any member answers it, from committed state.
     pub fn is_from_committed(&self) -> bool {
         matches!(self.run, Run::Read(_)) && !self.changes()
@@ -64,6 +65,7 @@ fn handlers() -> BTreeMap<&'static str, Run> {
         osd::commands::ec::COMMANDS,
         osd::commands::tier::COMMANDS,
     ];
+
     let mut all: BTreeMap<&str, Run> = of_monitors.into_iter().flatten().copied().collect();
     let of_manager = mgr_core::commands().filter_map(|p| Some((p, Run::Manager(mgr_core::command(p)?))));
     all.extend(of_manager);
@@ -87,6 +89,7 @@ pub(crate) fn rows() -> &'static [Row] {
                 "2" => JsonEnd::Newlines,
                 _ => JsonEnd::Bare,
             };
+
             let sig = f.next()?;
             let run = *handlers.get(prefix)?;
             Some(Row { prefix, module, perm, flags, json_end, sig, run })
@@ -133,6 +136,7 @@ mod tests {
                     | Run::Whole
                     | Run::Manager(mgr_core::Run::Read(_) | mgr_core::Run::Later(_))
             );
+
             // (One of the few that only refuse needs no draft. `rbd task cancel` is for readers, as in
             // stock.)
             assert!(reads || s.perm.contains('w'), "{}", s.prefix);

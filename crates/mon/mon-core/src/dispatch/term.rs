@@ -28,29 +28,35 @@ impl MonCore {
         {
             self.volatile.probes.restart();
         }
+
         let leads = now.leads;
         let changed = before.quorum != now.quorum;
         let other_leader = before.leader != now.leader;
         if now.leader.as_ref().is_some_and(|l| *l != self.view.cfg.name) {
             self.members.early_reports.clear();
         }
+
         if before.leads && !leads {
             self.on_leadership_lost();
         }
+
         if !before.leads && leads {
             self.on_leadership_gained();
         } else if leads && changed {
             self.quorum_grew_or_shrank(&before.quorum);
         }
+
         if other_leader && !before.leads {
             self.leader_lost();
         }
+
         self.served_or_not();
     }
 
     fn on_leadership_gained(&mut self) {
         self.discard_pending();
         self.begin_anew();
+
         let v = &self.view;
         let name = &v.cfg.name;
         let quorum = &v.quorum.quorum;
@@ -63,8 +69,10 @@ impl MonCore {
             }
             false => format!("mon.{name} is new leader, mons {name} in quorum (ranks {})", v.rank()),
         };
+
         v.clog(LogPrio::INFO, line);
         self.prepare_own();
+
         // Members that saw us elected before we did have told us already, and do so once.
         for (name, report) in std::mem::take(&mut self.members.early_reports) {
             if self.view.quorum.quorum.contains(&name) {
@@ -89,11 +97,13 @@ impl MonCore {
             d.auth.skip_global_ids();
             v.clog(LogPrio::WARN, format!("a monmap was injected: mons {}", v.monmap().ranks.join(",")));
         }
+
         for (name, m) in &self.members.reports {
             if v.monmap().mons.contains_key(name) && !m.metadata.is_empty() {
                 d.mon.metadata.set(name.clone(), m.metadata.clone());
             }
         }
+
         if let Some(incarnation) = self.ids.refill_request() {
             d.auth.reserve_global_ids(&v.cfg.name, incarnation);
         }
@@ -106,9 +116,11 @@ impl MonCore {
         for n in now.iter().filter(|n| !before.contains(n)) {
             self.view.clog(LogPrio::INFO, format!("mon.{n} joined the quorum"));
         }
+
         for n in before.iter().filter(|n| !now.contains(n)) {
             self.view.clog(LogPrio::WARN, format!("mon.{n} left the quorum"));
         }
+
         if !self.proposals.is_in_flight() {
             self.mgr_tick();
         }
@@ -128,8 +140,10 @@ impl MonCore {
                 a => self.effects.extend(a.session().map(MonEffect::Close)),
             }
         }
+
         self.discard_pending();
         self.begin_anew();
+
         // Daemons report to the manager that the next map names.
         let reports = self.volatile.sessions.values().filter(|s| s.peer.role == Role::Mgr);
         self.effects.extend(reports.map(|s| MonEffect::Close(s.id)));
@@ -140,6 +154,7 @@ impl MonCore {
         if self.leads() {
             return;
         }
+
         let now = self.view.now;
         let waits = |at: types::Utime| now.since(at) < HANDED_MAX;
         let lost = self
@@ -148,6 +163,7 @@ impl MonCore {
             .values()
             .filter(|s| !s.handed.is_empty() || s.handed_at.is_some_and(waits));
         self.effects.extend(lost.map(|s| MonEffect::Close(s.id)));
+
         if self.view.quorum.leader.is_some() {
             // The (new) leader knows nothing of us yet.
             let name = self.view.cfg.name.clone();
@@ -170,11 +186,13 @@ impl MonCore {
             // Reports belong to the active manager; a daemon that brings them here has an old map.
             return;
         }
+
         if has_answer(msg.header.kind) {
             s.handed.insert(msg.header.tid);
         } else {
             s.handed_at = Some(self.view.now);
         }
+
         self.effects.push(MonEffect::Forward(id, s.peer.clone(), msg));
     }
 
@@ -209,11 +227,13 @@ impl MonCore {
         if !self.proposals.is(version) {
             return;
         }
+
         let why = match why {
             Unproposed::NotNow(why) => why,
             Unproposed::TooLarge { max } => return self.refused_for_good(version, max),
         };
         self.own_line(format!("the quorum refused batch {version}: {why}"));
+
         let leads = std::mem::replace(&mut self.view.quorum.leads, false);
         self.on_leadership_lost();
         self.view.quorum.leads = leads;
@@ -230,6 +250,7 @@ impl MonCore {
         let text =
             format!("this change takes {bytes} bytes, more than the {max} of an entry of the monitors' log");
         self.own_line(format!("batch {version} is dropped: {text}"));
+
         for a in self.proposals.refused() {
             match a {
                 AfterCommit::Local { token, .. } => {
@@ -246,6 +267,7 @@ impl MonCore {
                 a => self.effects.extend(a.session().map(MonEffect::Close)),
             }
         }
+
         self.discard_pending();
         self.prepare_own();
     }

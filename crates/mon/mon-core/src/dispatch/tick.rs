@@ -15,17 +15,20 @@ impl MonCore {
         if !self.can_serve() {
             return;
         }
+
         if !self.leads() {
             if self.ids.refill_request().is_some() {
                 self.request_global_ids();
             }
             return self.expire_sessions();
         }
+
         // Whoever comes now needs other maps than those who were told of the last change.
         self.published.maps.clear();
         let probes = self.volatile.probes.due(&self.view);
         self.effects.extend(probes.into_iter().map(|(name, probe)| MonEffect::Probe(name, probe)));
         self.send_digests();
+
         let may_change = !self.proposals.is_in_flight();
         if !self.view.mgr.external {
             self.resize_pools();
@@ -36,15 +39,18 @@ impl MonCore {
                 self.own_line(format!("the manager's wish was refused: {why}"));
             }
         }
+
         if !may_change {
             return;
         }
+
         self.mgr_tick();
         let v = &self.view;
         let mut d = self.work.pending(v);
         if let Some(incarnation) = self.ids.refill_request() {
             d.auth.reserve_global_ids(&v.cfg.name, incarnation);
         }
+
         d.auth.rotate(&v.cfg.auth, &*v.env);
         d.osd.tick(v, &self.volatile.manager.pgmap);
         d.mds.tick(v, &mut d.osd);
@@ -59,6 +65,7 @@ impl MonCore {
         if !self.leads() || !self.can_serve() || self.view.mgr.external || is_busy {
             return;
         }
+
         let mut effects = ManagerEffects::default();
         self.view.with_cluster(|c| self.volatile.manager.resize_pools(c, &mut effects));
         for command in &effects.mon_commands {
@@ -89,6 +96,7 @@ impl MonCore {
         let mut d = self.work.pending(v);
         let was = d.mgr.peek_external();
         d.mgr.tick(v, &mut d.osd);
+
         let is = d.mgr.peek_external();
         if !is && let Some(own) = self.members.reports.get(&v.cfg.name) {
             let others = v.quorum.quorum.iter();
@@ -99,6 +107,7 @@ impl MonCore {
             // The last manager's worker may still be busy: no OSD listens to it any more.
             d.osd.blocklist(v, &gone, v.cfg.settings.secs("mon_mgr_blocklist_interval"));
         }
+
         if was != is {
             self.restart_manager();
             self.follow_osdmap();
@@ -123,10 +132,12 @@ impl MonCore {
     pub(crate) fn follow_osdmap(&mut self) {
         self.follow_osdmap_from(None);
     }
+
     pub(crate) fn follow_osdmap_from(&mut self, before: Option<&OsdMap>) {
         let before = before.filter(|_| !self.view.mgr.external);
         let manager = &mut self.volatile.manager;
         self.view.with_cluster(|c| manager.map_changed(c, before));
+
         let need = self.view.osd.map.required_features();
         if need != self.required_features {
             self.required_features = need;
@@ -141,15 +152,18 @@ impl MonCore {
             self.own_line(why);
             self.effects.push(MonEffect::Close(id));
         }
+
         for (osd, msg) in effects.to_osds {
             let id = self.reporting(osd);
             self.effects.extend(id.map(|id| MonEffect::Send(id, msg)));
         }
+
         if !self.view.osd.creating.is_empty() {
             // A PG that an OSD serves has been created, however the report came about.
             let mut d = self.work.pending(&self.view);
             effects.created.iter().for_each(|pg| d.osd.creating.remove(&pg.to_string()));
         }
+
         self.submit_work(effects.jobs);
         let mut last = command::done("");
         for command in effects.mon_commands.iter().chain(&effects.answered_by) {
@@ -158,10 +172,12 @@ impl MonCore {
                 break;
             }
         }
+
         for (token, answer) in effects.answers {
             let refused = last.as_ref().err().cloned();
             self.answer_deferred(token, refused.map_or(answer, Err));
         }
+
         last
     }
 
@@ -182,6 +198,7 @@ impl MonCore {
         if self.view.cfg.auth.client_methods.contains(&msgr::auth::METHOD_NONE) {
             return;
         }
+
         let known = |entity: &str| self.view.auth.entities.get(entity).is_some();
         let of_monitor = self.volatile.sessions.values().filter(|s| s.peer.role == Role::Mon);
         let gone = of_monitor

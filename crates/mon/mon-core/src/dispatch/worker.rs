@@ -35,6 +35,7 @@ impl MonCore {
         let manager = &mut self.volatile.manager;
         let deferred = mgr_core::DeferredCommand::new(request, token, may_use);
         self.view.with_cluster(|c| f(manager, c, &mut effects, deferred));
+
         // (A wish that is refused is the command's answer.)
         let _ = self.carry_out(effects);
     }
@@ -50,12 +51,14 @@ impl MonCore {
         let (mut of_volumes, of_images): (Vec<_>, Vec<_>) =
             requests.into_iter().partition(|request| matches!(request, WorkerRequest::Volumes(_)));
         self.submit_work_as(WORKER, &["mon", "profile rbd", "osd", "profile rbd"], of_images);
+
         if self.view.auth.entities.get(VOLUMES_WORKER).is_none() {
             // A cluster that never had a command about volumes has nothing to resume, and needs no such user.
             of_volumes.retain(
                 |request| matches!(request, WorkerRequest::Volumes(request) if request.command.is_some()),
             );
         }
+
         let caps = ["mon", "profile mgr", "mds", "allow *", "osd", "allow rw tag cephfs data=*"];
         self.submit_work_as(VOLUMES_WORKER, &caps, of_volumes);
     }
@@ -71,6 +74,7 @@ impl MonCore {
         if self.proposals.is_in_flight() {
             return self.defer(MonEvent::WorkerRequests(requests));
         }
+
         let command = json!({"prefix": "auth get-or-create", "entity": user, "caps": caps});
         match self.run_mon_command(&command) {
             Ok(_) => self.later(AfterCommit::WorkerRequests(requests)),
@@ -85,6 +89,7 @@ impl MonCore {
                         WorkerRequest::End(_) | WorkerRequest::Stop => {}
                     }
                 }
+
                 self.own_line(why);
             }
         }
@@ -102,6 +107,7 @@ impl MonCore {
         if !self.leads() || self.view.mgr.external {
             return;
         }
+
         let mut pending = self.work.pending(&self.view);
         let clients = &mut pending.mgr.next().clients;
         clients.retain(|(other, _)| other != name);
@@ -115,6 +121,7 @@ impl MonCore {
         if let Report::At(addrs) = report {
             return self.register_client("volumes", addrs);
         }
+
         let mut effects = ManagerEffects::default();
         let manager = &mut self.volatile.manager;
         self.view.with_cluster(|c| manager.volumes_reported(c, report, &mut effects));
@@ -126,6 +133,7 @@ impl MonCore {
             // (A command that waited for this may change something.)
             return self.defer(MonEvent::Worked(id, result));
         }
+
         let mut effects = ManagerEffects::default();
         let manager = &mut self.volatile.manager;
         self.view.with_cluster(|c| manager.worked(c, id, result, &mut effects));

@@ -16,21 +16,25 @@ pub(crate) fn checks(v: &View, volatile: &VolatileState) -> HealthCheckMap {
     volatile.stalls.checks(v, &mut b);
     slow_ops(v, volatile, &mut b);
     mds::checks(v, &mut b);
+
     if let Some(severity) = mgr::mgr_down(v) {
         b.add("MGR_DOWN", severity, "no active mgr".to_owned(), 0, Vec::new());
     }
+
     let bad = &v.auth.bad_caps;
     if !bad.is_empty() {
         let detail = bad.iter().flat_map(|(n, l)| l.iter().map(move |t| format!("{n} {t}"))).collect();
         let text = format!("{} auth entities have invalid capabilities", bad.len());
         b.add("AUTH_BAD_CAPS", HealthStatus::Err, text, bad.len(), detail);
     }
+
     // The manager tells of what it sees in reports, whoever it is.
     match v.mgr.report() {
         Some(report) => mgr::checks(report, &mut b),
         None if !v.mgr.external => v.with_cluster(|c| volatile.manager.checks(c, &mut b)),
         None => {}
     }
+
     b
 }
 
@@ -53,9 +57,11 @@ fn slow_ops(v: &View, volatile: &VolatileState, b: &mut HealthCheckMap) {
     {
         slow.push((format!("mon.{}", v.cfg.name), changes, v.now.since(since).as_secs()));
     }
+
     if slow.is_empty() {
         return;
     }
+
     slow.sort();
     let ops: u64 = slow.iter().map(|s| s.1).sum();
     let oldest = slow.iter().map(|s| s.2).max().unwrap_or(0);
@@ -67,6 +73,7 @@ fn slow_ops(v: &View, volatile: &VolatileState, b: &mut HealthCheckMap) {
             format!("daemons [{}]{more} have slow ops.", names[..n.min(NAMED)].join(","))
         }
     };
+
     let text = format!("{ops} slow ops, oldest one blocked for {oldest} sec, {who}");
     b.add("SLOW_OPS", HealthStatus::Warn, text, 1, Vec::new());
 }
@@ -83,15 +90,18 @@ impl Pending<'_> {
                 over.push(code.clone());
             }
         }
+
         for code in over {
             self.mutes.remove(&code);
         }
+
         let logged = checks.iter().map(|(code, c)| {
             let severity = c.severity;
             let summary = c.summary.clone();
             (code.clone(), HealthCheck { severity, summary, detail: Vec::new(), count: c.count })
         });
         let Some(last) = self.logged.replace(HealthCheckMap(logged.collect())) else { return };
+
         for (code, c) in checks.iter() {
             let (verb, changed) = match last.get(code) {
                 None => ("failed", true),
@@ -102,11 +112,13 @@ impl Pending<'_> {
                 v.clog(prio, format!("Health check {verb}: {} ({code})", c.summary));
             }
         }
+
         for (code, c) in last.iter() {
             if !checks.contains_key(code) {
                 v.clog(LogPrio::INFO, format!("Health check cleared: {code} (was: {})", c.summary));
             }
         }
+
         if !last.is_empty() && checks.is_empty() {
             v.clog(LogPrio::INFO, "Cluster is now healthy");
         }

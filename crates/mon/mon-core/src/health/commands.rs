@@ -28,6 +28,7 @@ pub(crate) fn health_json(v: &View, checks: &HealthCheckMap, detail: bool) -> Va
         j["muted"] = v.health.mutes.get(code).is_some().into();
         list.insert(code.clone(), j);
     }
+
     let mutes: Vec<Value> = v
         .health
         .mutes
@@ -87,14 +88,17 @@ fn health(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
         let mut sorted: Vec<_> =
             checks.iter().filter(|(code, _)| v.health.mutes.get(code).is_none()).collect();
         sorted.sort_by_key(|x| x.1.severity);
+
         let parts: Vec<String> = sorted.iter().map(|(_, c)| c.summary.clone()).collect();
         if !parts.is_empty() {
             text.push_str(&format!(" {}", parts.join("; ")));
         }
+
         if let Some(m) = muted {
             text.push_str(if parts.is_empty() { " " } else { "; " });
             text.push_str(&m);
         }
+
         text.push('\n');
         if detail {
             let all = checks.iter().map(|(c, k)| (c, k, v.health.mutes.get(c)));
@@ -116,6 +120,7 @@ fn health(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
                 }
             }
         }
+
         text
     })
 }
@@ -146,11 +151,13 @@ fn mute(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Comman
             Err(why) => return fail(Errno::EINVAL, format!("invalid duration: {t} ({why})")),
         },
     };
+
     let checks = checks(v, volatile);
     let c = checks.get(&code);
     if c.is_none() && !sticky {
         return fail(Errno::ENOENT, format!("health alert {code} is not currently raised"));
     }
+
     let m = Mute {
         until: ttl.map_or(types::Utime::ZERO, |d| v.now + d),
         sticky,
@@ -169,6 +176,7 @@ fn unmute(v: &View, health: &mut health::Pending<'_>, a: &CommandRequest) -> Ans
             all.iter().for_each(|k| health.mutes.remove(k));
         }
     }
+
     done("")
 }
 

@@ -17,6 +17,7 @@ pub struct Mute {
     /// Count at the time: the mute ends when it gets worse.
     pub count: i64,
 }
+
 impl Encode for Mute {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -27,6 +28,7 @@ impl Encode for Mute {
         });
     }
 }
+
 impl Decode for Mute {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("health mute", 1)?;
@@ -45,10 +47,12 @@ impl State {
     pub fn load(stored: &mut Stored) -> State {
         State { mutes: Table::take("health/mute/", stored) }
     }
+
     /// Takes over a committed batch.
     pub fn commit(&mut self, batch: &Batch) {
         self.mutes.commit(batch);
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_health<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending { mutes: replica::PendingTable::new(&self.mutes, &mut work.mutes), logged: &mut work.logged }

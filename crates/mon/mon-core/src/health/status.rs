@@ -38,22 +38,27 @@ pub(crate) fn osd_summary(v: &View, epoch: bool, indent: &str) -> String {
     if !m.last_up_change.is_zero() {
         s.push_str(&format!(" (since {})", ago(v, m.last_up_change)));
     }
+
     s.push_str(&format!(", {} in", m.num_in()));
     if !m.last_in_change.is_zero() {
         s.push_str(&format!(" (since {})", ago(v, m.last_in_change)));
     }
+
     if epoch {
         s.push_str(&format!("; epoch: e{}", m.epoch));
     }
+
     match remapped(v) {
         0 => {}
         n => s.push_str(&format!("; {n} remapped pgs")),
     }
+
     s.push('\n');
     let names = crate::osd::flag_names(m.flags & !QUIET_FLAGS);
     if !names.is_empty() {
         s.push_str(&format!("{indent}flags {names}\n"));
     }
+
     s
 }
 
@@ -101,10 +106,12 @@ pub(crate) fn manager_line(v: &View) -> String {
             s.push_str(&format!(" (since {})", ago(v, m.active_change)));
         }
     }
+
     if !m.standbys.is_empty() {
         let names: Vec<&str> = m.standbys.values().map(|s| s.name.as_str()).collect();
         s.push_str(&format!(", standbys: {}", names.join(", ")));
     }
+
     s
 }
 
@@ -115,14 +122,17 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
     for (_, c) in sorted {
         s.push_str(&format!("            {}\n", c.summary));
     }
+
     if let Some(m) = muted_text(v) {
         s.push_str(&format!("            {m}\n"));
     }
+
     let n = v.monmap().mons.len();
     let age = ago(v, v.quorum.since);
     let quorum = v.quorum_names();
     let out: Vec<&str> =
         v.monmap().ranks.iter().filter(|n| !quorum.contains(n)).map(String::as_str).collect();
+
     // Services line up with the longest name of one.
     let services = &volatile.service_map(v).services;
     let wide = services.keys().map(|n| n.len() + 1).max().unwrap_or(0).max("mon:".len());
@@ -131,20 +141,25 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
         "mon:",
         quorum.join(",")
     ));
+
     if !out.is_empty() {
         s.push_str(&format!(", out of quorum: {}", out.join(", ")));
     }
+
     s.push('\n');
     s.push_str(&format!("    {:<wide$} {}\n", "mgr:", manager_line(v)));
     if let Some(line) = files::daemons_line(&v.mds.map) {
         s.push_str(&format!("    {:<wide$} {line}\n", "mds:"));
     }
+
     let indent = " ".repeat(wide + 5);
     s.push_str(&format!("    {:<wide$} {}", "osd:", osd_summary(v, false, &indent)));
+
     // (Ceph's own daemons are there only for what they are doing.)
     for (name, service) in services.iter().filter(|(n, _)| !services::is_own(n)) {
         s.push_str(&format!("    {:<wide$} {}\n", format!("{name}:"), services::summary(service)));
     }
+
     let sum = volatile.manager.pgmap.total();
     let space = volatile.manager.pgmap.osd_sum();
     s.push_str(&format!(
@@ -158,6 +173,7 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
         byte_u(space.available),
         byte_u(space.total),
     ));
+
     s.push_str("    pgs:     ");
     s.push_str(&pg_bars(&volatile.manager.pgmap));
     let io = rate_lines(&volatile.manager.pgmap);
@@ -167,6 +183,7 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
             s.push_str(&format!("    {:<10}{v}\n", format!("{k}:")));
         }
     }
+
     s.push_str(&progress_text(v, volatile));
     s.push_str(" \n");
     s
@@ -186,6 +203,7 @@ fn progress_json(v: &View, volatile: &VolatileState) -> Value {
     if !v.mgr.external {
         return volatile.manager.progress.status_json(v.now);
     }
+
     let events = v.mgr.report().into_iter().flat_map(|r| &r.progress);
     events
         .map(|(id, e)| {

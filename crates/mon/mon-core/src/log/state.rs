@@ -22,19 +22,23 @@ impl State {
     pub fn load(stored: &mut Stored) -> State {
         State { entries: Table::take("logm/", stored) }
     }
+
     /// Takes over a committed batch.
     pub fn commit(&mut self, batch: &Batch) {
         self.entries.commit(batch);
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_log<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         let entries = replica::PendingTable::new(&self.entries, &mut work.entries);
         Pending { entries, next: &mut work.next, oldest: &mut work.oldest }
     }
+
     /// Key of the newest committed entry; empty when there is none.
     pub fn newest(&self) -> String {
         self.entries.iter().next_back().map(|(k, _)| k.clone()).unwrap_or_default()
     }
+
     /// The committed entries behind that key, oldest first.
     pub fn since(&self, key: &str) -> Vec<LogEntry> {
         let mut new: Vec<LogEntry> =
@@ -42,6 +46,7 @@ impl State {
         new.reverse();
         new
     }
+
     /// The newest `num` entries at or above `level` in `channel` (`*` for any), oldest first.
     pub fn last(&self, num: usize, level: LogPrio, channel: &str) -> Vec<&LogEntry> {
         let mut v: Vec<&LogEntry> = self
@@ -89,6 +94,7 @@ impl Work {
         let oldest = is.entries.iter().next().and_then(|(k, _)| number(k)).unwrap_or(next);
         Work { entries: PendingChanges::default(), next, oldest }
     }
+
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
         !self.entries.is_empty()
@@ -114,6 +120,7 @@ impl Pending<'_> {
             *self.oldest += 1;
         }
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_log(&mut self, batch: &mut Batch) {
         self.entries.encode_pending(batch);

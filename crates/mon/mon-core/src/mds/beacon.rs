@@ -56,10 +56,12 @@ fn is_allowed(v: &View, s: &Session, b: &MMdsBeacon) -> bool {
         && b.health.metrics.iter().map(|m| m.message.len() + bytes_of(&m.metadata)).sum::<usize>()
             <= HEALTH_MAX
         && denc::to_bytes(&b.compat, denc::Features::ALL).len() <= COMPAT_MAX;
+
     if !own || !small {
         let line = format!("ignoring a beacon of mds.{} ({}) from {}", b.name, b.global_id, s.peer.entity);
         v.note(LogLevel::Error, line);
     }
+
     own && small
 }
 
@@ -83,6 +85,7 @@ impl Pending<'_> {
         if b.fsid != v.fsid() || !is_allowed(v, s, &b) {
             return Response::Nothing;
         }
+
         let gid = b.global_id;
         let Some(info) = self.peek().info(gid).cloned() else {
             if b.state == state::BOOT {
@@ -98,13 +101,16 @@ impl Pending<'_> {
             // Older than what is known, or booted already: stock does not answer.
             return Response::Nothing;
         }
+
         let last_seen_epoch = Epoch(u32::try_from(b.paxos.version).unwrap_or(u32::MAX));
         let effective = self.effective_epoch(gid);
         self.note_beacon(v, s);
+
         // A daemon that has not seen its newest map may want what that made impossible.
         if last_seen_epoch != effective {
             return Response::Later(reply(s, &b, effective));
         }
+
         let waits = matches!(info.state, state::STANDBY | state::STANDBY_REPLAY);
         if info.state != b.state {
             let impossible = (waits && b.state != state::DAMAGED && b.state != state::DNE)
@@ -114,6 +120,7 @@ impl Pending<'_> {
                 return Response::Later(reply(s, &b, effective));
             }
         }
+
         self.update(v, osd, s, b, info)
     }
 
@@ -128,17 +135,20 @@ impl Pending<'_> {
             v.note(LogLevel::Error, line);
             return Response::Nothing;
         }
+
         if self.peek().mds_roles.len() >= DAEMONS_MAX {
             let line = format!("ignoring the boot of mds.{}: there are {DAEMONS_MAX} daemons", b.name);
             v.note(LogLevel::Error, line);
             return Response::Nothing;
         }
+
         // An earlier process of that name is dead.
         let earlier: Vec<MdsInfo> = self.peek().daemons().filter(|i| i.name == b.name).cloned().collect();
         for i in earlier {
             v.clog(LogPrio::INFO, format!("{} restarted", human(&i)));
             self.fail(v, osd, i.global_id);
         }
+
         let join_fscid = self.join_fscid(&b);
         let is_loligo = b.sys_info.get("implementation").is_some_and(|name| name == "loligo");
         let info = MdsInfo {
@@ -152,6 +162,7 @@ impl Pending<'_> {
             join_fscid,
             ..MdsInfo::default()
         };
+
         insert(self.next(), info);
         self.note_beacon(v, s);
         self.metadata.set(b.global_id.to_string(), b.sys_info.clone());
@@ -179,6 +190,7 @@ impl Pending<'_> {
             self.fail(v, osd, gid);
             return Response::Later(null_map(v, s));
         }
+
         let fscid = self.peek().mds_roles.get(&gid).copied().unwrap_or(FSCID_NONE);
         let fs_name =
             self.peek().filesystems.get(&fscid).map_or(String::new(), |f| f.mds_map.fs_name.clone());
@@ -189,6 +201,7 @@ impl Pending<'_> {
                     .filesystems
                     .get(&fscid)
                     .map_or(0, |f| f.mds_map.in_ranks.len().saturating_sub(1));
+
                 let text = format!(
                     "{} finished stopping rank {} in filesystem {fs_name} (now has {left} ranks)",
                     human(&info),
@@ -223,6 +236,7 @@ impl Pending<'_> {
             }
             _ => {}
         }
+
         let join = self.join_fscid(&b);
         if info.is_laggy() || info.state != b.state || info.join_fscid != join {
             if info.state != state::ACTIVE && b.state == state::ACTIVE {
@@ -230,6 +244,7 @@ impl Pending<'_> {
                     format!("{} is now active in filesystem {fs_name} as rank {}", human(&info), info.rank);
                 v.clog(LogPrio::INFO, text);
             }
+
             if let Some(i) = self.next().info_mut(gid) {
                 i.laggy_since = types::Utime::ZERO;
                 i.join_fscid = join;
@@ -238,9 +253,11 @@ impl Pending<'_> {
                     i.state_seq = b.seq;
                 }
             }
+
             let epoch = self.peek().epoch;
             return Response::Later(reply(s, &b, epoch));
         }
+
         let effective = self.effective_epoch(gid);
         Response::Later(reply(s, &b, effective))
     }
@@ -252,16 +269,19 @@ impl Pending<'_> {
         if old == b.health {
             return;
         }
+
         let old_kinds: BTreeSet<u16> = old.metrics.iter().map(|m| m.kind).collect();
         let kinds: BTreeSet<u16> = b.health.metrics.iter().map(|m| m.kind).collect();
         for m in b.health.metrics.iter().filter(|m| !old_kinds.contains(&m.kind)) {
             let prio = if m.severity == 0 { LogPrio::ERROR } else { LogPrio::WARN };
             v.clog(prio, format!("MDS health message (mds.{}): {}", info.rank, m.message));
         }
+
         for m in old.metrics.iter().filter(|m| !kinds.contains(&m.kind)) {
             let text = format!("MDS health message cleared (mds.{}): {}", info.rank, m.message);
             v.clog(LogPrio::INFO, text);
         }
+
         self.health.set(key, b.health.clone());
     }
 

@@ -46,6 +46,7 @@ fn add(
         detail: Vec::new(),
         count: 0,
     });
+
     c.severity = c.severity.min(severity);
     c.count += detail.len() as i64;
     c.detail.extend(detail);
@@ -61,20 +62,24 @@ fn one_fs(out: &mut HealthCheckMap, m: &MdsMap) {
             format!("{n} mds daemon{} damaged", if n == 1 { "" } else { "s" })
         });
     }
+
     if m.is_degraded() {
         let detail = vec![format!("fs {name} is degraded")];
         add(out, "FS_DEGRADED", HealthStatus::Warn, detail, |n| format!("{n} {} degraded", are(n)));
     }
+
     if (m.in_ranks.len() as i64) < i64::from(m.max_mds) {
         let detail = vec![format!("fs {name} has {} MDS online, but wants {}", m.in_ranks.len(), m.max_mds)];
         add(out, "MDS_UP_LESS_THAN_MAX", HealthStatus::Warn, detail, |n| {
             format!("{n} {} online with fewer MDS than max_mds", are(n))
         });
     }
+
     if m.up.is_empty() && m.max_mds > 0 {
         let detail = vec![format!("fs {name} is offline because no MDS is active for it.")];
         add(out, "MDS_ALL_DOWN", HealthStatus::Err, detail, |n| format!("{n} {} offline", are(n)));
     }
+
     if m.inline_data_enabled {
         let detail = vec![format!("fs {name} has deprecated feature inline_data enabled.")];
         add(out, "FS_INLINE_DATA_DEPRECATED", HealthStatus::Warn, detail, |n| {
@@ -100,20 +105,24 @@ pub(crate) fn checks(v: &View, out: &mut HealthCheckMap) {
             });
         }
     }
+
     if missing > 0 {
         let detail = vec![format!("have {standbys}; want {missing} more")];
         let text = "insufficient standby MDS daemons available";
         add(out, "MDS_INSUFFICIENT_STANDBY", HealthStatus::Warn, detail, |_| text.to_owned());
     }
+
     for i in m.daemons() {
         for h in v.mds.health.get(&i.global_id.to_string()).iter().flat_map(|h| &h.metrics) {
             let Some((code, summary)) = METRICS.get(usize::from(h.kind).wrapping_sub(1)) else {
                 continue;
             };
+
             let mut text = format!("mds.{}(mds.{}): {}", i.name, i.rank, h.message);
             for (n, (k, v)) in h.metadata.iter().enumerate() {
                 text.push_str(&format!("{}{k}: {v}", if n == 0 { " " } else { ", " }));
             }
+
             add(out, code, severity(h.severity), vec![text], |n| {
                 format!("{n}{}", summary.trim_start_matches('N'))
             });

@@ -43,6 +43,7 @@ fn merge(mine: &mut CompatSet, other: &CompatSet) {
         (&mut mine.ro_compat, &other.ro_compat),
         (&mut mine.incompat, &other.incompat),
     ];
+
     for (m, o) in each {
         m.mask |= o.mask;
         for (n, name) in &o.names {
@@ -83,10 +84,12 @@ pub(crate) fn available_standby(m: &FsMap, fscid: i32) -> Option<u64> {
         if i.join_fscid == fscid {
             return Some(*gid);
         }
+
         if i.join_fscid == FSCID_NONE || who.is_none() {
             who = Some(*gid);
         }
     }
+
     who
 }
 
@@ -111,6 +114,7 @@ pub(crate) fn promote(m: &mut FsMap, gid: u64, fscid: i32, rank: i32) {
             f.mds_map.mds_info.insert(gid, i);
         }
     }
+
     m.mds_roles.insert(gid, fscid);
     let Some(f) = m.filesystems.get_mut(&fscid) else { return };
     let map = &mut f.mds_map;
@@ -122,6 +126,7 @@ pub(crate) fn promote(m: &mut FsMap, gid: u64, fscid: i32, rank: i32) {
     } else {
         state::CREATING
     };
+
     i.rank = rank;
     i.inc = epoch.0 as i32;
     merge(&mut map.compat, &i.compat);
@@ -136,6 +141,7 @@ pub(crate) fn follow(m: &mut FsMap, gid: u64, fscid: i32, rank: i32) {
     let (Some(mut i), Some(f)) = (m.standby_daemons.remove(&gid), m.filesystems.get_mut(&fscid)) else {
         return;
     };
+
     m.standby_epochs.remove(&gid);
     i.rank = rank;
     i.state = state::STANDBY_REPLAY;
@@ -151,6 +157,7 @@ pub(crate) fn erase(m: &mut FsMap, gid: u64, blocklisted: Epoch) {
         m.standby_epochs.remove(&gid);
         return;
     }
+
     let Some(f) = m.filesystems.get_mut(&fscid) else { return };
     let map = &mut f.mds_map;
     let Some(i) = map.mds_info.remove(&gid) else { return };
@@ -163,6 +170,7 @@ pub(crate) fn erase(m: &mut FsMap, gid: u64, blocklisted: Epoch) {
         }
         map.up.remove(&i.rank);
     }
+
     if blocklisted.0 > 0 {
         map.last_failure_osd_epoch = blocklisted;
     }
@@ -186,12 +194,14 @@ pub(crate) fn stop(m: &mut FsMap, gid: u64) {
     map.up.remove(&rank);
     map.in_ranks.remove(&rank);
     map.stopped.insert(rank);
+
     let followers: Vec<u64> = map
         .mds_info
         .values()
         .filter(|i| i.rank == rank && i.state == state::STANDBY_REPLAY)
         .map(|i| i.global_id)
         .collect();
+
     for g in followers.into_iter().chain([gid]) {
         map.mds_info.remove(&g);
         m.mds_roles.remove(&g);
@@ -210,6 +220,7 @@ pub(crate) fn transition_valid(prev: i32, next: i32) -> bool {
     if next == prev || next == state::DAMAGED {
         return true;
     }
+
     match prev {
         state::REPLAY => matches!(next, state::RESOLVE | state::RECONNECT),
         state::REJOIN => matches!(next, state::ACTIVE | state::CLIENTREPLAY | state::STOPPED),
@@ -241,12 +252,14 @@ mod tests {
         assert_eq!(m.info(1).unwrap().state, state::CREATING);
         erase(&mut m, 1, Epoch(9));
         assert!(m.filesystems[&1].mds_map.in_ranks.is_empty(), "what was not made needs no replay");
+
         promote(&mut m, 2, 1, 0);
         m.info_mut(2).unwrap().state = state::ACTIVE;
         insert(&mut m, MdsInfo { global_id: 3, ..MdsInfo::default() });
         erase(&mut m, 2, Epoch(10));
         assert_eq!(m.filesystems[&1].mds_map.failed.iter().copied().collect::<Vec<_>>(), [0]);
         assert_eq!(m.filesystems[&1].mds_map.last_failure_osd_epoch, Epoch(10));
+
         promote(&mut m, 3, 1, 0);
         assert_eq!(m.info(3).unwrap().state, state::REPLAY);
         assert_eq!(m.contradiction(), None);
@@ -260,6 +273,7 @@ mod tests {
         follow(&mut m, 3, 1, 0);
         assert_eq!(m.contradiction(), None);
         assert_eq!(replacement_for(&m, 1, 0), Some(3));
+
         erase(&mut m, 1, Epoch(2));
         promote(&mut m, 3, 1, 0);
         assert_eq!((m.info(3).unwrap().state, m.contradiction()), (state::REPLAY, None));
@@ -281,6 +295,7 @@ mod tests {
         promote(&mut m, 1, 1, 0);
         m.info_mut(1).unwrap().state = state::REPLAY;
         damaged(&mut m, 1, Epoch(3));
+
         let f = &m.filesystems[&1].mds_map;
         assert!(f.damaged.contains(&0) && f.failed.is_empty() && f.up.is_empty());
         assert_eq!(m.contradiction(), None);
@@ -291,6 +306,7 @@ mod tests {
         let mut m = map(2);
         m.standby_daemons.get_mut(&1).unwrap().join_fscid = 7;
         assert_eq!(available_standby(&m, 1), Some(2));
+
         m.standby_daemons.get_mut(&1).unwrap().join_fscid = 1;
         assert_eq!(available_standby(&m, 1), Some(1));
         m.standby_daemons.get_mut(&1).unwrap().laggy_since = types::Utime::from_secs(1);

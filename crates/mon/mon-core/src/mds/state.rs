@@ -70,6 +70,7 @@ impl State {
                 None => drop(self.history.remove(&epoch)),
             }
         }
+
         self.first = first_of(&self.history).unwrap_or(self.first);
         let Some(map) = newest.filter(|m| m.epoch > self.map.epoch) else { return false };
         self.map = map;
@@ -81,6 +82,7 @@ impl State {
         if epoch == self.map.epoch.0 {
             return Some(self.map.clone());
         }
+
         match self.history.get(&epoch) {
             Some(b) => denc::from_bytes(b).ok(),
             None => (epoch == 1 && self.first == 1).then(|| FsMap::empty(Epoch(1))),
@@ -94,6 +96,7 @@ impl State {
             flags: types::mdsmap::flag::DEFAULTS,
             ..MdsMap::default()
         };
+
         let standby = gid.and_then(|g| self.map.standby_daemons.get(&g));
         match standby {
             Some(i) => {
@@ -102,6 +105,7 @@ impl State {
             }
             None => m.epoch = self.map.epoch,
         }
+
         m
     }
 
@@ -156,6 +160,7 @@ impl Work {
             last_tick: now,
         }
     }
+
     /// The committed map is another one: those who are new in it are waited for, those who are gone are not.
     pub fn follow(&mut self, is: &State, now: Utime) {
         self.beacons.retain(|gid, _| is.map.mds_roles.contains_key(gid));
@@ -163,6 +168,7 @@ impl Work {
             self.beacons.entry(*gid).or_insert(LastBeacon::assumed(now));
         }
     }
+
     /// True when something is staged.
     pub fn is_dirty(&self, is: &State) -> bool {
         let tables = self.metadata.is_empty() && self.health.is_empty();
@@ -204,6 +210,7 @@ impl Pending<'_> {
         let map = &self.is.map;
         self.next.get_or_insert_with(|| FsMap { epoch: map.epoch.next(), ..map.clone() })
     }
+
     /// The same to look at.
     pub fn peek(&self) -> &FsMap {
         self.next.as_ref().unwrap_or(&self.is.map)
@@ -239,22 +246,26 @@ impl Pending<'_> {
                     f.mds_map.modified = now;
                 }
             }
+
             if let Some(what) = next.contradiction() {
                 // Only a bug here can make a map that contradicts itself; daemons would die of it.
                 panic!("fsmap {}: {what}", next.epoch);
             }
+
             let gone: Vec<u64> =
                 self.is.map.mds_roles.keys().copied().filter(|g| !next.mds_roles.contains_key(g)).collect();
             for gid in gone {
                 self.metadata.remove(&gid.to_string());
                 self.health.remove(&gid.to_string());
             }
+
             batch.put(num_key(PREFIX, next.epoch.0.into()), encoded(&next));
             let keep = next.epoch.0.saturating_sub(EPOCHS_MAX);
             for e in self.is.first..keep {
                 batch.delete(num_key(PREFIX, e.into()));
             }
         }
+
         self.metadata.encode_pending(batch);
         self.health.encode_pending(batch);
     }

@@ -25,6 +25,7 @@ impl Pending<'_> {
         for fscid in &all {
             self.resize(v, *fscid);
         }
+
         self.silent_mds(v, osd);
         self.fill_all(v);
         for fscid in &all {
@@ -53,6 +54,7 @@ impl Pending<'_> {
             })
             .map(|(id, _)| *id)
             .collect();
+
         for id in due {
             if let Some(f) = self.next().filesystems.get_mut(&id) {
                 f.mds_map.standby_count_wanted = 1;
@@ -69,6 +71,7 @@ impl Pending<'_> {
         if !m.is_resizeable() || !committed {
             return;
         }
+
         let have = m.in_ranks.len() as i32;
         let want = m.max_mds;
         let name = m.fs_name.clone();
@@ -107,6 +110,7 @@ impl Pending<'_> {
                 .for_each(|last| *last = LastBeacon { at: v.now, closed: None, ..*last });
             return;
         }
+
         let is_silent = |gid: u64, last: &LastBeacon| {
             let has_left = last.closed.is_some_and(|at| v.now.since(at) >= RECONNECT_GRACE);
             v.now.since(last.at) >= grace || (has_left && self.peek().info(gid).is_some_and(is_loligo))
@@ -132,9 +136,11 @@ impl Pending<'_> {
                 i.laggy_since = now;
             }
         }
+
         if info.is_frozen() {
             return;
         }
+
         if matches!(info.state, state::STANDBY | state::STANDBY_REPLAY) {
             let text = format!("{} is removed because it is dead or otherwise unavailable.", human(&info));
             v.clog(LogPrio::INFO, text);
@@ -144,17 +150,20 @@ impl Pending<'_> {
         let Some(fscid) = self.peek().mds_roles.get(&gid).copied().filter(|f| *f != FSCID_NONE) else {
             return;
         };
+
         let joinable =
             self.peek().filesystems.get(&fscid).is_some_and(|f| !f.mds_map.has_flag(flag::NOT_JOINABLE));
         let Some(heir) = replacement_for(self.peek(), fscid, info.rank).filter(|_| joinable) else {
             return;
         };
+
         let who = self.peek().info(heir).map(human).unwrap_or_default();
         let text = format!(
             "{} is not responding, replacing it as rank {} with standby {who}",
             human(&info),
             info.rank
         );
+
         v.clog(LogPrio::WARN, text);
         self.fail(v, osd, gid);
         promote(self.next(), heir, fscid, info.rank);
@@ -166,6 +175,7 @@ impl Pending<'_> {
         if f.mds_map.has_flag(flag::NOT_JOINABLE) {
             return;
         }
+
         let failed = f.mds_map.failed.clone();
         let name = f.mds_map.fs_name.clone();
         for rank in failed {
@@ -175,12 +185,14 @@ impl Pending<'_> {
             v.clog(LogPrio::INFO, text);
             promote(self.next(), gid, fscid, rank);
         }
+
         loop {
             let Some(f) = self.peek().filesystems.get(&fscid) else { return };
             let m = &f.mds_map;
             if !m.has_flag(flag::ALLOW_STANDBY_REPLAY) || !m.is_resizeable() {
                 return;
             }
+
             let followed =
                 |r: &i32| m.mds_info.values().any(|i| i.rank == *r && i.state == state::STANDBY_REPLAY);
             let free = m
@@ -205,6 +217,7 @@ impl Pending<'_> {
         let (Some(eager), true) = (eager, m.is_resizeable() && !m.has_flag(flag::NOT_JOINABLE)) else {
             return;
         };
+
         let other =
             m.mds_info.values().find(|i| i.state == state::ACTIVE && i.join_fscid != fscid && !i.is_frozen());
         let Some(other) = other.cloned() else { return };

@@ -44,6 +44,7 @@ fn always_on() -> BTreeMap<u32, BTreeSet<String>> {
         "status",
         "volumes",
     ];
+
     const OCTOPUS: [&str; 10] = [
         "balancer",
         "crash",
@@ -56,6 +57,7 @@ fn always_on() -> BTreeMap<u32, BTreeSet<String>> {
         "telemetry",
         "volumes",
     ];
+
     let set = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect();
     BTreeMap::from([(14, set(&NAUTILUS)), (15, set(&OCTOPUS)), (16, set(&OCTOPUS))])
 }
@@ -67,6 +69,7 @@ impl Pending<'_> {
         if external != self.peek_external() {
             self.switch(v, osd, external);
         }
+
         if external {
             self.external_tick(v, osd);
         }
@@ -81,11 +84,13 @@ impl Pending<'_> {
         if !external && self.peek().active_gid != 0 {
             self.drop_active(v, osd);
         }
+
         let own: Vec<AddrVec> = self.peek().clients.iter().map(|(_, a)| a.clone()).collect();
         osd.blocklist(v, &own, v.cfg.settings.secs("mon_mgr_blocklist_interval"));
         for (_, s) in std::mem::take(&mut self.next().standbys) {
             self.metadata.remove(&s.name);
         }
+
         let initial = || {
             let names = v.cfg.settings.text("mgr_initial_modules");
             names.split([' ', ',']).filter(|n| !n.is_empty()).map(str::to_owned).collect()
@@ -94,6 +99,7 @@ impl Pending<'_> {
             true => self.chosen_modules().cloned().unwrap_or_else(initial),
             false => BTreeSet::new(),
         };
+
         let now = v.now;
         let m = self.next();
         *m = MgrMap {
@@ -104,11 +110,13 @@ impl Pending<'_> {
             modules: modules.clone(),
             ..MgrMap::default()
         };
+
         if external {
             self.choose_modules(modules);
         } else {
             self.set_report(None);
         }
+
         self.set_commands(Vec::new());
         self.set_external(external);
         self.managers.beacons.clear();
@@ -127,6 +135,7 @@ impl Pending<'_> {
         if b.fsid != v.fsid() || b.name.is_empty() || b.name.len() > NAME_MAX || b.gid == 0 {
             return Response::Nothing;
         }
+
         if !is_manager(s, Some(&b.name), b.gid) || exceeds_metadata_limits(&b.metadata) {
             let line = format!("ignoring a beacon of mgr.{} ({}) from session {}", b.name, b.gid, s.id);
             v.note(LogLevel::Error, line);
@@ -135,8 +144,10 @@ impl Pending<'_> {
         if !self.peek_external() {
             return self.turn_away(v, s, &b);
         }
+
         self.earlier_process_of(v, osd, &b);
         self.managers.beacons.insert(b.gid, v.now);
+
         if self.peek().active_gid == b.gid {
             self.beacon_of_active(v, b);
             return Response::Nothing;
@@ -144,11 +155,13 @@ impl Pending<'_> {
         if b.available {
             return Response::Send(null_map(s));
         }
+
         if self.peek().active_gid == 0 {
             self.next().standbys.remove(&b.gid);
             self.make_active(v, b);
             return Response::Nothing;
         }
+
         match self.peek().standbys.get(&b.gid) {
             Some(s) if s.available_modules != b.modules => {
                 if let Some(s) = self.next().standbys.get_mut(&b.gid) {
@@ -170,6 +183,7 @@ impl Pending<'_> {
                 self.metadata.set(b.name, b.metadata);
             }
         }
+
         Response::Nothing
     }
 
@@ -182,6 +196,7 @@ impl Pending<'_> {
             );
             v.note(LogLevel::Info, line);
         }
+
         match b.available {
             true => Response::Send(null_map(s)),
             false => Response::Nothing,
@@ -195,6 +210,7 @@ impl Pending<'_> {
             v.clog(LogPrio::INFO, format!("Active manager daemon {} restarted", b.name));
             self.drop_active(v, osd);
         }
+
         let m = self.peek();
         if let Some(old) = m.standbys.values().find(|s| s.name == b.name && s.gid != b.gid).map(|s| s.gid) {
             v.clog(LogPrio::DEBUG, format!("Standby manager daemon {} restarted", b.name));
@@ -213,12 +229,14 @@ impl Pending<'_> {
         {
             return;
         }
+
         if available && b.available {
             v.clog(LogPrio::INFO, format!("Manager daemon {} is now available", b.name));
             if !b.command_descs.is_empty() {
                 self.set_commands(b.command_descs);
             }
         }
+
         let m = self.next();
         m.available = b.available;
         m.services = b.services;
@@ -232,6 +250,7 @@ impl Pending<'_> {
         let now = v.now;
         let m = self.next();
         m.active_gid = b.gid;
+
         m.active_name = b.name.clone();
         m.active_change = now;
         m.active_mgr_features = b.mgr_features;
@@ -254,14 +273,17 @@ impl Pending<'_> {
         let name = m.active_name.clone();
         let mut addrs = vec![m.active_addrs.clone()];
         addrs.extend(m.clients.iter().map(|(_, a)| a.clone()));
+
         let seconds = v.cfg.settings.secs("mon_mgr_blocklist_interval");
         let epoch = osd.blocklist(v, &addrs, seconds);
         self.managers.beacons.remove(&gid);
         self.metadata.remove(&name);
+
         let now = v.now;
         let m = self.next();
         m.active_name = String::new();
         m.active_gid = 0;
+
         m.active_change = now;
         m.active_mgr_features = 0;
         m.available = false;
@@ -279,6 +301,7 @@ impl Pending<'_> {
         let m = self.next();
         let s = m.standbys.remove(&gid)?;
         m.active_gid = gid;
+
         m.active_name = s.name.clone();
         m.available_modules = s.available_modules;
         m.active_mgr_features = s.mgr_features;
@@ -286,6 +309,7 @@ impl Pending<'_> {
         m.available = false;
         m.active_change = now;
         v.clog(LogPrio::INFO, format!("Activating manager daemon {}", s.name));
+
         // (Its last beacon is no answer to having become active: it gets the whole grace.)
         self.managers.beacons.insert(gid, now);
         Some(s.name)
@@ -295,6 +319,7 @@ impl Pending<'_> {
         let now = v.now;
         let grace = v.cfg.settings.secs("mon_mgr_beacon_grace").max(Duration::from_secs(1));
         let period = v.cfg.settings.secs("mgr_tick_period");
+
         let slept = now.since(self.managers.last_tick);
         let is_set_back = now < self.managers.last_tick;
         if is_set_back || !self.managers.last_tick.is_zero() && slept > grace.saturating_sub(period) {
@@ -302,6 +327,7 @@ impl Pending<'_> {
             self.managers.beacons.values_mut().for_each(|t| *t = now);
         }
         self.managers.last_tick = now;
+
         let m = self.peek();
         let active = m.active_gid;
         let all: Vec<u64> = m.standbys.keys().copied().chain((active != 0).then_some(active)).collect();
@@ -309,12 +335,14 @@ impl Pending<'_> {
         for gid in &all {
             self.managers.beacons.entry(*gid).or_insert(now);
         }
+
         let silent = |gid: &u64| self.managers.beacons.get(gid).is_some_and(|t| now.since(*t) > grace);
         let dead: Vec<u64> = all.iter().copied().filter(|g| *g != active && silent(g)).collect();
         let active_is_dead = active != 0 && silent(&active);
         for gid in dead {
             self.drop_standby(gid);
         }
+
         if active_is_dead {
             let old = self.peek().active_name.clone();
             self.drop_active(v, osd);
@@ -344,6 +372,7 @@ impl Pending<'_> {
             None if self.is.map.active_gid == 0 => return Err("Currently no active mgr".to_owned()),
             None => self.is.map.active_name.clone(),
         };
+
         let number = who.parse::<u64>().ok();
         let is = |gid: u64, name: &str| number.map_or(name == who, |n| n == gid);
         if m.active_gid != 0 && is(m.active_gid, &m.active_name) {
@@ -351,10 +380,12 @@ impl Pending<'_> {
             self.promote_standby(v);
             return Ok(());
         }
+
         match m.standbys.values().find(|s| is(s.gid, &s.name)).map(|s| s.gid) {
             Some(gid) => self.drop_standby(gid),
             None => return Err(format!("Daemon not found '{who}', already failed?")),
         }
+
         Ok(())
     }
 }
@@ -381,6 +412,7 @@ pub(crate) fn mgr_down(v: &View) -> Option<HealthStatus> {
     {
         return None;
     }
+
     let grace = v.cfg.settings.secs("mon_mgr_inactive_grace");
     let long = v.now.since(v.mgr.map.active_change) > grace;
     Some(if long { HealthStatus::Err } else { HealthStatus::Warn })

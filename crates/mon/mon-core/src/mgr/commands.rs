@@ -57,6 +57,7 @@ fn option_json(o: &ModuleOption) -> Value {
     const TYPES: [&str; 11] =
         ["uint", "int", "str", "float", "bool", "addr", "addrvec", "uuid", "size", "secs", "millisecs"];
     const LEVELS: [&str; 4] = ["basic", "advanced", "dev", "unknown"];
+
     let name_of = |list: &[&'static str], n: u8| list.get(usize::from(n)).copied().unwrap_or("unknown");
     json!({
         "name": o.name, "type": name_of(&TYPES, o.kind), "level": name_of(&LEVELS, o.level), "flags": o.flags,
@@ -76,6 +77,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
     if let Some(e) = a.int("epoch").filter(|e| *e != i64::from(m.epoch.0)) {
         return fail(Errno::ENOENT, format!("there is no map for epoch {e}"));
     }
+
     let standbys: Vec<Value> = m
         .standbys
         .values()
@@ -84,6 +86,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
             json!({"gid": s.gid, "name": s.name, "mgr_features": s.mgr_features, "available_modules": modules})
         })
         .collect();
+
     let modules: Vec<Value> = m.available_modules.iter().map(module_json).collect();
     let always: Map<String, Value> = m
         .always_on_modules
@@ -93,10 +96,12 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
             (release.to_owned(), json!(names))
         })
         .collect();
+
     let active_addr = match m.active_addrs.0.is_empty() {
         true => "(unrecognized address family 0)/0".to_owned(),
         false => legacy(&m.active_addrs),
     };
+
     let client = |(name, a): &(String, AddrVec)| json!({"name": name, "addrvec": addrvec(a)["addrvec"]});
     let clients: Vec<Value> = m.clients.iter().map(client).collect();
     let out = json!({
@@ -157,12 +162,14 @@ fn module_enable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comm
         let is_new = prometheus::enable(v, &mut d.config);
         return done(if is_new { String::new() } else { format!("module '{module}' is already enabled") });
     }
+
     if always_on(mgr.peek_external(), mgr.peek()).contains(&module) {
         return done(format!("module '{module}' is already enabled (always-on)"));
     }
     if module == "snap_schedule" && !mgr.peek_external() {
         return done(format!("module '{module}' is built in"));
     }
+
     external_only(mgr)?;
     let m = mgr.peek();
     let (all, cannot) = support(m, &module);
@@ -172,16 +179,19 @@ fn module_enable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comm
             format!("all mgr daemons do not support module '{module}', pass --force to force enablement");
         return fail(Errno::ENOENT, text);
     }
+
     if let Some(why) = cannot.filter(|_| !force) {
         let text = format!(
             "module '{module}' reports that it cannot run on the active manager daemon: {why} (pass --force to force enablement)"
         );
         return fail(Errno::ENOENT, text);
     }
+
     let mut modules = m.modules.clone();
     if !modules.insert(module.clone()) {
         return done(format!("module '{module}' is already enabled"));
     }
+
     mgr.choose_modules(modules);
     done("")
 }
@@ -196,12 +206,14 @@ fn module_disable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
     if always_on(mgr.peek_external(), mgr.peek()).contains(&module) {
         return fail(Errno::EINVAL, format!("module '{module}' cannot be disabled (always-on)"));
     }
+
     external_only(mgr)?;
     let m = mgr.peek();
     let mut modules = m.modules.clone();
     if !modules.remove(&module) {
         return done(format!("module '{module}' is already disabled"));
     }
+
     mgr.choose_modules(modules);
     done("")
 }
@@ -216,6 +228,7 @@ pub(crate) fn managers(v: &View) -> BTreeMap<String, BTreeMap<String, String>> {
     if m.active_gid == 0 {
         return BTreeMap::new();
     }
+
     let mut all = v.mon.metadata.get(&m.active_name).cloned().unwrap_or_default();
     let addr = m.active_addrs.legacy_or_front().sock.map(|s| s.ip().to_string()).unwrap_or_default();
     all.insert("addr".into(), addr);
@@ -231,6 +244,7 @@ fn metadata(v: &View, a: &CommandRequest) -> Answer {
         out.extend(m.iter().filter(|(k, _)| *k != "name").map(|(k, x)| (k.clone(), Value::from(x.clone()))));
         Value::Object(out)
     };
+
     match a.str("who").filter(|w| !w.is_empty()) {
         Some(w) => match all.get(&w) {
             Some(m) => as_json(a, &show(&w, m)),
@@ -283,6 +297,7 @@ mod tests {
             error_string: if can_run { String::new() } else { "no cherrypy".to_owned() },
             ..ModuleInfo::default()
         };
+
         let mut m =
             MgrMap { available_modules: vec![info("a", true), info("b", false)], ..MgrMap::default() };
         assert_eq!(support(&m, "a"), (true, None));

@@ -26,6 +26,7 @@ pub(crate) fn listen_address(v: &View, monitor: &str) -> Option<SocketAddr> {
     if v.mgr.external {
         return None;
     }
+
     let options = v.config.values_for(&format!("mgr.{monitor}"), &ConfigLocation::default());
     let port = parse_port(options.get(PORT_OPTION)?)?;
     let ip = options.get(ADDR_OPTION).and_then(|ip| ip.trim().parse().ok());

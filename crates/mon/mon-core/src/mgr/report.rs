@@ -28,6 +28,7 @@ pub struct Report {
     /// What goes on, by id.
     pub progress: BTreeMap<String, ProgressEvent>,
 }
+
 impl Encode for Report {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -38,6 +39,7 @@ impl Encode for Report {
         });
     }
 }
+
 impl Decode for Report {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("manager's report", 1)?;
@@ -53,6 +55,7 @@ impl Pending<'_> {
             true => self.last_report().map(|r| r.services.clone()).unwrap_or_default(),
             false => Decoder::new(&m.service_map).get()?,
         };
+
         let progress = m.progress_events.into_iter().take(EVENTS_MAX);
         let progress = progress.map(|(id, e)| Ok((id, e.decode()?))).collect::<Result<_, DencError>>()?;
         let mut health = m.health_checks;

@@ -42,6 +42,7 @@ impl State {
         fn read<T: Decode>(stored: &Stored, key: &str) -> Option<T> {
             stored.get(key).and_then(|b| Decoder::new(b).get().ok())
         }
+
         State {
             map: read(stored, MAP_KEY).unwrap_or_default(),
             external: read(stored, EXTERNAL_KEY).unwrap_or(false),
@@ -63,11 +64,13 @@ impl State {
             }
             any
         }
+
         self.metadata.commit(batch);
         let mut modules = BTreeSet::new();
         if changed(batch, MODULES_KEY, &mut modules) {
             self.modules = Some(modules);
         }
+
         let external = changed(batch, EXTERNAL_KEY, &mut self.external);
         let commands = changed(batch, COMMANDS_KEY, &mut self.commands);
         let map = changed(batch, MAP_KEY, &mut self.map);
@@ -75,17 +78,21 @@ impl State {
         if let Some(new) = report {
             self.last_report = new.as_ref().and_then(|b| Decoder::new(b).get().ok());
         }
+
         (external || commands || map, report.is_some())
     }
+
     /// The report of the external manager, while there is to be one.
     pub fn report(&self) -> Option<&Report> {
         self.last_report.as_ref().filter(|_| self.external)
     }
+
     /// Names of all managers in the map.
     pub fn names(&self) -> BTreeSet<String> {
         let active = Some(&self.map.active_name).filter(|_| self.map.active_gid != 0);
         active.into_iter().chain(self.map.standbys.values().map(|s| &s.name)).cloned().collect()
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_mgrmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
@@ -156,44 +163,53 @@ impl Pending<'_> {
     pub fn peek(&self) -> &MgrMap {
         self.next.as_ref().unwrap_or(&self.is.map)
     }
+
     /// The same, to be changed.
     pub fn next(&mut self) -> &mut MgrMap {
         let map = &self.is.map;
         self.next.get_or_insert_with(|| MgrMap { epoch: map.epoch.next(), ..map.clone() })
     }
+
     /// Whose the role will be: true for external managers.
     pub fn peek_external(&self) -> bool {
         self.external.unwrap_or(self.is.external)
     }
+
     /// Stages whose the role is.
     pub fn set_external(&mut self, external: bool) {
         *self.external = Some(external);
     }
+
     /// See [`State::modules`].
     pub fn chosen_modules(&self) -> Option<&BTreeSet<String>> {
         self.modules.as_ref().or(self.is.modules.as_ref())
     }
+
     /// Stages which modules are turned on, in the map too.
     pub fn choose_modules(&mut self, modules: BTreeSet<String>) {
         self.next().modules = modules.clone();
         *self.modules = Some(modules);
     }
+
     /// Stages the commands that the active external manager answers.
     pub fn set_commands(&mut self, commands: Vec<CommandDesc>) {
         if self.is.commands != commands {
             *self.commands = Some(commands);
         }
     }
+
     /// The newest report.
     pub fn last_report(&self) -> Option<&Report> {
         self.report.as_ref().unwrap_or(&self.is.last_report).as_ref()
     }
+
     /// Stages a report, or that there is none any more.
     pub fn set_report(&mut self, report: Option<Report>) {
         if self.last_report() != report.as_ref() {
             *self.report = Some(report);
         }
     }
+
     /// Makes the monitor `name` the active manager at `addrs`, and the others that are in the quorum its
     /// standbys. `new_gid` gives ids; without one left nothing changes, and the next tick tries again.
     /// Answers the addresses of clients that an earlier manager ran.
@@ -212,6 +228,7 @@ impl Pending<'_> {
         if active && same {
             return Vec::new();
         }
+
         let mut gone = Vec::new();
         let mut next = MgrMap { epoch: Epoch(self.is.map.epoch.0 + 1), ..m.clone() };
         let old: BTreeMap<String, u64> = m.standbys.iter().map(|(gid, s)| (s.name.clone(), *gid)).collect();
@@ -225,6 +242,7 @@ impl Pending<'_> {
             next.active_change = now;
             next.active_mgr_features = types::features::SUPPORTED;
         }
+
         next.standbys.clear();
         for n in standbys {
             let Some(gid) = old.get(n).copied().or_else(&mut new_gid) else { return Vec::new() };
@@ -236,9 +254,11 @@ impl Pending<'_> {
             };
             next.standbys.insert(gid, info);
         }
+
         *self.next = Some(next);
         gone
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_mgrmap(&mut self, batch: &mut Batch) {
         fn put<T: Encode>(batch: &mut Batch, key: &str, value: Option<T>) {
@@ -246,6 +266,7 @@ impl Pending<'_> {
                 batch.put(key, encoded(&v));
             }
         }
+
         put(batch, MAP_KEY, self.next.take());
         put(batch, EXTERNAL_KEY, self.external.take());
         put(batch, MODULES_KEY, self.modules.take());
@@ -254,6 +275,7 @@ impl Pending<'_> {
             Some(None) => batch.delete(REPORT_KEY),
             report => put(batch, REPORT_KEY, report.flatten()),
         }
+
         self.metadata.encode_pending(batch);
     }
 }

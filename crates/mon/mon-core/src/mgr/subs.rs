@@ -32,6 +32,7 @@ impl KvVersions {
         let newest = version.max(1);
         *self = KvVersions { newest, before: newest };
     }
+
     /// Keys changed in this version.
     pub fn advance(&mut self, version: u64) {
         *self = KvVersions { before: self.newest, newest: version };
@@ -70,6 +71,7 @@ pub(crate) fn changed(v: &View, batch: &Batch) -> Changes {
             out.insert(config_key(key), v.config.values.get(key).map(|t| Bytes::from(t.clone())));
         }
     }
+
     out
 }
 
@@ -82,6 +84,7 @@ pub(crate) fn publish(v: &View, s: &mut Session, versions: KvVersions, changed: 
         .filter(|(k, i)| k.starts_with("kv:") && i.start <= newest)
         .map(|(k, i)| (k.clone(), i.start))
         .collect();
+
     let mut out = Vec::new();
     for (what, start) in subs {
         if start <= before || changed.is_empty() {
@@ -89,16 +92,19 @@ pub(crate) fn publish(v: &View, s: &mut Session, versions: KvVersions, changed: 
             continue;
         }
         let Some(prefix) = what.strip_prefix("kv:") else { continue };
+
         // (Who asked for less than `config/` was not asked for the right to see options.)
         let is_visible =
             |k: &String| k.starts_with(prefix) && k.starts_with(CONFIG) == prefix.starts_with(CONFIG);
         let data: Changes =
             changed.iter().filter(|(k, _)| is_visible(k)).map(|(k, v)| (k.clone(), v.clone())).collect();
+
         // Who has all of it already need not be told anew.
         if s.is_due(&what, newest) && !data.is_empty() {
             out.push(message(s, newest, prefix, true, data));
         }
     }
+
     out
 }
 

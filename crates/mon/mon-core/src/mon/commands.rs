@@ -71,6 +71,7 @@ pub(crate) fn monmap_json(m: &MonMap) -> Value {
             }))
         })
         .collect();
+
     json!({
         "epoch": m.epoch.0, "fsid": m.fsid.to_string(), "modified": gmtime_z(m.last_changed), "created": gmtime_z(m.created),
         "min_mon_release": m.min_mon_release, "min_mon_release_name": types::osdmap::release::name(m.min_mon_release),
@@ -102,6 +103,7 @@ fn quorum_status(v: &View, a: &CommandRequest) -> Answer {
         "features": {"quorum_con": features::SUPPORTED.to_string(), "quorum_mon": FEATURES},
         "monmap": monmap_json(v.monmap()),
     });
+
     match a.format() {
         command::Format::Plain => text(command::print::compact(&out) + "\n"),
         _ => as_json(a, &out),
@@ -115,6 +117,7 @@ pub(crate) fn mon_status_json(v: &View, volatile: &VolatileState) -> Value {
         Some(_) => v.monmap().ranks.iter().filter(|n| !v.quorum.quorum.contains(n)).collect(),
         None => vec![],
     };
+
     let rank = v.monmap().rank_of(&v.cfg.name).map_or(-1, |r| r as i64);
     json!({
         "name": v.cfg.name, "rank": rank, "state": v.quorum.state.as_str(),
@@ -145,6 +148,7 @@ fn mon_stat(v: &View, a: &CommandRequest) -> Answer {
         "epoch": m.epoch.0, "min_mon_release_name": types::osdmap::release::name(m.min_mon_release), "num_mons": m.mons.len(),
         "leader": name, "quorum": quorum,
     });
+
     let list: Vec<String> = m.mons.iter().map(|(n, i)| format!("{n}={}", i.public_addrs)).collect();
     let plain = format!(
         "e{}: {} mons at {{{}}} removed_ranks: {{{}}}, election epoch {}, leader {rank} {name}, quorum {} {}\n",
@@ -166,9 +170,11 @@ fn mon_dump(v: &View, a: &CommandRequest) -> Answer {
     {
         return fail(Errno::ENOENT, format!("there is no map for epoch {e}"));
     }
+
     let outs = format!("dumped monmap epoch {}", m.epoch);
     let mut out = monmap_json(m);
     out["quorum"] = json!(v.quorum_ranks());
+
     let mut plain = format!(
         "epoch {}\nfsid {}\nlast_changed {}\ncreated {}\nmin_mon_release {} ({})\nelection_strategy: {}\n",
         m.epoch,
@@ -179,11 +185,13 @@ fn mon_dump(v: &View, a: &CommandRequest) -> Answer {
         types::osdmap::release::name(m.min_mon_release),
         m.strategy
     );
+
     for (rank, name) in m.ranks.iter().enumerate() {
         if let Some(i) = m.mons.get(name) {
             plain.push_str(&format!("{rank}: {} mon.{name}\n", i.public_addrs));
         }
     }
+
     let mut o = render(a, &out, || plain)?;
     o.outs = outs;
     Ok(o)
@@ -204,6 +212,7 @@ fn mon_meta(v: &View, name: &str) -> Map<String, Value> {
     for (k, v) in v.mon.metadata.get(name).into_iter().flatten() {
         m.insert(k.clone(), v.clone().into());
     }
+
     m
 }
 
@@ -223,6 +232,7 @@ fn mon_metadata(v: &View, a: &CommandRequest) -> Answer {
         }
         return as_json(a, &Value::Object(mon_meta(v, &id)));
     }
+
     let all: Vec<Value> = v
         .monmap()
         .ranks
@@ -269,21 +279,25 @@ fn mon_versions(v: &View, a: &CommandRequest) -> Answer {
 
 fn versions(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     let mon = mon_versions_map(v);
+
     // Each monitor is a manager too where that is so: the active one, and those that stand by.
     let mgr = match v.mgr.external {
         true => crate::mgr::commands::count(v, "ceph_version"),
         false if v.mgr.map.available => mon.clone(),
         false => BTreeMap::new(),
     };
+
     let osd = osd_versions_map(v);
     let mds = crate::mds::commands::mds::count_by(v, "ceph_version");
     let mut all: Vec<(String, BTreeMap<String, u64>)> =
         vec![("mon".into(), mon), ("mgr".into(), mgr), ("osd".into(), osd), ("mds".into(), mds)];
+
     for (name, s) in volatile.service_map(v).services.iter().filter(|(n, _)| !is_own(n)) {
         let versions =
             s.daemons.values().map(|d| d.metadata.get("ceph_version").map_or("unknown", String::as_str));
         all.push((name.clone(), count_versions(versions)));
     }
+
     let mut overall = BTreeMap::new();
     for (k, n) in all.iter().flat_map(|(_, m)| m) {
         *overall.entry(k.clone()).or_insert(0) += n;
@@ -302,6 +316,7 @@ fn version(v: &View, a: &CommandRequest) -> Answer {
             _ => as_json(a, &json!({ "version": out })),
         };
     }
+
     as_json(a, &json!({"version": "16.2.15", "release": "pacific", "release_type": "stable", "loligo": out}))
 }
 
@@ -314,6 +329,7 @@ fn feature_map(volatile: &VolatileState) -> Value {
             ["mon", "mds", "osd", "client", "mgr"].into_iter().find(|k| *k == kind).unwrap_or("client");
         *all.entry(kind).or_default().entry(p.features).or_insert(0) += 1;
     }
+
     let mut out = Map::new();
     for kind in ["mon", "mds", "osd", "client", "mgr"] {
         if let Some(m) = all.get(kind) {
@@ -324,6 +340,7 @@ fn feature_map(volatile: &VolatileState) -> Value {
             out.insert(kind.into(), list.into());
         }
     }
+
     Value::Object(out)
 }
 
@@ -343,16 +360,19 @@ fn node_ls(v: &View, a: &CommandRequest) -> Answer {
     for n in &v.monmap().ranks {
         mon.entry(host(v.mon.metadata.get(n))).or_default().push(n.clone().into());
     }
+
     let mut osd: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for o in v.osd.map.osds() {
         if let Some(m) = v.osd.metadata.get(&o.0.to_string()) {
             osd.entry(host(Some(m))).or_default().push(o.0.into());
         }
     }
+
     let mut mgr: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (n, m) in crate::mgr::commands::managers(v) {
         mgr.entry(host(Some(&m))).or_default().push(n.into());
     }
+
     let out = match a.str("type").as_deref() {
         Some("mds") if crate::mds::commands::mds::by_host(v).is_empty() => return text(""),
         Some("mon") => json!(mon),
@@ -378,6 +398,7 @@ fn log(v: &View, log: &mut log::Pending<'_>, a: &CommandRequest) -> Answer {
     if words.is_empty() {
         need(a, "logtext")?;
     }
+
     let prio = parse_level(&a.str("level").unwrap_or_else(|| "info".into())).unwrap_or(LogPrio::INFO);
     let name =
         AuthName::parse(&a.entity).unwrap_or_else(|| AuthName::new(types::EntityType::CLIENT, "admin"));
@@ -390,6 +411,7 @@ fn log(v: &View, log: &mut log::Pending<'_>, a: &CommandRequest) -> Answer {
         channel: "cluster".into(),
         ..LogEntry::default()
     };
+
     log.add(e);
     done("")
 }
@@ -400,6 +422,7 @@ fn log_last(v: &View, a: &CommandRequest) -> Answer {
         Some(l) => parse_level(&l).ok_or_else(|| (Errno::EINVAL, format!("Invalid severity '{l}'")))?,
         None => LogPrio::INFO,
     };
+
     let channel = a.str("channel").unwrap_or_else(|| "cluster".into());
     let list = v.log.last(num, level, &channel);
     let out: Vec<Value> = list
@@ -436,6 +459,7 @@ fn mon_ok(v: &View, a: &CommandRequest) -> Answer {
     if ids.is_empty() {
         return fail(Errno::EINVAL, "");
     }
+
     let left: Vec<String> = v.quorum_names().into_iter().filter(|n| !ids.contains(n)).collect();
     let enough = left.len() > v.monmap().mons.len() / 2;
     let left = left.join(",");
@@ -443,6 +467,7 @@ fn mon_ok(v: &View, a: &CommandRequest) -> Answer {
     if enough {
         return text_outs("", format!("quorum should be preserved ({left}) after stopping [{ids}]"));
     }
+
     fail(Errno::EBUSY, format!("not enough monitors would be available ({left}) after stopping mons [{ids}]"))
 }
 
@@ -467,6 +492,7 @@ fn ok_to_rm(v: &View, a: &CommandRequest) -> Answer {
     if mons > 1 && would_be_quorum(v, Some(&id), mons - 1) {
         return text_outs("", "");
     }
+
     fail(Errno::EBUSY, format!("removing mon.{id} would break quorum"))
 }
 
@@ -479,6 +505,7 @@ fn enable_msgr2(v: &View, _: &CommandRequest) -> Answer {
     if without.is_empty() {
         return text_outs("", "");
     }
+
     let why = format!(
         "{without:?} have no v2 address in the map: give them one with 'ceph mon set-addrs', and start them anew"
     );
@@ -499,11 +526,13 @@ fn parse_mon_addrs(text: &str) -> Option<AddrVec> {
         let by_port = if s.port() == V1_PORT { AddrType::Legacy } else { AddrType::Msgr2 };
         (s.port() != 0).then(|| EntityAddr::new(kind.unwrap_or(by_port), s, 0))
     };
+
     let text = text.trim();
     if let Ok(ip) = text.parse::<IpAddr>() {
         let at = |kind, port| EntityAddr::new(kind, SocketAddr::new(ip, port), 0);
         return Some(AddrVec(vec![at(AddrType::Msgr2, 3300), at(AddrType::Legacy, V1_PORT)]));
     }
+
     let list = match text.strip_prefix('[') {
         Some(t) if t.contains("v1:") || t.contains("v2:") => t.strip_suffix(']')?,
         _ => text,
@@ -517,12 +546,14 @@ fn mon_add(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
     let Some(addrs) = parse_mon_addrs(&addr) else {
         return fail(Errno::EINVAL, format!("addr {addr} is no address of a monitor"));
     };
+
     if name.is_empty()
         || name.len() > 200
         || name.chars().any(|c| c.is_control() || c.is_whitespace() || c == '/')
     {
         return fail(Errno::EINVAL, format!("'{name}' is no name of a monitor"));
     }
+
     let map = mon.peek();
     if let Some(i) = map.mons.get(&name) {
         if i.public_addrs == addrs {
@@ -530,10 +561,12 @@ fn mon_add(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
         }
         return fail(Errno::EEXIST, format!("mon.{name} already exists at address {}", i.public_addrs));
     }
+
     let taken = map.mons.values().find(|i| i.public_addrs.0.iter().any(|x| addrs.0.contains(x)));
     if let Some(i) = taken {
         return fail(Errno::EEXIST, format!("mon.{} already exists at address {addrs}", i.name));
     }
+
     let now = v.now;
     mon.set(&name, addrs.clone(), now);
     done(format!("adding mon.{name} at {addrs}"))
@@ -548,6 +581,7 @@ fn mon_set_addrs(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> An
     let Some(addrs) = parse_mon_addrs(&text) else {
         return fail(Errno::EINVAL, format!("failed to parse addrs '{text}'"));
     };
+
     let now = v.now;
     mon.set(&name, addrs, now);
     done("")
@@ -562,6 +596,7 @@ fn mon_rm(_: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
     if map.mons.len() == 1 {
         return fail(Errno::EINVAL, format!("error: refusing removal of last monitor {name}"));
     }
+
     let text =
         format!("removing mon.{name} at {}, there will be {} monitors", i.public_addrs, map.mons.len() - 1);
     mon.expel(&name);
@@ -576,6 +611,7 @@ fn mon_feature_ls(v: &View, a: &CommandRequest) -> Answer {
         "all": {"supported": all, "persistent": all},
         "monmap": {"persistent": all, "optional": [], "required": all},
     });
+
     let list = format!("[{}]", all.join(","));
     let epoch = v.monmap().epoch;
     render(a, &out, || {
@@ -591,6 +627,7 @@ fn mon_feature_set(_: &View, a: &CommandRequest) -> Answer {
     if !FEATURES.contains(&name.as_str()) {
         return fail(Errno::ENOENT, format!("unknown feature '{name}'"));
     }
+
     let shown = format!("mon_feature_t([{name}])");
     if !a.flag("yes_i_really_mean_it") {
         return fail(
@@ -600,6 +637,7 @@ fn mon_feature_set(_: &View, a: &CommandRequest) -> Answer {
             ),
         );
     }
+
     text_outs("", format!("setting feature '{shown}'"))
 }
 

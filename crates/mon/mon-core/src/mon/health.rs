@@ -10,6 +10,7 @@ pub(crate) fn checks(v: &View, b: &mut HealthCheckMap) {
     if v.quorum.leader.is_none() || quorum.len() >= m.mons.len() {
         return;
     }
+
     let down = m.ranks.iter().enumerate().filter(|(_, n)| !quorum.contains(n));
     let detail: Vec<String> = down
         .filter_map(|(rank, n)| {

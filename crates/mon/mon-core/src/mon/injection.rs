@@ -55,6 +55,7 @@ impl StoredMonMap {
         if !map.mons.contains_key(own) {
             return Err(InjectError::Missing(own.to_owned()));
         }
+
         let unreachable = map.mons.iter().find(|(_, m)| m.public_addrs.0.iter().all(|a| a.sock.is_none()));
         unreachable.map_or(Ok(()), |(name, _)| Err(InjectError::NoAddress(name.clone())))
     }
@@ -65,13 +66,16 @@ impl StoredMonMap {
         if map.ranks.iter().collect::<BTreeSet<_>>() != map.mons.keys().collect::<BTreeSet<_>>() {
             map.calc_ranks();
         }
+
         map.last_changed = now.max(self.0.map.last_changed);
         let mut batch = Batch::default();
         batch.put(INJECTED_KEY, encoded(&map));
+
         let all: BTreeSet<u64> = self.0.retired.iter().chain(retired).copied().collect();
         if !all.is_empty() {
             batch.put(RETIRED_KEY, encoded(&all));
         }
+
         batch
     }
 

@@ -75,6 +75,7 @@ fn osds<'a>(map: &OsdMap, metadata: impl Fn(&str) -> Option<&'a Metadata>) -> Ve
         // After a rebuild or a takeover, nothing is known of an OSD until it boots. A new one has no data.
         None => map.info(osd).is_some_and(|i| i.up_from > Epoch(0)).then_some(levels::FIRST),
     };
+
     let living = map.osds().filter(|osd| map.state_of(*osd) & state::DESTROYED == 0);
     living.filter_map(|osd| Some((format!("osd.{osd}"), reads(osd)?))).collect()
 }
@@ -99,6 +100,7 @@ fn finalize(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, _: &Co
         d.mon.raise_level(level);
         v.clog(LogPrio::INFO, format!("the upgrade is finalized: format level {level} is in use"));
     }
+
     done(format!("format level {level} is in use"))
 }
 

@@ -62,6 +62,7 @@ impl Member {
         }
         self.store = store;
     }
+
     /// What makes it slow, in words; nothing when it is not.
     fn slow(&self, now: Utime) -> Option<String> {
         let mut answers = Duration::ZERO;
@@ -74,16 +75,19 @@ impl Member {
             answers = answers.max(*answer);
             writes = writes.max(*write);
         }
+
         let silent = self.sent.front().map_or(Duration::ZERO, |s| now.since(s.1));
         if silent > SILENT {
             return Some(format!("has not answered the leader for {} s", silent.as_secs()));
         }
+
         if long >= SLOW_COUNT {
             return Some(format!("needs up to {:.1} s for a write of its store", writes.as_secs_f64()));
         }
         if late >= SLOW_COUNT {
             return Some(format!("needs up to {:.1} s to answer the leader", answers.as_secs_f64()));
         }
+
         match self.behind {
             Some((since, by)) if now.since(since) > BEHIND => Some(format!(
                 "lacks {by} changes that the leader has had for {} s",
@@ -130,11 +134,13 @@ impl Probes {
         *self =
             Probes { own, number: self.number, untold_write_us: self.untold_write_us, ..Probes::default() };
     }
+
     /// The shell looked at our own store.
     pub fn own_store(&mut self, s: StoreState) {
         self.untold_write_us = self.untold_write_us.max(s.slowest_write_us);
         self.own.remember(Duration::ZERO, s);
     }
+
     /// Our answer to a leader that looks.
     pub fn answer(&mut self, probe: &Probe, clock: Utime, version: u64) -> ProbeReply {
         let slowest_write_us = std::mem::take(&mut self.untold_write_us);
@@ -153,6 +159,7 @@ impl Probes {
             return Vec::new();
         }
         let is_due = self.round == 0 || now < self.round_at || now.since(self.round_at) >= self.pause(t);
+
         // A round that nobody ended by now is given up, as stock does.
         if is_due {
             self.round = (self.round + 1) | 1;
@@ -162,6 +169,7 @@ impl Probes {
         } else if now >= self.probed_at && now.since(self.probed_at) < PROBE_INTERVAL {
             return Vec::new();
         }
+
         self.probed_at = now;
         self.number += 1;
         let probe = Probe { number: self.number, version };
@@ -173,6 +181,7 @@ impl Probes {
                 m.sent.remove(1);
             }
         }
+
         others.iter().map(|n| (n.clone(), probe.clone())).collect()
     }
 
@@ -192,21 +201,25 @@ impl Probes {
         if now < at {
             return;
         }
+
         let took = now.since(at);
         m.remember(took, reply.store);
         m.behind = match version.saturating_sub(reply.version) {
             0 => None,
             by => Some((m.behind.map_or(at, |b| b.0), by)),
         };
+
         if reply.number < self.round_first || !self.awaited.remove(from) {
             return;
         }
+
         let ahead = reply.clock.as_secs_f64() - now.as_secs_f64();
         let sure = (ahead.abs() - took.as_secs_f64()).max(0.0);
         m.skew = Some(Skew {
             secs: if sure > 0.0 { sure.copysign(ahead) } else { 0.0 },
             latency: took.as_secs_f64(),
         });
+
         if self.awaited.is_empty() {
             self.round += 1;
             let off = self.members.values().any(|m| m.skew.is_some_and(|s| s.secs.abs() > t.allowed));
@@ -235,6 +248,7 @@ impl Probes {
         let others: Vec<String> = v.quorum.quorum.iter().filter(|n| **n != v.cfg.name).cloned().collect();
         self.tick(v.now, &others, v.version, &timing(v))
     }
+
     /// A member answers the leader.
     pub fn answered(&mut self, v: &View, from: &str, reply: &ProbeReply) {
         if v.quorum.leads {
@@ -258,6 +272,7 @@ impl Probes {
         if self.members.values().all(|m| m.skew.is_none()) {
             return Vec::new();
         }
+
         let own = &v.cfg.name;
         let of = |(n, m): (String, &Member)| match n == *own {
             true => Some((n, Skew { secs: 0.0, latency: 0.0 })),
@@ -300,6 +315,7 @@ impl Probes {
         if !v.quorum.leads {
             return;
         }
+
         let allowed = v.cfg.settings.num("mon_clock_drift_allowed");
         let mut off = Vec::new();
         let mut detail = Vec::new();
@@ -309,10 +325,12 @@ impl Probes {
                 off.push(format!("mon.{name}"));
             }
         }
+
         if !off.is_empty() {
             let text = format!("clock skew detected on {}", off.join(", "));
             b.add("MON_CLOCK_SKEW", HealthStatus::Warn, text, off.len(), detail);
         }
+
         let warn = v.cfg.settings.num("mon_data_avail_warn");
         let crit = v.cfg.settings.num("mon_data_avail_crit");
         let big = v.cfg.settings.num("mon_data_size_warn");
@@ -330,6 +348,7 @@ impl Probes {
                     found.entry(code).or_default().push((name.clone(), text));
                 }
             }
+
             if s.store_bytes > 0 && s.store_bytes as f64 >= big {
                 let text = format!(
                     "mon.{name} is {} >= mon_data_size_warn ({})",
@@ -338,11 +357,13 @@ impl Probes {
                 );
                 found.entry("MON_DISK_BIG").or_default().push((name.clone(), text));
             }
+
             if let Some(text) = m.slow(v.now) {
                 let text = format!("mon.{name} {text}");
                 found.entry("MON_SLOW").or_default().push((name, text));
             }
         }
+
         for (code, list) in found {
             let n = list.len();
             let (names, detail): (Vec<String>, Vec<String>) = list.into_iter().unzip();
@@ -368,9 +389,11 @@ mod tests {
     fn at(secs: u32, ms: u64) -> Utime {
         Utime::from_secs(1_000_000 + secs) + Duration::from_millis(ms)
     }
+
     fn answer(probe: &Probe, clock: Utime) -> ProbeReply {
         ProbeReply { number: probe.number, clock, version: probe.version, store: StoreState::default() }
     }
+
     fn skew(l: &Probes, name: &str) -> f64 {
         l.members[name].skew.unwrap().secs
     }
@@ -380,6 +403,7 @@ mod tests {
         let mut l = Probes::default();
         let others = ["b".to_owned(), "c".to_owned()];
         let mut rounds = Vec::new();
+
         // b's clock is right for 700 s, then half a second ahead until 2000 s.
         for secs in 0..3000 {
             for (name, probe) in l.tick(at(secs, 0), &others, 7, &T) {
@@ -390,6 +414,7 @@ mod tests {
                 rounds.push((secs, l.round));
             }
         }
+
         let starts: Vec<u32> = rounds.iter().map(|r| r.0).collect();
         // Off at 900, so again after 30, 60, 90 ... s, each round later, until they are as rare as ever.
         assert_eq!(starts[..9], [0, 300, 600, 900, 930, 990, 1080, 1200, 1350], "{starts:?}");
@@ -403,9 +428,11 @@ mod tests {
         let mut l = Probes::default();
         let others = ["b".to_owned()];
         let (_, probe) = l.tick(at(0, 0), &others, 1, &T).remove(0);
+
         // The answer took 300 ms; the clock in it may have been read at any time in between.
         l.on_reply(at(0, 300), "b", &answer(&probe, at(0, 10)), &T);
         assert_eq!(skew(&l, "b"), 0.0);
+
         let (_, probe) = l.tick(at(300, 0), &others, 1, &T).remove(0);
         l.on_reply(at(300, 300), "b", &answer(&probe, at(299, 800)), &T);
         assert!((skew(&l, "b") + 0.2).abs() < 1e-6, "behind by 200 ms at least: {}", skew(&l, "b"));
@@ -418,6 +445,7 @@ mod tests {
         let (_, probe) = l.tick(at(10, 0), &others, 1, &T).remove(0);
         l.on_reply(at(10, 1), "x", &answer(&probe, at(0, 0)), &T);
         l.on_reply(at(10, 1), "b", &answer(&Probe { number: 99, ..probe.clone() }, at(0, 0)), &T);
+
         // Our clock was set back: that is no skew of b's.
         l.on_reply(at(9, 0), "b", &answer(&probe, at(10, 0)), &T);
         l.on_reply(at(10, 1), "b", &answer(&probe, at(0, 0)), &T);
@@ -437,21 +465,27 @@ mod tests {
                     }
                 }
             }
+
             l.members["b"].slow(at(60, 0))
         };
         assert_eq!(run(&|s, _| Some(at(s, 5))), None);
+
         // One slow moment is none.
         assert_eq!(run(&|s, _| Some(at(s, if s == 20 { 4000 } else { 5 }))), None);
+
         let text = run(&|s, _| Some(at(s, if s > 20 { 2500 } else { 5 }))).unwrap();
         assert_eq!(text, "needs up to 2.5 s to answer the leader");
+
         let text = run(&|s, _| (s < 30).then(|| at(s, 5))).unwrap();
         assert_eq!(text, "has not answered the leader for 30 s");
+
         let text = run(&|s, reply| {
             reply.version = reply.version.min(30);
             Some(at(s, 5))
         })
         .unwrap();
         assert_eq!(text, "lacks 25 changes that the leader has had for 25 s");
+
         let text = run(&|s, reply| {
             reply.store.slowest_write_us = 3_100_000;
             Some(at(s, 5))

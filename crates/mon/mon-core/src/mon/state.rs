@@ -37,6 +37,7 @@ impl State {
         let map = Decoder::new(bytes).get();
         let map = map.map_err(|e| format!("the monmap in the store does not decode: {e}"))?;
         let level = StorageLevel::from_number(replica::level::of_state(stored)).map_err(|e| e.to_string())?;
+
         let injected = stored.get(INJECTED_KEY).map(|b| Decoder::new(b).get::<MonMap>()).transpose();
         let injected = injected.map_err(|e| format!("the injected monmap does not decode: {e}"))?;
         let retired = stored.get(RETIRED_KEY).and_then(|b| Decoder::new(b).get().ok()).unwrap_or_default();
@@ -45,6 +46,7 @@ impl State {
         state.show_injected();
         Ok(state)
     }
+
     /// A map that was committed after the injection goes before it: the leader was not given the injected
     /// one.
     fn show_injected(&mut self) {
@@ -55,6 +57,7 @@ impl State {
             self.map.ranks.clone_from(&injected.ranks);
         }
     }
+
     /// Takes over a committed batch; true when the map changed.
     ///
     /// # Panics
@@ -64,18 +67,22 @@ impl State {
         if let Some(number) = replica::level::of_batch(batch) {
             self.level = StorageLevel::from_number(number).unwrap_or_else(|e| panic!("{e}"));
         }
+
         if let Some(Some(b)) = batch.changes.get(RETIRED_KEY) {
             self.retired = Decoder::new(b).get().unwrap_or_default();
         }
+
         if batch.changes.contains_key(INJECTED_KEY) {
             self.injected = None;
         }
+
         let Some(Some(b)) = batch.changes.get(KEY) else { return false };
         let Ok(map) = Decoder::new(b).get() else { return false };
         self.map = map;
         self.show_injected();
         true
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_monmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         let metadata = replica::PendingTable::new(&self.metadata, &mut work.metadata);
@@ -121,30 +128,36 @@ impl Pending<'_> {
     pub fn peek(&self) -> &MonMap {
         self.next.as_ref().unwrap_or(&self.is.map)
     }
+
     /// The format level.
     pub fn level(&self) -> StorageLevel {
         self.level.unwrap_or(self.is.level)
     }
+
     /// Raises the format level. All daemons must read it.
     pub(super) fn raise_level(&mut self, level: StorageLevel) {
         *self.level = Some(level);
     }
+
     fn change(&mut self, now: Utime, f: impl FnOnce(&mut MonMap)) {
         let mut m = self.peek().clone();
         if self.next.is_none() {
             m.epoch = m.epoch.next();
             m.removed_ranks.clear();
         }
+
         m.last_changed = now;
         f(&mut m);
         *self.next = Some(m);
     }
+
     /// Adds a monitor, or gives one new addresses. New ones come last in rank: ranks of the others do not
     /// move.
     pub fn set(&mut self, name: &str, addrs: AddrVec, now: Utime) {
         if self.peek().mons.get(name).is_some_and(|i| i.public_addrs == addrs) {
             return;
         }
+
         let name = name.to_owned();
         self.change(now, |m| {
             if !m.ranks.contains(&name) {
@@ -154,6 +167,7 @@ impl Pending<'_> {
             m.mons.insert(name.clone(), MonInfo { name, public_addrs: addrs, ..old });
         });
     }
+
     /// Removes a monitor.
     pub fn remove(&mut self, name: &str, now: Utime) {
         let Some(rank) = self.peek().rank_of(name) else { return };
@@ -163,28 +177,34 @@ impl Pending<'_> {
             m.removed_ranks.insert(rank as u32);
         });
     }
+
     /// Stages the injected map as the next epoch; false if there is none.
     pub fn adopt_injected(&mut self, now: Utime) -> bool {
         let is = self.is;
         if is.injected.is_none() {
             return false;
         }
+
         self.change(now, |_| {});
         for name in is.metadata.records().keys().filter(|name| !is.map.mons.contains_key(*name)) {
             self.metadata.remove(name);
         }
+
         true
     }
+
     /// Wants a monitor to leave the quorum. It goes out of the map when it has left.
     pub fn expel(&mut self, name: &str) {
         *self.expelled = Some(name.to_owned());
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_monmap(&mut self, batch: &mut Batch) {
         self.metadata.encode_pending(batch);
         if let Some(level) = self.level.take() {
             replica::level::put(batch, level);
         }
+
         if let Some(m) = self.next.take() {
             batch.put(KEY, encoded(&m));
             if self.is.injected.is_some() {
@@ -211,11 +231,13 @@ mod tests {
             injected: None,
             retired: BTreeSet::new(),
         };
+
         let mut work = Work::default();
         let addrs = AddrVec(vec![types::EntityAddr::default()]);
         is.pending_monmap(&mut work).set("0", addrs.clone(), Utime::from_secs(5));
         is.pending_monmap(&mut work).remove("b", Utime::from_secs(5));
         assert!(work.is_dirty());
+
         let mut batch = Batch::default();
         is.pending_monmap(&mut work).encode_monmap(&mut batch);
         assert_eq!(is.map.ranks, ["a", "b", "c"]);

@@ -29,6 +29,7 @@ fn sync_force(_: &View, a: &CommandRequest) -> Answer {
              '--yes-i-really-mean-it' if you really do.",
         );
     }
+
     fail(
         Errno::EOPNOTSUPP,
         "this monitor takes what it lacks from the quorum by itself; to give it a new store, stop it, remove its folder, make one with --mkfs",

@@ -14,11 +14,13 @@ impl Pending<'_> {
         if all.is_empty() {
             return None;
         }
+
         let until = v.now + seconds;
         let list = Arc::make_mut(&mut self.next().blocklist);
         for a in all {
             list.insert(EntityAddr { kind: AddrType::Any, ..a }, until);
         }
+
         Some(self.is.map.epoch.next())
     }
 
@@ -30,6 +32,7 @@ impl Pending<'_> {
         for addr in expired(&v.osd.map.blocklist) {
             Arc::make_mut(&mut self.next().blocklist).remove(&addr);
         }
+
         for range in expired(&v.osd.map.range_blocklist) {
             Arc::make_mut(&mut self.next().range_blocklist).remove(&range);
         }

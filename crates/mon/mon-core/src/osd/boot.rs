@@ -34,11 +34,13 @@ impl Pending<'_> {
         {
             return Response::Nothing;
         }
+
         if exceeds_metadata_limits(&m.metadata) {
             let line = format!("ignoring the boot of osd.{osd}: its metadata is too large");
             v.note(LogLevel::Error, line);
             return Response::Nothing;
         }
+
         let uuid = map.uuid(osd).unwrap_or_default();
         if map.exists(osd) && !uuid.is_zero() && uuid != m.superblock.osd_fsid {
             let text =
@@ -46,6 +48,7 @@ impl Pending<'_> {
             v.clog(LogPrio::WARN, text);
             return Response::Nothing;
         }
+
         if let Some(rs) = crate::mon::level::boot_refusal(level, osd, &m.metadata) {
             v.clog(LogPrio::WARN, rs.clone());
             // A boot has no answer, but an OSD of any release logs a refused command.
@@ -56,6 +59,7 @@ impl Pending<'_> {
                 s.features(),
             ));
         }
+
         // (One that was marked down by mistake moves to another cluster address, and an older message of it
         // may come first.)
         if map.is_up(osd)
@@ -65,10 +69,12 @@ impl Pending<'_> {
         {
             return Response::Maps(m.boot_epoch.0 + 1);
         }
+
         // Already here, because the format level that it announces holds whether or not it comes up now.
         if map.exists(osd) {
             self.metadata.set(osd.0.to_string(), m.metadata.clone());
         }
+
         if map.has_flag(flag::NOUP) || flags_of(map, osd) & state::NOUP != 0 {
             return Response::Nothing;
         }
@@ -77,6 +83,7 @@ impl Pending<'_> {
             self.mark_down(v, osd, "has booted again");
             return Response::Again(Message::new(&m, s.features()));
         }
+
         let epoch = map.epoch;
         let old = map.info(osd).copied().unwrap_or_default();
         let oldstate = map.state_of(osd);
@@ -84,34 +91,41 @@ impl Pending<'_> {
             || (v.cfg.settings.flag("mon_osd_auto_mark_new_in")
                 && (oldstate & state::NEW != 0 || oldstate == 0))
             || v.cfg.settings.flag("mon_osd_auto_mark_in");
+
         let noin = map.has_flag(flag::NOIN) || flags_of(map, osd) & state::NOIN != 0;
         let next = self.next();
         let i = osd.0 as usize;
         if next.max_osd <= osd.0 {
             next.set_max_osd(osd.0 + 1);
         }
+
         set_state(next, osd, state::EXISTS | state::UP, true);
         set_state(next, osd, state::DESTROYED | state::STOP, false);
         Arc::make_mut(&mut next.client_addrs)[i] = addrs.clone();
+
         // A blank address means the one the session comes from, but OSDs send all three.
         Arc::make_mut(&mut next.cluster_addrs)[i] = m.cluster_addrs.clone();
         Arc::make_mut(&mut next.hb_back_addrs)[i] = m.hb_back_addrs.clone();
         Arc::make_mut(&mut next.hb_front_addrs)[i] = m.hb_front_addrs.clone();
         Arc::make_mut(&mut next.osd_uuid)[i] = m.superblock.osd_fsid;
+
         let info = &mut Arc::make_mut(&mut next.osd_info)[i];
         if m.superblock.newest_map == Epoch(0) && old.up_from > old.lost_at {
             // A fresh store under an id that was used before: what it had is lost.
             info.lost_at = epoch;
         }
+
         let mounted = m.superblock.mounted;
         let clean = m.superblock.clean_thru;
         if (mounted, clean) > (old.last_clean_begin, old.last_clean_end) {
             (info.last_clean_begin, info.last_clean_end) = (mounted, clean);
         }
+
         let x = &mut Arc::make_mut(&mut next.osd_xinfo)[i];
         x.features = if m.osd_features != 0 { m.osd_features } else { features };
         let old_weight = x.old_weight;
         x.last_purged_snaps_scrub = m.superblock.last_purged_snaps_scrub;
+
         if new_in && !noin {
             if next.osd_weight[i] == 0 {
                 Arc::make_mut(&mut next.osd_xinfo)[i].old_weight = 0;
@@ -119,6 +133,7 @@ impl Pending<'_> {
             }
             set_state(next, osd, state::NEW | state::AUTOOUT, false);
         }
+
         self.metadata.set(osd.0.to_string(), m.metadata.clone());
         self.failures.forget(osd);
         self.down_since.remove(&osd);
@@ -133,6 +148,7 @@ impl Pending<'_> {
         if !self.peek().is_up(osd) {
             return;
         }
+
         set_state(self.next(), osd, state::UP, false);
         self.down_since.insert(osd, v.now);
         self.failures.forget(osd);
@@ -155,6 +171,7 @@ impl Pending<'_> {
         if m.has_flag(flag::NODOWN) || flags_of(m, osd) & state::NODOWN != 0 {
             return false;
         }
+
         let up = m.num_up() as f64 - 1.0;
         let total = m.num_osds() as f64;
         total > 0.0 && up / total >= v.cfg.settings.num("mon_osd_min_up_ratio").min(1.0)
@@ -164,6 +181,7 @@ impl Pending<'_> {
         if m.fsid != v.fsid() || m.target_osd != osd {
             return Response::Nothing;
         }
+
         let blocked = v.osd.map.has_flag(flag::NODOWN) || flags_of(&v.osd.map, osd) & state::NODOWN != 0;
         if v.osd.map.is_up(osd) && v.osd.map.addrs(osd) == Some(&m.target_addrs) && !blocked {
             self.mark_down(v, osd, "it said so");
@@ -171,6 +189,7 @@ impl Pending<'_> {
                 self.mark_dead(osd);
             }
         }
+
         match m.request_ack {
             true => Response::Later(Message::new(&MOsdMarkMeDown { request_ack: false, ..m }, s.features())),
             false => Response::Nothing,
@@ -181,6 +200,7 @@ impl Pending<'_> {
         if m.fsid != v.fsid() || m.target_osd != osd || v.osd.map.is_up(osd) || !v.osd.map.exists(osd) {
             return Response::Nothing;
         }
+
         let epoch = v.osd.map.epoch;
         let x = &mut Arc::make_mut(&mut self.next().osd_xinfo)[osd.0 as usize];
         // It speaks of a map that it has seen.

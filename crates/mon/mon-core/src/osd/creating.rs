@@ -65,17 +65,20 @@ impl Creating {
             return false;
         }
         let first = self.same_interval_since;
+
         // Without its up_thru in the map, a primary does not activate.
         let went_rw = present(&self.acting).count() >= was.min_size as usize
             && self
                 .acting_primary
                 .and_then(|o| old.info(o))
                 .is_some_and(|i| i.up_thru >= first && i.up_from <= first);
+
         self.end_interval(was, old.epoch, went_rw);
         self.same_interval_since = new.epoch;
         if now.up != self.up {
             self.same_up_since = new.epoch;
         }
+
         if now.acting_primary != self.acting_primary {
             self.same_primary_since = new.epoch;
         }
@@ -125,8 +128,10 @@ impl Encode for Creating {
         });
     }
 }
+
 impl Decode for Creating {
     const MIN_SIZE: usize = 6;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("creating pg", 1)?;
         Ok(Creating {

@@ -26,6 +26,7 @@ impl Failures {
         e.since = e.since.min(r.since);
         e.immediate |= r.immediate;
     }
+
     /// Takes a claim back; true when there was one.
     pub fn cancel(&mut self, target: OsdId, reporter: OsdId) -> bool {
         let Some(m) = self.by_target.get_mut(&target) else { return false };
@@ -35,6 +36,7 @@ impl Failures {
         }
         had
     }
+
     /// Forgets every claim about `osd`, and those that it made.
     pub fn forget(&mut self, osd: OsdId) {
         self.by_target.remove(&osd);
@@ -43,10 +45,12 @@ impl Failures {
         }
         self.by_target.retain(|_, m| !m.is_empty());
     }
+
     /// Targets with claims.
     pub fn targets(&self) -> Vec<OsdId> {
         self.by_target.keys().copied().collect()
     }
+
     /// True when the claims about `target` suffice: enough reporters in different subtrees, and the target
     /// silent longer than `grace` (or unreachable for sure).
     pub fn is_failed(
@@ -61,18 +65,22 @@ impl Failures {
         if m.values().any(|r| r.immediate) {
             return true;
         }
+
         let subtrees: std::collections::BTreeSet<String> = m.keys().map(|o| subtree_of(*o)).collect();
         if subtrees.len() < reporters_min {
             return false;
         }
+
         // Stock measures from the latest claim: all of the reporters must have waited for the grace.
         let latest = m.values().map(|r| r.since).max().unwrap_or(now);
         now.since(latest) >= grace
     }
+
     /// True when somebody found the target's port closed: its process is gone.
     pub fn is_immediate(&self, target: OsdId) -> bool {
         self.by_target.get(&target).is_some_and(|m| m.values().any(|r| r.immediate))
     }
+
     /// Number of reporters of a target.
     pub fn reporters(&self, target: OsdId) -> usize {
         self.by_target.get(&target).map_or(0, BTreeMap::len)
@@ -88,15 +96,18 @@ mod tests {
         let mut f = Failures::default();
         let r = Report { since: Utime::from_secs(100), immediate: false };
         f.report(OsdId(1), OsdId(2), r);
+
         let grace = Duration::from_secs(20);
         let host = |o: OsdId| if o.0 < 4 { "a".to_owned() } else { "b".to_owned() };
         let failed = |f: &Failures, at| f.is_failed(OsdId(1), Utime::from_secs(at), grace, 2, host);
         assert!(!failed(&f, 200));
+
         f.report(OsdId(1), OsdId(3), r);
         assert!(!failed(&f, 200), "same host");
         f.report(OsdId(1), OsdId(5), r);
         assert!(!failed(&f, 110), "inside the grace");
         assert!(failed(&f, 120));
+
         f.forget(OsdId(5));
         assert!(!failed(&f, 120));
         f.report(OsdId(1), OsdId(3), Report { immediate: true, ..r });

@@ -32,11 +32,13 @@ pub(crate) fn flags_of(m: &OsdMap, osd: OsdId) -> u32 {
             flags |= m.crush_node_flags.get(&id).copied().unwrap_or(0);
         }
     }
+
     if !m.device_class_flags.is_empty()
         && let Some(class) = m.crush.class_map.get(&osd.0)
     {
         flags |= m.device_class_flags.get(class).copied().unwrap_or(0);
     }
+
     flags
 }
 

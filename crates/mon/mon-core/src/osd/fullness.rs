@@ -19,12 +19,14 @@ pub(super) fn mark_pools(next: &mut OsdMap) {
         (state::BACKFILLFULL, flag::BACKFILLFULL),
         (state::NEARFULL, flag::NEARFULL),
     ];
+
     let counts = |o: &OsdId| next.is_up(*o) && next.is_in(*o);
     let osds: Vec<(OsdId, u32)> = next.osds().filter(counts).map(|o| (o, next.state_of(o))).collect();
     let any = osds.iter().any(|(_, s)| s & (state::FULL | state::BACKFILLFULL | state::NEARFULL) != 0);
     if !any && !next.pools.values().any(|p| p.flags & (ALL | flag::FULL_QUOTA) != 0) {
         return;
     }
+
     let mut changes = Vec::new();
     for (id, pool) in next.pools.iter() {
         let devices = devices_of(next, pool);
@@ -37,9 +39,11 @@ pub(super) fn mark_pools(next: &mut OsdMap) {
             changes.push((*id, pool.flags & !ALL | flags));
         }
     }
+
     if changes.is_empty() {
         return;
     }
+
     let epoch = next.epoch.next();
     let pools = Arc::make_mut(&mut next.pools);
     for (id, flags) in changes {

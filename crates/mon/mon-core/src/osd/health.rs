@@ -41,6 +41,7 @@ fn osd_checks(v: &View, b: &mut HealthCheckMap) {
                     kind,
                     format!("{}={}", crush.type_name(kind).unwrap_or_default(), crush.shown_name(p)),
                 ));
+
                 let below = crush.devices_under(p);
                 if below.iter().all(|d| !m.exists(OsdId(*d)) || !m.is_up(OsdId(*d))) && kind > 0 {
                     hosts_down
@@ -49,18 +50,22 @@ fn osd_checks(v: &View, b: &mut HealthCheckMap) {
                         .1
                         .push(*o);
                 }
+
                 at = p;
             }
+
             loc.sort_by_key(|(k, _)| std::cmp::Reverse(*k));
             let loc: Vec<String> = loc.into_iter().map(|(_, t)| t).collect();
             detail.push(format!("osd.{o} ({}) is down", loc.join(",")));
         }
+
         let n = down.len();
         b.add("OSD_DOWN", HealthStatus::Warn, format!("{n} osds down"), n, detail);
         let mut by_type: BTreeMap<String, Vec<(i32, usize)>> = BTreeMap::new();
         for (id, (kind, osds)) in hosts_down {
             by_type.entry(kind).or_default().push((id, osds.len()));
         }
+
         for (kind, buckets) in by_type {
             let osds: usize = buckets.iter().map(|(_, n)| n).sum();
             let n = buckets.len();
@@ -73,10 +78,12 @@ fn osd_checks(v: &View, b: &mut HealthCheckMap) {
                     format!("{kind} {} ({}) ({n} osds) is down", crush.shown_name(*id), loc.join(","))
                 })
                 .collect();
+
             let summary = format!("{n} {kind}{} ({osds} osds) down", plural(n, "", "s"));
             b.add(&format!("OSD_{}_DOWN", kind.to_uppercase()), HealthStatus::Warn, summary, n, detail);
         }
     }
+
     let want = v.cfg.settings.num("osd_pool_default_size") as usize;
     if v.cfg.settings.flag("mon_warn_on_osd_down_out_interval_zero")
         && v.cfg.settings.num("mon_osd_down_out_interval") == 0.0
@@ -89,6 +96,7 @@ fn osd_checks(v: &View, b: &mut HealthCheckMap) {
             Vec::new(),
         );
     }
+
     if m.num_osds() < want {
         let n = m.num_osds();
         let text = format!("OSD count {n} < osd_pool_default_size {want}");
@@ -101,6 +109,7 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
     let failsafe = v.cfg.settings.num("osd_failsafe_full_ratio") as f32;
     let mut full = m.full_ratio;
     let mut back = m.backfillfull_ratio;
+
     let near = m.nearfull_ratio;
     let g = command::print::stringify_f32;
     let mut out_of_order = Vec::new();
@@ -112,10 +121,12 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
         ));
         back = near;
     }
+
     if full < back {
         out_of_order.push(format!("full_ratio ({}) < backfillfull_ratio ({}), increased", g(full), g(back)));
         full = back;
     }
+
     if failsafe > 0.0 && failsafe < full {
         out_of_order.push(format!(
             "osd_failsafe_full_ratio ({}) < full_ratio ({}), increased",
@@ -123,6 +134,7 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
             g(full)
         ));
     }
+
     if !out_of_order.is_empty() {
         b.add(
             "OSD_OUT_OF_ORDER_FULL",
@@ -132,9 +144,11 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
             out_of_order,
         );
     }
+
     let having = |bit: u32, not: u32| -> Vec<OsdId> {
         m.osds().filter(|o| m.state_of(*o) & bit != 0 && m.state_of(*o) & not == 0).collect()
     };
+
     let mut level = |code: &str, sev, osds: Vec<OsdId>, label: &str, is: &str| {
         if osds.is_empty() {
             return;
@@ -143,6 +157,7 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
         let detail = osds.iter().map(|o| format!("osd.{o} is {is}")).collect();
         b.add(code, sev, format!("{n} {label} osd(s)"), n, detail);
     };
+
     level("OSD_FULL", HealthStatus::Err, having(state::FULL, 0), "full", "full");
     level(
         "OSD_BACKFILLFULL",
@@ -151,6 +166,7 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
         "backfillfull",
         "backfill full",
     );
+
     level(
         "OSD_NEARFULL",
         HealthStatus::Warn,
@@ -175,12 +191,14 @@ fn flag_checks(v: &View, b: &mut HealthCheckMap) {
         | flag::NOSNAPTRIM
         | flag::NOREBALANCE
         | flag::FULL;
+
     let m = &v.osd.map;
     if m.flags & WARN != 0 {
         let names = flag_names(m.flags & WARN);
         let count = names.len();
         b.add("OSDMAP_FLAGS", HealthStatus::Warn, format!("{names} flag(s) set"), count, Vec::new());
     }
+
     let bits = state::NOUP | state::NODOWN | state::NOIN | state::NOOUT;
     let detail: Vec<String> = m
         .osds()
@@ -197,6 +215,7 @@ fn flag_checks(v: &View, b: &mut HealthCheckMap) {
             format!("device class '{name}' has flags {}", state::names(f & bits).join(","))
         }))
         .collect();
+
     if !detail.is_empty() {
         let n = detail.len();
         let text =
@@ -214,20 +233,24 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
     for (bit, label) in bits {
         set.extend(m.pools.values().any(|p| p.flags & bit != 0).then_some(label));
     }
+
     for (id, p) in m.pools.iter() {
         let has = bits.iter().filter(|(bit, _)| p.flags & bit != 0);
         detail.extend(has.map(|(_, label)| format!("Pool {} has {label} flag", name(*id))));
     }
+
     if !set.is_empty() {
         let text = format!("Some pool(s) have the {} flag(s) set", set.join(", "));
         // No warning, with stock neither.
         b.add("POOL_SCRUB_FLAGS", HealthStatus::Ok, text, 0, detail);
     }
+
     let mixed = mixed_pools(v);
     if !mixed.is_empty() {
         let text = format!("{} pool(s) are placed on OSDs of loligo and of stock Ceph together", mixed.len());
         b.add("POOL_MIXED_OSDS", HealthStatus::Warn, text, mixed.len(), mixed);
     }
+
     if v.cfg.settings.flag("mon_warn_on_pool_no_redundancy") {
         let thin: Vec<String> = m
             .pools
@@ -235,6 +258,7 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
             .filter(|(_, p)| p.size == 1 && !p.is_erasure())
             .map(|(id, _)| format!("pool '{}' has no replicas configured", name(*id)))
             .collect();
+
         if !thin.is_empty() {
             let n = thin.len();
             b.add(
@@ -246,6 +270,7 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
             );
         }
     }
+
     if v.cfg.settings.flag("mon_warn_on_pool_no_app") && !v.mgr.external {
         let mut detail: Vec<String> = m
             .pools
@@ -253,6 +278,7 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
             .filter(|(id, p)| p.application_metadata.is_empty() && pgs.pool_sum(**id).num_objects > 0)
             .map(|(id, _)| format!("application not enabled on pool '{}'", name(*id)))
             .collect();
+
         if !detail.is_empty() {
             let n = detail.len();
             detail.push(
@@ -260,6 +286,7 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
                  for custom applications."
                     .into(),
             );
+
             b.add(
                 "POOL_APP_NOT_ENABLED",
                 HealthStatus::Warn,
@@ -269,6 +296,7 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
             );
         }
     }
+
     let full: Vec<String> = m
         .pools
         .iter()
@@ -282,10 +310,12 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
             )
         })
         .collect();
+
     if !full.is_empty() {
         let n = full.len();
         b.add("POOL_FULL", HealthStatus::Warn, format!("{n} pool(s) full"), n, full);
     }
+
     for (code, bit, label) in [
         ("POOL_BACKFILLFULL", types::pool::flag::BACKFILLFULL, "backfillfull"),
         ("POOL_NEARFULL", types::pool::flag::NEARFULL, "nearfull"),

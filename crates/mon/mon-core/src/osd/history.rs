@@ -36,6 +36,7 @@ const SIGNIFICANT: u64 = features::SERVER_NAUTILUS
 pub(super) fn inc_key(epoch: u32) -> String {
     num_key(INC, epoch.into())
 }
+
 /// The key of an epoch's full map.
 pub(super) fn full_key(epoch: u32) -> String {
     num_key(FULL, epoch.into())
@@ -76,6 +77,7 @@ impl History {
                     Some(b) => drop(all.insert(epoch, b.clone())),
                     None => drop(all.remove(&epoch)),
                 }
+
                 // Trimmed history begins at the last increment that went: its full map stays.
                 match v {
                     None if prefix == INC => self.first = self.first.max(epoch),
@@ -84,6 +86,7 @@ impl History {
                 }
             }
         }
+
         newest
     }
 
@@ -93,10 +96,12 @@ impl History {
         if self.first == 0 {
             self.first = epoch;
         }
+
         if epoch.is_multiple_of(FULL_EVERY) || epoch == self.first {
             self.full.insert(epoch, full.clone());
             derived.put(full_key(epoch), full.clone());
         }
+
         derived
     }
 
@@ -111,13 +116,16 @@ impl History {
             // Nothing is kept of an epoch in a gap: it goes with what is before it, later.
             return;
         }
+
         for (behind, _) in self.gaps.iter().filter(|(k, _)| k.parse().is_ok_and(|e: u32| e <= target)) {
             batch.delete(format!("{GAP}{behind}"));
         }
+
         for e in self.first..target {
             batch.delete(inc_key(e));
             batch.delete(full_key(e));
         }
+
         batch.delete(inc_key(target));
     }
 
@@ -147,6 +155,7 @@ impl History {
             map.crc = None;
             map.apply_incremental(&self.increment(e)?).ok()?;
         }
+
         Some(map)
     }
 
@@ -164,6 +173,7 @@ impl super::State {
         let there = epoch >= self.history.first && epoch < self.map.epoch.0;
         there.then(|| self.history.map(epoch)).flatten()
     }
+
     /// The bytes of a full map for a peer.
     pub fn full_bytes(&self, epoch: u32, peer: Features) -> Option<Bytes> {
         if epoch == self.map.epoch.0 && same_encoding(peer) {
@@ -172,15 +182,18 @@ impl super::State {
         let kept = self.history.kept(epoch, peer);
         kept.or_else(|| Some(self.full_at(epoch)?.to_bytes(encoding_for(peer))))
     }
+
     /// The bytes of an increment for a peer.
     pub fn inc_bytes(&self, epoch: u32, peer: Features) -> Option<Bytes> {
         if same_encoding(peer) {
             return self.history.inc.get(&epoch).cloned();
         }
+
         let mut inc = self.history.increment(epoch)?;
         if let Some(m) = self.full_at(epoch) {
             inc.full_crc = m.crc_for(encoding_for(peer));
         }
+
         Some(encode_with(&inc, encoding_for(peer)))
     }
 }
@@ -188,6 +201,7 @@ impl super::State {
 fn same_encoding(peer: Features) -> bool {
     peer.0 & SIGNIFICANT == STORED.0 & SIGNIFICANT
 }
+
 fn encoding_for(peer: Features) -> Features {
     Features(STORED.0 & (peer.0 | !SIGNIFICANT))
 }

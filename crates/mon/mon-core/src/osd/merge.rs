@@ -52,6 +52,7 @@ impl Pending<'_> {
         if !is_current(v, s, osd) || !is_pending(&v.osd.map) || !is_pending(self.peek()) {
             return maps;
         }
+
         let merges = m.ready && self.is_still_ready(osd, m.pgid, sent_in);
         let epoch = v.osd.map.epoch.next();
         let Some(pool) = self.pool_mut(m.pgid.pool) else { return maps };
@@ -66,6 +67,7 @@ impl Pending<'_> {
                 target_version: m.target_version,
             };
         }
+
         pool.pg_num_pending = pool.pg_num;
         pool.last_force_op_resend_prenautilus = epoch;
         maps

@@ -19,6 +19,7 @@ pub(super) fn mixed_pools(v: &View) -> Vec<String> {
     if kinds.values().all(|ours| *ours) || kinds.values().all(|ours| !*ours) {
         return Vec::new();
     }
+
     // Many pools have the same rule.
     let mut by_rule: BTreeMap<i32, Option<(OsdId, OsdId)>> = BTreeMap::new();
     let mut lines = Vec::new();
@@ -35,6 +36,7 @@ pub(super) fn mixed_pools(v: &View) -> Vec<String> {
             };
             Some((first(true)?, first(false)?))
         });
+
         if let Some((ours, other)) = both {
             lines.push(format!(
                 "pool '{}' may have PGs on loligo's osd.{} and on stock's osd.{}, which do not serve: give it a rule for one kind",
@@ -44,5 +46,6 @@ pub(super) fn mixed_pools(v: &View) -> Vec<String> {
             ));
         }
     }
+
     lines
 }

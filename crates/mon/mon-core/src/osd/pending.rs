@@ -16,6 +16,7 @@ pub(super) fn end_creating(osd: &mut Pending<'_>) {
     if !osd.creating.is_dirty() {
         return;
     }
+
     let is_new = |id: &PoolId| osd.new_creating.iter().any(|pg| pg.pool == *id);
     let left = |id: &PoolId| osd.creating.names(&format!("{}.", id.0)).next().is_some();
     let pools = osd.peek().pools.iter().filter(|(_, p)| p.has_flag(flag::CREATING));
@@ -36,9 +37,11 @@ pub(super) fn propose(osd: &mut Pending<'_>, mut next: OsdMap, batch: &mut Batch
         || !Arc::ptr_eq(&next.osd_weight, &is.osd_weight)
         || !Arc::ptr_eq(&next.pg_upmap, &is.pg_upmap)
         || !Arc::ptr_eq(&next.pg_upmap_items, &is.pg_upmap_items);
+
     if moved {
         upmaps::prune(&mut next);
     }
+
     temps::prune(is, &mut next);
     fullness::mark_pools(&mut next);
     if let Some(inc) = diff(is, &next, now, STORED) {
@@ -54,12 +57,15 @@ fn encode_incremental(osd: &mut Pending<'_>, batch: &mut Batch, mut inc: OsdMapI
         // Only a bug here can make an increment that does not fit its own map.
         panic!("increment {} does not apply to its own map: {e}", inc.epoch);
     }
+
     let bytes = m.to_bytes(STORED);
     inc.full_crc = crc_of(&bytes);
     m.crc = Some(inc.full_crc);
+
     let epoch = inc.epoch.0;
     batch.put(inc_key(epoch), encode_with(&inc, STORED));
     follow_creating(osd, &inc, &m, now);
+
     let clean = is.osds().filter_map(|o| osd.beacons.get(&o)).map(|b| b.0.0).min().unwrap_or(0);
     osd.is.history.trim(batch, epoch, clean);
     *osd.ready = Some(Full { map: m, bytes });
@@ -80,13 +86,16 @@ fn follow_creating(osd: &mut Pending<'_>, inc: &OsdMapIncremental, m: &OsdMap, n
                 moved.push((name.to_owned(), c));
             }
         }
+
         moved.into_iter().for_each(|(name, c)| osd.creating.set(name, c));
     }
+
     for pg in std::mem::take(osd.new_creating) {
         if m.pools.contains_key(&pg.pool) {
             osd.creating.set(pg.to_string(), Creating::new(pg, m, now));
         }
     }
+
     for pool in &inc.old_pools {
         let gone: Vec<String> = osd.creating.names(&format!("{}.", pool.0)).map(str::to_owned).collect();
         gone.iter().for_each(|k| osd.creating.remove(k));

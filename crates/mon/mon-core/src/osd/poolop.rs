@@ -30,16 +30,19 @@ impl Pending<'_> {
         if m.fsid != v.fsid() {
             return None;
         }
+
         let (code, data) = match self.do_pool_op(v, mds, peer, m) {
             Ok(data) => (0, data),
             Err(e) => (e.negated(), None),
         };
+
         // The epoch in which the answer is true: clients wait for it before they go on. Another client may
         // have asked for the same.
         let now = &v.osd.map;
         let next = self.peek();
         let pool = PoolId(i64::from(m.pool));
         let changed = code == 0 && (m.op == pool_op::CREATE || now.pool(pool) != next.pool(pool));
+
         Some(MPoolOpReply {
             paxos: PaxosHeader::new(v.version),
             fsid: m.fsid,
@@ -61,6 +64,7 @@ impl Pending<'_> {
             if self.peek().pool_by_name(&m.name).is_some() {
                 return Err(Errno::EEXIST);
             }
+
             let args = BTreeMap::from([("pool".to_owned(), m.name.clone())]);
             if !mon_capable(peer, "osd", "osd pool create", &args, R | W) {
                 return Err(Errno::EACCES);
@@ -68,6 +72,7 @@ impl Pending<'_> {
             if m.name.is_empty() || m.name.chars().any(char::is_control) {
                 return Err(Errno::EINVAL);
             }
+
             let rule = match m.crush_rule {
                 0.. => m.crush_rule as i32,
                 _ => default_rule(v, &self.peek().crush).map_err(|(errno, _)| errno)?,
@@ -75,19 +80,23 @@ impl Pending<'_> {
             if self.peek().crush.rule(rule).is_none() {
                 return Err(Errno::ENOENT);
             }
+
             let pg_num = (v.cfg.settings.num("osd_pool_default_pg_num") as u32).max(1);
             let size = (v.cfg.settings.num("osd_pool_default_size") as u8).max(1);
             check_rule(&self.peek().crush, rule, PoolType::Replicated, size).map_err(|(errno, _)| errno)?;
             prepare_new_pool(v, self, &m.name, pg_num, rule as u8, Redundancy::Replicated(size));
             return Ok(None);
         }
+
         let Some(p) = self.peek().pool(pool).cloned() else {
             // Deleting what is gone is done already.
             return if m.op == pool_op::DELETE { Ok(None) } else { Err(Errno::ENOENT) };
         };
+
         let name = self.peek().pool_name(pool).unwrap_or("").to_owned();
         let allowed =
             |command: &str, args: BTreeMap<String, String>| mon_capable(peer, "osd", command, &args, R | W);
+
         // As stock: who may write to the pool may take snapshots of its own there (librbd of
         // `client.glance`).
         let writes_pool = || {
@@ -98,6 +107,7 @@ impl Pending<'_> {
             let addr = peer.addrs.0.first().copied().unwrap_or_default();
             cap.is_some_and(|c| c.writes_in(&name, &addr))
         };
+
         let pool_args = || BTreeMap::from([("poolname".to_owned(), name.clone())]);
         match m.op {
             pool_op::DELETE => {
@@ -121,6 +131,7 @@ impl Pending<'_> {
                 if p.snaps.values().any(|s| s.name == m.name) {
                     return Ok(None);
                 }
+
                 prepare_mksnap(v, self, pool, &m.name);
                 Ok(None)
             }
@@ -131,6 +142,7 @@ impl Pending<'_> {
                 if p.is_unmanaged_snaps_mode() {
                     return Err(Errno::EINVAL);
                 }
+
                 let Some(snap) = p.snaps.values().find(|s| s.name == m.name).map(|s| s.snap) else {
                     return Ok(None);
                 };
@@ -144,15 +156,18 @@ impl Pending<'_> {
                 if p.is_pool_snaps_mode() {
                     return Err(Errno::EINVAL);
                 }
+
                 let epoch = v.osd.map.epoch.next();
                 let p = self.pool_mut(pool).ok_or(Errno::ENOENT)?;
                 if p.snap_seq.0 == 0 {
                     // The first id is 2: 1 marks the mode in the oldest encodings.
                     p.snap_seq = SnapId(1);
                 }
+
                 p.flags |= flag::SELFMANAGED_SNAPS;
                 p.snap_seq = SnapId(p.snap_seq.0 + 1);
                 p.snap_epoch = epoch;
+
                 let snap = p.snap_seq.0;
                 let data = denc::to_bytes(&snap, denc::Features::ALL);
                 Ok(Some(data))
@@ -164,6 +179,7 @@ impl Pending<'_> {
                 if p.is_pool_snaps_mode() {
                     return Err(Errno::EINVAL);
                 }
+
                 // A pool that never had such snapshots (a copy of one that did, say).
                 if !p.is_unmanaged_snaps_mode() {
                     return Err(Errno::EOPNOTSUPP);
@@ -174,11 +190,13 @@ impl Pending<'_> {
                 if self.snap_removed(pool, m.snapid) {
                     return Ok(None);
                 }
+
                 let epoch = v.osd.map.epoch.next();
                 let p = self.pool_mut(pool).ok_or(Errno::ENOENT)?;
                 p.flags |= flag::SELFMANAGED_SNAPS;
                 p.snap_seq = SnapId(p.snap_seq.0 + 1);
                 p.snap_epoch = epoch;
+
                 let new = std::sync::Arc::make_mut(&mut self.next().new_removed_snaps);
                 new.entry(pool).or_default().insert(m.snapid.0);
                 Ok(None)

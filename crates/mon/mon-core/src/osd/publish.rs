@@ -63,10 +63,12 @@ impl MapMessageCache {
             out.push(msg);
             s.osd_epoch = s.osd_epoch.max(next - 1);
             at = next;
+
             if once {
                 break;
             }
         }
+
         out
     }
 
@@ -76,13 +78,16 @@ impl MapMessageCache {
         if let Some(made) = self.0.get(&key) {
             return Some(made.clone());
         }
+
         let (m, next) = maps_from(v, first, f);
         if m.maps.is_empty() && m.incremental_maps.is_empty() {
             return None;
         }
+
         if self.0.len() >= MADE_MAX {
             self.0.clear();
         }
+
         let made = (Message::new(&m, f), next);
         self.0.insert(key, made.clone());
         Some(made)
@@ -99,6 +104,7 @@ impl MapMessageCache {
         if sub.start > u64::from(newest) {
             return Vec::new();
         }
+
         let start = sub.start;
         let once = sub.is_onetime();
         if once {
@@ -108,6 +114,7 @@ impl MapMessageCache {
         } else {
             sub.start = u64::from(newest) + 1;
         }
+
         match start {
             0 => full(v, s).into_iter().collect(),
             _ => self.maps(v, s, u32::try_from(start).unwrap_or(u32::MAX), once),
@@ -132,6 +139,7 @@ fn maps_from(v: &View, first: u32, f: Features) -> (MOsdMap, u32) {
     let mut m = message(v, oldest);
     let mut at = first;
     let mut bytes = 0;
+
     // A gap in history is for good: the receiver is told so, and goes on from a full map.
     let gap = osd.history.jump(at.max(oldest));
     if let Some(whole) = gap.or((at <= oldest).then_some(oldest)) {
@@ -145,6 +153,7 @@ fn maps_from(v: &View, first: u32, f: Features) -> (MOsdMap, u32) {
         }
         at += 1;
     }
+
     let mut n = 0;
     while at <= newest && n < MAPS_MAX && bytes < MAP_BYTES_MAX {
         let Some(b) = osd.inc_bytes(at, f) else { break };
@@ -153,6 +162,7 @@ fn maps_from(v: &View, first: u32, f: Features) -> (MOsdMap, u32) {
         at += 1;
         n += 1;
     }
+
     (m, at)
 }
 
@@ -173,9 +183,11 @@ pub(crate) fn creates(v: &View, s: &mut Session) -> Option<Message> {
         m.pg_extra.insert(spg, PgCreateExtra { history: c.history(), past_intervals: c.past.clone() });
         sent.push((*pg, c.same_interval_since));
     }
+
     if m.pgs.is_empty() {
         return None;
     }
+
     s.creates_sent.retain(|pg, _| v.osd.creating.get(&pg.to_string()).is_some());
     s.creates_sent.extend(sent);
     Some(Message::new(&m, s.features()))
@@ -189,13 +201,16 @@ pub(crate) fn requested_maps(v: &View, m: &MMonGetOsdMap, f: Features) -> Messag
     let there = |e: &u32| history.jump(*e).is_none_or(|behind| behind == *e);
     let named =
         |from: Epoch, to: Epoch| (from.0.max(first)..=to.0.min(newest)).filter(there).take(MAPS_MAX as usize);
+
     let mut r = message(v, first);
     for e in named(m.full_first, m.full_last) {
         r.maps.extend(v.osd.full_bytes(e, f).map(|b| (Epoch(e), b)));
     }
+
     for e in named(m.inc_first, m.inc_last) {
         r.incremental_maps.extend(v.osd.inc_bytes(e, f).map(|b| (Epoch(e), b)));
     }
+
     Message::new(&r, f)
 }
 

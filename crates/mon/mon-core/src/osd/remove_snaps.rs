@@ -29,12 +29,14 @@ impl Pending<'_> {
                 v.note(LogLevel::Error, format!("{line}: it has pool snapshots"));
                 return false;
             }
+
             snaps.retain(|snap| (1..=SNAP_ID_MAX).contains(&snap.0));
             for snap in snaps.iter() {
                 self.remove_snap(pool, *snap);
             }
             true
         });
+
         Response::Later(Message::new(
             &MRemoveSnaps { paxos: PaxosHeader::new(0), snaps: m.snaps },
             s.features(),
@@ -45,6 +47,7 @@ impl Pending<'_> {
         if self.snap_removed(pool, snap) {
             return;
         }
+
         let epoch = self.is.map.epoch.next();
         let Some(p) = self.pool_mut(pool) else { return };
         p.flags |= flag::SELFMANAGED_SNAPS;

@@ -25,12 +25,14 @@ impl Pending<'_> {
         if !is_current(v, s, osd) {
             return Response::Maps(m.paxos.version as u32 + 1);
         }
+
         let have = v.osd.map.info(osd).map_or(Epoch(0), |i| i.up_thru);
         if have < m.want {
             let want = Epoch(u32::try_from(m.paxos.version).unwrap_or(0).max(m.want.0)).min(v.osd.map.epoch);
             let info = &mut Arc::make_mut(&mut self.next().osd_info)[osd.0 as usize];
             info.up_thru = info.up_thru.max(want);
         }
+
         Response::MapsLater(m.paxos.version as u32 + 1)
     }
 
@@ -39,17 +41,20 @@ impl Pending<'_> {
         if m.fsid != v.fsid() || !v.osd.map.is_up(reporter) {
             return Response::Nothing;
         }
+
         let map = &v.osd.map;
         if !map.is_up(target) || map.addrs(target) != Some(&m.target_addrs) {
             // It is about a former life of the target: the reporter needs newer maps.
             return Response::Maps(m.epoch.0 + 1);
         }
+
         if m.flags & failure_flags::FAILED == 0 {
             if self.failures.cancel(target, reporter) {
                 v.clog(LogPrio::DEBUG, format!("osd.{target} failure report canceled by osd.{reporter}"));
             }
             return Response::Nothing;
         }
+
         let waited = Duration::from_secs(m.failed_for_secs.max(0) as u64);
         let since = Utime::from_nanos(v.now.as_nanos().saturating_sub(waited.as_nanos() as u64));
         let immediate = m.flags & failure_flags::IMMEDIATE != 0;
@@ -67,6 +72,7 @@ impl Pending<'_> {
             let min = (v.cfg.settings.num("mon_osd_min_down_reporters") as usize).max(1);
             let crush = v.osd.map.crush.clone();
             let subtree = |o: OsdId| crush.location(o.0).remove(&level).unwrap_or_else(|| format!("osd.{o}"));
+
             // With fewer subtrees than reporters are wanted (all OSDs on one host) OSDs count by themselves.
             let hosts: BTreeSet<String> =
                 v.osd.map.osds().filter(|o| v.osd.map.is_up(*o) && *o != target).map(subtree).collect();
@@ -75,6 +81,7 @@ impl Pending<'_> {
             if !self.failures.is_failed(target, v.now, grace, min, of) || !self.can_mark_down(v, target) {
                 continue;
             }
+
             let dead = self.failures.is_immediate(target);
             let n = self.failures.reporters(target);
             let text = format!(
@@ -82,6 +89,7 @@ impl Pending<'_> {
                 fmt_secs(grace),
                 fmt_secs(grace)
             );
+
             v.clog(LogPrio::INFO, text);
             self.mark_down(v, target, "reported failed");
             if dead {
@@ -95,6 +103,7 @@ impl Pending<'_> {
         if !is_current(v, s, osd) || v.osd.map.state_of(osd) & BITS == m.state & BITS {
             return Response::Nothing;
         }
+
         let next = self.next();
         set_state(next, osd, BITS, false);
         set_state(next, osd, m.state & BITS, true);
@@ -113,6 +122,7 @@ impl Pending<'_> {
         if !is_current(v, s, osd) || m.pg_temp.len() > 100_000 {
             return Response::Maps(m.map_epoch.0 + 1);
         }
+
         let mut any = false;
         for (pg, osds) in &m.pg_temp {
             // (A primary from before may act besides all the replicas that the pool places.)
@@ -121,25 +131,30 @@ impl Pending<'_> {
             if !v.osd.map.pg_exists(*pg) || osds.len() > most {
                 continue;
             }
+
             let real = osds.iter().all(|o| *o == OsdId::NONE || self.peek().is_up(*o));
             let have = self.peek().pg_temp.get(pg);
             // Wishes that name OSDs that are not up are stale; the primary sees the new map and wishes again.
             if !real || have.map(Vec::as_slice) == (!osds.is_empty()).then_some(osds.as_slice()) {
                 continue;
             }
+
             let t = Arc::make_mut(&mut self.next().pg_temp);
             if osds.is_empty() {
                 t.remove(pg);
             } else {
                 t.insert(*pg, osds.clone());
             }
+
             any = true;
         }
+
         if any {
             let epoch = m.map_epoch.min(v.osd.map.epoch);
             let info = &mut Arc::make_mut(&mut self.next().osd_info)[osd.0 as usize];
             info.up_thru = info.up_thru.max(epoch);
         }
+
         Response::MapsLater(m.map_epoch.0 + 1)
     }
 

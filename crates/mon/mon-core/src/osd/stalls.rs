@@ -25,16 +25,19 @@ impl Stalls {
     pub fn report(&mut self, v: &View, pending: &mut Pending<'_>, m: &MOsdFailure) {
         let osd = m.target_osd;
         let map = &v.osd.map;
+
         // The map has only one of the addresses of an OSD that booted by protocol v1.
         let is_current = map.addrs(osd).is_some_and(|a| a.0.iter().any(|a| m.target_addrs.0.contains(a)));
         if m.fsid != v.fsid() || !map.exists(osd) || (map.is_up(osd) && !is_current) {
             return;
         }
+
         let Some(stall) = m.stall() else {
             self.0.remove(&osd);
             return;
         };
         self.0.insert(osd, (stall, v.now));
+
         // It is not known to be dead: it may serve reads from memory until its leases end.
         if map.is_up(osd) && pending.can_mark_down(v, osd) {
             pending.mark_down(v, osd, &stall.to_string());
@@ -52,6 +55,7 @@ impl Stalls {
                 format!("osd.{osd}: {stall}; it is {state}")
             })
             .collect();
+
         let summary = match detail.len() {
             0 => return,
             1 => "1 OSD has a disk that does not answer".to_owned(),

@@ -53,11 +53,13 @@ fn follow(map: &OsdMap, inc: &Bytes) -> Result<Full, String> {
     let mut map = map.clone();
     map.crc = None;
     map.apply_incremental(&inc).map_err(|e| e.to_string())?;
+
     let bytes = map.to_bytes(STORED);
     let crc = crc_of(&bytes);
     if crc != inc.full_crc {
         return Err(format!("its crc is {crc:#x} and should be {:#x}", inc.full_crc));
     }
+
     map.crc = Some(crc);
     Ok(Full { map, bytes })
 }
@@ -78,11 +80,13 @@ impl State {
             None if is_new => OsdMap::default(),
             None => return Err("the OSDMap in the store does not decode".to_owned()),
         };
+
         let creating = Table::<Creating>::take(CREATING, stored);
         let mut to_create: BTreeMap<OsdId, BTreeSet<PgId>> = BTreeMap::new();
         for (osd, pg) in creating.iter().filter_map(|(name, c)| creator(name, c)) {
             to_create.entry(osd).or_default().insert(pg);
         }
+
         Ok(State {
             newest: map.to_bytes(STORED),
             map,
@@ -100,10 +104,12 @@ impl State {
         self.metadata.commit(batch);
         self.purged.commit(batch);
         self.commit_creating(batch);
+
         let (epoch, inc) = self.history.commit(batch)?;
         if epoch <= self.map.epoch.0 {
             return None;
         }
+
         let ready = work.and_then(|w| w.ready.take()).filter(|f| f.map.epoch.0 == epoch);
         let full = ready.map_or_else(|| follow(&self.map, &inc), Ok);
         let full = full.unwrap_or_else(|why| {
@@ -126,6 +132,7 @@ impl State {
                 }
             }
         }
+
         self.creating.commit(batch);
         for (osd, pg) in names.iter().filter_map(|n| who(&self.creating, n)) {
             self.to_create.entry(osd).or_default().insert(pg);
@@ -136,14 +143,17 @@ impl State {
     pub fn pool_pgs(&self) -> BTreeMap<PoolId, u32> {
         self.map.pools.iter().map(|(id, p)| (*id, p.pg_num)).collect()
     }
+
     /// OSDs that are up.
     pub fn up_osds(&self) -> BTreeSet<OsdId> {
         self.map.osds().filter(|o| self.map.is_up(*o)).collect()
     }
+
     /// A metadata field of an OSD.
     pub fn meta(&self, osd: OsdId, key: &str) -> Option<&str> {
         self.metadata.get(&osd.0.to_string())?.get(key).map(String::as_str)
     }
+
     /// The next state: this one with what `work` has staged.
     pub fn pending_osdmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
@@ -195,6 +205,7 @@ impl Work {
             beacons: m.osds().filter(|o| m.is_up(*o)).map(|o| (o, (Epoch(0), now))).collect(),
         }
     }
+
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
         let tables = [self.metadata.is_empty(), self.purged.is_empty(), self.creating.is_empty()];
@@ -234,10 +245,12 @@ impl Pending<'_> {
             ..map.clone()
         })
     }
+
     /// The same to look at.
     pub fn peek(&self) -> &OsdMap {
         self.next.as_ref().unwrap_or(&self.is.map)
     }
+
     /// A pool as it will be, to change.
     pub fn pool_mut(&mut self, id: PoolId) -> Option<&mut PgPool> {
         let next_epoch = self.is.map.epoch.next();
@@ -245,14 +258,17 @@ impl Pending<'_> {
         p.last_change = next_epoch;
         Some(p)
     }
+
     /// Marks a new pool's PGs as being created.
     pub fn create_pgs(&mut self, pool: PoolId, pg_num: u32) {
         self.new_creating.extend((0..pg_num).map(|seed| PgId { pool, seed }));
     }
+
     /// True when the snapshot's objects are gone from every PG.
     pub fn was_purged(&self, pool: PoolId, snap: SnapId) -> bool {
         self.purged.get(&pool.0.to_string()).is_some_and(|s| s.contains(snap.0))
     }
+
     /// Moves what is staged into `batch`.
     pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime) {
         self.metadata.encode_pending(batch);
@@ -261,6 +277,7 @@ impl Pending<'_> {
         if let Some(next) = self.next.take() {
             pending::propose(self, next, batch, now);
         }
+
         self.creating.encode_pending(batch);
     }
 }

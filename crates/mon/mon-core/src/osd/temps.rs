@@ -11,11 +11,13 @@ use types::{OsdId, PgId};
 pub(super) fn prune(old: &OsdMap, next: &mut OsdMap) {
     let up = |m: &OsdMap, o: OsdId| m.state_of(o) & state::UP != 0;
     let gone = |m: &OsdMap, pg: &PgId| m.pool(pg.pool).is_none_or(|p| pg.seed >= p.pg_num);
+
     // (`pg repeer` of an unreplicated PG names one OSD more than the pool has; this is not for it.)
     let shrunk = |m: &OsdMap, pg: &PgId| match (old.pool(pg.pool), m.pool(pg.pool)) {
         (Some(was), Some(is)) if is.size < was.size => usize::from(is.size),
         _ => usize::MAX,
     };
+
     let m = &*next;
     let mut dead = Vec::new();
     for (pg, osds) in m.pg_temp.iter() {
@@ -24,19 +26,23 @@ pub(super) fn prune(old: &OsdMap, next: &mut OsdMap) {
             dead.push(*pg);
         }
     }
+
     if !dead.is_empty() {
         let t = Arc::make_mut(&mut next.pg_temp);
         dead.iter().for_each(|pg| drop(t.remove(pg)));
     }
+
     if next.primary_temp.is_empty() {
         return;
     }
     let without = OsdMap { primary_temp: Arc::default(), ..next.clone() };
+
     // The primary of an erasure coded PG is one of its shards.
     let has_no_shard = |pg: &PgId, o: &OsdId| {
         next.pool(pg.pool).is_some_and(|p| p.is_erasure())
             && next.pg_to_up_acting_osds(*pg).is_some_and(|p| !p.acting.contains(o))
     };
+
     let is_redundant = |pg: &PgId, o: &OsdId| without.acting_primary(*pg) == Some(*o);
     let dead: Vec<PgId> = next
         .primary_temp
@@ -44,6 +50,7 @@ pub(super) fn prune(old: &OsdMap, next: &mut OsdMap) {
         .filter(|(pg, o)| gone(next, pg) || !up(next, **o) || is_redundant(pg, o) || has_no_shard(pg, o))
         .map(|(pg, _)| *pg)
         .collect();
+
     if !dead.is_empty() {
         let t = Arc::make_mut(&mut next.primary_temp);
         for pg in &dead {

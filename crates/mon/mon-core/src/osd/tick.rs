@@ -52,6 +52,7 @@ impl Pending<'_> {
             .filter(|o| v.osd.map.is_up(*o))
             .filter(|o| self.beacons.get(o).is_none_or(|(_, at)| v.now.since(*at) > limit))
             .collect();
+
         for o in silent {
             match self.beacons.get(&o) {
                 None => drop(self.beacons.insert(o, (types::Epoch(0), v.now))),
@@ -68,6 +69,7 @@ impl Pending<'_> {
         if interval.is_zero() || v.osd.map.has_flag(flag::NOOUT) {
             return;
         }
+
         let ratio = v.cfg.settings.num("mon_osd_min_in_ratio");
         let limit = v.osd.map.crush.type_id(&v.cfg.settings.text("mon_osd_down_out_subtree_limit"));
         let due: Vec<OsdId> = self
@@ -83,6 +85,7 @@ impl Pending<'_> {
             })
             .map(|(o, _)| *o)
             .collect();
+
         for o in due {
             let m = self.peek();
             if limit.is_some_and(|kind| kind > 0 && subtree_is_down(m, o, kind)) {
@@ -90,10 +93,12 @@ impl Pending<'_> {
                 self.down_since.insert(o, v.now);
                 continue;
             }
+
             let left = (m.num_in() as f64 - 1.0) / (m.num_osds() as f64).max(1.0);
             if left < ratio {
                 continue;
             }
+
             let old = m.weight_of(o);
             let next = self.next();
             set_weight(next, o, 0);
@@ -115,6 +120,7 @@ impl Pending<'_> {
                 let sum = pgs.pool_sum(*id);
                 let over = (p.quota_max_objects > 0 && sum.num_objects as u64 >= p.quota_max_objects)
                     || (p.quota_max_bytes > 0 && sum.num_bytes as u64 >= p.quota_max_bytes);
+
                 // A new leader's sums are too low until every PG has reported.
                 let is_known = || pgs.has_reports_of(*id);
                 let has_quota = p.quota_max_objects > 0 || p.quota_max_bytes > 0;
@@ -127,6 +133,7 @@ impl Pending<'_> {
                 changes.then_some((*id, over))
             })
             .collect();
+
         for (id, over) in over {
             let name = v.osd.map.pool_name(id).unwrap_or_default().to_owned();
             if let Some(p) = self.pool_mut(id) {
@@ -134,6 +141,7 @@ impl Pending<'_> {
                 let bits = pool_flag::FULL_QUOTA;
                 if over { p.flags |= bits } else { p.flags &= !bits }
             }
+
             let text = if over {
                 format!("pool '{name}' is full (reached quota's max_bytes or max_objects)")
             } else {
@@ -151,6 +159,7 @@ impl Pending<'_> {
                 done.push((*pool, queue.clone()));
                 continue;
             };
+
             let mut purged = IntervalSet::new();
             for (start, len) in queue.iter() {
                 for snap in start..start.saturating_add(len) {
@@ -159,10 +168,12 @@ impl Pending<'_> {
                     }
                 }
             }
+
             if !purged.is_empty() {
                 done.push((*pool, purged));
             }
         }
+
         for (pool, purged) in done {
             let key = pool.0.to_string();
             let mut all = self.purged.get(&key).cloned().unwrap_or_default();

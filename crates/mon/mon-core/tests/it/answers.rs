@@ -30,6 +30,7 @@ fn give(w: &mut World, event: MonEvent) -> (Option<Proposal>, Vec<(SessionId, Me
             _ => {}
         }
     }
+
     (proposal, answers)
 }
 
@@ -39,16 +40,19 @@ fn request_twice(w: &mut World, request: impl Fn(u64) -> Message) -> Vec<Message
     let flag = command(r#"{"prefix":"osd set","key":"nobackfill"}"#, 1);
     let (first, none) = give(w, MonEvent::Message(a, flag));
     assert!(none.is_empty());
+
     for id in [b, c] {
         let (p, answers) = give(w, MonEvent::Message(id, request(id)));
         assert!(p.is_none() && answers.is_empty(), "one proposal at a time");
     }
+
     let (second, answers) = give(w, MonEvent::Committed(first.expect("a change is proposed")));
     assert_eq!(
         answers.iter().map(|(id, _)| *id).collect::<Vec<_>>(),
         [a],
         "the others wait for their commit"
     );
+
     let (_, answers) = give(w, MonEvent::Committed(second.expect("a change is proposed")));
     assert_eq!(answers.iter().map(|(id, _)| *id).collect::<Vec<_>>(), [b, c]);
     answers.into_iter().map(|(_, m)| m).collect()
@@ -83,6 +87,7 @@ fn the_epoch_in_an_answer_holds_what_another_client_has_asked_for() {
         };
         Message::new(&m, F).with_tid(tid)
     };
+
     let epochs: Vec<_> = request_twice(&mut w, snap)
         .iter()
         .map(|m| m.decode::<MPoolOpReply>().map(|r| (r.reply_code, r.epoch)).expect("an answer"))
@@ -101,11 +106,13 @@ fn no_command_that_may_change_something_is_answered_before_what_is_staged_is_com
         let Some(p) = proposal else { continue };
         assert!(answers.is_empty(), "{prefix}: answered before the commit");
         count += 1;
+
         // Others of the monitor's own may follow it.
         let mut next = Some(p);
         while let Some(p) = next {
             next = give(&mut w, MonEvent::Committed(p)).0;
         }
     }
+
     assert!(count > 150, "{count}");
 }

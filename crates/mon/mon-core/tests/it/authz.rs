@@ -114,10 +114,12 @@ fn table() -> String {
     for (letter, entity, mon, mgr) in CALLERS {
         let _ = writeln!(out, "# {letter} {entity}: {mon} | {mgr}");
     }
+
     out +=
         "\n# Commands: sent to the monitor, to the manager, by tell to a monitor, by tell to the manager.\n";
     let mut rows = table::prefixes();
     rows.extend(WITH_ARGS);
+
     let listed = rows.clone();
     rows.extend(of_process::prefixes().filter(|p| !listed.contains(p)));
     for prefix in rows {
@@ -131,12 +133,14 @@ fn table() -> String {
         ];
         let _ = writeln!(out, "{} {prefix}", cells.join(" "));
     }
+
     out += "\n# Subscriptions.\n";
     let more = ["osdmap.full", "kv:config/", "kv:", "kv", "config-key", "auth", "nonsense"];
     for name in authz::SUBSCRIPTIONS.iter().map(|s| s.0).chain(more) {
         let _ =
             writeln!(out, "{} {name}", who(Role::Mon, |p| authz::subscription(p, &name.replace('*', "x"))));
     }
+
     out += "\n# Messages: at the monitor, at the manager.\n";
     for kind in messages::kinds::ALL {
         let cell = |role| who(role, |p| authz::message(p, *kind) == Verdict::Allow);
@@ -146,6 +150,7 @@ fn table() -> String {
             let _ = writeln!(out, "{mon} {mgr} {}", messages::kinds::name(*kind));
         }
     }
+
     out += "# All others: nobody.\n";
     out
 }
@@ -166,12 +171,14 @@ fn every_command_subscription_and_message_is_allowed_to_whom_the_table_says() {
         std::fs::write(path, &now).expect("the golden file can be written");
         return;
     }
+
     let golden = include_str!("../golden/authz.txt");
     let changed: Vec<_> = now
         .lines()
         .filter(|l| !golden.lines().any(|g| g == *l))
         .chain(golden.lines().filter(|g| !now.lines().any(|l| l == *g)))
         .collect();
+
     assert!(
         now == golden,
         "tests/golden/authz.txt says otherwise (LOLIGO_RECORD=1 writes it):\n{}",
@@ -198,8 +205,10 @@ fn a_session_without_caps_gets_nothing_from_any_command() {
             assert_eq!(before, w.disk.get("osdmap/full/00000000000000000001").cloned());
         }
     }
+
     // No handler is without its row in the table of signatures (such a command would be unknown to everyone).
     assert!(table::prefixes().iter().all(|c| rights::known(Role::Local, Channel::Tell, c)));
+
     // Nor before it is logged in, whatever it claims.
     let mut p = peer(Role::Mon, "client.admin", "allow *");
     p.authenticated = false;
@@ -215,13 +224,16 @@ fn read_rights_reach_no_secret() {
     let (ret, text, _) =
         w.command(Role::Mon, r#"{"prefix":"config-key set","key":"dm-crypt/x","val":"sEcReT-1"}"#);
     assert_eq!(ret, 0, "{text}");
+
     for (who, name) in [("mgr", "mgr/influx/password"), ("client.rgw", "mgr/x/secret_key")] {
         let set = format!(r#"{{"prefix":"config set","who":"{who}","name":"{name}","value":"sEcReT-2"}}"#);
         let (ret, text, _) = w.command(Role::Mon, &set);
         assert_eq!(ret, 0, "{text}");
     }
+
     let secrets = w.secrets();
     assert!(secrets.len() > 10);
+
     let mut all: Vec<String> = table::prefixes().into_iter().map(str::to_owned).collect();
     for (p, rest) in [
         ("config get", r#""who":"mgr""#),
@@ -237,6 +249,7 @@ fn read_rights_reach_no_secret() {
         all.push(format!(r#"{{"prefix":"{p}",{rest}}}"#));
         all.push(format!(r#"{{"prefix":"{p}","format":"json",{rest}}}"#));
     }
+
     for caps in [
         "allow r",
         "profile read-only",
@@ -282,8 +295,10 @@ fn no_key_is_in_a_log_line() {
         let (ret, text, _) = w.command(Role::Mon, &c);
         assert_eq!(ret, 0, "{c}: {text}");
     }
+
     let mut secrets = w.secrets();
     secrets.push("sEcReT-2".into());
+
     let log: String = w
         .disk
         .iter()
@@ -292,6 +307,7 @@ fn no_key_is_in_a_log_line() {
         .chain(w.lines.iter().cloned())
         .collect();
     assert!(log.contains("auth get-or-create"));
+
     for s in &secrets {
         assert!(!log.contains(s.as_str()), "{s} is in the log");
     }

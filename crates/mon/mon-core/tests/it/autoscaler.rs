@@ -43,16 +43,19 @@ fn the_advice_is_stocks() {
     {
         m.create(name, 4, m.filling(share));
     }
+
     m.set("bytes", "target_size_bytes", "7T");
     m.set("ratio", "target_size_ratio", 2);
     m.set("biased", "pg_autoscale_bias", 40);
     m.set("biased", "pg_num_max", 256);
     m.set("bulk", "bulk", true);
     m.set("tiny", "pg_num_min", 2);
+
     let status = m.json(Role::Mgr, "osd pool autoscale-status");
     let row =
         |r: &serde_json::Value| format!("{} {} {}", r["pool_name"], r["pg_num_final"], r["would_adjust"]);
     let rows: Vec<String> = status.as_array().expect("rows").iter().map(row).collect();
+
     // Of 3,000 copies: 10 % of all, 70 % of 2,700, 30 % of 810, 5 % of 567, and the last 539.
     let expected = [
         "used 128 true",
@@ -71,11 +74,13 @@ fn a_new_pool_is_scaled_and_the_other_modes_only_warn_or_keep_still() {
     for name in ["on", "warn", "off"] {
         m.create(name, 8, 0);
     }
+
     m.set("warn", "pg_autoscale_mode", "warn");
     m.set("off", "pg_autoscale_mode", "off");
     m.minute();
     assert_eq!(["on", "warn", "off"].map(|name| m.target(name)), [32, 8, 8]);
     assert_eq!(m.warning("POOL_TOO_FEW_PGS").unwrap(), "Pool warn has 8 placement groups, should have 32");
+
     let event = &m.json(Role::Mgr, "progress json")["events"][0];
     assert_eq!(event["message"], "PG autoscaler increasing pool 1 PGs from 8 to 32");
     m.set("off", "target_size_bytes", "2T");
@@ -94,6 +99,7 @@ fn noautoscale_holds_for_all_pools_and_new_ones() {
     };
     m.create("old", 8, 0);
     assert_eq!(run(&mut m, "set"), "noautoscale is set, all pools now have autoscale off");
+
     m.create("new", 8, 0);
     m.minute();
     assert_eq!(
@@ -101,6 +107,7 @@ fn noautoscale_holds_for_all_pools_and_new_ones() {
         (8, 8, "noautoscale is on".to_owned())
     );
     assert_eq!(run(&mut m, "unset"), "noautoscale is unset, all pools now have autoscale on");
+
     m.minute();
     assert_eq!((m.target("old"), m.target("new")), (32, 32));
 }
@@ -112,6 +119,7 @@ fn a_mode_on_from_before_finalizing_only_warns_until_it_is_set_again() {
     let mut disk = m.world.disk;
     let objects = m.objects;
     disk.remove(replica::level::KEY);
+
     let mut m = Model::on(World::open_disk(disk), 0, 3);
     m.objects = objects;
     m.minute();
@@ -120,6 +128,7 @@ fn a_mode_on_from_before_finalizing_only_warns_until_it_is_set_again() {
     m.minute();
     assert_eq!((m.target("p"), m.pool("p").pg_autoscale_mode), (8, types::pool::autoscale::ON));
     assert!(m.warning("POOL_TOO_FEW_PGS").is_some());
+
     m.set("p", "pg_autoscale_mode", "on");
     m.minute();
     assert_eq!(m.target("p"), 32);
@@ -134,6 +143,7 @@ fn a_pool_shrinks_only_on_advice_that_has_stood_for_ten_rounds() {
         m.minute();
         assert_eq!(m.target("p"), 128);
     }
+
     m.minute();
     assert_eq!(m.target("p"), 32);
 }
@@ -145,6 +155,7 @@ fn targets_never_flap_nor_pass_the_limit_nor_change_while_degraded() {
         let mut m = model(seed, 4 + seed as i32 % 5);
         let limit = m.rng.range(70, 150);
         m.configure("global", "mon_max_pg_per_osd", limit);
+
         let pools = ["a", "b", "c"];
         let mut shares = Vec::new();
         for name in pools {
@@ -156,6 +167,7 @@ fn targets_never_flap_nor_pass_the_limit_nor_change_while_degraded() {
             m.set(name, "bulk", bulk);
             shares.push(m.rng.range(0, 25) as f64 / 100.0);
         }
+
         let mut history = vec![pools.map(|name| m.target(name))];
         for minute in 0..16 {
             // Use wavers by a fifth around a level.
@@ -163,20 +175,25 @@ fn targets_never_flap_nor_pass_the_limit_nor_change_while_degraded() {
                 let share = share * m.rng.range(80, 120) as f64 / 100.0;
                 m.objects.insert(m.id(name), m.filling(share));
             }
+
             let stopped = m.rng.one_in(if minute < 3 { 2 } else { 12 }).then(|| m.rng.index(4));
             stopped.inspect(|osd| m.stop(*osd));
             m.minute();
+
             let before = history[history.len() - 1];
             let now = pools.map(|name| m.target(name));
             assert!(stopped.is_none() || now == before, "seed {seed}: changed while degraded");
             assert!(before.iter().zip(&now).all(|(a, b)| a <= b), "seed {seed}: {history:?} to {now:?}");
+
             let copies = u64::from(now.iter().sum::<u32>()) * 3;
             assert!(copies <= limit * m.sessions.len() as u64, "seed {seed}: {now:?}");
             stopped.inspect(|osd| m.start(*osd));
             changes += usize::from(now != before);
             history.push(now);
         }
+
         assert_eq!(m.world.lines.iter().find(|line| line.contains("refused")), None, "seed {seed}");
     }
+
     assert!(changes >= 24, "only {changes} changes were checked");
 }

@@ -27,6 +27,7 @@ fn an_osds_alerts_are_few_and_short() {
     // (An earlier look, to which the next one is compared.)
     w.advance(5);
     w.entry_bytes_max = 1 << 20;
+
     let long = "x\n\u{1b}[31m".repeat(100_000);
     let mut alerts: BTreeMap<String, String> =
         (0..50_000).map(|n| (format!("BLUE_{n:05}"), long[..100].to_owned())).collect();
@@ -34,6 +35,7 @@ fn an_osds_alerts_are_few_and_short() {
     alerts.insert(format!("BLUE{}", "E".repeat(1000)), "long code".into());
     alerts.insert("BLUE no\ncode".into(), "text".into());
     report(&mut w, alerts);
+
     let received = own_alerts(&w);
     assert_eq!(received.len(), 30);
     assert!(
@@ -41,12 +43,14 @@ fn an_osds_alerts_are_few_and_short() {
         "{:?}",
         received[0]
     );
+
     // What is asked for in the tick that logs all this is done.
     w.env.advance(5);
     let (ret, text, _) = w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#);
     assert_eq!(ret, 0, "{text}");
     w.advance(5);
     assert!(w.lines.iter().all(|l| !l.contains("is dropped")), "{:?}", w.lines);
+
     let (_, _, log) = w.command(Role::Mon, r#"{"prefix":"log last","num":1000}"#);
     assert!(String::from_utf8_lossy(&log).contains("BLUE_00000"));
 }
@@ -55,6 +59,7 @@ fn an_osds_alerts_are_few_and_short() {
 fn a_line_of_the_log_is_cut_whatever_is_long_in_it() {
     let mut w = World::new(1);
     w.entry_bytes_max = 1 << 20;
+
     let id = w.open(Role::Mon, "osd.0", 7000, "allow *");
     let entry =
         LogEntry { seq: 7, msg: "m".repeat(2 << 20), channel: "c".repeat(2 << 20), ..LogEntry::default() };
@@ -69,6 +74,7 @@ fn a_temporary_mapping_names_as_many_osds_as_act() {
     let (ret, text, _) =
         w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"p","pg_num":1,"size":2}"#);
     assert_eq!(ret, 0, "{text}");
+
     let pg = PgId { pool: *w.core.osdmap().pools.keys().next().unwrap(), seed: 0 };
     let id = w.boot(0);
     let map_epoch = w.core.osdmap().epoch;

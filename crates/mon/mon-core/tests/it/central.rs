@@ -36,19 +36,24 @@ fn monitors_obey_the_central_configuration() {
     assert_eq!(size(&mut w, "a"), 3);
     set(&mut w, "global", "osd_pool_default_size", "2");
     assert_eq!(size(&mut w, "b"), 2);
+
     set(&mut w, "mon", "osd_pool_default_size", "4");
     set(&mut w, "mon.b", "osd_pool_default_size", "5");
     set(&mut w, "osd", "osd_pool_default_size", "6");
     assert_eq!(size(&mut w, "c"), 4, "the nearest that is for this monitor");
+
     let mut w = w.restarted();
     assert_eq!(size(&mut w, "d"), 4);
+
     // A mask that is this monitor's host.
     set(&mut w, "mon/host:test", "osd_pool_default_size", "7");
     set(&mut w, "mon/host:elsewhere", "osd_pool_default_size", "8");
     assert_eq!(size(&mut w, "e"), 7);
+
     for who in ["global", "mon", "mon/host:test"] {
         ok(&mut w, &format!(r#"{{"prefix":"config rm","who":"{who}","name":"osd_pool_default_size"}}"#));
     }
+
     assert_eq!(size(&mut w, "f"), 3);
     assert_eq!(
         run(
@@ -58,6 +63,7 @@ fn monitors_obey_the_central_configuration() {
         .0,
         -1
     );
+
     set(&mut w, "mon", "mon_allow_pool_delete", "true");
     ok(&mut w, r#"{"prefix":"osd pool delete","pool":"f","pool2":"f","yes_i_really_really_mean_it":true}"#);
 }
@@ -70,12 +76,14 @@ fn what_a_monitors_own_file_says_goes_before_it() {
     w.event(MonEvent::OptionChanged { name: name.clone(), value: "2".into(), layers });
     set(&mut w, "mon", "osd_pool_default_size", "4");
     assert_eq!(size(&mut w, "a"), 2);
+
     let shown = ok(&mut w, r#"{"prefix":"config show","who":"mon.a","format":"json"}"#);
     let shown: Value = serde_json::from_str(&shown).expect("json");
     assert_eq!(
         shown,
         serde_json::json!([{"name": name, "value": "2", "source": "file", "overrides": [{"source": "mon", "value": "4"}]}])
     );
+
     w.event(MonEvent::OptionChanged { name, value: "3".into(), layers: BTreeMap::new() });
     assert_eq!(size(&mut w, "b"), 4);
     assert_eq!(run(&mut w, r#"{"prefix":"config show","who":"mon.zz"}"#).0, -2);
@@ -98,11 +106,14 @@ fn the_process_is_told_once_of_each_change() {
                 _ => {}
             }
         }
+
         received
     };
+
     let set = r#"{"prefix":"config set","who":"mon","name":"mon_clock_drift_allowed","value":"0.5"}"#;
     let all = received(&mut w, set);
     assert_eq!(all, [BTreeMap::from([("mon_clock_drift_allowed".to_owned(), "0.500000".to_owned())])]);
+
     let set = r#"{"prefix":"config set","who":"osd","name":"osd_max_backfills","value":"2"}"#;
     assert!(received(&mut w, set).is_empty(), "it is not for monitors");
 }
@@ -120,6 +131,7 @@ fn numbers_that_are_none_in_a_file_do_no_harm() {
             let layers = BTreeMap::from([(2, value.to_owned())]);
             w.event(MonEvent::OptionChanged { name: name.into(), value: value.into(), layers });
         }
+
         w.advance(10);
         assert_eq!(w.command(Role::Mon, r#"{"prefix":"health"}"#).0, 0);
     }
@@ -130,6 +142,7 @@ fn numbers_that_are_none_in_a_file_do_no_harm() {
 fn a_configuration_file_is_taken_over_whatever_its_spelling() {
     let mut w = World::new(1);
     set(&mut w, "osd", "osd_max_backfills", "3");
+
     let file = "# from the days of Jewel
 [global]
 \tmon pg warn max object skew = 12
@@ -153,6 +166,7 @@ osd_max_backfills = 5
 ";
     let (ret, text, rest) = w.command_with(Role::Mon, r#"{"prefix":"config assimilate-conf"}"#, file.into());
     assert_eq!(ret, 0, "{text}");
+
     let left = "
 [client.a]
 \tno_such_option = 12
@@ -169,12 +183,14 @@ osd_max_backfills = 5
 \tosd_max_scrubs = nonsense
 ";
     assert_eq!(String::from_utf8_lossy(&rest), left);
+
     let all: Vec<Value> =
         serde_json::from_str(&ok(&mut w, r#"{"prefix":"config dump","format":"json"}"#)).unwrap();
     let all: Vec<String> = all
         .iter()
         .map(|o| ["section", "mask", "name", "value"].map(|k| o[k].as_str().unwrap()).join(" "))
         .collect();
+
     for expected in [
         "global  mon_pg_warn_max_object_skew 12.000000",
         "osd  osd_client_watch_timeout 31",
@@ -186,6 +202,7 @@ osd_max_backfills = 5
     ] {
         assert!(all.iter().any(|l| l == expected), "{expected} is not in {all:#?}");
     }
+
     let bad = w.command_with(
         Role::Mon,
         r#"{"prefix":"config assimilate-conf"}"#,
@@ -202,6 +219,7 @@ fn an_option_for_a_place_reaches_the_osds_there_and_follows_them_when_they_move(
     for id in [one, two] {
         w.subscribe(id, "config", 0);
     }
+
     let last = |w: &mut World| {
         [one, two].map(|id| {
             w.take::<MConfig>(id)
@@ -210,14 +228,17 @@ fn an_option_for_a_place_reaches_the_osds_there_and_follows_them_when_they_move(
         })
     };
     last(&mut w);
+
     let some = |v: &str| Some(v.to_owned());
     set(&mut w, "osd/host:h1", "osd_max_backfills", "5");
     assert_eq!(last(&mut w), [some("5"), None], "who is elsewhere hears nothing");
+
     set(&mut w, "osd/root:default", "osd_max_backfills", "4");
     assert_eq!(last(&mut w), [None, some("4")], "the host is closer than the root");
     ok(&mut w, r#"{"prefix":"osd crush set","id":"osd.2","weight":1.0,"args":["host=h1","root=default"]}"#);
     assert_eq!(last(&mut w), [None, some("5")]);
     set(&mut w, "osd/class:ssd", "osd_max_scrubs", "6");
+
     let scrubs = |w: &mut World| {
         [one, two].map(|id| w.take::<MConfig>(id).pop().and_then(|m| m.config.get("osd_max_scrubs").cloned()))
     };

@@ -12,12 +12,14 @@ fn an_osd_under_a_noup_node_does_not_boot_and_boots_when_that_ends() {
     run(&mut w, r#"{"prefix":"osd down","ids":["1"]}"#);
     w.boot(1);
     assert!(!w.core.osdmap().is_up(OsdId(1)), "its host is noup");
+
     let (_, _, data) = w.command(Role::Mon, r#"{"prefix":"health","detail":"detail"}"#);
     assert!(String::from_utf8_lossy(&data).contains("host h1 has flags noup"));
     run(&mut w, r#"{"prefix":"osd unset-group","flags":"noup","who":["h1"]}"#);
     assert!(w.core.osdmap().crush_node_flags.is_empty());
     w.boot(1);
     assert!(w.core.osdmap().is_up(OsdId(1)));
+
     // The flags of a bucket that goes, go.
     run(&mut w, r#"{"prefix":"osd crush add-bucket","name":"x","type":"host"}"#);
     run(&mut w, r#"{"prefix":"osd set-group","flags":"noin","who":["x"]}"#);
@@ -43,6 +45,7 @@ fn what_was_set_by_commands_is_there_after_a_restart() {
         assert_eq!(ret, 0, "{json}: {text}");
     }
     assert!(!w.core.osdmap().pg_upmap.is_empty());
+
     let before = w.core.osdmap().clone();
     let mut w = w.restarted();
     let m = w.core.osdmap();
@@ -50,6 +53,7 @@ fn what_was_set_by_commands_is_there_after_a_restart() {
     assert_eq!(m.erasure_code_profiles, before.erasure_code_profiles);
     assert_eq!(m.crush, before.crush);
     assert_eq!(m.crush_node_flags, before.crush_node_flags);
+
     let (_, _, data) = w.command(Role::Mgr, r#"{"prefix":"balancer status","format":"json"}"#);
     assert!(String::from_utf8_lossy(&data).contains("\"active\": true"));
 }

@@ -29,6 +29,7 @@ fn counters(list: &[(&str, u8, &[u64])], declare: bool) -> MMgrReport {
     sorted.sort_by_key(|c| c.0);
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| sorted.iter().flat_map(|c| c.2).for_each(|v| e.u64(*v)));
+
     let declare_types = sorted
         .iter()
         .filter(|_| declare)
@@ -52,12 +53,14 @@ fn slow_requests_are_told_of_as_stock_does_until_they_are_done() {
     let mut w = World::new(3);
     let ids: Vec<SessionId> = (0..3).map(|o| open(&mut w, o)).collect();
     w.send(ids[1], &slow(2, 45));
+
     let text = health(&mut w);
     assert!(
         text.contains("[WRN] SLOW_OPS: 2 slow ops, oldest one blocked for 45 sec, osd.1 has slow ops\n"),
         "{text}"
     );
     w.send(ids[0], &slow(5, 31));
+
     let text = health(&mut w);
     let line = "7 slow ops, oldest one blocked for 45 sec, daemons [osd.0,osd.1] have slow ops.";
     assert!(text.contains(line), "{text}");
@@ -65,9 +68,11 @@ fn slow_requests_are_told_of_as_stock_does_until_they_are_done() {
         w.core.metrics().contains("ceph_daemon_health_metrics{type=\"SLOW_OPS\",ceph_daemon=\"osd.0\"} 5.0")
     );
     assert!(w.core.metrics().contains("\nceph_healthcheck_slow_ops 7.0\n"));
+
     w.send(ids[0], &slow(0, 0));
     w.send(ids[1], &slow(0, 0));
     assert!(!health(&mut w).contains("SLOW_OPS"));
+
     // A daemon that is gone has none.
     w.send(ids[2], &slow(1, 99));
     assert!(health(&mut w).contains("SLOW_OPS"));
@@ -88,6 +93,7 @@ fn what_osds_count_is_on_the_page_under_stocks_names() {
         ("a\"b\nc", GAUGE, &[1]),
     ];
     w.send(id, &counters(&list, true));
+
     let page = w.core.metrics();
     for line in [
         "# HELP ceph_osd_op about osd.op",
@@ -104,6 +110,7 @@ fn what_osds_count_is_on_the_page_under_stocks_names() {
         assert!(page.lines().any(|l| l == line), "no {line} in:\n{page}");
     }
     assert!(!page.contains("ceph_osd_up{ceph_daemon=\"osd.0\"} 5.0"), "that is not for a daemon to say");
+
     // Reports that cannot be read end the session, and what it said.
     w.send(
         id,
@@ -129,6 +136,7 @@ fn a_disk_that_is_much_slower_than_its_peers_is_named() {
     for (osd, id) in ids.iter().enumerate() {
         w.send(*id, &counters(&times(osd, 1), true));
     }
+
     for n in 2..20 {
         w.advance(5);
         for (osd, id) in ids.iter().enumerate() {
@@ -136,12 +144,14 @@ fn a_disk_that_is_much_slower_than_its_peers_is_named() {
         }
         w.advance(0);
     }
+
     w.advance(2);
     let text = health(&mut w);
     assert!(
         text.contains("[WRN] OSD_SLOW_DISK: 1 OSD has a disk that is much slower than those of other OSDs\n"),
         "{text}"
     );
+
     let line = "osd.2 needs 80.0 ms for a durable write (median of 60 s, 99th percentile 160.0 ms), 40 times as long as its peers' 2.0 ms";
     assert!(text.contains(line), "{text}");
     assert!(
@@ -156,6 +166,7 @@ fn times(osd: usize, n: u64) -> Vec<(&'static str, u8, &'static [u64])> {
     if osd == 3 {
         return vec![("bluestore.commit_lat", TIMES, values(vec![ns * 10 * n, 10 * n, 10 * n]))];
     }
+
     vec![
         ("store.journal_latency", TIMES, values(vec![ns * 10 * n, 10 * n, 10 * n])),
         ("store.journal_latency_p50", 1, values(vec![ns])),

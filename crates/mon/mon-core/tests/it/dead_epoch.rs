@@ -12,6 +12,7 @@ fn cluster() -> (World, Vec<SessionId>) {
     let sessions = (0..3).map(|o| w.boot(o)).collect();
     (w, sessions)
 }
+
 fn failure(w: &World, flags: u8) -> MOsdFailure {
     let map = w.core.osdmap();
     MOsdFailure {
@@ -24,6 +25,7 @@ fn failure(w: &World, flags: u8) -> MOsdFailure {
         ..MOsdFailure::default()
     }
 }
+
 /// Down, and known to be dead in its last life.
 fn down_and_dead(w: &World) -> (bool, bool) {
     let map = w.core.osdmap();
@@ -71,11 +73,13 @@ fn an_osd_that_an_operator_marks_down_is_dead_when_it_says_so_itself() {
     let (mut w, s) = cluster();
     let (code, ..) = w.command(Role::Mon, r#"{"prefix":"osd down","ids":["1"]}"#);
     assert_eq!((code, down_and_dead(&w)), (0, (true, false)));
+
     let map = w.core.osdmap().clone();
     let output =
         |epoch| MOsdMarkMeDead { fsid: map.fsid, target_osd: ONE, epoch, ..MOsdMarkMeDead::default() };
     w.send(s[0], &output(map.epoch));
     assert_eq!(down_and_dead(&w), (true, false), "nobody else can say it");
+
     w.send(s[1], &output(Epoch(map.epoch.0 + 1000)));
     assert_eq!(down_and_dead(&w), (true, true));
     assert!(w.core.osdmap().xinfo(ONE).is_some_and(|x| x.dead_epoch <= map.epoch), "no epoch to come");

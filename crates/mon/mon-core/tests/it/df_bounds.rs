@@ -11,6 +11,7 @@ fn reports_of_impossible_numbers_are_shown_and_break_nothing() {
     let mut w = World::new(1);
     let (ret, text, _) = w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"p","pg_num":1}"#);
     assert_eq!(ret, 0, "{text}");
+
     let pg = PgId { pool: *w.core.osdmap().pools.keys().next().unwrap(), seed: 0 };
     let id = w.open(Role::Mgr, "osd.0", 7100, "allow *");
     for (seq, n) in [(1, 0), (2, i64::MAX), (3, i64::MIN), (4, i64::MAX)] {
@@ -22,6 +23,7 @@ fn reports_of_impossible_numbers_are_shown_and_break_nothing() {
         w.send(id, &MPgStats { fsid: FSID, pg_stat: [(pg, stat)].into(), ..MPgStats::default() });
         w.advance(3);
         w.event(MonEvent::Tick);
+
         for c in [
             r#"{"prefix":"df","detail":"detail","format":"json"}"#,
             r#"{"prefix":"df","detail":"detail"}"#,
@@ -31,6 +33,7 @@ fn reports_of_impossible_numbers_are_shown_and_break_nothing() {
         ] {
             assert_eq!(w.command(Role::Mon, c).0, 0, "{c}");
         }
+
         for c in [
             r#"{"prefix":"pg dump","format":"json"}"#,
             r#"{"prefix":"osd pool stats"}"#,

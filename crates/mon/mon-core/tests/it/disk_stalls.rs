@@ -17,6 +17,7 @@ fn cluster() -> World {
     }
     w
 }
+
 /// The report that the disk of `osd` answers.
 fn recovered(w: &World, osd: i32) -> MOsdFailure {
     let map = w.core.osdmap();
@@ -24,18 +25,22 @@ fn recovered(w: &World, osd: i32) -> MOsdFailure {
     let target_addrs = map.addrs(target_osd).cloned().unwrap();
     MOsdFailure { fsid: map.fsid, target_osd, target_addrs, ..MOsdFailure::default() }
 }
+
 /// Over a new session, as the watchdog of `osd` does.
 fn send(w: &mut World, osd: i32, report: &MOsdFailure) {
     let session = w.open(Role::Mon, &format!("osd.{osd}"), 9000, "allow profile osd");
     w.send(session, report);
 }
+
 fn stall(w: &mut World, osd: i32) {
     let report = recovered(w, osd).with_stall(STALL);
     send(w, osd, &report);
 }
+
 fn up(w: &World) -> [bool; 3] {
     [0, 1, 2].map(|osd| w.core.osdmap().is_up(OsdId(osd)))
 }
+
 fn health(w: &mut World) -> String {
     let (_, _, data) = w.command(Role::Mon, r#"{"prefix":"health","detail":"detail"}"#);
     String::from_utf8_lossy(&data).into_owned()
@@ -47,9 +52,11 @@ fn a_stalled_osd_is_down_at_once_and_named_until_its_disk_answers() {
     stall(&mut w, 1);
     assert_eq!(up(&w), [true, false, true]);
     assert_eq!(w.core.osdmap().xinfo(OsdId(1)).unwrap().dead_epoch, Epoch(0), "its leases still hold");
+
     let text = health(&mut w);
     assert!(text.contains("[WRN] OSD_DISK_STALLED: 1 OSD has a disk that does not answer\n"), "{text}");
     assert!(text.contains("osd.1: a write of its journal has not ended for 15 s; it is down\n"), "{text}");
+
     let report = recovered(&w, 1);
     send(&mut w, 1, &report);
     assert!(!health(&mut w).contains("OSD_DISK_STALLED"));

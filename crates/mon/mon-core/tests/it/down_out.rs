@@ -11,14 +11,17 @@ fn ok(w: &mut World, json: &str) {
     let (ret, text, _) = w.command(Role::Mon, json);
     assert_eq!(ret, 0, "{json}: {text}");
 }
+
 fn set(w: &mut World, name: &str, value: &str) {
     ok(w, &format!(r#"{{"prefix":"config set","who":"mon","name":"{name}","value":"{value}"}}"#));
 }
+
 fn down(w: &mut World, osds: &[i32]) {
     for o in osds {
         ok(w, &format!(r#"{{"prefix":"osd down","ids":["{o}"]}}"#));
     }
 }
+
 fn out(w: &World) -> Vec<i32> {
     let m = w.core.osdmap();
     m.osds().filter(|o| !m.is_in(*o)).map(|OsdId(o)| o).collect()
@@ -29,6 +32,7 @@ fn world() -> World {
     let mut w = World::new(8);
     set(&mut w, "mon_osd_down_out_interval", "60");
     set(&mut w, "mon_osd_min_in_ratio", "0.1");
+
     for r in 0..2 {
         let rack = format!(
             r#"{{"prefix":"osd crush add-bucket","name":"r{r}","type":"rack","args":["root=default"]}}"#
@@ -38,6 +42,7 @@ fn world() -> World {
             ok(&mut w, &format!(r#"{{"prefix":"osd crush move","name":"h{h}","args":["rack=r{r}"]}}"#));
         }
     }
+
     w
 }
 
@@ -49,6 +54,7 @@ fn osds_become_out_unless_their_whole_rack_is_down() {
     assert_eq!(out(&w), NONE);
     w.advance(2);
     assert_eq!(out(&w), [0], "rack r1 is down as a whole: somebody pulled a plug");
+
     // One of them comes back: the others have as long again.
     w.boot(4);
     w.advance(59);
@@ -64,9 +70,11 @@ fn the_limit_is_a_kind_of_bucket_and_nothing_larger_goes_out_either() {
     down(&mut w, &[0, 1]);
     w.advance(120);
     assert_eq!(out(&w), NONE, "each is all of its host");
+
     set(&mut w, "mon_osd_down_out_subtree_limit", "root");
     w.advance(120);
     assert_eq!(out(&w), [0, 1]);
+
     // Without a limit, and with one that no map knows, all go.
     for limit in ["", "no-such-type"] {
         let mut w = world();

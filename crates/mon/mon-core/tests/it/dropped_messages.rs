@@ -11,6 +11,7 @@ fn a_dropped_kind_is_logged_once() {
     let features = denc::Features(types::features::SUPPORTED);
     let unhandled = messages::Message::new(&MGetConfig::default(), features);
     let forbidden = messages::Message::new(&MLog::default(), features);
+
     let mut warnings = Vec::new();
     for msg in [&unhandled, &unhandled, &forbidden, &forbidden] {
         for effect in w.core.handle(w.now(), MonEvent::Message(session, msg.clone())) {
@@ -19,6 +20,7 @@ fn a_dropped_kind_is_logged_once() {
             }
         }
     }
+
     let expected = [
         "dropping get_config (63) from client.admin: this kind is not handled here",
         "dropping log (52) from client.admin: it lacks the rights",

@@ -54,6 +54,7 @@ fn a_pool_waits_for_the_upgrade_to_be_finalized() {
     let (code, text) = create(&mut w, "p", "k=2 m=1");
     assert!(code == -95 && text.contains("needs format level 3: finalize the upgrade"), "{text}");
     assert!(w.core.osdmap().pools.is_empty() && w.core.osdmap().crush.rule_id("p").is_none());
+
     upgrade_monitor(&mut w);
     ok(&mut w, json!({"prefix": "format-level finalize"}));
     assert_eq!(create(&mut w, "p", "k=2 m=1").0, 0);
@@ -67,6 +68,7 @@ fn a_stripe_is_k_units() {
         let map = w.core.osdmap();
         (code, map.pool_by_name(name).map(|id| map.pool(id).unwrap().stripe_width))
     };
+
     assert_eq!(width("a", "k=4 m=2"), (0, Some(16384)));
     assert_eq!(width("b", "k=3 m=1 stripe_unit=16K"), (0, Some(49152)));
     assert_eq!(width("c", "k=2 m=1 stripe_unit=0"), (-95, None));
@@ -89,9 +91,11 @@ fn a_new_primary_is_told_its_shard_and_who_had_which() {
     let message = w.take::<MOsdPgCreate2>(sessions[up[0].0 as usize]).pop().unwrap();
     assert_eq!(message.pgs.keys().map(ToString::to_string).collect::<Vec<_>>(), ["1.0s0"]);
     down(&mut w, up[0]);
+
     let message = w.take::<MOsdPgCreate2>(sessions[up[1].0 as usize]).pop().unwrap();
     let (spg, extra) = message.pg_extra.first_key_value().unwrap();
     assert_eq!(spg.to_string(), "1.0s1");
+
     let members = (0..).zip(up).map(|(at, osd)| PgShard { osd, shard: ShardId(at) });
     assert_eq!(extra.past_intervals.participants, members.collect());
 }
@@ -106,6 +110,7 @@ fn a_temporary_set_keeps_its_holes() {
         w.send(sessions[up[0].0 as usize], &MOsdPgTemp { map_epoch, pg_temp, ..MOsdPgTemp::default() });
         placement(w).acting
     };
+
     let twice = [up[0], OsdId::NONE, up[0], up[3]];
     assert_eq!(request(&mut w, &twice), twice);
     assert_eq!(request(&mut w, &[up[0]; 5]), twice, "there is no fifth shard");
@@ -130,6 +135,7 @@ fn exceptions_by_hand_name_every_position() {
         let ids: Vec<&str> = ids.split(' ').collect();
         assert_eq!(run(&mut w, json!({"prefix": format!("osd {prefix}"), "pgid": "1.0", "id": ids})).0, -22);
     }
+
     let outsider = (0..5).find(|osd| !before.up.contains(&OsdId(*osd))).unwrap();
     ok(&mut w, json!({"prefix": "osd primary-temp", "pgid": "1.0", "id": outsider.to_string()}));
     assert_eq!(placement(&w), before);

@@ -45,8 +45,10 @@ fn the_leader_commits_an_injected_map_and_leaves_global_ids_out() {
 fn a_map_that_cannot_be_this_monitors_is_refused() {
     let stored = StoredMonMap::load(disk_of_three(), &[]).unwrap();
     assert_eq!(stored.check("a", &only(stored.map(), "b")), Err(InjectError::Missing("a".into())));
+
     let foreign = MonMap { fsid: types::Fsid([1; 16]), ..stored.map().clone() };
     assert!(matches!(stored.check("a", &foreign), Err(InjectError::Fsid { .. })));
+
     let mut blank = stored.map().clone();
     blank.mons.get_mut("c").unwrap().public_addrs.0.clear();
     assert_eq!(stored.check("a", &blank), Err(InjectError::NoAddress("c".into())));

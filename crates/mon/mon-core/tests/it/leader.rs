@@ -45,13 +45,16 @@ fn a_request_that_is_asked_again_is_answered_and_not_done_again() {
     w.event(MonEvent::Message(id, command(json, 77)));
     assert_eq!(w.take::<MMonCommandAck>(id).len(), 1);
     w.event(MonEvent::Message(id, command(json, 77)));
+
     let again = w.take::<MMonCommandAck>(id);
     assert_eq!((again.len(), again[0].r), (1, 0), "it is answered");
     assert_eq!(log_lines(&mut w, "once"), 1);
+
     // After a restart, too (in this world a session's number gives the client's global id); another
     // transaction is another request.
     let mut w = w.restarted();
     while w.open(Role::Mon, "client.admin", 9000, "allow *") != id {}
+
     w.event(MonEvent::Message(id, command(json, 77)));
     assert_eq!((w.take::<MMonCommandAck>(id).len(), log_lines(&mut w, "once")), (1, 1));
     w.event(MonEvent::Message(id, command(json, 78)));
@@ -78,9 +81,11 @@ fn who_waits_when_the_leader_loses_its_office_must_ask_again() {
         w.core.handle(now, MonEvent::Message(id, command(r#"{"prefix":"osd set","key":"noout"}"#, 9)));
     let p = proposal(&effects).expect("a change is proposed");
     assert!(!effects.iter().any(|e| matches!(e, MonEffect::Send(s, _) if *s == id)), "no answer yet");
+
     let info = peon(&w);
     let effects = w.core.handle(now, MonEvent::Quorum(info));
     assert!(effects.iter().any(|e| matches!(e, MonEffect::Close(s) if *s == id)), "{effects:?}");
+
     // The next leader had it in its log: it becomes part of the history here as well.
     w.core.handle(now, MonEvent::Committed(p));
     assert!(w.core.osdmap().has_flag(types::osdmap::flag::NOOUT));
@@ -91,10 +96,12 @@ fn a_follower_answers_from_committed_state_and_hands_the_rest_to_the_leader() {
     let mut w = World::new(1);
     let info = peon(&w);
     w.event(MonEvent::Quorum(info));
+
     let id: SessionId = w.open(Role::Mon, "client.admin", 9000, "allow *");
     let now = w.now();
     let local = w.core.handle(now, MonEvent::Message(id, command(r#"{"prefix":"osd dump"}"#, 1)));
     assert!(local.iter().any(|e| matches!(e, MonEffect::Send(s, m) if *s == id && m.header.tid == 1)));
+
     let handed =
         w.core.handle(now, MonEvent::Message(id, command(r#"{"prefix":"osd set","key":"noout"}"#, 2)));
     assert!(
@@ -103,6 +110,7 @@ fn a_follower_answers_from_committed_state_and_hands_the_rest_to_the_leader() {
             .any(|e| matches!(e, MonEffect::Forward(s, p, _) if *s == id && p.entity == "client.admin"))
     );
     assert!(proposal(&handed).is_none(), "only the leader proposes");
+
     // The leader is gone before it answered.
     let lost = w.core.handle(now, MonEvent::LeaderLost);
     assert!(lost.iter().any(|e| matches!(e, MonEffect::Close(s) if *s == id)));
@@ -115,10 +123,12 @@ fn nothing_is_answered_while_another_may_know_better() {
     w.event(MonEvent::Readable(false));
     w.event(MonEvent::Message(id, command(r#"{"prefix":"osd dump"}"#, 1)));
     assert!(w.take::<MMonCommandAck>(id).is_empty());
+
     w.event(MonEvent::Readable(true));
     assert_eq!(w.take::<MMonCommandAck>(id).len(), 1, "it waited");
     w.event(MonEvent::Readable(false));
     w.env.advance(4);
+
     let now = w.now();
     let effects = w.core.handle(now, MonEvent::Tick);
     assert!(effects.iter().any(|e| matches!(e, MonEffect::Close(s) if *s == id)), "it finds another monitor");
@@ -130,9 +140,11 @@ fn a_request_that_is_asked_twice_before_anybody_can_answer_is_done_once() {
     let mut w = World::new(1);
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
     w.event(MonEvent::Readable(false));
+
     let json = r#"{"prefix":"log","logtext":["once"]}"#;
     w.event(MonEvent::Message(id, command(json, 77)));
     w.event(MonEvent::Message(id, command(json, 77)));
+
     // Both are handled at once, and their changes are one proposal.
     w.event(MonEvent::Readable(true));
     assert_eq!(w.take::<MMonCommandAck>(id).len(), 1);
@@ -146,6 +158,7 @@ fn a_command_for_another_cluster_is_refused_and_not_left_without_an_answer() {
     let m =
         MMonCommand::new(types::Fsid([7; 16]), r#"{"prefix":"osd set","key":"noout"}"#, bytes::Bytes::new());
     w.send(id, &m);
+
     let r = w.take::<MMonCommandAck>(id);
     assert_eq!(r.iter().map(|r| (r.r, r.rs.as_str())).collect::<Vec<_>>(), [(-1, "wrong fsid")]);
     assert!(!w.core.osdmap().has_flag(types::osdmap::flag::NOOUT));
@@ -158,9 +171,11 @@ fn what_a_member_tells_its_leader_counts_although_the_leader_learns_of_its_elect
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
     w.event(MonEvent::Message(id, command(add, 3)));
     w.event(MonEvent::Members(vec!["a".into(), "b".into()]));
+
     let electing =
         QuorumInfo { state: MonState::Electing, leads: false, leader: None, quorum: vec![], ..peon(&w) };
     w.event(MonEvent::Quorum(electing));
+
     let report = MemberReport {
         name: "b".into(),
         mgr_addrs: w.core.monmap().mons["a"].public_addrs.clone(),
@@ -168,6 +183,7 @@ fn what_a_member_tells_its_leader_counts_although_the_leader_learns_of_its_elect
         ..MemberReport::default()
     };
     w.event(MonEvent::MemberReport(report));
+
     let leads = QuorumInfo {
         state: MonState::Leader,
         leads: true,
@@ -178,6 +194,7 @@ fn what_a_member_tells_its_leader_counts_although_the_leader_learns_of_its_elect
     w.event(MonEvent::Quorum(leads));
     w.event(MonEvent::Readable(true));
     w.event(MonEvent::Tick);
+
     let (_, _, data) = w.command(Role::Mon, r#"{"prefix":"mgr dump","format":"json"}"#);
     let v: serde_json::Value = serde_json::from_slice(&data).unwrap();
     assert_eq!(v["standbys"][0]["name"], "b", "{v}");
@@ -189,9 +206,11 @@ fn who_is_no_member_any_more_ends_its_sessions_at_once() {
     w.open(Role::Mon, "client.admin", 9000, "allow *");
     w.event(MonEvent::Quorum(peon(&w)));
     assert!(w.core.is_serving(w.now()));
+
     w.event(MonEvent::Expelled);
     assert_eq!(w.core.sessions().count(), 0);
     assert!(!w.core.is_serving(w.now()), "nobody logs in again here");
+
     // It has joined again.
     w.event(MonEvent::Readable(false));
     w.event(MonEvent::Readable(true));
@@ -206,6 +225,7 @@ fn who_asks_in_vain_to_join_does_not_fill_the_log() {
         w.lines.iter().filter(|l| l.contains("asks to join")).count()
     };
     w.lines.clear();
+
     for _ in 0..100 {
         request_join(&mut w, "c");
     }

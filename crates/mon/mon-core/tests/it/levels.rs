@@ -57,11 +57,13 @@ fn daemons_of_ours_hold_the_level_back_also_when_they_are_down_or_rolled_back() 
     boot(&mut w, 1, false);
     w.boot_with(2, &[("osd_objectstore", "bluestore")]);
     run(&mut w, json!({"prefix": "osd down", "ids": ["1"]}));
+
     let (code, text) = finalize(&mut w);
     assert!(code == -16 && text.contains("by mon.a, osd.1:"), "{text}");
     upgrade_monitor(&mut w);
     boot(&mut w, 1, true);
     assert_eq!(status(&mut w)["lagging"], json!([]));
+
     run(&mut w, json!({"prefix": "osd set", "key": "noup"}));
     boot(&mut w, 0, false);
     w.event(MonEvent::Announced { name: "a".into(), reads: 1 });
@@ -108,9 +110,11 @@ fn an_osd_of_which_nothing_is_known_holds_the_level_back_until_it_is_removed() {
     let mut w = released();
     boot(&mut w, 0, true);
     w.disk.retain(|key, _| !key.starts_with("osd/metadata/"));
+
     let mut w = w.restarted();
     upgrade_monitor(&mut w);
     assert_eq!(status(&mut w)["lagging"], json!(["osd.0"]));
+
     run(&mut w, json!({"prefix": "osd down", "ids": ["0"]}));
     run(&mut w, json!({"prefix": "osd destroy", "id": 0, "yes_i_really_mean_it": true}));
     assert_eq!(finalize(&mut w).0, 0);

@@ -12,8 +12,10 @@ fn each_new_epoch_goes_to_one_of_the_osds_that_wait_for_nothing() {
     for id in &sessions {
         w.take::<MOsdMap>(*id);
     }
+
     let (ret, text, _) = w.command(Role::Mon, r#"{"prefix":"osd down","ids":["2"]}"#);
     assert_eq!(ret, 0, "{text}");
+
     let newest = w.core.osdmap().epoch;
     let received: Vec<MOsdMap> = sessions.iter().flat_map(|id| w.take::<MOsdMap>(*id)).collect();
     assert_eq!(received.len(), 1);
@@ -25,9 +27,11 @@ fn a_client_that_asked_for_one_map_is_told_of_what_follows_soon() {
     let mut w = World::new(3);
     let client = w.open(Role::Mon, "client.admin", 9000, "allow *");
     let next = u64::from(w.core.osdmap().epoch.0) + 1;
+
     // As the Objecter does when a session with an OSD breaks.
     let what = [("osdmap".to_owned(), SubItem { start: next, flags: 1 })].into();
     w.send(client, &MMonSubscribe { what, ..MMonSubscribe::default() });
+
     let received = |w: &mut World, osd: u32| {
         let (ret, text, _) = w.command(Role::Mon, &format!(r#"{{"prefix":"osd down","ids":["{osd}"]}}"#));
         assert_eq!(ret, 0, "{text}");

@@ -24,6 +24,7 @@ fn command(w: &mut World, json: &str) -> (i32, String, String) {
     let (ret, outs, data) = w.command(Role::Mon, json);
     (ret, outs, String::from_utf8(data.to_vec()).unwrap())
 }
+
 fn ok(w: &mut World, json: &str) -> String {
     let (ret, outs, data) = command(w, json);
     assert_eq!(ret, 0, "{json}: {outs}");
@@ -37,6 +38,7 @@ fn cluster() -> World {
     }
     w
 }
+
 fn new_fs(w: &mut World) {
     let text = ok(w, r#"{"prefix":"fs new","fs_name":"f","metadata":"meta","data":"data"}"#);
     assert_eq!(text, "new fs with metadata pool 1 and data pool 2");
@@ -46,9 +48,11 @@ impl Mds {
     fn boot(w: &mut World, name: &str) -> Mds {
         Mds::boot_as(w, name, false)
     }
+
     fn boot_as(w: &mut World, name: &str, is_loligo: bool) -> Mds {
         let caps = r#"["mon","allow profile mds","mds","allow *"]"#;
         ok(w, &format!(r#"{{"prefix":"auth get-or-create","entity":"mds.{name}","caps":{caps}}}"#));
+
         let port = 7500 + w.core.fsmap().epoch.0 as u16;
         let id = w.open(Role::Mon, &format!("mds.{name}"), port, "profile mds");
         let gid = 4100 + id;
@@ -62,6 +66,7 @@ impl Mds {
             fs: String::new(),
             is_loligo,
         };
+
         w.subscribe(id, "mdsmap", 0);
         m.see(w);
         m.beacon(w).expect("a boot is answered");
@@ -69,6 +74,7 @@ impl Mds {
         assert_eq!(m.state, state::STANDBY);
         m
     }
+
     fn message(&mut self) -> MMdsBeacon {
         self.seq += 1;
         MMdsBeacon {
@@ -88,12 +94,14 @@ impl Mds {
             ..MMdsBeacon::default()
         }
     }
+
     /// Sends a beacon; the answer's sequence.
     fn beacon(&mut self, w: &mut World) -> Option<u64> {
         let b = self.message();
         w.send(self.id, &b);
         w.take::<MMdsBeacon>(self.id).pop().map(|r| r.seq)
     }
+
     /// Takes the maps that came; the newest.
     fn see(&mut self, w: &mut World) -> Option<MdsMap> {
         let m = w.take::<MMdsMap>(self.id).pop()?;
@@ -102,8 +110,10 @@ impl Mds {
         if let Some(i) = map.mds_info.get(&self.gid) {
             self.state = i.state;
         }
+
         Some(map)
     }
+
     /// Asks for a state until the map has it.
     fn become_state(&mut self, w: &mut World, s: i32) {
         self.see(w);
@@ -112,11 +122,13 @@ impl Mds {
         self.see(w);
         assert_eq!(info(w, self.gid).state, s, "{}", state::name(s));
     }
+
     fn replay(&mut self, w: &mut World) {
         for s in [state::RECONNECT, state::REJOIN, state::ACTIVE] {
             self.become_state(w, s);
         }
     }
+
     fn alive(&mut self, w: &mut World) {
         self.see(w);
         self.beacon(w).expect("an answer");
@@ -126,23 +138,28 @@ impl Mds {
 fn map(w: &World) -> &FsMap {
     w.core.fsmap()
 }
+
 fn info(w: &World, gid: u64) -> MdsInfo {
     map(w).info(gid).expect("the daemon is in the map").clone()
 }
+
 fn stat(w: &mut World) -> String {
     let mut s = ok(w, r#"{"prefix":"mds stat"}"#);
     s.truncate(s.trim_end().len());
     s
 }
+
 /// Two daemons, the first of which serves.
 fn pair() -> (World, Mds, Mds) {
     pair_of(false)
 }
+
 fn pair_of(is_loligo: bool) -> (World, Mds, Mds) {
     let mut w = cluster();
     let mut a = Mds::boot_as(&mut w, "a", is_loligo);
     new_fs(&mut w);
     a.become_state(&mut w, state::ACTIVE);
+
     let b = Mds::boot_as(&mut w, "b", is_loligo);
     assert_eq!(stat(&mut w), "f:1 {0=a=up:active} 1 up:standby");
     (w, a, b)
@@ -154,10 +171,12 @@ fn a_daemon_waits_and_serves_the_first_file_system() {
     let mut a = Mds::boot(&mut w, "a");
     assert_eq!(stat(&mut w), " 1 up:standby");
     new_fs(&mut w);
+
     let m = a.see(&mut w).expect("its map");
     assert_eq!((a.state, m.fs_name.as_str(), m.in_ranks.len()), (state::CREATING, "f", 1));
     a.become_state(&mut w, state::ACTIVE);
     assert_eq!(stat(&mut w), "f:1 {0=a=up:active}");
+
     let pools = &w.core.osdmap().pools;
     let apps: Vec<String> =
         pools.values().map(|p| format!("{:?}", p.application_metadata["cephfs"])).collect();
@@ -169,17 +188,21 @@ fn a_failed_daemon_is_blocklisted_and_replaced_at_once() {
     let (mut w, mut a, mut b) = pair();
     let old = info(&w, a.gid);
     assert_eq!(ok(&mut w, r#"{"prefix":"mds fail","role_or_gid":"a"}"#), format!("failed mds gid {}", a.gid));
+
     let fs = &map(&w).filesystems[&1].mds_map;
     assert_eq!(fs.last_failure_osd_epoch, w.core.osdmap().epoch);
+
     for x in &old.addrs.0 {
         assert!(w.core.osdmap().blocklist.keys().any(|k| k.sock == x.sock && k.nonce == x.nonce));
     }
+
     let m = a.see(&mut w).expect("a map without itself");
     assert!(!m.mds_info.contains_key(&a.gid));
     b.see(&mut w);
     assert_eq!(b.state, state::REPLAY);
     b.replay(&mut w);
     assert_eq!(stat(&mut w), "f:1 {0=b=up:active}");
+
     let a = Mds::boot(&mut w, "a");
     assert_eq!(info(&w, a.gid).state, state::STANDBY);
 }
@@ -191,6 +214,7 @@ fn a_silent_daemon_is_replaced_after_the_grace_and_never_heard_again() {
         w.advance(4);
         b.alive(&mut w);
     }
+
     b.see(&mut w);
     assert_eq!(b.state, state::REPLAY);
     a.see(&mut w);
@@ -221,6 +245,7 @@ fn our_daemon_keeps_its_rank_by_a_beacon_on_a_new_session() {
         if old_ends_first {
             w.event(MonEvent::Closed(old));
         }
+
         a.id = 1000;
         w.event(MonEvent::Opened(a.id, peer));
         a.beacon(&mut w).expect("an answer");
@@ -266,6 +291,7 @@ fn without_a_standby_a_silent_daemon_stays_and_is_laggy_until_it_is_heard() {
     for _ in 0..5 {
         w.advance(4);
     }
+
     assert!(info(&w, a.gid).is_laggy());
     assert_eq!(stat(&mut w), "f:1 {0=a=up:active(laggy or crashed)}");
     a.alive(&mut w);
@@ -282,6 +308,7 @@ fn a_silent_standby_leaves_the_map() {
     }
     assert!(map(&w).info(b.gid).is_none());
     assert_eq!(stat(&mut w), "f:1 {0=a=up:active}");
+
     let (_, _, health) = command(&mut w, r#"{"prefix":"health","detail":"detail"}"#);
     assert!(health.contains("[WRN] MDS_INSUFFICIENT_STANDBY: insufficient standby MDS daemons available\n    have 0; want 1 more"), "{health}");
 }
@@ -293,6 +320,7 @@ fn a_monitor_that_starts_again_gives_everyone_a_whole_grace() {
     let before = map(&w).clone();
     let mut w = w.restarted();
     assert_eq!(*map(&w), before);
+
     w.advance(1);
     w.advance(1);
     assert_eq!(*map(&w), before, "nobody has fallen silent by our own absence");
@@ -312,10 +340,12 @@ fn a_daemon_cannot_make_itself_active_or_speak_for_another() {
     b.state = state::ACTIVE;
     b.beacon(&mut w);
     assert_eq!(info(&w, b.gid).state, state::STANDBY);
+
     let mut m = b.message();
     (m.global_id, m.name, m.state) = (a.gid, "a".into(), state::STOPPED);
     w.send(b.id, &m);
     assert_eq!(info(&w, a.gid).state, state::ACTIVE);
+
     let mut user = w.open(Role::Mon, "client.x", 9100, "allow r");
     w.send(user, &m);
     user = w.open(Role::Mon, "mds.a", 9101, "allow r");
@@ -331,11 +361,13 @@ fn a_wish_made_on_an_old_map_does_not_count() {
     ok(&mut w, r#"{"prefix":"fs set","fs_name":"f","var":"down","val":"true"}"#);
     w.advance(1);
     assert_eq!(info(&w, a.gid).state, state::STOPPING);
+
     // It has not seen that: its beacon says active.
     a.beacon(&mut w);
     assert_eq!(info(&w, a.gid).state, state::STOPPING);
     a.become_state_stopped(&mut w);
 }
+
 impl Mds {
     fn become_state_stopped(&mut self, w: &mut World) {
         self.see(w);
@@ -353,10 +385,12 @@ fn ranks_are_added_and_stopped_as_max_mds_says() {
     w.advance(1);
     b.become_state(&mut w, state::ACTIVE);
     assert_eq!(stat(&mut w), "f:2 {0=a=up:active,1=b=up:active}");
+
     ok(&mut w, r#"{"prefix":"fs set","fs_name":"f","var":"max_mds","val":"1"}"#);
     w.advance(1);
     b.see(&mut w);
     assert_eq!(b.state, state::STOPPING);
+
     b.state = state::STOPPED;
     b.beacon(&mut w);
     a.alive(&mut w);
@@ -371,9 +405,11 @@ fn a_damaged_rank_waits_for_its_repair() {
     a.beacon(&mut w).expect("it may end now");
     w.advance(1);
     assert_eq!(stat(&mut w), "f:0/1 1 up:standby, 1 damaged");
+
     let (_, _, health) = command(&mut w, r#"{"prefix":"health","detail":"detail"}"#);
     assert!(health.contains("[ERR] MDS_DAMAGE: 1 mds daemon damaged\n    fs f mds.0 is damaged"), "{health}");
     assert_eq!(ok(&mut w, r#"{"prefix":"mds repaired","role":"0"}"#), "repaired: restoring rank 1:0");
+
     w.advance(1);
     b.see(&mut w);
     assert_eq!(b.state, state::REPLAY);
@@ -386,12 +422,14 @@ fn followers_take_over_first_and_go_with_the_flag() {
     w.advance(1);
     b.see(&mut w);
     assert_eq!(b.state, state::STANDBY_REPLAY);
+
     let mut c = Mds::boot(&mut w, "c");
     assert_eq!(stat(&mut w), "f:1 {0=a=up:active} 1 up:standby-replay 1 up:standby");
     ok(&mut w, &format!(r#"{{"prefix":"mds fail","role_or_gid":"{}"}}"#, a.gid));
     b.see(&mut w);
     c.see(&mut w);
     assert_eq!((b.state, c.state), (state::REPLAY, state::STANDBY));
+
     b.replay(&mut w);
     w.advance(1);
     c.see(&mut w);
@@ -416,6 +454,7 @@ fn a_daemon_that_prefers_a_file_system_gets_it() {
 fn complaints_are_health_checks_until_they_end() {
     let (mut w, mut a, _) = pair();
     a.see(&mut w);
+
     let metadata =
         [("num_segments".to_owned(), "200".to_owned()), ("max_segments".to_owned(), "128".to_owned())];
     let trim = MdsHealthMetric {
@@ -426,9 +465,11 @@ fn complaints_are_health_checks_until_they_end() {
     };
     let b = MMdsBeacon { health: MdsHealth { metrics: vec![trim] }, ..a.message() };
     w.send(a.id, &b);
+
     let (_, _, health) = command(&mut w, r#"{"prefix":"health","detail":"detail"}"#);
     let want = "[WRN] MDS_TRIM: 1 MDSs behind on trimming\n    mds.a(mds.0): Behind on trimming (200/128) max_segments: 128, num_segments: 200";
     assert!(health.contains(want), "{health}");
+
     a.alive(&mut w);
     let (_, _, health) = command(&mut w, r#"{"prefix":"health"}"#);
     assert!(!health.contains("MDS_TRIM"), "{health}");
@@ -441,6 +482,7 @@ fn what_daemons_say_of_their_hosts_is_counted() {
         let b = MMdsBeacon { sys_info: [("hostname".to_owned(), host.to_owned())].into(), ..d.message() };
         w.send(d.id, &b);
     }
+
     let (_, _, n) =
         command(&mut w, r#"{"prefix":"mds count-metadata","property":"hostname","format":"json"}"#);
     let n: std::collections::BTreeMap<String, u64> = serde_json::from_str(&n).unwrap();
@@ -453,13 +495,16 @@ fn fs_fail_reset_and_rm() {
     let text = "all MDS daemons must be inactive/failed before removing filesystem. See `ceph fs fail`.";
     let rm = r#"{"prefix":"fs rm","fs_name":"f","yes_i_really_mean_it":true}"#;
     assert_eq!(command(&mut w, rm).1, text);
+
     ok(&mut w, r#"{"prefix":"fs fail","fs_name":"f"}"#);
     w.advance(1);
     assert_eq!(stat(&mut w), "f:0/1 1 up:standby, 1 failed");
+
     ok(&mut w, r#"{"prefix":"fs reset","fs_name":"f","yes_i_really_mean_it":true}"#);
     w.advance(1);
     b.see(&mut w);
     assert_eq!(b.state, state::REPLAY, "what was there is replayed, not made anew");
+
     ok(&mut w, r#"{"prefix":"fs fail","fs_name":"f"}"#);
     ok(&mut w, rm);
     assert_eq!(ok(&mut w, r#"{"prefix":"fs ls"}"#), "No filesystems enabled\n");
@@ -485,6 +530,7 @@ fn a_client_gets_the_file_system_that_it_names() {
         w.subscribe(id, what, 0);
         assert_eq!(w.take::<MMdsMap>(id).pop().is_some_and(|m| m.map_fs_name == "f"), found, "{what}");
     }
+
     w.subscribe(id, "fsmap.user", 0);
     let names = w.take::<messages::MFsMapUser>(id).pop().unwrap().fsmap.filesystems;
     assert_eq!(names[0].name, "f");
@@ -499,6 +545,7 @@ fn hostile_beacons_change_nothing() {
     let loud = MdsHealthMetric { kind: 1, severity: 1, message: long.clone(), ..MdsHealthMetric::default() };
     let mut wordy = CompatSet { incompat: FeatureSet::new(MDS_FEATURES), ..CompatSet::default() };
     wordy.incompat.names.insert(1, long.clone());
+
     for bad in [
         MMdsBeacon { name: long.clone(), ..a.message() },
         MMdsBeacon { state: state::CREATING, ..a.message() },
@@ -511,6 +558,7 @@ fn hostile_beacons_change_nothing() {
     ] {
         w.send(a.id, &bad);
     }
+
     assert_eq!(*map(&w), before);
     assert!(w.disk.values().all(|v| v.len() < 1 << 20), "nor is it stored elsewhere");
 }

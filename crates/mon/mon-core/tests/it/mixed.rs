@@ -23,15 +23,18 @@ fn a_pool_on_both_kinds_is_warned_of_until_its_rule_or_its_osds_are_of_one_kind(
     }
     assert!(!health(&mut w).contains("POOL_MIXED_OSDS"), "there is no pool");
     run(&mut w, r#"{"prefix":"osd pool create","pool":"p","pg_num":4}"#);
+
     let output = health(&mut w);
     assert!(
         output.contains("POOL_MIXED_OSDS: 1 pool(s) are placed on OSDs of loligo and of stock Ceph together"),
         "{output}"
     );
     assert!(output.contains("pool 'p' may have PGs on loligo's osd.2 and on stock's osd.0"), "{output}");
+
     run(&mut w, r#"{"prefix":"osd crush rule create-replicated","name":"r","root":"h2","type":"osd"}"#);
     run(&mut w, r#"{"prefix":"osd pool set","pool":"p","var":"crush_rule","val":"r"}"#);
     assert!(!health(&mut w).contains("POOL_MIXED_OSDS"));
+
     run(&mut w, r#"{"prefix":"osd pool set","pool":"p","var":"crush_rule","val":"replicated_rule"}"#);
     assert!(health(&mut w).contains("POOL_MIXED_OSDS"));
     run(&mut w, r#"{"prefix":"osd out","ids":["0","1"]}"#);

@@ -72,6 +72,7 @@ impl Model {
         self.run(json!({"prefix": "osd pool create", "pool": name, "pg_num": pg_num}));
         let id = self.id(name);
         self.objects.insert(id, objects);
+
         let percent = std::mem::replace(&mut self.percent, 100);
         self.round();
         self.percent = percent;
@@ -112,6 +113,7 @@ impl Model {
         let hashes = u64::from(pool.pg_num.next_power_of_two());
         let has_sibling = u64::from(pg.seed) | (hashes / 2) < u64::from(pool.pg_num);
         let objects = self.objects[&pg.pool] / hashes * if has_sibling { 1 } else { 2 };
+
         let holders = self.holders_of(pg).unwrap_or(&at.up);
         let empty = at.up.iter().filter(|osd| !holders.contains(osd)).count();
         let down = usize::from(pool.size) - at.up.len();
@@ -120,6 +122,7 @@ impl Model {
             (0, _) => pg_state::REMAPPED,
             _ => pg_state::UNDERSIZED | pg_state::DEGRADED,
         };
+
         let mut stat = PgStat {
             state: pg_state::ACTIVE | state,
             reported_epoch: map.epoch,
@@ -129,6 +132,7 @@ impl Model {
             acting: at.acting,
             ..PgStat::default()
         };
+
         let sum = &mut stat.stats.sum;
         (sum.num_objects, sum.num_bytes) = (objects as i64, (objects * OBJECT_BYTES) as i64);
         sum.num_objects_misplaced = (objects * empty as u64) as i64;
@@ -173,6 +177,7 @@ impl Model {
     pub fn round(&mut self) {
         self.seq += 1;
         self.world.sent.clear();
+
         let mut reports = vec![BTreeMap::new(); self.sessions.len()];
         let mut holders = BTreeMap::new();
         for pg in self.pgs() {
@@ -181,6 +186,7 @@ impl Model {
             holders.insert(pg, self.holders_of(pg).filter(|_| !is_done).unwrap_or(&stat.up).clone());
             reports[stat.acting_primary.0 as usize].insert(pg, stat);
         }
+
         self.holders = holders;
         for (osd, report) in reports.into_iter().enumerate() {
             if self.rng.percent(self.percent) {

@@ -17,6 +17,7 @@ fn run(w: &mut World, role: Role, json: &str) -> (String, Vec<u8>) {
     assert_eq!(ret, 0, "{json}: {text}");
     (text, data.to_vec())
 }
+
 fn json_of(w: &mut World, role: Role, json: &str) -> serde_json::Value {
     serde_json::from_slice(&run(w, role, json).1).unwrap()
 }
@@ -38,6 +39,7 @@ fn report(w: &mut World, seeds: std::ops::Range<u32>, state: u64, recovered: i64
             up_primary: at.up_primary.unwrap(),
             ..PgStat::default()
         };
+
         stat.stats.sum.num_bytes = 1000;
         stat.stats.sum.num_bytes_recovered = recovered;
         let osd = at.acting_primary.unwrap();
@@ -62,6 +64,7 @@ fn an_osd_that_is_marked_out_is_followed_until_its_pgs_are_clean() {
     run(&mut w, Role::Mon, &format!(r#"{{"prefix":"osd out","ids":["{}"]}}"#, osd.0));
     report(&mut w, 0..8, MOVING, 0);
     w.event(MonEvent::Tick);
+
     let v = json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#);
     assert_eq!(v["events"][0]["message"], format!("Rebalancing after osd.{} marked out", osd.0));
     assert_eq!(
@@ -69,19 +72,23 @@ fn an_osd_that_is_marked_out_is_followed_until_its_pgs_are_clean() {
         (&serde_json::json!([["osd", osd.0]]), Some(0.0))
     );
     assert_eq!(v["events"][1]["message"], "Global Recovery Event");
+
     let s = String::from_utf8(run(&mut w, Role::Mon, r#"{"prefix":"status"}"#).1).unwrap();
     assert!(
         s.contains("\n  progress:\n    Global Recovery Event (0s)\n      [............................] \n"),
         "{s}"
     );
+
     let s = json_of(&mut w, Role::Mon, r#"{"prefix":"status","format":"json"}"#);
     let events: Vec<&serde_json::Value> = s["progress_events"].as_object().unwrap().values().collect();
     assert_eq!(events.iter().filter(|e| e["add_to_ceph_s"] == true).count(), 1);
+
     // Half of the bytes.
     report(&mut w, 0..8, MOVING, 500);
     w.event(MonEvent::Tick);
     let v = json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#);
     assert_eq!(v["events"][0]["progress"], 0.5);
+
     // Bytes alone are not the end.
     report(&mut w, 0..8, MOVING, 1500);
     w.event(MonEvent::Tick);
@@ -89,8 +96,10 @@ fn an_osd_that_is_marked_out_is_followed_until_its_pgs_are_clean() {
         json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#)["completed"],
         serde_json::json!([])
     );
+
     report(&mut w, 0..6, CLEAN, 1000);
     w.event(MonEvent::Tick);
+
     let v = json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#);
     let global = v["events"]
         .as_array()
@@ -100,12 +109,15 @@ fn an_osd_that_is_marked_out_is_followed_until_its_pgs_are_clean() {
         .unwrap()
         .clone();
     assert_eq!(global["progress"], 0.75);
+
     report(&mut w, 6..8, CLEAN, 1000);
     w.event(MonEvent::Tick);
     let v = json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#);
     assert_eq!((v["events"].as_array().unwrap().len(), v["completed"].as_array().unwrap().len()), (0, 2));
+
     let text = String::from_utf8(run(&mut w, Role::Mgr, r#"{"prefix":"progress"}"#).1).unwrap();
     assert!(text.contains(&format!("[Complete]: Rebalancing after osd.{} marked out (", osd.0)), "{text}");
+
     // The next leader knows them, too.
     let mut w = w.restarted();
     assert_eq!(json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#)["completed"], v["completed"]);
@@ -119,11 +131,13 @@ fn an_osd_that_comes_back_in_ends_its_event_and_off_is_off() {
     run(&mut w, Role::Mon, &format!(r#"{{"prefix":"osd out","ids":["{}"]}}"#, osd.0));
     report(&mut w, 0..8, MOVING, 0);
     run(&mut w, Role::Mon, &format!(r#"{{"prefix":"osd in","ids":["{}"]}}"#, osd.0));
+
     let v = json_of(&mut w, Role::Mgr, r#"{"prefix":"progress json"}"#);
     assert_eq!(v["completed"][0]["message"], format!("Rebalancing after osd.{} marked out", osd.0));
     assert_eq!(v["events"][0]["message"], format!("Rebalancing after osd.{} marked in", osd.0));
     assert_eq!(run(&mut w, Role::Mgr, r#"{"prefix":"progress off"}"#).0, "progress disabled");
     assert_eq!(run(&mut w, Role::Mgr, r#"{"prefix":"progress off"}"#).0, "progress already disabled!");
+
     report(&mut w, 0..8, CLEAN, 0);
     run(&mut w, Role::Mon, &format!(r#"{{"prefix":"osd out","ids":["{}"]}}"#, osd.0));
     assert_eq!(run(&mut w, Role::Mgr, r#"{"prefix":"progress"}"#).0, "Nothing in progress");

@@ -27,6 +27,7 @@ fn url(w: &mut World) -> Option<String> {
             serde_json::from_slice::<Value>(&data).unwrap()
         });
     assert_eq!([&status["mgrmap"]["services"], &dump["services"]], [&services; 2]);
+
     let url = services["prometheus"].as_str().map(str::to_owned);
     let enabled = json!(url.iter().map(|_| "prometheus").collect::<Vec<_>>());
     assert_eq!([&status["mgrmap"]["modules"], &dump["modules"], &modules["enabled_modules"]], [&enabled; 3]);
@@ -43,6 +44,7 @@ fn the_module_opens_and_closes_the_page() {
         ["", "module 'prometheus' is already enabled"]
     );
     assert_eq!(url(&mut w).unwrap(), "http://127.0.0.1:9283/");
+
     set(&mut w, "mgr.a", "server_port", "9000");
     assert_eq!(
         [switch(&mut w, "disable"), switch(&mut w, "disable")],
@@ -57,6 +59,7 @@ fn the_operators_port_and_address_count() {
     set(&mut w, "mgr", "server_port", "9000");
     set(&mut w, "mgr.a", "server_port", "0");
     assert_eq!(url(&mut w), None);
+
     switch(&mut w, "enable");
     for (address, expected) in [("0.0.0.0", "http://127.0.0.1:9000/"), ("::1", "http://[::1]:9000/")] {
         set(&mut w, "mgr", "server_addr", address);

@@ -30,6 +30,7 @@ fn lived() -> World {
         let prefix = if n % 2 == 0 { "osd set" } else { "osd unset" };
         ok(&mut w, &format!(r#"{{"prefix":"{prefix}","key":"noout"}}"#));
     }
+
     w
 }
 
@@ -41,12 +42,14 @@ fn segment(disk: &Disk, first: u32) -> MapSegment {
         .filter(|(k, _)| k.starts_with("osdmap/inc/"))
         .map(|(k, v)| (number(k), v.clone()))
         .collect();
+
     let mut map = OsdMap { fsid: FSID, ..OsdMap::default() };
     for (e, b) in incs.iter().take_while(|(e, _)| **e <= first) {
         let inc: OsdMapIncremental = denc::from_bytes(b).unwrap();
         map.apply_incremental(&inc).unwrap();
         assert_eq!(map.epoch, Epoch(*e));
     }
+
     MapSegment {
         first: map,
         incs: incs.into_iter().filter(|(e, _)| *e > first).map(|(e, b)| (Epoch(e), b)).collect(),
@@ -67,6 +70,7 @@ fn config(maps: Vec<MapSegment>, pgs: Option<BTreeSet<PgId>>, env: &TestEnv) -> 
             EntityAuth::new(CryptoKey::generate(KeyType::Aes, env), &[("mon", "allow *")]),
         )
     };
+
     RebuildConfig {
         level: levels::StorageLevel::V1,
         monmap: MonMap::build(FSID, env.now(), list),
@@ -100,19 +104,24 @@ fn the_map_goes_on_with_all_that_it_says_but_no_osd_is_up() {
     let old = w.core.osdmap().clone();
     let r = made(vec![segment(&w.disk, 3)], Some(all_pgs(&w)));
     assert!(r.epoch.0 > old.epoch.0 + 500 && r.to_create.is_empty());
+
     let mut new = World::open_disk(r.keys);
     let map = new.core.osdmap().clone();
     assert_eq!((map.epoch, map.fsid, map.num_up(), map.num_osds()), (r.epoch, old.fsid, 0, 3));
     assert_eq!((&map.pool_names, &map.crush, &map.osd_uuid), (&old.pool_names, &old.crush, &old.osd_uuid));
+
     // Those whose stores were locked are dead, of the third nobody knows.
     let dead = |o: i32| map.xinfo(OsdId(o)).unwrap().dead_epoch == old.epoch;
     assert_eq!([dead(0), dead(1), dead(2)], [true, true, false]);
+
     // The others' maps and all ids begin far above what anyone has seen.
     assert_eq!((new.core.monmap().epoch, new.core.fsmap().epoch), (r.epoch, r.epoch));
     ok(&mut new, r#"{"prefix":"osd set","key":"noup"}"#);
     assert_eq!(new.core.osdmap().epoch, r.epoch.next());
+
     let mut again = new.restarted();
     assert_eq!(again.core.osdmap().epoch, r.epoch.next());
+
     for e in [4, old.epoch.0, r.epoch.0] {
         assert_eq!(getmap(&mut again, e).map(|m| m.epoch), Some(Epoch(e)));
     }
@@ -164,8 +173,10 @@ fn pgs_that_no_osd_has_are_created_but_not_when_some_osd_was_not_asked() {
     let mut some = all_pgs(&w);
     let gone = some.pop_first().unwrap();
     assert!(made(vec![segment(&w.disk, 3)], None).to_create.is_empty());
+
     let r = made(vec![segment(&w.disk, 3)], Some(some));
     assert_eq!(r.to_create, [gone]);
+
     let mut new = World::open_disk(r.keys);
     let sessions: Vec<SessionId> = (0..3).map(|o| new.boot(o)).collect();
     let received: BTreeSet<PgId> = sessions
@@ -182,11 +193,13 @@ fn a_second_loss_keeps_the_history_on_both_sides_of_the_first_gap() {
     let r = made(vec![segment(&w.disk, 3)], Some(all_pgs(&w)));
     let mut second = World::open_disk(r.keys.clone());
     ok(&mut second, r#"{"prefix":"osd set","key":"noup"}"#);
+
     let last = second.core.osdmap().epoch;
     let behind = MapSegment {
         first: r.map.clone(),
         incs: vec![(last, second.disk[&format!("osdmap/inc/{:020}", last.0)].clone())],
     };
+
     let before = segment(&w.disk, 3);
     let env = TestEnv::new(6);
     let r2 = rebuild(config(vec![before, behind], None, &env), &env).unwrap();
@@ -214,9 +227,11 @@ fn history_is_trimmed_beyond_the_gap_when_the_time_comes() {
         let prefix = if n % 2 == 0 { "osd set" } else { "osd unset" };
         ok(&mut new, &format!(r#"{{"prefix":"{prefix}","key":"noout"}}"#));
     }
+
     assert!(!new.disk.keys().any(|k| k.starts_with("osdmap/gap/")), "the gap is forgotten");
     let first = new.disk.keys().find_map(|k| k.strip_prefix("osdmap/full/")).unwrap().parse::<u32>().unwrap();
     assert!(first >= r.epoch.0);
+
     let mut again = new.restarted();
     let id = again.boot(0);
     let got = subscribe(&mut again, id, 5);
@@ -229,11 +244,14 @@ fn maps_that_do_not_follow_each_other_make_no_store() {
     let env = TestEnv::new(5);
     let refused = |maps| rebuild(config(maps, None, &env), &env).unwrap_err();
     assert!(matches!(refused(vec![]), RebuildError::NoMaps));
+
     let mut holed = segment(&w.disk, 3);
     holed.incs.remove(2);
     assert!(matches!(refused(vec![holed]), RebuildError::Incremental { .. }));
+
     let whole = segment(&w.disk, 3);
     assert!(matches!(refused(vec![whole.clone(), whole.clone()]), RebuildError::OutOfOrder(_)));
+
     let mut cut = whole;
     cut.incs[0].1 = cut.incs[0].1.slice(..20);
     assert!(matches!(refused(vec![cut]), RebuildError::Decode { .. }));
@@ -250,15 +268,18 @@ fn maps_with_impossible_numbers_are_refused_and_not_counted_through() {
         f(&mut s.first);
         rebuild(config(vec![s], Some(BTreeSet::new()), &env), &env).map(|_| ())
     };
+
     let pg_num = |m: &mut OsdMap, n| {
         let pools = std::sync::Arc::make_mut(&mut m.pools);
         std::sync::Arc::make_mut(pools.get_mut(&pool).expect("the pool")).pg_num = n;
     };
     assert!(matches!(with(&|m| pg_num(m, 1 << 21)), Err(RebuildError::Missing)));
     assert!(matches!(with(&|m| pg_num(m, u32::MAX)), Err(RebuildError::Pgs(n)) if n == u64::from(u32::MAX)));
+
     for epoch in [u32::MAX, u32::MAX - 1001, u32::MAX / 2 + 2] {
         assert!(matches!(with(&|m| m.epoch = Epoch(epoch)), Err(RebuildError::Epoch(_))));
     }
+
     s.incs.push((Epoch(u32::MAX), bytes::Bytes::new()));
     let made = rebuild(config(vec![s], None, &env), &env);
     assert!(matches!(made, Err(RebuildError::Epoch(_))));

@@ -36,6 +36,7 @@ fn removals_are_queued_for_the_osds_and_acknowledged_also_when_repeated() {
         assert_eq!(acknowledged, Some([(POOL, vec![2, 7])].into()));
         assert_eq!((queue(&w), w.core.osdmap().epoch), (vec![(2, 1), (7, 1)], epoch.next()));
     }
+
     let pool = w.core.osdmap().pool(PoolId(POOL.into())).unwrap();
     assert!(pool.snap_seq == SnapId(7) && pool.is_unmanaged_snaps_mode());
     assert_eq!(remove(&mut w, "allow profile mds", 99, &[3]), Some([(99, vec![3])].into()), "a deleted pool");

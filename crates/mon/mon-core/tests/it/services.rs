@@ -49,11 +49,14 @@ fn a_service_daemon_needs_no_rights_at_the_manager() {
     let id = mirror(&mut w);
     assert!(status(&mut w).contains("\n    rbd-mirror: 1 daemon active (1 hosts)\n"), "{}", status(&mut w));
     assert!(status(&mut w).contains("\n    mon:        1 daemons, quorum a"), "{}", status(&mut w));
+
     w.send(id, &report(&[("json", r#"{"1":{}}"#)]));
     let dump = json(&mut w, "service dump");
     assert!(dump["epoch"].as_u64().unwrap() > before);
+
     let d = &dump["services"]["rbd-mirror"]["daemons"]["4117"];
     assert_eq!((&d["metadata"]["id"], &d["addr"]), (&"a".into(), &"127.0.0.1:9000/1".into()));
+
     let received = json(&mut w, "service status");
     assert_eq!(received["rbd-mirror"]["4117"]["status"]["json"], r#"{"1":{}}"#);
     assert_eq!(json(&mut w, "versions")["rbd-mirror"]["v"], 1);
@@ -67,12 +70,14 @@ fn a_service_daemon_that_says_goodbye_is_gone_and_one_that_falls_silent_later() 
     w.send(id, &bye);
     assert_eq!(w.take::<MMgrClose>(id), [bye], "it waits for this");
     assert!(!status(&mut w).contains("rbd-mirror"));
+
     let id = mirror(&mut w);
     w.event(MonEvent::Closed(id));
     w.advance(50);
     assert!(status(&mut w).contains("rbd-mirror"), "it may come back");
     w.advance(20);
     assert!(!status(&mut w).contains("rbd-mirror"));
+
     // One that reports stays, however long.
     let id = mirror(&mut w);
     for _ in 0..10 {
@@ -80,6 +85,7 @@ fn a_service_daemon_that_says_goodbye_is_gone_and_one_that_falls_silent_later() 
         w.send(id, &report(&[]));
     }
     assert!(status(&mut w).contains("rbd-mirror"));
+
     // One that was thought gone has to register again.
     w.advance(100);
     w.send(id, &report(&[]));
@@ -94,6 +100,7 @@ fn a_service_is_no_daemon_of_ours_and_raises_no_alarm() {
         w.send(id, &open(service, daemon, &[]));
         assert!(w.core.sessions().all(|(s, _)| *s != id), "{service:?}.{daemon:?}");
     }
+
     let id = mirror(&mut w);
     let metric = types::servicemap::DaemonHealthMetric { kind: 0, value: 5 | 99 << 32 };
     w.send(id, &MMgrReport { daemon_health_metrics: vec![metric], ..MMgrReport::default() });

@@ -37,11 +37,14 @@ fn a_stores_alerts_are_health_warnings() {
         ..OsdStat::default()
     };
     report(&mut w, pg, stat, PgStat::default());
+
     let check = w.core.checks()["BLUESTORE_SPURIOUS_READ_ERRORS"].clone();
     assert_eq!(check.summary, "1 OSD(s) have spurious read errors");
     assert_eq!(check.detail, [" osd.0 reads with retries: 47"]);
+
     let (ret, _, out) = w.command(Role::Mgr, r#"{"prefix":"pg dump","format":"json"}"#);
     assert_eq!(ret, 0);
+
     let v: serde_json::Value = serde_json::from_slice(&out).unwrap();
     let alerts = &v["pg_map"]["osd_stats"][0]["alerts"];
     assert_eq!(alerts[0], " osd: 0 BLUESTORE_SPURIOUS_READ_ERRORS:reads with retries: 47");
@@ -71,14 +74,17 @@ fn a_dump_has_all_that_was_reported() {
         object_location_counts: [(BTreeSet::from([shard(0, -1), shard(2, -1)]), 5)].into(),
         ..PgStat::default()
     };
+
     report(&mut w, pg, osd, stat);
     let (ret, _, out) = w.command(Role::Mgr, r#"{"prefix":"pg dump","format":"json"}"#);
     assert_eq!(ret, 0);
+
     let v: serde_json::Value = serde_json::from_slice(&out).unwrap();
     let p = &v["pg_map"]["pg_stats"][0];
     assert_eq!(p["purged_snaps"], serde_json::json!([{"start": "a", "length": "11"}]));
     assert_eq!(p["avail_no_missing"], serde_json::json!(["2", "0(1)"]));
     assert_eq!(p["object_location_counts"], serde_json::json!([{"shards": "0,2", "objects": 5}]));
+
     let e = &v["pg_map"]["osd_stats"][0]["network_ping_times"][0];
     assert_eq!((&e["osd"], &e["last update"]), (&1.into(), &"Thu Jan  1 00:00:00 1970".into()));
     assert_eq!(e["interfaces"].as_array().map(Vec::len), Some(1), "no front interface: {e}");
@@ -93,6 +99,7 @@ fn a_dump_says_what_was_done_lately_and_over_what_time() {
         stat.stats.sum.num_wr = num_wr;
         report(&mut w, pg, OsdStat::default(), stat);
     }
+
     let (_, _, out) = w.command(Role::Mgr, r#"{"prefix":"pg dump","format":"json"}"#);
     let v: serde_json::Value = serde_json::from_slice(&out).unwrap();
     let delta = &v["pg_map"]["pg_stats_delta"];

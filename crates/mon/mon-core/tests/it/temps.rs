@@ -29,9 +29,11 @@ fn a_mapping_that_has_become_what_is_up_anyway_goes() {
     let (mut w, pg, up) = world();
     temp(&mut w, &up);
     assert!(w.core.osdmap().pg_temp.is_empty(), "it says nothing");
+
     // Two of three act while the third is up; then the third goes down, and the two are what is up.
     temp(&mut w, &up[..2]);
     assert_eq!(w.core.osdmap().pg_temp.get(&pg).map(Vec::as_slice), Some(&up[..2]));
+
     run(&mut w, &format!(r#"{{"prefix":"osd down","ids":["{}"]}}"#, up[2].0));
     assert_eq!(w.core.osdmap().pg_to_up_acting_osds(pg).unwrap().up, up[..2]);
     assert!(w.core.osdmap().pg_temp.is_empty());
@@ -47,6 +49,7 @@ fn a_mapping_whose_osds_are_all_down_goes_and_one_that_differs_stays() {
         2,
         "one is up, and the order differs from [1, 2]"
     );
+
     run(&mut w, &format!(r#"{{"prefix":"osd down","ids":["{}"]}}"#, up[1].0));
     assert!(w.core.osdmap().pg_temp.is_empty());
 }
@@ -67,6 +70,7 @@ fn a_temporary_primary_that_is_primary_anyway_goes() {
     };
     set(&mut w, up[0]);
     assert!(w.core.osdmap().primary_temp.is_empty(), "it is primary anyway");
+
     set(&mut w, up[1]);
     assert_eq!(w.core.osdmap().primary_temp.get(&pg), Some(&up[1]));
     run(&mut w, &format!(r#"{{"prefix":"osd down","ids":["{}"]}}"#, up[0].0));

@@ -43,13 +43,16 @@ fn a_change_that_is_too_large_is_refused_once_and_forgotten() {
     assert!(text.contains("more than the 30000"), "{text}");
     assert!(w.lines.iter().any(|l| l.contains("is dropped")), "{:?}", w.lines);
     assert_eq!(exists(&mut w, "big"), Errno::ENOENT.negated());
+
     // The monitor goes on, in its office, with what was reported to it.
     w.advance(5);
     let (code, text, _) = w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#);
     assert_eq!(code, 0, "{text}");
     assert!(w.core.osdmap().has_flag(flag::NOOUT));
+
     let (_, _, log) = w.command(Role::Mon, r#"{"prefix":"log last","num":1000}"#);
     assert_eq!(String::from_utf8_lossy(&log).matches("is new leader").count(), 1);
+
     // Asked again (under another transaction, or the same), it is refused again, once each time.
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
     for _ in 0..2 {
@@ -65,10 +68,12 @@ fn whatever_answers_can_refuse() {
     let mut w = World::new(1);
     let (code, text, _) = w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"p","pg_num":4}"#);
     assert_eq!(code, 0, "{text}");
+
     let pool = w.core.osdmap().pool_by_name("p").expect("the pool").0 as u32;
     w.entry_bytes_max = 10;
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
     w.send(id, &MPoolOp { fsid: FSID, pool, op: pool_op::CREATE_UNMANAGED_SNAP, ..MPoolOp::default() });
+
     let r = w.take::<MPoolOpReply>(id);
     assert_eq!(
         r.iter().map(|r| (r.reply_code, r.response_data.is_some())).collect::<Vec<_>>(),
@@ -80,6 +85,7 @@ fn whatever_answers_can_refuse() {
 fn what_is_refused_for_its_size_takes_nothing_with_it() {
     let mut w = World::new(1);
     let ids: Vec<SessionId> = (0..4).map(|_| w.open(Role::Mon, "client.admin", 9000, "allow *")).collect();
+
     // One is in flight; three wait, the one in the middle with much input and a change that will not fit.
     let now = w.now();
     let first = command(r#"{"prefix":"osd set","key":"noout"}"#, "", 1);
@@ -89,19 +95,23 @@ fn what_is_refused_for_its_size_takes_nothing_with_it() {
     let keyring = format!(
         "{comment}\n[client.big]\n\tkey = AQCxQQ5nAAAAABAAYW5kIHNvbWUgYnl0ZXMuLi4=\n\tcaps mon = \"{caps}\"\n"
     );
+
     let json = [
         r#"{"prefix":"osd set","key":"noup"}"#,
         r#"{"prefix":"auth import"}"#,
         r#"{"prefix":"osd set","key":"nodown"}"#,
     ];
+
     for (i, json) in json.iter().enumerate() {
         let input = if i == 1 { keyring.clone() } else { String::new() };
         w.event(MonEvent::Message(ids[i + 1], command(json, input, 1)));
     }
+
     w.entry_bytes_max = 100_000;
     assert_eq!(answers(&mut w, &ids), [[0; 0]; 4], "all wait");
     w.event(MonEvent::Committed(in_flight));
     assert_eq!(answers(&mut w, &ids), [[0], [0], [Errno::EFBIG.negated()], [0]]);
+
     let m = w.core.osdmap();
     assert!([flag::NOOUT, flag::NOUP, flag::NODOWN].iter().all(|f| m.has_flag(*f)));
     assert!(w.core.auth().sorted().iter().all(|(n, _)| n != "client.big"));
@@ -126,15 +136,18 @@ fn a_daemon_that_says_too_much_of_itself_is_not_listened_to() {
     let id = w.open(Role::Mon, "osd.1", 7001, "allow *");
     let mut superblock = types::superblock::OsdSuperblock { cluster_fsid: FSID, ..Default::default() };
     (superblock.whoami, superblock.osd_fsid) = (types::OsdId(1), types::Fsid([1; 16]));
+
     let metadata = [("hostname".to_owned(), long.clone())].into();
     w.send(id, &messages::MOsdBoot { superblock, metadata, ..Default::default() });
     assert!(!w.core.osdmap().exists(types::OsdId(1)));
+
     let metadata = [("hostname".to_owned(), long)].into();
     w.event(MonEvent::MemberReport(mon_core::MemberReport {
         name: "a".into(),
         metadata,
         ..Default::default()
     }));
+
     w.advance(5);
     assert!(w.disk.values().all(|v| v.len() < 1 << 20));
 }

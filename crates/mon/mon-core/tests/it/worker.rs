@@ -19,6 +19,7 @@ fn images() -> World {
         let (ret, text, _) = w.command(Role::Mon, c);
         assert_eq!(ret, 0, "{text}");
     }
+
     w
 }
 
@@ -33,6 +34,7 @@ fn job(w: &mut World) -> (JobId, Job) {
 fn send(w: &mut World, id: SessionId, json: &str) {
     w.send(id, &MMgrCommand { fsid: FSID, cmd: vec![json.to_owned()], data: Bytes::new() });
 }
+
 const REMOVE: &str = r#"{"prefix":"rbd task add remove","image_spec":"p/i"}"#;
 
 fn at(port: u16) -> AddrVec {
@@ -46,27 +48,34 @@ fn a_command_is_answered_when_its_jobs_are_done() {
     w.advance(1);
     let (pool, read) = job(&mut w);
     assert!(matches!(read, Job::ReadPool(_)), "{read:?}");
+
     let (ret, _, key) = w.command(Role::Mon, &format!(r#"{{"prefix":"auth get","entity":"{WORKER}"}}"#));
     let key = String::from_utf8_lossy(&key).into_owned();
     assert!(ret == 0 && key.contains("caps osd = \"profile rbd\""), "{key}");
+
     let csi = w.open(Role::Mgr, "client.csi", 9000, "profile rbd pool=p");
     send(&mut w, csi, REMOVE);
     assert!(w.take::<MMgrCommandReply>(csi).is_empty() && w.worker_requests.is_empty());
     w.event(MonEvent::Worked(pool, Ok(Done::Pool(PoolContents::default()))));
+
     let (stat_job, _) = job(&mut w);
     w.event(MonEvent::Worked(
         stat_job,
         Ok(Done::Image(ImageInfo { id: "1".into(), ..ImageInfo::default() })),
     ));
+
     let (keep, kept) = job(&mut w);
     assert!(matches!(kept, Job::Keep { .. }) && w.take::<MMgrCommandReply>(csi).is_empty());
     w.event(MonEvent::Worked(keep, Ok(Done::Nothing)));
+
     let answer = w.take::<MMgrCommandReply>(csi).pop().expect("an answer");
     assert!(answer.r == 0 && answer.data.starts_with(b"{\"sequence\": 1, "), "{answer:?}");
     assert!(matches!(job(&mut w).1, Job::Work { .. }));
+
     // A user with rights on another pool sees nothing of this.
     let other = w.open(Role::Mgr, "client.x", 9000, "profile rbd pool=q");
     send(&mut w, other, REMOVE);
+
     let answer = w.take::<MMgrCommandReply>(other).pop().expect("an answer");
     let why = "not authorized on pool=p, namespace=";
     assert_eq!((answer.r, answer.rs.as_str()), (Errno::EACCES.negated(), why));
@@ -82,6 +91,7 @@ fn who_waits_for_the_worker_when_the_manager_goes_must_ask_the_next_one() {
     w.event(MonEvent::Worked(pool, Ok(Done::Pool(PoolContents::default()))));
     let csi = w.open(Role::Mgr, "client.csi", 9000, "allow *");
     send(&mut w, csi, REMOVE);
+
     let follows = QuorumInfo {
         state: MonState::Peon,
         leader: Some("b".into()),
@@ -89,6 +99,7 @@ fn who_waits_for_the_worker_when_the_manager_goes_must_ask_the_next_one() {
         election_epoch: 8,
         ..QuorumInfo::default()
     };
+
     let now = w.now();
     let effects = w.core.handle(now, MonEvent::Quorum(follows));
     assert!(effects.iter().any(|e| matches!(e, MonEffect::Work(WorkerRequest::Stop))));
@@ -99,6 +110,7 @@ fn who_waits_for_the_worker_when_the_manager_goes_must_ask_the_next_one() {
 fn the_next_manager_shuts_the_worker_out() {
     let mut w = images();
     w.event(MonEvent::WorkerAt(at(0)));
+
     let (_, _, dump) = w.command(Role::Mon, r#"{"prefix":"mgr dump","format":"json"}"#);
     let dump = String::from_utf8_lossy(&dump).into_owned();
     assert!(
@@ -106,14 +118,17 @@ fn the_next_manager_shuts_the_worker_out() {
         "{dump}"
     );
     assert!(w.core.osdmap().blocklist.is_empty());
+
     // The same monitor after a restart is another manager.
     w.event(MonEvent::MemberReport(MemberReport {
         name: "a".into(),
         mgr_addrs: at(6900),
         ..MemberReport::default()
     }));
+
     w.advance(1);
     assert!(w.core.osdmap().is_blocklisted(&at(0).0[0]));
+
     let (_, _, dump) = w.command(Role::Mon, r#"{"prefix":"mgr dump","format":"json"}"#);
     assert!(String::from_utf8_lossy(&dump).contains(r#""active_clients":[]"#));
 }

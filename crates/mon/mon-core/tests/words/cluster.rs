@@ -59,6 +59,7 @@ impl Cluster {
         let entity = |kind, id: &str, caps: &[(&str, &str)]| {
             (AuthName::new(kind, id), EntityAuth::new(CryptoKey::generate(KeyType::Aes, &env), caps))
         };
+
         let all = [("mds", "allow *"), ("mgr", "allow *"), ("mon", "allow *"), ("osd", "allow *")];
         let mgr = [("mds", "allow *"), ("mon", "allow profile mgr"), ("osd", "allow *")];
         let keyring = vec![
@@ -66,6 +67,7 @@ impl Cluster {
             entity(EntityType::CLIENT, "admin", &all),
             entity(EntityType::MGR, "a", &mgr),
         ];
+
         let options = MonConfig {
             name: "a".to_owned(),
             settings: Settings::new(BTreeMap::from([(
@@ -75,6 +77,7 @@ impl Cluster {
             version: VERSION.to_owned(),
             ..MonConfig::default()
         };
+
         let disk = mkfs(&MkfsConfig { monmap, fsid: FSID, keyring, options: options.clone() }, &env)
             .expect("a new store");
         let mut world = World::open_as(disk, options);
@@ -84,6 +87,7 @@ impl Cluster {
             ("ceph_version_short", "16.2.15"),
             ("ceph_release", "pacific"),
         ];
+
         world.worker = Some(empty_pools);
         let metadata = output.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
         world.event(MonEvent::MemberReport(MemberReport {
@@ -103,11 +107,13 @@ impl Cluster {
                 self.boot(osd);
             }
         }
+
         // Where a PG has been by way of exception, it is no longer once it is clean.
         let temps: Vec<PgId> = self.world.core.osdmap().pg_temp.keys().copied().collect();
         for pg in temps {
             self.must(&format!(r#"{{"prefix":"osd pg-temp","pgid":"{pg}"}}"#));
         }
+
         for _ in 0..2 {
             self.report();
             self.world.advance(5);
@@ -122,6 +128,7 @@ impl Cluster {
             addresses(port, port + 1, 100),
             "allow *",
         );
+
         let mut osd_fsid = FSID;
         osd_fsid.0[15] = osd.0 as u8;
         let epoch = self.world.core.osdmap().epoch;
@@ -134,6 +141,7 @@ impl Cluster {
             compat_features: OsdSuperblock::pacific_features(),
             ..OsdSuperblock::default()
         };
+
         let output = [
             ("hostname", "host"),
             ("ceph_version", VERSION),
@@ -141,6 +149,7 @@ impl Cluster {
             ("ceph_release", "pacific"),
             ("osd_objectstore", "bluestore"),
         ];
+
         self.world.send(
             id,
             &MOsdBoot {
@@ -153,6 +162,7 @@ impl Cluster {
                 ..MOsdBoot::default()
             },
         );
+
         self.world.event(MonEvent::Closed(id));
         let location = format!(
             r#"{{"prefix":"osd crush create-or-move","id":{0},"weight":1.0,"args":["host=h{0}","root=default"]}}"#,
@@ -160,9 +170,11 @@ impl Cluster {
         );
         self.must(&location);
         assert!(self.world.core.osdmap().is_up(osd), "osd.{} does not come up", osd.0);
+
         if let Some(old) = self.managed.remove(&osd) {
             self.world.event(MonEvent::Closed(old));
         }
+
         let id = self.world.open_at(
             Role::Mgr,
             &format!("osd.{}", osd.0),
@@ -183,6 +195,7 @@ impl Cluster {
         self.reports += 1;
         let map = self.world.core.osdmap();
         let epoch = map.epoch;
+
         let now = self.world.now();
         let mut by_osd: BTreeMap<i32, BTreeMap<PgId, PgStat>> =
             (0..OSDS).map(|o| (o, BTreeMap::new())).collect();
@@ -192,6 +205,7 @@ impl Cluster {
                 let (Some(up_primary), Some(acting_primary)) = (at.up_primary, at.acting_primary) else {
                     continue;
                 };
+
                 let stat = PgStat {
                     reported_seq: self.reports,
                     reported_epoch: epoch,
@@ -221,10 +235,12 @@ impl Cluster {
                 by_osd.entry(acting_primary.0).or_default().insert(pg, stat);
             }
         }
+
         let mut held = [0; OSDS as usize];
         for osd in by_osd.values().flat_map(|pgs| pgs.values()).flat_map(|s| &s.acting) {
             held[osd.0 as usize] += 1;
         }
+
         for (osd, pg_stat) in by_osd {
             let osd_stat = OsdStat {
                 num_osds: 1,

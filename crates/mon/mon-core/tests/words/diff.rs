@@ -8,6 +8,7 @@ pub fn diff(a: &[String], b: &[String]) -> Vec<String> {
     let same = a.iter().rev().zip(b.iter().rev()).take_while(|(x, y)| x == y).count();
     let a = &a[..a.len() - same];
     let b = &b[..b.len() - same];
+
     // longest[i][j]: how many lines a[i..] and b[j..] can have in common.
     let mut longest = vec![vec![0u32; b.len() + 1]; a.len() + 1];
     for i in (0..a.len()).rev() {
@@ -18,6 +19,7 @@ pub fn diff(a: &[String], b: &[String]) -> Vec<String> {
             };
         }
     }
+
     let mut i = 0;
     let mut j = 0;
     let mut lines = Vec::new();
@@ -32,6 +34,7 @@ pub fn diff(a: &[String], b: &[String]) -> Vec<String> {
             j += 1;
         }
     }
+
     lines
 }
 
@@ -44,6 +47,7 @@ pub fn short(mut lines: Vec<String>) -> Vec<String> {
         return lines;
     }
     let more = lines.split_off(LISTED_MAX / 2);
+
     // FNV-1a
     let sum = more
         .iter()

@@ -27,6 +27,7 @@ fn at<'a>(v: &'a Value, path: &str) -> Vec<&'a Value> {
     if path == "." {
         return vec![v];
     }
+
     path.split('.').fold(vec![v], |found, step| {
         let members = |v: &'a Value| -> Vec<&'a Value> {
             match (v, step) {
@@ -70,12 +71,14 @@ fn cluster() -> World {
             [("hostname", host.as_str()), ("ceph_version", version), ("ceph_version_short", "16.2.15")];
         let id = w.boot_with(osd, &output);
         w.event(MonEvent::Closed(id));
+
         let id = w.open(Role::Mgr, &format!("osd.{osd}"), 7100 + osd as u16, "allow *");
         let osd_stat = OsdStat { num_osds: 1, ..OsdStat::default() };
         let fsid = mon_core::testing::FSID;
         w.send(id, &messages::MPgStats { fsid, osd_stat, ..Default::default() });
         assert!(w.core.osdmap().is_up(OsdId(osd)));
     }
+
     for c in [
         r#"{"prefix":"osd crush set-device-class","class":"ssd","ids":["0","1","2"]}"#,
         r#"{"prefix":"config set","who":"mon","name":"mon_allow_pool_delete","value":"true"}"#,
@@ -83,6 +86,7 @@ fn cluster() -> World {
         let (ret, text, _) = w.command(Role::Mon, c);
         assert_eq!(ret, 0, "{text}");
     }
+
     let metadata = [("hostname", "h0"), ("ceph_version", "ceph version 16.2.15 (loligo)")];
     let metadata = metadata.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
     w.event(MonEvent::MemberReport(MemberReport {
@@ -104,6 +108,7 @@ fn what_programs_look_for_is_there() {
         let who = next();
         let to = next();
         let request = next();
+
         let code = next();
         let role = if to == "mgr" { Role::Mgr } else { Role::Mon };
         let (ret, outs, out) = w.command(role, request);
@@ -112,10 +117,12 @@ fn what_programs_look_for_is_there() {
         if code != "*" && code != ret.to_string() {
             wrong.push(format!("{who}: {request} answers {ret}, not {code}: {outs}"));
         }
+
         let lacks = columns.filter(|want| !holds(want, &out, &outs));
         let short: String = out.chars().take(300).collect();
         wrong.extend(lacks.map(|want| format!("{who}: {request} lacks: {want}\n  says: {outs}\n  {short}")));
     }
+
     assert!(count > 50, "only {count} rows");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

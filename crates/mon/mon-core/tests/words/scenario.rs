@@ -41,6 +41,7 @@ impl Request {
     pub fn formats(&self) -> &'static [&'static str] {
         if self.all_formats { &["", "json-pretty", "json"] } else { &[""] }
     }
+
     /// The command that asks for this format.
     pub fn command_in(&self, format: &str) -> String {
         match format {
@@ -75,6 +76,7 @@ impl File {
     pub fn name(&self) -> &str {
         self.path.file_name().and_then(|n| n.to_str()).expect("a file's name")
     }
+
     /// As text.
     pub fn text(&self) -> String {
         let lines = self.entries.iter().flat_map(|e| e.lines.iter().chain(&e.answer));
@@ -125,11 +127,13 @@ fn read(path: &Path) -> Vec<Entry> {
                     (Step::Request(_), _) => entry.answer.push(line.to_owned()),
                     _ => panic!("{}: an answer without a request: {line}", path.display()),
                 }
+
                 continue;
             }
         };
         entries.push(Entry { step, lines: vec![line.to_owned()], answer: Vec::new() });
     }
+
     entries
 }
 
@@ -147,6 +151,7 @@ pub fn show(formats: &[&str], answers: &[Answer]) -> Vec<String> {
         let outs = super::marks::marked(&a.outs).replace('\\', "\\\\").replace('\n', "\\n");
         format!("{} {outs}", a.ret).trim_end().to_owned()
     };
+
     let mut lines = Vec::new();
     for (format, answer) in formats.iter().zip(answers) {
         let output = head(answer);
@@ -157,6 +162,7 @@ pub fn show(formats: &[&str], answers: &[Answer]) -> Vec<String> {
             lines.push(format!("={format} as plain"));
             continue;
         }
+
         if *format == "json"
             && head(pretty) == output
             && one_line(&text(pretty)) == out.trim_end_matches('\n')
@@ -165,16 +171,19 @@ pub fn show(formats: &[&str], answers: &[Answer]) -> Vec<String> {
             lines.push(format!("=json {output} in one line{end}"));
             continue;
         }
+
         lines.push(format!("={format} {output}"));
         let mut rest = out.as_str();
         while let Some((line, more)) = rest.split_once('\n') {
             lines.push(if line.is_empty() { "|".to_owned() } else { format!("| {line}") });
             rest = more;
         }
+
         if !rest.is_empty() {
             lines.push(format!(". {rest}"));
         }
     }
+
     lines
 }
 

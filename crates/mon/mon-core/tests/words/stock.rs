@@ -35,6 +35,7 @@ fn listed() -> Reasons {
             in_reason = true;
             continue;
         };
+
         if line.starts_with('#') {
             *reason += "\n";
             *reason += line;
@@ -46,6 +47,7 @@ fn listed() -> Reasons {
             in_reason = false;
         }
     }
+
     reasons
 }
 
@@ -57,6 +59,7 @@ fn write(reasons: &Reasons) {
             text += &format!("{request}\n{}\n\n", lines.join("\n"));
         }
     }
+
     std::fs::write(list_path(), text).expect("the list is written");
 }
 
@@ -72,6 +75,7 @@ fn take_answers(files: &mut [File], heard: &str) {
             let answers: Vec<Answer> = heard.iter().map(answer).collect();
             entry.answer = show(request.formats(), &answers);
         }
+
         std::fs::write(&file.path, file.text()).expect("the file is written");
     }
 }
@@ -93,6 +97,7 @@ fn every_command_answers_as_stock_does() {
     if let Some(heard) = record.as_ref().filter(|r| *r != "differences") {
         take_answers(&mut files, heard);
     }
+
     let mut cluster = Cluster::new();
     let mut differences: Vec<(String, Vec<String>)> = Vec::new();
     let mut times: BTreeMap<String, u32> = BTreeMap::new();
@@ -106,6 +111,7 @@ fn every_command_answers_as_stock_does() {
                 }
                 Step::Remark => continue,
             };
+
             let answers: Vec<Answer> =
                 request.formats().iter().map(|f| cluster.send(request, &request.command_in(f))).collect();
             let lines = short(diff(&entry.answer, &show(request.formats(), &answers)));
@@ -117,6 +123,7 @@ fn every_command_answers_as_stock_does() {
             }
         }
     }
+
     let listed = listed();
     if record.is_some() {
         let mut reasons: Reasons = listed.iter().map(|(r, _)| (r.clone(), Vec::new())).collect();
@@ -132,13 +139,16 @@ fn every_command_answers_as_stock_does() {
             });
             reasons[at].1.push((request, lines));
         }
+
         write(&reasons);
         return;
     }
+
     let mut wrong = Vec::new();
     if listed.iter().any(|(reason, _)| reason == UNKNOWN) {
         wrong.push("differences.txt has differences without a reason".to_owned());
     }
+
     let mut known: BTreeMap<String, Vec<String>> = listed.into_iter().flat_map(|(_, r)| r).collect();
     for (request, lines) in differences {
         match known.remove(&request) {
@@ -147,6 +157,7 @@ fn every_command_answers_as_stock_does() {
             None => wrong.push(format!("{request}\n{}", lines.join("\n"))),
         }
     }
+
     wrong.extend(known.keys().map(|request| format!("{request}: no difference any more, but it is listed")));
     assert!(wrong.is_empty(), "{} answers are not as stock's:\n\n{}", wrong.len(), wrong.join("\n\n"));
 }
@@ -166,14 +177,18 @@ fn every_command_is_covered() {
             _ => None,
         })
         .collect();
+
     // Stock has no answer to our own commands: `tests/it/levels.rs` asks them.
     let of_stock = mon_core::table::prefixes().into_iter().filter(|p| !p.starts_with("format-level "));
+
     // Volumes need an MDS: `tests/clients/fs/volumes_stock.sh` compares their commands with stock's.
     let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("volumes"));
+
     // These need disks and a steward: `tests/clients/steward` runs them.
     let of_stock = of_stock
         .filter(|p| !matches!(mon_core::rights::py_module(p), Some("devicehealth" | "snap_schedule")));
     let of_stock = of_stock.filter(|p| !p.ends_with("-life-expectancy") && *p != "config-key swap");
+
     // These need mirrored pools: `tests/clients/rbd/failover.sh` runs them.
     let of_stock = of_stock.filter(|p| !p.starts_with("rbd mirror snapshot schedule "));
     let missing: Vec<&str> = of_stock.filter(|p| !commands.contains(*p)).collect();

@@ -17,9 +17,11 @@ impl MonAuthDb for Db {
     fn entity(&self, name: &AuthName) -> Option<EntityAuth> {
         self.0.upgrade()?.core().auth().entity(name)
     }
+
     fn rotating(&self, service: u32) -> Option<RotatingSecrets> {
         self.0.upgrade()?.core().auth().rotating(service)
     }
+
     fn new_global_id(&self) -> Option<u64> {
         let shell = self.0.upgrade()?;
         let id = shell.raft_group.machine_mut().new_global_id();
@@ -34,10 +36,13 @@ impl MonAuthDb for Db {
                 }
             });
         }
+
         id
     }
+
     fn pending_key_used(&self, name: &AuthName, key: &CryptoKey) {
         let used = (name.to_string(), EntityAuth::proof_of_use(key));
+
         // (As above.)
         let shell = self.0.clone();
         tokio::task::spawn_local(async move {
@@ -67,6 +72,7 @@ impl<A: ServerAuth> ServerAuth for Login<A> {
         // A refusal here is about methods and modes, which no commit changes.
         self.auth.handle_request(peer, method, modes, payload)
     }
+
     fn handle_more(&mut self, payload: Bytes) -> ServerStep {
         let mut step = self.auth.handle_more(payload);
         if let (ServerStep::Bad { result, .. }, Some(shell)) = (&mut step, self.shell.upgrade()) {

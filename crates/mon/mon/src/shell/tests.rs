@@ -13,6 +13,7 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
     let env = Rc::new(TestEnv::new(1));
     let keys = mon_core::testing::new_disk(&env);
     store::create(dir, &keys, quorum::NodeId(5), false).unwrap();
+
     let db = store::open(dir, "a", quorum::NodeId(5), u16::MAX).unwrap();
     let opened = store::read_all(&db).unwrap();
     let cfg = MonConfig {
@@ -21,6 +22,7 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
         auth: AuthConfig::default(),
         ..Default::default()
     };
+
     let core = MonCore::new(cfg, opened.keys, env.clone()).unwrap();
     let member = MemberConfig {
         name: "a".into(),
@@ -29,6 +31,7 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
         may_found: false,
         quorum: raft_group::quorum_config(1),
     };
+
     let raft_group = RaftGroup::new(member, core, db, &opened.loaded).unwrap();
     let info = QuorumInfo {
         state: MonState::Peon,
@@ -37,6 +40,7 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
         election_epoch: 8,
         ..QuorumInfo::default()
     };
+
     let shell = Shell::new(raft_group, env, AuthConfig::default(), mpsc::unbounded_channel().0);
     shell.raft_group.set_members(vec![("b".to_owned(), AddrVec::default())]);
     shell.raft_group.set_info(info);
@@ -116,6 +120,7 @@ fn a_follower_that_is_behind_refuses_no_login() {
         let request = denc::to_bytes(&(cephx::proto::MODE_MON, (name, 7u64)), denc::Features::ALL);
         let challenge = login.handle_request(peer_type, METHOD_CEPHX, &[MODE_CRC], request);
         assert!(matches!(challenge, ServerStep::More(_)), "{challenge:?}");
+
         let proof = (cephx::proto::request::AUTH_SESSION_KEY, cephx::proto::CephXAuthenticate::default());
         match login.handle_more(denc::to_bytes(&proof, denc::Features::ALL)) {
             ServerStep::Bad { result, .. } => result,
@@ -123,9 +128,11 @@ fn a_follower_that_is_behind_refuses_no_login() {
         }
     };
     assert_eq!(unknown_user(), Errno::EACCES.negated());
+
     // Its log has an entry that it has not applied: perhaps this very user.
     side.shell.raft_group.event(Event::Readable(false));
     assert_eq!(unknown_user(), Errno::EAGAIN.negated());
+
     side.shell.raft_group.event(Event::Readable(true));
     assert_eq!(unknown_user(), Errno::EACCES.negated());
     side.shell.raft_group.close();

@@ -40,6 +40,7 @@ impl Cluster {
     pub fn new() -> Cluster {
         let dir = std::env::temp_dir().join(format!("loligo-mon-test-{}", std::process::id()));
         std::fs::create_dir_all(dir.join("mon")).expect("a folder");
+
         let v2 = free_port();
         let v1 = free_port();
         let fsid = "6b1f2a70-0aed-46ad-8dbd-87a09e584542";
@@ -50,6 +51,7 @@ impl Cluster {
              mon data avail warn = 2\nmon data avail crit = 1\n"
         );
         std::fs::write(dir.join("ceph.conf"), conf).expect("ceph.conf");
+
         let keyring = dir.join("keyring");
         ok(Command::new("ceph-authtool").arg("--create-keyring").arg(&keyring).args([
             "--gen-key",
@@ -59,6 +61,7 @@ impl Cluster {
             "mon",
             "allow *",
         ]));
+
         let caps = ["--cap", "mon", "allow *", "--cap", "osd", "allow *", "--cap", "mgr", "allow *"];
         ok(Command::new("ceph-authtool").arg(&keyring).args(["--gen-key", "-n", "client.admin"]).args(caps));
         let map = dir.join("monmap");
@@ -66,15 +69,18 @@ impl Cluster {
         ok(Command::new("monmaptool")
             .args(["--create", "--clobber", "--fsid", fsid, "--addv", "a", &addrs])
             .arg(&map));
+
         let c = Cluster { dir, daemon: None, v2_port: v2, v1_port: v1 };
         ok(c.mon().arg("--mkfs").arg("--monmap").arg(&map).arg("--keyring").arg(&keyring));
         c
     }
+
     fn mon(&self) -> Command {
         let mut c = Command::new(std::env::current_exe().expect("this program"));
         c.arg("mon").args(["-i", "a", "-c"]).arg(self.dir.join("ceph.conf"));
         c
     }
+
     /// Starts the monitor and waits until the CLI gets an answer.
     pub fn start(&mut self) {
         self.daemon = Some(self.mon().arg("-f").spawn().expect("the monitor starts"));
@@ -84,6 +90,7 @@ impl Cluster {
             std::thread::sleep(Duration::from_millis(100));
         }
     }
+
     /// kill -9.
     pub fn kill(&mut self) {
         if let Some(mut d) = self.daemon.take() {
@@ -91,16 +98,19 @@ impl Cluster {
             let _ = d.wait();
         }
     }
+
     /// `ceph` with these arguments.
     pub fn ceph(&self, args: &[&str]) -> Command {
         self.tool("ceph", args)
     }
+
     /// A stock program with these arguments.
     pub fn tool(&self, program: &str, args: &[&str]) -> Command {
         let mut c = Command::new("timeout");
         c.args(["20", program, "-c"]).arg(self.dir.join("ceph.conf")).args(args);
         c
     }
+
     /// Output of a `ceph` command that succeeds.
     pub fn out(&self, args: &[&str]) -> String {
         ok(&mut self.ceph(args))
@@ -127,10 +137,12 @@ pub fn main(name: &str, test: fn(&[String])) {
         }
         return;
     }
+
     if args.iter().any(|a| a == "--list") {
         println!("{name}: test");
         return;
     }
+
     test(&args);
     println!("{name}: ok");
 }

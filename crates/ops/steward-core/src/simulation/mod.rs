@@ -80,6 +80,7 @@ impl World {
             pool.create(&name);
             allowed.insert(name, vec![Content::default()]);
         }
+
         World {
             rng: Rng::new(seed),
             bug,
@@ -198,6 +199,7 @@ impl World {
             if saved == Err(Stop::Killed) {
                 return saved;
             }
+
             for disk in 0..DISKS {
                 self.request()?;
                 let image = self.pool.open_mut(&disk_name(server, disk)).ok_or(Stop::Failed)?;
@@ -262,6 +264,7 @@ impl World {
                 self.pool.remove(&staging);
             }
         }
+
         Ok(())
     }
 
@@ -309,6 +312,7 @@ impl World {
                     .iter()
                     .try_for_each(|staging| self.request().map(|()| self.pool.remove(staging))),
             };
+
             let outcome = match (done, step) {
                 (Err(Stop::Killed), _) => return done,
                 (Ok(()), _) => Outcome::Done,
@@ -359,10 +363,12 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
             5 => world.store.damage(&mut world.rng),
             _ => world.restore_any(),
         }
+
         if let Some(violation) = world.violation {
             return Some(format!("seed {seed}, round {time}: {violation}"));
         }
     }
+
     None
 }
 

@@ -170,9 +170,11 @@ impl StoreArgs {
         if let Some(name) = &self.store {
             return stores.remove(name).with_context(|| format!("no store is named {name:?}"));
         }
+
         if stores.len() > 1 {
             stores.remove(LOCAL_STORE);
         }
+
         match (stores.pop_first(), stores.is_empty()) {
             (Some((_, store)), true) => Ok(store),
             _ => bail!("name a store by --store, or by --url and --key-file"),
@@ -225,6 +227,7 @@ async fn find(repository: &Repository, all: &[Backup], digits: &str) -> anyhow::
     if digits == "cloud" {
         return whole_cloud(all, None).cloned();
     }
+
     let id = repository.find(digits).await?;
     all.iter()
         .find(|backup| backup.id == id)
@@ -245,6 +248,7 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
                     file.display()
                 ));
             }
+
             let store = args.given()?.context("name its place by --url and --key-file")?;
             prepare(&store, &settings).await?;
             cluster.set(&name, &store).await
@@ -274,11 +278,13 @@ async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterAr
         keep: Default::default(),
     };
     schedule.check().map_err(anyhow::Error::msg)?;
+
     // Images need neither a cloud nor the right to the monitors' keys.
     let is_plain =
         schedule.select.iter().all(|selector| matches!(selector, Selector::Pool(_) | Selector::Rbd(..)));
     let cloud = if is_plain { None } else { cluster.settings().await?.0.cloud };
     let stores = [(MANUAL.into(), store)].into();
+
     let schedules = [(MANUAL.into(), schedule)].into();
     let settings = Settings { stores, schedules, cloud, ..Settings::default() };
     let outcome = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() }
@@ -295,9 +301,11 @@ async fn list(repository: &Repository, text: Option<&str>, as_json: bool) -> any
             [&b.item.to_string(), b.name(), b.schedule()].iter().any(|own| own.contains(text))
         })
     });
+
     let bytes = |backup: &Backup| {
         backup.snapshot.tag("bytes").and_then(|bytes| bytes.parse::<u64>().ok()).unwrap_or(0)
     };
+
     if as_json {
         let describe = |b: &Backup| {
             json!({"id": b.id, "time": b.snapshot.time, "cluster": b.snapshot.hostname, "schedule": b.schedule(),
@@ -305,6 +313,7 @@ async fn list(repository: &Repository, text: Option<&str>, as_json: bool) -> any
         };
         return Ok(say::line(&format!("{:#}", Value::from_iter(all.iter().map(describe))))?);
     }
+
     let row = |b: &Backup| {
         [
             b.id.short(),
@@ -334,6 +343,7 @@ pub(super) async fn dump(
                 files.nodes.into_values().map(|node| [node.name, size(node.size)]),
             );
         };
+
         let node = files.nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
         let mut chunks = std::pin::pin!(repository.read(node));
         let progress = backup::Progress::new(file, node.content.len());
@@ -341,6 +351,7 @@ pub(super) async fn dump(
             to.write_all(&chunk)?;
             progress.step();
         }
+
         Ok(to.flush()?)
     };
     repository.reading(work).await
@@ -393,6 +404,7 @@ async fn check(cluster: &ClusterArgs, mends: bool) -> anyhow::Result<()> {
             mended.map(|mended| mended.map_or_else(|e| format!(": FAILED: {e:#}"), |()| ": done".into()));
         say::line(&format!("{finding}{}", end.unwrap_or_default()))?;
     }
+
     ensure!(left == 0, "records and pools disagree on {left} things");
     Ok(say::line("records and pools agree")?)
 }
@@ -404,9 +416,11 @@ async fn forget(repository: &Repository, backups: &[String], cluster: Option<&st
     for digits in backups {
         ids.push(repository.find(digits).await?);
     }
+
     for id in &ids {
         repository.forget(*id).await?;
     }
+
     Ok(say::line(&format!("{} backups are forgotten", ids.len()))?)
 }
 

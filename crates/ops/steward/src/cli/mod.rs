@@ -25,6 +25,7 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
         "{} has more than {FILE_BYTES_MAX} bytes",
         path.display()
     );
+
     let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
     Ok(text
         .with_context(|| format!("{} is not UTF-8", path.display()))?
@@ -53,6 +54,7 @@ fn table<const N: usize>(
                 .trim_end(),
         )?;
     }
+
     Ok(())
 }
 

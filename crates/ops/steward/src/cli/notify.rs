@@ -106,6 +106,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let mut failed = 0;
             targets.retain(|own, _| name.as_ref().is_none_or(|name| name == own));
             ensure!(!targets.is_empty(), "there is no such target: see `loligo notify add`");
+
             for (name, target) in targets {
                 let text = format!("this is a test from {}", runtime::short_host());
                 let (time, id) = stamp();
@@ -117,9 +118,11 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
                     Ok(refused) => Some(format!("sent, but not to {}", refused.join("; "))),
                     Err(e) => Some(format!("{e:#}")),
                 };
+
                 failed += usize::from(failure.is_some());
                 say::line(&format!("{name}: {}", failure.as_deref().unwrap_or("sent")))?;
             }
+
             ensure!(failed == 0, "{failed} targets have failed");
             warn_without_steward(&cluster).await
         }

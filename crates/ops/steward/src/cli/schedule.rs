@@ -79,6 +79,7 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
             json!({"schedules": settings.schedules, "runs": state.runs})
         ))?);
     }
+
     let row = |(name, schedule): (&String, &Schedule)| {
         let runs = state.runs.get(name);
         let zone = jobs::zone(schedule).unwrap_or(schedule::TimeZone::UTC);
@@ -86,6 +87,7 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
             Some(_) => "running".to_owned(),
             None => timestamp(schedule.when.next_after(backup::now(), &zone)).to_string(),
         };
+
         let last = runs.and_then(|runs| runs.last.as_ref());
         let last = last.map(|(at, end)| {
             format!("{} {}: {}", timestamp(*at), if end.is_ok { "ok" } else { "FAILED" }, end.summary)
@@ -94,6 +96,7 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
         let what = what
             .chain(schedule.select.iter().map(Selector::to_string))
             .chain(schedule.store.iter().map(|s| format!("({s})")));
+
         let when = format!("{} {}", schedule.when, schedule.timezone.as_deref().unwrap_or("UTC"));
         [
             name.clone(),
@@ -145,6 +148,7 @@ async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     let key = format!("{}{name}", keys::RUN);
     let request = crate::notifier::stamp().1;
     cluster.change(&[(key.clone(), Some(request.clone()))].into()).await?;
+
     let progress = say::Progress::start();
     let mut has_begun = false;
     loop {
@@ -152,6 +156,7 @@ async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
         let waits = cluster.keys(&key).await?.contains_key(&key);
         let (settings, state) = cluster.settings().await?;
         ensure!(settings.schedules.contains_key(name), "the schedule was removed");
+
         match state.runs.get(name).filter(|_| !waits) {
             Some(runs) if runs.running.is_none() || runs.request.is_none() => {
                 let (_, outcome) = runs.last.as_ref().context("it has not run")?;
@@ -163,6 +168,7 @@ async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
             }
             _ => {}
         }
+
         tokio::time::sleep(POLL).await;
     }
 }
@@ -182,6 +188,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             {
                 anyhow::bail!("no store is named {store:?}: see `loligo backup store add`");
             }
+
             jobs::zone(&schedule)?;
             cluster.set(&name, &schedule).await?;
             warn_without_steward(&cluster).await

@@ -70,20 +70,24 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
     let stored = cluster.keys(keys::PREFIX).await?;
     let changes = Described::changes(&stored, entries);
     desired.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
+
     for (name, store) in
         desired.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
     {
         backup::prepare(store, &Settings::read(&stored)).await.with_context(|| format!("[stores.{name}]"))?;
     }
+
     if changes.is_empty() {
         return Ok(());
     }
+
     cluster.change(&changes).await?;
     for name in Settings::read(&stored).schedules.into_keys() {
         if changes.get(&Schedule::key(&name)) == Some(&None) {
             super::schedule::clean_up(&cluster, Settings::read(&stored), name).await;
         }
     }
+
     Ok(())
 }
 
@@ -112,6 +116,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let Some(records) = records else {
                 return backup::restore_all(&repository, &cluster, backup, false).await.map(drop);
             };
+
             backup::dump(
                 &repository,
                 backup.unwrap_or("cloud"),

@@ -80,6 +80,7 @@ async fn remove_snapshots(image: &LocalImage, is_obsolete: impl Fn(&str) -> bool
             }
         }
     }
+
     Ok(())
 }
 
@@ -169,6 +170,7 @@ impl Saver<'_> {
         for (name, bytes) in records::fetch(self.cluster, self.run.settings.cloud.as_ref()).await? {
             files.nodes.insert(name.into(), self.repository.put_bytes(name, self.run.at, bytes).await?);
         }
+
         let is_whole = self.run.schedule().select.contains(&Selector::Cloud);
         self.commit(&records_item(), if is_whole { WHOLE_CLOUD } else { "" }, files).await
     }

@@ -28,6 +28,7 @@ impl Running {
             };
             drop(end.send(result.unwrap_or_else(|e| Outcome::failure(format!("{e:#}")))));
         };
+
         std::thread::Builder::new()
             .name("job".into())
             .spawn(move || tokio::task::LocalSet::new().block_on(&runtime, Box::pin(work())))?;

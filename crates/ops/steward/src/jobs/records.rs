@@ -36,9 +36,11 @@ pub async fn fetch(
     if let Some(link) = link {
         files.push((CLOUD_FILE, of_cloud(link).await?));
     }
+
     for (name, prefix) in OF_MONITORS {
         let format = if name.ends_with(".json") { "json-pretty" } else { "plain" };
         files.push((name, cluster.command(json!({"prefix": prefix, "format": format})).await?));
     }
+
     Ok(files)
 }

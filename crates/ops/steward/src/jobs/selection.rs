@@ -74,18 +74,22 @@ impl Selection {
                     items.insert(Item { kind, id: resource.id.clone() }, resource.clone());
                 }
             }
+
             for (kind, resource) in resources(&inventory).filter(|(_, resource)| !resource.is_settled) {
                 if !selectors.iter().any(|selector| is_selected(selector, kind, resource)) {
                     continue;
                 }
+
                 let item = Item { kind, id: resource.id.clone() };
                 if is_named(selectors, &item) {
                     summary.fail(&item, &anyhow!("its status is {}", resource.status));
                 } else if kind == Kind::Volume && resource.status == "error" {
                     summary.notes.push(format!("{item} is left out, since its status is error"));
                 }
+
                 unsettled.insert(item);
             }
+
             for selector in selectors
                 .iter()
                 .filter(|s| matches!(s, Selector::Server(_) | Selector::Volume(_) | Selector::Project(_)))
@@ -95,6 +99,7 @@ impl Selection {
                 }
             }
         }
+
         for selector in selectors {
             match selector {
                 Selector::Rbd(pool, image) => items.extend([rbd_image(pool, image)]),
@@ -112,6 +117,7 @@ impl Selection {
                 _ => {}
             }
         }
+
         Ok(Selection { api, items, unsettled })
     }
 
@@ -121,6 +127,7 @@ impl Selection {
             Some(api) => api.inventory().await.ok(),
             None => None,
         };
+
         for (item, error) in failures {
             let has_gone = |now: &Inventory| {
                 !resources(now).any(|(_, resource)| resource.id == item.id && resource.is_settled)

@@ -180,6 +180,7 @@ impl Series {
                 for id in &expired {
                     rotation.note_removal(image.snap_remove(*id).await.map_err(Into::into));
                 }
+
                 if taken.is_ok() || expired.is_empty() {
                     break;
                 }

@@ -115,6 +115,7 @@ impl<'a> Hold<'a> {
                 }
                 Err(_) => {}
             }
+
             sleep((began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))).await;
             answer = send(self.api.show_restore(&self.id())).await;
         }

@@ -57,6 +57,7 @@ impl Replacement<'_> {
             }
             Some(_) => "its present image would go to the trash",
         };
+
         let Target { description, node, .. } = self.target;
         format!("{} would be restored: {description}, {}; {fate}", self.target.image_spec(), size(node.size))
     }
@@ -114,6 +115,7 @@ impl InPlace<'_> {
                 former.await_free(&disk.pool).await?;
             }
         }
+
         if self.hold.is_none() {
             let now = self.request.plan(self.plan.api).await?;
             let is_same = now.targets.iter().map(Target::image_spec).eq(self
@@ -123,6 +125,7 @@ impl InPlace<'_> {
                 .map(Target::image_spec));
             ensure!(is_same, "a volume has moved meanwhile");
         }
+
         Ok(())
     }
 
@@ -161,6 +164,7 @@ impl InPlace<'_> {
                 result = result.and(removed.with_context(|| format!("cannot remove {}", disk.staging_name)));
             }
         }
+
         match &self.hold {
             Some(hold) => result.and(hold.cancel().await),
             None => result,
@@ -219,6 +223,7 @@ impl InPlace<'_> {
                 say::aside(&format!("the former disk keeps its snapshots {SNAPSHOT_PREFIX}*: {e}"));
             }
         }
+
         Ok(())
     }
 }
@@ -261,6 +266,7 @@ impl Restorer<'_> {
             if let Some(former) = &former {
                 former.check_free(&pool).await?;
             }
+
             let label = format!("{}{}", target.image, if plan.api.is_some() { ".deleted" } else { "" });
             let staging_name = backup::new_staging_name(&target.image);
             disks.push(Replacement {

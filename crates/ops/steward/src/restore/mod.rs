@@ -75,9 +75,11 @@ fn announce_new(api: &Api, backup: &Backup, files: &Files) -> anyhow::Result<()>
             size(node.size)
         ))?;
     }
+
     if backup.item.kind == Kind::Server {
         say::line(&format!("a new server {:?} would start from them", backup.name()))?;
     }
+
     Ok(())
 }
 
@@ -212,6 +214,7 @@ impl Restorer<'_> {
             if is_generated(disk) {
                 continue;
             }
+
             let is_root = mappings.is_empty();
             let local =
                 json!({"name": format!("{} {device}", text(&old["name"])), "bootable": is_root.to_string()});
@@ -225,6 +228,7 @@ impl Restorer<'_> {
                     volume.get("volume_image_metadata").unwrap_or(&settings["image"]),
                 )
                 .await?;
+
             let index = if is_root { 0 } else { -1 };
             mappings.push(json!({"uuid": id.as_str(), "source_type": "volume", "destination_type": "volume", "boot_index": index}));
         }
@@ -252,6 +256,7 @@ impl Restorer<'_> {
             "an encrypted volume has its key in the records: restore it in place, or with its cloud"
         );
         disks(&files).try_for_each(|(node, _)| self.repository.check_disk(node))?;
+
         match (backup.item.kind, disks(&files).next()) {
             (Kind::Server, _) => self.new_server(api, backup, &files).await,
             (Kind::Records, _) | (_, None) => bail!("it has no disk: `loligo backup dump` gives its files"),
@@ -318,6 +323,7 @@ impl Restorer<'_> {
             all.iter().filter(is_usable).map(|backup| (&backup.item, backup)).collect();
         let mut failed = 0;
         let mut items = self.repository.files(records).await?.manifest.items;
+
         // A volume may also be in an older backup of its former server.
         items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
         for item in items {
@@ -328,17 +334,20 @@ impl Restorer<'_> {
             if backup.time() != records.time() {
                 say::aside(&format!("{item} is from {}", backup.snapshot.time));
             }
+
             let restore = async {
                 for (node, disk) in disks(&self.repository.files(backup).await?) {
                     self.missing_disk(item.kind, node, disk).await?;
                 }
                 anyhow::Ok(())
             };
+
             if let Err(e) = restore.await {
                 say::aside(&format!("{item}: {e:#}"));
                 failed += 1;
             }
         }
+
         ensure!(
             failed == 0,
             "{failed} items are not restored: mend the causes above, and repeat the command"

@@ -241,6 +241,7 @@ impl<'a> Request<'a> {
                 "{} is an image of the cloud, and never changes: use --to",
                 target.image_spec()
             );
+
             ensure!(
                 item.kind == Kind::Rbd,
                 "server {:?} ({}) is deleted, or has lost its disk {}: --new makes it anew",

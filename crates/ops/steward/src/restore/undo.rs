@@ -95,6 +95,7 @@ pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str) -> anyhow::Resu
                 grow(&pool, id, Header::load(&pool, &present.id, true).await?.size).await?;
             }
         }
+
         anyhow::Ok(replace::replace(&pool, image, &returning, id, &label).await?)
     };
     swap.await.context("the swap has not ended: mend the cause, and repeat the command")?;

@@ -30,10 +30,12 @@ pub fn child_attach(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if snap.namespace.kind == snap_ns::TRASH {
         return Err(Errno::ENOENT.into());
     }
+
     let mut children: BTreeSet<Child> = read_opt(ctx, &key(id))?.unwrap_or_default();
     if !children.insert(child) {
         return Err(Errno::EEXIST.into());
     }
+
     write_key(ctx, &key(id), &children)?;
     snap.child_count = snap.child_count.saturating_add(1);
     snapshot::store(ctx, snap)?;
@@ -52,16 +54,19 @@ pub fn child_detach(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !children.remove(&child) {
         return Err(Errno::ENOENT.into());
     }
+
     snap.child_count -= 1;
     snapshot::store(ctx, snap)?;
     if !children.is_empty() {
         write_key(ctx, &key(id), &children)?;
         return Ok(Bytes::new());
     }
+
     remove_key(ctx, &key(id))?;
     if !snapshot::all(ctx)?.iter().any(|s| s.id != id && s.child_count > 0) {
         set_op_features(ctx, 0, op_feature::CLONE_PARENT)?;
     }
+
     Ok(Bytes::new())
 }
 
@@ -92,6 +97,7 @@ pub fn add_child(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let key = v1_key(&mut d, input)?;
     let child = d.string()?;
+
     let mut children = match v1_children(ctx, &key) {
         Err(e) if e.errno == Errno::ENOENT => BTreeSet::new(),
         other => other?,
@@ -99,6 +105,7 @@ pub fn add_child(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !children.insert(child) {
         return Err(Errno::EEXIST.into());
     }
+
     ctx.omap_set_val(&key, bytes_of(&children))?;
     Ok(Bytes::new())
 }
@@ -112,11 +119,13 @@ pub fn remove_child(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !children.remove(&child) {
         return Err(Errno::ENOENT.into());
     }
+
     if children.is_empty() {
         ctx.omap_rm_key(&key)?;
     } else {
         ctx.omap_set_val(&key, bytes_of(&children))?;
     }
+
     Ok(Bytes::new())
 }
 

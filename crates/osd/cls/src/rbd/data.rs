@@ -35,10 +35,12 @@ pub fn sparse_copyup(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if exists(ctx)? {
         return Ok(DONE);
     }
+
     if extents.is_empty() {
         ctx.create(true)?;
         return Ok(DONE);
     }
+
     let mut at = 0usize;
     for (off, len) in extents {
         let end = usize::try_from(len).ok().and_then(|l| at.checked_add(l)).filter(|end| *end <= data.len());
@@ -46,6 +48,7 @@ pub fn sparse_copyup(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         ctx.write(off, data.slice(at..end))?;
         at = end;
     }
+
     Ok(DONE)
 }
 
@@ -54,6 +57,7 @@ pub fn assert_snapc_seq(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let seq = d.u64()?;
     let mode = d.u8()?;
+
     // A removed object that has clones still counts, or a migration would copy its older states again.
     let of_object =
         if exists(ctx)? || !ctx.clone_ids()?.is_empty() { Some(ctx.snapset_seq()?) } else { None };
@@ -77,6 +81,7 @@ pub fn sparsify(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let remove_empty = d.bool()?;
     let (size, _) = ctx.stat()?;
     let data = ctx.read(0, 0)?;
+
     // Stock never comes back from 0 when there is data.
     let piece = usize::try_from(granularity).unwrap_or(usize::MAX).max(1);
     let mut off = 0u64;
@@ -92,19 +97,24 @@ pub fn sparsify(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
                 _ => holes.push((off, end)),
             }
         }
+
         off = end;
     }
+
     if data_end == 0 && remove_empty {
         ctx.remove()?;
         return Ok(DONE);
     }
+
     for (from, to) in holes {
         if to <= data_end && to - from >= HOLE_MIN {
             ctx.zero(from, to - from)?;
         }
     }
+
     if data_end < size {
         ctx.truncate(data_end)?;
     }
+
     Ok(DONE)
 }

@@ -17,6 +17,7 @@ const STATE_ADD_DISABLED: u8 = 1;
 fn name_key(name: &str) -> String {
     format!("name_{name}")
 }
+
 fn id_key(id: &str) -> String {
     format!("id_{id}")
 }
@@ -51,6 +52,7 @@ pub(super) fn add(ctx: &mut dyn ClsContext, name: &str, id: &str, check_id: bool
     if check_id && has_key(ctx, &id_key(id))? {
         return Err(Errno::EBADF.into());
     }
+
     write_key(ctx, &name_key(name), id)?;
     write_key(ctx, &id_key(id), name)
 }
@@ -61,6 +63,7 @@ pub(super) fn remove(ctx: &mut dyn ClsContext, name: &str, id: &str) -> Result<(
     if stored_id != id || stored_name != name {
         return Err(Errno::ESTALE.into());
     }
+
     remove_key(ctx, &name_key(name))?;
     remove_key(ctx, &id_key(id))
 }
@@ -89,12 +92,14 @@ pub fn dir_rename_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let from = d.string()?;
     let to = d.string()?;
     let id = d.string()?;
+
     // Stock's later steps do not see its removal: an entry cannot be renamed to itself.
     let onto_itself = from == to;
     remove(ctx, &from, &id)?;
     if onto_itself {
         return Err(Errno::EEXIST.into());
     }
+
     add(ctx, &to, &id, false)?;
     Ok(DONE)
 }
@@ -123,6 +128,7 @@ pub fn dir_state_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         }
         _ => return Err(Errno::EINVAL.into()),
     }
+
     write_key(ctx, "state", &state)?;
     Ok(DONE)
 }

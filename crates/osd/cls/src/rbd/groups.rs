@@ -23,6 +23,7 @@ struct ImageSpec {
     id: String,
     pool: i64,
 }
+
 impl Encode for ImageSpec {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -31,17 +32,20 @@ impl Encode for ImageSpec {
         });
     }
 }
+
 impl Decode for ImageSpec {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("GroupImageSpec", 1)?;
         Ok(ImageSpec { id: d.string()?, pool: d.i64()? })
     }
 }
+
 impl ImageSpec {
     /// Pool -1 is "none": the empty key.
     fn key(&self) -> String {
         if self.pool == -1 { String::new() } else { format!("{IMAGE}{:016x}_{}", self.pool, self.id) }
     }
+
     /// From what is behind the prefix. Stock reads two words, so an id ends at the first blank.
     fn from_key(rest: &[u8]) -> Result<ImageSpec, ClsError> {
         let text = std::str::from_utf8(rest).map_err(|_| ClsError::from(Errno::EIO))?;
@@ -64,6 +68,7 @@ struct GroupSnap {
     state: u8,
     images: Vec<ImageSnap>,
 }
+
 /// One image's part of it (`cls::rbd::ImageSnapshotSpec`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct ImageSnap {
@@ -71,6 +76,7 @@ struct ImageSnap {
     id: String,
     snap: u64,
 }
+
 impl Encode for ImageSnap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -80,13 +86,16 @@ impl Encode for ImageSnap {
         });
     }
 }
+
 impl Decode for ImageSnap {
     const MIN_SIZE: usize = 26;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ImageSnapshotSpec", 1)?;
         Ok(ImageSnap { pool: d.i64()?, id: d.string()?, snap: d.u64()? })
     }
 }
+
 impl Encode for GroupSnap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -97,6 +106,7 @@ impl Encode for GroupSnap {
         });
     }
 }
+
 impl Decode for GroupSnap {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("GroupSnapshot", 1)?;
@@ -110,6 +120,7 @@ struct GroupSpec {
     pool: i64,
     id: String,
 }
+
 impl Encode for GroupSpec {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -118,6 +129,7 @@ impl Encode for GroupSpec {
         });
     }
 }
+
 impl Decode for GroupSpec {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("GroupSpec", 1)?;
@@ -129,14 +141,17 @@ impl Decode for GroupSpec {
 pub fn group_dir_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     directory::dir_list(ctx, input)
 }
+
 /// string name, string id.
 pub fn group_dir_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     directory::dir_add_image(ctx, input)
 }
+
 /// string name, string id.
 pub fn group_dir_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     directory::dir_remove_image(ctx, input)
 }
+
 /// string from, string to, string id.
 pub fn group_dir_rename(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     directory::dir_rename_image(ctx, input)
@@ -173,6 +188,7 @@ pub fn group_image_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             Ok(found.len() < max)
         })?;
     }
+
     let mut e = Encoder::new(denc::Features::ALL);
     e.count(found.len());
     for (image, state) in &found {
@@ -181,6 +197,7 @@ pub fn group_image_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             e.u8(*state);
         });
     }
+
     Ok(e.finish())
 }
 
@@ -200,6 +217,7 @@ pub fn image_group_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         Some(_) => return Err(Errno::EEXIST.into()),
         None => {}
     }
+
     set_op_features(ctx, op_feature::GROUP, op_feature::GROUP)?;
     write_key(ctx, REF, &group)?;
     Ok(DONE)
@@ -212,6 +230,7 @@ pub fn image_group_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if there != group {
         return Err(Errno::EBADF.into());
     }
+
     ctx.omap_rm_key(REF.as_bytes())?;
     set_op_features(ctx, 0, op_feature::GROUP)?;
     Ok(DONE)
@@ -233,6 +252,7 @@ pub fn group_snap_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if snap.name.is_empty() || snap.id.is_empty() {
         return Err(Errno::EINVAL.into());
     }
+
     let there: Vec<(Bytes, GroupSnap)> = Listing::gather(ctx, SNAP, "", u64::MAX)?.typed()?;
     if there.iter().any(|(_, s)| s.name == snap.name && s.id != snap.id) {
         return Err(Errno::EEXIST.into());
@@ -240,6 +260,7 @@ pub fn group_snap_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if snap.state == INCOMPLETE && super::util::has_key(ctx, &snap_key(&snap.id))? {
         return Err(Errno::EEXIST.into());
     }
+
     write_key(ctx, &snap_key(&snap.id), &snap)?;
     Ok(DONE)
 }
@@ -264,6 +285,7 @@ pub fn group_snap_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let start: GroupSnap = d.get()?;
     let max: u64 = d.u64()?;
     let listing = Listing::gather(ctx, SNAP, &start.id, max.min(super::util::LIST_MAX))?;
+
     // Stock forgets to look at the error of a damaged one: the list ends there.
     let snaps: Vec<GroupSnap> = listing.items().iter().map_while(|(_, v)| denc::from_bytes(v).ok()).collect();
     Ok(bytes_of(&snaps))

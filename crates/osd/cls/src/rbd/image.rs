@@ -27,6 +27,7 @@ pub fn create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let order = d.u8()?;
     let bits = d.u64()?;
     let prefix = d.string()?;
+
     let data_pool = if d.is_empty() { -1 } else { d.i64()? };
     if bits & !feature::ALL != 0 {
         return Err(Errno::ENOSYS.into());
@@ -34,16 +35,19 @@ pub fn create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if prefix.is_empty() {
         return invalid();
     }
+
     if has_key(ctx, "object_prefix")? {
         return Err(Errno::EEXIST.into());
     }
     if bits & feature::OPERATIONS != 0 {
         return invalid();
     }
+
     let wants_pool = bits & feature::DATA_POOL != 0;
     if wants_pool != (data_pool != -1) {
         return invalid();
     }
+
     let now = ctx.now();
     let mut pairs = vec![
         ("size", bytes_of(&size)),
@@ -55,6 +59,7 @@ pub fn create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         ("access_timestamp", bytes_of(&now)),
         ("modify_timestamp", bytes_of(&now)),
     ];
+
     if wants_pool {
         pairs.push(("data_pool_id", bytes_of(&data_pool)));
     }
@@ -81,6 +86,7 @@ pub fn set_features(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if mask & feature::INTERNAL != 0 {
         return invalid();
     }
+
     // Newer clients may turn off what we do not know.
     let mask = mask & feature::ALL;
     let on = requested & mask;
@@ -88,11 +94,13 @@ pub fn set_features(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if on & !feature::MUTABLE != 0 || off & !(feature::MUTABLE | feature::DISABLE_ONLY) != 0 {
         return invalid();
     }
+
     let new = (orig & !mask) | on;
     write_key(ctx, "features", &new)?;
     if (orig ^ new) & feature::NON_PRIMARY != 0 {
         cancel_resync(ctx)?;
     }
+
     Ok(DONE)
 }
 
@@ -119,6 +127,7 @@ pub fn set_size(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let size: u64 = Decoder::new(input).get()?;
     let orig: u64 = read_key(ctx, "size")?;
     write_key(ctx, "size", &size)?;
+
     if size < orig
         && let Some(mut parent) = read_opt::<Parent>(ctx, "parent")?
         && parent.exists()
@@ -127,6 +136,7 @@ pub fn set_size(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         parent.head_overlap = Some(size);
         write_key(ctx, "parent", &parent)?;
     }
+
     Ok(DONE)
 }
 
@@ -167,6 +177,7 @@ pub fn set_flags(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         s.flags = (s.flags & !mask) | (flags & mask);
         snapshot::store(ctx, s)?;
     }
+
     Ok(DONE)
 }
 
@@ -184,6 +195,7 @@ pub fn op_features_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if mask & !op_feature::ALL != 0 {
         return invalid();
     }
+
     set_op_features(ctx, value, mask)?;
     Ok(DONE)
 }
@@ -192,6 +204,7 @@ pub fn op_features_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 pub fn get_stripe_unit_count(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     check_exists(ctx)?;
     require_feature(ctx, feature::STRIPINGV2)?;
+
     let unit: u64 = match read_opt(ctx, "stripe_unit")? {
         Some(u) => u,
         None => {
@@ -199,6 +212,7 @@ pub fn get_stripe_unit_count(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
             1u64.checked_shl(order.into()).unwrap_or(0)
         }
     };
+
     let count: u64 = read_opt(ctx, "stripe_count")?.unwrap_or(1);
     Ok(bytes_of(&(unit, count)))
 }
@@ -211,6 +225,7 @@ pub fn set_stripe_unit_count(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if unit == 0 || count == 0 {
         return invalid();
     }
+
     check_exists(ctx)?;
     require_feature(ctx, feature::STRIPINGV2)?;
     let order: u8 = read_key(ctx, "order")?;
@@ -218,6 +233,7 @@ pub fn set_stripe_unit_count(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if unit > object || object % unit != 0 {
         return invalid();
     }
+
     write_key(ctx, "stripe_unit", &unit)?;
     write_key(ctx, "stripe_count", &count)?;
     Ok(DONE)
@@ -228,28 +244,34 @@ fn timestamp(ctx: &mut dyn ClsContext, key: &str) -> Out {
     let t: Utime = read_opt(ctx, key)?.unwrap_or_default();
     Ok(bytes_of(&t))
 }
+
 fn touch(ctx: &mut dyn ClsContext, key: &str) -> Out {
     check_exists(ctx)?;
     let now = ctx.now();
     write_key(ctx, key, &now)?;
     Ok(DONE)
 }
+
 /// -> utime.
 pub fn get_create_timestamp(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     timestamp(ctx, "create_timestamp")
 }
+
 /// -> utime.
 pub fn get_access_timestamp(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     timestamp(ctx, "access_timestamp")
 }
+
 /// -> utime.
 pub fn get_modify_timestamp(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     timestamp(ctx, "modify_timestamp")
 }
+
 /// Sets it to now.
 pub fn set_access_timestamp(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     touch(ctx, "access_timestamp")
 }
+
 /// Sets it to now.
 pub fn set_modify_timestamp(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     touch(ctx, "modify_timestamp")
@@ -266,6 +288,7 @@ pub fn get_id(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     if size == 0 {
         return Err(Errno::ENOENT.into());
     }
+
     let data = ctx.read(0, size)?;
     let id: String = denc::from_bytes(&data).map_err(|_| ClsError::from(Errno::EIO))?;
     Ok(bytes_of(&id))
@@ -278,10 +301,12 @@ pub fn set_id(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !is_valid_id(&id) {
         return invalid();
     }
+
     let (size, _) = ctx.stat()?;
     if size != 0 {
         return Err(Errno::EEXIST.into());
     }
+
     ctx.write(0, bytes_of(&id))?;
     Ok(DONE)
 }

@@ -34,6 +34,7 @@ struct Spec {
     mirror_mode: u8,
     source_spec: String,
 }
+
 impl Encode for Spec {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(3, 1, |e| {
@@ -43,6 +44,7 @@ impl Encode for Spec {
             e.put(&self.image_name);
             e.put(&self.image_id);
             e.put(&self.snap_seqs);
+
             e.u64(self.overlap);
             e.bool(self.flatten);
             e.bool(self.mirroring);
@@ -53,6 +55,7 @@ impl Encode for Spec {
         });
     }
 }
+
 impl Decode for Spec {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MigrationSpec", 3)?;
@@ -94,6 +97,7 @@ fn load(ctx: &mut dyn ClsContext) -> Result<Spec, ClsError> {
     if !migrates {
         return Err(Errno::EINVAL.into());
     }
+
     read_key(ctx, "migration")
 }
 
@@ -103,6 +107,7 @@ pub fn migration_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if super::util::has_key(ctx, "migration")? {
         return Err(Errno::EEXIST.into());
     }
+
     match read_opt::<u64>(ctx, "features")? {
         None => {
             if v1_migrates(ctx)? {
@@ -119,6 +124,7 @@ pub fn migration_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         Some(_) if spec.header_type != DESTINATION => return Err(Errno::EEXIST.into()),
         Some(_) => {}
     }
+
     write_key(ctx, "migration", &spec)?;
     Ok(DONE)
 }
@@ -155,5 +161,6 @@ pub fn migration_remove(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
             }
         }
     }
+
     Ok(DONE)
 }

@@ -26,12 +26,15 @@ const MODE_LAST: u32 = 2;
 fn image_key(id: &str) -> String {
     format!("{IMAGE}{id}")
 }
+
 fn global_key(id: &str) -> String {
     format!("global_{id}")
 }
+
 fn peer_key(uuid: &str) -> String {
     format!("{PEER}{uuid}")
 }
+
 fn invalid<T>() -> Result<T, ClsError> {
     Err(Errno::EINVAL.into())
 }
@@ -54,6 +57,7 @@ pub fn mirror_mode_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if mode > MODE_LAST {
         return invalid();
     }
+
     if mode == MODE_OFF {
         if !peers(ctx)?.is_empty() {
             return Err(Errno::EBUSY.into());
@@ -66,6 +70,7 @@ pub fn mirror_mode_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         }
         write_key(ctx, MODE, &mode)?;
     }
+
     Ok(DONE)
 }
 
@@ -107,10 +112,12 @@ pub fn mirror_peer_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !is_valid(&peer) {
         return invalid();
     }
+
     let ours = ctx.omap_get_val(UUID.as_bytes())?;
     if peer.uuid.as_bytes() == ours || peer.direction == Direction::Tx as u8 {
         return invalid();
     }
+
     for p in peers(ctx)? {
         if p.uuid == peer.uuid {
             return Err(Errno::ESTALE.into());
@@ -120,6 +127,7 @@ pub fn mirror_peer_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             return Err(Errno::EEXIST.into());
         }
     }
+
     write_key(ctx, &peer_key(&peer.uuid), &peer)?;
     Ok(DONE)
 }
@@ -140,10 +148,12 @@ pub fn mirror_peer_ping(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if dir != Direction::Tx as u8 {
         return invalid();
     }
+
     must_be_enabled(ctx)?;
     if site.is_empty() || mirror_uuid.is_empty() {
         return invalid();
     }
+
     let all = peers(ctx)?;
     let by_site = all.iter().find(|p| p.site == site);
     let by_uuid = match by_site {
@@ -167,13 +177,16 @@ pub fn mirror_peer_ping(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             }
         }
     };
+
     if peer.direction == Direction::Rx as u8 {
         peer.direction = Direction::RxTx as u8;
     }
+
     peer.last_seen = ctx.now();
     if !is_valid(&peer) {
         return invalid();
     }
+
     write_key(ctx, &peer_key(&peer.uuid), &peer)?;
     Ok(DONE)
 }
@@ -201,6 +214,7 @@ pub fn mirror_peer_set_cluster(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if peers(ctx)?.iter().any(|p| p.uuid != uuid && p.site == site) {
         return Err(Errno::EEXIST.into());
     }
+
     change_peer(ctx, &uuid, |p| p.site = site)
 }
 
@@ -247,6 +261,7 @@ pub fn mirror_image_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let id: String = d.string()?;
     let image: Mirror = d.get()?;
     let global = global_key(&image.global_id);
+
     match read_opt::<Mirror>(ctx, &image_key(&id))? {
         Some(there) if there.global_id != image.global_id => return invalid(),
         Some(_) => {}
@@ -260,6 +275,7 @@ pub fn mirror_image_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             }
         }
     }
+
     write_key(ctx, &image_key(&id), &image)?;
     write_key(ctx, &global, &id)?;
     Ok(DONE)
@@ -272,6 +288,7 @@ pub fn mirror_image_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if !image.is(ImageState::Disabling) {
         return Err(Errno::EBUSY.into());
     }
+
     remove_key(ctx, &image_key(&id))?;
     remove_key(ctx, &global_key(&image.global_id))?;
     super::mirror_status::remove_statuses(ctx, &image.global_id)?;
@@ -288,6 +305,7 @@ fn change_snapshot(
     if snap.namespace.kind != snap_ns::MIRROR {
         return invalid();
     }
+
     let mut ns: MirrorNamespace = denc::from_bytes(&snap.namespace.rest)?;
     change(&mut ns)?;
     snap.namespace.rest = bytes_of(&ns);

@@ -38,6 +38,7 @@ fn decode_origin(d: &mut Decoder<'_>) -> Result<Instance, DencError> {
     let (_, mut d) = d.open("MirrorImageSiteStatusOnDisk meta", 1)?;
     Ok(sanitized((d.get()?, d.get()?)))
 }
+
 impl Encode for Stored {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -48,6 +49,7 @@ impl Encode for Stored {
         e.put(&self.status);
     }
 }
+
 impl Decode for Stored {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         Ok(Stored { origin: decode_origin(d)?, status: d.get()? })
@@ -57,6 +59,7 @@ impl Decode for Stored {
 fn local_key(global_id: &str) -> String {
     format!("{LOCAL}{global_id}")
 }
+
 fn remote_key(global_id: &str, uuid: &str) -> String {
     format!("{REMOTE}{global_id}_{uuid}")
 }
@@ -74,11 +77,13 @@ pub fn mirror_image_status_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let global_id: String = d.string()?;
     let reported: SiteStatus = d.get()?;
+
     // Not an error: the image may have gone while the daemon looked at it.
     match mirror::image_of_global(ctx, &global_id) {
         Ok(image) if image.is(ImageState::Enabled) => {}
         _ => return Ok(DONE),
     }
+
     let key = match &*reported.mirror_uuid {
         "" => local_key(&global_id),
         uuid => remote_key(&global_id, uuid),
@@ -96,6 +101,7 @@ pub fn remove_statuses(ctx: &mut dyn ClsContext, global_id: &str) -> Result<(), 
         keys.push(k);
         Ok(true)
     })?;
+
     match ctx.omap_rm_keys(keys) {
         Ok(()) | Err(Errno::ENOENT) => Ok(()),
         Err(e) => Err(e.into()),
@@ -115,6 +121,7 @@ fn status(ctx: &mut dyn ClsContext, global_id: &str, up: &BTreeSet<Instance>) ->
     if let Some(s) = read_opt::<Stored>(ctx, &local_key(global_id))? {
         all.sites.push(SiteStatus { up: up.contains(&s.origin), mirror_uuid: String::new(), ..s.status });
     }
+
     let filter = remote_key(global_id, "");
     each_with_prefix(ctx, &filter, &filter, |_, k, v| {
         let s: Stored = denc::from_bytes(&v).map_err(|_| ClsError::from(Errno::EIO))?;
@@ -143,6 +150,7 @@ pub fn mirror_image_status_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out 
             statuses.insert(id.clone(), s);
         }
     }
+
     Ok(bytes_of(&(images, statuses)))
 }
 
@@ -152,6 +160,7 @@ fn summary(dir: u8, tx_uuids: &BTreeSet<String>, s: &Status) -> u8 {
         Some(Direction::Rx | Direction::RxTx) => s.local().filter(|l| l.up).map(|l| l.state),
         _ => None,
     };
+
     let mut unmatched = 0;
     if matches!(Direction::of(dir), Some(Direction::Tx | Direction::RxTx)) {
         unmatched = tx_uuids.len();
@@ -159,6 +168,7 @@ fn summary(dir: u8, tx_uuids: &BTreeSet<String>, s: &Status) -> u8 {
             if tx_uuids.contains(&r.mirror_uuid) {
                 unmatched = unmatched.saturating_sub(1);
             }
+
             let remote = if r.up { r.state } else { STATE_UNKNOWN };
             state = Some(match state {
                 _ if r.state == STATE_ERROR => STATE_ERROR,
@@ -168,6 +178,7 @@ fn summary(dir: u8, tx_uuids: &BTreeSet<String>, s: &Status) -> u8 {
             });
         }
     }
+
     if unmatched > 0 { STATE_UNKNOWN } else { state.unwrap_or(STATE_UNKNOWN) }
 }
 
@@ -183,6 +194,7 @@ pub fn mirror_image_status_get_summary(ctx: &mut dyn ClsContext, input: &Bytes) 
             dir = Direction::RxTx as u8;
         }
     }
+
     let up = watchers(ctx)?;
     let mut counts: BTreeMap<u8, i32> = BTreeMap::new();
     for image in mirror::images(ctx, "", u64::MAX)?.values() {
@@ -192,6 +204,7 @@ pub fn mirror_image_status_get_summary(ctx: &mut dyn ClsContext, input: &Bytes) 
         };
         *counts.entry(summary(dir, &tx_uuids, &s)).or_default() += 1;
     }
+
     Ok(bytes_of(&counts))
 }
 
@@ -208,9 +221,11 @@ pub fn mirror_image_status_remove_down(ctx: &mut dyn ClsContext, _input: &Bytes)
             Ok(true)
         })?;
     }
+
     if !gone.is_empty() {
         ctx.omap_rm_keys(gone)?;
     }
+
     Ok(DONE)
 }
 
@@ -248,6 +263,7 @@ pub fn mirror_image_instance_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Ou
             }
         }
     }
+
     Ok(denc::to_bytes(&found, Features(ctx.client_features())))
 }
 
@@ -278,6 +294,7 @@ struct ImageMap {
     mapped_time: Utime,
     data: Bytes,
 }
+
 impl Encode for ImageMap {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -287,8 +304,10 @@ impl Encode for ImageMap {
         });
     }
 }
+
 impl Decode for ImageMap {
     const MIN_SIZE: usize = 22;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("MirrorImageMap", 1)?;
         Ok(ImageMap { instance: d.string()?, mapped_time: d.get()?, data: d.blob()? })

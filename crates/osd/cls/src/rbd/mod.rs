@@ -24,9 +24,11 @@ use crate::{Class, Method};
 const fn r(name: &'static str, func: crate::MethodFn) -> Method {
     Method::r(name, func)
 }
+
 const fn w(name: &'static str, func: crate::MethodFn) -> Method {
     Method::rw(name, func)
 }
+
 /// Writes without reading, as stock declares two methods.
 const fn wo(name: &'static str, func: crate::MethodFn) -> Method {
     Method::w(name, func)

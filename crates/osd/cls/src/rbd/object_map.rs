@@ -44,6 +44,7 @@ pub fn object_map_resize(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if count > COUNT_MAX {
         return Err(Errno::EINVAL.into());
     }
+
     let mut map = match load(ctx) {
         Err(e) if e.errno == Errno::ENOENT => BitVector::default(),
         other => other?,
@@ -51,6 +52,7 @@ pub fn object_map_resize(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if (count..map.count).any(|i| map.get(i) != fill) {
         return Err(Errno::ESTALE.into());
     }
+
     map.resize(count, fill);
     store(ctx, &map)
 }
@@ -63,28 +65,33 @@ pub fn object_map_update(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let new: u8 = d.u8()?;
     let old: Option<u8> = d.get()?;
     ctx.stat()?;
+
     let header = ctx.read(0, HEADER_LEN)?;
     let (_, count) = BitVector::decode_header(&mut Decoder::new(&header))?;
     if first >= end || end > count {
         return Err(Errno::ERANGE.into());
     }
+
     // Only the blocks of the range are read and written: a map has up to 64 MB. The header's checksum is not
     // looked at.
     let from_block = (first / 4) as usize / BLOCK;
     let data_from = from_block * BLOCK;
     let data_to = (((end - 1) / 4) as usize / BLOCK * BLOCK + BLOCK).min(data_len(count));
     let crcs_at = HEADER_LEN + data_len(count) as u64 + 12 + 4 * from_block as u64;
+
     let blocks = (data_to - data_from).div_ceil(BLOCK);
     let data = ctx.read(HEADER_LEN + data_from as u64, (data_to - data_from) as u64)?;
     let stored = ctx.read(crcs_at, 4 * blocks as u64)?;
     if data.len() != data_to - data_from {
         return Err(Errno::EINVAL.into());
     }
+
     // Checksums that are not there are zero, which only zeros have.
     let mut crcs = stored.chunks_exact(4).map(|c| u32::from_le_bytes([c[0], c[1], c[2], c[3]]));
     for block in data.chunks(BLOCK) {
         check_crc(crcs.next().unwrap_or(0), block)?;
     }
+
     let base = 4 * data_from as u64;
     let mut part = BitVector { count: 4 * data.len() as u64, data: data.to_vec(), with_crc: true };
     let mut changed = false;
@@ -96,12 +103,14 @@ pub fn object_map_update(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             changed = true;
         }
     }
+
     if changed {
         let mut e = Encoder::with_capacity(Features::ALL, 4 * blocks);
         part.data.chunks(BLOCK).for_each(|b| e.u32(crc(b)));
         ctx.write(HEADER_LEN + data_from as u64, part.data.into())?;
         ctx.write(crcs_at, e.finish())?;
     }
+
     Ok(Bytes::new())
 }
 
@@ -116,6 +125,7 @@ pub fn object_map_snap_add(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
             changed = true;
         }
     }
+
     if changed { store(ctx, &map) } else { Ok(Bytes::new()) }
 }
 
@@ -130,5 +140,6 @@ pub fn object_map_snap_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             changed = true;
         }
     }
+
     if changed { store(ctx, &map) } else { Ok(Bytes::new()) }
 }

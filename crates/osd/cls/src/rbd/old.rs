@@ -39,6 +39,7 @@ impl Header {
         let Some((fixed, rest)) = data.split_at_checked(FIXED) else { return Err(Errno::EINVAL.into()) };
         let mut header = Header { fixed: fixed.to_vec(), snaps: Vec::new() };
         let count = (header.number(COUNT) as u32) as usize;
+
         let names_len = usize::try_from(header.number(NAMES_LEN)).unwrap_or(usize::MAX);
         let (numbers, rest) = rest.split_at_checked(count.saturating_mul(16)).ok_or(Errno::EIO)?;
         let mut names = rest.get(..names_len).ok_or(Errno::EIO)?;
@@ -50,6 +51,7 @@ impl Header {
             header.snaps.push(Snap { id, size, name: names[..len].to_vec() });
             names = &names[len + 1..];
         }
+
         Ok(header)
     }
 
@@ -57,6 +59,7 @@ impl Header {
         let names: Vec<u8> = self.snaps.iter().flat_map(|s| s.name.iter().chain(&[0])).copied().collect();
         self.fixed[COUNT..COUNT + 4].copy_from_slice(&(self.snaps.len() as u32).to_le_bytes());
         self.fixed[NAMES_LEN..].copy_from_slice(&(names.len() as u64).to_le_bytes());
+
         let numbers = self.snaps.iter().flat_map(|s| [s.id, s.size]).flat_map(u64::to_le_bytes);
         let mut data = self.fixed;
         data.extend(numbers);
@@ -81,11 +84,13 @@ pub fn snap_list(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     let mut e = Encoder::new(Features::ALL);
     e.u64(header.number(SEQ));
     e.count(header.snaps.len());
+
     for s in &header.snaps {
         e.u64(s.id);
         e.u64(s.size);
         e.blob(&s.name);
     }
+
     Ok(e.finish())
 }
 
@@ -98,10 +103,12 @@ pub fn snap_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if header.number(SEQ) > id {
         return Err(Errno::ESTALE.into());
     }
+
     let limit: Option<u64> = read_opt(ctx, "snap_limit")?;
     if limit.is_some_and(|l| header.snaps.len() as u64 >= l) {
         return Err(Errno::EDQUOT.into());
     }
+
     header.must_lack(&name)?;
     let size = header.number(SIZE);
     header.snaps.insert(0, Snap { id, size, name });
@@ -125,6 +132,7 @@ pub fn snap_rename(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let id = d.u64()?;
     let name = name(&mut d)?;
     header.must_lack(&name)?;
+
     let snap = header.snaps.iter_mut().find(|s| s.id == id).ok_or(Errno::ENOENT)?;
     snap.name = name;
     header.store(ctx)

@@ -30,6 +30,7 @@ pub fn parent_get(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
             }
         }
     }
+
     let mut e = Encoder::new(Features::ALL);
     parent.encode_spec(&mut e);
     Ok(e.finish())
@@ -48,6 +49,7 @@ pub fn parent_overlap_get(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             overlap = s.parent_overlap.or(legacy);
         }
     }
+
     Ok(bytes_of(&overlap))
 }
 
@@ -61,6 +63,7 @@ pub fn get_parent(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         if !parent.namespace.is_empty() {
             return Err(Errno::EXDEV.into());
         }
+
         if snap != SnapId::HEAD {
             let s = match snapshot::load(ctx, snap) {
                 Err(e) if e.errno == Errno::ENOENT => Snap::default(),
@@ -77,6 +80,7 @@ pub fn get_parent(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             }
         }
     }
+
     let mut e = Encoder::new(Features::ALL);
     e.i64(parent.pool);
     e.put(&parent.image_id);
@@ -91,12 +95,14 @@ fn attach(ctx: &mut dyn ClsContext, mut parent: Parent, overlap: u64, reattach: 
     if !parent.exists() || overlap == 0 {
         return Err(Errno::EINVAL.into());
     }
+
     if let Some(there) = read_opt::<Parent>(ctx, "parent")?
         && (there.head_overlap.is_some() || !there.same_spec(&parent))
         && !reattach
     {
         return Err(Errno::EEXIST.into());
     }
+
     let size: u64 = read_key(ctx, "size")?;
     parent.head_overlap = Some(overlap.min(size));
     write_key(ctx, "parent", &parent)?;
@@ -130,6 +136,7 @@ fn detach(ctx: &mut dyn ClsContext, before_namespaces: bool) -> Out {
     if parent.head_overlap.is_none() {
         return Err(Errno::ENOENT.into());
     }
+
     let mut kept_for_snaps = false;
     for snap in snapshot::all(ctx)? {
         if !snap.has_parent() {
@@ -141,6 +148,7 @@ fn detach(ctx: &mut dyn ClsContext, before_namespaces: bool) -> Out {
         }
         snapshot::store(ctx, Snap { parent_overlap: None, legacy_parent: Parent::default(), ..snap })?;
     }
+
     if kept_for_snaps {
         parent.head_overlap = None;
         write_key(ctx, "parent", &parent)?;
@@ -148,6 +156,7 @@ fn detach(ctx: &mut dyn ClsContext, before_namespaces: bool) -> Out {
         remove_key(ctx, "parent")?;
         set_op_features(ctx, 0, op_feature::CLONE_CHILD)?;
     }
+
     Ok(Bytes::new())
 }
 

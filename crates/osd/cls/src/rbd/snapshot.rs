@@ -36,6 +36,7 @@ pub fn store(ctx: &mut dyn ClsContext, mut snap: Snap) -> Result<(), ClsError> {
             write_key(ctx, "parent", &Parent { head_overlap: None, ..moved })?;
         }
     }
+
     write_key(ctx, &key(snap.id), &snap)
 }
 
@@ -58,6 +59,7 @@ pub fn get_snapcontext(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
         ids.push(u64::from_str_radix(hex, 16).map_err(|_| ClsError::from(Errno::EIO))?);
         Ok(true)
     })?;
+
     ids.reverse();
     Ok(bytes_of(&(seq, ids)))
 }
@@ -103,11 +105,13 @@ pub fn snapshot_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if id.0 > SNAP_MAX || namespace.kind == snap_ns::UNKNOWN {
         return Err(Errno::EINVAL.into());
     }
+
     let seq: u64 = read_key(ctx, "snap_seq")?;
     // The client lost a race to create a snapshot.
     if id.0 < seq {
         return Err(Errno::ESTALE.into());
     }
+
     let image_size = read_key(ctx, "size")?;
     let flags = read_opt(ctx, "flags")?.unwrap_or(0);
     let limit: u64 = read_opt(ctx, "snap_limit")?.unwrap_or(u64::MAX);
@@ -121,11 +125,13 @@ pub fn snapshot_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             return Err(Errno::EEXIST.into());
         }
     }
+
     // Stock's snapshots inherit the parent in the old form, which the writing then moves.
     let legacy_parent: Parent = read_opt(ctx, "parent")?.unwrap_or_default();
     if namespace.kind == snap_ns::TRASH {
         set_op_features(ctx, op_feature::SNAP_TRASH, op_feature::SNAP_TRASH)?;
     }
+
     let timestamp = ctx.now();
     write_key(ctx, "snap_seq", &id.0)?;
     store(ctx, Snap { id, name, image_size, flags, namespace, timestamp, legacy_parent, ..Snap::default() })?;
@@ -139,6 +145,7 @@ pub fn snapshot_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if snap.protection_status != protection::UNPROTECTED || snap.child_count > 0 {
         return Err(Errno::EBUSY.into());
     }
+
     remove_key(ctx, &key(id))?;
     let rest: Vec<Snap> = all(ctx)?.into_iter().filter(|s| s.id != id).collect();
     let of_image = read_opt::<Parent>(ctx, "parent")?.filter(Parent::exists);
@@ -151,12 +158,15 @@ pub fn snapshot_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
             remove_key(ctx, "parent")?;
         }
     }
+
     if !rest.iter().any(|s| s.namespace.kind == snap_ns::TRASH) {
         gone |= op_feature::SNAP_TRASH;
     }
+
     if gone != 0 {
         set_op_features(ctx, 0, gone)?;
     }
+
     Ok(DONE)
 }
 
@@ -168,10 +178,12 @@ pub fn snapshot_rename(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if all(ctx)?.iter().any(|s| s.name == name && s.namespace.kind == snap_ns::USER) {
         return Err(Errno::EEXIST.into());
     }
+
     let mut snap = load(ctx, id)?;
     if snap.namespace.kind != snap_ns::USER {
         return Err(Errno::EINVAL.into());
     }
+
     snap.name = name;
     store(ctx, snap)?;
     Ok(DONE)
@@ -186,6 +198,7 @@ pub fn snapshot_trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if snap.namespace.kind == snap_ns::TRASH {
         return Err(Errno::EEXIST.into());
     }
+
     snap.namespace = SnapNamespace::trash(snap.namespace.kind, &snap.name);
     let mut uuid = [0u8; 16];
     ctx.random_bytes(&mut uuid);
@@ -211,6 +224,7 @@ pub fn snapshot_set_limit(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     } else {
         write_key(ctx, "snap_limit", &limit)?;
     }
+
     Ok(DONE)
 }
 
@@ -230,9 +244,11 @@ pub fn set_protection_status(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let status: u8 = d.u8()?;
     check_exists(ctx)?;
     require_feature(ctx, feature::LAYERING)?;
+
     if id == SnapId::HEAD || status >= protection::LAST {
         return Err(Errno::EINVAL.into());
     }
+
     let mut snap = load(ctx, id)?;
     snap.protection_status = status;
     store(ctx, snap)?;

@@ -24,6 +24,7 @@ pub fn trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if read_opt::<TrashImage>(ctx, &key(&id))?.is_some() {
         return Err(Errno::EEXIST.into());
     }
+
     write_key(ctx, &key(&id), &spec)?;
     Ok(Bytes::new())
 }
@@ -63,5 +64,6 @@ pub fn trash_state_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     } else if spec.state != new {
         return Err(Errno::ESTALE.into());
     }
+
     Ok(Bytes::new())
 }

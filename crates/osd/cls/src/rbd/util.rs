@@ -76,6 +76,7 @@ pub fn each_with_prefix(
                 return Ok(());
             }
         }
+
         if !more {
             return Ok(());
         }
@@ -86,6 +87,7 @@ pub fn each_with_prefix(
 pub struct Listing {
     items: Vec<(Bytes, Bytes)>,
 }
+
 impl Listing {
     /// Pairs with `prefix` behind `start` (without prefix; empty for all), at most `max`.
     pub fn gather(
@@ -97,10 +99,12 @@ impl Listing {
         // As in stock, a key that is the prefix alone is behind no start and never listed.
         Self::gather_after(ctx, prefix, &format!("{prefix}{start}"), max)
     }
+
     /// The same from the first key on, be it the prefix alone.
     pub fn gather_from_first(ctx: &mut dyn ClsContext, prefix: &str, max: u64) -> Result<Listing, ClsError> {
         Self::gather_after(ctx, prefix, "", max)
     }
+
     fn gather_after(
         ctx: &mut dyn ClsContext,
         prefix: &str,
@@ -114,12 +118,15 @@ impl Listing {
                 Ok((items.len() as u64) < max)
             })?;
         }
+
         Ok(Listing { items })
     }
+
     /// As a map of typed values; `EIO` when one is damaged.
     pub fn map<T: Decode + Encode>(&self) -> Result<Bytes, ClsError> {
         Ok(bytes_of(&self.typed::<T>()?))
     }
+
     /// As a map from string to blob.
     pub fn blob_map(&self) -> Bytes {
         let mut e = Encoder::new(Features::ALL);
@@ -128,17 +135,21 @@ impl Listing {
             e.blob(k);
             e.blob(v);
         }
+
         e.finish()
     }
+
     /// As a list of the keys.
     pub fn keys(&self) -> Bytes {
         let keys: Vec<Bytes> = self.items.iter().map(|(k, _)| k.clone()).collect();
         bytes_of(&keys)
     }
+
     /// The pairs.
     pub fn items(&self) -> &[(Bytes, Bytes)] {
         &self.items
     }
+
     /// The pairs with their values decoded; `EIO` when one is damaged.
     pub fn typed<T: Decode>(&self) -> Result<Vec<(Bytes, T)>, ClsError> {
         let decoded = |(k, v): &(Bytes, Bytes)| Some((k.clone(), denc::from_bytes(v).ok()?));
@@ -176,10 +187,12 @@ pub fn set_op_features(ctx: &mut dyn ClsContext, value: u64, mask: u64) -> Resul
     if new == orig {
         return Ok(());
     }
+
     let with =
         if new == 0 { orig_features & !feature::OPERATIONS } else { orig_features | feature::OPERATIONS };
     if with != orig_features {
         write_key(ctx, "features", &with)?;
     }
+
     if new == 0 { remove_key(ctx, "op_features") } else { write_key(ctx, "op_features", &new) }
 }

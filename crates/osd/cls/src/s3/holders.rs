@@ -32,6 +32,7 @@ pub(super) fn hold(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, Cls
     if all.len() > HOLDERS_MAX {
         return Err(Errno::EMLINK.into());
     }
+
     ctx.setxattr(HOLDERS, encode(&all))?;
     Ok(Bytes::new())
 }
@@ -44,5 +45,6 @@ pub(super) fn release(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, 
         (true, true) => ctx.remove()?,
         (true, false) => ctx.setxattr(HOLDERS, encode(&all))?,
     }
+
     Ok(Bytes::new())
 }

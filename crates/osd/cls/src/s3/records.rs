@@ -292,6 +292,7 @@ impl Encode for Change {
 
 impl Decode for Change {
     const MIN_SIZE: usize = 5;
+
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         match (d.u8()?, d.get()?) {
             (0, key) => Ok(Change::Put(key, d.get()?)),

@@ -31,6 +31,7 @@ fn run(ctx: &mut dyn ClsContext, scan: &Scan, budget: &mut usize) -> Result<Foun
     let mut rows = Vec::<(Bytes, Option<Row>)>::new();
     let mut after = scan.after.clone();
     let mut bytes = 0;
+
     let mut seeks = 0;
     let max = u64::from(scan.max);
     let mut page = if scan.delimiter.is_empty() { max } else { PAGE_MIN };
@@ -43,12 +44,14 @@ fn run(ctx: &mut dyn ClsContext, scan: &Scan, budget: &mut usize) -> Result<Foun
             if key <= after {
                 continue;
             }
+
             let is_full = rows.len() as u64 >= max || bytes >= BYTES_MAX || seeks >= SEEKS_MAX;
             let goes_on =
                 scan.ends_with_name && rows.last().is_some_and(|last| named(&last.0) == named(&key));
             if is_full && !goes_on {
                 return Ok(Found { rows, is_cut: true });
             }
+
             let common = rolled_up(scan, &key);
             has_jumped = common.is_some();
             if let Some(common) = common {
@@ -56,17 +59,20 @@ fn run(ctx: &mut dyn ClsContext, scan: &Scan, budget: &mut usize) -> Result<Foun
                 rows.push((common, None));
                 continue;
             }
+
             let stored: Stored = decode(&value)?;
             let row = match scan.detail {
                 Detail::Payloads => stored.with_payload(ctx)?,
                 Detail::Holds if stored.row.holds_data => stored.with_payload(ctx)?,
                 _ => Row { payload: Bytes::new(), ..stored.row },
             };
+
             let size = key.len() + row.value.len() + row.payload.len();
             (bytes, *budget) = (bytes + size, budget.checked_sub(size).ok_or(Errno::EOVERFLOW)?);
             after = key.clone();
             rows.push((key, Some(row)));
         }
+
         if is_last || (rows.len() as u64 >= max && !scan.ends_with_name) {
             return Ok(Found { rows, is_cut: !is_last });
         }
@@ -84,6 +90,7 @@ pub(super) fn read(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, Cls
     if scans.len() > SCANS_MAX {
         return Err(Errno::E2BIG.into());
     }
+
     let mut budget = CALL_BYTES_MAX;
     let found = scans.iter().map(|scan| run(ctx, scan, &mut budget)).collect::<Result<_, _>>()?;
     Ok(encode(&Reply { generation: layout.generation, high: layout.high, next: layout.next, found }))

@@ -49,10 +49,12 @@ impl Stored {
         } else if self.units.len() > UNITS_MAX as usize {
             return Err(Errno::EIO);
         }
+
         let mut payload = BytesMut::new();
         for (offset, part) in self.extents().filter(|(_, part)| !part.is_empty()) {
             payload.extend_from_slice(&ctx.read(offset, part.len() as u64)?);
         }
+
         match payload.len() == self.length as usize {
             true => Ok(Row { payload: payload.freeze(), ..self.row }),
             false => Err(Errno::EIO),
@@ -104,6 +106,7 @@ impl<'a> Shard<'a> {
         if !self.taken.is_empty() {
             self.ctx.omap_rm_keys(self.taken)?;
         }
+
         if !self.freed.is_empty() {
             self.freed.sort_unstable();
             for run in self.freed.chunk_by(|a, b| a.checked_add(1) == Some(*b)) {
@@ -113,6 +116,7 @@ impl<'a> Shard<'a> {
             self.ctx.omap_set(self.freed.iter().map(free).collect())?;
             self.counters.free_units = self.counters.free_units.saturating_add(self.freed.len() as u32);
         }
+
         self.ctx.omap_set_header(encode(&self.counters))?;
         Ok(Committed { has_garbage: self.has_garbage, counters: self.counters })
     }
@@ -157,6 +161,7 @@ impl<'a> Shard<'a> {
                 self.taken.push(key);
             }
         }
+
         let first = self.counters.units;
         self.counters.units = first.saturating_add((count - units.len()) as u32);
         units.extend(first..self.counters.units);
@@ -174,6 +179,7 @@ impl<'a> Shard<'a> {
                 self.ctx.write(offset, payload.slice(part))?;
             }
         }
+
         self.link(key, &stored)
     }
 
@@ -183,6 +189,7 @@ impl<'a> Shard<'a> {
             self.freed.extend(units);
             return Ok(());
         }
+
         let time = self.ctx.now().sec.into();
         let value = Bytes::new();
         // Its stamp differs, so that no guard takes the garbage for the row that it was.
@@ -202,6 +209,7 @@ pub(super) fn commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
     } else if adds && layout.seal.is_some() {
         return Err(Errno::EROFS.into());
     }
+
     for expect in expects {
         let found = pairs(ctx, b"", &expect.prefix, expect.max.into())?;
         let rows = found.iter().map(|(_, bytes)| Ok(decode::<Stored>(bytes)?.row));
@@ -214,6 +222,7 @@ pub(super) fn commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
             return Err(Errno::ECANCELED.into());
         }
     }
+
     let mut shard = Shard::open(ctx)?;
     for change in changes {
         match change {
@@ -235,6 +244,7 @@ pub(super) fn commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
             }
         }
     }
+
     Ok(encode(&shard.close()?))
 }
 
@@ -244,6 +254,7 @@ pub(super) fn import(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
         return Err(Errno::ECANCELED.into());
     }
     let mut shard = Shard::open(ctx)?;
+
     // Several gateways may bring the same batch, which does not change meanwhile.
     let mut new = Vec::new();
     for (key, row) in rows {
@@ -251,6 +262,7 @@ pub(super) fn import(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
             new.push((key, row));
         }
     }
+
     new.into_iter().try_for_each(|(key, row)| shard.insert(&key, row))?;
     shard.close()?;
     Ok(Bytes::new())
@@ -262,15 +274,18 @@ pub(super) fn reshape(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, 
     if old.generation.checked_add(1) != Some(new.generation) {
         return Err(Errno::ECANCELED.into());
     }
+
     let mut shard = Shard::open(ctx)?;
     let conflicts = match require {
         Require::Nothing => 0,
         Require::NoObjects => shard.counters.objects,
         Require::NoRows => shard.counters.rows,
     };
+
     if conflicts > 0 {
         return Err(Errno::ENOTEMPTY.into());
     }
+
     for table in table::ALL.into_iter().filter(|_| new.high < old.high) {
         let first = Bytes::from([&[table][..], &new.high].concat());
         let moved = pairs(shard.ctx, &first, &[table], u64::MAX)?;
@@ -279,10 +294,12 @@ pub(super) fn reshape(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, 
             shard.count(key, &stored, u64::saturating_sub);
             shard.freed.extend(stored.units);
         }
+
         if !moved.is_empty() {
             shard.ctx.omap_rm_range(first, vec![table + 1].into())?;
         }
     }
+
     shard.ctx.setxattr(LAYOUT, encode(&new))?;
     shard.close()?;
     Ok(Bytes::new())

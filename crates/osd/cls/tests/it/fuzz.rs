@@ -36,6 +36,7 @@ fn recorded_calls_with_changed_or_cut_input_only_answer() {
         if input.len() > 1000 {
             continue;
         }
+
         let input = input.to_vec();
         let object = objects
             .entry(o)
@@ -47,6 +48,7 @@ fn recorded_calls_with_changed_or_cut_input_only_answer() {
             changed[cut] = byte(&mut rng);
             let _ = tried.run(class, method, &Bytes::from(changed));
         }
+
         let _ = object.run(class, method, &Bytes::from(input));
     }
 }
@@ -73,9 +75,11 @@ fn an_object_map_does_what_a_plain_vector_does() {
                     let state = rng.below(4) as u8;
                     let mut input = n.to_le_bytes().to_vec();
                     input.push(state);
+
                     let ok = o.run("rbd", "object_map_resize", &input.into()).is_ok();
                     let may = plain.iter().skip(n as usize).all(|s| *s == state);
                     assert_eq!(ok, may);
+
                     if may {
                         plain.resize(n as usize, state);
                     }
@@ -92,12 +96,15 @@ fn an_object_map_does_what_a_plain_vector_does() {
                     let old = if rng.below(2) == 0 { None } else { Some(rng.below(4) as u8) };
                     let mut input = [a.to_le_bytes(), b.to_le_bytes()].concat();
                     input.push(new);
+
                     match old {
                         None => input.push(0),
                         Some(s) => input.extend([1, s]),
                     }
+
                     let ok = o.run("rbd", "object_map_update", &input.into()).is_ok();
                     assert_eq!(ok, a < b && b <= plain.len() as u64, "{a}..{b} of {}", plain.len());
+
                     if ok {
                         for s in &mut plain[a as usize..b as usize] {
                             if old.is_none_or(|w| w == *s || (w == 1 && *s == 3)) {
@@ -107,6 +114,7 @@ fn an_object_map_does_what_a_plain_vector_does() {
                     }
                 }
             }
+
             let loaded = o.run("rbd", "object_map_load", &Bytes::new()).expect("checksums hold");
             let stored: Vec<u8> =
                 (0..plain.len()).map(|i| loaded[18 + i / 4] >> (6 - 2 * (i % 4)) & 3).collect();
@@ -121,12 +129,14 @@ fn an_object_map_of_the_largest_count_is_taken_and_one_more_is_not() {
     let mut input = 256_000_001u64.to_le_bytes().to_vec();
     input.push(1);
     assert!(o.run("rbd", "object_map_resize", &input.into()).is_err());
+
     // A header that promises a huge map, without one.
     let mut lie = vec![14, 0, 0, 0, 1, 1, 8, 0, 0, 0];
     lie.extend_from_slice(&256_000_000u64.to_le_bytes());
     for method in ["object_map_save", "object_map_snap_remove"] {
         assert!(o.run("rbd", method, &Bytes::from(lie.clone())).is_err());
     }
+
     o.content = Some(Content { data: lie, ..Content::default() });
     for method in ["object_map_load", "object_map_snap_add", "object_map_update"] {
         let input = [0u64.to_le_bytes(), 2u64.to_le_bytes(), [2, 0, 0, 0, 0, 0, 0, 0]].concat();

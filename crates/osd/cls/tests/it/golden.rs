@@ -28,6 +28,7 @@ fn dump(c: &Content, with_omap: bool, limits: Limits) -> String {
             named.map(|(k, v)| format!("{}:{}", plain_hex(&masked(k)), hex(&masked(v)))).collect();
         if v.is_empty() { "-".to_owned() } else { v.join(",") }
     };
+
     let omap = if with_omap { list(&c.omap) } else { "?".to_owned() };
     let text = format!("{} {} {omap}", hex(&c.data), list(&c.xattrs));
     if text.len() <= limits.dump { text } else { format!("#{:08x}", crc32(text.as_bytes())) }
@@ -53,6 +54,7 @@ impl Replay {
             ..MemObject::default()
         })
     }
+
     fn line(&mut self, n: usize, line: &str) {
         let w: Vec<&str> = line.split(' ').collect();
         match w[..] {
@@ -94,6 +96,7 @@ impl Replay {
                     Ok(b) => format!("0 {}", limits.hex(&masked(&b))),
                     Err(e) => format!("{} -", e.errno.negated()),
                 };
+
                 let want = format!("{ret} {out}");
                 if got != want {
                     self.differences.push(format!("line {n}: {line}\n   ours: {got}"));
@@ -104,6 +107,7 @@ impl Replay {
                 if want == "same" {
                     want = self.dumps[o].clone();
                 }
+
                 // The keys of `rbd_children` are binary: python's binding cannot say them.
                 let with_omap = !want.ends_with('?');
                 let limits = self.limits;
@@ -116,6 +120,7 @@ impl Replay {
                     self.differences
                         .push(format!("line {n}: dump {o} {cause}\n  stock: {want}\n   ours: {got}"));
                 }
+
                 self.dumps.insert(o.to_owned(), want);
             }
             _ => panic!("line {n}: {line}"),
@@ -138,6 +143,7 @@ fn replay(text: &str) {
     for (i, line) in text.lines().enumerate() {
         r.line(i + 1, line);
     }
+
     let shown: Vec<String> =
         r.differences.iter().take(400).map(|d| d.chars().take(9000).collect::<String>()).collect();
     assert!(shown.is_empty(), "{} of {} calls differ:\n{}", r.differences.len(), r.calls, shown.join("\n"));

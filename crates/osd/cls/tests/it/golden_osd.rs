@@ -19,6 +19,7 @@ fn the_op_interpreter_answers_class_calls_as_stock() {
     let mut differences = Vec::new();
     let mut calls = 0;
     let mut limits = Limits::default();
+
     let mut unlike = std::collections::BTreeSet::new();
     let recorded = [include_str!("../golden/calls.txt"), include_str!("../golden/calls_small.txt")];
     for (n, line) in recorded.iter().flat_map(|text| text.lines().enumerate()) {
@@ -52,6 +53,7 @@ fn the_op_interpreter_answers_class_calls_as_stock() {
                 let plain = !matches!(class, "lock" | "version")
                     && !method.starts_with("mirror")
                     && method != "get_snapshot_name";
+
                 let got = limits.hex(&r.ops.first().map(|o| o.out.clone()).unwrap_or_default());
                 let same_out = !plain || r.result != 0 || got == out || out.contains("302d303030302d");
                 if r.result.to_string() != *ret || !same_out {
@@ -62,6 +64,7 @@ fn the_op_interpreter_answers_class_calls_as_stock() {
         }
     }
     assert!(calls > 2000, "{calls} calls");
+
     let shown: Vec<String> = differences.iter().take(100).map(|d| d.chars().take(600).collect()).collect();
     assert!(shown.is_empty(), "{} of {calls} calls differ:\n{}", differences.len(), shown.join("\n"));
 }

@@ -11,11 +11,13 @@ fn methods_are_stocks() {
         .map(|l| l.split_once(' ').expect("name and flags"))
         .map(|(name, flags)| (name, flags.parse::<u32>().expect("a number") & 3))
         .collect();
+
     let class_of = |name: &str| name.split('.').next().expect("one part at least").to_owned();
     let classes: BTreeSet<String> = stock.keys().map(|n| class_of(n)).collect();
     for absent in cls::ABSENT {
         assert!(classes.contains(*absent) && cls::class(absent.as_bytes()).is_err(), "{absent}");
     }
+
     stock.retain(|name, _| !cls::ABSENT.contains(&class_of(name).as_str()));
     let mut ours = BTreeMap::new();
     for class in cls::classes().iter().filter(|class| class.name != cls::s3::CLASS.name) {
@@ -23,6 +25,7 @@ fn methods_are_stocks() {
             ours.insert(format!("{}.{}", class.name, m.name), u32::from(m.reads) | u32::from(m.writes) << 1);
         }
     }
+
     let stock: BTreeMap<String, u32> = stock.into_iter().map(|(n, f)| (n.to_owned(), f)).collect();
     let differ = |a: &BTreeMap<String, u32>, b: &BTreeMap<String, u32>| {
         a.iter().filter(|(n, f)| b.get(*n) != Some(f)).map(|(n, f)| format!("{n} {f}")).collect::<Vec<_>>()

@@ -114,11 +114,13 @@ impl Kernel {
                 }
             }
         }
+
         for (out, row) in outs.iter_mut().zip(weights) {
             for (input, factor) in inputs.iter().zip(*row) {
                 add_tail(out, &input[..input.len().min(len)], *factor);
             }
         }
+
         outs
     }
 
@@ -193,6 +195,7 @@ mod tests {
             let lengths: Vec<usize> = (0..columns).map(|_| length(rng)).collect();
             let buffers: Vec<Vec<u8>> = lengths.iter().map(|len| random(rng, len + 1)).collect();
             let unaligned: Vec<&[u8]> = buffers.iter().map(|buffer| &buffer[1..]).collect();
+
             let mut weight = || if rng.one_in(3) { rng.below(2) as u8 } else { rng.next_u64() as u8 };
             let weights: Vec<Vec<u8>> = (0..rows).map(|_| (0..columns).map(|_| weight()).collect()).collect();
             let weights: Vec<&[u8]> = weights.iter().map(Vec::as_slice).collect();
@@ -218,6 +221,7 @@ mod tests {
             let before = random(rng, len + rest);
             let mut expected = before.clone();
             expected.iter_mut().zip(&input).for_each(|(sum, byte)| *sum ^= mul_bitwise(*byte, factor));
+
             for kernel in Kernel::available() {
                 let mut out = before.clone();
                 kernel.mul_add(&mut out, &input, factor);

@@ -64,6 +64,7 @@ pub(super) mod gfni {
             matrices[factor] |= (bit as u64) << ((7 - output_bit) * 8 + input_bit);
             at += 1;
         }
+
         matrices
     };
 

@@ -44,6 +44,7 @@ fn noise(len: u64, seed: u64) -> Bytes {
         state ^= state << 17;
         word.copy_from_slice(&state.to_le_bytes());
     }
+
     bytes.into()
 }
 
@@ -58,6 +59,7 @@ impl OsdCore {
         if self.bench.is_some() {
             return Err((Errno::EBUSY, "a bench is running".to_owned()));
         }
+
         let plan = Plan::new(cmd, &self.cfg.bench, self.space.free(store.statfs().available))?;
         let data = noise(plan.block, (self.random)());
         let requester = Some(requester);
@@ -92,6 +94,7 @@ impl OsdCore {
                 Stage::Write { .. } => bench.plan.writes(),
                 Stage::Remove { .. } => 0,
             };
+
             if bench.queued < writes && bench.in_flight < window {
                 self.bench_write(&mut bench, store);
                 continue;
@@ -100,6 +103,7 @@ impl OsdCore {
                 self.bench = Some(bench);
                 return;
             }
+
             bench.queued = 0;
             match bench.stage {
                 Stage::Prefill => bench.stage = Stage::Write { since: self.mono },
@@ -115,6 +119,7 @@ impl OsdCore {
                         }
                         return;
                     }
+
                     self.queue(store, ops.into(), TokenOwner::Bench);
                     bench.in_flight += 1;
                 }
@@ -128,10 +133,12 @@ impl OsdCore {
             (Stage::Prefill, Some((_, blocks))) => (bench.queued / blocks, bench.queued % blocks),
             (_, Some((objects, blocks))) => ((self.random)() % objects, (self.random)() % blocks),
         };
+
         let oid = object(number.to_string().into());
         let write =
             TxnOp::Write { coll: CollId::Meta, oid, off: block * bench.plan.block, data: bench.data.clone() };
         let token = CommitToken(self.next_token + 1);
+
         let abandoned = bench.requester.is_some_and(|(session, _)| !self.sessions.contains_key(&session));
         let queued = match abandoned {
             true => Err("the requester is gone".to_owned()),
@@ -159,6 +166,7 @@ impl OsdCore {
             byte_u(rate as u64),
             si_u(iops as u64)
         );
+
         self.log(LogLevel::Info, text);
         json!({
             "bytes_written": plan.count,

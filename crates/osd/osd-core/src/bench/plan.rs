@@ -48,6 +48,7 @@ impl BenchLimits {
                 byte_u(self.block_bytes_max)
             ));
         }
+
         let (rate, assumed, option) = if block < 1 << 20 {
             let iops = self.small_iops;
             (block.saturating_mul(iops), format!("{iops} IOPS"), "osd_bench_small_size_max_iops")
@@ -55,10 +56,12 @@ impl BenchLimits {
             let rate = self.large_bytes_per_sec;
             (rate, format!("{}/s", byte_u(rate)), "osd_bench_large_size_max_throughput")
         };
+
         let most = rate.saturating_mul(self.duration_secs);
         if count <= most {
             return Ok(());
         }
+
         Err(format!(
             "'count' values greater than {most} for a block size of {}, assuming {assumed}, for {} seconds, \
              can cause ill effects on osd.  Please adjust '{option}' with a higher value if you wish to use a \
@@ -89,6 +92,7 @@ impl Plan {
                 .filter(|n| *n >= least)
                 .ok_or_else(|| (Errno::EINVAL, format!("'{name}' must be a number of at least {least}"))),
         };
+
         let count = arg("count", 1 << 30, 1)?;
         let mut block = arg("size", 4 << 20, 1)?;
         let object_size = arg("object_size", 0, 0)?;
@@ -97,10 +101,12 @@ impl Plan {
         if object_size > 0 {
             block = block.min(object_size);
         }
+
         let prefilled = (object_size > 0 && objects > 0).then(|| (objects, object_size / block));
         let plan = Plan { count, block, prefilled };
         let (objects, blocks) = prefilled.unwrap_or((plan.writes(), 1));
         let needed = objects.saturating_mul((blocks * block).div_ceil(UNIT_BYTES).saturating_mul(UNIT_BYTES));
+
         // Clients must not find the OSD full because of it.
         if needed > free_bytes / 2 {
             let needed = byte_u(needed);
@@ -110,6 +116,7 @@ impl Plan {
                 format!("the bench needs {needed}: more than half of the free {free}"),
             ));
         }
+
         Ok(plan)
     }
 
@@ -156,6 +163,7 @@ mod tests {
             plan(json!({"count": 12_288_000, "size": 4096, "object_size": 65_536, "object_num": 10}));
         assert_eq!(random.map(|plan| (plan.prefill_writes(), plan.writes())), Ok((160, 3000)));
         assert_eq!(plan(json!({"object_size": 1 << 20})).map(|plan| plan.block), Ok(1 << 20));
+
         for (cmd, errno, words) in [
             (json!({"count": 12_288_001, "size": 4096}), Errno::EINVAL, "12288000 for a block size of 4 KiB"),
             (json!({"count": 3_145_728_001u64}), Errno::EINVAL, "assuming 100 MiB/s, for 30 seconds"),

@@ -10,11 +10,13 @@ use proptest::prelude::*;
 use types::{EVersion, EntityAddr, EntityName, HObject, SnapId};
 
 type Golden = (&'static str, &'static [u8]);
+
 macro_rules! golden {
     ($name:literal) => {
         ($name, include_bytes!(concat!("../../tests/golden/", $name)))
     };
 }
+
 /// Taken from scrub maps of stock 16.2.
 const OBJECT_INFOS: &[Golden] = &[
     golden!("object_info_t.ceab6c"),
@@ -73,10 +75,12 @@ fn own_types_come_back() {
     let mut o = ObjectInfo::new(HObject { name: "x".into(), snap: SnapId::HEAD, ..HObject::MIN });
     o.version = EVersion::new(3, 4);
     o.user_version = 9;
+
     let who = EntityName::client(7);
     o.watchers.insert((5, who), WatchInfo { cookie: 5, timeout_secs: 30, addr: EntityAddr::default() });
     comes_back(&o);
     comes_back(&ObjectInfo { soid: o.soid.at(SnapId(4)), ..o });
+
     let cursor = CopyCursor { data_offset: 4, omap_offset: "k".into(), ..CopyCursor::default() };
     comes_back(&cursor);
     comes_back(&CopyData { cursor, data: "abc".into(), size: 3, ..CopyData::default() });

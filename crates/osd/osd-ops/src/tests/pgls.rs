@@ -19,6 +19,7 @@ fn list(
 ) -> (i32, HObject, Vec<(Bytes, Bytes, Bytes)>) {
     let mut op = OsdOp::new(OpCode::PGNLS).with_data(denc::to_bytes(at, Features::ALL));
     op.set_pgls(count, 1);
+
     let (pg_begin, pg_end) = pg_bounds(PgId::new(1, 0), 1);
     let limits = Limits::default();
     let env = PgOpEnv {
@@ -34,6 +35,7 @@ fn list(
     };
     let (result, ops) = execute_pg_ops(&env, &[op]);
     assert!(result >= 0, "{result}");
+
     let mut outer = Decoder::new(&ops[0].out);
     let (_, mut d) = outer.open("pg_nls_response_t", 1).unwrap();
     let next = d.get().unwrap();
@@ -48,6 +50,7 @@ fn all(h: &Harness, nspace: &'static [u8], count: u64, missing: &BTreeSet<HObjec
         let (result, next, got) = list(h, nspace, count, &at, missing);
         assert!(got.len() as u64 <= count);
         names.extend(got.into_iter().map(|(_, name, _)| String::from_utf8(name.to_vec()).unwrap()));
+
         if result == 1 {
             assert_eq!(next, HObject::MAX);
             names.sort();
@@ -56,6 +59,7 @@ fn all(h: &Harness, nspace: &'static [u8], count: u64, missing: &BTreeSet<HObjec
         assert!(next > at);
         at = next;
     }
+
     panic!("the listing ends");
 }
 
@@ -66,12 +70,14 @@ fn a_listing_in_pieces_shows_each_head_once() {
     for name in &want {
         h.run(name, &[OsdOp::write_full("x".into())]);
     }
+
     h.snapc.seq = SnapId(1);
     h.snapc.snaps = vec![SnapId(1)];
     for name in &want[..100] {
         h.run(name, &[OsdOp::write(0, "y".into())]);
     }
     h.run("gone", &[OsdOp::write_full("x".into())]);
+
     let missing = BTreeSet::from([Harness::oid("lost1"), Harness::oid("lost2"), Harness::oid("obj7")]);
     want.extend(["lost1".into(), "lost2".into()]);
     want.sort();
@@ -94,6 +100,7 @@ fn namespaces_are_told_apart_and_all_can_be_had() {
             value: info.to_attr(),
         }]));
     }
+
     assert_eq!(all(&h, b"", 9, &BTreeSet::new()), ["a"]);
     assert_eq!(all(&h, b"n1", 9, &BTreeSet::new()), ["b"]);
     assert_eq!(all(&h, ALL_NAMESPACES, 9, &BTreeSet::new()), ["a", "b", "c"]);
@@ -119,6 +126,7 @@ fn filters_choose_what_stocks_choose() {
         }
         assert_eq!(h.run(name, &ops).result, 0);
     }
+
     let limits = Limits::default();
     let (pg_begin, pg_end) = pg_bounds(PgId::new(1, 0), 1);
     let list = |filter: &str, parameters: &[u8]| -> Result<String, i32> {
@@ -128,6 +136,7 @@ fn filters_choose_what_stocks_choose() {
         e.put(&HObject::MIN);
         let mut op = OsdOp::new(OpCode::PGNLS_FILTER).with_data(e.finish());
         op.set_pgls(100, 1);
+
         let env = PgOpEnv {
             store: &h.store,
             coll: h.coll,
@@ -143,6 +152,7 @@ fn filters_choose_what_stocks_choose() {
         if result < 0 {
             return Err(result);
         }
+
         let (_, mut d) = Decoder::new(&ops[0].out).open("pg_nls_response_t", 1).unwrap();
         d.get::<HObject>().unwrap();
         let entries: Vec<((Bytes, Bytes), Bytes)> = d.get().unwrap();
@@ -150,12 +160,14 @@ fn filters_choose_what_stocks_choose() {
         names.sort();
         Ok(names.join(" "))
     };
+
     let xattr = |name: &str, value: &str| [tagged(name), tagged(value)].concat();
     let inode = |tag: &str| {
         let mut e = Encoder::new(Features::ALL);
         e.versioned(1, 1, |e| e.put(tag));
         e.finish()
     };
+
     assert_eq!(list("plain", &xattr("_x", "val")).unwrap(), "100.00000001");
     assert_eq!(list("plain", &xattr("_x", "")).unwrap(), "200.00000000");
     assert_eq!(list("plain", &xattr("_none", "")).unwrap(), "");
@@ -164,6 +176,7 @@ fn filters_choose_what_stocks_choose() {
     assert_eq!(list("hello.hello", &xattr("_x", "other")).unwrap(), "plain");
     assert_eq!(list("cephfs.inode_tag", &inode("tag")).unwrap(), "100.00000000 300.00000000");
     assert_eq!(list("cephfs.inode_tag", &inode("")).unwrap(), "100.00000000 200.00000000 300.00000000");
+
     for (filter, errno) in
         [("plain", -22), ("hello.nope", -22), ("nope.hello", -1), ("nodot", -22), (".x", -22)]
     {
@@ -187,10 +200,12 @@ fn old_listings_and_hit_sets_are_refused() {
         deleted: &|_| false,
         scrub: None,
     };
+
     for (code, result) in [(OpCode::PGLS, -95), (OpCode::PGLS_FILTER, -95), (OpCode::PG_HITSET_GET, -2)] {
         assert_eq!(execute_pg_ops(&env, &[OsdOp::new(code)]).0, result);
     }
     assert_eq!(execute_pg_ops(&env, &[OsdOp::new(OpCode::PGNLS)]).0, -22);
+
     let mut e = Encoder::new(Features::ALL);
     e.versioned(1, 1, |e| (0..4).for_each(|_| e.u64(0)));
     assert_eq!(execute_pg_ops(&env, &[OsdOp::new(OpCode::SCRUBLS).with_data(e.finish())]).0, -2);
@@ -207,6 +222,7 @@ fn the_bounds_of_all_pgs_tile_the_pool() {
         }
         assert_eq!(bounds.last().unwrap().1, HObject::MAX);
     }
+
     assert_eq!(
         [split_bits(0, 12), split_bits(3, 12), split_bits(4, 12), split_bits(7, 12), split_bits(8, 12)],
         [4, 4, 3, 3, 4]

@@ -10,6 +10,7 @@ fn run(h: &mut Harness, r: &Request) -> crate::OpOutcome {
     if r.ops.iter().any(|op| op.code.is_pg()) {
         return on_pg(h, r);
     }
+
     let oid =
         HObject { name: r.object.clone(), key: r.key.clone(), nspace: r.nspace.clone(), ..Harness::oid("") };
     h.run_on(&oid.at(r.snapid), &r.ops)
@@ -19,6 +20,7 @@ fn on_pg(h: &Harness, r: &Request) -> crate::OpOutcome {
     if let Err(e) = crate::admit(&Harness::oid("x"), r.flags, &r.ops, &h.limits) {
         return crate::OpOutcome { result: e.negated(), ..Default::default() };
     }
+
     let (pg_begin, pg_end) = pg_bounds(PgId::new(1, 0), 1);
     let env = PgOpEnv {
         store: &h.store,
@@ -52,14 +54,17 @@ fn every_request_is_answered_as_by_stock() {
         for r in &cell.setup {
             assert_eq!(run(h, r).result, 0, "{} {state:?}: the object is not made", row.name);
         }
+
         let o = run(h, &cell.request);
         if !o.copy_from.is_empty() {
             return "fetch".to_owned();
         }
+
         let probe = run(h, &cell.probe);
         let out = probe.ops.first().map(|r| r.out.clone()).unwrap_or_default();
         shown(o.result, probe.result, &out)
     });
+
     let stock = include_str!("../../tests/golden/requests.txt");
     let wrong: Vec<String> = ours
         .lines()

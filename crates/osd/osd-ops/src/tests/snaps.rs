@@ -15,25 +15,31 @@ const ENOENT: i32 = -2;
 fn full(s: &'static str) -> OsdOp {
     OsdOp::write_full(s.into())
 }
+
 fn del() -> OsdOp {
     OsdOp::new(OpCode::DELETE)
 }
+
 fn rollback(snap: u64) -> OsdOp {
     let mut o = OsdOp::new(OpCode::ROLLBACK);
     o.set_snap(SnapId(snap));
     o
 }
+
 fn read_at(h: &mut Harness, name: &str, snap: u64) -> Result<Bytes, i32> {
     let o = h.run_at(name, SnapId(snap), &[OsdOp::read(0, 0)]);
     if o.result < 0 { Err(o.result) } else { Ok(o.ops[0].out.clone()) }
 }
+
 fn head(h: &mut Harness, name: &str) -> Result<Bytes, i32> {
     read_at(h, name, SnapId::HEAD.0)
 }
+
 fn snap(h: &mut Harness, id: u64) {
     h.snapc.seq = SnapId(id);
     h.snapc.snaps.insert(0, SnapId(id));
 }
+
 fn unsnap(h: &mut Harness, id: u64) {
     h.snapc.snaps.retain(|s| s.0 != id);
     h.trim(SnapId(id), &|s| s.0 == id);
@@ -45,6 +51,7 @@ fn the_first_write_after_a_snapshot_clones() {
     assert_eq!(h.run("o", &[full("one")]).result, 0);
     snap(&mut h, 2);
     assert_eq!(read_at(&mut h, "o", 2), Ok("one".into()), "the head serves a snapshot until it is written");
+
     let o = h.run("o", &[OsdOp::write(0, "T".into())]);
     assert_eq!(o.log.iter().map(|e| e.kind).collect::<Vec<_>>(), [LogKind::Clone, LogKind::Modify]);
     assert_eq!((o.log[0].version.version, o.log[1].version.version), (2, 3));
@@ -53,6 +60,7 @@ fn the_first_write_after_a_snapshot_clones() {
     assert_eq!(read_at(&mut h, "o", 2), Ok("one".into()));
     assert_eq!(read_at(&mut h, "o", 1), Err(ENOENT), "older than the clone's snaps");
     assert!(h.run("o", &[OsdOp::write(1, "W".into())]).new_states.len() == 1, "only the first");
+
     let ss = load_object_context(&h.store, h.coll, &Harness::oid("o")).unwrap().snapset;
     assert_eq!(ss.clone_overlap[&SnapId(2)].iter().collect::<Vec<_>>(), [(2, 1)]);
     assert_eq!(h.stats.num_bytes, 3 + 2);
@@ -67,6 +75,7 @@ fn list_snaps_tells_clones_oldest_first_and_the_head() {
     h.run("o", &[full("defg")]);
     let o = h.run_at("o", SnapId::SNAPDIR, &[OsdOp::new(OpCode::LIST_SNAPS)]);
     assert_eq!(o.result, 0);
+
     let mut e = Encoder::new(Features::ALL);
     e.versioned(2, 1, |e| {
         e.u32(2);
@@ -76,6 +85,7 @@ fn list_snaps_tells_clones_oldest_first_and_the_head() {
             e.u32(0);
             e.u64(3);
         });
+
         e.versioned(1, 1, |e| {
             e.u64(SnapId::HEAD.0);
             e.u32(0);
@@ -92,6 +102,7 @@ fn deleting_a_head_with_snapshots_leaves_a_whiteout_until_the_last_trim() {
     let mut h = Harness::new();
     h.run("o", &[full("abc")]);
     snap(&mut h, 1);
+
     let o = h.run("o", &[del()]);
     assert!(o.result == 0 && o.new_states.last().unwrap().info.is_whiteout());
     assert_eq!(h.run("o", &[del()]).result, ENOENT);
@@ -99,9 +110,11 @@ fn deleting_a_head_with_snapshots_leaves_a_whiteout_until_the_last_trim() {
     assert_eq!(h.run("o", &[OsdOp::new(OpCode::STAT)]).result, ENOENT);
     assert_eq!(read_at(&mut h, "o", 1), Ok("abc".into()));
     assert_eq!((h.stats.num_whiteouts, h.objects().len()), (1, 2));
+
     // It comes back to life, empty.
     h.run("o", &[OsdOp::write(1, "z".into())]);
     assert_eq!(head(&mut h, "o"), Ok(Bytes::from_static(b"\0z")));
+
     h.run("o", &[del()]);
     unsnap(&mut h, 1);
     assert!(h.objects().is_empty());
@@ -127,6 +140,7 @@ fn a_clone_of_two_snapshots_survives_the_trim_of_one() {
     unsnap(&mut h, 2);
     assert_eq!(read_at(&mut h, "o", 1), Ok("abc".into()));
     assert_eq!(SnapMapper::new(h.coll).next_objects_to_trim(&h.store, SnapId(1), 9).unwrap().len(), 1);
+
     unsnap(&mut h, 1);
     assert_eq!(h.objects().len(), 1);
     assert_eq!(head(&mut h, "o"), Ok("new".into()));
@@ -141,17 +155,20 @@ fn rollback_restores_data_xattrs_and_omap_and_can_be_rolled_forward() {
         e.put(&BTreeMap::from([("k".to_owned(), s.to_owned())]));
         OsdOp::new(OpCode::OMAP_SET_VALS).with_data(e.finish())
     };
+
     let xattr = |v: &str| OsdOp::xattr_op(OpCode::SETXATTR, b"x", v.as_bytes(), (0, 0));
     h.run("o", &[full("old"), set("1"), xattr("a")]);
     snap(&mut h, 1);
     h.run("o", &[full("newer"), set("2"), xattr("b")]);
     snap(&mut h, 2);
     assert_eq!(h.run("o", &[rollback(1)]).result, 0);
+
     let o = h.run("o", &[OsdOp::read(0, 0), OsdOp::xattr_op(OpCode::GETXATTR, b"x", b"", (0, 0))]);
     assert_eq!((&o.ops[0].out[..], &o.ops[1].out[..]), (&b"old"[..], &b"a"[..]));
     assert_eq!(read_at(&mut h, "o", 2), Ok("newer".into()));
     assert_eq!(h.run("o", &[rollback(2)]).result, 0);
     assert_eq!(head(&mut h, "o"), Ok("newer".into()));
+
     // To a snapshot before the object was there: it goes.
     let mut g = Harness::new();
     snap(&mut g, 1);
@@ -219,6 +236,7 @@ fn check(h: &mut Harness, now: &World, snaps: &BTreeMap<u64, World>) {
             e.put("");
             e.u64(100);
             e.put("");
+
             let vals = OsdOp::new(OpCode::OMAP_GET_VALS).with_data(e.finish());
             let o = h.run_at(name, SnapId(snap), &[OsdOp::read(0, 0), vals, OsdOp::new(OpCode::STAT)]);
             match want {
@@ -233,6 +251,7 @@ fn check(h: &mut Harness, now: &World, snaps: &BTreeMap<u64, World>) {
             }
         }
     }
+
     check_metadata(h);
 }
 
@@ -245,6 +264,7 @@ pub(super) fn check_metadata(h: &Harness) {
         sum.num_objects_omap += i64::from(ctx.info.has(crate::info::oi_flag::OMAP));
         sum.num_objects_dirty += i64::from(ctx.info.has(crate::info::oi_flag::DIRTY));
         assert_eq!(h.content(&oid).unwrap().len() as u64, ctx.info.size, "{oid}");
+
         if !oid.is_head() {
             sum.num_object_clones += 1;
             assert!(ctx.snapset.clones.contains(&oid.snap), "{oid} is in the snap set");
@@ -253,6 +273,7 @@ pub(super) fn check_metadata(h: &Harness) {
             assert_eq!(snaps.as_ref(), ctx.snapset.clone_snaps.get(&oid.snap), "{oid} in the index");
             continue;
         }
+
         sum.num_whiteouts += i64::from(ctx.info.is_whiteout());
         sum.num_bytes += ctx.info.size as i64;
         let ss = &ctx.snapset;
@@ -269,6 +290,7 @@ pub(super) fn check_metadata(h: &Harness) {
             }
         }
     }
+
     let counted = StatsDelta { num_rd: 0, num_rd_kb: 0, num_wr: 0, num_wr_kb: 0, ..h.stats };
     assert_eq!(counted, sum);
 }

@@ -16,9 +16,11 @@ fn enc(f: impl FnOnce(&mut Encoder)) -> Bytes {
     f(&mut e);
     e.finish()
 }
+
 fn with(code: OpCode, data: Bytes) -> OsdOp {
     OsdOp::new(code).with_data(data)
 }
+
 fn key(k: u8) -> String {
     format!("k{k}")
 }
@@ -81,6 +83,7 @@ fn ops() -> impl Strategy<Value = OsdOp> {
 fn start() -> Harness {
     let mut h = Harness { flags: OsdFlags::RETURNVEC, ..Harness::default() };
     h.limits.write_op_reply_len_max = 1 << 20;
+
     let fill = |h: &mut Harness, n: u8| {
         let m: BTreeMap<String, String> = (n..n + 4).map(|i| (key(i), n.to_string())).collect();
         let o = h.run(
@@ -93,6 +96,7 @@ fn start() -> Harness {
         );
         assert_eq!(o.result, 0);
     };
+
     fill(&mut h, 0);
     h.snapc.seq = SnapId(1);
     h.snapc.snaps = vec![SnapId(1)];

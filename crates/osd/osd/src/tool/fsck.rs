@@ -19,6 +19,7 @@ fn check(args: &Args, deep: bool) -> anyhow::Result<Vec<Fault>> {
             terminal.step(&format!("{}: {} of about {}", p.phase, byte_u(p.done), byte_u(p.total)));
         }
     };
+
     let faults = DiskStore::fsck(&store_options(&args.data_path)?, deep, &mut show);
     let faults = faults.map_err(|e| open_error(&args.data_path, e))?;
     faults.iter().try_for_each(|fault| say::line(&fault.to_string()))?;
@@ -38,10 +39,12 @@ pub(super) fn repair(args: &Args) -> anyhow::Result<()> {
         args.force || !cuts_journal,
         "the repair gives up acknowledged writes. Use --force if other OSDs have whole copies of this one's PGs"
     );
+
     if !faults.is_empty() && !args.dry_run {
         WritableOsd::repair(&args.data_path, cuts_journal)?;
         let left = check(args, false)?;
         ensure!(left.is_empty(), "repair status: remaining {} error(s)", left.len());
     }
+
     args.done("repair success")
 }

@@ -20,6 +20,7 @@ pub fn main(args: Args) -> anyhow::Result<()> {
         };
         return objects::run(&args, object, command);
     };
+
     let extra_args = args.command.is_some() || (args.object.is_some() && op != Op::List);
     ensure!(!extra_args, "--op goes with no command on an object");
     match op {

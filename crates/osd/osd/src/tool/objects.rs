@@ -48,6 +48,7 @@ fn search(
             }
         }
     }
+
     Ok(())
 }
 
@@ -68,6 +69,7 @@ fn find(args: &Args, store: &dyn ObjectStore, text: &str) -> anyhow::Result<(Spg
         Ok(object) => args.pgid.zip(object_from_json(&object)),
         Err(_) => None,
     };
+
     if let Some((pgid, wanted)) = described {
         ensure!(args.pgid.is_none_or(|given| given == pgid), "the object is in pg {pgid}, not in --pgid");
         ensure!(copies(store).contains(&pgid), "PG '{pgid}' not found");
@@ -88,6 +90,7 @@ fn find(args: &Args, store: &dyn ObjectStore, text: &str) -> anyhow::Result<(Spg
             Ok(())
         })?;
     }
+
     match matches.len() {
         0 => bail!("No object id '{text}' found or invalid JSON specified"),
         1 => Ok(matches.remove(0)),
@@ -101,6 +104,7 @@ pub(super) fn run(args: &Args, object: &str, command: Command) -> anyhow::Result
     if command == Command::GetBytes {
         return get_bytes(args, object);
     }
+
     let mut osd = args.open_to_write()?;
     let (pgid, oid) = find(args, osd.store(), object)?;
     let txn = match command {
@@ -109,6 +113,7 @@ pub(super) fn run(args: &Args, object: &str, command: Command) -> anyhow::Result
     };
     osd.queue(txn)?;
     osd.close()?;
+
     match command {
         Command::SetBytes if !args.dry_run => Ok(()),
         Command::SetBytes => args.done(&format!("set-bytes {oid}")),
@@ -124,6 +129,7 @@ fn get_bytes(args: &Args, object: &str) -> anyhow::Result<()> {
     for offset in (0..osd.store().stat(coll, &oid)?.size).step_by(CHUNK_BYTES as usize) {
         output.write_all(&osd.store().read(coll, &oid, offset, CHUNK_BYTES)?)?;
     }
+
     finish_output(output)
 }
 
@@ -131,10 +137,12 @@ fn set_bytes(args: &Args, coll: CollId, oid: &HObject) -> anyhow::Result<Transac
     let mut data = Vec::new();
     open_input(args.object_file.as_deref())?.take(SET_BYTES_MAX + 1).read_to_end(&mut data)?;
     ensure!(data.len() as u64 <= SET_BYTES_MAX, "set-bytes takes at most {} MiB", SET_BYTES_MAX >> 20);
+
     let mut txn = Transaction::from(vec![TxnOp::Truncate { coll, oid: oid.clone(), size: 0 }]);
     if !data.is_empty() {
         txn.push(TxnOp::Write { coll, oid: oid.clone(), off: 0, data: Bytes::from(data) });
     }
+
     Ok(txn)
 }
 
@@ -159,6 +167,7 @@ fn remove(
             }
         }
     }
+
     remove_object(store, pgid, oid, &mut txn);
     Ok(txn)
 }

@@ -102,6 +102,7 @@ pub(super) fn export_remove(args: &Args) -> anyhow::Result<()> {
         "export-remove needs a regular --file: only there is the export known to be safe"
     );
     write_export(args, osd.store(), &osd.superblock, output)?;
+
     let pgid = args.collection(osd.store())?;
     remove_pg(args, osd, pgid)
 }
@@ -121,11 +122,13 @@ fn write_export(
     let pgid = pg.info.pgid;
     let pg_num = pg_num_at(store, pg.epoch.max(sb.oldest_map), pgid.pg.pool)?;
     let header = pg.header(store, sb.cluster_fsid, sb.whoami, pg_num);
+
     // The standard output may be the export.
     say::aside(&format!("Exporting {pgid} at version {}", pg.info.last_update));
     if pg.info.is_incomplete() {
         say::aside("warning: this copy is incomplete: its backfill had not ended");
     }
+
     let mut progress = Progress::new(pg.info.counters.num_objects);
     let mut skipped = 0;
     let mut report = |event: ExportEvent<'_>| match event {
@@ -135,10 +138,12 @@ fn write_export(
             say::aside(&format!("skipped: {e}"));
         }
     };
+
     match pg::offline::export(store, &pg, &header, args.skip_damaged, &mut output, &mut report) {
         Err(e @ ExportError::Damaged { .. }) => bail!("{e}. --skip-damaged exports the others"),
         other => other?,
     }
+
     finish_output(output)?;
     let skipped =
         if skipped > 0 { format!("; {skipped} damaged, which will be unfound") } else { String::new() };
@@ -180,6 +185,7 @@ fn copy_records(reader: &mut ExportReader<impl Read>, osd: &mut WritableOsd) -> 
     let mut progress = Progress::new(reader.header().info.counters.num_objects);
     let (mut import, first) = Import::begin(reader.header().clone());
     osd.queue(first)?;
+
     let mut txn = Transaction::new();
     let mut batched = 0;
     loop {
@@ -197,11 +203,13 @@ fn copy_records(reader: &mut ExportReader<impl Read>, osd: &mut WritableOsd) -> 
             }
             _ => {}
         }
+
         import.add(osd.store(), record, &mut txn);
         if is_last || batched >= BATCH_BYTES || txn.ops.len() >= BATCH_OPS {
             osd.queue(std::mem::take(&mut txn))?;
             batched = 0;
         }
+
         if is_last {
             return Ok(progress);
         }

@@ -46,6 +46,7 @@ impl WritableOsd {
         {
             marks.append(StoredPg::load(&store, pgid)?.mark_incomplete());
         }
+
         let mut osd = WritableOsd { superblock, store, dry_run: false, queued: 0, committed: 0 };
         // The second one gives the journal a first record. Without that it counts as wiped.
         for (token, txn) in (1..).zip([marks, Transaction::new()]) {

@@ -26,6 +26,7 @@ impl Deadline {
         let seen_for =
             |p: &Pending| self.seen_for.get(&p.id).map_or(Duration::ZERO, |t| *t + SAMPLE_INTERVAL);
         self.seen_for = pending.iter().map(|p| (p.id, seen_for(p))).collect();
+
         let limit = if self.is_stalled { timeout.min(RECOVERED_BELOW) } else { timeout };
         let oldest =
             pending.iter().map(|p| stall(p, p.age.min(self.seen_for[&p.id]))).max_by_key(|s| s.waited);
@@ -86,6 +87,7 @@ mod tests {
             let later = (second >= 17).then(|| write(2, second - 17));
             deadline.sample(&[write(1, second)].into_iter().chain(later).collect::<Vec<_>>(), TIMEOUT);
         }
+
         let stall = deadline.sample(&[write(2, 3)], TIMEOUT).unwrap();
         assert_eq!(stall.to_string(), "a write of its journal has not ended for 3 s");
         assert_eq!(deadline.sample(&[write(3, 0)], TIMEOUT), None);

@@ -39,10 +39,12 @@ impl Watchdog {
     fn settings(&self) -> MutexGuard<'_, Settings> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
     /// `osd_op_thread_timeout`. With zero no operation has a deadline.
     pub fn set_timeout(&self, timeout: Duration) {
         self.settings().timeout = timeout;
     }
+
     /// Where to report.
     pub fn set_monitors(&self, monitors: Vec<AddrVec>) {
         self.settings().monitors = monitors;
@@ -87,6 +89,7 @@ impl Watchdog {
                 // Without a receiver the loop ends.
                 let _ = events.send(stall.map_or(OsdEvent::DiskRecovered, OsdEvent::DiskStalled));
             }
+
             match (stall, &session) {
                 (Some(stall), _) => {
                     reports_left = RECOVERY_REPORTS;

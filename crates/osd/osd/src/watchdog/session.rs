@@ -36,6 +36,7 @@ impl Session {
         let name = AuthName::new(EntityType::OSD, login.osd.to_string());
         let tickets = TicketStore::new(name, login.key.clone(), &[EntityType::MON]).shared();
         let callbacks = Rc::new(Callbacks::default());
+
         let config = MessengerConfig::new(EntityName::osd(login.osd), System::random_u64() as u32);
         let messenger = Messenger::new(config, callbacks.clone());
         let link = MonLink::new(messenger.clone(), tickets, Rc::new(System), monitors, false)
@@ -72,6 +73,7 @@ impl Callbacks {
     fn session(&self) -> Option<Rc<Session>> {
         self.0.get()?.upgrade()
     }
+
     fn pass(&self, to_link: impl FnOnce(&MonLink) -> LinkEvent) {
         if let Some(session) = self.session()
             && to_link(&session.link) == LinkEvent::Opened
@@ -85,15 +87,19 @@ impl Dispatcher for Callbacks {
     fn server_auth(&self, _info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
+
     fn client_auth(&self, peer: EntityType, _addrs: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.session()?.link.client_auth(peer)
     }
+
     fn on_connect(&self, conn: &Connection) {
         self.pass(|link| link.on_connect(conn));
     }
+
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
         self.pass(|link| link.on_message(conn, &msg));
     }
+
     fn on_reset(&self, conn: &Connection) {
         self.pass(|link| link.on_reset(conn));
     }

@@ -25,12 +25,14 @@ impl Fill {
             Fill::Zeros(len) => *len,
         }
     }
+
     fn slice(&self, range: Range<u64>) -> Fill {
         match self {
             Fill::Data(bytes) => Fill::Data(bytes.slice(range.start as usize..range.end as usize)),
             Fill::Zeros(_) => Fill::Zeros(range.end - range.start),
         }
     }
+
     /// As an input of the code, which goes on with zeros.
     fn input(&self) -> Bytes {
         match self {
@@ -50,13 +52,16 @@ impl Patch {
         if offset == end {
             return;
         }
+
         self.cut_at(offset);
         self.cut_at(end);
         while let Some(covered) = self.0.range(offset..end).next().map(|(at, _)| *at) {
             self.0.remove(&covered);
         }
+
         self.0.insert(offset, fill);
     }
+
     fn cut_at(&mut self, at: u64) {
         let Some((&offset, fill)) = self.0.range_mut(..at).next_back() else { return };
         if offset + fill.len() > at {
@@ -65,11 +70,13 @@ impl Patch {
             self.0.insert(at, tail);
         }
     }
+
     /// The contents of a range that no fill begins or ends in.
     fn get(&self, range: &Range<u64>) -> Option<Fill> {
         let (offset, fill) = self.0.range(..=range.start).next_back()?;
         (offset + fill.len() >= range.end).then(|| fill.slice(range.start - offset..range.end - offset))
     }
+
     fn bounds(&self) -> impl Iterator<Item = u64> {
         self.0.iter().flat_map(|(offset, fill)| [*offset, offset + fill.len()])
     }
@@ -95,6 +102,7 @@ impl DataChange {
                 change.ops.push(op);
                 continue;
             }
+
             match &op {
                 TxnOp::Remove { oid, .. } if *oid == change.oid => change.restart(None),
                 TxnOp::Clone { src, dst, .. } if *dst == change.oid => change.restart(Some(src.clone())),
@@ -106,10 +114,13 @@ impl DataChange {
                 }
                 _ => {}
             }
+
             ops.push(op);
         }
+
         Some(change)
     }
+
     fn restart(&mut self, base: Option<HObject>) {
         self.base = base;
         self.ops.clear();
@@ -132,6 +143,7 @@ impl DataChange {
             size = size.max(offset + fill.len());
             patch.put(offset, fill);
         }
+
         (patch, size)
     }
 
@@ -186,6 +198,7 @@ impl DataChange {
                 }
             }
         }
+
         ops.extend((reached != size).then(|| TxnOp::Truncate { coll, oid: oid(), size }));
         ops
     }
@@ -264,6 +277,7 @@ mod tests {
             bytes.resize(if cuts { end } else { end.max(bytes.len()) }, 0);
             bytes[off as usize..end].copy_from_slice(data);
         };
+
         for op in ops {
             match op {
                 TxnOp::Write { off, data, .. } => write(*off, data, false),
@@ -273,22 +287,26 @@ mod tests {
             }
         }
     }
+
     fn all_shards(s: &Striping, object: &[u8]) -> Vec<Vec<u8>> {
         let data = s.split(0, &Bytes::copy_from_slice(object));
         let inputs: Vec<&[u8]> = data.iter().map(|shard| &shard[..]).collect();
         let rows: Vec<&[u8]> = (0..s.m).map(|parity| s.code.parity_row(parity)).collect();
         inputs.iter().map(|shard| shard.to_vec()).chain(ec::combine(&inputs, &rows, data[0].len())).collect()
     }
+
     /// Changes the shards of `object`. Answers those that were read, and those that were written.
     fn change(s: &Striping, object: &mut Vec<u8>, mut ops: Vec<TxnOp>) -> [BTreeSet<usize>; 2] {
         let mut shards = all_shards(s, object);
         let mut old = Shards::default();
         old.size = object.len() as u64;
         apply(object, &ops);
+
         let change = DataChange::take(&mut ops).unwrap();
         if change.base.is_none() {
             old.size = 0;
         }
+
         let coder = Coder { striping: s, forgets_old_data: false };
         let mut read = BTreeSet::new();
         let coded = change.encode(coder, &mut old).unwrap_or_else(|| {
@@ -302,6 +320,7 @@ mod tests {
             }
             change.encode(coder, &mut old).expect("one round of reads is enough")
         });
+
         for (shard, own) in shards.iter_mut().zip(&coded) {
             apply(shard, &ops);
             apply(shard, own);
@@ -309,6 +328,7 @@ mod tests {
         assert_eq!(shards, all_shards(s, object));
         [read, s.shards().filter(|shard| !coded[*shard].is_empty()).collect()]
     }
+
     fn write(off: u64, data: Vec<u8>) -> TxnOp {
         TxnOp::Write { coll: COLL, oid: HObject::MIN, off, data: data.into() }
     }
@@ -331,6 +351,7 @@ mod tests {
                         _ => write(off, (0..len).map(|_| rng.next_u64() as u8).collect()),
                     }
                 };
+
                 let mut ops: Vec<TxnOp> = (0..rng.range(1, 3)).map(|_| op(&mut rng)).collect();
                 if rng.chance(50) {
                     ops.insert(rng.index(ops.len() + 1), TxnOp::Remove { coll: COLL, oid: HObject::MIN });

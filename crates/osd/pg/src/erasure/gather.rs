@@ -28,10 +28,12 @@ impl Gather {
     pub fn is_pending(&self) -> bool {
         self.in_flight > 0
     }
+
     /// True when the last run has missed.
     pub fn has_missed(&self) -> bool {
         self.objects.iter().any(|object| object.wants_metadata || !object.wanted.is_empty())
     }
+
     pub(super) fn begin_run(&mut self) {
         for object in &mut self.objects {
             object.wanted.clear();
@@ -113,6 +115,7 @@ impl Shards {
         if start == end {
             return Some(Bytes::new());
         }
+
         let mut before = self.pieces.range((shard, 0)..=(shard, start)).rev();
         let ((_, offset), piece) = before.find(|((_, offset), piece)| offset + piece.len() as u64 >= end)?;
         Some(piece.slice((start - offset) as usize..(end - offset) as usize))
@@ -123,6 +126,7 @@ impl Shards {
         if let Some(bytes) = self.held(striping, shard, range) {
             return Some(bytes);
         }
+
         let range = self.clip(striping, shard, range);
         let held = striping.shards().filter_map(|other| Some((other, self.held(striping, other, &range)?)));
         let (sources, inputs): (Vec<usize>, Vec<Bytes>) = held.take(striping.k).unzip();
@@ -130,6 +134,7 @@ impl Shards {
             self.wanted.push((shard, range));
             return None;
         }
+
         let inputs: Vec<&[u8]> = inputs.iter().map(|input| &input[..]).collect();
         let weights = [striping.code.weights(shard, &sources)];
         let bytes = Bytes::from(ec::combine(&inputs, &weights, range.clone().count()).remove(0));
@@ -146,6 +151,7 @@ impl Shards {
         if is_whole {
             striping.join(range, &parts, out);
         }
+
         is_whole
     }
 }

@@ -20,10 +20,12 @@ impl Digest {
     pub fn new(seed: u32) -> Digest {
         Digest { seed, sum: vec![0; UNIT_BYTES as usize] }
     }
+
     /// Never zero.
     fn weight(&self, number: u64) -> u8 {
         (crc32c::crc32c_append(self.seed, &number.to_le_bytes()) % 255) as u8 + 1
     }
+
     /// Adds bytes that begin at a unit.
     pub fn add(&mut self, offset: u64, bytes: &[u8]) {
         for (unit, number) in bytes.chunks(UNIT_BYTES as usize).zip(offset / UNIT_BYTES..) {
@@ -31,6 +33,7 @@ impl Digest {
             ec::mul_add(&mut self.sum, unit, weight);
         }
     }
+
     pub fn finish(self) -> Bytes {
         let mut digest = vec![0; DIGEST_BYTES];
         for (part, number) in self.sum.chunks(DIGEST_BYTES).zip(0..) {
@@ -64,6 +67,7 @@ pub(crate) fn check(striping: &Striping, digests: &[(usize, &[u8])]) -> ParityCh
     if agree(striping, digests) {
         return ParityCheck::Consistent;
     }
+
     let explains = |suspect: &usize| {
         let others: Vec<_> = digests.iter().copied().filter(|(shard, _)| shard != suspect).collect();
         others.len() > striping.k && agree(striping, &others)
@@ -83,10 +87,12 @@ mod tests {
             let s = striping(k, m, 4096);
             let mut object = vec![0; 50_000];
             rng.fill(&mut object);
+
             let mut shards: Vec<Vec<u8>> = s.split(0, &object.into()).into_iter().map(Vec::from).collect();
             let inputs: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
             let rows: Vec<&[u8]> = (0..m).map(|parity| s.code.parity_row(parity)).collect();
             shards.extend(ec::combine(&inputs, &rows, inputs[0].len()));
+
             let judge = |shards: &[Vec<u8>], seed: u32| {
                 let fold = |shard: &Vec<u8>| {
                     let mut digest = Digest::new(seed);
@@ -96,6 +102,7 @@ mod tests {
                 let digests: Vec<Bytes> = shards.iter().map(fold).collect();
                 check(&s, &digests.iter().map(|digest| &digest[..]).enumerate().collect::<Vec<_>>())
             };
+
             for shard in s.shards().cycle().take(50) {
                 let at = rng.index(shards[shard].len());
                 let seed = rng.next_u64() as u32;

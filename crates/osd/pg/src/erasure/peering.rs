@@ -46,10 +46,12 @@ impl Pg {
     pub(crate) fn request_rewind(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: &LogReply) -> bool {
         let common = self.backend.striping().and_then(|_| merge::common_with(&self.log, l.since, &l.entries));
         let Some(to) = common.filter(|common| *common < l.info.last_update) else { return false };
+
         // Should peering begin again meanwhile, it must not count on the entries that go.
         if let Some(info) = self.primary.peer_info.get_mut(&from) {
             (info.last_update, info.last_complete) = (to, EVersion::ZERO);
         }
+
         let invalid = self.info.counters.invalid || to != self.info.last_update;
         let counters = PgCounters { invalid, ..self.info.counters.clone() };
         self.send(ctx, from, PgMsg::Rewind(Rewind { to, counters }));
@@ -60,10 +62,12 @@ impl Pg {
         if self.state != PgState::Stray {
             return;
         }
+
         if r.to < self.log.head() && self.log.knows(r.to) {
             self.info.counters = r.counters;
             self.rewind(ctx, r.to);
         }
+
         self.on_query_log(
             ctx,
             primary,

@@ -44,6 +44,7 @@ fn plan(striping: &Striping, shards: &Shards, sources: &[Member]) -> Option<BTre
     for (shard, range) in direct {
         reads.entry(source_of(*shard)?).or_default().insert(range.start, range.end - range.start);
     }
+
     for (_, range) in decoded {
         let is_held = |shard: usize| shards.held(striping, shard, range).is_some();
         let needed = striping.k.saturating_sub(striping.shards().filter(|shard| is_held(*shard)).count());
@@ -54,9 +55,11 @@ fn plan(striping: &Striping, shards: &Shards, sources: &[Member]) -> Option<BTre
             reads.entry(*source).or_default().insert(part.start, part.end - part.start);
         }
     }
+
     if shards.wants_metadata {
         reads.entry(*sources.first()?).or_default();
     }
+
     Some(reads)
 }
 
@@ -75,20 +78,24 @@ impl Pg {
                 && p.peer_missing.get(member).is_none_or(|missing| holds(missing, oid))
                 && self.map.is_up(member.osd)
         };
+
         let others = p.peer_info.iter().filter(|_| !only_acting);
         let others = others.filter(|(member, info)| !info.dne() || p.members.contains(member));
         let proven = others.clone().filter(|(member, info)| {
             p.peer_missing.contains_key(member) && is_backfilled(oid, &info.last_backfill)
         });
         let others = proven.chain(others.filter(|_| unproven)).map(|(member, _)| *member);
+
         let mut sources = Vec::from_iter(self.holds(oid).then_some(self.whoami));
         for member in self.acting().filter(|member| *member != self.whoami).chain(others).filter(is_usable) {
             if sources.iter().all(|source| source.shard != member.shard) {
                 sources.push(member);
             }
         }
+
         sources
     }
+
     /// True when enough copies may have the object.
     pub(crate) fn can_rebuild(&self, striping: &Striping, oid: &HObject) -> bool {
         self.shard_sources(oid, false, true).len() >= striping.k
@@ -109,6 +116,7 @@ impl Pg {
         for (source, request) in others {
             let reads = &mut self.primary.shard_reads;
             reads.last_id += 1;
+
             let request = ShardRead { id: reads.last_id, ..request };
             let weak = Rc::downgrade(gather);
             let waiter = waiter.clone();
@@ -118,6 +126,7 @@ impl Pg {
             gather.borrow_mut().in_flight += 1;
             self.send(ctx, source, PgMsg::ShardRead(request));
         }
+
         for (_, request) in own {
             let store = &*ctx.store;
             let Some(reply) = attempt(store, fetch, || self.read_own_shard(store, &request)) else {
@@ -125,6 +134,7 @@ impl Pg {
             };
             self.take_shard_data(ctx, self.whoami, &request, reply, Some(gather));
         }
+
         if gather.borrow().is_pending() { ReadProgress::Pending } else { ReadProgress::Ready }
     }
 
@@ -147,6 +157,7 @@ impl Pg {
                 requests.push((source, request));
             }
         }
+
         Some(requests)
     }
 
@@ -156,6 +167,7 @@ impl Pg {
             if damaged || self.engine.object_version(store, self.coll, &r.oid) != Some(r.version) {
                 return Err(StoreError::NoObject(r.oid.clone()));
             }
+
             // All ranges are asked for before the first error counts, so that their reads run together.
             let reads: Vec<_> =
                 r.ranges.iter().map(|(off, len)| store.read(self.coll, &r.oid, *off, *len)).collect();
@@ -167,6 +179,7 @@ impl Pg {
                     reply.snaps = self.engine.clone_snaps(store, self.coll, &r.oid);
                 }
             }
+
             Ok(reply)
         };
         read().unwrap_or(ShardData { id: r.id, ..ShardData::default() })
@@ -198,6 +211,7 @@ impl Pg {
             self.end_read(ctx, &read);
         }
     }
+
     /// A stray has gone down, and will not answer.
     pub(crate) fn give_up_reads(&mut self, ctx: &mut PgCtx<'_>, source: Member) {
         let open = &mut self.primary.shard_reads.open;
@@ -207,12 +221,14 @@ impl Pg {
             self.end_read(ctx, &read);
         }
     }
+
     fn end_read(&mut self, ctx: &mut PgCtx<'_>, read: &OpenRead) {
         let Some(gather) = read.gather.upgrade() else { return };
         gather.borrow_mut().in_flight -= 1;
         if gather.borrow().is_pending() {
             return;
         }
+
         match &read.waiter {
             Waiter::Client(head) => self.object_ready(ctx, head),
             Waiter::Recovery => self.kick_recovery(ctx),
@@ -235,14 +251,17 @@ impl Pg {
             }
             return;
         }
+
         let Some(mut gather) = gather.map(|gather| gather.borrow_mut()) else { return };
         let mut objects = gather.objects.iter_mut();
         let Some(shards) = objects.find(|o| o.oid == request.oid && o.version == request.version) else {
             return;
         };
+
         for ((offset, _), bytes) in request.ranges.iter().zip(reply.data) {
             shards.insert(position(source), *offset, bytes);
         }
+
         if request.metadata {
             shards.metadata = Some(Metadata { attrs: reply.attrs, snaps: reply.snaps });
         }
@@ -259,6 +278,7 @@ impl Pg {
             self.shard_lost(ctx, oid, need, from);
         }
     }
+
     /// A copy cannot give its shard of an object. A member that should have it gets it anew.
     fn shard_lost(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion, copy: Member) {
         let p = &self.primary;
@@ -267,6 +287,7 @@ impl Pg {
             self.primary.bad_sources.entry(oid.owned()).or_default().insert(copy);
             return;
         }
+
         let missing = if copy == self.whoami { Some(&self.missing) } else { p.peer_missing.get(&copy) };
         if missing.is_none_or(|missing| holds(missing, oid)) {
             self.note_damage(ctx, oid, copy);

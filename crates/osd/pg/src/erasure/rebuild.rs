@@ -25,6 +25,7 @@ fn extents(offset: u64, bytes: &Bytes) -> Vec<(u64, Bytes)> {
             filled.insert(at, unit.len() as u64);
         }
     }
+
     filled.iter().map(|(at, len)| (offset + at, bytes.slice(at as usize..(at + len) as usize))).collect()
 }
 
@@ -32,10 +33,12 @@ fn extents(offset: u64, bytes: &Bytes) -> Vec<(u64, Bytes)> {
 fn next_piece(striping: &Striping, shards: &mut Shards, shard: usize, sent: &Sent, max: u64) -> Option<Push> {
     shards.wants_metadata = shards.metadata.is_none();
     let Metadata { attrs, snaps } = shards.metadata.clone()?;
+
     // The source has read its version from this info.
     let info = attrs.iter().find(|(name, _)| name == OI_ATTR);
     shards.size =
         info.and_then(|(_, value)| denc::from_bytes::<ObjectInfo>(value).ok()).map_or(0, |i| i.size);
+
     let size = striping.shard_size(shard, shards.size);
     let end = size.min(sent.data_done + max.max(1).next_multiple_of(UNIT_BYTES));
     let bytes = shards.get(striping, shard, &(sent.data_done..end))?;
@@ -67,6 +70,7 @@ impl Pg {
         let (Some(striping), Some(fetch)) = (self.backend.striping().cloned(), &mut piece.fetch) else {
             return false;
         };
+
         // The budget may allow another size by the time that the shards are there.
         let (gather, max_bytes) =
             piece.rebuild.get_or_insert_with(|| (Default::default(), max_bytes)).clone();
@@ -75,6 +79,7 @@ impl Pg {
             if gather.borrow().is_pending() {
                 return false;
             }
+
             gather.borrow_mut().begin_run();
             let shard = position(receiver);
             let push =
@@ -89,15 +94,18 @@ impl Pg {
                 }
             }
         };
+
         if push.last {
             self.primary.bad_sources.remove(oid);
         }
+
         if receiver == self.whoami {
             self.handle_aside(ctx, receiver, PgMsg::Push(push), Fetch::new(self.coll));
         } else {
             let sent = Sent { data_done: push.data_done, omap_after: None, omap_done: true, started: true };
             self.push_piece(ctx, job, (oid, version), receiver, Ok((push, sent)));
         }
+
         true
     }
 
@@ -114,9 +122,11 @@ impl Pg {
             self.primary.clean = false;
             self.store_missing_item(ctx, oid, MissingItem { need, have: need });
         }
+
         if let Some(target) = target {
             self.backfill_again(ctx, target);
         }
+
         self.kick_recovery(ctx);
     }
 }

@@ -34,6 +34,7 @@ impl Pg {
         if self.backend.striping().is_none() {
             return (txn, Undoable::default());
         }
+
         let (mut txn, name) = match entries.iter().all(|e| self.has_prior(store, e)) {
             true if !planted!(self.cfg, NoUndo) => {
                 protect(store, self.coll, txn, entries, Some(self.log.head()))
@@ -50,27 +51,33 @@ impl Pg {
         if planted!(self.cfg, UndoDroppedEarly) {
             stable = self.log.head();
         }
+
         let count = self.undo.names.partition_point(|name| name.version <= stable);
         if count == 0 || self.undo.fetch.as_ref().is_some_and(Fetch::is_pending) {
             return 0;
         }
+
         let names = self.undo.names.iter().take(count);
         let removals = Transaction::from(names.flat_map(|name| name.removals(self.coll)).collect::<Vec<_>>());
         let mut fetch = self.undo.fetch.take().unwrap_or_else(|| Fetch::new(self.coll));
         let is_prepared = attempt(store, &mut fetch, || self.prepare_change(store, &removals)).is_some();
+
         // What was fetched must stay until the transaction is queued.
         self.undo.fetch = Some(fetch);
         if !is_prepared {
             return 0;
         }
+
         txn.append(removals);
         count
     }
+
     /// Removes stable records while no change does that.
     pub(crate) fn drop_stable_undo(&mut self, ctx: &mut PgCtx<'_>) {
         if self.undo.names.is_empty() || self.reset_due {
             return;
         }
+
         let mut txn = Transaction::new();
         let dropped = self.remove_stable(&*ctx.store, &mut txn);
         if dropped > 0 {
@@ -99,6 +106,7 @@ impl Pg {
                     }
                 }
             }
+
             txn.ops.extend(name.iter().flat_map(|name| name.removals(self.coll)));
             let mut meta = MetaDelta::default();
             meta.remove_entries(&entries);
@@ -108,6 +116,7 @@ impl Pg {
                     None => meta.missing_gone(&e.oid),
                 }
             }
+
             self.info.last_update = self.log.head();
             self.info.last_complete = self.info.last_complete.min(self.info.last_update);
             self.complete_to();
@@ -124,12 +133,14 @@ impl Pg {
         if entries.last()?.version != name.version || !entries.iter().all(is_intact) {
             return None;
         }
+
         let attr = ctx.store.getattr(self.coll, &name.object(0), RECORD_ATTR).ok().flatten();
         let Some(record) = attr.and_then(|attr| denc::from_bytes_exact::<UndoRecord>(&attr).ok()) else {
             let text = format!("pg {}: the undo record of {} is damaged", self.pgid, name.version);
             ctx.out.push(PgEffect::ClusterLog { error: true, text });
             return None;
         };
+
         let is_kept =
             |op: &TxnOp| !planted!(self.cfg, UndoForgetsData) || !matches!(op, TxnOp::CloneRange { .. });
         Some(record.ops.into_iter().filter(is_kept).map(|op| op.in_coll(self.coll)).collect())

@@ -35,6 +35,7 @@ impl Striping {
     pub fn shards(&self) -> Range<usize> {
         0..self.k + self.m
     }
+
     pub fn stripe_bytes(&self) -> u64 {
         self.chunk_bytes * self.k as u64
     }
@@ -46,6 +47,7 @@ impl Striping {
         let rest = size % self.stripe_bytes();
         stripes * self.chunk_bytes + rest.saturating_sub(before).min(self.chunk_bytes)
     }
+
     /// The part of a data shard that holds bytes of this range of the object.
     pub fn shard_range(&self, shard: usize, range: &Range<u64>) -> Range<u64> {
         self.shard_size(shard, range.start)..self.shard_size(shard, range.end)
@@ -71,14 +73,17 @@ impl Striping {
             self.chunks(range).for_each(|(shard, len)| shards[shard] = rest.split_to(len));
             return shards;
         }
+
         let len = |shard| self.shard_range(shard, &range).count();
         let mut shards: Vec<Vec<u8>> = (0..self.k).map(|shard| Vec::with_capacity(len(shard))).collect();
         let mut rest = &rest[..];
         for (shard, len) in self.chunks(range) {
             shards[shard].extend_from_slice(rest.split_off(..len).expect("the chunks add up to the data"));
         }
+
         shards.into_iter().map(Bytes::from).collect()
     }
+
     /// The reverse: appends a range of the object to `out`, given each data shard's part of it.
     pub fn join(&self, range: Range<u64>, shards: &[Bytes], out: &mut Vec<u8>) {
         let mut rests: Vec<&[u8]> = shards.iter().map(|shard| &shard[..]).collect();
@@ -119,6 +124,7 @@ pub(super) mod tests {
                 let within = s.shard_range(shard, &range);
                 assert_eq!(part, &whole[shard][within.start as usize..within.end as usize]);
             }
+
             let mut joined = Vec::new();
             s.join(range, &parts, &mut joined);
             assert_eq!(joined, bytes);

@@ -47,6 +47,7 @@ impl UndoName {
         let name = denc::to_bytes(&self.version, Features::ALL);
         HObject { name, pool: POOL, hash: self.hash, snap: SnapId(number), ..HObject::MIN }
     }
+
     pub(super) fn removals(&self, coll: CollId) -> impl Iterator<Item = TxnOp> {
         (0..=self.stashes).map(move |number| TxnOp::Remove { coll, oid: self.object(number) })
     }
@@ -70,10 +71,12 @@ impl UndoLog {
         names.sort_by_key(|name| name.version);
         Ok(UndoLog { names: names.into(), fetch: None })
     }
+
     /// Those of the hashes that `owns` names.
     pub fn restrict(&self, owns: impl Fn(u32) -> bool) -> UndoLog {
         UndoLog { names: self.names.iter().filter(|name| owns(name.hash)).cloned().collect(), fetch: None }
     }
+
     /// Gives up the records whose versions `is_done` names.
     pub fn discard(&mut self, coll: CollId, is_done: impl Fn(EVersion) -> bool, txn: &mut Transaction) {
         for name in self.names.iter().filter(|name| is_done(name.version)) {
@@ -81,6 +84,7 @@ impl UndoLog {
         }
         self.names.retain(|name| !is_done(name.version));
     }
+
     /// The transaction that `Pg::make_undoable` gave was queued.
     pub fn queued(&mut self, undoable: Undoable) {
         if undoable.dropped > 0 {
@@ -130,14 +134,17 @@ impl Protection<'_> {
         let Ok(stat) = self.store.stat(coll, oid) else {
             return self.record.ops.push(TxnOp::Remove { coll, oid: oid.clone() });
         };
+
         let mut own = ops.iter().filter(|op| target(op).is_some_and(|(target, _)| target == oid));
         let Some(replaced_at) = own.clone().position(|op| target(op) == Some((oid, true))) else {
             return self.set_parts_aside(oid, stat.size, &mut own);
         };
+
         self.record.name.stashes += 1;
         let src = oid.clone();
         let dst = self.record.name.object(self.record.name.stashes);
         self.record.ops.push(TxnOp::Rename { coll, src: dst.clone(), dst: src.clone() });
+
         // A rename takes no space, so a full OSD can delete.
         self.ops.push(match replaced_at {
             0 => TxnOp::Rename { coll, src, dst },
@@ -161,6 +168,7 @@ impl Protection<'_> {
                 }
                 _ => continue,
             };
+
             resizes |= end > size;
             if start < size {
                 // The store shares whole units without reading them.
@@ -168,6 +176,7 @@ impl Protection<'_> {
                 ranges.insert(start, end.next_multiple_of(UNIT_BYTES).min(size) - start);
             }
         }
+
         self.record.ops.extend(resizes.then(|| TxnOp::Truncate { coll, oid: oid.clone(), size }));
         for (off, len) in ranges.iter() {
             let record = self.record.name.object(0);
@@ -180,10 +189,12 @@ impl Protection<'_> {
                 len,
                 dst_off,
             };
+
             self.ops.push(copy(oid, off, &record, at));
             self.record.ops.push(copy(&record, at, oid, off));
             self.packed += len.next_multiple_of(UNIT_BYTES);
         }
+
         for name in names {
             let oid = oid.clone();
             self.record.ops.push(match self.store.getattr(coll, &oid, &name) {
@@ -208,6 +219,7 @@ pub(crate) fn protect(
     let ops = Vec::with_capacity(txn.ops.len() + 4);
     let record = UndoRecord { name, ops: Vec::new() };
     let mut p = Protection { store, coll, ops, record, packed: 0 };
+
     let mut seen = BTreeSet::new();
     for (at, op) in txn.ops.iter().enumerate() {
         if let Some((oid, _)) = target(op).filter(|(oid, _)| seen.insert(*oid)) {
@@ -215,6 +227,7 @@ pub(crate) fn protect(
         }
         p.ops.push(op.clone());
     }
+
     let value = after.map_or_else(Bytes::new, |_| denc::to_bytes(&p.record, Features::ALL));
     let oid = p.record.name.object(0);
     let name = Bytes::from_static(RECORD_ATTR);

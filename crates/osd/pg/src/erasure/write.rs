@@ -33,6 +33,7 @@ fn shards_of<'g>(
         Ok(None) | Err(StoreError::NoObject(_)) => ObjectInfo::new(oid.clone()),
         Err(e) => return Err(e),
     };
+
     let shards = gather.object(oid, info.version);
     shards.size = info.size;
     Ok(shards)
@@ -49,19 +50,23 @@ pub(crate) fn evaluate(
 ) -> (Outcome, Cost) {
     let stored = (ex.store, ex.coll);
     gather.borrow_mut().begin_run();
+
     let read = |oid: &HObject, offset: u64, len: u64, out: &mut Vec<u8>| {
         let mut gather = gather.borrow_mut();
         let is_whole = shards_of(&mut gather, stored, oid)?.read(coder.striping, offset..offset + len, out);
         if is_whole { Ok(()) } else { Err(StoreError::NotCached) }
     };
+
     let mut o = engine.execute(op, ex, Some(ErasureEnv { read: &read, alignment }));
     let mut gather = gather.borrow_mut();
     if o.log_answer {
         prepare_change(ex.store, ex.pgid, &o.txn);
     }
+
     if o.entries.is_empty() || gather.has_missed() {
         return (o, Cost::default());
     }
+
     if let Some(change) = DataChange::take(&mut o.txn.ops) {
         let mut absent = Shards::default();
         let old = change.base.as_ref().map_or(Ok(&mut absent), |base| shards_of(&mut gather, stored, base));
@@ -71,6 +76,7 @@ pub(crate) fn evaluate(
         };
         o.shard_ops = shard_ops;
     }
+
     prepare_logged(ex.store, ex.pgid, &shard_transaction(&o, ex.pgid), &o.entries);
     let common = if class.frees_space { cost_of_deletion(&o) } else { cost_of(ex.store, op, &o) };
     let cost = cost_of_shards(common, &o, class.frees_space);
@@ -91,6 +97,7 @@ impl Pg {
     pub(crate) fn check_shard_change(&mut self, ctx: &mut PgCtx<'_>, primary: Member, r: &mut RepOp) {
         let Some(striping) = self.backend.striping() else { return };
         r.txn.will_read = position(self.whoami) < striping.k || r.txn.data_bytes() < CACHED_PARITY_BYTES;
+
         let clones = r.txn.ops.iter().any(|op| matches!(op, TxnOp::Clone { .. }));
         let is_removed = |e: &LogEntry| {
             !clones && r.txn.ops.iter().any(|op| matches!(op, TxnOp::Remove { oid, .. } if *oid == e.oid))
@@ -98,6 +105,7 @@ impl Pg {
         if r.txn.is_empty() || r.entries.iter().all(|e| is_removed(e) || self.has_prior(&*ctx.store, e)) {
             return;
         }
+
         r.txn = Transaction::new();
         for LogEntry { oid, version, .. } in r.entries.iter().filter(|e| !e.is_delete()) {
             let text = format!("pg {}: osd.{} lacks its shard of {oid}", self.pgid, self.whoami.osd);

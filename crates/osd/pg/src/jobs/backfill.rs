@@ -38,6 +38,7 @@ impl Pg {
         if self.map.no_backfill() || (only_moves && self.map.no_rebalance()) {
             return BTreeSet::new();
         }
+
         let stuck =
             |(head, until): &(HObject, Duration)| self.blocks_backfill(ctx, head) || ctx.mono < *until;
         let targets = self.primary.backfills.iter();
@@ -59,6 +60,7 @@ impl Pg {
     fn target(&mut self, peer: Member) -> &mut Target {
         self.primary.backfills.get_mut(&peer).expect("targets have a state")
     }
+
     /// A client waits for a family on its way to `peer`. Families end in order, so it waits for all of them.
     pub(crate) fn holds_up_clients(&self, peer: Member) -> bool {
         let target = self.primary.backfills.get(&peer);
@@ -73,6 +75,7 @@ impl Pg {
         if t.finish.is_some() || t.fetch.as_ref().is_some_and(Fetch::is_pending) {
             return false;
         }
+
         if t.remote.is_empty() && !t.scanned.max {
             if !std::mem::replace(&mut t.scanning, true) {
                 let after = t.scanned.clone();
@@ -80,12 +83,14 @@ impl Pg {
             }
             return false;
         }
+
         if t.paid_families == 0 {
             if !self.pay_for_piece(ctx, Job::Backfill, true) {
                 return false;
             }
             self.target(peer).paid_families = EQUAL_FAMILIES;
         }
+
         let t = self.target(peer);
         let started = t.started.clone();
         let mut fetch = t.fetch.take().unwrap_or_else(|| Fetch::new(coll));
@@ -102,6 +107,7 @@ impl Pg {
                 return false;
             }
         };
+
         let next_missing = self.missing.iter_from(&started).map(|(o, _)| o.head()).find(|h| *h > started);
         let heads = [local.first().map(|(o, _)| o.head()), next_remote, next_missing];
         let Some(head) = heads.into_iter().flatten().min() else {
@@ -116,10 +122,12 @@ impl Pg {
         if self.primary.last_change.contains_key(&head) {
             return false; // a change of it is on its way; when it is durable, this goes on
         }
+
         local.retain(|(o, _)| o.head() == head);
         if self.blocks_backfill(ctx, &head) {
             return self.stop_at(ctx, peer, head, Duration::ZERO);
         }
+
         local.retain(|(o, _)| !self.missing.contains(o));
         if let Some((oid, _)) = local.iter().find(|(_, version)| version.is_none()) {
             let text = format!("pg {}: {oid} has no readable version", self.pgid);
@@ -128,12 +136,15 @@ impl Pg {
             let retry = if self.missing.contains(oid) { Duration::ZERO } else { UNREADABLE_RETRY };
             return self.stop_at(ctx, peer, head, retry);
         }
+
         if self.missing.contains_family(&head) {
             return self.pass_unfound(ctx, peer, head, local);
         }
+
         self.copy_family(peer, head, local);
         self.send_pieces(ctx)
     }
+
     /// Goes past a family with unfound objects. The target notes what it lacks, and recovery sends that.
     fn pass_unfound(&mut self, ctx: &mut PgCtx<'_>, peer: Member, head: HObject, local: Listing) -> bool {
         self.backfill_advance(ctx, peer);
@@ -141,10 +152,12 @@ impl Pg {
         if !t.copying.is_empty() {
             return false;
         }
+
         let mut there: BTreeMap<HObject, EVersion> = BTreeMap::new();
         while t.remote.front().is_some_and(|(o, _)| o.head() == head) {
             there.extend(t.remote.pop_front());
         }
+
         (t.started, t.done) = (head.clone(), head.clone());
         let mut missing = Missing::default();
         let stored = local.into_iter().filter_map(|(oid, version)| Some((oid, version?)));
@@ -156,11 +169,13 @@ impl Pg {
                 missing.set(oid, item);
             }
         }
+
         let progress = self.progress(head, there.into_keys().collect());
         self.send(ctx, peer, PgMsg::BackfillProgress(BackfillProgress { missing, ..progress }));
         self.primary.recovery_due = true;
         true
     }
+
     /// We cannot give this family. The target gives up its reservation until we can.
     fn stop_at(&mut self, ctx: &mut PgCtx<'_>, peer: Member, head: HObject, retry: Duration) -> bool {
         self.target(peer).stuck_at = Some((head, ctx.mono + retry));
@@ -176,22 +191,26 @@ impl Pg {
             }
         }
     }
+
     /// Asks for the next objects of a target without room.
     fn sweep(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
         let t = self.target(peer);
         if let Some((reply, fetch)) = t.sweep_reply.take() {
             self.swept(ctx, peer, reply, fetch);
         }
+
         let t = self.target(peer);
         if t.finish.is_some() || t.sweeping || t.swept.max {
             return;
         }
+
         t.sweeping = true;
         t.swept = t.swept.clone().max(t.started.clone());
         let after = t.swept.clone();
         let max = self.cfg.backfill_scan_max;
         self.send(ctx, peer, PgMsg::Scan(Scan { after, max }));
     }
+
     /// Removes the target's objects that we do not have, or have in another version. Backfill sends the
     /// latter anew.
     fn swept(&mut self, ctx: &mut PgCtx<'_>, peer: Member, reply: ScanReply, mut fetch: Fetch) {
@@ -204,6 +223,7 @@ impl Pg {
                 && !self.missing.contains_family(&oid.head())
                 && self.engine.object_version(store, self.coll, oid) != Some(*theirs)
         };
+
         let find_old = || reply.objects.iter().filter(is_old).map(|(oid, _)| oid.clone()).collect::<Vec<_>>();
         let old = if fetch.is_pending() { None } else { attempt(store, &mut fetch, find_old) };
         let t = self.target(peer);
@@ -211,6 +231,7 @@ impl Pg {
             t.sweep_reply = Some((reply, fetch));
             return;
         };
+
         (t.sweeping, t.swept) = (false, reply.end);
         if !old.is_empty() {
             self.send_progress(ctx, peer, done, old);
@@ -234,24 +255,29 @@ impl Pg {
         while t.remote.front().is_some_and(|(o, _)| o.head() == head) {
             there.extend(t.remote.pop_front());
         }
+
         let differing = local.into_iter().filter(|(oid, version)| there.remove(oid) != *version);
         let todo: BTreeMap<_, _> =
             differing.filter_map(|(oid, version)| Some((oid, (version?, Sent::default())))).collect();
         t.started = head.clone();
+
         if todo.is_empty() && there.is_empty() && t.copying.is_empty() {
             t.paid_families -= 1;
             t.equal_to = Some(head);
             return;
         }
+
         t.paid_families = 0;
         let oids: Vec<HObject> = todo.keys().cloned().collect();
         t.copying.push_back(Family { head, todo, remove: there.into_keys().collect() });
         for (n, oid) in oids.iter().enumerate() {
             self.queue_piece(oid, peer, Transfer::Backfill, n == 0);
         }
+
         // No ack will come for it, and so no further step.
         self.primary.recovery_due |= oids.is_empty();
     }
+
     /// A piece of `oid` has left.
     pub(crate) fn backfill_sent(&mut self, peer: Member, oid: &HObject, sent: Sent) {
         if let Some(entry) = self.target(peer).copying.iter_mut().find_map(|f| f.todo.get_mut(oid)) {
@@ -267,6 +293,7 @@ impl Pg {
         if c.todo.get(&a.oid).is_none_or(|(v, _)| *v != a.version) {
             return false;
         }
+
         if a.done {
             c.todo.remove(&a.oid);
             self.info.counters.num_objects_recovered += 1;
@@ -274,6 +301,7 @@ impl Pg {
         } else {
             self.queue_piece(&a.oid, from, Transfer::Backfill, false);
         }
+
         self.kick_recovery(ctx);
         true
     }
@@ -288,6 +316,7 @@ impl Pg {
             done.push(c.head);
             remove.extend(c.remove);
         }
+
         if let Some(last) = done.last().cloned().max(t.equal_to.take()) {
             self.target(peer).done = last.clone();
             self.send_progress(ctx, peer, last, remove);
@@ -296,6 +325,7 @@ impl Pg {
             }
         }
     }
+
     fn send_progress(
         &mut self,
         ctx: &mut PgCtx<'_>,
@@ -307,6 +337,7 @@ impl Pg {
         self.send(ctx, peer, PgMsg::BackfillProgress(progress));
         self.primary.next_seq
     }
+
     fn progress(&mut self, last_backfill: HObject, remove: Vec<HObject>) -> BackfillProgress {
         self.primary.next_seq += 1;
         let seq = self.primary.next_seq;
@@ -323,6 +354,7 @@ impl Pg {
         if !t.scanning || t.scanned != s.after {
             return;
         }
+
         t.scanning = false;
         t.scanned = s.end;
         let started = t.started.clone();
@@ -335,6 +367,7 @@ impl Pg {
         if self.state != PgState::Active {
             return;
         }
+
         if self.primary.backfills.get(&from).is_some_and(|t| t.finish == Some(seq)) {
             self.primary.backfills.remove(&from);
             self.primary.backfill_targets.remove(&from);

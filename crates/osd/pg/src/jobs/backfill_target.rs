@@ -44,6 +44,7 @@ impl Pg {
                 let version = self.engine.object_version(store, self.coll, &oid);
                 out.push((oid, version));
             }
+
             match next {
                 Some(next) => from = next,
                 None => return Ok((out, HObject::MAX)),
@@ -55,6 +56,7 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return true;
         }
+
         let store = &*ctx.store;
         match attempt(store, fetch, || self.list_versions(store, &s.after, s.max as usize)) {
             None => return false,
@@ -65,6 +67,7 @@ impl Pg {
             }
             Some(Err(e)) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: listing: {e}", self.pgid))),
         }
+
         true
     }
 
@@ -78,21 +81,25 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return true;
         }
+
         let removals = attempt(&*ctx.store, fetch, || {
             let mut txn = Transaction::new();
             p.remove.iter().for_each(|oid| self.remove_object(ctx, oid, &mut txn));
             self.prepare_change(&*ctx.store, &txn);
             txn
         });
+
         let Some(txn) = removals else { return false };
         if p.last_backfill > self.info.last_backfill {
             self.info.last_backfill = p.last_backfill.clone();
         }
+
         let mut meta = MetaDelta::default();
         for (oid, item) in p.missing.iter() {
             meta.missing_set(oid, item);
             self.missing.set(oid.clone(), item.clone());
         }
+
         self.info.counters = p.counters.clone();
         self.complete_to();
         let ack = RepOpAck { seq: p.seq, last_complete: self.info.last_complete };

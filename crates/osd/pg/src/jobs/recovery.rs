@@ -34,20 +34,25 @@ impl Pg {
         if self.state != PgState::Active || self.reset_due {
             return;
         }
+
         // A step runs the ops that waited for it, and these call here again.
         self.primary.recovery_due = true;
         if std::mem::replace(&mut self.primary.in_recovery_step, true) {
             return;
         }
+
         while std::mem::take(&mut self.primary.recovery_due) {
             self.recovery_step(ctx);
         }
+
         self.primary.in_recovery_step = false;
     }
+
     fn recovery_step(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary.out_of_space.retain(|_, until| *until > ctx.mono);
         self.start_urgent(ctx);
         self.sweep_full_targets(ctx);
+
         let (job, receivers) = self.runnable_job(ctx);
         self.reserve(ctx, job, receivers);
         if self.send_pieces(ctx) {
@@ -57,11 +62,14 @@ impl Pg {
                 None => {}
             }
         }
+
         if !self.any_missing() && self.acting().count() >= self.size() {
             self.jobs.forced &= if self.primary.backfills.is_empty() { 0 } else { state::FORCED_BACKFILL };
         }
+
         self.check_clean(ctx);
     }
+
     /// The job that could go on, and the OSDs that it sends to. A PG that cannot go on keeps no slot.
     fn runnable_job(&mut self, ctx: &mut PgCtx<'_>) -> (Option<Job>, BTreeSet<Member>) {
         let recoverable = self.next_to_recover(ctx).is_some() || !self.primary.recovering.is_empty();
@@ -72,9 +80,11 @@ impl Pg {
             let lacking = self.member_missing().filter(|(_, m)| !m.is_empty());
             return (Some(Job::Recovery), lacking.map(|(peer, _)| peer).collect());
         }
+
         let targets = self.ready_targets(ctx);
         ((!targets.is_empty()).then_some(Job::Backfill), targets)
     }
+
     /// The [`state`] bits of recovery and backfill.
     pub(crate) fn recovery_state(&self) -> u64 {
         let p = &self.primary;
@@ -89,6 +99,7 @@ impl Pg {
             _ if self.missing.len() <= p.unfound.len() && !p.unfound.is_empty() && !p.reservation.waits => 0,
             _ => state::RECOVERY_WAIT,
         };
+
         let backfill = match p.reservation.granted {
             _ if p.backfill_targets.is_empty() => 0,
             Some(Job::Backfill) => state::BACKFILLING,
@@ -113,6 +124,7 @@ impl Pg {
             }
         }
     }
+
     fn start_objects(&mut self, ctx: &mut PgCtx<'_>) {
         while self.primary.recovering.len() < self.objects_at_once(ctx)
             && let Some(oid) = self.next_to_recover(ctx)
@@ -124,12 +136,14 @@ impl Pg {
             }
         }
     }
+
     /// The next object whose recovery can start. Those before it that have no source are noted as unfound.
     fn next_to_recover(&mut self, ctx: &mut PgCtx<'_>) -> Option<HObject> {
         let waits =
             |o: &&HObject| !self.primary.recovering.contains_key(o) && !self.primary.unfound.contains(o);
         let mut next = None;
         let mut unfound = Vec::new();
+
         // Nothing comes here while there is no room, and what is not here cannot be sent on.
         if !self.is_out_of_space(self.whoami, false) {
             for oid in self.missing.iter().map(|(o, _)| o).filter(waits) {
@@ -140,6 +154,7 @@ impl Pg {
                 unfound.push(oid.clone());
             }
         }
+
         let mut at_members = self.member_missing().flat_map(|(_, m)| m.iter()).map(|(o, _)| o);
         let next = next.or_else(|| at_members.find(|o| waits(o) && !self.missing.contains(o))).cloned();
         drop(at_members);
@@ -147,8 +162,10 @@ impl Pg {
             self.primary.unfound.extend(unfound);
             self.search_for_unfound(ctx);
         }
+
         next
     }
+
     /// The missing sets of those members that have room for recovery.
     fn member_missing(&self) -> impl Iterator<Item = (Member, &crate::missing::Missing)> {
         let members = self.primary.members.iter().filter(|o| !self.is_out_of_space(**o, false));
@@ -166,12 +183,14 @@ impl Pg {
         if self.is_out_of_space(self.whoami, false) {
             return;
         }
+
         match self.source_of(oid) {
             Some(from) => self.start_pull(oid, need, from, paid),
             None if self.primary.unfound.insert(oid.clone()) => self.search_for_unfound(ctx),
             None => {}
         }
     }
+
     /// A copy that has the object in the version that we need; without one that should, one that might: what
     /// is left on a backfill target, or on a stray whose log does not reach ours any more. Sources compare
     /// versions before they give.
@@ -179,6 +198,7 @@ impl Pg {
         if let Some(striping) = self.backend.striping() {
             return self.can_rebuild(striping, oid).then_some(self.whoami);
         }
+
         let p = &self.primary;
         let bad = p.bad_sources.get(oid);
         let usable = |o: &Member, i: &crate::info::PgInfo| {
@@ -188,6 +208,7 @@ impl Pg {
                 && bad.is_none_or(|b| !b.contains(o))
                 && p.peer_missing.get(o).is_none_or(|m| !m.contains(oid))
         };
+
         let known = p
             .peer_info
             .iter()
@@ -197,11 +218,13 @@ impl Pg {
             .map(|(o, _)| *o);
         known.or_else(|| p.peer_info.iter().find(|(o, i)| usable(o, i)).map(|(o, _)| *o))
     }
+
     /// Objects without a known copy: strays may have them.
     pub(crate) fn search_for_unfound(&mut self, ctx: &mut PgCtx<'_>) {
         if self.primary.unfound.is_empty() {
             return;
         }
+
         for peer in self.primary.strays.clone() {
             if !self.primary.peer_missing.contains_key(&peer) && self.primary.queried.insert(peer) {
                 let q = QueryLog { since: EVersion::ZERO, history: self.info.history.clone() };
@@ -209,11 +232,13 @@ impl Pg {
             }
         }
     }
+
     /// New knowledge of who has what.
     pub(crate) fn retry_unfound(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary.unfound.clear();
         self.kick_recovery(ctx);
     }
+
     /// Peers went down without a new interval: only strays can.
     pub(crate) fn check_sources(&mut self, ctx: &mut PgCtx<'_>) {
         let gone: Vec<Member> =
@@ -229,6 +254,7 @@ impl Pg {
             self.primary.recovering.retain(|_, r| !matches!(r.how, How::Pull { from } if from == peer));
             self.give_up_reads(ctx, peer);
         }
+
         self.retry_unfound(ctx);
     }
 
@@ -240,28 +266,34 @@ impl Pg {
         self.primary.recovering.insert(oid.clone(), Recovering { version, how: How::Pull { from } });
         self.queue_piece(oid, from, Transfer::Pull(Sent::default()), paid);
     }
+
     pub(crate) fn is_pulling(&self, oid: &HObject, version: EVersion, source: Member) -> bool {
         let recovering = self.primary.recovering.get(oid);
         recovering
             .is_some_and(|r| r.version == version && matches!(r.how, How::Pull { from } if from == source))
     }
+
     pub(crate) fn on_pull_miss(&mut self, ctx: &mut PgCtx<'_>, from: Member, m: PullMiss) {
         if !self.is_pulling(&m.oid, m.version, from) {
             return;
         }
+
         if m.corrupt {
             self.note_damage(ctx, &m.oid, from);
         }
         self.primary.recovering.remove(&m.oid);
         self.primary.bad_sources.entry(m.oid.clone()).or_default().insert(from);
+
         // A member that should have it and does not is itself in need.
         let should = |i: &crate::info::PgInfo| is_backfilled(&m.oid, &i.last_backfill);
         if self.primary.members.contains(&from) && self.primary.peer_info.get(&from).is_some_and(should) {
             let item = MissingItem { need: m.version, have: EVersion::ZERO };
             self.primary.peer_missing.entry(from).or_default().set(m.oid, item);
         }
+
         self.kick_recovery(ctx);
     }
+
     pub(crate) fn note_damage(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, peer: Member) {
         self.inconsistent = true;
         self.expect_repair(oid, peer);
@@ -270,27 +302,32 @@ impl Pg {
             text: format!("pg {}: osd.{peer} cannot read its copy of {oid}, taking another", self.pgid),
         });
     }
+
     /// Our copy of an object is damaged: it must come from another.
     pub(crate) fn mark_corrupt(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject) {
         if !self.is_primary() || self.state != PgState::Active || self.missing.contains(oid) {
             return;
         }
+
         let version =
             self.engine.object_version(&*ctx.store, self.coll, oid).or_else(|| self.log.newest_of(oid));
         if let Some(need) = version {
             self.mark_missing(ctx, oid, need);
         }
     }
+
     /// Our copy of an object is not the version `need`.
     pub(crate) fn mark_missing(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
         if self.missing.contains(oid) {
             return self.kick_recovery(ctx);
         }
+
         self.note_damage(ctx, oid, self.whoami);
         self.primary.clean = false;
         self.store_missing(ctx, oid, need);
         self.kick_recovery(ctx);
     }
+
     /// A pulled object is durable here.
     pub(crate) fn pulled(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject) {
         self.primary.recovering.remove(oid);
@@ -312,6 +349,7 @@ impl Pg {
             self.queue_piece(oid, peer, Transfer::Push, std::mem::take(&mut paid));
         }
     }
+
     pub(crate) fn on_push_ack(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: PushAck) {
         if self.backfill_push_ack(ctx, from, &a) {
             return;
@@ -321,20 +359,24 @@ impl Pg {
         if r.version != a.version || !to.contains_key(&from) {
             return;
         }
+
         if !a.done {
             self.queue_piece(&a.oid, from, Transfer::Push, false);
             return self.kick_recovery(ctx);
         }
+
         to.remove(&from);
         let all = to.is_empty();
         if let Some(m) = self.primary.peer_missing.get_mut(&from) {
             m.remove(&a.oid);
         }
+
         if all {
             self.primary.recovering.remove(&a.oid);
             self.info.counters.num_objects_recovered += 1;
             self.object_ready(ctx, &a.oid.head());
         }
+
         self.kick_recovery(ctx);
     }
 }

@@ -32,6 +32,7 @@ impl Pg {
         if self.is_being_removed() {
             return;
         }
+
         let mut meta = MetaDelta::default();
         meta.missing_diff(&std::mem::take(&mut self.missing), &self.missing);
         self.info.last_backfill = HObject::MIN;
@@ -39,12 +40,14 @@ impl Pg {
         self.queue(ctx, Transaction::new(), meta, Vec::new());
         self.begin_removal(ctx);
     }
+
     /// The pool is gone.
     pub(crate) fn remove_with_pool(&mut self, ctx: &mut PgCtx<'_>) {
         self.retire(ctx);
         self.placement = Placement::default();
         self.begin_removal(ctx);
     }
+
     fn begin_removal(&mut self, ctx: &mut PgCtx<'_>) {
         self.jobs.removal = Some(Removal { next: self.first_user_object(), step: RemovalStep::Unpaid });
         self.removal_step(ctx);
@@ -58,12 +61,14 @@ impl Pg {
         }
         self.removal_step(ctx);
     }
+
     pub(crate) fn removal_step(&mut self, ctx: &mut PgCtx<'_>) {
         if self.reset_due && self.state != PgState::Gone {
             return;
         }
         let Some(removal) = &self.jobs.removal else { return };
         let max = self.cfg.removal_step;
+
         // Where space is short, clients gain more by the removal than they lose.
         let needs_space = self.map.fullness(self.whoami.osd) != Fullness::Free;
         let mut fetch = match &removal.step {
@@ -73,6 +78,7 @@ impl Pg {
             }
             _ => return,
         };
+
         let from = removal.next.clone();
         let planned = attempt(&*ctx.store, &mut fetch, || {
             let mut txn = Transaction::new();
@@ -85,9 +91,11 @@ impl Pg {
                 }
                 None => txn.push(TxnOp::RemoveColl { coll: self.coll }),
             }
+
             ctx.store.prepare(&txn);
             (txn, next)
         });
+
         match planned {
             None => self.jobs.removal = Some(Removal { next: from, step: RemovalStep::Reading(fetch) }),
             Some((txn, Some(next))) => {
@@ -112,6 +120,7 @@ impl Pg {
         self.drop_reservations(ctx);
         self.state = PgState::Gone;
     }
+
     /// Without the info: it must keep the epoch of a map that has the pool.
     fn queue_removal(&mut self, ctx: &mut PgCtx<'_>, txn: Transaction, action: OnCommit) {
         *ctx.next_token += 1;

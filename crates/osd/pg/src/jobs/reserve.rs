@@ -47,6 +47,7 @@ impl Pg {
             _ if self.jobs.forced & state::FORCED_BACKFILL != 0 => return FORCED_BACKFILL,
             _ => self.acting().count(),
         };
+
         let pool_priority = self.pool.as_ref().map_or(0, |p| p.recovery_priority);
         priority(job, copies, (self.min_size(), self.size()), pool_priority)
     }
@@ -67,9 +68,11 @@ impl Pg {
             Some(_) => ctx.reservations.local.request(self.pgid, priority),
             None => ctx.reservations.local.release(self.pgid),
         }
+
         if ctx.level() < StorageLevel::V2 {
             receivers.clear();
         }
+
         let mut all_granted = ctx.reservations.local.holds(self.pgid);
         let peers: BTreeSet<Member> =
             self.primary.reservation.remote.keys().chain(&receivers).copied().collect();
@@ -81,6 +84,7 @@ impl Pg {
                 }
                 continue;
             }
+
             let slot = r.remote.entry(peer).or_insert_with(|| {
                 r.last_id += 1;
                 RemoteSlot { id: r.last_id, priority: 0, granted: false }
@@ -91,10 +95,12 @@ impl Pg {
                 self.send(ctx, peer, PgMsg::Reserve(Reserve { id, priority }));
             }
         }
+
         self.primary.reservation.waits = job.is_some() && !all_granted;
         self.primary.reservation.granted =
             job.filter(|_| all_granted || planted!(self.cfg, IgnoreReservations));
     }
+
     pub(crate) fn on_reserve_reply(&mut self, ctx: &mut PgCtx<'_>, from: Member, reply: &ReserveReply) {
         if let Some(slot) = self.primary.reservation.remote.get_mut(&from).filter(|s| s.id == reply.id) {
             slot.granted = reply.granted;
@@ -106,6 +112,7 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return;
         }
+
         if self.jobs.primary_request.as_ref().is_none_or(|known| known.last_reply.id != r.id) {
             let reply = ReserveReply { id: r.id, granted: false };
             self.jobs.primary_request = Some(PrimaryRequest { from, last_reply: reply });
@@ -113,11 +120,13 @@ impl Pg {
         ctx.reservations.remote.request(self.pgid, r.priority);
         self.report_slot(ctx);
     }
+
     pub(crate) fn on_release(&mut self, ctx: &mut PgCtx<'_>, r: &Release) {
         if self.jobs.primary_request.take_if(|known| known.last_reply.id == r.id).is_some() {
             ctx.reservations.remote.release(self.pgid);
         }
     }
+
     /// Tells the primary that its slot here was granted or preempted.
     pub(crate) fn report_slot(&mut self, ctx: &mut PgCtx<'_>) {
         let granted = ctx.reservations.remote.holds(self.pgid);
@@ -137,6 +146,7 @@ impl Pg {
         if !planted!(self.cfg, LeakReservation) {
             ctx.reservations.remote.release(self.pgid);
         }
+
         if !self.is_primary() {
             self.jobs.forced = 0;
         }

@@ -20,6 +20,7 @@ impl Pg {
         if self.snap_index.done || ctx.level() < StorageLevel::V2 {
             return true;
         }
+
         for _ in 0..STEPS_PER_EVENT {
             let store = &*ctx.store;
             let coll = self.coll;
@@ -27,11 +28,13 @@ impl Pg {
             if fetch.is_pending() {
                 break;
             }
+
             let step = objstore::attempt(store, fetch, || {
                 let txn = SnapMapper::new(coll).convert(store, KEYS_PER_STEP).map(Transaction::from);
                 txn.inspect(|txn| store.prepare(txn))
             });
             let Some(step) = step else { break };
+
             // What has arrived is kept until the transaction is applied.
             let _arrived = self.snap_index.fetch.take();
             let Ok(txn) = step else { break };
@@ -42,13 +45,16 @@ impl Pg {
             if !ctx.take_budget(Job::SnapTrim, KEYS_PER_STEP as u64 * UNIT_BYTES) {
                 break;
             }
+
             match self.try_queue(ctx, txn, MetaDelta::default(), Vec::new()) {
                 Ok(()) => continue,
                 Err(StoreError::Full) => {}
                 Err(e) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: {e}", self.pgid))),
             }
+
             break;
         }
+
         self.snap_index.done
     }
 

@@ -38,6 +38,7 @@ impl Pg {
         {
             return;
         }
+
         while let Some(snap) = self.primary.snap_trimq.first().copied() {
             let mut fetch = self.primary.snap_trim.fetch.take().unwrap_or_else(|| Fetch::new(self.coll));
             match self.trim_one(ctx, snap, &mut fetch) {
@@ -48,6 +49,7 @@ impl Pg {
                 Progress::Waiting => return,
                 Progress::Purged => {}
             }
+
             self.primary.snap_trimq.remove(&snap);
             self.info.purged_snaps.insert(snap);
             self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
@@ -63,6 +65,7 @@ impl Pg {
         else {
             return Progress::Reading;
         };
+
         let mut progress = Progress::Purged;
         for clone in clones {
             // A trim rewrites the head's metadata, so a stale head would become the newest.
@@ -74,6 +77,7 @@ impl Pg {
             if !self.primary.snap_trim.paid && !ctx.take_budget(Job::SnapTrim, CLONE_COST) {
                 return Progress::Waiting;
             }
+
             self.primary.snap_trim.paid = true;
             let trimmed =
                 self.with_exec(ctx, |engine, ex| attempt(ex.store, fetch, || engine.trim_snap(&clone, ex)));
@@ -85,6 +89,7 @@ impl Pg {
             {
                 return Progress::Reading;
             }
+
             self.primary.snap_trim.paid = false;
             match self.submit(ctx, change, None, Cost::default(), vec![AfterCommit::SnapTrim]) {
                 Ok(()) => self.primary.snap_trimming = true,
@@ -93,8 +98,10 @@ impl Pg {
                     text: format!("pg {}: trimming {clone}: {e}", self.pgid),
                 }),
             }
+
             return Progress::Waiting;
         }
+
         progress
     }
 }

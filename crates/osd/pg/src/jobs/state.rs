@@ -31,6 +31,7 @@ pub(crate) struct Reservation {
     pub remote: BTreeMap<Member, RemoteSlot>,
     pub last_id: u64,
 }
+
 pub(crate) struct RemoteSlot {
     pub id: u64,
     pub priority: u8,
@@ -52,6 +53,7 @@ pub(crate) struct Transfers {
     pub last_piece_bytes: u64,
     pub paused_until: Duration,
 }
+
 pub(crate) struct Piece {
     pub kind: Transfer,
     /// From the time when it is paid for.
@@ -59,6 +61,7 @@ pub(crate) struct Piece {
     /// For a piece of a shard: what it is made of, and its size at most.
     pub rebuild: Option<(SharedGather, u64)>,
 }
+
 pub(crate) enum Transfer {
     /// With what has arrived.
     Pull(Sent),
@@ -78,6 +81,7 @@ pub(crate) struct Removal {
     pub next: HObject,
     pub step: RemovalStep,
 }
+
 pub(crate) enum RemovalStep {
     Unpaid,
     Reading(Fetch),

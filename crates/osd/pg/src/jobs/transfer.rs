@@ -28,10 +28,12 @@ impl Pg {
         let fetch = paid.then(|| Fetch::new(self.coll));
         self.primary.transfers.due.insert((oid.clone(), peer), Piece { kind, fetch, rebuild: None });
     }
+
     pub(crate) fn pay_for_piece(&self, ctx: &mut PgCtx<'_>, job: Job, begins_item: bool) -> bool {
         let t = &self.primary.transfers;
         ctx.request_budget(BudgetRequest { job, begins_item, not_before: t.paused_until }, t.last_piece_bytes)
     }
+
     /// Objects that this PG may have on their way: its part of `osd_recovery_max_active`.
     pub(crate) fn objects_at_once(&self, ctx: &PgCtx<'_>) -> usize {
         (ctx.budget.pacing().active_max() / ctx.reservations.local.holders().count().max(1)).max(1)
@@ -50,6 +52,7 @@ impl Pg {
                 Transfer::Backfill => (Job::Backfill, self.holds_up_clients(peer)),
                 _ => (Job::Recovery, self.primary.urgent.contains(&oid.head())),
             };
+
             if piece.fetch.is_none() {
                 if urgent {
                     ctx.budget.charge(self.primary.transfers.last_piece_bytes, ctx.mono);
@@ -58,6 +61,7 @@ impl Pg {
                 }
                 piece.fetch = (urgent || affordable).then(|| Fetch::new(self.coll));
             }
+
             let max_bytes = ctx.budget.piece_bytes(urgent, ctx.mono);
             let done = match (piece.fetch.as_mut().filter(|f| !f.is_pending()), &piece.kind) {
                 (None, _) => false,
@@ -77,12 +81,15 @@ impl Pg {
                     read.map(|read| self.push_piece(ctx, job, (oid, version), peer, read)).is_some()
                 }
             };
+
             if !done {
                 self.primary.transfers.due.entry(key).or_insert(piece);
             }
         }
+
         affordable
     }
+
     /// The version on its way and how far it is; `None` when the transfer was given up.
     fn position(&self, oid: &HObject, peer: Member, kind: &Transfer) -> Option<(EVersion, Sent)> {
         if matches!(kind, Transfer::Backfill) {
@@ -90,6 +97,7 @@ impl Pg {
             let family = self.primary.backfills.get(&peer)?.copying.iter().find(|f| f.head == head)?;
             return family.todo.get(oid).cloned();
         }
+
         let r = self.primary.recovering.get(oid)?;
         let sent = match (&r.how, kind) {
             (How::Pull { from }, Transfer::Pull(sent)) if *from == peer => sent,
@@ -98,6 +106,7 @@ impl Pg {
         };
         Some((r.version, sent.clone()))
     }
+
     pub(crate) fn push_piece(
         &mut self,
         ctx: &mut PgCtx<'_>,
@@ -116,6 +125,7 @@ impl Pg {
                 {
                     to.insert(peer, sent);
                 }
+
                 self.primary.transfers.last_piece_bytes = push.cost_bytes();
                 self.send(ctx, peer, PgMsg::Push(Push { backfill, ..push }));
             }
@@ -143,16 +153,19 @@ impl Pg {
         if damaged || self.engine.object_version(store, self.coll, oid) != Some(version) {
             return Err(StoreError::NoObject(oid.clone()));
         }
+
         let size = store.stat(self.coll, oid)?.size;
         let mut p = Push { oid: oid.clone(), version, first: !sent.started, size, ..Push::default() };
         if !oid.is_head() {
             p.snaps = self.engine.clone_snaps(store, self.coll, oid);
         }
+
         if p.first {
             p.attrs = store.getattrs(self.coll, oid)?;
             p.omap_header = store.omap_header(self.coll, oid)?;
             sent.started = true;
         }
+
         let mut left = max_bytes.max(4096);
         if sent.data_done < size {
             // All extents are asked for before the first error counts, so that their reads run together.
@@ -166,11 +179,13 @@ impl Pg {
                 left -= n;
                 sent.data_done = off + n;
             }
+
             p.data = reads.into_iter().collect::<Result<_, _>>()?;
             if left > 0 {
                 sent.data_done = size; // the rest is a hole
             }
         }
+
         while sent.data_done >= size && left > 0 && !sent.omap_done {
             let page = store.omap_list(self.coll, oid, sent.omap_after.as_deref(), 64)?;
             match page.last() {
@@ -181,10 +196,12 @@ impl Pg {
             left = left.saturating_sub(bytes as u64);
             p.omap.extend(page);
         }
+
         // Without this look, an object that fills its last piece would need another, empty one.
         if sent.data_done >= size && !sent.omap_done {
             sent.omap_done = store.omap_list(self.coll, oid, sent.omap_after.as_deref(), 1)?.is_empty();
         }
+
         p.data_done = sent.data_done;
         p.omap_done = sent.omap_done;
         p.last = sent.data_done >= size && sent.omap_done;
@@ -200,6 +217,7 @@ impl Pg {
             self.send(ctx, primary, PgMsg::Pause(Pause { micros: pause.as_micros() as u32 }));
         }
     }
+
     pub(crate) fn on_pause(&mut self, ctx: &mut PgCtx<'_>, p: &Pause) {
         let until = ctx.mono + Duration::from_micros(p.micros.into()).min(DEBT_MAX);
         self.primary.transfers.paused_until = self.primary.transfers.paused_until.max(until);
@@ -225,6 +243,7 @@ impl Pg {
             _ => true,
         }
     }
+
     /// For a message that clients' changes may overtake while it waits for the device: a pull and its answer,
     /// whose object nothing changes, a read of a shard, which names its version, and a scan, whose answer
     /// only gets fresher.
@@ -233,6 +252,7 @@ impl Pg {
             self.jobs.aside.push((from, msg, fetch));
         }
     }
+
     pub(crate) fn resume_aside(&mut self, ctx: &mut PgCtx<'_>) {
         for (from, msg, fetch) in std::mem::take(&mut self.jobs.aside) {
             self.handle_aside(ctx, from, msg, fetch);
@@ -246,6 +266,7 @@ impl Pg {
             omap_done: p.omap_done,
             started: p.data_off > 0 || p.omap_after.is_some() || p.omap_done,
         };
+
         let store = &*ctx.store;
         let max_bytes = p.max_bytes.min(PULL_BYTES_MAX);
         let msg = match attempt(store, fetch, || self.read_piece(store, &p.oid, p.version, sent, max_bytes)) {
@@ -273,6 +294,7 @@ impl Pg {
         if !expected {
             return true;
         }
+
         if self.is_too_full_for(ctx, p) {
             self.refuse_push(ctx, from, p);
             return true;
@@ -280,12 +302,14 @@ impl Pg {
         if !p.first && self.incoming.get(&p.oid).is_none_or(|i| i.version != p.version) {
             return true; // the beginning was never here
         }
+
         let store = &*ctx.store;
         let prepared = attempt(store, fetch, || {
             let txn = self.piece_transaction(store, p);
             self.prepare_change(store, &txn);
             txn
         });
+
         let Some(txn) = prepared else { return false };
         let mut meta = MetaDelta::default();
         if !p.last {
@@ -298,12 +322,14 @@ impl Pg {
                 self.complete_to();
             }
         }
+
         if !pulling {
             self.pay_for_primary(ctx, from, p.cost_bytes());
             let ack = PushAck { oid: p.oid.clone(), version: p.version, done: p.last };
             self.queue(ctx, txn, meta, vec![OnCommit::Send(from, Box::new(PgMsg::PushAck(ack)))]);
             return true;
         }
+
         self.primary.transfers.last_piece_bytes = p.cost_bytes();
         self.queue(ctx, txn, meta, Vec::from_iter(p.last.then(|| OnCommit::Pulled(p.oid.clone()))));
         if !p.last {
@@ -312,6 +338,7 @@ impl Pg {
             self.queue_piece(&p.oid, from, Transfer::Pull(sent), false);
             self.kick_recovery(ctx);
         }
+
         true
     }
 
@@ -324,32 +351,40 @@ impl Pg {
         if p.first && (!whole || self.incoming.contains_key(&p.oid)) {
             txn.push(TxnOp::Remove { coll, oid: temp.clone() });
         }
+
         if p.last {
             self.engine.recovered(store, coll, &p.oid, &p.snaps, &mut txn);
             txn.push(TxnOp::Remove { coll, oid: p.oid.clone() });
         }
+
         let oid = if whole { p.oid.clone() } else { temp };
         if p.first {
             txn.push(TxnOp::Touch { coll, oid: oid.clone() });
             for (name, value) in p.attrs.iter().cloned() {
                 txn.push(TxnOp::SetAttr { coll, oid: oid.clone(), name, value });
             }
+
             if !p.omap_header.is_empty() {
                 txn.push(TxnOp::OmapSetHeader { coll, oid: oid.clone(), header: p.omap_header.clone() });
             }
+
             if p.size > 0 {
                 txn.push(TxnOp::Truncate { coll, oid: oid.clone(), size: p.size });
             }
         }
+
         for (off, data) in p.data.iter().cloned() {
             txn.push(TxnOp::Write { coll, oid: oid.clone(), off, data });
         }
+
         if !p.omap.is_empty() {
             txn.push(TxnOp::OmapSet { coll, oid: oid.clone(), pairs: p.omap.clone() });
         }
+
         if p.last && !whole {
             txn.push(TxnOp::Rename { coll, src: oid, dst: p.oid.clone() });
         }
+
         txn
     }
 }

@@ -33,6 +33,7 @@ impl Change<'_, '_> {
     fn log(&mut self, kind: EntryKind, oid: &HObject, prior_version: EVersion) -> EVersion {
         let mut version = self.exec.at_version;
         version.version += self.entries.len() as u64;
+
         let mtime = self.exec.now;
         self.entries.push(LogEntry {
             kind,
@@ -147,6 +148,7 @@ fn stored_family(
             None if fates.contains_key(&oid) => {}
             None => return Err(Errno::EIO),
         }
+
         if oid.snap >= SnapId::HEAD {
             return Ok(family);
         }
@@ -186,5 +188,6 @@ fn stats_of<'a>(
         sum.num_objects_omap += sign * has(oi_flag::OMAP);
         sum.num_bytes += sign * bytes as i64;
     }
+
     sum
 }

@@ -55,6 +55,7 @@ impl Pg {
                     !self.map.exists(peer.osd) || self.map.lost_at(peer.osd) > self.map.up_from(peer.osd);
                 return (!is_lost).then_some(SourceStatus::Down);
             }
+
             // The log of a stray tells which older versions it has.
             let log_due = p.strays.contains(&peer)
                 && !p.peer_missing.contains_key(&peer)
@@ -62,6 +63,7 @@ impl Pg {
             let heard = p.members.contains(&peer) || (p.notified.contains(&peer) && !log_due);
             Some(if heard { SourceStatus::Probed } else { SourceStatus::Querying })
         };
+
         let others = former.chain(p.peer_info.keys().copied()).filter(|peer| *peer != self.whoami);
         others.filter_map(|peer| Some((peer, status(peer)?))).collect()
     }
@@ -77,6 +79,7 @@ impl Pg {
         if self.state != PgState::Active {
             return;
         }
+
         self.primary.lost.probed_in = self.map.epoch();
         for (peer, status) in self.might_have_unfound() {
             if status == SourceStatus::Querying && !self.primary.notified.contains(&peer) {
@@ -93,6 +96,7 @@ impl Pg {
         if self.state != PgState::Active || self.reset_due {
             return Err(LostError::NotActive);
         }
+
         let is_erasure = self.backend.striping().is_some();
         match self.unfound().count() {
             _ if is_erasure && mode == LostMode::Revert => Err(LostError::NoRevert),
@@ -131,9 +135,11 @@ impl Pg {
         if self.reset_due {
             return;
         }
+
         if !self.missing.is_empty() && self.primary.lost.probed_in != self.map.epoch() {
             self.probe_former_members(ctx);
         }
+
         if self.primary.lost.is_marking() {
             self.continue_marking(ctx);
         }
@@ -162,11 +168,13 @@ impl Pg {
         if p.last_change.contains_key(head) || p.recovering.keys().any(|oid| oid.head() == *head) {
             return Ok(false);
         }
+
         let needs: BTreeMap<HObject, EVersion> =
             self.missing.family(head).map(|(oid, item)| (oid.clone(), item.need)).collect();
         if needs.is_empty() {
             return Ok(true); // a copy has turned up
         }
+
         // A refused pull of an older version leaves that version in the copy's missing set.
         for missing in self.primary.peer_missing.values_mut() {
             for (oid, need) in &needs {
@@ -175,12 +183,14 @@ impl Pg {
                 }
             }
         }
+
         // What is left of the family must be here first. A shard must be at its member, too, for nobody can
         // give that the change afterwards.
         let at_members = self.primary.members.iter().filter_map(|peer| self.primary.peer_missing.get(peer));
         let mut lacked = at_members.flat_map(|missing| missing.family(head)).map(|(oid, _)| oid);
         let lacks_shards = self.backend.striping().is_some() && lacked.any(|oid| !needs.contains_key(oid));
         drop(lacked);
+
         if lacks_shards || !needs.keys().all(|oid| self.is_unfound(oid)) {
             self.primary.urgent.insert(head.clone());
             self.kick_recovery(ctx);
@@ -189,11 +199,13 @@ impl Pg {
         if !self.all_probed() {
             return Err(LostError::NotProbed(needs.len()));
         }
+
         let mut fates = BTreeMap::new();
         for (oid, need) in needs {
             let Some(revert) = self.find_older_version(ctx, &oid, need) else { return Ok(false) };
             fates.insert(oid, Fate { need, revert });
         }
+
         self.give_up(ctx, head, &fates).map(|()| true)
     }
 
@@ -202,12 +214,14 @@ impl Pg {
         if self.marking().mode == LostMode::Delete {
             return Some(false);
         }
+
         let ours = self.engine.object_version(&*ctx.store, self.coll, oid).filter(|version| *version < need);
         let mut theirs: Vec<(EVersion, Member)> = (self.primary.peer_missing.iter())
             .filter_map(|(peer, missing)| Some((missing.get(oid)?.have, *peer)))
             .filter(|(have, _)| ours.unwrap_or_default() < *have && *have < need)
             .collect();
         theirs.sort();
+
         while let Some((version, from)) = theirs.pop() {
             if self.marking().pulled.insert((oid.clone(), from)) {
                 self.start_pull(oid, version, from, false);
@@ -215,6 +229,7 @@ impl Pg {
                 return None;
             }
         }
+
         Some(ours.is_some())
     }
 
@@ -227,11 +242,13 @@ impl Pg {
         let failed = |e: &dyn std::fmt::Display| LostError::Store(format!("{head}: {e}"));
         let mut outcome =
             self.with_exec(ctx, |_, exec| family::give_up(exec, head, fates)).map_err(|e| failed(&e))?;
+
         // Members may lack any part of the family, so they take the entries alone and recover the rest.
         outcome.log_only = ctx.level() >= StorageLevel::V2 && self.backend.striping().is_none();
         if ctx.level() < StorageLevel::V2 && !outcome.entries.iter().all(LogEntry::is_delete) {
             return Err(LostError::NeedsLevel);
         }
+
         let entries = outcome.entries.clone();
         let missing_before =
             self.missing.family(head).map(|(o, i)| (o.clone(), i.clone())).collect::<Vec<_>>();
@@ -241,6 +258,7 @@ impl Pg {
             meta.missing_gone(oid);
         }
         meta.into_txn(self.pgid, &mut outcome.txn);
+
         // The sizes of lost objects may not be known.
         self.info.counters.invalid |= ctx.level() >= StorageLevel::V2;
         let targets = self.restart_backfills(ctx);
@@ -249,6 +267,7 @@ impl Pg {
             self.complete_to();
             return Err(failed(&e));
         }
+
         let p = &mut self.primary;
         for (peer, missing) in &mut p.peer_missing {
             if self.backend.striping().is_some() && p.members.contains(peer) {
@@ -259,16 +278,19 @@ impl Pg {
                 merge::add_new(entries.iter(), targets.get(peer).unwrap_or(&HObject::MAX), missing);
             }
         }
+
         for oid in fates.keys() {
             p.unfound.remove(oid);
             p.bad_sources.remove(oid);
         }
+
         for (oid, fate) in fates {
             let reverted = fate.revert && entries.iter().any(|e| e.oid == *oid && !e.is_delete());
             let what = if reverted { "reverted to an older version" } else { "deleted" };
             let text = format!("pg {}: {oid} {} is lost, and was {what}", self.pgid, fate.need);
             ctx.out.push(PgEffect::ClusterLog { error: false, text });
         }
+
         let version = self.info.last_update;
         let marking = self.marking();
         (marking.count, marking.version) = (marking.count + fates.len(), version);
@@ -286,6 +308,7 @@ impl Pg {
             }
             filled.insert(peer, self.primary.backfills[&peer].started.clone());
         }
+
         filled
     }
 
@@ -315,6 +338,7 @@ impl Pg {
         if !has_served || planted!(self.cfg, KeepOldIncarnation) {
             return;
         }
+
         let is_old = |info: &PgInfo| {
             let newest = info.last_update.epoch.max(info.last_epoch_started);
             !info.is_empty() && newest < created && !info.last_backfill.is_min()
@@ -322,6 +346,7 @@ impl Pg {
         for info in self.primary.peer_info.values_mut().filter(|info| is_old(info)) {
             info.last_backfill = HObject::MIN;
         }
+
         if is_old(&self.info) {
             self.info.last_backfill = HObject::MIN;
             self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
@@ -340,10 +365,12 @@ impl Pg {
         if planted!(self.cfg, MemberIgnoresLost) {
             return;
         }
+
         for oid in merge::add_new(entries.iter(), &self.info.last_backfill, &mut self.missing) {
             self.remove_object(ctx, &oid, txn);
             meta.missing_gone(&oid);
         }
+
         for entry in entries.iter().filter(|e| e.changes_object()) {
             if let Some(item) = self.missing.get(&entry.oid) {
                 meta.missing_set(&entry.oid, item);

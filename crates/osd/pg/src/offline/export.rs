@@ -57,10 +57,12 @@ pub fn export(
     let mut writer = ExportWriter::new(out, header)?;
     let coll = CollId::Pg(pg.info.pgid);
     let mut missing = pg.missing.clone();
+
     // Without them, a shard that is ahead of the others could give nothing of its last changes' objects.
     for oid in objects_in_pool(store, pg.info.pgid, undo::POOL).map_err(ExportError::List)? {
         export_object(store, coll, &oid, &mut writer, &mut false)?;
     }
+
     for oid in Objects::new(store, pg.info.pgid) {
         let oid = oid.map_err(ExportError::List)?;
         let mut started = false;
@@ -71,8 +73,10 @@ pub fn export(
                 if started {
                     writer.write(&Record::Abandon)?;
                 }
+
                 let stored = attr::<ObjectInfo>(store, coll, &oid, OI_ATTR).map(|info| info.version);
                 let need = missing.get(&oid).map(|item| item.need).or(stored).or(pg.log.newest_of(&oid));
+
                 // No copy has the oldest version, so an object whose version is not known stays unfound.
                 missing.set(
                     oid,
@@ -82,15 +86,19 @@ pub fn export(
             Err(e) => return Err(e),
         }
     }
+
     for entries in pg.log.entries().cloned().collect::<Vec<_>>().chunks(CHUNK_ITEMS) {
         writer.write(&Record::Log(entries.to_vec()))?;
     }
+
     for dups in pg.log.dups().cloned().collect::<Vec<_>>().chunks(CHUNK_ITEMS) {
         writer.write(&Record::Dups(dups.to_vec()))?;
     }
+
     for (oid, item) in missing.iter() {
         writer.write(&Record::Missing(oid.clone(), item.clone()))?;
     }
+
     Ok(writer.write(&Record::End)?)
 }
 
@@ -132,6 +140,7 @@ fn export_object(
             taken += (key.len() + value.len()) as u64;
             fits
         });
+
         let Some((last, _)) = pairs.last() else { return Ok(bytes) };
         after = Some(last.clone());
         writer.write(&Record::Omap(pairs))?;

@@ -130,6 +130,7 @@ impl Encode for Record {
             e.u8(tag);
             e.put(body);
         }
+
         match self {
             Record::Object(start) => tagged(e, 1, start),
             Record::Data(offset, data) => {
@@ -219,15 +220,18 @@ impl<R: Read> ExportReader<R> {
         if !MAGIC.starts_with(&magic) {
             return Err(FormatError::Foreign);
         }
+
         match frames.u32()? {
             VERSION => {}
             other => return Err(FormatError::Version(other)),
         }
+
         let header: Header = frames.next()?;
         let pg = header.info.pgid.pg;
         if pg.pool.0 < 0 || pg.seed >= header.pg_num || header.info.dne() {
             return Err(frames.malformed(format!("pg {pg} does not exist")));
         }
+
         Ok(ExportReader { frames, log_head: header.info.log_tail, header, object: None })
     }
 
@@ -303,11 +307,13 @@ impl<R: Read> Frames<R> {
         if self.u32()? != crc32c::crc32c(&len.to_le_bytes()) {
             return Err(FormatError::Checksum(self.start));
         }
+
         let body = self.up_to(len.into())?;
         self.crc = crc32c::crc32c_append(self.crc, &body);
         if self.u32()? != self.crc {
             return Err(FormatError::Checksum(self.start));
         }
+
         denc::from_bytes_exact(&Bytes::from(body)).map_err(|e| self.malformed(e.to_string()))
     }
 

@@ -43,6 +43,7 @@ impl Import {
             TxnOp::Touch { coll, oid: meta_object(pgid) },
             TxnOp::SetAttr { coll, oid: meta_object(pgid), name, value: Bytes::new() },
         ];
+
         let (entries, dups, missing) = Default::default();
         (Import { header, coll, object: None, entries, dups, missing }, ops.into())
     }
@@ -82,12 +83,15 @@ impl Import {
         if start.size > 0 {
             txn.push(TxnOp::Truncate { coll, oid: oid.clone(), size: start.size });
         }
+
         for (name, value) in start.attrs {
             txn.push(TxnOp::SetAttr { coll, oid: oid.clone(), name, value });
         }
+
         if !start.omap_header.is_empty() {
             txn.push(TxnOp::OmapSetHeader { coll, oid: oid.clone(), header: start.omap_header });
         }
+
         self.object = Some((oid, start.snaps));
     }
 
@@ -112,11 +116,13 @@ impl Import {
             past,
             missing: std::mem::take(&mut self.missing),
         };
+
         if pg.missing.is_empty() {
             pg.info.last_complete = pg.info.last_update;
         } else if !pg.info.has_missing() {
             pg.info.last_complete = types::EVersion::ZERO;
         }
+
         let mut meta = MetaDelta::default();
         meta.log_diff(&PgLog::default(), &pg.log);
         meta.missing_diff(&Missing::default(), &pg.missing);

@@ -44,6 +44,7 @@ impl StoredPg {
         if rest.log.head() != stored.info.last_update {
             return Err(PgError::BadMeta(pgid));
         }
+
         let placement = stored.placement();
         let epoch = stored.epoch;
         let info = stored.info;
@@ -72,6 +73,7 @@ impl StoredPg {
         self.info.last_epoch_started = epoch;
         self.info.history.last_epoch_started = epoch;
         self.past.clear();
+
         let mut txn = Transaction::new();
         self.save(MetaDelta::default(), &mut txn);
         txn
@@ -139,6 +141,7 @@ impl Iterator for Objects<'_> {
             if let Some(oid) = self.page.find(|oid| persist::is_user_object(self.pgid, oid)) {
                 return Some(Ok(oid));
             }
+
             let mut page = match self.store.list(CollId::Pg(self.pgid), &self.next.take()?, Self::PAGE + 1) {
                 Ok(page) => page,
                 Err(e) => return Some(Err(e)),
@@ -146,6 +149,7 @@ impl Iterator for Objects<'_> {
             if page.len() > Self::PAGE {
                 self.next = page.pop();
             }
+
             self.page = page.into_iter();
         }
     }

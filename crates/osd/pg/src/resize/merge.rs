@@ -59,14 +59,17 @@ impl Pg {
             }
             _ => return MergeReadiness::Soon,
         }
+
         let moves = !p.backfill_targets.is_empty() || p.wanted_acting.is_some();
         if moves || self.acting().count() < self.size() {
             return MergeReadiness::Refused;
         }
+
         let older_may_serve = p.serving.waiting && mono < p.serving.wait_until;
         if older_may_serve || self.any_missing() || !self.pending.is_empty() {
             return MergeReadiness::Soon;
         }
+
         MergeReadiness::Ready(ReadyToMerge {
             version: self.info.last_update,
             last_epoch_started: self.info.history.last_epoch_started,
@@ -137,16 +140,19 @@ impl Pg {
         dups.sort_by_key(|d| (d.version, d.reqid));
         dups.dedup_by_key(|d| (d.version, d.reqid));
         self.log = PgLog::from_parts(head, Vec::new(), dups);
+
         // Objects that were found damaged since the PGs were ready.
         for (oid, item) in a.missing.iter().chain(b.missing.iter()) {
             self.missing.set(oid.clone(), item.clone());
         }
+
         let info = &mut self.info;
         let a = &a.info;
         let b = &b.info;
         (info.last_update, info.log_tail) = (head, head);
         info.last_user_version = a.last_user_version.max(b.last_user_version);
         info.last_epoch_started = info.history.last_epoch_started;
+
         info.last_interval_started = info.history.last_interval_started;
         info.counters = a.counters.clone();
         info.counters.add(&b.counters);

@@ -47,6 +47,7 @@ impl Pg {
         if pieces.is_empty() {
             return Ok(());
         }
+
         let ops: Vec<TxnOp> = pieces.into_iter().map(|oid| TxnOp::Remove { coll: self.coll, oid }).collect();
         self.try_queue(ctx, ops.into(), MetaDelta::default(), Vec::new())
     }
@@ -68,6 +69,7 @@ impl Pg {
         meta.missing_diff(&Missing::default(), &self.missing);
         meta.past(&self.past);
         meta.info(self.map.epoch(), &self.info, &self.placement);
+
         let mut keys = Transaction::new();
         meta.into_txn(self.pgid, &mut keys);
         txn.ops.extend(keys.ops.into_iter().map(|op| match op {

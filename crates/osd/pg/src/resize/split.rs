@@ -30,6 +30,7 @@ impl Pg {
         let pg_num = map.pool(self.pgid.pg.pool).map_or(1, |p| p.pg_num);
         let span = |init: &PgInit| 1u64 << (32 - split_bits(init.pgid.pg.seed, pg_num));
         let whole = parts.iter().map(span).sum();
+
         let mut given = 0;
         let mut pgs = Vec::new();
         for init in parts {
@@ -40,6 +41,7 @@ impl Pg {
             part.take_resizing_map(map.clone());
             pgs.push(part);
         }
+
         let (parent, children) = pgs.split_first_mut().expect("the PG itself is a part");
         let mut txn = Transaction::new();
         for child in children.iter() {
@@ -51,6 +53,7 @@ impl Pg {
             let (coll, bits) = half_of(child.pgid);
             txn.push(TxnOp::SplitColl { coll, child: child.coll, bits });
         }
+
         parent.write_meta_object(parent.coll, &mut txn);
         parent.try_queue(ctx, txn, MetaDelta::default(), Vec::new())?;
         Ok(pgs)
@@ -65,12 +68,15 @@ impl Pg {
         if planted!(self.cfg, SplitForgetsRequests) {
             part.log = restrict(&self.log, self.needless_log(), |_| false);
         }
+
         for (oid, item) in self.missing.iter().filter(|(oid, _)| owns(oid.hash)) {
             part.missing.set(oid.clone(), item.clone());
         }
+
         if planted!(self.cfg, SplitForgetsMissing) {
             part.missing.clear();
         }
+
         part.info.pgid = pgid;
         part.info.log_tail = part.log.tail();
         part.complete_to();
@@ -110,6 +116,7 @@ pub(super) fn restrict(log: &PgLog, trim_to: EVersion, owns: impl Fn(u32) -> boo
             entries.push(LogEntry { kind: EntryKind::Error, version: e.version, ..LogEntry::default() });
         }
     }
+
     PgLog::from_parts(tail, entries, dups)
 }
 

@@ -16,15 +16,18 @@ fn the_shares_of_counters_add_up() {
         assert!(part.invalid);
         sum.add(&part);
     }
+
     assert_eq!(PgCounters { invalid: false, ..sum }, all);
 }
 
 fn object(hash: u32) -> HObject {
     HObject { name: "o".into(), hash, pool: PoolId(1), ..HObject::MIN }
 }
+
 fn request(version: u64) -> ReqId {
     ReqId { tid: version, ..ReqId::default() }
 }
+
 /// Of (epoch, version, hash).
 fn log_of(entries: &[(u32, u64, u32)]) -> PgLog {
     let entry = |&(epoch, version, hash): &(u32, u64, u32)| LogEntry {

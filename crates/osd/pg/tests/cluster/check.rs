@@ -19,6 +19,7 @@ pub enum ClientRequest {
 pub fn token(t: u64) -> [u8; 8] {
     t.to_be_bytes()
 }
+
 pub fn tokens(data: &Bytes) -> Vec<u64> {
     assert_eq!(data.len() % 8, 0, "a torn token");
     data.chunks(8).map(|c| u64::from_be_bytes(c.try_into().unwrap())).collect()
@@ -39,12 +40,14 @@ struct Obj {
     issued: Vec<u64>,
     written: bool,
 }
+
 #[derive(Default)]
 pub struct Checker {
     objs: BTreeMap<String, Obj>,
     pub acked: u64,
     pub reads: u64,
 }
+
 /// What was known when a request was made.
 #[derive(Clone, Debug, Default)]
 pub struct Before {
@@ -52,6 +55,7 @@ pub struct Before {
     prefix: Vec<u64>,
     acked: Vec<u64>,
 }
+
 impl Checker {
     pub fn submit(&mut self, name: &str, request: &ClientRequest) -> Before {
         let o = self.objs.entry(name.to_owned()).or_default();
@@ -60,8 +64,10 @@ impl Checker {
             ClientRequest::Delete => o.deletes_open += 1,
             ClientRequest::Read => {}
         }
+
         Before { floor: o.floor, prefix: o.seen.clone(), acked: o.acked.clone() }
     }
+
     pub fn answer(
         &mut self,
         name: &str,
@@ -91,6 +97,7 @@ impl Checker {
             ClientRequest::Delete => {
                 o.deletes_open -= 1;
                 assert!(result == 0 || result == -2, "{name}: delete {result}");
+
                 if result == 0 {
                     assert!(version > b.floor, "{name}: delete at {version}, {} was known", b.floor);
                     o.deleted_at = o.deleted_at.max(version);
@@ -112,24 +119,29 @@ impl Checker {
                     return;
                 }
                 assert!(result >= 0, "{name}: read {result}");
+
                 let got = tokens(data);
                 assert!(version >= b.floor, "{name}: stale read of {version}, {} was known", b.floor);
                 for t in &got {
                     assert!(o.issued.contains(t), "{name}: {t} was never written");
                 }
+
                 if name.starts_with('a') {
                     assert!(
                         got.starts_with(&b.prefix),
                         "{name}: {got:?} lacks what was seen: {:?}",
                         b.prefix
                     );
+
                     for t in &b.acked {
                         assert!(got.contains(t), "{name}: acknowledged {t} is lost: {got:?}");
                     }
+
                     let mut once = got.clone();
                     once.sort_unstable();
                     once.dedup();
                     assert_eq!(once.len(), got.len(), "{name}: an append happened twice: {got:?}");
+
                     if got.len() > o.seen.len() {
                         assert!(got.starts_with(&o.seen), "{name}: two histories: {got:?} {:?}", o.seen);
                         o.seen = got;
@@ -138,14 +150,17 @@ impl Checker {
                     assert!(got.windows(2).all(|w| w[0] == w[1]), "{name}: torn write: {got:?}");
                     Self::content(o, name, version, got[0]);
                 }
+
                 o.floor = o.floor.max(version);
             }
         }
     }
+
     fn content(o: &mut Obj, name: &str, version: u64, t: u64) {
         let was = o.at.insert(version, t);
         assert!(was.is_none_or(|w| w == t), "{name}: version {version} is {was:?} and {t}");
     }
+
     /// The object was not there: someone must have deleted it since what was known.
     fn absent(o: &Obj, name: &str, b: &Before) {
         let never = b.floor == 0;
@@ -156,6 +171,7 @@ impl Checker {
         );
     }
 }
+
 impl Obj {
     /// A delete that answered ENOENT may have happened at any time before: counted as open by then.
     fn unknown_delete(&self) -> bool {

@@ -22,6 +22,7 @@ fn run(seed: u64, opts: Opts) {
         }
     }
 }
+
 /// `PG_SEED=n` runs that one seed; `PG_SEEDS=n` sets how many.
 fn seeds(default: u64) -> std::ops::Range<u64> {
     let var = |n: &str| std::env::var(n).ok().and_then(|v| v.parse().ok());
@@ -37,36 +38,42 @@ fn one_osd_serves_and_survives_restarts() {
         run(s, Opts { osds: 1, size: 1, min_size: 1, chaos: 2, ..Opts::default() });
     }
 }
+
 #[test]
 fn three_healthy_replicas_serve() {
     for s in seeds(40) {
         run(s, Opts { chaos: 0, ..Opts::default() });
     }
 }
+
 #[test]
 fn crashes_lose_no_acknowledged_write() {
     for s in seeds(100) {
         run(s, Opts::default());
     }
 }
+
 #[test]
 fn short_logs_make_backfill_do_the_same() {
     for s in seeds(100) {
         run(s, Opts { log_max: 8, ..Opts::default() });
     }
 }
+
 #[test]
 fn remapping_moves_all_data() {
     for s in seeds(100) {
         run(s, Opts { osds: 6, remap: true, log_max: if s % 2 == 0 { 8 } else { 500 }, ..Opts::default() });
     }
 }
+
 #[test]
 fn min_size_one_is_as_safe_while_disks_keep_their_word() {
     for s in seeds(100) {
         run(s, Opts { min_size: 1, log_max: if s % 2 == 0 { 12 } else { 500 }, ..Opts::default() });
     }
 }
+
 #[test]
 fn damaged_copies_are_never_served() {
     for s in seeds(60) {
@@ -88,6 +95,7 @@ fn reads_that_wait_for_the_device_change_no_answer() {
         );
     }
 }
+
 #[test]
 fn logs_outlive_the_rise_of_the_format_level() {
     for s in seeds(20) {
@@ -143,10 +151,12 @@ fn planted_bugs_are_found() {
             };
             std::panic::catch_unwind(|| Sim::new(*s, o).run()).is_err()
         });
+
         eprintln!("{bug:?}: seed {is_found:?}");
         if is_found.is_none() {
             unseen.push(bug);
         }
     }
+
     assert!(unseen.is_empty(), "not seen: {unseen:?}");
 }

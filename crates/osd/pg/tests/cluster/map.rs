@@ -11,6 +11,7 @@ pub struct Osd {
     pub up_thru: Epoch,
     pub lost_at: Epoch,
 }
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Map {
     pub epoch: Epoch,
@@ -25,10 +26,12 @@ pub struct Map {
     pub removed: BTreeSet<SnapId>,
     pub flags: BTreeSet<&'static str>,
 }
+
 impl ClusterMap for Map {
     fn epoch(&self) -> Epoch {
         self.epoch
     }
+
     fn pool(&self, _: PoolId) -> Option<PoolView> {
         Some(PoolView {
             size: self.size,
@@ -38,6 +41,7 @@ impl ClusterMap for Map {
             ..PoolView::default()
         })
     }
+
     fn placement(&self, _: PgId) -> Placement {
         if self.erasure.is_some() {
             let at = |osds: &[OsdId]| -> Vec<OsdId> {
@@ -47,12 +51,14 @@ impl ClusterMap for Map {
                 };
                 (0..self.size as i32).map(|shard| first(shard).copied().unwrap_or(OsdId::NONE)).collect()
             };
+
             let first = |osds: &[OsdId]| osds.iter().copied().find(|o| *o != OsdId::NONE);
             let up = at(&self.crush);
             let temp = at(&self.temp);
             let acting = if first(&temp).is_none() { up.clone() } else { temp };
             return Placement { up_primary: first(&up), up, acting_primary: first(&acting), acting };
         }
+
         // Like CRUSH: takes the first `size` that are up.
         let up: Vec<OsdId> =
             self.crush.iter().copied().filter(|o| self.is_up(*o)).take(self.size as usize).collect();
@@ -60,33 +66,43 @@ impl ClusterMap for Map {
         let acting = if temp.is_empty() { up.clone() } else { temp };
         Placement { up_primary: up.first().copied(), up, acting_primary: acting.first().copied(), acting }
     }
+
     fn exists(&self, _: OsdId) -> bool {
         true
     }
+
     fn is_up(&self, o: OsdId) -> bool {
         self.osds[o.0 as usize].up
     }
+
     fn up_from(&self, o: OsdId) -> Epoch {
         self.osds[o.0 as usize].up_from
     }
+
     fn up_thru(&self, o: OsdId) -> Epoch {
         self.osds[o.0 as usize].up_thru
     }
+
     fn lost_at(&self, o: OsdId) -> Epoch {
         self.osds[o.0 as usize].lost_at
     }
+
     fn no_recover(&self) -> bool {
         self.flags.contains("norecover")
     }
+
     fn no_backfill(&self) -> bool {
         self.flags.contains("nobackfill")
     }
+
     fn no_rebalance(&self) -> bool {
         self.flags.contains("norebalance")
     }
+
     fn cluster_full(&self) -> bool {
         false
     }
+
     fn removed_snaps(&self, _: PoolId) -> BTreeSet<SnapId> {
         self.removed.clone()
     }

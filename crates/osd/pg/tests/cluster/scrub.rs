@@ -49,9 +49,11 @@ fn object(n: u32) -> HObject {
     let name = format!("o{n}").into();
     HObject { name, pool: PoolId(1), snap: SnapId::HEAD, hash: n.reverse_bits(), ..HObject::MIN }
 }
+
 fn contents() -> Bytes {
     vec![7; 10_000].into()
 }
+
 fn init(n: usize) -> PgInit {
     PgInit { pgid: PGID, whoami: OsdId(n as i32), config: PgConfig::default(), limits: Default::default() }
 }
@@ -70,6 +72,7 @@ impl Cluster {
             removed: Default::default(),
             flags: Default::default(),
         };
+
         let (nodes, net) = Default::default();
         let reservations = [1; 3].map(Reservations::new);
         let mut c = Cluster {
@@ -85,6 +88,7 @@ impl Cluster {
             client: 1,
             snapc: Default::default(),
         };
+
         for n in 0..3 {
             let first = Epoch(1);
             let map = Arc::new(c.map.clone());
@@ -98,6 +102,7 @@ impl Cluster {
             c.with(n, |pg, ctx| *pg = Some(Pg::create(init(n), map, history, Vec::new(), ctx)));
             c.event(n, PgEvent::ActMap);
         }
+
         c.settle();
         (0..OBJECTS).for_each(|n| c.submit(object(n), op_flags::WRITE, OsdOp::write_full(contents())));
         c.settle();
@@ -123,6 +128,7 @@ impl Cluster {
                 out: &mut out,
             },
         );
+
         pg.iter().for_each(Pg::check_invariants);
         for effect in out {
             let (peers, epoch, msg) = match effect {
@@ -138,20 +144,25 @@ impl Cluster {
                         PgEffect::StoreFailed(why) => panic!("{why}"),
                         _ => {}
                     }
+
                     continue;
                 }
             };
+
             if !self.map.osds[n].up {
                 continue;
             }
+
             let message =
                 || PgEvent::Message { from: Member::replica(OsdId(n as i32)), epoch, msg: msg.clone() };
             self.net.extend(peers.iter().map(|peer| (peer.osd.0 as usize, message())));
         }
     }
+
     fn event(&mut self, n: usize, event: PgEvent) {
         self.with(n, |pg, ctx| pg.as_mut().unwrap().handle(ctx, event));
     }
+
     /// Commits all, wakes what is due, and delivers one message. False when nothing is left to do.
     fn step(&mut self) -> bool {
         let mut busy = false;
@@ -160,31 +171,38 @@ impl Cluster {
                 self.event(n, PgEvent::Committed(token));
                 busy = true;
             }
+
             while self.reservations[n].next_changed().is_some() {
                 self.event(n, PgEvent::ReservationChanged);
                 busy = true;
             }
+
             for _ in self.nodes[n].scrubs.take_due(self.clock) {
                 self.event(n, PgEvent::Scrub(ScrubEvent::Wake));
                 busy = true;
             }
         }
+
         self.net.pop_front().map(|(n, event)| self.event(n, event)).is_some() || busy
     }
+
     fn steps(&mut self, count: u32) {
         for _ in 0..count {
             self.step();
         }
     }
+
     fn settle(&mut self) {
         while self.step() {}
     }
+
     fn new_interval(&mut self, primary: usize) {
         self.map.crush.swap(0, primary);
         self.map.min_size = 3 - self.map.min_size;
         self.publish_map();
         self.settle();
     }
+
     fn publish_map(&mut self) {
         self.map.epoch = self.map.epoch.next();
         for n in 0..3 {
@@ -192,6 +210,7 @@ impl Cluster {
             self.event(n, PgEvent::ActMap);
         }
     }
+
     /// Publishes the map, and grants each request for a `pg_temp` until none comes.
     fn peer(&mut self) {
         for _ in 0..10 {
@@ -200,16 +219,20 @@ impl Cluster {
             let Some(osds) = self.wanted_temp.take() else { return };
             self.map.temp = osds;
         }
+
         panic!("the acting set does not settle: {:?}", self.log);
     }
+
     /// The OSD loses its memory, and loads its PG.
     fn restart(&mut self, osd: usize) {
         let loaded = Pg::load(init(osd), Arc::new(self.map.clone()), &self.nodes[osd].store).unwrap();
         self.nodes[osd].pg = Some(loaded);
     }
+
     fn primary(&self) -> usize {
         self.map.placement(PGID.pg).acting_primary.unwrap().0 as usize
     }
+
     fn submit(&mut self, oid: HObject, flags: u32, op: OsdOp) {
         self.tid += 1;
         let op = ClientOp {
@@ -234,6 +257,7 @@ impl Cluster {
         request.into_iter().for_each(|kind| self.event(0, PgEvent::Scrub(ScrubEvent::Request(kind))));
         self.event(0, PgEvent::Scrub(ScrubEvent::Start));
     }
+
     /// The scrub's last line in the log.
     fn scrub(&mut self, request: Option<ScrubKind>) -> &str {
         self.start(request);
@@ -241,12 +265,15 @@ impl Cluster {
         assert!(self.nodes.iter().all(|node| node.scrubs.holders().is_empty()), "{:?}", self.log);
         self.log.last().map_or("", String::as_str)
     }
+
     fn pg(&self, n: usize) -> &Pg {
         self.nodes[n].pg.as_ref().unwrap()
     }
+
     fn state(&self, n: usize) -> String {
         state::name(self.pg(n).state_bits())
     }
+
     /// One page of `list-inconsistent-obj`.
     fn list(&mut self, after: &str, max: u64) -> Vec<InconsistentObject> {
         let mut e = denc::Encoder::new(denc::Features::ALL);
@@ -257,29 +284,35 @@ impl Cluster {
             e.put(&SnapId::HEAD);
             e.u64(max);
         });
+
         self.submit(
             meta_object(PGID),
             op_flags::READ | 0x400,
             OsdOp::new(OpCode::SCRUBLS).with_data(e.finish()),
         );
+
         let reply = self.replies.pop().unwrap();
         let mut d = denc::Decoder::new(&reply.outputs[0].1);
         let (_, page): (u32, Vec<Bytes>) = d.open("scrub_ls_result_t", 1).unwrap().1.get().unwrap();
         page.iter().map(|found| denc::from_bytes(found).unwrap()).collect()
     }
+
     fn rot(&mut self, n: u32, osds: &[usize]) {
         for osd in osds {
             self.nodes[*osd].store.bad.insert(object(n));
         }
     }
+
     /// Changes one copy behind the PG's back.
     fn tamper(&mut self, osd: usize, op: TxnOp) {
         self.nodes[osd].store.queue(vec![op].into(), CommitToken(0)).unwrap();
         self.nodes[osd].store.commit_one();
     }
+
     fn is_whole(&self, n: u32) -> bool {
         self.nodes.iter().all(|node| node.store.read(COLL, &object(n), 0, 1 << 20) == Ok(contents()))
     }
+
     fn repairs(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.scrubs.shards_repaired).collect()
     }
@@ -320,6 +353,7 @@ fn an_object_without_a_good_copy_stays_as_it_is_and_the_errors_outlive_the_prima
     c.tamper(1, overwrite(2));
     assert_eq!(c.scrub(Some(ScrubKind::Repair)), "1.0 repair 5 errors, 0 fixed");
     assert!(c.nodes.iter().all(|node| node.store.bad.contains(&object(1))));
+
     let reloaded = Pg::load(init(1), Arc::new(c.map.clone()), &c.nodes[1].store).unwrap();
     assert_eq!(reloaded.scrub_record(), c.pg(0).scrub_record());
     c.new_interval(1);
@@ -334,6 +368,7 @@ fn a_scheduled_scrub_repairs_what_is_certain_up_to_its_limit() {
     c.tamper(1, overwrite(9));
     c.clock += 7 * DAY;
     assert_eq!(c.scrub(None), "1.0 deep-scrub 7 errors, 5 fixed");
+
     c.clock += 2 * DAY;
     assert_eq!(c.scrub(None), "1.0 deep-scrub 2 errors, 1 fixed");
     assert_eq!((c.is_whole(5), c.is_whole(9), c.pg(2).scrub_record().objects_repaired), (true, false, 6));
@@ -344,6 +379,7 @@ fn a_scrub_ends_under_constant_writes_and_counts_exactly() {
     let mut c = Cluster::new();
     c.replies.clear();
     c.start(Some(ScrubKind::Deep));
+
     let mut submitted = 0;
     while c.log.len() < 2 {
         for n in [2, 37, OBJECTS + submitted % 7] {
@@ -353,10 +389,12 @@ fn a_scrub_ends_under_constant_writes_and_counts_exactly() {
                 OsdOp::extent_op(OpCode::APPEND, 0, 1, Bytes::from_static(b"+")),
             );
         }
+
         submitted += 1;
         c.steps(14);
         assert!(submitted < 500, "the scrub starves");
     }
+
     c.settle();
     assert_eq!(c.log, ["1.0 deep-scrub starts", "1.0 deep-scrub ok"]);
     assert_eq!(c.replies.len(), 3 * submitted as usize);
@@ -381,6 +419,7 @@ fn a_new_interval_ends_a_scrub_at_any_step_and_an_operators_request_stays() {
         if c.log.last().is_some_and(|line| line.contains("fixed")) {
             return assert!(steps > 10);
         }
+
         c.new_interval(0);
         assert!(c.nodes.iter().all(|node| node.scrubs.holders().is_empty() && node.scrubs.may_start()));
         assert!(c.scrub(None).starts_with("1.0 repair"), "after {steps} steps: {:?}", c.log);

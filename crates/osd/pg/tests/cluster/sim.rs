@@ -39,6 +39,7 @@ pub struct Opts {
     pub old_format_steps: u64,
     pub erasure: Option<ErasurePool>,
 }
+
 impl Default for Opts {
     fn default() -> Self {
         Opts {
@@ -64,6 +65,7 @@ struct Packet {
     msg: PgMsg,
     to_incarnation: Epoch,
 }
+
 struct Node {
     alive: bool,
     store: CrashStore,
@@ -78,6 +80,7 @@ struct Node {
     held: VecDeque<(OsdId, Epoch, PgMsg)>,
     waiting_ops: VecDeque<Arc<ClientOp>>,
 }
+
 struct Client {
     epoch: Epoch,
     tid: u64,
@@ -103,6 +106,7 @@ pub struct Sim {
     trace: bool,
     jobs: jobs::Jobs,
 }
+
 const PGID: SpgId = SpgId::replicated(PgId::new(1, 0));
 const COLL: CollId = CollId::Pg(PGID);
 
@@ -122,6 +126,7 @@ impl Sim {
             removed: BTreeSet::new(),
             flags: BTreeSet::new(),
         };
+
         let nodes = (0..o.osds)
             .map(|_| Node {
                 alive: true,
@@ -135,6 +140,7 @@ impl Sim {
                 waiting_ops: VecDeque::new(),
             })
             .collect();
+
         let clients = (0..o.clients)
             .map(|_| Client { epoch: Epoch(1), tid: 0, open: Vec::new(), snapc: SnapContext::default() })
             .collect();
@@ -157,19 +163,24 @@ impl Sim {
             o,
         }
     }
+
     fn map(&self, e: Epoch) -> Arc<Map> {
         self.maps[e.0 as usize - 1].clone()
     }
+
     fn member(&self, n: usize) -> Member {
         let shard = self.o.erasure.map_or(PGID.shard, |_| types::ShardId((n % self.o.size as usize) as i8));
         Member { osd: OsdId(n as i32), shard }
     }
+
     fn pgid(&self, n: usize) -> SpgId {
         SpgId { shard: self.member(n).shard, ..PGID }
     }
+
     fn newest(&self) -> Epoch {
         Epoch(self.maps.len() as u32)
     }
+
     fn config(&self) -> PgConfig {
         PgConfig {
             min_log_entries: self.o.log_max / 2,
@@ -181,6 +192,7 @@ impl Sim {
             ..PgConfig::default()
         }
     }
+
     fn init(&self, n: usize) -> PgInit {
         let whoami = OsdId(n as i32);
         PgInit { pgid: self.pgid(n), whoami, config: self.config(), limits: Default::default() }
@@ -204,6 +216,7 @@ impl Sim {
                 waiting_ops: VecDeque::new(),
             },
         );
+
         let mut tokens = node.tokens;
         let mut store = std::mem::take(&mut node.store);
         let rng = &mut self.rng;
@@ -226,17 +239,21 @@ impl Sim {
             };
             f(&mut node, &mut ctx)
         };
+
         node.store = store;
         node.tokens = tokens;
         if let Some(pg) = &node.pg {
             pg.check_invariants();
         }
+
         self.nodes[n] = node;
         for e in out {
             self.effect(n, e);
         }
+
         r
     }
+
     fn event(&mut self, n: usize, ev: PgEvent) {
         self.with_ctx(n, |node, ctx| {
             if let Some(pg) = &mut node.pg {
@@ -245,6 +262,7 @@ impl Sim {
         });
         self.wake_jobs(n);
     }
+
     fn effect(&mut self, n: usize, e: PgEffect) {
         let me = OsdId(n as i32);
         let pgid = self.pgid(n);
@@ -253,16 +271,19 @@ impl Sim {
                 let from = pgid.shard;
                 let pgid = self.pgid(osd.0 as usize);
                 assert_eq!(pgid.shard, shard);
+
                 if self.trace {
                     eprintln!("  {} osd.{n} -> osd.{} e{epoch} {msg:?}", self.now, osd.0);
                 }
                 self.jobs.note_sent(self.now, osd, &msg);
+
                 // Through bytes, as in life.
                 let m =
                     Message::new(&PgMessage { pgid, from, epoch, body: msg.clone() }, denc::Features::ALL);
                 let back: PgMessage = m.decode().unwrap();
                 // Hints for the sender's own store do not travel.
                 assert_eq!(Message::new(&back, denc::Features::ALL), m);
+
                 let msg = back.body;
                 let to_incarnation = self.map(self.nodes[n].epoch).up_from(osd);
                 self.net.entry((n as i32, osd.0)).or_default().push_back(Packet {
@@ -289,6 +310,7 @@ impl Sim {
                         );
                     }
                 }
+
                 if let Some(pg) = self.nodes[n].pg.as_ref().filter(|_| !self.o.corrupt && r.result >= 0) {
                     let acting = members(pgid, &pg.placement().acting).count();
                     assert!(acting >= self.o.min_size as usize, "too few copies serve");
@@ -296,6 +318,7 @@ impl Sim {
                     let undurable = self.nodes[n].store.is_writing(&r.op.oid, r.user_version, since);
                     assert!(!undurable, "{} is answered from a write that a crash would undo", r.op.oid);
                 }
+
                 self.replies.push_back((r.op.session.0 as usize, r));
             }
             PgEffect::RequestUpThru(e) => {
@@ -339,11 +362,13 @@ impl Sim {
             | PgEffect::CopyFrom { .. } => {}
         }
     }
+
     fn next_map(&mut self, n: usize) {
         let e = self.nodes[n].epoch;
         if !self.nodes[n].alive {
             return;
         }
+
         if e >= self.newest() {
             if self.nodes[n].incarnation == Epoch(0)
                 && !self.pending.osds[n].up
@@ -353,6 +378,7 @@ impl Sim {
             }
             return;
         }
+
         // One or several at once, then act.
         let upto = Epoch(e.0 + 1 + self.rng.below(u64::from(self.newest().0 - e.0)) as u32);
         for i in e.0 + 1..=upto.0 {
@@ -366,6 +392,7 @@ impl Sim {
             }
             self.event(n, PgEvent::AdvMap(m));
         }
+
         let m = self.map(self.nodes[n].epoch);
         let incarnation = self.nodes[n].incarnation;
         if incarnation != Epoch(0) && !m.is_up(OsdId(n as i32)) {
@@ -373,6 +400,7 @@ impl Sim {
             self.nodes[n].incarnation = Epoch(0);
             self.nodes[n].min_incarnation = self.newest().next();
         }
+
         if self.nodes[n].incarnation != Epoch(0) {
             self.event(n, PgEvent::ActMap);
             for (from, epoch, msg) in std::mem::take(&mut self.nodes[n].held) {
@@ -383,19 +411,23 @@ impl Sim {
             }
         }
     }
+
     fn boot(&mut self, n: usize) {
         let e = self.pending.epoch.next();
         self.pending.osds[n].up = true;
         self.pending.osds[n].up_from = e.max(self.newest().next());
     }
+
     fn deliver(&mut self, from: OsdId, n: usize, epoch: Epoch, msg: PgMsg) {
         if self.trace {
             eprintln!("  {} osd.{n} <- osd.{} e{epoch} {}", self.now, from.0, msg.name());
         }
+
         let from = self.member(from.0 as usize);
         if self.nodes[n].pg.is_some() {
             return self.event(n, PgEvent::Message { from, epoch, msg });
         }
+
         let m = self.map(self.nodes[n].epoch);
         let no_leases = (&Leases::off(), std::time::Duration::ZERO);
         match absent::answer(self.pgid(n), OsdId(n as i32), from, epoch, &msg, m.as_ref(), no_leases) {
@@ -411,28 +443,35 @@ impl Sim {
             }
         }
     }
+
     fn create(&mut self, n: usize, history: PgHistory, past: Vec<PastInterval>, from: Epoch) {
         let init = self.init(n);
         let map: Arc<dyn ClusterMap> = self.map(from);
+
         // An earlier copy's removal may not be durable yet.
         self.with_ctx(n, |node, ctx| {
             node.pg = Some(Pg::create(init, map, history, past, ctx));
         });
+
         for i in from.0 + 1..=self.nodes[n].epoch.0 {
             let m = self.map(Epoch(i));
             self.event(n, PgEvent::AdvMap(m));
         }
+
         self.event(n, PgEvent::ActMap);
     }
+
     fn crash(&mut self, n: usize) {
         self.compare_with_store(n);
         if self.trace {
             eprintln!("{} crash osd.{n}", self.now);
         }
+
         let some = self.rng.below(4);
         for _ in 0..some {
             self.commit_silently(n);
         }
+
         let node = &mut self.nodes[n];
         node.alive = false;
         node.pg = None;
@@ -441,6 +480,7 @@ impl Sim {
         node.waiting_ops.clear();
         node.store.crash();
         self.jobs.restart(n);
+
         for ((from, to), q) in &mut self.net {
             if *to == n as i32 {
                 q.clear();
@@ -449,20 +489,24 @@ impl Sim {
                 q.truncate(keep);
             }
         }
+
         for ((_, to), q) in &mut self.to_osd {
             if *to == n as i32 {
                 q.clear();
             }
         }
     }
+
     /// Durable, but nobody hears of it any more.
     fn commit_silently(&mut self, n: usize) {
         self.nodes[n].store.commit_one();
     }
+
     fn restart(&mut self, n: usize) {
         if self.trace {
             eprintln!("{} restart osd.{n}", self.now);
         }
+
         let ours = self.nodes[n].store.collections().contains(&CollId::Pg(self.pgid(n)));
         if ours {
             let epoch = stored_epoch(&self.nodes[n].store, self.pgid(n)).unwrap();
@@ -472,6 +516,7 @@ impl Sim {
             self.nodes[n].epoch = epoch;
             // Up to what the OSD had seen before; more comes from the monitor.
         }
+
         self.nodes[n].alive = true;
         self.nodes[n].incarnation = Epoch(0);
         self.nodes[n].min_incarnation = self.newest().next();
@@ -480,6 +525,7 @@ impl Sim {
             self.pending.osds[n].up = false;
         }
     }
+
     fn publish_map(&mut self) {
         let newest = self.map(self.newest());
         let mut m = self.pending.clone();
@@ -487,12 +533,14 @@ impl Sim {
         if m == *newest {
             return;
         }
+
         m.epoch = newest.epoch.next();
         for o in &mut m.osds {
             if o.up && o.up_from > newest.epoch {
                 o.up_from = m.epoch;
             }
         }
+
         m.temp.retain(|o| m.osds[o.0 as usize].up);
         if self.trace {
             eprintln!("{} map {m:?} {:?}", self.now, m.placement(PGID.pg));
@@ -516,10 +564,12 @@ impl Sim {
             ..HObject::MIN
         }
     }
+
     fn issue(&mut self, c: usize) {
         if !self.issuing || self.clients[c].open.len() >= 3 {
             return;
         }
+
         self.next_token += 1;
         let t = self.next_token;
         let (name, request) = match self.rng.below(10) {
@@ -534,6 +584,7 @@ impl Sim {
         };
         self.issue_op(c, name, request);
     }
+
     fn issue_op(&mut self, c: usize, name: String, request: ClientRequest) {
         if self.rng.chance(30) && name.starts_with('w') {
             self.snap_seq += 1;
@@ -542,6 +593,7 @@ impl Sim {
             self.clients[c].snapc.snaps.insert(0, s);
             self.clients[c].snapc.snaps.truncate(3);
         }
+
         let before = self.check.submit(&name, &request);
         let mut ops = match &request {
             ClientRequest::Append(t) => {
@@ -552,6 +604,7 @@ impl Sim {
             ClientRequest::Delete => vec![OsdOp::new(OpCode::DELETE)],
             ClientRequest::Read => vec![OsdOp::read(0, 0)],
         };
+
         if matches!(request, ClientRequest::Append(_)) && self.o.erasure.is_none() {
             let k = format!("k{}", self.rng.below(300));
             let v = vec![1u8; 60];
@@ -560,8 +613,10 @@ impl Sim {
                 OsdOp::new(OpCode::OMAP_SET_VALS).with_data(denc::to_bytes(&pairs, denc::Features::ALL)),
             );
         }
+
         let cl = &mut self.clients[c];
         cl.tid += 1;
+
         let write = request != ClientRequest::Read;
         let any = if !write && self.rng.chance(200) { op_flags::BALANCE_READS } else { 0 };
         let op = ClientOp {
@@ -578,10 +633,12 @@ impl Sim {
             retry_attempt: 0,
             ops,
         };
+
         let op = Arc::new(op);
         cl.open.push((op.clone(), name, request, before));
         self.send_op(c, op);
     }
+
     fn send_op(&mut self, c: usize, op: Arc<ClientOp>) {
         let m = self.map(self.clients[c].epoch);
         let placement = m.placement(PGID.pg);
@@ -589,17 +646,21 @@ impl Sim {
         if op.accepts_any_copy() && self.o.erasure.is_none() {
             p = placement.acting[self.rng.below(placement.acting.len() as u64) as usize];
         }
+
         let op = Arc::new(ClientOp { epoch: m.epoch, ..(*op).clone() });
         self.to_osd.entry((c, p.0)).or_default().push_back(op);
     }
+
     fn client_map(&mut self, c: usize) {
         let e = self.clients[c].epoch;
         if e >= self.newest() {
             return;
         }
+
         let old = self.map(e);
         let new = self.map(e.next());
         self.clients[c].epoch = e.next();
+
         let pool = |m: &Map| m.pool(PoolId(1));
         let changed = pg::info::is_new_interval(
             &old.placement(PGID.pg),
@@ -607,12 +668,14 @@ impl Sim {
             pool(&old).as_ref(),
             pool(&new).as_ref(),
         );
+
         if changed {
             for (op, ..) in self.clients[c].open.clone() {
                 self.send_op(c, op);
             }
         }
     }
+
     fn client_op(&mut self, n: usize, op: Arc<ClientOp>) {
         // There are no leases here: a replica that lags does not know that it may not answer.
         let lags = self.nodes[n].epoch < self.newest();
@@ -624,28 +687,33 @@ impl Sim {
             self.event(n, PgEvent::ClientOp(op));
         }
     }
+
     /// `EAGAIN`: a new request, without the flag.
     fn resend_to_primary(&mut self, c: usize, tid: u64) {
         let cl = &mut self.clients[c];
         let Some(o) = cl.open.iter_mut().find(|(op, ..)| op.tid == tid) else { return };
         cl.tid += 1;
+
         let reqid = ReqId { tid: cl.tid, ..o.0.reqid };
         let op = ClientOp { tid: cl.tid, reqid, flags: op_flags::READ, ..(*o.0).clone() };
         o.0 = Arc::new(op);
         let op = o.0.clone();
         self.send_op(c, op);
     }
+
     fn take_reply(&mut self) {
         let Some((c, r)) = self.replies.pop_front() else { return };
         if r.result == -11 {
             return self.resend_to_primary(c, r.op.tid);
         }
+
         let cl = &mut self.clients[c];
         let Some(i) = cl.open.iter().position(|(op, ..)| op.tid == r.op.tid) else { return };
         let (_, name, request, before) = cl.open.remove(i);
         if self.trace {
             eprintln!("  {} client {c} {name} {request:?} = {} v{}", self.now, r.result, r.user_version);
         }
+
         let data = r.outputs.first().map(|(_, b)| b.clone()).unwrap_or_default();
         self.check.answer(&name, &request, &before, r.result, r.user_version, &data);
     }
@@ -661,14 +729,17 @@ impl Sim {
             (store.old_format, store.miss_every) = (old_format, self.o.miss_every);
             self.end_a_read(n);
         }
+
         // Messages and commits are the most of what happens.
         for _ in 0..self.rng.below(8) {
             let roll = self.rng.below(73);
             self.act(roll);
         }
+
         let roll = self.rng.below(100);
         self.act(roll);
     }
+
     fn act(&mut self, roll: u64) {
         match roll {
             0..=39 => {
@@ -677,9 +748,11 @@ impl Sim {
                 if full.is_empty() {
                     return;
                 }
+
                 let k = full[self.rng.below(full.len() as u64) as usize];
                 let p = self.net.get_mut(&k).unwrap().pop_front().unwrap();
                 let n = k.1 as usize;
+
                 // A process that has booted but not seen the map that says so has its address in that map
                 // already.
                 let node = &self.nodes[n];
@@ -717,6 +790,7 @@ impl Sim {
                 if full.is_empty() {
                     return;
                 }
+
                 let k = full[self.rng.below(full.len() as u64) as usize];
                 let op = self.to_osd.get_mut(&k).unwrap().pop_front().unwrap();
                 let n = k.1 as usize;
@@ -736,10 +810,12 @@ impl Sim {
             }
         }
     }
+
     fn chaos(&mut self) {
         if self.o.erasure.is_some() && !self.o.corrupt && self.rng.chance(200) {
             return self.cut_power();
         }
+
         let n = self.rng.below(self.nodes.len() as u64) as usize;
         match self.rng.below(10) {
             0..=2 => {
@@ -773,6 +849,7 @@ impl Sim {
                     .unwrap_or_default();
                 let live: Vec<HObject> =
                     live.into_iter().filter(|o| o.pool == PoolId(1) && !o.name.is_empty()).collect();
+
                 // One bad copy at a time, of an object that all have.
                 if self.nodes.iter().all(|n| n.store.bad.is_empty()) && !live.is_empty() && self.is_clean() {
                     let o = live[self.rng.below(live.len() as u64) as usize].clone();
@@ -790,6 +867,7 @@ impl Sim {
             }
         }
     }
+
     fn is_clean(&self) -> bool {
         let m = self.map(self.newest());
         let Some(p) = m.placement(PGID.pg).acting_primary else { return false };
@@ -798,6 +876,7 @@ impl Sim {
             && node.epoch == self.newest()
             && node.pg.as_ref().is_some_and(|pg| pg.state_bits() & state::CLEAN != 0)
     }
+
     fn quiet(&self) -> bool {
         self.is_clean()
             && self.net.values().all(VecDeque::is_empty)
@@ -822,6 +901,7 @@ impl Sim {
         };
         self.create(0, h, Vec::new(), Epoch(1));
     }
+
     fn start(&mut self) {
         self.create_first_copy();
         let mut n = 0;
@@ -831,6 +911,7 @@ impl Sim {
             assert!(n < 20_000, "never became clean at first:\n{}", self.dump());
         }
     }
+
     pub fn run(mut self) -> Checker {
         self.start();
         for _ in 0..self.o.steps {
@@ -839,19 +920,23 @@ impl Sim {
                 self.chaos();
             }
         }
+
         self.heal();
         self.check
     }
+
     fn heal(&mut self) {
         if self.trace {
             eprintln!("{} heal", self.now);
         }
+
         self.issuing = false;
         for n in 0..self.nodes.len() {
             if !self.nodes[n].alive {
                 self.restart(n);
             }
         }
+
         for i in 0..400_000 {
             self.step();
             if self.pending.osds.iter().all(|o| o.up) && i > 200 && self.quiet() {
@@ -861,13 +946,16 @@ impl Sim {
                 panic!("not clean after healing:\n{}", self.dump());
             }
         }
+
         // Everything acknowledged can be read, and all copies are alike.
         for i in 0..4 {
             self.issue_read(format!("a{i}"));
         }
+
         for i in 0..20 {
             self.issue_read(format!("w{i}"));
         }
+
         for i in 0.. {
             self.step();
             if self.quiet() {
@@ -875,13 +963,16 @@ impl Sim {
             }
             assert!(i < 100_000, "reads hang after healing:\n{}", self.dump());
         }
+
         // A damaged copy that nobody read is scrub's business.
         self.nodes.iter_mut().for_each(|n| n.store.bad.clear());
         self.compare();
     }
+
     fn issue_read(&mut self, name: String) {
         self.issue_op(0, name, ClientRequest::Read);
     }
+
     fn compare(&self) {
         let m = self.map(self.newest());
         let acting = m.placement(PGID.pg).acting;
@@ -892,6 +983,7 @@ impl Sim {
             if self.o.erasure.is_some() {
                 got.values_mut().for_each(|(data, ..)| data.clear());
             }
+
             match &first {
                 None => first = Some(got),
                 Some(f) => {
@@ -902,11 +994,13 @@ impl Sim {
                 }
             }
         }
+
         for (n, node) in self.nodes.iter().enumerate() {
             if !acting.contains(&OsdId(n as i32)) {
                 assert!(node.pg.is_none(), "osd.{n} keeps a copy that nobody needs:\n{}", self.dump());
             }
         }
+
         self.check_parity(&acting);
         let p = self.nodes[acting[0].0 as usize].pg.as_ref().unwrap();
         let f = first.unwrap();
@@ -914,9 +1008,11 @@ impl Sim {
             return;
         }
         assert_eq!(p.info().counters.num_objects, f.len() as i64, "object count");
+
         let clones = f.keys().filter(|o| !o.is_head()).count();
         assert_eq!(p.info().counters.num_clones, clones as i64, "clone count");
     }
+
     pub fn dump(&self) -> String {
         let mut s = format!("map {:?}\n", self.map(self.newest()));
         for (i, n) in self.nodes.iter().enumerate() {
@@ -927,6 +1023,7 @@ impl Sim {
                 n.incarnation,
                 n.store.queue.len()
             );
+
             if let Some(pg) = &n.pg {
                 s += &format!(
                     " {:?} {} missing {:?}\n{}",
@@ -936,21 +1033,26 @@ impl Sim {
                     pg.query_json()
                 );
             }
+
             s += "\n";
         }
+
         for ((a, b), q) in &self.net {
             s += &format!("net {a}->{b}: {}\n", q.len());
         }
+
         for (i, c) in self.clients.iter().enumerate() {
             for (op, name, request, _) in &c.open {
                 s += &format!("client {i} e{} waits for {} {name} {request:?}\n", c.epoch, op.tid);
             }
         }
+
         s
     }
 }
 
 type Contents = (Bytes, Vec<(Bytes, Bytes)>, Vec<(Bytes, Bytes)>);
+
 fn contents(s: &CrashStore) -> BTreeMap<HObject, Contents> {
     let coll = s.collections()[0];
     let mut out = BTreeMap::new();
@@ -959,6 +1061,7 @@ fn contents(s: &CrashStore) -> BTreeMap<HObject, Contents> {
             assert!(!o.name.starts_with(b"recovering"), "a piece was left behind: {o}");
             continue;
         }
+
         let size = s.stat(coll, &o).unwrap().size;
         let c = (
             s.read(coll, &o, 0, size).unwrap(),
@@ -967,5 +1070,6 @@ fn contents(s: &CrashStore) -> BTreeMap<HObject, Contents> {
         );
         out.insert(o, c);
     }
+
     out
 }

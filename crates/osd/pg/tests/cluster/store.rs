@@ -32,6 +32,7 @@ pub struct CrashStore {
     /// Fetches that wait for the device.
     pub fetching: RefCell<Vec<Rc<FetchReads>>>,
 }
+
 impl CrashStore {
     /// Makes the oldest queued transaction durable.
     pub fn commit_one(&mut self) -> Option<CommitToken> {
@@ -39,12 +40,14 @@ impl CrashStore {
         self.durable.apply(&txn);
         Some(token)
     }
+
     /// Forgets what was not durable.
     pub fn crash(&mut self) {
         self.queue.clear();
         self.fetching.get_mut().clear();
         self.live = self.durable.clone();
     }
+
     /// True while a client's write of the epoch `since` or later waits, which makes this version of the
     /// object.
     pub fn is_writing(&self, object: &HObject, user_version: u64, since: Epoch) -> bool {
@@ -58,51 +61,63 @@ impl CrashStore {
         };
         self.queue.iter().any(|(_, txn)| txn.ops.iter().any(writes) && txn.ops.iter().any(makes_version))
     }
+
     fn cached(&self, oid: &HObject, part: &[u8]) -> Result<(), StoreError> {
         let mut attempts = self.attempts.borrow_mut();
         let Some((fetch, missed)) = attempts.last_mut().filter(|_| self.miss_every > 0) else {
             return Ok(());
         };
+
         self.reads.set(self.reads.get() + 1);
         let block: Block = (oid.clone(), part.to_vec());
         let held = fetch.reads().held.borrow().iter().any(|h| h.downcast_ref() == Some(&block));
         if held || !self.reads.get().is_multiple_of(self.miss_every) {
             return Ok(());
         }
+
         missed.push(block);
         Err(StoreError::NotCached)
     }
+
     fn check(&self, oid: &HObject) -> Result<(), StoreError> {
         if self.bad.contains(oid) { Err(StoreError::Corrupt { oid: oid.clone(), offset: 0 }) } else { Ok(()) }
     }
 }
+
 impl ObjectStore for CrashStore {
     fn stat(&self, c: CollId, o: &HObject) -> Result<ObjectStat, StoreError> {
         self.cached(o, b"")?;
         self.live.stat(c, o)
     }
+
     fn read(&self, c: CollId, o: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError> {
         self.cached(o, &off.to_be_bytes())?;
         self.check(o)?;
         self.live.read(c, o, off, len)
     }
+
     fn extents(&self, c: CollId, o: &HObject, off: u64, len: u64) -> Result<Vec<(u64, u64)>, StoreError> {
         self.live.extents(c, o, off, len)
     }
+
     fn getattr(&self, c: CollId, o: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.cached(o, b"")?;
         self.live.getattr(c, o, name)
     }
+
     fn getattrs(&self, c: CollId, o: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.live.getattrs(c, o)
     }
+
     fn omap_header(&self, c: CollId, o: &HObject) -> Result<Bytes, StoreError> {
         self.live.omap_header(c, o)
     }
+
     fn omap_get(&self, c: CollId, o: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.cached(o, key)?;
         self.live.omap_get(c, o, key)
     }
+
     fn omap_list(
         &self,
         c: CollId,
@@ -112,12 +127,15 @@ impl ObjectStore for CrashStore {
     ) -> Result<Vec<OmapEntry>, StoreError> {
         self.live.omap_list(c, o, after, max)
     }
+
     fn list(&self, c: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.live.list(c, start, max)
     }
+
     fn begin_attempt(&self, fetch: &Fetch) {
         self.attempts.borrow_mut().push((fetch.clone(), Vec::new()));
     }
+
     fn end_attempt(&self, fetch: &mut Fetch) -> bool {
         let (_, missed) = self.attempts.borrow_mut().pop().expect("an attempt has begun");
         for block in &missed {
@@ -126,23 +144,29 @@ impl ObjectStore for CrashStore {
             reads.in_flight.set(reads.in_flight.get() + 1);
             self.fetching.borrow_mut().push(reads.clone());
         }
+
         missed.is_empty()
     }
+
     fn level(&self) -> StorageLevel {
         if self.old_format { StorageLevel::V1 } else { StorageLevel::V4 }
     }
+
     fn collections(&self) -> Vec<CollId> {
         self.live.collections()
     }
+
     fn statfs(&self) -> StoreStatfs {
         self.space.unwrap_or(StoreStatfs { total: 1 << 40, available: 1 << 39, ..StoreStatfs::default() })
     }
+
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         for op in &txn.ops {
             if let TxnOp::Remove { oid, .. } = op {
                 self.bad.remove(oid);
             }
         }
+
         self.live.apply(&txn);
         self.queue.push_back((token, txn));
         Ok(())

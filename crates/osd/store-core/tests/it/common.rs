@@ -19,6 +19,7 @@ pub struct MObj {
     pub omap: BTreeMap<Bytes, Bytes>,
     pub header: Bytes,
 }
+
 impl MObj {
     fn put(&mut self, off: u64, data: &[u8]) {
         let end = off as usize + data.len();
@@ -32,10 +33,12 @@ impl MObj {
 /// What the store should hold.
 #[derive(Clone, Default)]
 pub struct Model(pub BTreeMap<CollId, BTreeMap<HObject, Rc<MObj>>>);
+
 impl Model {
     fn at(&mut self, c: CollId, o: &HObject) -> &mut MObj {
         Rc::make_mut(self.0.get_mut(&c).unwrap().entry(o.clone()).or_default())
     }
+
     pub fn apply(&mut self, txn: &Transaction) {
         for op in txn.ops.clone() {
             match op {
@@ -95,6 +98,7 @@ impl Model {
             }
         }
     }
+
     /// Compares all that the store answers; `rng` picks how lists are cut.
     pub fn check(&self, s: &dyn ObjectStore, rng: &mut Rng) {
         assert_eq!(s.collections(), self.0.keys().copied().collect::<Vec<_>>());
@@ -112,6 +116,7 @@ impl Model {
                 }
                 start = listed.last().unwrap().clone();
             }
+
             assert_eq!(listed, objects.keys().cloned().collect::<Vec<_>>(), "objects of {coll:?}");
             for (oid, o) in objects {
                 check_object(s, *coll, oid, o, rng);
@@ -133,39 +138,47 @@ fn check_decoded(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj) {
 fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, rng: &mut Rng) {
     check_decoded(s, coll, oid, o);
     assert_eq!(s.stat(coll, oid).unwrap().size, o.data.len() as u64, "size of {oid}");
+
     let all = s.read(coll, oid, 0, u64::MAX).unwrap();
     if all[..] != o.data[..] {
         let at = all.iter().zip(&o.data).position(|(a, b)| a != b);
         panic!("data of {oid} in {coll:?} differs at {at:?}");
     }
+
     let off = rng.below(o.data.len() as u64 + 10);
     let len = rng.below(20_000);
     let end = (off + len).min(o.data.len() as u64);
     let want = o.data.get(off as usize..end.max(off) as usize).unwrap_or(&[]);
     assert_eq!(&s.read(coll, oid, off, len).unwrap()[..], want);
+
     let mut behind = b"head".to_vec();
     let crc = s.read_into(coll, oid, off, len, &mut behind, 0).unwrap();
     assert_eq!((&behind[..4], &behind[4..]), (&b"head"[..], want));
     assert_eq!(crc.filter(|c| *c != crc32c::crc32c(want)), None);
+
     let units = o.data.len() / 4096 * 4096;
     let seed = crc32c::crc32c(&behind);
     let crc = s.read_into(coll, oid, 0, units as u64, &mut behind, seed).unwrap();
     assert_eq!(behind[4 + want.len()..], o.data[..units]);
     assert_eq!(crc, (units >= 64 << 10).then(|| crc32c::crc32c(&behind)));
+
     let mut at = off;
     for (a, n) in s.extents(coll, oid, off, len).unwrap() {
         assert!(a >= at && n > 0 && a + n <= end);
         assert!(o.data[at as usize..a as usize].iter().all(|b| *b == 0), "a hole of {oid} is none");
         at = a + n;
     }
+
     if at < end {
         assert!(o.data[at as usize..end as usize].iter().all(|b| *b == 0));
     }
     assert_eq!(s.getattrs(coll, oid).unwrap(), o.attrs.clone().into_iter().collect::<Vec<_>>());
+
     if let Some((k, v)) = o.attrs.iter().next() {
         assert_eq!(s.getattr(coll, oid, k).unwrap().as_ref(), Some(v));
     }
     assert_eq!(s.omap_header(coll, oid).unwrap(), o.header);
+
     let step = 1 + rng.below(300) as usize;
     let mut pairs: Vec<(Bytes, Bytes)> = Vec::new();
     loop {
@@ -178,6 +191,7 @@ fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, rng:
         }
     }
     assert_eq!(pairs, o.omap.clone().into_iter().collect::<Vec<_>>(), "omap of {oid}");
+
     let key = omap_key(rng);
     assert_eq!(s.omap_get(coll, oid, &key).unwrap().as_ref(), o.omap.get(&key));
 }
@@ -187,12 +201,15 @@ pub fn object(n: u64) -> HObject {
     let hash = (n as u32).wrapping_mul(0x9e37_79b1);
     HObject { name, hash, pool: PoolId(1), snap: SnapId::HEAD, ..HObject::MIN }
 }
+
 pub fn pg(n: u32) -> CollId {
     CollId::Pg(SpgId::replicated(PgId::new(1, n)))
 }
+
 fn omap_key(rng: &mut Rng) -> Bytes {
     Bytes::from(format!("key{:05}", rng.below(400)))
 }
+
 pub fn noise(rng: &mut Rng, n: u64) -> Bytes {
     let mut v = Vec::with_capacity(n as usize + 8);
     while (v.len() as u64) < n {
@@ -201,13 +218,16 @@ pub fn noise(rng: &mut Rng, n: u64) -> Bytes {
     v.truncate(n as usize);
     v.into()
 }
+
 pub fn counter() -> HObject {
     HObject { name: Bytes::from_static(b"counter"), ..HObject::MIN }
 }
+
 pub fn counter_op(n: u64) -> TxnOp {
     let pairs = vec![(Bytes::from_static(b"n"), Bytes::copy_from_slice(&n.to_be_bytes()))];
     TxnOp::OmapSet { coll: CollId::Meta, oid: counter(), pairs }
 }
+
 pub fn counted(s: &dyn ObjectStore) -> u64 {
     match s.omap_get(CollId::Meta, &counter(), b"n") {
         Ok(Some(v)) => u64::from_be_bytes(v[..].try_into().unwrap()),
@@ -311,9 +331,11 @@ pub fn random_txn(rng: &mut Rng, model: &Model) -> Transaction {
             }
             _ => continue,
         };
+
         m.apply(&step);
         t.append(step);
     }
+
     t
 }
 
@@ -372,6 +394,7 @@ impl World {
             config,
             bias: 5,
         };
+
         let mut t = Transaction::new();
         for coll in [CollId::Meta, pg(0), pg(1)] {
             t.push(TxnOp::CreateColl { coll });
@@ -379,6 +402,7 @@ impl World {
         w.queue(t).unwrap();
         w
     }
+
     /// The same at format level 2, with a kernel's cache that has half of all reads.
     pub fn raised(mut self, rng: &mut Rng) -> World {
         self.dev.set_hit_rate(128);
@@ -386,20 +410,24 @@ impl World {
         self.settle(rng);
         self
     }
+
     /// The same at format level 3, with a db device.
     pub fn with_db(mut self, bytes: u64, rng: &mut Rng) -> World {
         self.dev.replace_db(bytes);
         self.store.raise_level(StorageLevel::V3);
         self.raised(rng)
     }
+
     /// As it is for even seeds, and raised for odd ones.
     pub fn at_level_of(self, seed: u64, rng: &mut Rng) -> World {
         if seed.is_multiple_of(2) { self } else { self.raised(rng) }
     }
+
     pub fn checkpoint(&mut self, rng: &mut Rng) {
         self.store.request_checkpoint();
         self.settle(rng);
     }
+
     /// Repeats an attempt until nothing misses, while the devices go on. Answers the number of rounds, too.
     pub fn fetch<T>(&mut self, fetch: &mut Fetch, rng: &mut Rng, reads: impl Fn(&Store) -> T) -> (T, u32) {
         for round in 1.. {
@@ -410,34 +438,42 @@ impl World {
                 assert!(self.step(rng), "a pending fetch has a read in flight");
             }
         }
+
         unreachable!()
     }
+
     pub fn now(&self) -> &Model {
         self.models.last().unwrap()
     }
+
     pub fn queue(&mut self, mut t: Transaction) -> Result<(), StoreError> {
         let n = self.models.len() as u64;
         t.push(counter_op(n));
         t.will_read = n.is_multiple_of(2);
+
         let mut m = self.now().clone();
         m.apply(&t);
         self.store.queue(t, CommitToken(n))?;
         self.models.push(m);
         Ok(())
     }
+
     pub fn poll(&mut self) {
         while let Some(b) = self.store.poll_io() {
             let lane = &mut self.lanes[usize::from(b.lane == Lane::Background)];
             assert!(lane.is_none(), "one batch a lane");
             *lane = Some((b.id, b.steps.into_iter().rev().collect()));
         }
+
         self.reads.extend(std::iter::from_fn(|| self.store.poll_read()));
         while self.store.poll_fetched().is_some() {}
+
         while let Some(t) = self.store.poll_commit() {
             assert_eq!(t.0, self.durable + 1, "commits come in order");
             self.durable = t.0;
         }
     }
+
     /// Runs one step of one lane. False when there is nothing to do.
     pub fn step(&mut self, rng: &mut Rng) -> bool {
         self.poll();
@@ -446,6 +482,7 @@ impl World {
             self.store.handle_read_done(self.dev.read(&request));
             return true;
         }
+
         let first = usize::from(rng.below(10) >= self.bias);
         for lane in [first, 1 - first] {
             let Some((id, steps)) = &mut self.lanes[lane] else { continue };
@@ -457,11 +494,14 @@ impl World {
             }
             return true;
         }
+
         false
     }
+
     pub fn settle(&mut self, rng: &mut Rng) {
         while self.step(rng) {}
     }
+
     /// Opens what a crash here leaves, and checks it.
     pub fn check_crash(&self, rng: &mut Rng) -> (SimDevice, Store, u64) {
         let dev = self.dev.crashed(rng);
@@ -471,6 +511,7 @@ impl World {
         self.models[n as usize].check(&store, rng);
         (dev, store, n)
     }
+
     /// Goes on from a crash.
     pub fn crash(&mut self, rng: &mut Rng) {
         let (dev, store, n) = self.check_crash(rng);

@@ -11,6 +11,7 @@ use store_core::{Dev, IoStep, JournalError, OpenError, ReadDevice, Store, StoreC
 /// One run: `txns` transactions; every device step is followed by a look at what a crash would leave.
 fn run(seed: u64, txns: u64, crash_every_step: bool) {
     let mut rng = Rng::new(seed);
+
     // Small devices reuse units soon; a starved lane lets the other one run far ahead.
     let data_bytes = [14 << 20, 48 << 20, 18 << 20][seed as usize % 3];
     let is_hard_disk = seed % 4 >= 2;
@@ -18,11 +19,13 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
         StoreConfig { in_place_units_per_sec: 8, in_place_units_max: 12, ..small_config().on_hard_disk() };
     let mut w = World::new(data_bytes, 2 << 20, if is_hard_disk { hard_disk } else { small_config() });
     w.bias = [5, 1, 9, 0][seed as usize / 2 % 4];
+
     w = match seed % 4 {
         0 => w,
         3 => w.with_db(4 << 20, &mut rng),
         _ => w.raised(&mut rng),
     };
+
     w.settle(&mut rng);
     let mut done = 0;
     while done < txns {
@@ -60,15 +63,18 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
             _ => w.settle(&mut rng),
         }
     }
+
     w.settle(&mut rng);
     assert_eq!(w.durable + 1, w.models.len() as u64);
     w.now().clone().check(&w.store, &mut rng);
+
     // Two checkpoints release everything that waited; then a mount must count the same space.
     for _ in 0..2 {
         w.store.request_checkpoint();
         w.settle(&mut rng);
     }
     assert!(w.store.is_idle());
+
     w.check_crash(&mut rng);
     let again = Store::open(Box::new(w.dev.crashed(&mut rng)), small_config()).unwrap();
     assert_eq!(again.statfs(), w.store.statfs(), "seed {seed}: space leaked");
@@ -97,6 +103,7 @@ fn after_a_failed_step_the_store_stops_and_the_next_mount_has_all_that_was_durab
         let mut w = World::new(32 << 20, 2 << 20, small_config()).at_level_of(seed, &mut rng);
         w.settle(&mut rng);
         w.dev.fail_at(Some(w.dev.steps() + rng.below(120)));
+
         let mut failed = false;
         for _ in 0..400 {
             let t = random_txn(&mut rng, w.now());
@@ -108,10 +115,12 @@ fn after_a_failed_step_the_store_stops_and_the_next_mount_has_all_that_was_durab
                 }
                 Err(e) => panic!("{e}"),
             }
+
             for _ in 0..rng.below(8) {
                 w.step(&mut rng);
             }
         }
+
         assert!(failed && w.store.failure().is_some());
         assert!(w.store.poll_io().is_none());
         assert!(matches!(
@@ -119,6 +128,7 @@ fn after_a_failed_step_the_store_stops_and_the_next_mount_has_all_that_was_durab
             Err(StoreError::Device(_))
         ));
         assert!(matches!(w.store.queue(Transaction::new(), CommitToken(0)), Err(StoreError::Device(_))));
+
         w.crash(&mut rng);
         let t = random_txn(&mut rng, w.now());
         let _ = w.queue(t);
@@ -135,6 +145,7 @@ fn a_crash_while_mounting_again_and_again_changes_nothing() {
         let _ = w.queue(t);
         w.step(&mut rng);
     }
+
     w.crash(&mut rng);
     for _ in 0..5 {
         let s = Store::open(Box::new(w.dev.clone()), w.config.clone()).unwrap();
@@ -149,6 +160,7 @@ fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
         let mut w = World::new(6 << 20, 1 << 20, small_config()).at_level_of(seed, &mut rng);
         w.bias = 2 + seed % 7;
         w.settle(&mut rng);
+
         for i in 0..150u64 {
             let off = rng.below(60) * 4096;
             let (off, len) =
@@ -160,9 +172,11 @@ fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
                 Ok(()) | Err(StoreError::Full) => {}
                 Err(e) => panic!("{e}"),
             }
+
             if i % 40 == 39 {
                 w.store.request_checkpoint();
             }
+
             for _ in 0..rng.below(9) {
                 w.step(&mut rng);
                 if rng.one_in(4) {
@@ -170,6 +184,7 @@ fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
                 }
             }
         }
+
         w.crash(&mut rng);
     }
 }
@@ -191,26 +206,31 @@ fn a_crash_while_the_level_rises_loses_nothing_and_no_older_program_meets_a_newe
         let mut rng = Rng::new(seed + 900);
         let mut w = World::new(14 << 20, 2 << 20, small_config());
         w.bias = [5, 1, 9][seed as usize % 3];
+
         // The raise meets records in flight, and in some runs a checkpoint.
         for _ in 0..seed * 2 {
             let t = random_txn(&mut rng, w.now());
             w.queue(t).unwrap();
             w.step(&mut rng);
         }
+
         if seed % 2 == 1 {
             w.store.request_checkpoint();
             w.step(&mut rng);
         }
+
         let first_newer = w.models.len() as u64;
         w.store.raise_level(StorageLevel::V2);
         for _ in 0..3 {
             let t = random_txn(&mut rng, w.now());
             w.queue(t).unwrap();
         }
+
         while w.step(&mut rng) {
             let (dev, mut store, count) = w.check_crash(&mut rng);
             let levels = superblock_levels(&dev);
             assert!(count < first_newer || !levels.contains(&1), "seed {seed}: {levels:?}");
+
             if levels.contains(&1) && levels.contains(&2) {
                 cut_short += 1;
                 while let Some(batch) = store.poll_io() {
@@ -219,6 +239,7 @@ fn a_crash_while_the_level_rises_loses_nothing_and_no_older_program_meets_a_newe
                 assert_eq!(superblock_levels(&dev), [2, 2], "seed {seed}: the next mount ends the raise");
             }
         }
+
         assert_eq!(w.durable + 1, w.models.len() as u64);
         w.store.request_checkpoint();
         w.settle(&mut rng);
@@ -226,6 +247,7 @@ fn a_crash_while_the_level_rises_loses_nothing_and_no_older_program_meets_a_newe
         w.store.raise_level(StorageLevel::V1);
         assert_eq!((w.store.level(), superblock_levels(&w.dev)), (StorageLevel::V2, vec![2, 2]));
     }
+
     assert!(cut_short > 0, "no crash fell between the two superblocks");
 }
 
@@ -238,6 +260,7 @@ fn a_newer_superblock_or_journal_record_is_refused_and_not_taken_for_a_torn_one(
         if dev == Dev::Data {
             w.store.raise_level(StorageLevel::NEWEST);
         }
+
         w.settle(&mut rng);
         let mut unit = w.dev.read_at(dev, off, 4096).unwrap().to_vec();
         unit[8..10].copy_from_slice(&newer.to_le_bytes());
@@ -245,6 +268,7 @@ fn a_newer_superblock_or_journal_record_is_refused_and_not_taken_for_a_torn_one(
         w.dev.step(&IoStep::Write { dev, off, bufs: vec![unit.into()], read_soon: false }).unwrap();
         Store::open(Box::new(w.dev.clone()), small_config()).err()
     };
+
     for off in [0, 4096] {
         let refusal = open_with(Dev::Data, off, |unit| {
             let crc = crc32c::crc32c(&unit[..SUPERBLOCK_BODY]);
@@ -253,6 +277,7 @@ fn a_newer_superblock_or_journal_record_is_refused_and_not_taken_for_a_torn_one(
         assert!(matches!(refusal, Some(OpenError::Newer(e)) if e.found == newer), "{refusal:?}");
         assert!(open_with(Dev::Data, off, |_| {}).is_none(), "with a wrong checksum it is torn");
     }
+
     let refusal = open_with(Dev::Journal, 0, |unit| {
         let length = |at: usize| u32::from_le_bytes(unit[at..at + 4].try_into().unwrap()) as usize;
         let end = 64 + length(52) + length(56);

@@ -28,11 +28,13 @@ fn a_full_store_refuses_growth_takes_deletes_and_reopens() {
                     }
                     Err(e) => panic!("{e}"),
                 }
+
                 w.step(&mut rng);
                 if n % 64 == 0 {
                     w.settle(&mut rng);
                 }
             }
+
             assert!(n > 30, "round {round}: only {n} writes fit");
             assert!(w.store.statfs().available < 2 << 20);
             w.crash(&mut rng);
@@ -43,6 +45,7 @@ fn a_full_store_refuses_growth_takes_deletes_and_reopens() {
                     w.step(&mut rng);
                 }
             }
+
             w.settle(&mut rng);
             w.store.request_checkpoint();
             w.settle(&mut rng);
@@ -61,6 +64,7 @@ fn a_bad_unit_is_an_error_there_only_and_a_full_overwrite_heals_it() {
     w.settle(&mut rng);
     w.store.request_checkpoint();
     w.settle(&mut rng);
+
     // Find the unit on the device by its bytes.
     let unit = &data[81920..86016];
     let at = (0..4096u64)
@@ -68,24 +72,30 @@ fn a_bad_unit_is_an_error_there_only_and_a_full_overwrite_heals_it() {
         .find(|off| w.dev.read_at(Dev::Data, *off, 4096).unwrap() == unit)
         .unwrap();
     w.dev.flip_bit(Dev::Data, at + 100);
+
     let read = |w: &World, off, len| w.store.read(pg(0), &object(1), off, len);
     let corrupt = StoreError::Corrupt { oid: object(1), offset: 81920 };
     assert_eq!(read(&w, 0, 300_000), Err(corrupt.clone()));
     assert_eq!(read(&w, 82000, 10), Err(corrupt.clone()));
     assert_eq!(read(&w, 0, 81920).unwrap(), data.slice(..81920));
     assert_eq!(read(&w, 86016, 4096).unwrap(), data.slice(86016..90112));
+
     // A partial overwrite must not make up the rest; it stays bad over checkpoint and mount.
     w.queue(write(1, 81930, noise(&mut rng, 100))).unwrap();
     assert_eq!(read(&w, 82000, 10), Err(corrupt.clone()));
+
     w.settle(&mut rng);
     w.store.request_checkpoint();
     w.settle(&mut rng);
+
     let s = Store::open(Box::new(w.dev.clone()), small_config()).unwrap();
     assert_eq!(s.read(pg(0), &object(1), 82000, 10), Err(corrupt));
     w.queue(write(1, 81920, data.slice(81920..86016))).unwrap();
     assert_eq!(read(&w, 0, 300_000).unwrap(), data);
+
     // A read error of the device is the same to readers.
     w.dev.make_unreadable(at + 4096, 512);
+
     // (The error names the first unit of the run that was being read.)
     assert!(matches!(read(&w, 0, 300_000), Err(StoreError::Corrupt { offset, .. }) if offset <= 86016));
     assert_eq!(read(&w, 86016, 1), Err(StoreError::Corrupt { oid: object(1), offset: 86016 }));
@@ -101,6 +111,7 @@ fn with_records(n: u64, rng: &mut Rng) -> (World, Vec<u64>) {
         w.queue(write(i, 0, noise(rng, 5000))).unwrap();
         w.settle(rng);
     }
+
     (w, at)
 }
 
@@ -112,9 +123,11 @@ fn a_broken_last_record_ends_the_journal_and_one_before_it_is_an_error() {
     assert_eq!(crate::common::counted(&open(&w).unwrap()), 7);
     w.dev.flip_bit(Dev::Journal, at[5] + 4096 + 7);
     assert_eq!(crate::common::counted(&open(&w).unwrap()), 6);
+
     let (w, at) = with_records(6, &mut rng);
     w.dev.flip_bit(Dev::Journal, at[3] + 4096 + 7);
     assert!(matches!(open(&w), Err(OpenError::Journal(JournalError::Lost { seq: 5, later: 6, .. }))));
+
     // A lost header is no better.
     let (w, at) = with_records(6, &mut rng);
     w.dev.flip_bit(Dev::Journal, at[2]);
@@ -130,9 +143,11 @@ fn a_damaged_index_is_an_error_at_mount_or_at_use_never_wrong_data() {
         let _ = w.queue(t);
         w.settle(&mut rng);
     }
+
     w.store.request_checkpoint();
     w.settle(&mut rng);
     let mut errors = 0;
+
     // What is damaged is to be found by use, too.
     let config = StoreConfig { recount: false, ..small_config() };
     for unit in 0..2048u64 {
@@ -141,6 +156,7 @@ fn a_damaged_index_is_an_error_at_mount_or_at_use_never_wrong_data() {
         if !bytes.starts_with(b"LgPg") {
             continue;
         }
+
         dev.flip_bit(Dev::Data, unit * 4096 + rng.below(4096));
         match Store::open(Box::new(dev), config.clone()) {
             Err(_) => errors += 1,
@@ -157,6 +173,7 @@ fn a_damaged_index_is_an_error_at_mount_or_at_use_never_wrong_data() {
             }
         }
     }
+
     assert!(errors > 5);
 }
 
@@ -169,6 +186,7 @@ fn a_transaction_larger_than_the_journal_becomes_durable_by_a_checkpoint() {
     let t = Transaction::from(vec![TxnOp::OmapSet { coll: pg(0), oid: object(1), pairs }]);
     w.queue(t).unwrap();
     w.queue(write(2, 5, noise(&mut rng, 200_000))).unwrap();
+
     while w.step(&mut rng) {
         w.check_crash(&mut rng);
     }
@@ -193,6 +211,7 @@ fn growth_of_the_osds_own_metadata_is_taken_when_data_is_refused() {
             Err(e) => panic!("{e}"),
         }
     }
+
     let oid = crate::common::counter();
     let data = noise(&mut rng, 5000);
     w.queue(Transaction::from(vec![TxnOp::Write { coll: CollId::Meta, oid, off: 0, data }])).unwrap();
@@ -203,6 +222,7 @@ fn growth_of_the_osds_own_metadata_is_taken_when_data_is_refused() {
 #[test]
 fn decoders_take_any_bytes() {
     let mut rng = Rng::new(77);
+
     // Seeds: what is on a real device, then cut and with bytes changed.
     let mut w = World::new(16 << 20, 1 << 20, small_config());
     for _ in 0..60 {
@@ -210,6 +230,7 @@ fn decoders_take_any_bytes() {
         let _ = w.queue(t);
         w.settle(&mut rng);
     }
+
     let mut seeds: Vec<Bytes> = Vec::new();
     for n in 0..300 {
         seeds.push(w.dev.read_at(Dev::Data, n * 4096, 4096).unwrap());
@@ -217,6 +238,7 @@ fn decoders_take_any_bytes() {
             seeds.push(w.dev.read_at(Dev::Journal, n * 4096, 8192).unwrap());
         }
     }
+
     seeds.retain(|s| s.iter().any(|b| *b != 0));
     for f in [fuzz::fuzz_journal_record, fuzz::fuzz_superblock, fuzz::fuzz_page, fuzz::fuzz_values] {
         for s in &seeds {
@@ -230,9 +252,11 @@ fn decoders_take_any_bytes() {
             }
             f(&x);
         }
+
         for n in 0..300 {
             f(&noise(&mut rng, n));
         }
+
         for n in 0..200 {
             f(&seeds[0][..n]);
         }

@@ -13,13 +13,16 @@ const OBJECTS: u64 = 120;
 fn growth(rng: &mut Rng, most: u64) -> Option<Transaction> {
     let len = [200, 4096, 30_000, 100_000, 500_000, 2_000_000][rng.below(6) as usize];
     let off = if rng.one_in(3) { rng.below(3) * 4096 } else { rng.below(9000) };
+
     // Bytes that begin and end inside of units take one more.
     if len + 2 * 4096 > most {
         return None;
     }
+
     let coll = pg(0);
     let oid = object(rng.below(OBJECTS));
     let mut ops = vec![TxnOp::Write { coll, oid: oid.clone(), off, data: noise(rng, len) }];
+
     // With it goes a record, as PGs have them.
     let key = Bytes::from(format!("{:08}", rng.below(3000)));
     ops.push(TxnOp::OmapSet { coll, oid: object(9999), pairs: vec![(key, noise(rng, 250))] });
@@ -42,6 +45,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
         let mut w = World::new(size, 2 * MIB, small_config()).at_level_of(seed + seed / 4, &mut rng);
         w.bias = [5, 1, 9, 0][seed as usize / 4 % 4];
         w.settle(&mut rng);
+
         let mut most_at_first = 0;
         for round in 0..3 {
             // Up to the brim, however the writes fall.
@@ -68,17 +72,20 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
                         w.settle(&mut rng);
                     }
                 }
+
                 step(&mut w, &mut rng);
                 if rng.one_in(300) {
                     w.crash(&mut rng);
                 }
             }
             assert!(writes > 5, "seed {seed}, round {round}: {writes} writes of {taken} bytes in all");
+
             let left = w.store.statfs();
             assert!(left.available < left.total / 8, "seed {seed}, round {round}: {left:?}");
             if rng.one_in(2) {
                 w.crash(&mut rng);
             }
+
             // Small records go on for a while, as peering writes them.
             for i in 0..100u64 {
                 let key = Bytes::from(format!("{:08}", rng.below(3000)));
@@ -87,6 +94,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
                 w.queue(t.into()).unwrap_or_else(|e| panic!("seed {seed}, round {round}, record {i}: {e}"));
                 step(&mut w, &mut rng);
             }
+
             // Deletion helps, at once and from any state.
             for i in 0..OBJECTS {
                 let t = vec![TxnOp::Remove { coll: pg(0), oid: object(i) }];
@@ -96,6 +104,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
                     w.crash(&mut rng);
                 }
             }
+
             w.store.reclaim_space();
             w.settle(&mut rng);
             let now = w.store.statfs().available;
@@ -104,6 +113,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
             }
             assert!(now >= most_at_first / 10 * 9, "seed {seed}, round {round}: {now} of {most_at_first}");
         }
+
         w.now().clone().check(&w.store, &mut rng);
     }
 }
@@ -123,14 +133,17 @@ fn a_careless_writer_is_refused_before_anything_was_applied() {
                 Err(StoreError::Full) => refused += 1,
                 Err(e) => panic!("{e}"),
             }
+
             step(&mut w, &mut rng);
             if n % 700 == 699 {
                 w.crash(&mut rng);
             }
+
             if refused > 200 {
                 break;
             }
         }
+
         assert!(refused > 200);
         w.settle(&mut rng);
         w.now().clone().check(&w.store, &mut rng);
@@ -148,6 +161,7 @@ fn data_with_a_promise_is_taken_from_the_reserve() {
             w.queue(t).unwrap();
             step(&mut w, &mut rng);
         }
+
         w.settle(&mut rng);
         let remaining = w.store.statfs().available;
         for _ in 0..60 {
@@ -155,6 +169,7 @@ fn data_with_a_promise_is_taken_from_the_reserve() {
             let pairs = vec![(key, noise(&mut rng, 250))];
             w.queue(vec![TxnOp::OmapSet { coll: pg(0), oid: object(9999), pairs }].into()).unwrap();
         }
+
         let data = noise(&mut rng, remaining.saturating_sub(8192).max(4096));
         let write = TxnOp::Write { coll: pg(0), oid: object(1), off: 0, data };
         w.queue(Transaction { space_reserved: true, ..vec![write].into() }).unwrap();
@@ -176,6 +191,7 @@ fn a_full_store_deletes_while_it_writes_a_long_log_down() {
             w.store.reclaim_space();
             w.settle(&mut rng);
         }
+
         let pairs = (0..entries).map(|i| (Bytes::from(format!("log{i:05}")), noise(&mut rng, 250))).collect();
         w.queue(vec![TxnOp::OmapSet { coll: pg(0), oid: object(9999), pairs }].into()).unwrap();
         for at in 0..200 {

@@ -28,6 +28,7 @@ fn scattered(rng: &mut Rng) -> World {
     let mut w =
         World::new(64 * MIB, 2 * MIB, StoreConfig { in_place_units_per_sec: 0, ..config }).raised(rng);
     w.queue(write(1, 0, noise(rng, 512 << 10))).unwrap();
+
     for round in 0..3 {
         w.queue(write(2, 0, vec![0; 2 * MIB as usize].into())).unwrap();
         w.queue(write(2, 0, vec![0; 512 << 10].into())).unwrap();
@@ -38,6 +39,7 @@ fn scattered(rng: &mut Rng) -> World {
         w.settle(rng);
         w.checkpoint(rng);
     }
+
     assert!(runs(&w, 1) > 3);
     w
 }
@@ -50,6 +52,7 @@ fn an_idle_disk_puts_a_scattered_object_together_and_a_power_loss_at_any_step_lo
     while w.step(&mut rng) || (w.store.counters().deferred_bytes > 0 && w.step(&mut rng)) {
         w.check_crash(&mut rng);
     }
+
     assert_eq!((runs(&w, 1), w.store.counters().untidy_stretches), (1, 0));
     w.crash(&mut rng);
     assert_eq!(runs(&w, 1), 1);
@@ -61,6 +64,7 @@ fn a_busy_disk_tidies_slowly_what_a_read_finds_after_a_restart() {
     let mut w = scattered(&mut rng);
     w.store = Store::open(Box::new(w.dev.clone()), w.config.clone()).unwrap();
     assert_eq!(w.store.counters().untidy_stretches, 0);
+
     let moved = [(); 3].map(|()| {
         w.store.read(pg(0), &object(1), 0, u64::MAX).unwrap();
         w.store.tick();
@@ -77,6 +81,7 @@ fn tidying_copies_nothing_that_a_clone_shares() {
     let mut rng = Rng::new(3);
     let mut w = scattered(&mut rng);
     w.queue(vec![TxnOp::Clone { coll: pg(0), src: object(1), dst: object(3) }].into()).unwrap();
+
     let before = w.store.locate(pg(0), &object(1)).unwrap().data;
     (0..2).for_each(|_| w.store.tick());
     w.settle(&mut rng);
@@ -88,10 +93,12 @@ fn tidying_copies_nothing_that_a_clone_shares() {
 fn devices_of_page(w: &World, n: u64) -> Vec<Dev> {
     w.store.locate(pg(0), &object(n)).unwrap().index.into_iter().map(|off| resolve(off).0).collect()
 }
+
 fn touch(w: &mut World, rng: &mut Rng) {
     w.queue(write(1, 0, noise(rng, 100))).unwrap();
     w.checkpoint(rng);
 }
+
 fn faults(dev: &SimDevice) -> Vec<store_core::Fault> {
     store_core::fsck(Box::new(dev.clone()), small_config(), true, &mut |_| {}).unwrap()
 }
@@ -104,11 +111,13 @@ fn the_db_device_is_taken_in_at_level_3_and_a_power_loss_at_any_step_loses_nothi
     w.crash(&mut rng);
     touch(&mut w, &mut rng);
     assert_eq!(devices_of_page(&w, 1), [Dev::Data, Dev::Data]);
+
     w.queue(write(1, 0, noise(&mut rng, 100))).unwrap();
     w.store.raise_level(StorageLevel::V3);
     while w.step(&mut rng) {
         (0..4).for_each(|_| drop(w.check_crash(&mut rng)));
     }
+
     touch(&mut w, &mut rng);
     assert_eq!(devices_of_page(&w, 1), [Dev::Db, Dev::Data]);
     assert_eq!(faults(&w.dev), []);
@@ -123,6 +132,7 @@ fn a_full_db_device_leaves_pages_to_the_data_device_until_it_grows() {
         w.queue(vec![TxnOp::OmapSet { coll: pg(0), oid: object(2), pairs }].into()).unwrap();
         w.checkpoint(&mut rng);
     }
+
     let full = w.store.counters();
     assert!(full.db_bytes - full.db_used_bytes < 64 << 10, "{full:?}");
     w.dev.grow_db(8 * MIB);
@@ -140,15 +150,19 @@ fn a_lost_db_device_loses_nothing_and_only_a_blank_one_takes_its_place() {
         w.queue(random_txn(&mut rng, w.now())).unwrap();
         w.settle(&mut rng);
     }
+
     let refusal = |w: &World| Store::open(Box::new(w.dev.clone()), small_config()).err();
     w.dev.replace_db(0);
     assert!(matches!(refusal(&w), Some(OpenError::LostDb(bytes)) if bytes == 8 * MIB));
+
     w.dev.replace_db(4 * MIB);
     assert!(matches!(refusal(&w), Some(OpenError::TooSmall { dev: Dev::Db, .. })));
     w.dev.replace_db(8 * MIB);
+
     let bufs = vec![noise(&mut rng, 4096)];
     w.dev.step(&IoStep::Write { dev: Dev::Db, off: 65_536, bufs, read_soon: false }).unwrap();
     assert!(matches!(refusal(&w), Some(OpenError::ForeignDb)));
+
     w.dev.replace_db(8 * MIB);
     w.crash(&mut rng);
     while w.step(&mut rng) {
@@ -164,10 +178,12 @@ impl ReadDevice for Recorder {
     fn size(&self, dev: Dev) -> u64 {
         self.0.size(dev)
     }
+
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         self.1.borrow_mut().extend((dev == Dev::Data).then_some(off));
         self.0.read_at(dev, off, len)
     }
+
     fn read_cached(
         &self,
         _: Dev,
@@ -191,10 +207,12 @@ fn a_replay_reads_the_index_in_a_few_sweeps() {
         name: "a".into(),
         value: noise(rng, 900),
     };
+
     w.queue((0..800).map(|n| set(n, &mut rng)).collect::<Vec<_>>().into()).unwrap();
     w.checkpoint(&mut rng);
     w.queue((0..200).map(|n| set(4 * n, &mut rng)).collect::<Vec<_>>().into()).unwrap();
     w.settle(&mut rng);
+
     let reads = Rc::<RefCell<Vec<u64>>>::default();
     let store = Store::open(Box::new(Recorder(w.dev.clone(), reads.clone())), config).unwrap();
     let turns = reads.borrow().windows(2).filter(|pair| pair[1] < pair[0]).count();

@@ -19,6 +19,7 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
         if round == 6 {
             w = w.raised(&mut rng);
         }
+
         for part in 0..6 {
             let coll = pg((part % 2) as u32);
             let oid = object(part);
@@ -31,6 +32,7 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
                     })
                     .collect();
                 t.push(TxnOp::OmapSet { coll, oid, pairs });
+
                 for _ in 0..60 {
                     let oid = object(100 + rng.below(3000));
                     let value = noise(&mut rng, 150);
@@ -40,17 +42,21 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
                 let first = rng.below(30_000);
                 let last = key(first + rng.below(6000));
                 t.push(TxnOp::OmapRmRange { coll, oid: oid.clone(), first: key(first), last });
+
                 let keys = (0..200).map(|_| key(rng.below(30_000))).collect();
                 t.push(TxnOp::OmapRm { coll, oid: oid.clone(), keys });
                 if round == 20 && part == 3 {
                     t.push(TxnOp::Remove { coll, oid });
                 }
+
                 for _ in 0..150 {
                     t.push(TxnOp::Remove { coll, oid: object(100 + rng.below(3000)) });
                 }
             }
+
             w.queue(t).unwrap();
         }
+
         w.settle(&mut rng);
         if round % 3 == 2 {
             for _ in 0..2 {
@@ -63,6 +69,7 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
             assert_eq!(w.store.statfs(), before, "round {round}");
         }
     }
+
     // All gone: the index shrinks to next to nothing.
     let all = [0, 1].map(|p| TxnOp::RemoveColl { coll: pg(p) });
     w.queue(all.to_vec().into()).unwrap();
@@ -70,6 +77,7 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
         w.store.request_checkpoint();
         w.settle(&mut rng);
     }
+
     let left = w.store.statfs();
     assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 120_000, "{left:?}");
     w.crash(&mut rng);
@@ -88,6 +96,7 @@ fn decoded_xattrs_are_kept_until_these_or_the_name_change() {
         w.queue(Transaction { ops: vec![op, touch], ..Transaction::new() }).unwrap();
         w.store.decoded(coll, &oid).is_some()
     };
+
     assert!(survives(TxnOp::Touch { coll, oid: object(2) }));
     assert!(!survives(TxnOp::SetAttr { coll, oid: oid.clone(), name: name.clone(), value: "new".into() }));
     assert!(!survives(TxnOp::RmAttr { coll, oid: oid.clone(), name }));

@@ -33,5 +33,6 @@ fn a_journal_of_single_writes_never_hurries_its_checkpoints() {
         }
         checkpoints += u32::from(was_checkpointing && !store.counters().checkpointing);
     }
+
     assert!(checkpoints >= 4, "{checkpoints} checkpoints");
 }

@@ -57,6 +57,7 @@ impl Host {
         let name = format!("host-{number}");
         let api = admin.admit(&name).await?;
         let host = Host { api, path: format!("/compute/agents/{name}"), counters };
+
         // Only plans name the address. Nothing is sent to it.
         let address = Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 1).to_bits() + number as u32).to_string();
         let facts = Facts {
@@ -93,6 +94,7 @@ impl Host {
                 self.note(self.poll(&mut applied).await).await;
             }
         };
+
         let heartbeats = async {
             loop {
                 self.note(self.report(&AgentReport::default()).await).await;
@@ -117,9 +119,11 @@ impl Host {
             return Ok(());
         }
         add(&self.counters.bytes, answer.body.len());
+
         let Some(update) = serde_json::from_slice::<SyncResponse>(&answer.body)?.update else {
             return Ok(());
         };
+
         if let Some(local) = &update.local.content {
             let changed = local.servers.iter().filter_map(|part| part.content.as_ref());
             let report = AgentReport {
@@ -128,16 +132,19 @@ impl Host {
                 ..AgentReport::default()
             };
             self.report(&report).await?;
+
             let new = report.servers.into_iter().filter(|server| applied.running.insert(server.id.clone()));
             add(&self.counters.servers, new.count());
             applied.servers = local.servers.iter().map(|part| part.generation).collect();
         }
+
         add(&self.counters.hosts, applied.request.version.is_empty().into());
         let generations = update.generations().chain(applied.servers.iter().copied()).collect();
         applied.request = SyncRequest { version: update.version, generations, replies: Vec::new() };
         if !self.counters.apply_time.get().is_zero() {
             sleep(self.counters.apply_time.get()).await;
         }
+
         Ok(())
     }
 }

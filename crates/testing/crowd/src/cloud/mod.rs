@@ -93,6 +93,7 @@ async fn reach(what: &str, counter: impl Fn() -> usize, target: usize) -> anyhow
         }
         ensure!(since.elapsed() < STALL, "only {last} of {target} {what}");
     }
+
     Ok(())
 }
 
@@ -108,6 +109,7 @@ impl Crowd {
             "pages" => self.pages().await?,
             other => bail!("no such order: {other}"),
         };
+
         self.settle(QUIET).await;
         answer["bytes"] = (self.counters.bytes.get() - bytes).into();
         answer["failures"] = self.counters.failures.get().into();
@@ -120,6 +122,7 @@ impl Crowd {
             tokio::time::sleep(quiet).await;
         }
     }
+
     async fn running(&self, servers: usize) -> anyhow::Result<()> {
         reach("servers run", || self.counters.servers.get(), servers).await
     }
@@ -133,6 +136,7 @@ impl Crowd {
             tokio::task::spawn_local(host.run());
             reach("hosts have a state", || self.counters.hosts.get(), n.saturating_sub(AT_ONCE)).await?;
         }
+
         reach("hosts have a state", || self.counters.hosts.get(), count).await
     }
 
@@ -144,6 +148,7 @@ impl Crowd {
             this.running(this.servers + n.saturating_sub(FILLED_AT_ONCE) * SERVERS_PER_PROJECT).await?;
             project.create(SERVERS_PER_PROJECT).await
         };
+
         stream::iter(0..projects).map(one).buffer_unordered(FILLED_AT_ONCE).try_collect::<()>().await?;
         self.projects += projects;
         self.servers += projects * SERVERS_PER_PROJECT;
@@ -171,6 +176,7 @@ impl Crowd {
             // The hosts share this thread, so their last updates would count as the next create's time.
             self.settle(BRIEFLY_QUIET).await;
         }
+
         Ok(json!({"ms": median(times), "servers": SAMPLES}))
     }
 

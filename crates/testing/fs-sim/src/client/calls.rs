@@ -30,6 +30,7 @@ impl Client {
         if let Some(values) = self.read_cache(&call) {
             return self.succeed(id, values);
         }
+
         let [handle, _] = call.handles();
         let Some(inode) = self.inodes.get(&handle.ino) else { return self.request(id, call) };
         let issued = self.issued(inode);
@@ -93,6 +94,7 @@ impl Client {
         if issued.contains(Caps::FILE_WR) && end > inode.max_size {
             inode.wanted_max_size = inode.wanted_max_size.max(end);
         }
+
         let is_flushing =
             (cap.implemented - cap.issued).contains(Caps::FILE_BUFFER) || !inode.unsent_snaps.is_empty();
         if !issued.contains(Caps::FILE_WR) || end > inode.max_size || is_flushing {
@@ -103,6 +105,7 @@ impl Client {
             }
             return self.waiting.push((id, Call::Write(handle, end)));
         }
+
         let at = inode.layout.locate(end - 1);
         let truncate_seq = inode.truncate_seq;
         let truncate_size = match inode.truncate_size {
@@ -111,6 +114,7 @@ impl Client {
         };
         let mut write = OsdOp::write(at.offset, Bytes::from_static(b"x"));
         write.set_extent(Extent { offset: at.offset, length: 1, truncate_size, truncate_seq });
+
         let realm = inode.realm;
         self.out.push(Output::Data(handle.ino.object(at.object), self.realms.context(realm), write));
         self.buffer(id, handle, Caps::FILE_WR, |inode| {

@@ -27,13 +27,16 @@ impl Client {
         if cap.generation < generation {
             (cap.issued, cap.implemented) = (Caps::PIN, Caps::PIN);
         }
+
         let is_old_news = old.is_some() && grant.seq <= cap.seq;
         if is_old_news && cap.id != grant.cap_id {
             return self.violation(format!("{ino}: {grant:?} is older than {cap:?}, with another id"));
         }
+
         let issued = grant.caps | cap.issued.when(is_old_news);
         let seq = grant.seq.max(cap.seq);
         let implemented = cap.implemented | issued;
+
         let wanted = cap.wanted | grant.wanted;
         let inode = self.inode(ino);
         inode.note_issue(had, issued);
@@ -49,6 +52,7 @@ impl Client {
             self.send_releases();
             return Ok(());
         };
+
         match m.op {
             CapOp::Import => {
                 self.take_snap_trace(&m.snap_trace, true)?;
@@ -77,12 +81,14 @@ impl Client {
                         (m.op, *id, snap.follows) != (CapOp::FlushSnapAck, tid, m.snap_follows)
                     }
                 });
+
                 if inode.cap_snaps().next().is_none() {
                     self.out.extend(inode.flushed_calls.drain(..).map(Output::Safe));
                 }
             }
             op => self.violation(format!("the cap message {op:?}")),
         }
+
         Ok(())
     }
 
@@ -93,6 +99,7 @@ impl Client {
         if was_stale {
             (cap.issued, cap.implemented) = (Caps::PIN, Caps::PIN);
         }
+
         let had = self.issued(&self.inodes[&m.ino]);
         let own = self.own_bits(&self.inodes[&m.ino]);
         let inode = self.inode(m.ino);
@@ -100,35 +107,43 @@ impl Client {
         if m.caps.contains(Caps::AUTH_SHARED) && !own.contains(Caps::AUTH_EXCL) {
             inode.attributes.mode = m.mode;
         }
+
         if m.caps.contains(Caps::LINK_SHARED) && !own.contains(Caps::LINK_EXCL) {
             (inode.nlink, inode.is_nlink_unknown) = (m.nlink, false);
         }
+
         if !own.contains(Caps::XATTR_EXCL) {
             inode.take_xattrs(m.xattrs.as_ref(), m.xattr_version);
         }
+
         if let Some((files, subdirs)) = m.dir_entries.filter(|_| m.caps.contains(Caps::FILE_SHARED)) {
             inode.entries = files + subdirs;
         }
+
         if m.caps.intersects(Caps::ANY_FILE_RD | Caps::ANY_FILE_WR) {
             inode.layout = m.layout.clone();
             inode.take_size(m.size, m.truncate_seq, m.truncate_size);
         }
+
         if m.caps.intersects(Caps::ANY_FILE_WR) && inode.max_size != m.max_size {
             inode.max_size = m.max_size;
             if inode.max_size > inode.wanted_max_size {
                 (inode.wanted_max_size, inode.requested_max_size) = (0, 0);
             }
         }
+
         let used = inode.used();
         let is_unlinked = inode.nlink == 0;
         let Some(cap) = &mut inode.cap else { return };
         let revoked = cap.issued - m.caps;
         (cap.seq, cap.issued, cap.implemented) = (m.seq, m.caps, cap.implemented | m.caps);
+
         if revoked.intersects(used) {
             self.out.push(Output::WriteBack(m.ino));
         } else if !revoked.is_empty() || was_stale || m.op == CapOp::Import {
             self.check_cap(m.ino, !revoked.is_empty());
         }
+
         self.out.push(Output::Granted(m.ino));
         if is_unlinked {
             self.forget(m.ino);
@@ -165,6 +180,7 @@ impl Client {
                 }
                 () => Caps::ANY_SHARED | Caps::ANY_RD.when(inode.max_size == 0),
             };
+
         let revoking = cap.implemented - cap.issued;
         let is_due = inode.wanted_max_size > inode.max_size.max(inode.requested_max_size)
             || (!revoking.is_empty() && !revoking.intersects(inode.used()))
@@ -172,10 +188,12 @@ impl Client {
         if !is_due && retain.contains(cap.issued) && inode.dirty.is_empty() {
             return;
         }
+
         if !is_due && !is_urgent {
             inode.check_at = Some(later);
             return;
         }
+
         self.reflush_if_due(ino);
         let mut tid = 0;
         let dirty = std::mem::take(&mut self.inode(ino).dirty);
@@ -185,6 +203,7 @@ impl Client {
             let inode = self.inode(ino);
             inode.flushes.insert(tid, Flush::Head(dirty, std::mem::take(&mut inode.dirty_calls)));
         }
+
         let inode = self.inode(ino);
         let used = inode.used();
         if let Some(cap) = &mut inode.cap {
@@ -192,6 +211,7 @@ impl Client {
             cap.implemented &= cap.issued | used;
             cap.wanted = wanted;
         }
+
         self.send_update(ino, tid, dirty);
     }
 
@@ -220,6 +240,7 @@ impl Client {
         let Some(cap) = inode.cap else { return };
         let wants_to_write = cap.wanted.intersects(Caps::ANY_FILE_WR);
         inode.requested_max_size = if wants_to_write { inode.wanted_max_size } else { 0 };
+
         let inode = &self.inodes[&ino];
         let later_snap = inode.flushes.range(tid..).any(|(_, f)| tid > 0 && matches!(f, Flush::Snapshot(_)));
         let update = MClientCaps {
@@ -260,6 +281,7 @@ impl Client {
         if !std::mem::take(&mut inode.must_reflush) {
             return;
         }
+
         let wanted = inode.wanted();
         inode.cap.iter_mut().for_each(|cap| cap.wanted = wanted);
         for (tid, flush) in inode.flushes.clone() {
@@ -289,6 +311,7 @@ impl Client {
             cap.issued -= bits;
             cap.implemented -= bits;
         }
+
         cap.wanted = wanted;
         let cap_id = cap.id;
         let caps = cap.implemented;
@@ -311,6 +334,7 @@ impl Client {
         if m.op == SnapOp::Split && split.map(|(ino, _)| ino) != Some(m.split) {
             self.violation(format!("{m:?} does not begin with its realm"));
         }
+
         self.change_realms(m.op != SnapOp::Destroy, |client| {
             if let Some((new_realm, created)) = split {
                 for (_, inode) in client.inodes.iter_mut().filter(|(ino, _)| m.split_inos.contains(ino)) {
@@ -322,8 +346,10 @@ impl Client {
                     client.realms.0.values_mut().filter(|realm| m.split_realms.contains(&realm.ino));
                 children.for_each(|child| child.parent = new_realm);
             }
+
             realms.into_iter().for_each(|realm| client.realms.update(realm));
         });
+
         self.realms.keep_only(self.inodes.values().map(|inode| inode.realm));
         Ok(())
     }
@@ -334,6 +360,7 @@ impl Client {
         let dirty = self.inodes.iter().filter(|(_, inode)| is_dirty(inode));
         let before: Vec<_> = dirty.map(|(ino, inode)| (*ino, self.realms.context(inode.realm).seq)).collect();
         change(self);
+
         for (ino, follows) in before {
             let inode = &self.inodes[&ino];
             if self.realms.context(inode.realm).snaps.first().is_some_and(|newest| *newest > follows) {
@@ -346,6 +373,7 @@ impl Client {
                     dirty,
                     attributes: inode.attributes.clone(),
                 });
+
                 if inode.has_buffers {
                     self.out.push(Output::WriteBack(ino));
                 } else {

@@ -49,6 +49,7 @@ impl Attributes {
             (Caps::XATTR_SHARED, Key::Xattr(node), self.xattrs.get(XATTR.as_bytes()).map_or(0, number)),
             (Caps::FILE_SHARED.when(self.mode.is_file()), Key::Size(node), self.size),
         ];
+
         all.into_iter()
             .filter(|(cap, ..)| mask.intersects(*cap))
             .map(|(_, key, value)| (key, value))

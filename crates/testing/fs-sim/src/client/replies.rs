@@ -32,14 +32,17 @@ impl Client {
                     "{call:?} had an unsafe reply; the safe one has a trace, or {result}"
                 ));
             }
+
             self.unsafe_tids.retain(|other| *other != tid);
             self.out.push(Output::Safe(request.id));
             return Ok(());
         }
+
         let trace = reply.decode_trace()?;
         if trace.dentry.is_some() || trace.target.is_some() {
             self.take_snap_trace(&reply.snap_trace, true)?;
         }
+
         self.take_trace(&request, &trace);
         let id = request.id;
         let target = trace.target.as_ref();
@@ -58,6 +61,7 @@ impl Client {
                 self.out.push(Output::Returned(id, Ok(Outcome { values, snap_id })));
             }
         }
+
         if reply.safe {
             self.out.push(Output::Safe(id));
         } else {
@@ -65,6 +69,7 @@ impl Client {
             self.unsafe_tids.push(tid);
             self.requests.insert(tid, request);
         }
+
         Ok(())
     }
 
@@ -85,12 +90,14 @@ impl Client {
                 let mut values: Values =
                     (0..SNAPSHOTS).map(|slot| (Key::Snapshot(dir.node, slot), 0)).collect();
                 let listing: Listing = denc::from_bytes(&reply.extra)?;
+
                 // The names of snapshots further up are no numbers.
                 for serial in
                     listing.entries.iter().filter_map(|e| std::str::from_utf8(&e.name).ok()?.parse().ok())
                 {
                     values[usize::from(snapshot_slot(serial))].1 = serial;
                 }
+
                 return Ok(values);
             }
             (Call::Create(_, node), _) => {
@@ -105,6 +112,7 @@ impl Client {
             }
             _ => {}
         }
+
         Ok(Vec::new())
     }
 
@@ -112,6 +120,7 @@ impl Client {
         let is_head = |stat: &&InodeStat| stat.snap == SnapId::HEAD;
         let target = trace.target.as_ref().filter(is_head);
         target.inspect(|stat| self.take_inode(stat));
+
         let Some(dentry) = trace.dentry.as_ref().filter(|dentry| is_head(&&dentry.dir)) else {
             // The client cannot tell what became of the names.
             for entry in request.call.entries() {
@@ -119,6 +128,7 @@ impl Client {
                 dir.names.remove(&entry.name);
                 dir.lose_completeness();
             }
+
             // A real client has looked a name up before it removes it, and has given up that inode's `Ls`.
             let is_resent = request.message.num_retry > 1;
             if is_resent && matches!(request.call, Call::Unlink(_) | Call::Rmdir(_) | Call::Rename(..)) {
@@ -126,10 +136,12 @@ impl Client {
             }
             return;
         };
+
         self.take_inode(&dentry.dir);
         if let (Call::Rename(from, _), Some(_)) = (&request.call, target) {
             self.inode(from.dir.ino).names.remove(&from.name);
         }
+
         self.take_name(dentry.dir.ino, &dentry.name, target.map(handle), &dentry.lease, request);
     }
 
@@ -137,15 +149,18 @@ impl Client {
         let Some(name) = name_index(name) else {
             return self.violation(format!("{dir} has the name {name:?}"));
         };
+
         let generation = self.generation;
         let dir = self.inode(dir);
         let dentry = dir.names.entry(name).or_default();
         if std::mem::replace(&mut dentry.target, target).is_some_and(|old| Some(old) != target) {
             dentry.lease = None;
         }
+
         if target.is_none() && lease.duration_ms == 0 {
             return;
         }
+
         dentry.shared_generation = dir.shared_generation;
         let until = request.first_sent.unwrap_or(0) + u64::from(lease.duration_ms) * MS;
         if lease.mask.intersects(LeaseMask::VALID) && dentry.lease.is_none_or(|old| until > old.until) {
@@ -161,6 +176,7 @@ impl Client {
             ..Inode::default()
         };
         self.inodes.entry(stat.ino).or_insert_with(new);
+
         let own = self.own_bits(&self.inodes[&stat.ino]);
         let inode = self.inode(stat.ino);
         let is_newer = inode.version == 0 || inode.version & !1 < stat.version;
@@ -169,24 +185,31 @@ impl Client {
         if is_news(Caps::AUTH_SHARED) && !own.contains(Caps::AUTH_EXCL) {
             inode.attributes.mode = stat.mode;
         }
+
         if is_news(Caps::LINK_SHARED) && !own.contains(Caps::LINK_EXCL) {
             (inode.nlink, inode.is_nlink_unknown) = (stat.nlink, false);
         }
+
         if is_news(Caps::ANY_FILE_RD | Caps::ANY_FILE_WR) {
             inode.layout = stat.layout.clone();
             inode.take_size(stat.size, stat.truncate_seq, stat.truncate_size);
         }
+
         if is_news(Caps::FILE_SHARED) {
             inode.entries = stat.files + stat.subdirs;
         }
+
         if inode.attributes.xattr_version == 0 || !own.contains(Caps::XATTR_EXCL) {
             inode.take_xattrs(stat.xattrs.as_ref(), stat.xattr_version);
         }
+
         if stat.cap.caps.is_empty() {
             return;
         }
+
         inode.max_size = stat.max_size;
         self.add_cap(stat.ino, stat.cap);
+
         let inode = self.inode(stat.ino);
         let is_listed = stat.cap.caps.contains(Caps::FILE_SHARED) && !own.contains(Caps::FILE_EXCL);
         if stat.mode.is_dir() && is_listed && inode.entries == 0 {
@@ -202,11 +225,13 @@ impl Client {
         if is_head {
             request.losses.get_or_insert(self.inodes[&dir.ino].losses);
         }
+
         for entry in &page.entries {
             if is_head {
                 self.take_inode(&entry.inode);
                 self.take_name(dir.ino, &entry.name, Some(handle(&entry.inode)), &entry.lease, &request);
             }
+
             let name = name_index(&entry.name).unwrap_or(NAMES);
             if request.listed.insert(name, entry.inode.gid.into()).is_some() || name == NAMES {
                 self.violation(format!(
@@ -214,9 +239,11 @@ impl Client {
                     request.call, entry.name
                 ));
             }
+
             request.message.path2 = FilePath::new(Ino::NONE, entry.name.clone());
             args.offset_hash = name_hash(dir.dir_hash, &entry.name);
         }
+
         let frag = page.dir_stat.frag;
         let is_at_end = page.flags.contains(ListingFlags::FRAG_END);
         if !is_at_end || !frag.is_rightmost() {
@@ -227,9 +254,11 @@ impl Client {
             request.message.op = Op::Readdir(args);
             return self.enqueue(request);
         }
+
         if is_head && request.losses == Some(self.inodes[&dir.ino].losses) {
             self.inode(dir.ino).is_complete = true;
         }
+
         let value = |name| (Key::Name(dir.gid, name), request.listed.get(&name).copied().unwrap_or(0));
         let outcome = Outcome { values: (0..NAMES).map(value).collect(), snap_id: dir.snap.0 };
         self.out.push(Output::Returned(request.id, Ok(outcome)));

@@ -38,6 +38,7 @@ impl Client {
         let max_entries = self.page_size;
         let flags = ReaddirFlags::REPLY_BITFLAGS;
         let page = ReaddirArgs { max_entries, flags, ..ReaddirArgs::default() };
+
         let lock = |kind, wait| FileLockArgs {
             rule: LockRule::Flock,
             kind,
@@ -45,15 +46,18 @@ impl Client {
             wait,
             ..Default::default()
         };
+
         match call {
             Call::Lookup(entry) => m.path = entry_path(*entry),
             Call::Mksnap(_, serial) | Call::Rmsnap(_, serial) => m.path.path = format!("/{serial}").into(),
             Call::StatSnapshot(path) | Call::ReaddirSnapshot(path) => m.path = snapshot_path(path),
             _ => {}
         }
+
         if let Some(entry) = call.entries().pop() {
             (m.path, m.flags) = (entry_path(entry), RequestFlags::WANT_DENTRY);
         }
+
         m.op = match *call {
             Call::Lookup(_) => Op::Lookup(Caps::NONE),
             Call::Stat(_, mask) => Op::Getattr(mask),
@@ -146,6 +150,7 @@ impl Client {
         for tid in self.unsafe_tids.clone() {
             self.send_request(tid, Vec::new());
         }
+
         let unanswered =
             self.requests.iter().filter(|(_, r)| r.first_sent.is_some() && r.unsafe_target.is_none());
         for (tid, call) in unanswered.map(|(tid, r)| (*tid, r.call.clone())).collect::<Vec<_>>() {
@@ -158,12 +163,14 @@ impl Client {
     fn send_request(&mut self, tid: u64, releases: Vec<Release>) {
         let Some(request) = self.requests.get_mut(&tid) else { return };
         request.first_sent.get_or_insert(self.now);
+
         let mut message = MClientRequest { releases, ..request.message.clone() };
         request.message.num_retry += 1;
         if let Some(target) = request.unsafe_target {
             message.flags |= RequestFlags::REPLAY;
             message.ino = target;
         }
+
         self.send(tid, &message);
     }
 
@@ -174,17 +181,20 @@ impl Client {
             let Some(mut release) = self.release(entry.dir.ino, Caps::FILE_SHARED, Caps::FILE_EXCL) else {
                 continue;
             };
+
             let dentry = self.inode(entry.dir.ino).names.get_mut(&entry.name);
             let (target, lease) =
                 dentry.map(|dentry| (dentry.target, dentry.lease.take())).unwrap_or_default();
             if let Some(lease) = lease {
                 (release.name, release.name_seq) = (name_text(entry.name).into(), lease.seq);
             }
+
             releases.push(release);
             if matches!(call, Call::Unlink(_) | Call::Rename(..)) {
                 releases.extend(target.and_then(|target| self.release(target.ino, Caps::LINK, Caps::NONE)));
             }
         }
+
         let bits = match call {
             Call::Chmod(..) => Caps::AUTH_SHARED,
             Call::Truncate(..) => Caps::FILE_SHARED | Caps::FILE_RD | Caps::FILE_WR,

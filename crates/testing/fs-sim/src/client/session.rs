@@ -26,6 +26,7 @@ impl Client {
             self.out.push(Output::Connect(None));
             (self.mds, self.mds_state) = (mds, state::NULL);
         }
+
         let old_state = std::mem::replace(&mut self.mds_state, new_state);
         if self.session != Session::None && old_state != new_state {
             if new_state == state::RECONNECT {
@@ -40,6 +41,7 @@ impl Client {
                 }
             }
         }
+
         self.advance();
     }
 
@@ -62,12 +64,14 @@ impl Client {
             MClientQuota::KIND => {}
             _ => self.violation(format!("a message of kind {kind}")),
         }
+
         if kind != MClientSession::KIND && kind != MClientReply::KIND {
             self.pushes += 1;
             if self.session == Session::Closing {
                 self.send(0, &MClientSession::new(SessionOp::RequestClose, self.pushes));
             }
         }
+
         Ok(())
     }
 
@@ -114,11 +118,13 @@ impl Client {
         if lease.action != LeaseAction::Revoke {
             return self.violation(format!("{lease:?}"));
         }
+
         let dir = self.inodes.get_mut(&lease.ino);
         let name = super::requests::name_index(&lease.name);
         if let Some(dentry) = dir.zip(name).and_then(|(dir, name)| dir.names.get_mut(&name)) {
             dentry.lease = None;
         }
+
         self.send(0, &MClientLease { action: LeaseAction::Release, ..lease });
     }
 
@@ -147,6 +153,7 @@ impl Client {
         if is_due && self.session == Session::Open && self.mds_state >= state::REJOIN {
             self.renew();
         }
+
         self.send_releases();
         let now = self.now;
         let due =
@@ -154,6 +161,7 @@ impl Client {
         for ino in due.collect::<Vec<_>>() {
             self.check_cap(ino, true);
         }
+
         self.advance();
     }
 
@@ -165,6 +173,7 @@ impl Client {
                 self.check_cap(ino, true);
             }
         }
+
         if !self.unsafe_tids.is_empty() {
             self.send(0, &MClientSession::new(SessionOp::RequestFlushMdlog, 0));
         }
@@ -187,6 +196,7 @@ impl Client {
         for (id, call) in std::mem::take(&mut self.waiting) {
             self.begin(id, call);
         }
+
         match self.session {
             _ if self.mds_state != state::ACTIVE => {}
             Session::None if !self.requests.is_empty() => {
@@ -211,18 +221,21 @@ impl Client {
         self.out.push(Output::Connect(self.mds.clone()));
         self.releases.clear();
         self.pushes = 0;
+
         // No MDS takes leases over. Linux drops all, and libcephfs those of names that are not in use.
         self.inodes
             .values_mut()
             .flat_map(|dir| dir.names.values_mut())
             .for_each(|dentry| dentry.lease = None);
         self.resend_requests();
+
         let mut message = MClientReconnect::default();
         for ino in self.inos() {
             let generation = self.generation;
             let inode = self.inode(ino);
             let flushing = inode.flushing();
             let Some(cap) = &mut inode.cap else { continue };
+
             // A flush of revoked bits must arrive before the MDS gives them to another client.
             let is_urgent = !cap.issued.contains(flushing);
             (cap.seq, cap.issue_seq, cap.issued) = (0, 0, cap.implemented);
@@ -230,12 +243,14 @@ impl Client {
             if is_urgent {
                 self.reflush_if_due(ino);
             }
+
             let inode = self.inode(ino);
             if let Some(cap) = inode.cap.as_mut().filter(|cap| cap.generation < generation) {
                 (cap.generation, cap.issued, cap.implemented) = (generation, Caps::PIN, Caps::PIN);
             }
             message.caps.extend(self.cap_for_reconnect(ino));
         }
+
         let is_used = |ino: &Ino| message.caps.iter().any(|cap| cap.realm == *ino);
         let realms = self.realms.0.values().filter(|realm| is_used(&realm.ino));
         message.realms =
@@ -251,6 +266,7 @@ impl Client {
             Some((*dir, super::requests::name_text(*name.0).into()))
         });
         let (path_base, path) = known_name.unwrap_or_default();
+
         let client = ClientId(self.id);
         let kind = LockType::Exclusive;
         let lock = FileLock { client, owner: LOCK_OWNER, kind, ..FileLock::default() };

@@ -120,6 +120,7 @@ impl Client {
             let name = |name| Some((Key::Name(inode.node, name), self.cached_name(inode, name)?));
             values.extend((0..NAMES).filter_map(name));
         }
+
         values
     }
 
@@ -179,9 +180,11 @@ impl Client {
         if ino == Ino::ROOT || !self.inodes.get(&ino).is_some_and(is_unused) || self.is_in_a_call(ino) {
             return;
         }
+
         if let Some(cap) = self.inodes.remove(&ino).and_then(|inode| inode.cap) {
             self.releases.push(CapRelease { ino, cap_id: cap.id, mseq: 0, issue_seq: cap.issue_seq });
         }
+
         for dir in self.inodes.values_mut() {
             let before = dir.names.len();
             dir.names.retain(|_, dentry| dentry.target.is_none_or(|target| target.ino != ino));
@@ -189,6 +192,7 @@ impl Client {
                 dir.lose_completeness();
             }
         }
+
         self.realms.keep_only(self.inodes.values().map(|inode| inode.realm));
     }
 }

@@ -256,6 +256,7 @@ fn a_transfer_that_stops_at_any_step_leaves_the_objects_to_its_owner_alone() {
             break;
         }
     }
+
     assert!(interrupted > 2);
 }
 

@@ -23,6 +23,7 @@ fn record() {
             .with("x-amz-checksum-algorithm", "CRC32"),
         "old",
     );
+
     rig.ok(request("DELETE /bucket/small"), "");
     rig.ok(
         request("PUT /bucket/sealed")
@@ -30,18 +31,21 @@ fn record() {
             .with("x-amz-object-lock-legal-hold", "ON"),
         "s".repeat(1100),
     );
+
     let upload = element(&rig.ok(request("POST /bucket/parts?uploads"), ""), "UploadId");
     let etag = rig
         .ok(request(&format!("PUT /bucket/parts?uploadId={upload}&partNumber=7")), "part")
         .header("etag")
         .unwrap()
         .to_owned();
+
     let parts = format!(
         "<CompleteMultipartUpload><Part><PartNumber>7</PartNumber><ETag>{etag}</ETag></Part></CompleteMultipartUpload>"
     );
     rig.ok(request(&format!("POST /bucket/parts?uploadId={upload}")), parts);
     rig.ok(request("PUT /bucket/copy").with("x-amz-copy-source", "bucket/parts"), "");
     rig.ok(request("POST /bucket/open?uploads"), "");
+
     let mut lines = String::new();
     for (pool, name) in [INDEX_POOL, DATA_POOL]
         .into_iter()
@@ -57,6 +61,7 @@ fn record() {
             denc::to_bytes(&whole, denc::Features(0)).iter().map(|byte| format!("{byte:02x}")).collect();
         lines += &format!("{} {name} {hex}\n", pool.0);
     }
+
     std::fs::write(FILE, lines).unwrap();
 }
 
@@ -65,6 +70,7 @@ fn the_first_format_opens_whole() {
     if std::env::var_os("LOLIGO_RECORD").is_some() {
         record();
     }
+
     let rig = Rig::new();
     for line in std::fs::read_to_string(FILE).unwrap().lines() {
         let [pool, name, hex] = Vec::from_iter(line.split(' '))[..] else { panic!("{line}") };
@@ -79,18 +85,22 @@ fn the_first_format_opens_whole() {
             op.ops,
         ));
     }
+
     let get = |target: &str| rig.ok(request(&format!("GET /bucket{target}")), "");
     assert_eq!(
         ["/sealed", "/parts", "/copy"].map(|key| text(&get(key))),
         ["s".repeat(1100), "part".into(), "part".into()]
     );
+
     assert_eq!(
         (element(&get("/sealed?legal-hold"), "Status"), element(&get("?uploads"), "Key")),
         ("ON".into(), "open".into())
     );
+
     let marker = element(&get("?versions&prefix=small"), "VersionId");
     rig.ok(request(&format!("DELETE /bucket/small?versionId={marker}")), "");
     assert_eq!((text(&get("/small")), get("/small").header("x-amz-meta-color")), ("old".into(), Some("red")));
+
     let store = rig.store.clone();
     let report = rig.world.block_on(async move { store.check(false, &|_| {}).await }).unwrap();
     assert_eq!((report.objects, report.damage, report.orphans), (4, vec![], vec![]));

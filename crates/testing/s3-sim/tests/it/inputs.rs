@@ -56,6 +56,7 @@ fn a_listing_of_swift_is_as_it_was_asked_for() {
         rig.send("alice", request(&format!("GET {ACCOUNT}{target}")).with("accept", accept), "")
     };
     assert_eq!(text(&list("/bucket", "*/*")), "key\n");
+
     assert!(text(&list("/bucket", "application/json; charset=utf-8")).starts_with('['));
     assert_eq!(list("/bucket", "application/xml").status, 406);
     assert_eq!(list("/bucket?format=xml", "*/*").status, 400);
@@ -79,6 +80,7 @@ fn a_change_with_input_that_it_would_drop_is_refused() {
     ] {
         assert!(rig.send("alice", wrong.clone(), "").status >= 400, "{wrong:?}");
     }
+
     assert_eq!(text(&rig.ok(request("GET /bucket/key?v=2&12345"), "")), "payload");
     rig.ok(request("PUT /bucket/other").with("x-amz-my-application", "on"), "");
 }

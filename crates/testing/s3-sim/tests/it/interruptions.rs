@@ -116,6 +116,7 @@ fn interrupt_purge(command: &'static str, parameters: &[(&str, &str)], purged: u
             break;
         }
     }
+
     assert!(halfway > 0, "no purge was stopped between two versions");
 }
 
@@ -154,6 +155,7 @@ fn swifts_post_that_stops_at_any_step_leaves_the_old_metadata_or_the_new() {
             break;
         }
     }
+
     assert_eq!(outcomes, [(false, false), (false, true), (true, true)].into());
 }
 

@@ -39,6 +39,7 @@ fn every_range_of_an_encrypted_object_is_right_and_a_changed_byte_is_refused() {
             assert!(answer.body == data[first..=last], "{first}-{last} of {length}");
         }
     }
+
     rig.wait(45);
     let chunk = |number: &str| {
         rig.world
@@ -47,11 +48,13 @@ fn every_range_of_an_encrypted_object_is_right_and_a_changed_byte_is_refused() {
             .find(|name| name.ends_with(number))
             .map(|name| Object::new(DATA_POOL, name))
     };
+
     assert!(
         !operate(&rig, chunk(".0").unwrap(), Op::read().read_at(0, 0))
             .windows(16)
             .any(|stored| stored == &data[..16])
     );
+
     operate(&rig, chunk(".1").unwrap(), Op::write().write_at(50_000, "xx".into()));
     assert_eq!(
         rig.finish(rig.begin("alice", request("GET /bucket/key"), "")).unwrap_err().code.name(),
@@ -74,6 +77,7 @@ fn space_returns_within_a_minute_but_not_under_a_download() {
     rig.ok(request("PUT /bucket/key"), data.clone());
     rig.ok(request("PUT /bucket/copy").with("x-amz-copy-source", "bucket/key"), "");
     rig.ok(request("DELETE /bucket/key"), "");
+
     let download = rig.begin("alice", request("GET /bucket/copy"), "");
     rig.ok(request("DELETE /bucket/copy"), "");
     rig.wait(1000);
@@ -103,6 +107,7 @@ fn a_full_cluster_refuses_writes_and_takes_deletions() {
             .map(|line| rig.send("alice", request(line), "").status),
         [507; 2]
     );
+
     rig.ok(request("DELETE /bucket/key"), "");
 }
 
@@ -112,6 +117,7 @@ fn a_quota_counts_parts_and_frees_what_is_deleted() {
     rig.admin("quota set", &[("bucket", "bucket"), ("max-size", "1K"), ("enabled", "true")]);
     let upload = element(&rig.ok(request("POST /bucket/key?uploads"), ""), "UploadId");
     rig.ok(request(&format!("PUT /bucket/key?uploadId={upload}&partNumber=1")), data(1000));
+
     for _ in 0..2 {
         assert_eq!(
             element(&rig.send("alice", request("PUT /bucket/other"), data(25)), "Code"),
@@ -119,6 +125,7 @@ fn a_quota_counts_parts_and_frees_what_is_deleted() {
         );
         rig.wait(3);
     }
+
     rig.ok(request(&format!("DELETE /bucket/key?uploadId={upload}")), "");
     rig.ok(request("PUT /bucket/other"), data(1024));
 }
@@ -130,6 +137,7 @@ fn lifecycle_rules_remove_what_they_select_when_it_is_due() {
         request("PUT /bucket?versioning"),
         "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
     );
+
     let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><And><Prefix>log</Prefix>\
         <Tag><Key>a</Key><Value>b</Value></Tag></And></Filter><Expiration><Days>3</Days></Expiration></Rule>\
         <Rule><Status>Enabled</Status><Prefix>kept</Prefix><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>\
@@ -140,9 +148,11 @@ fn lifecycle_rules_remove_what_they_select_when_it_is_due() {
             .header("x-amz-expiration")
             .is_some()
     );
+
     ["log2", "kept", "kept", "kept", "kept", "kept"]
         .iter()
         .for_each(|key| _ = rig.ok(request(&format!("PUT /bucket/{key}")), ""));
+
     let after_two_days = || {
         rig.world.jump(2 * 86_400);
         rig.wait(400);

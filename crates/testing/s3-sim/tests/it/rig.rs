@@ -66,6 +66,7 @@ impl Rig {
         let link = json!({"url": "", "user": "", "password": "", "project": ""}).to_string();
         let sealed = master.seal(&*store.io, CLOUD_SECRET, &link);
         let registry = store.registry.clone();
+
         let join = async move |update: &mut Update<'_>| {
             let secrets = [(CLOUD_SECRET.to_owned(), sealed.clone())].into();
             update
@@ -74,6 +75,7 @@ impl Rig {
                 .map(|config: Option<Config>| update.put(key::CONFIG, &Config { secrets, ..config.unwrap() }))
         };
         world.block_on(async move { registry.update(join).await }).unwrap();
+
         let gateway = Gateway::new(
             store.clone(),
             master.clone(),
@@ -81,6 +83,7 @@ impl Rig {
             Shared::default(),
             Box::new(Cloud),
         );
+
         let rig = Rig { world, store, master, gateway: Rc::new(gateway) };
         for user in ["alice", "eve"] {
             rig.admin(
@@ -88,6 +91,7 @@ impl Rig {
                 &[("uid", user), ("display-name", user), ("access-key", user), ("secret-key", SECRET)],
             );
         }
+
         rig
     }
 

@@ -47,17 +47,20 @@ fn sample(operation: &Operation, account: &str, upload: &str) -> Request {
     } else {
         "bucket"
     };
+
     let root = if operation.is_swift() { format!("/swift/v1/AUTH_{account}") } else { String::new() };
     let path = match operation.level {
         Level::Service => format!("{root}/"),
         Level::Bucket => format!("{root}/{bucket}"),
         Level::Object => format!("{root}/{bucket}/object"),
     };
+
     let query = match (operation.selector, operation.method) {
         ("uploadId", "PUT") => format!("uploadId={upload}&partNumber=1"),
         ("uploadId", _) => format!("uploadId={upload}"),
         (selector, _) => selector.to_owned(),
     };
+
     let request = Request::new(operation.method, &format!("{path}?{query}"));
     match operation.name {
         _ if operation.is_copy() => request.with("x-amz-copy-source", "bucket/source"),
@@ -76,6 +79,7 @@ fn furnished() -> (Rig, String) {
     for key in ["object", "source"] {
         rig.ok(request(&format!("PUT /bucket/{key}")), "payload");
     }
+
     let upload = element(&rig.ok(request("POST /bucket/object?uploads"), ""), "UploadId");
     rig.ok(request(&format!("PUT /bucket/object?uploadId={upload}&partNumber=1")), "payload");
     for setting in
@@ -83,6 +87,7 @@ fn furnished() -> (Rig, String) {
     {
         rig.ok(sample(setting, "", ""), body(setting));
     }
+
     (rig, upload)
 }
 
@@ -100,16 +105,19 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
                 ("secret-key", SECRET),
             ],
         );
+
         let strangers = if operation.is_swift() {
             [("", "alice"), ("eve", "alice"), ("eve", "eve")]
         } else {
             [("", ""), ("eve", ""), ("namesake", "")]
         };
+
         for (user, account) in strangers {
             let mut request = sample(operation, account, &upload).with("origin", "stranger");
             if user == "namesake" && operation.level != Level::Service {
                 request.path.insert(1, ':');
             }
+
             let answer = rig.send(user, request, body(operation));
             let is_refused = match name {
                 // These are about whoever asks.
@@ -130,6 +138,7 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
             };
             assert!(is_refused, "{name} by {user:?}: {} {}", answer.status, text(&answer));
         }
+
         if operation.is_swift() && !["GET", "HEAD"].contains(&operation.method) {
             assert_eq!(
                 rig.send("alice reader", sample(operation, "alice", &upload), "").status,
@@ -137,10 +146,12 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
                 "{name} by a reader"
             );
         }
+
         if name == "PostObject" {
             // Here the form is anonymous, so the bucket must allow it.
             rig.ok(request("PUT /bucket?acl").with("x-amz-acl", "public-read-write"), "");
         }
+
         let answer =
             rig.send("alice", sample(operation, "alice", &upload).with("origin", "friend"), body(operation));
         assert!(
@@ -155,6 +166,7 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
 fn a_copy_needs_the_right_to_its_source() {
     let (rig, _) = furnished();
     assert_eq!(rig.send("eve", request("PUT /eves"), "").status, 200);
+
     let upload = element(&rig.send("eve", request("POST /eves/key?uploads"), ""), "UploadId");
     for (query, source) in [
         (String::new(), "object"),
@@ -194,6 +206,7 @@ fn an_unknown_subresource_changes_nothing() {
     ] {
         assert_eq!(element(&rig.send("alice", request(line), ""), "Code"), "NotImplemented", "{line}");
     }
+
     rig.ok(request("HEAD /empty"), "");
 }
 
@@ -218,6 +231,7 @@ fn a_denial_holds_for_what_comes_with_a_new_object() {
         &rig,
         serde_json::json!({"Effect": "Deny", "Action": ["s3:PutObjectAcl", "s3:PutObjectTagging"]}),
     );
+
     for (name, value, status) in
         [("x-amz-acl", "public-read", 403), ("x-amz-tagging", "a=b", 403), ("x-amz-acl", "private", 200)]
     {
@@ -238,8 +252,10 @@ fn a_condition_on_a_version_holds_wherever_a_request_names_it() {
         &rig,
         serde_json::json!({"Effect": "Deny", "Action": "s3:*ObjectVersion", "Condition": condition}),
     );
+
     let copy = request("PUT /bucket/copy").with("x-amz-copy-source", format!("bucket/kept?versionId={id}"));
     assert_eq!(rig.send("alice", copy, "").status, 403);
+
     let deletion = format!("<Delete><Object><Key>kept</Key><VersionId>{id}</VersionId></Object></Delete>");
     assert_eq!(element(&rig.ok(request("POST /bucket?delete"), deletion), "Code"), "AccessDenied");
 }
@@ -252,6 +268,7 @@ fn a_policy_that_would_match_for_minutes_denies() {
         &rig,
         serde_json::json!({"Effect": "Allow", "Action": "s3:GetObject", "Condition": condition}),
     );
+
     let get = |bytes| rig.send("alice", request("GET /bucket/object").with("referer", "a".repeat(bytes)), "");
     assert_eq!([100, 200_000].map(|bytes| get(bytes).status), [200, 403]);
 }

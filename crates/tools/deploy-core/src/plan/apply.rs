@@ -38,9 +38,11 @@ impl Planner<'_> {
             let named = named.chain(spec.openid.iter().flat_map(|openid| openid.files()));
             self.files.extend(named.filter(|file| self.world.files.contains(file)));
         }
+
         let mut conf = self.conf()?.clone();
         nets.write(&mut conf);
         self.write_conf(conf);
+
         for name in spec.hosts.keys() {
             match self.world.host(name)?.package {
                 Package::Other => {
@@ -50,12 +52,14 @@ impl Planner<'_> {
             }
             self.equip(name)?;
         }
+
         // A package that cannot be had shall be named before any daemon starts.
         for (name, _) in spec.with(Role::Compute).filter(|(_, host)| host.hypervisor != Hypervisor::Fake) {
             if self.world.host(name)?.daemons.iter().all(|(daemon, _)| *daemon != Daemon::Agent) {
                 self.step(name, Step::RequireHypervisor)?;
             }
         }
+
         if self.world.cluster().is_some() {
             self.gather_keys()?;
             mons.iter().try_for_each(|(name, address)| self.add_mon(name, *address))?;
@@ -69,20 +73,25 @@ impl Planner<'_> {
                     "ceph-deploy mon create-initial; to start over: ceph-deploy forgetkeys",
                 ));
             }
+
             self.create_initial()?;
         }
+
         spec.hosts.iter().try_for_each(|(name, host)| self.grow(name, host))?;
         self.gateways(spec)?;
+
         // A cloud makes them between its users and its start.
         if spec.with(Role::Cloud).next().is_none() {
             self.data_pools(spec, Vec::new())?;
         }
+
         self.cloud(spec)?;
         self.s3(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
         spec.vlan_ranges.iter().for_each(|ranges| self.local(Stage::SetVlanRanges(ranges.clone())));
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
+
         let dashboards = self.dashboards(spec)?;
         self.stewards(spec, dashboards)?;
         self.at_monitor(Step::Health)
@@ -95,6 +104,7 @@ impl Planner<'_> {
         let Some(is_desired) = spec.dashboard.or((!has_cloud).then_some(true)) else { return Ok(serving) };
         let port = spec.dashboard_port.map_or(DASHBOARD_PORT, u16::from);
         self.barrier();
+
         for (name, host) in spec.with(Role::Mon) {
             if !is_desired {
                 self.step(name, Step::StopDashboard(name.into()))?;
@@ -105,6 +115,7 @@ impl Planner<'_> {
                 serving.push((name.to_owned(), (ip, port).into()));
             }
         }
+
         for (name, desired) in &spec.hosts {
             let host = self.world.host(name)?;
             if !is_desired && host.serves_disks {
@@ -119,6 +130,7 @@ impl Planner<'_> {
                 self.local(Stage::Delete(files::disk_keyring(name)));
             }
         }
+
         Ok(serving)
     }
 
@@ -127,16 +139,19 @@ impl Planner<'_> {
         if desired.roles.contains(&Role::Admin) {
             self.admin(name)?;
         }
+
         // OSDs that exist would fail at their next start.
         let nets = |conf: &Conf| ["public_network", "cluster_network"].map(|key| conf.list(key).join(","));
         if !desired.osds.is_empty() && self.world.conf.as_ref().map(nets) != Some(nets(self.conf()?)) {
             self.check_networks(name)?;
         }
+
         desired.osds.iter().try_for_each(|disks| self.grow_line(name, disks))?;
         let has_mds = host.daemons.iter().any(|(d, state)| matches!(d, Daemon::Mds(_)) && state.runs());
         if desired.roles.contains(&Role::Mds) && !has_mds {
             self.create_mds(name, name)?;
         }
+
         Ok(())
     }
 
@@ -154,10 +169,12 @@ impl Planner<'_> {
             let pools = spec.iscsi_pools.iter().cloned().chain(coded.map(|pool| data_pool(pool)));
             self.at_monitor(Step::IscsiUser(pools.collect()))?;
         }
+
         for (name, host) in spec.with(Role::Iscsi) {
             let address = self.address(name, host.address)?;
             self.alone(name, Step::StartIscsi(address))?;
         }
+
         Ok(())
     }
 
@@ -172,6 +189,7 @@ impl Planner<'_> {
             }
             self.alone(name, Step::StartS3(at, s3.domains.clone()))?;
         }
+
         let endpoint = first.filter(|_| spec.with(Role::Cloud).next().is_some()).map(|at| s3.endpoint(at));
         endpoint.map_or(Ok(()), |endpoint| self.at_monitor(Step::JoinS3(endpoint)))
     }
@@ -190,6 +208,7 @@ impl Planner<'_> {
             let unwanted = unwanted(self.world.host(name)?, desired);
             uuids.extend(unwanted.filter(|r| !self.runs_elsewhere(name, r)).map(|r| &r.uuid));
         }
+
         // An orphan is an OSD that no host has a record of. A removal that was cut off leaves one.
         let records = || self.world.hosts.values().flatten().flat_map(|host| &host.osds);
         let is_orphan = |o: &Osd| !o.is_up && !records().any(|r| r.uuid == o.uuid);
@@ -209,11 +228,13 @@ impl Planner<'_> {
             if !ids.is_empty() {
                 self.remove_osds_of(name, &ids)?;
             }
+
             let has_mon =
                 self.mon_address(name).is_some() || host.state(&Daemon::Mon(name.clone())).is_some();
             if has_mon && !desired.roles.contains(&Role::Mon) {
                 self.destroy_mon(name)?;
             }
+
             for (daemon, _) in &host.daemons {
                 match daemon {
                     Daemon::Mds(_) if !desired.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
@@ -224,6 +245,7 @@ impl Planner<'_> {
                 }
             }
         }
+
         let Some(cluster) = self.world.cluster() else { return Ok(()) };
         let mapped = cluster.buckets.iter().chain(cluster.mons.iter().map(|(name, _)| name));
         let working = self.world.members().filter(|(_, h)| !h.daemons.is_empty()).map(|(name, _)| name);

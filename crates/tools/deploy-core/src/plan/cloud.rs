@@ -123,12 +123,14 @@ impl<'w> Planner<'w> {
         if spec.openid.is_none() && !self.world.members().any(|(_, host)| host.cloud_has_sign_on) {
             return Ok(());
         }
+
         for (name, _) in spec.with(Role::Cloud) {
             if self.world.host(name)?.package == Package::Other {
                 return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(name));
             }
             self.alone(name, Step::SetSignOn(spec.openid.clone().map(Box::new)))?;
         }
+
         Ok(())
     }
 
@@ -140,6 +142,7 @@ impl<'w> Planner<'w> {
             let database = self.world.cluster().map_or(&[][..], |cluster| &cluster.memory_options);
             let (reserved, warnings) =
                 reservation(name, desired, host, &osds, Config { file: self.conf()?, database });
+
             let is_too_much = |key, has| {
                 let next = format!("lower {key}");
                 Err(Failure::new(format!("{key} is more than its {has}"), next).on(name))
@@ -150,9 +153,11 @@ impl<'w> Planner<'w> {
             if desired.runs_guests() && desired.reserved_host_cpus > Some(host.cpus) {
                 return is_too_much("reserved_host_cpus", format!("{} processors", host.cpus));
             }
+
             warnings.into_iter().for_each(|warning| self.warn(name, warning));
             all.push(reserved);
         }
+
         self.alone(member, Step::Reserve(all))
     }
 
@@ -186,6 +191,7 @@ impl<'w> Planner<'w> {
         if !host.runs_guests() || !spec.consoles.unwrap_or(has_tls) {
             return Ok(None);
         }
+
         match self.address(name, host.address) {
             Err(failure) if spec.consoles.is_none() => {
                 self.warn(name, format!("it serves no consoles without console_address: {}", failure.why));
@@ -202,6 +208,7 @@ impl<'w> Planner<'w> {
                 Hypervisor::Qemu => "--virt-type=qemu",
                 Hypervisor::Fake => "--fake",
             };
+
             let mut flags = vec![format!("--cloud={urls}"), format!("--host={agent}"), hypervisor.into()];
             flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
             flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
@@ -209,12 +216,14 @@ impl<'w> Planner<'w> {
                 self.check_address(agent, "tunnel_address", address)?;
                 flags.push(format!("--tunnel-address={address}"));
             }
+
             if let Some(at) = self.console_address(spec, agent, has_tls)? {
                 flags.extend([format!("--screens={at}"), format!("--novnc={NOVNC}/usr/share/novnc")]);
                 self.step(agent, Step::PrepareConsoles(at))?;
             }
             self.step(agent, Step::StartAgent(agent.into(), flags))?;
         }
+
         Ok(())
     }
 }

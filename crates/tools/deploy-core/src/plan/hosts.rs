@@ -39,6 +39,7 @@ impl Planner<'_> {
             let why = "refusing to purge data while Ceph is still installed";
             return Err(Failure::new(why, format!("ceph-deploy purge {name}")).on(name));
         }
+
         self.plan.losses.push(format!("{name}: configuration, keys and state ({})", listed(host)));
         self.step(name, Step::PurgeData)
     }
@@ -57,6 +58,7 @@ impl Planner<'_> {
         if host.daemons.is_empty() || fsid.is_none() || fsid.as_deref() == self.conf()?.fsid() {
             return Ok(());
         }
+
         let why = format!("it has {} of another cluster, {}", listed(host), fsid.unwrap_or_default());
         let next =
             format!("to work on that cluster: ceph-deploy config pull {name}; ceph-deploy gatherkeys {name}");
@@ -68,6 +70,7 @@ impl Planner<'_> {
         let ours = self.conf()?;
         let host = self.world.host(name)?;
         self.check_not_foreign(name)?;
+
         let is_there = host.conf.as_deref() == Some(ours.text()) && host.pushed == [ours.text()];
         if let Some(text) = host.conf.as_ref().filter(|_| !self.world.may_overwrite_conf) {
             let theirs = Conf::parse(text).map_err(|e| differs("/etc/ceph/ceph.conf", &[e.why]).on(name))?;
@@ -77,9 +80,11 @@ impl Planner<'_> {
                 return Err(differs("/etc/ceph/ceph.conf", &theirs.difference(ours)).on(name));
             }
         }
+
         if !is_there && self.pushed.insert(name.into()) {
             self.step(name, Step::PushConf)?;
         }
+
         Ok(())
     }
 
@@ -94,6 +99,7 @@ impl Planner<'_> {
         if !difference.is_empty() && !self.world.may_overwrite_conf {
             return Err(differs(files::CONF, &difference));
         }
+
         self.write_conf(theirs);
         Ok(())
     }
@@ -110,6 +116,7 @@ impl Planner<'_> {
         if own == name {
             return Ok(());
         }
+
         let why = format!("provided hostname must match remote hostname, which is {own}");
         Err(Failure::new(why, format!("call it {own}, or on that host: hostnamectl hostname {name}"))
             .on(name))
@@ -144,15 +151,18 @@ impl Planner<'_> {
         if state.runs() && host.stock_mds.contains(&mds) == (to == MdsProgram::Stock) {
             return Ok(());
         }
+
         if to == MdsProgram::Loligo {
             if host.package != Package::Same {
                 return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(name));
             }
             self.at_monitor(Step::CheckFileSystems)?;
         }
+
         if state.runs() {
             self.at_monitor(Step::AwaitSpare(mds))?;
         }
+
         self.alone(name, Step::SwitchMds(id.into(), to))
     }
 
@@ -164,6 +174,7 @@ impl Planner<'_> {
             || self.world.listed.contains(name)
             || self.world.members().any(|(member, _)| member == name)
             || self.conf()?.list("mon_initial_members").contains(&name);
+
         let unknown = || Failure::new("the cluster has no such host", "ceph-deploy status").on(name);
         if is_known { Ok(()) } else { Err(unknown()) }
     }
@@ -178,21 +189,25 @@ impl Planner<'_> {
             let next = "take it out of the file of `loligo deploy apply`, where another member stays";
             return Err(Failure::new("it runs a member of the cloud", next).on(name));
         }
+
         let mapped = cluster.osds.iter().filter(|o| o.host.as_deref() == Some(name)).map(|o| o.id);
         let records = host.into_iter().flat_map(|h| &h.osds);
         let never_started = |uuid| cluster.osds.iter().find(|o| o.uuid == uuid && o.host.is_none());
         let ids: Vec<u32> =
             mapped.chain(records.filter_map(|r| Some(never_started(r.uuid.clone())?.id))).collect();
         self.remove_osds(&ids)?;
+
         if cluster.buckets.contains(name) {
             self.at_monitor(Step::DropBucket(name.into()))?;
         }
+
         self.destroy_mon(name)?;
         for daemon in
             daemons().filter(|d| matches!(d, Daemon::Mds(_) | Daemon::Iscsi | Daemon::S3 | Daemon::Agent))
         {
             self.retire(name, daemon)?;
         }
+
         self.local(Stage::Forget(name.into()));
         Ok(())
     }
@@ -209,6 +224,7 @@ impl Planner<'_> {
         let refuse = |why: String| Err(Failure::new(why, "ceph-deploy status").on(new));
         let mapped = cluster.osds.iter().filter(|o| [Some(old), Some(new)].contains(&o.host.as_deref()));
         let has_osds = mapped.clone().all(|o| host.osds.iter().any(|r| r.uuid == o.uuid));
+
         let is_on_host =
             |(name, ip): &(String, _)| ![old, new].contains(&name.as_str()) || host.addresses.contains(ip);
         if old == new
@@ -218,9 +234,11 @@ impl Planner<'_> {
         {
             return refuse(format!("this is not the host {old}, or the cluster has a host {new} already"));
         }
+
         if host.state(&Daemon::Agent).is_some() {
             return refuse("a compute host cannot be renamed: its servers are bound to its name".into());
         }
+
         self.check_not_foreign(new)?;
         self.quorum.retain(|q| q != old && q != new);
         let [has_old, has_new] = [old, new].map(|name| cluster.buckets.contains(name));
@@ -228,6 +246,7 @@ impl Planner<'_> {
             self.at_monitor(Step::RenameBucket(old.into(), new.into()))?;
         }
         self.alone(new, Step::SetHostname(new.into()))?;
+
         // The conf is written last. So it still tells of a monitor after a run that was cut off.
         let members = self.conf()?.list("mon_initial_members");
         if members.contains(&old) || members.contains(&new) || self.mon_address(old).is_some() {
@@ -237,6 +256,7 @@ impl Planner<'_> {
             self.join_mon(new, address)?;
             self.publish_mons()?;
         }
+
         self.restart_osds(new)?;
         if has_old && has_new {
             // An OSD has started between the two renamings, and has made the old bucket again.

@@ -23,6 +23,7 @@ impl<'a> Line<'a> {
             let others: Vec<Record> = path_info.osds.iter().filter(|r| !osds.contains(r)).cloned().collect();
             osds.extend(others);
         }
+
         osds.sort_by_key(|r| r.share);
         Line { disks, path_info, osds }
     }
@@ -73,15 +74,18 @@ impl Planner<'_> {
                 self.start_osd(name, record)?;
             }
         }
+
         let data = &disks.data;
         let missing = line.missing();
         if let Some(count) = line.other_count() {
             let next = redividing(name, data, line.ready().map(|(id, _)| id));
             self.warn(name, format!("{data} keeps osds_per_device = {count}; {next}"));
         }
+
         if missing.is_empty() {
             return Ok(());
         }
+
         if line.ready().next().is_some() && !line.ready().any(|(_, r)| line.path_info.osds.contains(r)) {
             self.warn(
                 name,
@@ -89,10 +93,12 @@ impl Planner<'_> {
             );
             return Ok(());
         }
+
         if line.path_info.kind == PathKind::Missing {
             let next = format!("ceph-deploy disk list {name}; correct the file, or take the disk out of it");
             return Err(Failure::new(format!("{data} does not exist"), next).on(name));
         }
+
         self.prepare_as(name, disks, &missing, None, None)?;
         self.activate(name, data)
     }

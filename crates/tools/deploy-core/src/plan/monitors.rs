@@ -59,6 +59,7 @@ impl Planner<'_> {
                 return Err(Failure::new(why, format!("give it an address there, or correct {key}")).on(name));
             }
         }
+
         Ok(())
     }
 
@@ -84,12 +85,14 @@ impl Planner<'_> {
             self.write_conf(conf);
             return Ok(());
         }
+
         // The operator's options stay.
         let mut conf = self.conf.clone().unwrap_or_default();
         conf.set("fsid", &self.world.new_fsid);
         nets.write(&mut conf);
         self.conf = Some(conf.clone());
         self.mons.clear();
+
         for (name, given) in mons {
             self.check_not_foreign(name)?;
             self.check_hostname(name)?;
@@ -99,17 +102,21 @@ impl Planner<'_> {
             }
             self.mons.push(((*name).into(), ip));
         }
+
         conf.set_monitors(&self.mons);
         for side in ["cluster", "service", "client"] {
             conf.set(&format!("auth_{side}_required"), "cephx");
         }
+
         if self.mons.iter().any(|(_, ip)| ip.is_ipv6()) {
             conf.set("ms_bind_ipv6", "true");
             conf.set("ms_bind_ipv4", "false");
         }
+
         self.conf = None;
         self.write_conf(conf);
         self.local(Stage::NewMonKey);
+
         // Keys that lie here are an older cluster's.
         self.files = [files::CONF, files::MON].map(String::from).into();
         Ok(())
@@ -124,6 +131,7 @@ impl Planner<'_> {
                 self.add_mon(name, None)?;
                 continue;
             }
+
             self.equip(name)?;
             let mon = Daemon::Mon((*name).into());
             match self.world.host(name)?.state(&mon) {
@@ -142,6 +150,7 @@ impl Planner<'_> {
                 }
             }
         }
+
         self.publish_mons()
     }
 
@@ -155,6 +164,7 @@ impl Planner<'_> {
                 self.quorum.push(name.into());
             }
         }
+
         self.gather_keys()
     }
 
@@ -172,6 +182,7 @@ impl Planner<'_> {
         if self.mon_address(name).is_some_and(|old| old != address) {
             self.drop_mon(name)?;
         }
+
         self.join_mon(name, address)
     }
 
@@ -184,10 +195,12 @@ impl Planner<'_> {
             }
             self.mons.push((name.into(), address));
         }
+
         if !self.quorum.iter().any(|q| q == name) {
             self.alone(name, Step::JoinMon(name.into(), address))?;
             self.quorum.push(name.into());
         }
+
         Ok(())
     }
 
@@ -196,12 +209,14 @@ impl Planner<'_> {
         if self.mon_address(name).is_none() {
             return Ok(());
         }
+
         self.mons.retain(|(n, _)| n != name);
         self.quorum.retain(|n| n != name);
         if self.quorum.len() * 2 <= self.mons.len() {
             let why = format!("the cluster has no quorum without mon.{name}");
             return Err(Failure::new(why, "bring the others back, or: ceph-deploy mon add OTHER").on(name));
         }
+
         self.at_monitor(Step::DropMon(name.into()))
     }
 
@@ -212,10 +227,12 @@ impl Planner<'_> {
         if self.mon_address(name).is_some() {
             self.plan.losses.push(format!("{name}: {mon}"));
         }
+
         self.drop_mon(name)?;
         if self.world.members().any(|(n, host)| n == name && host.state(&mon).is_some()) {
             self.alone(name, Step::Retire(mon))?;
         }
+
         Ok(())
     }
 
@@ -229,14 +246,17 @@ impl Planner<'_> {
             return Ok(());
         }
         let mut conf = self.conf()?.clone();
+
         // The old order stays, so that an unchanged map changes no file.
         let old = conf.list("mon_initial_members");
         self.mons.sort_by_key(|(name, _)| old.iter().position(|o| o == name).unwrap_or(usize::MAX));
         conf.set_monitors(&self.mons);
+
         let mut hosts = self.pushed.clone();
         hosts.extend(self.world.members().map(|(name, _)| name.to_owned()));
         let is_changed = self.conf.as_ref() != Some(&conf);
         self.write_conf(conf);
+
         let stages = self.plan.stages.clone();
         let stays = |name: &&String| !stages.contains(&Stage::Forget((*name).clone()));
         for name in self.world.hosts.keys().filter(stays) {
@@ -249,6 +269,7 @@ impl Planner<'_> {
                 );
             }
         }
+
         Ok(())
     }
 }

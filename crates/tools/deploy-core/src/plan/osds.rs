@@ -36,6 +36,7 @@ impl Planner<'_> {
         if is_other && (disks.is_encrypted || disks.db.is_some()) {
             return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(host));
         }
+
         let is_first = disks.is_encrypted && self.encrypting.insert(host.into());
         if is_first { self.step(host, Step::RequireLuks) } else { Ok(()) }
     }
@@ -44,6 +45,7 @@ impl Planner<'_> {
     pub fn zap(&mut self, host: &str, path: &str) -> Result<(), Failure> {
         let path_info = self.path_info(host, path)?;
         path_info.check_zap().map_err(|e| e.on(host))?;
+
         // A disk that came from another host has no record here.
         let is_its =
             |o: &&Osd| path_info.guids.contains(&o.uuid) && !path_info.osds.iter().any(|r| r.uuid == o.uuid);
@@ -51,6 +53,7 @@ impl Planner<'_> {
             let why = format!("{path} holds osd.{id} of this cluster");
             return Err(Failure::new(why, format!("ceph-deploy osd remove {id}")).on(host));
         }
+
         self.plan
             .losses
             .extend(path_info.content.map(|content| format!("{host}: all on {path} ({content})")));
@@ -90,14 +93,17 @@ impl Planner<'_> {
                 None => missing.push(share),
             }
         }
+
         if missing.is_empty() {
             return Ok(());
         }
+
         self.check_networks(host)?;
         for &share in &missing {
             osd_paths.check_new(disks, share).map_err(|e| e.on(host))?;
             Layout::new(self.conf()?, disks, &osd_paths, share).map_err(|e| e.on(host))?;
         }
+
         let others = osd_paths.beside_data().map(|path_info| (path_info, path_info.kind == PathKind::Disk));
         for (path_info, is_shared) in [(&osd_paths.data, false)].into_iter().chain(others) {
             let before = self.taken.insert((host.into(), path_info.real.clone()), is_shared);
@@ -109,6 +115,7 @@ impl Planner<'_> {
                 .on(host));
             }
         }
+
         self.require_means(host, disks)?;
         missing.into_iter().try_for_each(|share| {
             self.step(
@@ -133,6 +140,7 @@ impl Planner<'_> {
                 self.warn(host, format!("osd.{id} {what}; `osd replace` changes that"));
             }
         }
+
         if was.is_encrypted && !disks.is_encrypted {
             self.warn(host, format!("osd.{id} stays encrypted, though dmcrypt is not asked for"));
         }
@@ -146,6 +154,7 @@ impl Planner<'_> {
         if gets_more || !path_info.osds.iter().any(|r| r.is_ready) {
             return self.step(host, Step::Activate(path.into()));
         }
+
         path_info.osds.iter().try_for_each(|record| self.start_osd(host, record))
     }
 
@@ -157,13 +166,16 @@ impl Planner<'_> {
             let next = format!("ceph-deploy osd remove {id} --host {host}");
             return Err(Failure::new(why, next).on(host));
         }
+
         let runs = self.world.host(host)?.state(&Daemon::Osd(id)).is_some_and(|s| s.runs());
         if !runs {
             self.step(host, Step::Start(Daemon::Osd(id)))?;
         }
+
         if !runs || !mapped.flatten().is_some_and(|o| o.is_up) {
             self.step(host, Step::Await(Daemon::Osd(id)))?;
         }
+
         Ok(())
     }
 
@@ -187,6 +199,7 @@ impl Planner<'_> {
                 None => self.plan.losses.push(format!("{host}: osd.{id}")),
             }
         }
+
         Ok(())
     }
 
@@ -196,15 +209,18 @@ impl Planner<'_> {
         if let Some(id) = ids.iter().find(|id| !all.iter().any(|o| o.id == **id)) {
             return Err(no_such_osd(*id));
         }
+
         let osds: Vec<&Osd> =
             all.iter().filter(|o| ids.contains(&o.id) && self.removed.insert(o.id)).collect();
         if !osds.is_empty() {
             self.take_out(&osds)?;
         }
+
         for osd in osds {
             self.at_monitor(Step::DropOsd(osd.id))?;
             self.forget_passphrase(&osd.uuid);
         }
+
         Ok(())
     }
 
@@ -234,6 +250,7 @@ impl Planner<'_> {
             let next = format!("ceph-deploy osd list {host}; for an OSD of the cluster, leave out --host");
             return Err(Failure::new(format!("it has no osd.{id}"), next).on(host));
         }
+
         let mut mapped = Vec::new();
         for record in records {
             let Some(id) = record.id.filter(|id| ids.contains(id)) else { continue };
@@ -244,6 +261,7 @@ impl Planner<'_> {
                 self.retire(host, &Daemon::Osd(id))?;
             }
         }
+
         self.remove_osds(&mapped)
     }
 
@@ -252,6 +270,7 @@ impl Planner<'_> {
         self.equip(host)?;
         let list = format!("ceph-deploy osd list {host}");
         let mapped = &self.cluster()?.osds;
+
         let mut records = self.world.host(host)?.osds.iter().filter(|r| r.ready() == Some(id));
         let found = records.find_map(|r| Some((r, mapped.iter().find(|o| o.uuid == r.uuid)?)));
         let (record, osd) =
@@ -260,17 +279,20 @@ impl Planner<'_> {
             let next = format!("ceph-deploy osd replace {id} {host}:DISK --block-db {path}");
             return Err(Failure::new(format!("osd.{id} has no block.db"), next).on(host));
         }
+
         let path_info = self.path_info(host, path)?;
         if path_info.has_db_of(record) {
             self.warn(host, format!("{path} has the index of osd.{id} already"));
             return self.start_osd(host, record);
         }
+
         path_info.check_db(record.requested.is_encrypted).map_err(|e| e.on(host))?;
         self.require_means(host, &record.requested)?;
         let daemon = Daemon::Osd(id);
         if osd.is_up {
             self.at_monitor(Step::AwaitSpare(daemon.clone()))?;
         }
+
         self.step(host, Step::Stop(daemon.clone()))?;
         self.step(host, Step::ReplaceDb(id, path.into()))?;
         self.step(host, Step::Start(daemon.clone()))?;
@@ -286,6 +308,7 @@ impl Planner<'_> {
             let why = format!("osd.{id} is encrypted, and its successor would not be");
             return Err(Failure::new(why, "add --dmcrypt; or use `osd remove` and `osd create`"));
         }
+
         let osd_paths = self.osd_paths(host, disks)?;
         let data = &osd_paths.data;
         let share = if let Some(new) = data.osds.iter().find(|r| r.uuid == old.uuid) {
@@ -300,10 +323,12 @@ impl Planner<'_> {
                 let why = format!("{} has another OSD", disks.data);
                 return Err(Failure::new(why, format!("ceph-deploy disk list {host}")).on(host));
             };
+
             self.require_means(host, disks)?;
             self.take_out(&[old])?;
             self.at_monitor(Step::Destroy(id))?;
             self.forget_passphrase(&old.uuid);
+
             let may_zap = may_zap && data.osd(share).is_none();
             for mut path_info in
                 osd_paths.beside_data().filter(|p| may_zap && p.kind == PathKind::Partition).cloned()
@@ -314,8 +339,10 @@ impl Planner<'_> {
                 self.zapped.insert((host.into(), path_info.real));
                 self.step(host, Step::Zap(path_info.path))?;
             }
+
             share
         };
+
         self.prepare_as(host, disks, &[share], None, Some(id))?;
         self.activate(host, &disks.data)?;
         self.at_monitor(Step::Weigh(id))

@@ -133,6 +133,7 @@ impl<'w> Planner<'w> {
             let next = format!("ceph-deploy gatherkeys {mon}");
             return Err(Failure::new(format!("{name} not found; run 'gatherkeys'"), next));
         }
+
         self.files.extend(step.gives());
         self.open.entry(host.into()).or_default().push(step);
         Ok(())

@@ -13,6 +13,7 @@ impl Planner<'_> {
             running.iter().filter_map(|d| if let Daemon::Osd(id) = d { Some(*id) } else { None }).collect();
         let mut members = self.cloud_hosts();
         members.retain(|(_, member)| member.state(&Daemon::Cloud).is_some_and(|state| state.runs()));
+
         let member = match running.contains(&&Daemon::Agent) {
             true => {
                 let none = || {
@@ -22,6 +23,7 @@ impl Planner<'_> {
             }
             false => None,
         };
+
         member.iter().try_for_each(|member| self.alone(member, Step::DrainHost(name.into())))?;
         self.at_monitor(Step::AwaitClean)?;
         for daemon in &running {
@@ -37,14 +39,17 @@ impl Planner<'_> {
                 _ => {}
             }
         }
+
         if !osds.is_empty() {
             self.at_monitor(Step::SpareOsds(osds.clone()))?;
         }
+
         self.alone(name, Step::Reboot)?;
         running.iter().try_for_each(|daemon| self.step(name, Step::Await((*daemon).clone())))?;
         if !osds.is_empty() {
             self.at_monitor(Step::ReleaseOsds(osds))?;
         }
+
         member.iter().try_for_each(|member| self.alone(member, Step::ReturnHost(name.into())))
     }
 
@@ -52,6 +57,7 @@ impl Planner<'_> {
     pub fn reboot(&mut self, names: &[&str], own: &str) -> Result<(), Failure> {
         self.cluster()?;
         self.world.hosts.keys().try_for_each(|name| self.world.host(name).map(drop))?;
+
         let world = self.world;
         let all = world.members().filter(|(_, host)| !host.daemons.is_empty()).map(|(name, _)| name);
         for name in if names.is_empty() { all.collect() } else { names.to_vec() } {
@@ -63,6 +69,7 @@ impl Planner<'_> {
             }
             self.reboot_host(name, world.host(name)?)?;
         }
+
         self.at_monitor(Step::AwaitClean)?;
         self.at_monitor(Step::Health)
     }

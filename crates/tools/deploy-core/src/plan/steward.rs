@@ -25,6 +25,7 @@ impl Planner<'_> {
         let Some(from) = &spec.restore_from else { return Ok(()) };
         let mut stores = spec.steward().stores;
         stores.retain(|name, _| from.split(':').next() == Some(name));
+
         let store = Described { stores, ..Described::default() };
         self.need_files(&store)?;
         self.at_monitor(Step::RestoreDisks(store.clone(), from.clone()))?;
@@ -44,31 +45,37 @@ impl Planner<'_> {
         {
             return Ok(());
         }
+
         let mut described = spec.steward();
         for (name, host) in spec.with(Role::Iscsi) {
             let address = (self.address(name, host.address)?, ISCSI_PORT).into();
             described.gateways.insert(format!("iscsi.{name}"), Gateway { address, tls: false });
         }
+
         for (name, host) in spec.with(Role::S3) {
             let address = spec.s3.clone().unwrap_or_default().listener(self.address(name, host.address)?);
             described.gateways.insert(format!("s3.{name}"), Gateway { address, tls: true });
         }
+
         for (name, address) in dashboards {
             described
                 .gateways
                 .insert(format!("{}{name}", Gateway::DASHBOARD), Gateway { address, tls: true });
         }
+
         for file in described.key_files() {
             if self.files.insert(file.clone()) {
                 self.local(Stage::NewBackupKey(file));
             }
         }
+
         self.need_files(&described)?;
         if let Some((member, _)) = spec.with(Role::Cloud).next() {
             self.alone(member, Step::FetchRecordsKey)?;
             self.at_monitor(Step::LinkSteward)?;
             self.local(Stage::Delete(files::RECORDS_KEY.into()));
         }
+
         self.at_monitor(Step::ConfigureSteward(described))?;
         for (name, _) in spec.with(Role::Mon) {
             self.step(name, Step::StartSteward(name.into()))?;
@@ -76,6 +83,7 @@ impl Planner<'_> {
                 self.step(name, Step::SetMirror(name.into(), spec.mirroring))?;
             }
         }
+
         Ok(())
     }
 }

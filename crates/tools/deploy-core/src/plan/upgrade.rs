@@ -20,12 +20,14 @@ impl Planner<'_> {
         let mut osds = self.world.host(name)?.daemons.clone();
         osds.retain(|(daemon, state)| matches!(daemon, Daemon::Osd(_)) && state.runs());
         osds.sort_by_key(|(osd, state)| self.serves(name, osd, *state));
+
         for (osd, state) in osds {
             if self.serves(name, &osd, state) {
                 self.at_monitor(Step::AwaitSpare(osd.clone()))?;
             }
             self.alone(name, Step::Restart(osd))?;
         }
+
         Ok(())
     }
 
@@ -35,6 +37,7 @@ impl Planner<'_> {
     pub fn upgrade(&mut self) -> Result<(), Failure> {
         self.cluster()?;
         self.world.hosts.keys().try_for_each(|name| self.world.host(name).map(drop))?;
+
         let hosts =
             || self.world.members().filter(|(_, h)| h.package != Package::Missing || !h.daemons.is_empty());
         let mut turns = Vec::new();
@@ -49,11 +52,13 @@ impl Planner<'_> {
                     Daemon::Agent => 5,
                     Daemon::Osd(_) | Daemon::Mds(_) => continue,
                 };
+
                 if host.package != Package::Same || *state != State::Running {
                     turns.push((self.serves(name, daemon, *state), kind, name, daemon));
                 }
             }
         }
+
         turns.sort();
         for (serves, _, name, daemon) in turns {
             match daemon {
@@ -71,9 +76,11 @@ impl Planner<'_> {
                 Daemon::Cloud if serves => self.alone(name, Step::AwaitSpare(Daemon::Cloud))?,
                 _ => {}
             }
+
             self.install(name)?;
             self.alone(name, Step::Restart(daemon.clone()))?;
         }
+
         hosts().try_for_each(|(name, _)| self.install(name))?;
         self.at_monitor(Step::AwaitClean)?;
         self.at_monitor(Step::Health)?;
@@ -88,6 +95,7 @@ impl Planner<'_> {
                 return Err(Failure::new("it runs another program", "loligo deploy upgrade").on(name));
             }
         }
+
         self.plan.losses.push("the way back to an earlier release".into());
         self.at_monitor(Step::FinalizeStorage)?;
         self.cloud_hosts().into_iter().try_for_each(|(name, _)| self.alone(name, Step::FinalizeCloud))

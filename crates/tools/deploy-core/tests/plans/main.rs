@@ -31,6 +31,7 @@ fn running() -> World {
     let mut world = World { conf: Conf::parse(CONF).ok(), new_fsid: "G".into(), ..World::default() };
     world.files =
         files::GATHERED.into_iter().chain([files::CONF, "backup-local.key"]).map(String::from).collect();
+
     let mut cluster = Cluster { fsid: "F".into(), ..Cluster::default() };
     for (n, name) in (0u8..).zip(["a", "b", "c"].map(String::from)) {
         let id = n.into();
@@ -47,6 +48,7 @@ fn running() -> World {
             db: None,
             share: 0,
         };
+
         let sdb = PathInfo { osds: vec![record.clone()], owners: vec![record.clone()], ..blank("/dev/sdb") };
         let host = Host {
             hostname: name.clone(),
@@ -62,11 +64,13 @@ fn running() -> World {
             paths: vec![sdb, blank("/dev/sdc"), blank("/dev/sdd")],
             ..Host::default()
         };
+
         cluster.mons.push((name.clone(), ip));
         cluster.osds.push(Osd { id, uuid: name.clone(), host: Some(name.clone()), is_up: true });
         cluster.buckets.insert(name.clone());
         world.hosts.insert(name, Ok(host));
     }
+
     world.hosts.values_mut().flatten().for_each(|host| host.cluster = Some(cluster.clone()));
     world
 }
@@ -78,6 +82,7 @@ fn bare() -> World {
         *host =
             Host { hostname, addresses, memory_mib, cpus, paths: vec![blank("/dev/sdb")], ..Host::default() };
     }
+
     world
 }
 
@@ -95,6 +100,7 @@ fn plan(world: &World, request: impl FnOnce(&mut Planner) -> Result<(), Failure>
     if let Err(failure) = request(&mut planner) {
         return format!("refused: {}; {}", failure.why, failure.next);
     }
+
     let plan = planner.finish();
     let line = |stage: &Stage| match stage {
         Stage::Hosts(all) => {
@@ -102,6 +108,7 @@ fn plan(world: &World, request: impl FnOnce(&mut Planner) -> Result<(), Failure>
         }
         other => format!("{other:?}"),
     };
+
     plan.stages
         .iter()
         .map(line)
@@ -132,11 +139,13 @@ fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_i
     let off = apply(&running(), &format!("dashboard = false\n{SPEC}"));
     assert!(off.contains("c: serve no web page") && !off.contains("8443"), "{off}");
     assert!(apply(&running(), &format!("dashboard_port = 9443\n{SPEC}")).contains("10.0.0.2:9443"));
+
     has_in_order(
         &apply(&bare(), SPEC),
         &["user for orders for the disks of b", "b: take the web page's orders"],
     );
     assert!(off.contains("b: take no more orders"), "{off}");
+
     let with_cloud = SPEC.replacen("'mon'", "'mon', 'cloud'", 1);
     assert!(!apply(&running(), &with_cloud).contains("web page"));
     assert!(apply(&running(), &format!("dashboard = true\n{with_cloud}")).contains("10.0.0.2:8443"));
@@ -188,6 +197,7 @@ fn a_conf_is_compared_by_its_meaning() {
     world.conf = Conf::parse(&format!("{CONF}ours = 1\n")).ok();
     host(&mut world, "a").conf = Some(CONF.replace("mon_host = ", "# why\n  mon host="));
     assert_eq!(plan(&world, |p| p.push_conf("a")), "a: write /etc/ceph/ceph.conf; ");
+
     host(&mut world, "a").conf = Some(format!("{CONF}theirs = 2\n"));
     has_in_order(
         &plan(&world, |p| p.push_conf("a")),
@@ -202,6 +212,7 @@ fn names_and_addresses_are_checked_before_the_first_change() {
     let new = |world: &World, public| {
         plan(world, |p| p.new_cluster(&[("a", None)], Networks { public, cluster: None }))
     };
+
     let mut world = bare();
     host(&mut world, "a").resolved = vec![[127, 0, 1, 1].into()];
     has_in_order(&new(&world, None), &["mon_host = 10.0.0.0"]);
@@ -225,11 +236,13 @@ fn no_new_cluster_is_made_over_an_old_one() {
     has_in_order(&apply(&lost_folder, SPEC), &["refused", "another cluster", "config pull"]);
     let lost_keys = World { files: [files::CONF, "backup-local.key"].map(String::from).into(), ..running() };
     assert_eq!(apply(&lost_keys, SPEC), IDLE);
+
     let mut lost_monitors = running();
     for host in lost_monitors.hosts.values_mut().flatten() {
         host.cluster = None;
         host.daemons.remove(0);
     }
+
     has_in_order(&apply(&lost_monitors, SPEC), &["refused", "mon rebuild"]);
 }
 
@@ -257,6 +270,7 @@ fn nothing_but_a_blank_and_idle_place_is_written() {
         }
         assert_eq!(plan(&world, |p| p.zap("a", "/dev/sdc")) == "a: wipe /dev/sdc; ", may_be_zapped, "{why}");
     }
+
     has_in_order(
         &apply(&running(), &SPEC.replace("'sdb'", "'sdb', 'sdc', 'sdd:sdc'")),
         &["refused", "two OSDs"],
@@ -279,6 +293,7 @@ fn a_dead_host_goes_without_its_help_and_all_others_learn_it() {
     let without = SPEC.split_once('\n').unwrap().1;
     has_in_order(&apply(&world, without), &["refused: osd.0 is up"]);
     osd_dies(&mut world, 0);
+
     let steps = [
         "b: move all data",
         "remove osd.0",
@@ -288,6 +303,7 @@ fn a_dead_host_goes_without_its_help_and_all_others_learn_it() {
         "b: write",
         "c: write",
     ];
+
     has_in_order(&apply(&world, without), &steps);
     has_in_order(
         &plan(&world, |p| p.destroy_mon("b")),
@@ -336,6 +352,7 @@ fn an_upgrade_takes_the_failed_then_monitors_then_osds_and_goes_on_where_it_stop
     host(&mut world, "c").daemons[1].1 = State::Failed;
     let text = plan(&world, |p| p.upgrade());
     assert!(text.starts_with("c: restart osd.2") && text.matches("restart").count() == 4, "{text}");
+
     has_in_order(
         &text,
         &[
@@ -379,6 +396,7 @@ fn s3_gateways_come_and_go_with_their_role() {
     for bad in [format!("s3.port = 443\n{SPEC}"), format!("s3.domains = ['a --plain']\n{with_role}")] {
         assert!(Spec::parse(&bad).unwrap_err().contains("[s3]"), "{bad}");
     }
+
     host(&mut world, "a").daemons.push((Daemon::S3, State::Running));
     has_in_order(&apply(&world, SPEC), &["a: retire s3"]);
 }
@@ -390,6 +408,7 @@ fn iscsi_gateways_come_and_go_with_their_role_and_are_upgraded_after_the_osds() 
     let steps =
         ["use the pools one, two", "a: run the iSCSI gateway at 10.0.0.0", "b: run the iSCSI gateway"];
     has_in_order(&apply(&world, &format!("iscsi_pools = ['two', 'one']\n{with_role}")), &steps);
+
     for bad in [
         with_role.clone(),
         format!("iscsi_pools = ['one']\n{SPEC}"),
@@ -397,6 +416,7 @@ fn iscsi_gateways_come_and_go_with_their_role_and_are_upgraded_after_the_osds() 
     ] {
         assert!(Spec::parse(&bad).unwrap_err().contains("iscsi_pools"), "{bad}");
     }
+
     host(&mut world, "a").daemons.push((Daemon::Iscsi, State::Running));
     has_in_order(&apply(&world, SPEC), &["a: retire iscsi"]);
     world.hosts.values_mut().flatten().for_each(|host| host.package = Package::Other);
@@ -408,6 +428,7 @@ fn a_data_pool_is_made_only_with_a_code_that_the_hosts_can_place() {
     let with = |code: &str| format!("erasure_codes = {{ disks = {{ {code} }} }}\n{SPEC}");
     let step = "keep the data of new images in disks in the 2+1 pool disks.data";
     has_in_order(&apply(&running(), &with("k = 2, m = 1")), &[step]);
+
     for (code, cause) in [
         ("k = 4, m = 2", "4+2 needs 6 hosts with OSDs, one for each shard, but there are 3"),
         ("k = 4, m = 2, failure_domain = 'osd'", "4+2 needs 6 OSDs"),
@@ -423,9 +444,11 @@ fn a_data_pool_is_made_only_with_a_code_that_the_hosts_can_place() {
 fn an_mds_changes_its_program_only_by_a_switch() {
     let mut world = with_both_kinds_of_mds();
     assert_eq!(apply(&world, &SPEC.replacen("'mon'", "'mon', 'mds'", 2)), IDLE);
+
     let switch = |world: &World, name, to| plan(world, |p| p.switch_mds(name, name, to));
     assert_eq!(switch(&world, "a", MdsProgram::Loligo), "");
     has_in_order(&switch(&world, "a", MdsProgram::Stock), &["mds.a may stop", "a: switch mds.a to Debian's"]);
+
     let to_ours = ["has one rank", "mds.b may stop", "b: switch mds.b to loligo's"];
     has_in_order(&switch(&world, "b", MdsProgram::Loligo), &to_ours);
     assert!(switch(&world, "c", MdsProgram::Loligo).starts_with("refused: it has no mds.c"));
@@ -465,6 +488,7 @@ hosts.c = { roles = ['mon'], osds = ['sdb'] }";
     let world = running();
     let mut planner = Planner::new(&world);
     planner.apply(&Spec::parse(spec).unwrap()).unwrap();
+
     let mut agents = Vec::new();
     for stage in planner.finish().stages {
         let Stage::Hosts(steps) = stage else { continue };
@@ -474,10 +498,12 @@ hosts.c = { roles = ['mon'], osds = ['sdb'] }";
             }
         }
     }
+
     assert_eq!(
         agents,
         ["a: --virt-type=kvm --client-lib=/usr/lib/loligo", "b: --virt-type=kvm --tunnel-address=10.0.0.1"]
     );
+
     has_in_order(&apply(&world, &spec.replace("0.0.1", "0.0.9")), &["refused: it has no address 10.0.0.9"]);
     for (good, bad) in [("'cloud', 'compute'", "'cloud'"), ("true", "true, hypervisor = 'fake'")] {
         assert_eq!(
@@ -493,10 +519,12 @@ fn a_file_with_every_key_of_release_adac8ea_means_what_it_meant() {
     let spec = Spec::parse(include_str!("../saved/adac8ea-cluster.toml")).unwrap();
     let networks = (spec.public_network, spec.cluster_network);
     assert_eq!(networks, ("10.77.0.0/24".parse().ok(), "10.78.0.0/24".parse().ok()));
+
     let first = &spec.hosts["ceph1"];
     let second = &spec.hosts["ceph2"];
     assert_eq!(first.roles, [Role::Mon, Role::Admin, Role::Mds, Role::Cloud].into());
     assert_eq!((first.address, first.hypervisor), ("10.77.0.1".parse().ok(), Hypervisor::Kvm));
+
     let paths: Vec<Vec<&String>> = first.osds.iter().map(|disks| disks.paths().collect()).collect();
     assert_eq!(paths, [vec!["/dev/sdb", "/dev/sdd"], vec!["/dev/sdc"]]);
     assert_eq!((second.ssh.as_deref(), second.hypervisor), (Some("ops@10.77.0.2"), Hypervisor::Qemu));
@@ -511,6 +539,7 @@ fn a_network_or_a_disk_that_a_host_lacks_is_refused_before_the_first_change() {
         assert!(!apply(&world, &elsewhere.replace("10.9", "10.0")).contains("refused"));
         has_in_order(&apply(&world, &SPEC.replace("'sdb'", "'sdb', 'sdx'")), &["refused: /dev/sdx does not"]);
     }
+
     let mut world = running();
     world.conf = Conf::parse(&format!("{CONF}[osd]\npublic network = 10.8.0.0/24, 10.9.0.0/24\n")).ok();
     let create = plan(&world, |p| p.prepare("a", &"sdc".parse().unwrap(), None));
@@ -523,6 +552,7 @@ fn several_disks_in_one_word_are_refused() {
     for list in ["sdb, sdc", "sdb,sdc", "sdb sdc", "/dev/sdb,/dev/sdc", "sdb:sdc sdd", "sdb\u{a0}"] {
         has_in_order(&parse(list).unwrap_err(), &["name each one by itself"]);
     }
+
     for one in ["/srv/my osd, new", "/dev/disk/by-id/ata-Maker,_Inc._1"] {
         assert_eq!(parse(one), Ok(()));
     }
@@ -544,6 +574,7 @@ fn a_file_is_read_as_editors_save_it() {
     ] {
         assert_eq!(Spec::read(&bytes).unwrap().hosts["c"].osds[0].data, "/srv/ü#1");
     }
+
     let legacy: Vec<u8> = crlf.chars().map(|c| c as u8).collect();
     has_in_order(&Spec::read(&legacy).unwrap_err(), &["line 2 is not UTF-8"]);
     for (plain, pasted, cause) in [
@@ -580,6 +611,7 @@ fn with_outsider(claims: impl FnOnce(&mut Host, &Host)) -> (World, String) {
         cluster: None,
         ..a.clone()
     };
+
     claims(&mut outsider, &a);
     world.hosts.insert("0".into(), Ok(outsider));
     world.listed = world.hosts.keys().cloned().collect();
@@ -595,6 +627,7 @@ fn only_the_operators_monitors_speak_for_the_cluster() {
         outsider.cluster = Some(invented);
     });
     assert_eq!(apply(&world, &spec), IDLE);
+
     ["a", "b", "c"].iter().for_each(|name| host(&mut world, name).cluster = None);
     has_in_order(&plan(&world, |p| p.gather_keys()), &["refused: no monitor with a quorum"]);
     world.named_mons.insert("0".into());
@@ -622,6 +655,7 @@ fn the_clouds_login_and_secret_go_to_no_host_that_only_claims_the_cloud() {
     runs_member(&mut world, "0", Some("0"));
     runs_member(&mut world, "c", None);
     assert!(deploy_core::Step::FinalizeCloud.takes().is_empty());
+
     let text = apply(&world, &spec.replace("hosts.c = { roles = [", "hosts.c = { roles = ['cloud', "));
     let of_outsider: Vec<&str> =
         text.split(['\n', ';']).map(str::trim).filter(|s| s.starts_with("0:")).collect();
@@ -687,6 +721,7 @@ fn initial_resources_are_planned_last_and_a_bad_one_is_named() {
         initial.networks = { gateway = '192.0.2.1/24', floating = ['192.0.2.10', '192.0.2.99'] }";
     let good = with_guests(top, "bridges.public = 'br0',");
     has_in_order(&apply(&running(), &good), &["run the cloud's agent", "Flavors", "Networks", "tiny.raw"]);
+
     for (old, new, words) in [
         ("2.1/24", "2.0/24", "initial.networks.gateway"),
         ("2.1/24", "2.1", "line 3"),
@@ -705,6 +740,7 @@ fn initial_resources_are_planned_last_and_a_bad_one_is_named() {
     ] {
         has_in_order(&Spec::parse(&good.replace(old, new)).unwrap_err(), &[words]);
     }
+
     has_in_order(&Spec::parse(&format!("initial.flavors = true\n{SPEC}")).unwrap_err(), &["initial needs"]);
 }
 
@@ -713,6 +749,7 @@ fn vlan_ranges_are_set_before_the_first_networks_and_a_bad_one_is_named() {
     let top = "vlan_ranges.office = [[100, 199], [300, 300]]\ninitial.flavors = true";
     let good = with_guests(top, "bridges.office = 'bond0',");
     has_in_order(&apply(&running(), &good), &["run the cloud's agent", "SetVlanRanges", "Flavors"]);
+
     for (old, new, words) in [
         ("[100,", "[0,", "from 1 to 4094"),
         ("300]", "4095]", "from 1 to 4094"),
@@ -723,6 +760,7 @@ fn vlan_ranges_are_set_before_the_first_networks_and_a_bad_one_is_named() {
     ] {
         has_in_order(&Spec::parse(&good.replace(old, new)).unwrap_err(), &[words]);
     }
+
     has_in_order(&Spec::parse(&format!("vlan_ranges = {{}}\n{SPEC}")).unwrap_err(), &["vlan_ranges needs"]);
 }
 
@@ -734,6 +772,7 @@ fn an_upgrade_restarts_a_member_only_while_the_others_are_a_majority() {
     has_in_order(&plan(&world, |p| p.upgrade()), &["a: restart cloud", "the cloud's API is down"]);
     runs_member(&mut world, "b", Some("b"));
     runs_member(&mut world, "c", Some("c"));
+
     let turn = |host| format!("{host}: wait until cloud may stop; \n{host}: restart cloud");
     has_in_order(&plan(&world, |p| p.upgrade()), &[&turn("a"), &turn("b"), &turn("c")]);
 }
@@ -742,6 +781,7 @@ fn an_upgrade_restarts_a_member_only_while_the_others_are_a_majority() {
 fn a_hosts_words_become_no_options_and_no_commands() {
     let honest = host(&mut running(), "a").clone();
     assert_eq!(honest.check_names(), Ok(()));
+
     for name in ["a\nauth_client_required = none", "root@other", "a:b", "../a", "a b"] {
         let mut hosts = [honest.clone(), honest.clone(), honest.clone()];
         hosts[0].cluster.as_mut().unwrap().mons[1].0 = name.into();
@@ -749,8 +789,10 @@ fn a_hosts_words_become_no_options_and_no_commands() {
         hosts[2].daemons[0].0 = Daemon::Mon(name.into());
         assert!(hosts.iter().all(|host| host.check_names().is_err()), "{name}");
     }
+
     let openrc = "# why; `x`\nexport OS_AUTH_URL=http://[fd00::1]:5000/v3\nexport OS_SHA256='a $b'\n";
     assert_eq!(files::check_openrc(openrc), Ok(()));
+
     for line in ["id", "export PATH=.", "export OS_A=1;id", "export OS_A=\"$(id)\"", "export OS_A='';id;''"] {
         has_in_order(&files::check_openrc(&format!("{openrc}{line}\n")).unwrap_err(), &["line 4"]);
     }
@@ -797,9 +839,11 @@ fn the_file_overrides_a_reservation_and_a_small_host_keeps_room_for_servers() {
     let capped =
         ["reserve 6144 MiB and 1 processors of a", "may take 10240 MiB of 8192", "3 processors of 2"];
     has_in_order(&apply(&world, CONVERGED), &capped);
+
     let with = |keys: &str| apply(&world, &CONVERGED.replace("'sdc']", &format!("'sdc'], {keys}")));
     let own = with("reserved_host_memory_mb = 7000, reserved_host_cpus = 0");
     assert!(own.contains("reserve 7000 MiB and 0 processors of a") && !own.contains("may take"), "{own}");
+
     has_in_order(&with("reserved_host_memory_mb = 9000"), &["refused", "more than its 8192 MiB"]);
     has_in_order(&with("reserved_host_cpus = 3"), &["refused", "more than its 2 processors"]);
     has_in_order(&with("hypervisor = 'fake'"), &["reserve 512 MiB and 0 processors of a"]);
@@ -814,6 +858,7 @@ fn a_cpu_model_is_proposed_in_a_form_that_the_file_takes() {
         &apply(&world, CONVERGED),
         &["run the cloud's agent", "compare the compute hosts' processors"],
     );
+
     let choice = CpuChoice::parse(["custom", "Skylake-Server", "-mpx,pcid"]).unwrap();
     let proposal = CpuProposal { hosts: vec!["a".into(), "b".into()], choice, hosts_differ: true };
     let report = CpuReport { proposals: vec![proposal], ..CpuReport::default() };
@@ -822,11 +867,13 @@ fn a_cpu_model_is_proposed_in_a_form_that_the_file_takes() {
         lines[0].0 && lines[0].1.contains("a, b differ") && advice(&report, true).is_empty(),
         "{lines:?}"
     );
+
     let proposed: String = lines[1..].iter().map(|(_, line)| line.clone() + "\n").collect();
     for keys in [&proposed, "cpu_models = ['Skylake-Server']\ncpu_model_extra_flags = ['+pcid', '-mpx']\n"] {
         let chosen = "give guests the CPU model Skylake-Server with -mpx,+pcid";
         has_in_order(&apply(&world, &format!("{keys}{CONVERGED}")), &["run the cloud's agent", chosen]);
     }
+
     for (keys, spec, cause) in [
         ("cpu_mode = 'custom'", CONVERGED, "needs cpu_models"),
         ("cpu_models = 486", CONVERGED, "a list of names"),

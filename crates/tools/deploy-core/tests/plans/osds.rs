@@ -29,6 +29,7 @@ fn divided(shares: &[u32]) -> World {
             .flatten()
             .flat_map(|h| &mut h.cluster)
             .for_each(|c| c.osds.push(osd.clone()));
+
         let a = host(&mut world, "a");
         let record = Record { uuid, id: Some(id), requested: disks(THREE), share, ..a.osds[0].clone() };
         a.daemons.push((Daemon::Osd(id), State::Running));
@@ -36,8 +37,10 @@ fn divided(shares: &[u32]) -> World {
         for list in [&mut a.osds, &mut a.paths[1].osds] {
             list.push(record.clone());
         }
+
         a.paths[1].owners.push(record);
     }
+
     world
 }
 
@@ -51,6 +54,7 @@ fn a_table_in_the_file_says_what_the_flags_say() {
         assert_eq!(disks(item).to_string(), all);
     }
     assert_eq!(disks("{ data = 'sdc', journal = 'sdc', dmcrypt = false }"), disks("'sdc'"));
+
     let sections = "[hosts.a]\nroles = ['mon']\n[[hosts.a.osds]]\ndata = 'sdc'\nosds_per_device = 3\n";
     assert_eq!(Spec::parse(sections).unwrap().hosts["a"].osds, [disks(THREE)]);
 }
@@ -98,9 +102,11 @@ fn a_host_is_checked_for_luks_before_anything_goes() {
         create,
         "a: see to cryptsetup and dm-crypt; a: wipe /dev/sdc; a: prepare an OSD on /dev/sdc --dmcrypt; "
     );
+
     let replace = plan(&world, |p| p.replace_osd(0, "a", &secret, false));
     has_in_order(&replace, &["cryptsetup", "\n", "move all data", "destroy osd.0", "prepare osd.0"]);
     assert!(!apply(&world, &with("'sdc'")).contains("cryptsetup"));
+
     let mut world = running();
     host(&mut world, "a").package = Package::Other;
     has_in_order(&plan(&world, |p| p.prepare("a", &secret, None)), &["refused", "deploy upgrade"]);
@@ -111,6 +117,7 @@ fn nothing_stays_plain_unnoticed_that_is_asked_to_be_encrypted() {
     let mut world = running();
     let edited = SPEC.replacen("'sdb'", "{ data = 'sdb', dmcrypt = true }", 1);
     assert!(apply(&world, &edited).starts_with(&format!("{IDLE}\nosd.0 is not encrypted")));
+
     let again = plan(&world, |p| p.prepare("a", &disks("{ data = 'sdb', dmcrypt = true }"), None));
     has_in_order(&again, &["refused", "osd.0, which is not encrypted"]);
     host(&mut world, "a").osds[0].requested.is_encrypted = true;
@@ -146,6 +153,7 @@ fn each_part_needs_a_place_of_the_right_kind() {
         host(&mut world, "a").paths[2].kind = kind;
         has_in_order(&apply(&world, &with(item)), &["refused", why]);
     }
+
     let both = apply(&running(), &with("{ data = 'sdc:sdd', block_db = 'sdd', osds_per_device = 2 }"));
     has_in_order(&both, &["share 1 of /dev/sdc:/dev/sdd --block-db /dev/sdd", "share 2 of", "activate"]);
 }
@@ -165,6 +173,7 @@ fn an_index_gets_a_hundredth_of_its_data_unless_ceph_conf_has_a_size() {
     assert_eq!(mib("bluestore_block_db_size = 0", "", 4 << 30), Some(256));
     assert_eq!(mib("bluestore block db size = 30G", "", 1 << 40), Some(30 << 10));
     assert_eq!(mib("bluestore_block_db_size = 4194304", ", dmcrypt = true", 1 << 40), Some(4 + 16));
+
     for bad in ["bluestore_block_db_size = 1024", "bluestore_block_db_size = much"] {
         assert_eq!(mib(bad, "", 1 << 40), None);
     }
@@ -180,9 +189,11 @@ fn a_lost_index_is_replaced_without_a_move_of_data() {
         &replace(&world, "/dev/sdd"),
         &["osd.0 may stop", "stop osd.0", "a new index", "start osd.0"],
     );
+
     has_in_order(&replace(&world, "/dev/sdb"), &["refused", "in use by osd.0"]);
     host(&mut world, "a").paths[2].guids.push("index".into());
     assert_eq!(replace(&world, "/dev/sdd"), "/dev/sdd has the index of osd.0 already");
+
     osd_dies(&mut world, 0);
     host(&mut world, "a").lost.insert(0);
     assert!(replace(&world, "/dev/sdc").starts_with("a: stop osd.0"));
@@ -201,8 +212,10 @@ fn shares_are_equal_and_fill_their_disk() {
         }
         assert_eq!(next, share_mib(bytes, 3, share).end);
     }
+
     assert!((1..=3).contains(&((bytes >> 20) - next)));
     assert!(layout("osd_journal_size = 2000", THREE, 6 << 30, 0).is_err());
+
     let mut world = running();
     host(&mut world, "a").paths[1].bytes = 5 << 30;
     has_in_order(&apply(&world, &with(THREE)), &["refused", "insufficient space"]);
@@ -235,6 +248,7 @@ fn another_count_changes_no_disk_that_has_osds() {
         assert!(text.starts_with(&format!("{IDLE}\n/dev/sdc keeps osds_per_device = 3")), "{text}");
         has_in_order(&plan(&world, |p| p.prepare("a", &disks(item), None)), &["refused", "remove 10 11 12"]);
     }
+
     let one = apply(&world, &with(THREE).replacen("'sdb'", "{ data = 'sdb', osds_per_device = 2 }", 1));
     assert!(one.starts_with(&format!("{IDLE}\n/dev/sdb keeps osds_per_device = 1")), "{one}");
     has_in_order(&apply(&world, SPEC), &["away from the OSDs [10, 11, 12]", "remove osd.12"]);
@@ -245,11 +259,13 @@ fn the_osds_of_a_dead_disk_get_their_old_shares_of_a_new_one() {
     let mut world = divided(&[0, 1, 2]);
     host(&mut world, "a").paths[1] = blank("/dev/sdc");
     host(&mut world, "a").lost.extend([10, 11, 12]);
+
     let text = apply(&world, &with(THREE));
     assert!(
         !text.contains("prepare") && text.matches("a:/dev/sdc --osds-per-device 3").count() == 3,
         "{text}"
     );
+
     has_in_order(&plan(&world, |p| p.replace_osd(11, "a", &disks(THREE), false)), &["osd.11 on share 2"]);
     let beside = |world: &World| plan(world, |p| p.replace_osd(0, "a", &disks(THREE), false));
     has_in_order(&beside(&divided(&[0, 1])), &["destroy osd.0", "osd.0 on share 3", "activate"]);
@@ -285,6 +301,7 @@ fn a_saved_passphrase_goes_with_its_osd_and_in_no_other_way() {
 fn a_host_cannot_pass_another_file_off_as_a_passphrase() {
     let uuid = "5a1c9e1e-0000-4000-8000-00000000000a";
     assert!(files::of_encrypted_osd(uuid).iter().all(|name| files::is_of_encrypted_osd(name)));
+
     for name in
         ["ceph.conf", "dmcrypt.x.json", &format!("dmcrypt.{uuid}.json/../x"), &format!("/a.{uuid}.json")]
     {

@@ -42,9 +42,11 @@ pub fn adopt(path_info: &PathInfo) -> anyhow::Result<Vec<Record>> {
         let homes = entries.filter(|e| path_info.kind == PathKind::Partition || e.code == DATA.1);
         found.extend(homes.map(|entry| read_partition(&format!("{BY_GUID}{}", entry.guid), path_info)));
     }
+
     if !found.iter().any(Result::is_ok) {
         found.pop().context("it has no partition for data")??;
     }
+
     let mut adopted = Vec::new();
     for record in found {
         match record {
@@ -55,6 +57,7 @@ pub fn adopt(path_info: &PathInfo) -> anyhow::Result<Vec<Record>> {
             Err(e) => say(Level::Warning, &format!("an OSD on {} is left out: {e:#}", path_info.path)),
         }
     }
+
     Ok(adopted)
 }
 
@@ -66,6 +69,7 @@ fn read_partition(link: &str, path_info: &PathInfo) -> anyhow::Result<Record> {
         luks::equip_host()?;
         luks::open(link, &Lockbox::on(link)?.passphrase()?)?;
     }
+
     let device = if is_encrypted { luks::inside(link) } else { link.into() };
     let record = run(&["mount", "-o", "ro,nodev,nosuid", &device, LOOKING])
         .and_then(|_| record_of(LOOKING, link, path_info, is_encrypted));
@@ -82,12 +86,15 @@ fn record_of(folder: &str, home: &str, path_info: &PathInfo, is_encrypted: bool)
         let part = if is_encrypted { luks::outside(&target) } else { Some(target) };
         part.with_context(|| format!("its {name} is not encrypted")).map(Some)
     };
+
     ensure!(file("type")? == "loligo" && file("ready")? == "ready", "it is no whole store of loligo");
     let cluster = file("ceph_fsid")?;
     ensure!(setup::conf()?.fsid() == Some(&cluster), "it belongs to the cluster {cluster}");
+
     let id = file("whoami")?.parse()?;
     let uuid = file("fsid")?.parse::<uuid::Uuid>()?.to_string();
     osd::check_number_is_free(id, &uuid)?;
+
     let (share, osds_per_device) = read_share(folder)?;
     let [block, journal, db] = LINKS.map(part);
     let record = Record {
@@ -101,6 +108,7 @@ fn record_of(folder: &str, home: &str, path_info: &PathInfo, is_encrypted: bool)
         journal: journal?,
         db: db?,
     };
+
     for (_, part) in record.links() {
         let path_info = path_info::inspect(part, &records::all()?);
         // A journal that was wiped has lost writes that were acknowledged. An index can be replaced.
@@ -112,5 +120,6 @@ fn record_of(folder: &str, home: &str, path_info: &PathInfo, is_encrypted: bool)
             "its part {part} is missing, wiped or in use"
         );
     }
+
     Ok(record)
 }

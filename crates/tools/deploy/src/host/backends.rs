@@ -30,9 +30,11 @@ pub fn apply(backends: &Backends, files: &Files) -> anyhow::Result<()> {
             files.get(files::ISCSI).filter(|_| backends.keyrings_for_iscsi().any(|k| k == name));
         fs::write(dir.path().join(name), format!("{text}\n{}", of_gateways.map_or("", String::as_str)))?;
     }
+
     // No file of the working folder has a name like this.
     let conf = dir.path().join("[backends]");
     fs::write(&conf, backends.cinder_conf())?;
+
     let conf = conf.display().to_string();
     let home = home().display().to_string();
     let done = output(

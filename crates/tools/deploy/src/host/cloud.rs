@@ -45,6 +45,7 @@ pub fn make_data_pool(pool: &str, code: &ErasureCode, users: &[String]) -> anyho
             "if the cloud was running before, run `systemctl restart loligo-cloud` on each of its nodes";
         say(Level::Warning, &format!("{users} got rights to {}: {next}", data_pool(pool)));
     }
+
     Ok(())
 }
 
@@ -60,6 +61,7 @@ pub fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::R
         }
         put(&path, text, 0o600, "root")?;
     }
+
     units::start(daemon)?;
     units::await_serving(daemon)
 }
@@ -83,6 +85,7 @@ fn starts_with_tls(desired: Option<bool>) -> anyhow::Result<bool> {
     if !home().join("secret").exists() {
         return Ok(desired.unwrap_or(true));
     }
+
     match (desired, has_tls()) {
         (Some(true), false) => {
             Err(Failure::new("its cloud has no TLS, and the file says tls = true", "loligo tls enable")
@@ -123,6 +126,7 @@ pub fn set_sign_on(
         section = desired.section(file(&desired.client_secret_file)?, &ca).map_err(anyhow::Error::msg)?;
         desired.ca_file.iter().try_for_each(|name| put(&ca, file(name)?, 0o644, "loligo"))?;
     }
+
     let old = if exists(&path) { std::fs::read_to_string(&path)? } else { String::new() };
     let new = openid::with_section(&old, &section);
     let start_with =
@@ -131,6 +135,7 @@ pub fn set_sign_on(
         spare()?;
         start_with(&new).or_else(|e| start_with(&old).and(Err(e)))?;
     }
+
     Ok(())
 }
 
@@ -177,6 +182,7 @@ pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Res
         let next = "install a package of `cargo xtask package` here, then: loligo deploy upgrade";
         return Err(Failure::new("client_lib is set, but its package has no client library", next).into());
     }
+
     if !flags.iter().any(|flag| flag == "--fake") {
         require_hypervisor()?;
         for (package, loss) in OPTIONAL_PACKAGES {
@@ -185,12 +191,15 @@ pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Res
             }
         }
     }
+
     setup::push_key(files::CINDER, keyring, "loligo")?;
     let mut flags = flags.join(" ");
+
     // A secret that pins a CA means TLS anyway. The flag shall not say otherwise.
     if tls_core::token::pinned(secret).is_ok_and(|ca| ca.is_some()) {
         flags = flags.replace("http://", "https://");
     }
+
     run_with(&Daemon::Agent, &flags, Some(secret))
 }
 
@@ -201,5 +210,6 @@ pub fn retire_agent() -> anyhow::Result<()> {
             format!("delete them first: openstack server list --all-projects --host {}", Failure::HOST);
         return Err(Failure::new(format!("it has {servers} servers"), next).into());
     }
+
     units::retire(&Daemon::Agent)
 }

@@ -123,6 +123,7 @@ impl Ceph {
             let at: SocketAddr = text(&m["public_addrs"]["addrvec"][0]["addr"]).parse().ok()?;
             Some((text(&m["name"]).to_owned(), at.ip()))
         };
+
         let osd = |o: &Value| {
             let host =
                 hosts().find(|h| list(&h["children"]).contains(&o["osd"])).map(|h| text(&h["name"]).into());
@@ -133,6 +134,7 @@ impl Ceph {
                 is_up: o["up"] == 1,
             })
         };
+
         let mut addresses = list(&mons["mons"]).iter().flat_map(|m| list(&m["public_addrs"]["addrvec"]));
         let config = self.json(&["config", "dump"])?;
         let entry = |e: &Value| {
@@ -140,6 +142,7 @@ impl Ceph {
                 ["section", "mask", "name", "value"].map(|key| text(&e[key]).into());
             ConfigEntry { section, mask, name, value }
         };
+
         Ok(Cluster {
             memory_options: list(&config)
                 .iter()
@@ -197,6 +200,7 @@ impl Ceph {
                 return Err(Failure::new(why, format!("ceph fs set {name} max_mds 1")).into());
             }
         }
+
         Ok(())
     }
 
@@ -228,6 +232,7 @@ impl Ceph {
             Step::Weigh(id) => self.weigh(*id)?,
             _ => return Ok(false),
         }
+
         Ok(true)
     }
 
@@ -238,26 +243,31 @@ impl Ceph {
         let living: Vec<(u32, f64)> =
             ids.iter().filter_map(|id| Some((*id, node(*id)?["crush_weight"].as_f64()?))).collect();
         living.iter().try_for_each(|(id, _)| self.reweight(*id, 0.0))?;
+
         if !living.is_empty() {
             // No PG gets clean while a dead OSD is in.
             let mut dead = ids.iter().filter(|id| node(**id).is_none());
             dead.try_for_each(|id| self.run(&["osd", "out", &id.to_string()]).map(drop))?;
         }
+
         let drained = wait(TIMEOUT, || {
             // A PG that still recovers may need an object that only a dead OSD has.
             self.check_pgs("safe without these OSDs", |state| {
                 !state.contains("recover") && !state.contains("unfound")
             })?;
+
             for osd in self.facts()?.osds.iter().filter(|o| o.is_up && ids.contains(&o.id)) {
                 self.check_pgs("at their new places", |state| {
                     state.contains("clean") && !state.contains("remapped")
                 })?;
                 self.query(&["osd", "safe-to-destroy", &osd.id.to_string()])?;
             }
+
             Ok(())
         });
         let Err(e) = drained else { return Ok(()) };
         living.iter().try_for_each(|(id, weight)| self.reweight(*id, *weight))?;
+
         let next = "ceph health detail; the other OSDs must have room and hosts for all copies";
         Err(Failure::new(format!("the OSDs {ids:?} are still needed: {e:#}"), next).into())
     }
@@ -290,11 +300,13 @@ impl Ceph {
             ensure!(health.starts_with("HEALTH_OK") || start.elapsed() > SETTLING, "{}", health.trim());
             Ok(health)
         })?;
+
         ensure!(
             !health.starts_with("HEALTH_ERR"),
             "all steps are done, but the cluster has {}",
             health.trim()
         );
+
         say(if health.starts_with("HEALTH_OK") { Level::Info } else { Level::Warning }, &health);
         Ok(())
     }
@@ -320,6 +332,7 @@ fn check_pgs(map: &Value, pgs: &Value, expected: &str, passes: impl Fn(&str) -> 
         let mut acting = list(&pg["acting"]).iter().filter(|id| **id != types::OsdId::NONE.0);
         state.starts_with("active") && passes(state) && acting.all(|id| is_fresh(pg, id))
     };
+
     let pgs = list(&pgs["pg_stats"]);
     let all: u64 = list(&map["pools"]).iter().filter_map(|p| p["pg_num"].as_u64()).sum();
     let good = pgs.iter().filter(is_good).count() as u64;
@@ -329,6 +342,7 @@ fn check_pgs(map: &Value, pgs: &Value, expected: &str, passes: impl Fn(&str) -> 
         "{good} of {all} PGs are {expected}; {} objects have moved",
         sum("num_objects_recovered")
     );
+
     Ok(())
 }
 
@@ -345,6 +359,7 @@ mod tests {
             let pgs = json!({"pg_stats": [{"state": state, "acting": [0], "reported_epoch": 9}]});
             check_pgs(&map, &pgs, "active", |_| true).is_ok()
         };
+
         assert!(holds(1, 9, 1, "active+clean"));
         assert!(!holds(0, 9, 1, "active+clean"), "its OSD has died since");
         assert!(!holds(1, 10, 1, "active+clean"), "its OSD has started anew since");

@@ -38,6 +38,7 @@ pub fn reserve(all: &[Reservation]) -> anyhow::Result<()> {
             }
         }
     }
+
     Ok(())
 }
 
@@ -51,22 +52,27 @@ pub fn choose_cpu(choice: Option<&CpuChoice>, hosts: &[String]) -> anyhow::Resul
         Err(e) if needs_upgrade(&e) => return choice.map_or(Ok(()), |_| Err(upgrade_first("CPU models"))),
         other => drop(other?),
     }
+
     let reported = wait(TIMEOUT, || {
         let late: Vec<String> = report()?.unreported.into_iter().filter(|h| hosts.contains(h)).collect();
         ensure!(late.is_empty(), "no processor is reported by {}", late.join(", "));
         Ok(())
     });
+
     if let Err(e) = reported {
         say(Level::Warning, &format!("{e:#}; the agent's log has the cause"));
     }
+
     if let Some(choice) = choice {
         let flag = |(key, value): (&str, String)| format!("--{}={value}", key.replace('_', "-"));
         let flags: Vec<String> = CPU_KEYS.into_iter().zip(choice.values()).map(flag).collect();
         let words: Vec<&str> = ["cpu", "set"].into_iter().chain(flags.iter().map(String::as_str)).collect();
         run_at_member(&words)?;
     }
+
     for (is_warning, line) in advice(&report()?, choice.is_some()) {
         say(if is_warning { Level::Warning } else { Level::Info }, &line);
     }
+
     Ok(())
 }

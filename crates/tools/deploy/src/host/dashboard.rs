@@ -28,25 +28,30 @@ pub fn start(monitor: &str, at: SocketAddr) -> anyhow::Result<()> {
         run(&["systemctl", "stop", &unit])?;
         put(FLAGS, &flags, 0o600, "root")?;
     }
+
     if read_output(&["systemctl", "is-enabled", &unit]).is_err() {
         run(&["systemctl", "enable", &unit])?;
         system::sync()?;
     }
+
     if read_output(&["systemctl", "is-active", &unit]).is_err() {
         put(&format!("{HOME}/url"), "", 0o644, SYSTEM_USER)?;
         run(&["systemctl", "restart", &unit])?;
     }
+
     let serves = || {
         let url = read_trimmed(format!("{HOME}/url")).ok().filter(|url| !url.is_empty());
         TcpStream::connect(at)?;
         url.context("it has not started")
     };
+
     match wait(TIMEOUT / 8, serves) {
         Ok(url) => {
             say(Level::Info, &format!("the web page is at {url}; log in with a Ceph user and its key"))
         }
         Err(e) => say(Level::Warning, &format!("no web page at {at} ({e:#}): see journalctl -u {unit}")),
     }
+
     Ok(())
 }
 

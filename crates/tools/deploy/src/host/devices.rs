@@ -126,6 +126,7 @@ impl Device {
             let mut words = line.split(' ').map(str::to_owned);
             Some(Entry { number: words.next()?, code: words.next()?, guid: words.next()? })
         };
+
         let number = self.number();
         table
             .unwrap_or_default()
@@ -139,10 +140,12 @@ impl Device {
     pub fn signatures(&self) -> anyhow::Result<BTreeMap<String, String>> {
         const NOTHING: i32 = 2;
         const SEVERAL: i32 = 8;
+
         let out = system::output(&["blkid", "--probe", "--output=export", &self.path], Stdio::null())?;
         if out.status.code() == Some(SEVERAL) {
             return Ok([("TYPE".into(), "several".into())].into());
         }
+
         ensure!(matches!(out.status.code(), Some(0 | NOTHING)), "blkid cannot read {}", self.path);
         let text = String::from_utf8_lossy(&out.stdout);
         Ok(text.lines().filter_map(|l| l.split_once('=')).map(|(k, v)| (k.into(), v.into())).collect())
@@ -175,6 +178,7 @@ impl Device {
             if let Some(holder) = entries(device.sys.join("holders")).first() {
                 return Ok(Some(format!("held by {}", name_of(holder))));
             }
+
             match device.claim(false) {
                 Err(e) if e.kind() == io::ErrorKind::ResourceBusy => {
                     return Ok(Some("swap, or claimed by a program".into()));
@@ -183,6 +187,7 @@ impl Device {
                 other => _ = other?,
             }
         }
+
         Ok(None)
     }
 
@@ -190,11 +195,13 @@ impl Device {
     pub fn wipe(&self) -> anyhow::Result<()> {
         let file = self.claim(true).with_context(|| self.path.clone())?;
         let bytes = self.bytes()?;
+
         // The claim above is the check that `--force` leaves out.
         run(&["wipefs", "--all", "--force", &self.path])?;
         for (at, len) in [(bytes.saturating_sub(MIB), MIB), (0, 10 * MIB)] {
             file.write_all_at(&vec![0; len.min(bytes) as usize], at)?;
         }
+
         Ok(file.sync_all()?)
     }
 
@@ -206,6 +213,7 @@ impl Device {
             settle()?;
             run(&["partx", "--delete", &self.path])?;
         }
+
         self.wipe()?;
         settle()
     }
@@ -222,12 +230,14 @@ impl Device {
     /// Adds the partitions that the table lacks, and waits for their nodes. A disk without any gets a GPT.
     pub fn add_partitions(&self, desired: &[NewPartition]) -> anyhow::Result<()> {
         let table = self.entries();
+
         // A failed read looks like an empty table, and a new GPT would drop the journals of other OSDs.
         ensure!(
             !table.is_empty() || self.partitions().is_empty(),
             "the table of {} cannot be read",
             self.path
         );
+
         let mut script = String::new();
         for ((name, code), link, extent) in desired {
             let guid = link.trim_start_matches(BY_GUID);
@@ -237,12 +247,14 @@ impl Device {
                 script += &format!("{start}{size}type={code}, uuid={guid}, name=\"{name}\"\n");
             }
         }
+
         if !script.is_empty() {
             let how = if table.is_empty() { "--label=gpt" } else { "--append" };
             // Other journals of this disk may be in use, so the kernel is told only of the new partitions.
             let flags = ["--lock", "--no-reread", "--no-tell-kernel", "--wipe-partitions=always"];
             feed(&[&["sfdisk", how], &flags[..], &[&self.path]].concat(), &script)?;
         }
+
         wait(APPEARING, || {
             settle()?;
             run(&["partx", "--update", &self.path])?;

@@ -42,6 +42,7 @@ pub fn set_service(keyring: Option<&String>) -> anyhow::Result<()> {
         }
         return Ok(std::fs::remove_dir_all(HOME)?);
     };
+
     steward::private_folder(HOME, "root")?;
     run(&["systemctl", "enable", UNIT])?;
     put(&format!("{HOME}/keyring"), keyring, 0o600, "root")?;
@@ -90,9 +91,11 @@ fn layout(task: &Task) -> anyhow::Result<Option<Disks>> {
             )
         }
     };
+
     ensure!(like.osds_per_device == 1, "its disk has several OSDs: use `loligo deploy osd replace`");
     let is_free = |disk: &Disk| disk.path == *device && disk.content.is_none();
     ensure!(disks(&gather(None)?).iter().any(is_free), "{device} is no free disk");
+
     let disks = Disks { data: device.clone(), ..like };
     put(NOTE, &serde_json::to_string(&(task, &disks))?, 0o600, "root")?;
     Ok(Some(disks))
@@ -106,6 +109,7 @@ fn world(ceph: &Ceph, host: Host) -> anyhow::Result<World> {
     let mut hosts = std::collections::BTreeMap::from([(host.hostname.clone(), host)]);
     let speaker = hosts.entry(monitor.clone()).or_default();
     (speaker.conf, speaker.cluster) = (Some(conf.clone()), Some(cluster));
+
     Ok(World {
         hosts: hosts.into_iter().map(|(name, host)| (name, Ok(host))).collect(),
         conf: Some(Conf::parse(&conf)?),
@@ -128,6 +132,7 @@ fn execute(ceph: &Ceph, job: &DiskJob, mut report_step: impl FnMut(&Step)) -> an
         }
         (_, None) => unreachable!("only a removal needs no disk"),
     }
+
     let files = Files::from([(files::BOOTSTRAP_OSD.into(), job.bootstrap.clone())]);
     for stage in planner.finish().stages {
         let Stage::Hosts(steps) = stage else { bail!("this needs `loligo deploy`") };
@@ -138,9 +143,11 @@ fn execute(ceph: &Ceph, job: &DiskJob, mut report_step: impl FnMut(&Step)) -> an
             }
         }
     }
+
     if disks.is_some() {
         std::fs::remove_file(NOTE)?;
     }
+
     Ok(())
 }
 
@@ -173,6 +180,7 @@ impl Outbox {
             self.ceph.feed(&notes, &serde_json::to_string(&report)?)?;
             *posted = report;
         }
+
         Ok(())
     }
 
@@ -225,13 +233,16 @@ impl Server<'_> {
             self.report.disks = disks(&host);
             self.report.osds =
                 host.osds.iter().filter_map(|r| Some((r.id?, r.requested.to_string()))).collect();
+
             if let Some((Task::Replace { osd, .. }, _)) = noted()
                 && self.report.osds.iter().all(|(id, _)| *id != osd)
             {
                 self.report.osds.push((osd, "none: replace it again".into()));
             }
+
             self.last_scan = Some((Instant::now(), devices));
         }
+
         self.outbox.post(&self.report)
     }
 
@@ -244,6 +255,7 @@ impl Server<'_> {
         });
         let end = done.map_or_else(|e| Progress::Failed(wire::failure(e).why), |()| Progress::Done);
         (self.report.last, self.last_scan) = (Some((job.id, job.task.clone(), end)), None);
+
         // The order goes last, so that the next one's user is not the one that is removed here.
         system::wait(system::TIMEOUT / 8, || lent.query(&["auth", "rm", &user]).map(drop)).or_else(|e| {
             say(Level::Warning, &format!("{user} may be left: {e:#}"));
@@ -262,6 +274,7 @@ impl Server<'_> {
             self.rescan()?;
             self.outbox.ceph.query(&["config-key", "rm", &key])?;
         }
+
         self.rescan()
     }
 }

@@ -31,6 +31,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
     let mut daemons = units::set_up();
     daemons.extend(osds.iter().filter_map(Record::ready).map(Daemon::Osd));
     daemons.sort();
+
     let paths = paths.unwrap_or_else(devices::all);
     Ok(Host {
         cluster: cluster()?,

@@ -19,6 +19,7 @@ pub fn make_iscsi_user(image_pools: &[String]) -> anyhow::Result<Files> {
     let ceph = Ceph::admin()?;
     ceph.run(&["osd", "pool", "create", POOL, "8"])?;
     ceph.run(&["osd", "pool", "application", "enable", POOL, "rbd"])?;
+
     let pools = [POOL].into_iter().chain(image_pools.iter().map(String::as_str));
     let osd = pools.map(|pool| format!("profile rbd pool={pool}")).collect::<Vec<_>>().join(", ");
     let caps = ["mon", "profile rbd", "osd", &osd];
@@ -32,6 +33,7 @@ fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {
     let user = format!("loligo-{daemon}");
     DirBuilder::new().recursive(true).mode(0o700).create(&home)?;
     give(&home, &user)?;
+
     // The text has the rights, too. A running gateway would keep the old ones in its tickets.
     let path = format!("{home}/keyring");
     if !read_trimmed(&path).is_ok_and(|old| old == keyring.trim()) {
@@ -40,6 +42,7 @@ fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {
         }
         put(&path, keyring, 0o600, &user)?;
     }
+
     run_with(daemon, flags, None)
 }
 
@@ -51,6 +54,7 @@ pub fn prepare_s3(data_pool: Option<&str>) -> anyhow::Result<Files> {
     let ceph = Ceph::admin()?;
     let flag = data_pool.map(|pool| format!("--data-pool={pool}"));
     ceph.run_tool("s3", &Vec::from_iter(["init"].into_iter().chain(flag.as_deref())))?;
+
     let print = |what| anyhow::Ok(ceph.query_tool("s3", &[what])?.trim().to_owned() + "\n");
     let keyring = ceph.query(&["auth", "get", "client.s3"])?;
     let all =

@@ -66,6 +66,7 @@ impl Lockbox {
         let Lockbox { uuid, secret } = self;
         let name = format!("client.osd-lockbox.{uuid}");
         let ceph = Ceph::login(&name, &format!("[{name}]\n\tkey = {secret}\n"))?;
+
         // The whole error names a temporary file, and each new name would count as progress of a wait.
         let answer =
             ceph.query(&["config-key", "get", &format!("dm-crypt/osd/{uuid}/luks")]).map_err(|e| {
@@ -93,6 +94,7 @@ pub fn check_host() -> anyhow::Result<()> {
     if !has_cryptsetup() {
         return Err(Failure::new("an encrypted OSD needs cryptsetup, which is missing", next).into());
     }
+
     // The kernel loads the module when this is opened.
     File::open(format!("{MAPPER}control")).map(drop).map_err(|e| {
         let why = format!("an encrypted OSD needs the kernel's device-mapper: {MAPPER}control: {e}");
@@ -108,6 +110,7 @@ pub fn equip_host() -> anyhow::Result<()> {
             Failure::new(why, format!("install {PACKAGE} on {}", Failure::HOST))
         })?;
     }
+
     check_host()
 }
 
@@ -138,6 +141,7 @@ pub fn is_open(part: &str) -> bool {
 /// Encrypts a blank partition, and opens it. Its content begins with zeros, as that of a blank device does.
 pub fn format(record: &Record, part: &str, lockbox: &Lockbox, passphrase: &Passphrase) -> anyhow::Result<()> {
     let cipher = ["--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512"];
+
     // Nobody guesses 512 random bits. Argon2 would only cost each partition seconds and a GiB at each boot.
     let hash = ["--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"];
     let rest = ["--batch-mode", "--key-file=-", "--label", &record.uuid, part];
@@ -145,6 +149,7 @@ pub fn format(record: &Record, part: &str, lockbox: &Lockbox, passphrase: &Passp
     if part == record.home {
         lockbox.write_to(part)?;
     }
+
     open(part, passphrase)?;
     Device::at(&inside(part))?.wipe()
 }

@@ -29,6 +29,7 @@ pub fn create(name: &str, bootstrap: &str) -> anyhow::Result<()> {
     if !exists(&path) {
         mark_as_ours(&mds)?;
     }
+
     put(&path, &keyring, 0o600, "ceph")?;
     give(units::home(&mds), "ceph")?;
     start(&mds)
@@ -51,5 +52,6 @@ pub fn switch(name: &str, to: MdsProgram) -> anyhow::Result<()> {
         }
         _ => {}
     }
+
     start(&mds)
 }

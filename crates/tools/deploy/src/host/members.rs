@@ -88,11 +88,13 @@ pub fn keep(names: &[String]) -> anyhow::Result<()> {
             "a host has the folder of {stranger}, which is no member of this cloud: move that away"
         );
     }
+
     // Those that run go last, since their votes may be needed.
     let surplus = |all: Vec<(String, String)>| {
         let surplus = all.into_iter().filter(|(name, _)| !names.contains(name));
         surplus.min_by_key(|(_, role)| votes(role)).map(|(name, _)| name)
     };
+
     wait(TIMEOUT, || {
         while let Some(name) = surplus(roles()?) {
             operate(&["member", "remove", &name])?;
@@ -116,6 +118,7 @@ pub fn join(text: &str) -> anyhow::Result<()> {
     if exists(&temporary) {
         fs::remove_dir_all(&temporary)?;
     }
+
     run(&[THIS_PROGRAM, "cloud", "join", &file.path().to_string_lossy(), "--dir", &temporary])?;
     run(&["chmod", "700", &temporary])?;
     run(&["chown", "-R", "loligo:loligo", &temporary])?;
@@ -131,6 +134,7 @@ pub fn permit_address() -> anyhow::Result<()> {
         put(CAPABILITIES_FILE, CAPABILITIES, 0o644, "root")?;
         run(&["systemctl", "daemon-reload"])?;
     }
+
     units::start(&Daemon::Cloud)?;
     units::await_serving(&Daemon::Cloud)
 }

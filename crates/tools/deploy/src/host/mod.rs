@@ -54,6 +54,7 @@ pub fn serve() -> io::Result<()> {
         };
         wire::send(&mut stdout(), &reply.unwrap_or_else(|e| Reply::Failed(wire::failure(e))))?;
     }
+
     Ok(())
 }
 
@@ -151,6 +152,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::FinalizeStorage => _ = Ceph::admin()?.run(&["format-level", "finalize"])?,
         Step::FinalizeCloud => members::operate(&["finalize"])?,
     }
+
     system::sync()?;
     Ok(given)
 }

@@ -17,10 +17,12 @@ fn create(name: &str, keyring: &str, flags: &[&str]) -> anyhow::Result<()> {
         run(&[&["ceph-mon", "--mkfs", "-i", name, "--setuser", "ceph", "--keyring", &keyring], flags]
             .concat())?;
     }
+
     // Stock's ceph-deploy looks for these.
     for sign in ["done", "systemd"] {
         put(&format!("{}/{sign}", units::home(&mon)), "", 0o644, "ceph")?;
     }
+
     units::start(&mon)
 }
 
@@ -49,5 +51,6 @@ pub fn gather_keys() -> anyhow::Result<Files> {
         let keyring = ceph.keyring(&format!("client.{name}"), &["mon", &format!("allow profile {name}")])?;
         keys.insert(format!("ceph.{name}.keyring"), keyring);
     }
+
     Ok(keys)
 }

@@ -20,6 +20,7 @@ pub fn check_number_is_free(id: u32, uuid: &str) -> anyhow::Result<()> {
         let next = format!("ceph-deploy osd remove {id} --host {}", Failure::HOST);
         return Err(Failure::new(format!("this host still has an older osd.{id}"), next).into());
     }
+
     Ok(())
 }
 
@@ -30,6 +31,7 @@ pub fn mount(record: &Record, id: u32) -> anyhow::Result<()> {
         let is_linked = system::is_same_file(&home, &record.home);
         return if is_linked { Ok(()) } else { symlink(&record.home, &home).context(home) };
     }
+
     let source = luks::plain(record, &record.home);
     let device = fs::metadata(&source)?.rdev();
     if !fs::metadata(&home).is_ok_and(|m| m.dev() == device) {
@@ -39,6 +41,7 @@ pub fn mount(record: &Record, id: u32) -> anyhow::Result<()> {
         fs::create_dir_all(&home)?;
         run(&["mount", "-o", "noatime,nodev,nosuid", &source, &home])?;
     }
+
     Ok(())
 }
 
@@ -53,8 +56,10 @@ fn unlock(record: &Record) -> anyhow::Result<()> {
     if !record.requested.is_encrypted || record.parts().all(|part| luks::is_open(part)) {
         return Ok(());
     }
+
     luks::check_host()?;
     let passphrase = Lockbox::on(&record.home)?.await_passphrase()?;
+
     // A disk that was pulled and came back has left its old mappings.
     release(record)?;
     record.parts().try_for_each(|part| luks::open(part, &passphrase))
@@ -73,6 +78,7 @@ pub fn prestart(id: u32) -> anyhow::Result<()> {
         Some(part) => Err(anyhow::anyhow!("{part} of osd.{id} is missing")),
         None => Ok(()),
     })?;
+
     unlock(&record)?;
     mount(&record, id)?;
     let mut raw = record.links().filter(|(_, part)| part.starts_with(BY_GUID));
@@ -88,12 +94,14 @@ pub fn activate(path: &str) -> anyhow::Result<()> {
         ensure!(!osds.is_empty(), "it is half made");
         Ok(osds)
     });
+
     let osds = osds.map_err(|e| {
         e.downcast().unwrap_or_else(|e| {
             let next = format!("ceph-deploy osd prepare {}:DISK[:JOURNAL]", Failure::HOST);
             Failure::new(format!("{path} has no OSD that can start: {e:#}"), next)
         })
     })?;
+
     // One that fails leaves the others running.
     let started: Vec<_> = osds.iter().map(units::start).collect();
     started.into_iter().collect::<anyhow::Result<()>>()?;
@@ -106,11 +114,13 @@ pub fn retire(id: u32) -> anyhow::Result<()> {
     units::stop(&osd)?;
     let home = units::home(&osd);
     devices::unmount(&home)?;
+
     match fs::symlink_metadata(&home) {
         Ok(meta) if meta.is_symlink() => fs::remove_file(&home)?,
         Ok(_) if system::entries(&home).is_empty() => fs::remove_dir(&home)?,
         _ => {}
     }
+
     system::sync()?;
     let records = records::all()?;
     records.iter().filter(|r| r.id == Some(id)).try_for_each(|r| release(r).and_then(|()| records::remove(r)))
@@ -119,9 +129,11 @@ pub fn retire(id: u32) -> anyhow::Result<()> {
 pub fn zap(path: &str) -> anyhow::Result<()> {
     let path_info = path_info::inspect(path, &records::all()?);
     path_info.check_zap()?;
+
     // Only half-made OSDs are left as owners.
     path_info.owners.iter().filter(|r| r.requested.is_encrypted).try_for_each(release)?;
     Device::at(path)?.zap()?;
+
     for begun in &path_info.osds {
         records::remove(begun)?;
         if let Some(id) = begun.id {
@@ -131,5 +143,6 @@ pub fn zap(path: &str) -> anyhow::Result<()> {
             );
         }
     }
+
     Ok(())
 }

@@ -16,9 +16,11 @@ pub fn inspect(path: &str, records: &[Record]) -> PathInfo {
         Err(_) if path.starts_with("/dev/") => Ok(()),
         Err(_) => at_file(&mut path_info, records),
     };
+
     if let Err(e) = result {
         path_info.user = Some(format!("it cannot be read ({e:#})"));
     }
+
     path_info
 }
 
@@ -40,6 +42,7 @@ fn at_file(path_info: &mut PathInfo, records: &[Record]) -> anyhow::Result<()> {
         (Err(_), Some(parent)) => (PathKind::NewFile, parent.join(name_of(path))),
         (Err(_), None) => return Ok(()),
     };
+
     (path_info.kind, path_info.real) = (kind, real.to_string_lossy().into_owned());
     if kind == PathKind::Folder {
         let first = real.read_dir()?.flatten().find(|e| e.file_name() != "lost+found");
@@ -47,6 +50,7 @@ fn at_file(path_info: &mut PathInfo, records: &[Record]) -> anyhow::Result<()> {
         let system = rustix::fs::statvfs(&real)?;
         path_info.bytes = system.f_blocks.saturating_mul(system.f_frsize);
     }
+
     note_owners(path_info, records, |_, part| Path::new(part) == real);
     Ok(())
 }
@@ -58,12 +62,14 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
         None if device.is_mapped() => PathKind::Other,
         None => PathKind::Disk,
     };
+
     path_info.bytes = device.bytes()?;
     let head = device.head()?;
     let table = device.entries();
     let signs = device.signatures()?;
     let sign = |key: &str| signs.get(key).map(String::as_str);
     let is_disk = path_info.kind == PathKind::Disk;
+
     // The words are those of ceph-volume.
     path_info.content = match (sign("TYPE"), sign("PTTYPE")) {
         (Some("LVM2_member"), _) => Some("LVM detected".into()),
@@ -76,6 +82,7 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
         (_, Some("gpt")) => Some("Has GPT headers".into()),
         _ => head.iter().any(|b| *b != 0).then(|| "Has data".into()),
     };
+
     path_info.guids = table.iter().map(|e| e.guid.clone()).collect();
     note_owners(path_info, records, |record, part| {
         let Some(guid) = part.strip_prefix(BY_GUID) else { return false };
@@ -84,12 +91,15 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
             // Somebody has used this place since the attempt.
             return false;
         }
+
         // A power cut may leave a first table half written.
         let is_torn =
             |id: Uuid| is_disk && table.is_empty() && head.chunks(16).any(|c| c == id.to_bytes_le());
         table.iter().any(|e| e.guid == guid) || guid.parse().is_ok_and(is_torn)
     });
+
     let has_only_journals = !table.is_empty() && table.iter().all(|e| [JOURNAL.1, DB.1].contains(&&*e.code));
+
     // The probe for users takes locks. It would disturb an OSD that is just starting.
     // The open partitions of a half-made OSD are no stranger's use, either.
     let is_ours = path_info.owners.iter().any(|r| r.is_ready || r.parts().any(|part| luks::is_open(part)));
@@ -97,9 +107,11 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
         if is_ours { device.mounted()?.map(|at| format!("mounted on {at}")) } else { device.user()? };
     path_info.is_for_journals =
         is_disk && has_only_journals && sign("TYPE").is_none() && path_info.user.is_none();
+
     if is_disk && path_info.osds.iter().any(|r| r.requested.osds_per_device > 1) {
         path_info.strays = strays(device, records)?;
     }
+
     Ok(())
 }
 
@@ -115,5 +127,6 @@ fn strays(disk: &Device, records: &[Record]) -> anyhow::Result<Vec<Stray>> {
             strays.push(Stray { mib: partition.mib()?, path: partition.path, is_free });
         }
     }
+
     Ok(strays)
 }

@@ -24,10 +24,12 @@ pub fn examine(requested: &Disks, share: u32) -> anyhow::Result<Option<(OsdPaths
     if osd_paths.data.existing(requested, share)?.is_some() {
         return Ok(None);
     }
+
     osd_paths.check_new(requested, share)?;
     if requested.is_encrypted {
         luks::check_host()?;
     }
+
     let layout = Layout::new(&setup::conf()?, requested, &osd_paths, share)?;
     Ok(Some((osd_paths, layout)))
 }
@@ -96,6 +98,7 @@ fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths) -> anyhow::Result<
         PathKind::Partition => Device::at(&path_info.real)?.link(),
         _ => Ok(path_info.real.clone()),
     };
+
     let is_disk = data.kind == PathKind::Disk;
     let journal = journal.as_ref().or(is_disk.then_some(data));
     let record = Record {
@@ -109,6 +112,7 @@ fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths) -> anyhow::Result<
         db: db.as_ref().map(|path_info| name(path_info, new_link())).transpose()?,
         uuid,
     };
+
     secrets::begin(&record)?;
     records::save(&record)?;
     Ok(record)
@@ -128,6 +132,7 @@ fn partition(record: &Record, osd_paths: &OsdPaths, layout: &Layout) -> anyhow::
         all.push((BLOCK, block, layout.block));
         disk.add_partitions(&all)?;
     }
+
     for (path_info, new) in [(&osd_paths.journal, journal), (&osd_paths.db, db)] {
         if let (Some(disk), Some(new)) = (path_info, new)
             && disk.kind == PathKind::Disk
@@ -136,6 +141,7 @@ fn partition(record: &Record, osd_paths: &OsdPaths, layout: &Layout) -> anyhow::
             Device::at(&disk.real)?.add_partitions(&[new])?;
         }
     }
+
     Ok(())
 }
 
@@ -153,6 +159,7 @@ fn make_file_system(record: &Record, secrets: &Secrets, fs_type: Option<&str>) -
     if !home.starts_with(BY_GUID) {
         return Ok(());
     }
+
     clear(record, secrets, home)?;
     let device = &luks::plain(record, home);
     match fs_type.map_or_else(|| read_output(&["mkfs.xfs", "-V"]).is_ok(), |kind| kind == "xfs") {
@@ -165,21 +172,25 @@ fn make_store(record: &Record, secrets: &Secrets, id: u32, home: &str) -> anyhow
     let other =
         read_trimmed(format!("{home}/fsid")).ok().filter(|uuid| !uuid.is_empty() && *uuid != record.uuid);
     ensure!(other.is_none(), "{} has got another OSD", record.home);
+
     // An earlier attempt may have left these in a folder.
     let left: Vec<String> = ["ready"].iter().chain(&LINKS).map(|name| format!("{home}/{name}")).collect();
     run(&["rm", "-f"].into_iter().chain(left.iter().map(String::as_str)).collect::<Vec<_>>())?;
+
     for (name, part) in record.links() {
         if part.starts_with(BY_GUID) {
             clear(record, secrets, part)?;
         } else {
             put(part, "", 0o600, "ceph")?;
         }
+
         let target = luks::plain(record, part);
         let link = format!("{home}/{name}");
         if !system::is_same_file(&target, &link) {
             symlink(target, link)?;
         }
     }
+
     adopt::note_share(record, home)?;
     put(&format!("{home}/keyring"), &format!("[osd.{id}]\n\tkey = {}\n", secrets.cephx), 0o600, "ceph")?;
     run(&["ceph-osd", "--mkfs", "-i", &id.to_string(), "--osd-data", home, "--osd-uuid", &record.uuid])

@@ -37,6 +37,7 @@ impl Secrets {
             return Ok(Secrets { cephx: secret, luks: None });
         }
         let lockbox = Lockbox { uuid: record.uuid.clone(), secret };
+
         // If the monitors have a passphrase and fail to give it, `osd new` refuses the key of a new one.
         let known = is_resumed.then(|| lockbox.passphrase().ok()).flatten();
         let passphrase = known.unwrap_or_else(Passphrase::generate);

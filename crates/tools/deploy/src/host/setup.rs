@@ -69,6 +69,7 @@ pub fn install() -> anyhow::Result<()> {
         say(Level::Info, "the installed client library stays");
         command.extend(["--client-lib", CLIENT_LIB]);
     }
+
     let deb = run(&command)?;
     let installed = dpkg(&["--install", "--force-confold", deb.trim()]);
     fs::remove_dir_all(WORK)?;
@@ -86,9 +87,11 @@ pub fn apt_unpack(package: &str, to: &str) -> anyhow::Result<()> {
     if exists(&temporary) {
         fs::remove_dir_all(&temporary)?;
     }
+
     fs::create_dir_all(&temporary)?;
     let download = || run(&["env", "-C", &temporary, "apt-get", "-qq", "download", package]);
     download().or_else(|_| apt(&["update"]).and_then(|_| download()))?;
+
     let deb = entries(&temporary).pop().context("apt-get has fetched no package")?;
     run(&["dpkg-deb", "--extract", &deb.to_string_lossy(), &temporary])?;
     fs::remove_file(deb)?;
@@ -101,9 +104,11 @@ pub fn apt_install(packages: &[&str]) -> anyhow::Result<()> {
     if packages.iter().all(|p| status(p) == "installed") {
         return Ok(());
     }
+
     say(Level::Info, &format!("installing by apt-get: {}", packages.join(" ")));
     let install =
         || apt(&[&["install", "--fix-broken", "--no-install-recommends", "--no-remove"], packages].concat());
+
     // apt does nothing after a power cut until dpkg has run. dpkg may fail for the packages that apt brings.
     let _ = dpkg(&["--configure", "--pending"]);
     install().or_else(|_| apt(&["update"]).and_then(|_| install())).map(drop).with_context(|| {
@@ -117,6 +122,7 @@ pub fn uninstall(how: &str) -> anyhow::Result<()> {
     if status("loligo").is_empty() {
         return Ok(());
     }
+
     let stock: Vec<&str> = STOCK_DAEMONS.into_iter().filter(|p| !status(p).is_empty()).collect();
     let homes = [entries("/var/lib/ceph/mds"), entries("/var/lib/ceph/mds-removed")].concat();
     let was_stock = |home: &PathBuf| stock.contains(&"ceph-mds") || !home.join(units::OUR_MDS).exists();
@@ -124,6 +130,7 @@ pub fn uninstall(how: &str) -> anyhow::Result<()> {
         run(&["systemctl", "stop", "ceph-mds@*.service"])?;
         dpkg(&[&[how], &stock[..]].concat())?;
     }
+
     dpkg(&[how, "--force-remove-reinstreq", "loligo"])
 }
 
@@ -132,6 +139,7 @@ pub fn purge_data() -> anyhow::Result<()> {
         let is_gone = ["", "config-files"].contains(&status(package).as_str());
         ensure!(is_gone, "refusing to purge data while the package {package} is still installed");
     }
+
     // cephadm's daemons run without any package.
     let running =
         read_output(&["systemctl", "list-units", "--plain", "--no-legend", "--state=running", "ceph*"])?;
@@ -139,6 +147,7 @@ pub fn purge_data() -> anyhow::Result<()> {
     for folder in entries("/var/lib/ceph/osd") {
         devices::unmount(&folder.to_string_lossy())?;
     }
+
     run(&["rm", "-rf", "--one-file-system", "/var/lib/ceph", "/var/lib/loligo", "/etc/ceph", WORK]).map(drop)
 }
 

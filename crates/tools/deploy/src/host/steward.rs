@@ -35,9 +35,11 @@ fn run_beside(unit: &str, home: &str, keyring: &str) -> anyhow::Result<()> {
         run(&["systemctl", "stop", unit])?;
         put(&format!("{home}/keyring"), keyring, 0o600, SYSTEM_USER)?;
     }
+
     if read_output(&["systemctl", "is-enabled", unit]).is_err() {
         run(&["systemctl", "enable", unit])?;
     }
+
     run(&["systemctl", "start", unit]).map(drop)
 }
 
@@ -48,6 +50,7 @@ pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
         let keyring = Ceph::admin()?.keyring(&user, &["mon", "profile rbd-mirror", "osd", "profile rbd"])?;
         return run_beside(&unit, MIRROR_HOME, &keyring);
     }
+
     run(&["systemctl", "disable", "--now", &unit])?;
     Ceph::admin()?.query(&["auth", "rm", &user])?;
     Ok(fs::remove_dir_all(MIRROR_HOME)?)
@@ -83,6 +86,7 @@ pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {
         format!("--records-key-file={}", key.path().display()),
     ];
     let ceph = Ceph::admin()?;
+
     // The shared address may have moved a moment ago.
     wait(TIMEOUT, || ceph.run_tool("steward", &["join-cloud", &flags[0], &flags[1]])).map(drop)
 }
@@ -104,15 +108,18 @@ pub fn restore_cloud(store: &Described, from: &str, files: &Files) -> anyhow::Re
     if exists(&temporary) {
         fs::remove_dir_all(&temporary)?;
     }
+
     private_folder(&temporary, "root")?;
     let records = format!("{temporary}/records");
     let fetch = [THIS_PROGRAM, "steward", "restore", "--records", &records, &path];
     run(&Vec::from_iter(fetch.into_iter().chain(from.splitn(2, ':'))))?;
     run(&[THIS_PROGRAM, "cloud", "restore", &records, "--new-password", "--dir", &temporary])?;
     fs::remove_file(records)?;
+
     for name in ["openrc", "clouds.yaml"].map(|name| format!("{temporary}/{name}")) {
         put(&name, &(system::read_trimmed(&name)?.replace(&temporary, &home) + "\n"), 0o600, "root")?;
     }
+
     run(&["chown", "-R", "loligo:loligo", &temporary])?;
     system::sync()?;
     fs::rename(&temporary, &home).with_context(|| format!("{home} is in the way: move it aside"))

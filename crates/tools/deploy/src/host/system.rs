@@ -33,12 +33,14 @@ pub fn say(level: Level, text: &str) {
 pub fn take_turn() -> anyhow::Result<File> {
     use std::os::unix::fs::OpenOptionsExt;
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+
     let lock = File::options().create(true).append(true).mode(0o600).open("/run/loligo-deploy.lock");
     let lock = lock.context("steps need root")?;
     if lock.try_lock().is_err() {
         say(Level::Info, "waiting for a step of another command");
         lock.lock()?;
     }
+
     Ok(lock)
 }
 
@@ -52,6 +54,7 @@ pub fn new_uuid() -> String {
 pub fn output(line: &[&str], input: Stdio) -> anyhow::Result<Output> {
     let mut command = Command::new(line[0]);
     command.args(&line[1..]).envs([("LC_ALL", "C"), ("DEBIAN_FRONTEND", "noninteractive")]).stdin(input);
+
     // The operator's shell may point at another cluster.
     command
         .env_remove("CEPH_CONF")
@@ -106,9 +109,11 @@ pub fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>
             say(Level::Progress, missing.lines().last().unwrap_or_default());
             since = Instant::now();
         }
+
         if since.elapsed() > timeout {
             bail!("{missing} (no progress for {} s)", timeout.as_secs());
         }
+
         std::thread::sleep((start.elapsed() / 8).clamp(Duration::from_millis(30), Duration::from_secs(2)));
     }
 }
@@ -147,6 +152,7 @@ pub fn put(path: &str, text: &str, mode: u32, user: &str) -> anyhow::Result<()> 
 pub fn read_trimmed(path: impl AsRef<Path>) -> anyhow::Result<String> {
     // The file may lie on a stranger's disk.
     const BYTES_MAX: u64 = 16 << 20;
+
     let name = path.as_ref().display();
     let text = File::open(&path)
         .and_then(|f| io::read_to_string(f.take(BYTES_MAX)))

@@ -50,6 +50,7 @@ pub fn set_up() -> Vec<Daemon> {
         Daemon::Cloud,
         Daemon::Agent,
     ]);
+
     all.filter(|daemon| {
         let sign = match daemon {
             Daemon::Mon(_) => "store.db/kv.redb",
@@ -93,6 +94,7 @@ pub fn check_serving(daemon: &Daemon) -> anyhow::Result<()> {
         socket.with_context(|| format!("the {daemon} does not answer"))?;
         return if *daemon == Daemon::Cloud { members::check_voting() } else { Ok(()) };
     }
+
     let status = status(daemon)?;
     let state = status["state"].as_str().unwrap_or_default();
     let serves =
@@ -154,5 +156,6 @@ pub fn retire(daemon: &Daemon) -> anyhow::Result<()> {
         fs::rename(&home, &to).with_context(|| format!("cannot move {home} to {to}"))?;
         say(Level::Info, &format!("the files of {daemon} are now in {to}"));
     }
+
     Ok(())
 }

@@ -85,6 +85,7 @@ fn read_disk(key: String, mut options: Fields, notes: &mut Vec<String>) -> Resul
         } else if volume != "none" {
             notes.push(format!("It comes without its CD {key}."));
         }
+
         options.finish(HARMLESS_OF_DISK, notes);
         return Ok(None);
     }
@@ -148,6 +149,7 @@ pub fn unused(keys: &mut Fields, notes: &mut Vec<String>) -> Result<Vec<(String,
         options.finish(&[], notes);
         unused.extend(split_volume(&volume).map(|(storage, image)| (storage.to_owned(), image.to_owned())));
     }
+
     Ok(unused)
 }
 
@@ -160,6 +162,7 @@ fn addresses(config: &mut Fields, options: [&str; 2]) -> Result<Vec<IpAddr>, Str
         let address = text.split('/').next().unwrap_or_default();
         addresses.push(address.parse().map_err(|_| format!("{option}={text} is no address"))?);
     }
+
     Ok(addresses)
 }
 

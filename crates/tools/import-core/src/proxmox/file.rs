@@ -22,6 +22,7 @@ impl Fields {
                 return Err(format!("{key} has {} twice", option.trim()));
             }
         }
+
         Ok(Fields { owner: Some(key.to_owned()), values })
     }
 

@@ -167,8 +167,10 @@ impl Guest {
                     disk.key, disk.storage
                 ));
             }
+
             found.push(backend.clone());
         }
+
         Ok(found)
     }
 
@@ -210,6 +212,7 @@ impl Guest {
             }
             plan.of_mut(Kind::Port).push(port);
         }
+
         notes
     }
 
@@ -234,6 +237,7 @@ impl Guest {
             }
             plan.of_mut(Kind::Volume).push(volume);
         }
+
         buses
     }
 

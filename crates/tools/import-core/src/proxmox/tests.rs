@@ -110,6 +110,7 @@ fn each_loss_has_a_note() {
         let message = notes(&plan(&lines));
         assert!(message.contains(note), "{lines}: {message}");
     }
+
     assert_eq!(notes(&plan("protection: 0\nlocaltime: 0\nnuma: 0\n[special:cloudinit]\nname: x")), "");
 }
 

@@ -71,10 +71,12 @@ impl Counts {
     pub fn mean(&self) -> f64 {
         if self.finished == 0 { 0.0 } else { self.sum / self.finished as f64 }
     }
+
     /// Their standard deviation.
     pub fn deviation(&self) -> f64 {
         if self.finished > 1 { (self.squares / (self.finished - 1) as f64).sqrt() } else { 0.0 }
     }
+
     fn done(&mut self, took: f64) {
         let delta = took - self.mean();
         self.finished += 1;
@@ -98,11 +100,13 @@ pub async fn run(pool: Pool<Local>, plan: Plan, counts: Arc<Mutex<Counts>>) -> R
     let run = Rc::new(Run { pool, plan, counts, until });
     let first = ios.min(run.plan.ops_max);
     run.counts().started = first;
+
     let lanes = (0..first).map(|n| tokio::task::spawn_local(run.clone().lane(n)));
     for lane in lanes.collect::<Vec<_>>() {
         // (A lane that panicked has said so.)
         lane.await.map_err(|_| Errno::EIO)?;
     }
+
     let failed = run.counts().failed;
     failed.map_or(Ok(()), Err)
 }
@@ -129,16 +133,19 @@ impl Run {
                 Kind::Write => self.write(n, &mut bytes).await,
                 Kind::Sequential | Kind::Random => self.read(n, &bytes).await,
             };
+
             let took = begun.elapsed().as_secs_f64();
             let mut counts = self.counts();
             match done {
                 Ok(is_right) => counts.wrong += u64::from(!is_right),
                 Err(e) => counts.failed = counts.failed.or(Some(e)),
             }
+
             counts.done(took);
             if counts.failed.is_some() || Instant::now() >= self.until {
                 return;
             }
+
             n = match self.plan.kind {
                 Kind::Random => System::random_u64() % self.plan.ops_max,
                 _ if counts.started >= self.plan.ops_max => return,
@@ -157,12 +164,14 @@ impl Run {
     async fn write(&self, n: u64, bytes: &mut Bytes) -> Result<bool, Errno> {
         let plan = &self.plan;
         let (name, offset) = self.locate(n);
+
         // (Nobody else has the last request's bytes any more, so they are usually written in place.)
         let mut next =
             std::mem::take(bytes).try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
         let head = head(n, plan.op_size);
         next[..head.len()].copy_from_slice(&head);
         *bytes = next.freeze();
+
         let mut op = Op::write();
         if plan.to_object {
             if plan.hints {
@@ -170,13 +179,16 @@ impl Run {
             }
             op = op.write_at(offset, bytes.clone());
         }
+
         if plan.to_omap {
             let key = Bytes::from(format!("bench-omap-key-{offset}"));
             op = op.omap_set(&[(key, bytes.clone())].into());
         }
+
         if plan.to_xattr {
             op = op.set_xattr(format!("bench-xattr-key-{offset}").as_bytes(), bytes);
         }
+
         self.pool.operate(name, op).await.map(|_| true)
     }
 
@@ -185,6 +197,7 @@ impl Run {
         let (name, offset) = self.locate(n);
         let read = self.pool.read(name.clone(), offset, self.plan.op_size as u64).await;
         let read = read.inspect_err(|e| aside(&format!("read got {}", e.negated())))?;
+
         let head = head(n, self.plan.op_size);
         let is_right = read.len() == filler.len()
             && read.starts_with(&head)
@@ -192,6 +205,7 @@ impl Run {
         if self.plan.verify && !is_right {
             aside(&format!("{name} is not correct!"));
         }
+
         Ok(is_right || !self.plan.verify)
     }
 }

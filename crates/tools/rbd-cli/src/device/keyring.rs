@@ -7,6 +7,7 @@ use std::io;
 /// when the same thread names it in `key=`. ENODEV without libceph, ENOSYS without keyrings.
 pub fn add(description: &str, key: &[u8]) -> io::Result<()> {
     let description = CString::new(description)?;
+
     // SAFETY: both strings end with NUL, and `key` has the given length. The kernel only reads them, and only
     // during the call.
     let serial = unsafe {

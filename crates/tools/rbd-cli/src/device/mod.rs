@@ -68,6 +68,7 @@ pub fn list(call: &Call) -> Done {
         let spec = mapping.spec;
         [mapping.id.to_string(), spec.pool, spec.namespace, spec.image, spec.snap, node]
     };
+
     let rows: Vec<[String; 6]> = all.into_iter().map(row).collect();
     let nodes = rows.iter().map(|row| {
         let names = ["id", "pool", "namespace", "name", "snap", "device"];
@@ -87,6 +88,7 @@ pub async fn map(call: &Call) -> Done {
     if names.snap == HEAD {
         return Err(Fail::wrong(format!("the kernel takes the snapshot '{HEAD}' for the image itself")));
     }
+
     let switch = |name, item| if call.args.is(name) { item } else { "" };
     let list = call.args.text("options").unwrap_or_default();
     let list = [list, switch("read-only", "ro"), switch("exclusive", "exclusive")].join(",");
@@ -94,6 +96,7 @@ pub async fn map(call: &Call) -> Done {
     for name in ["quiesce", "quiesce-hook", "cookie", "show-cookie"].into_iter().filter(|n| call.args.is(n)) {
         aside(&format!("rbd: warning: {name} is not supported"));
     }
+
     let (defaults, features) = inspect(call, &names).await?;
     let options = given.over(Options::for_map(&defaults).map_err(unparsed("default map"))?);
     let bus = Bus::at(SYSFS);
@@ -125,6 +128,7 @@ async fn inspect(call: &Call, names: &Names) -> Result<(String, u64), Fail> {
     let own = overrides::load(&pool, &rbd::names::header(image.id())).await;
     image.close().await.tried("rbd: error closing the image")?;
     call.follow_pool(&pool).await?;
+
     let own = own.tried("rbd: failed to read the image's options")?.remove(DEFAULT_OPTIONS);
     Ok((own.unwrap_or_else(|| call.option(DEFAULT_OPTIONS)), features))
 }
@@ -135,6 +139,7 @@ fn feature_advice(image: &str, lacking: Option<u64>) -> String {
         let named = feature::NAMES.iter().filter(|(bit, _)| bits & bit != 0);
         named.map(|(_, name)| *name).collect::<Vec<_>>().join(" ")
     };
+
     let immutable = feature::ALL & !(feature::MUTABLE | feature::DISABLE_ONLY);
     let advice = match lacking.filter(|bits| *bits != 0 && bits & !feature::ALL == 0) {
         None => "Try disabling features unsupported by the kernel with \"rbd feature disable\"".to_owned(),
@@ -156,6 +161,7 @@ fn add(call: &Call, bus: &Bus, spec: &ImageSpec, options: &Options) -> Result<Ma
     if !bus.exists() {
         load_module();
     }
+
     let request = add_request(&monitors, &call.conf.name.id, credential(call)?, spec, options)?;
     let mappings = || -> Result<Vec<Mapping>, Fail> {
         let all = bus.mappings().map_err(|e| io_errno(&e)).tried("rbd: can't get image map information")?;
@@ -166,16 +172,19 @@ fn add(call: &Call, bus: &Bus, spec: &ImageSpec, options: &Options) -> Result<Ma
         aside(&format!("rbd: warning: image already mapped as {}", mapping.node()));
     }
     bus.write("add", &request).map_err(|e| write_failed(&e))?;
+
     // The kernel does not say which device it has made.
     let new = mappings()?.into_iter().find(|mapping| !before.contains(mapping));
     let new = new.ok_or_else(|| Fail::new(Errno::ENOENT, "rbd: mapping succeeded but the device is gone"))?;
     settle_udev(options);
+
     if mapping_at(bus, &new.node()).ok().as_ref() != Some(&new) {
         let node = new.node();
         return Err(Fail::wrong(format!(
             "mapping succeeded but {node} is not accessible, is host /dev mounted?"
         )));
     }
+
     Ok(new)
 }
 
@@ -220,12 +229,14 @@ fn add_request(
     if let Some(name) = in_options.or([&*spec.pool, &spec.image, &spec.snap].into_iter().find(is_broken)) {
         return Err(Fail::wrong(format!("the kernel would split the name '{name}'")));
     }
+
     let protocol = if options.wants_msgr2() { AddrType::Msgr2 } else { AddrType::Legacy };
     let addresses = monitors.iter().flat_map(|monitor| &monitor.0).filter(|address| address.kind == protocol);
     let addresses: Vec<String> = addresses.filter_map(|address| Some(address.sock?.to_string())).collect();
     if addresses.is_empty() {
         return Err(Fail::new(Errno::ENOENT, "rbd: failed to get mon address (possible ms_mode mismatch)"));
     }
+
     let mut items = vec![format!("name={user}")];
     items.extend(credential);
     items.extend(options.for_kernel().map(str::to_owned));
@@ -249,6 +260,7 @@ fn mapping_of(bus: &Bus, spec: &ImageSpec) -> Result<Mapping, Fail> {
     if found.next().is_some() {
         aside(&format!("rbd: {spec}: mapped more than once, unmapping {} only", first.node()));
     }
+
     Ok(first)
 }
 
@@ -277,12 +289,14 @@ pub async fn unmap(call: &Call) -> Done {
 fn remove(bus: &Bus, mapping: &Mapping, options: &Options) -> Done {
     let request = format!("{} {}", mapping.id, options.for_kernel().collect::<Vec<_>>().join(","));
     let mut done = bus.write("remove", &request);
+
     // Whenever a writer closes the device, udev opens it to look for a file system.
     if done.as_ref().is_err_and(|e| io_errno(e) == Errno::EBUSY) {
         std::thread::sleep(BUSY_PAUSE);
         settle_udev(options);
         done = bus.write("remove", &request);
     }
+
     done.map_err(|e| write_failed(&e))?;
     settle_udev(options);
     Ok(())
@@ -300,6 +314,7 @@ mod tests {
             image: image.into(),
             snap: HEAD.into(),
         };
+
         let options = Options::for_map(list).unwrap();
         add_request(&monitors, user, Some("key=k".into()), &spec, &options).map_err(|fail| fail.text)
     }

@@ -75,6 +75,7 @@ impl Options {
     pub fn for_map(list: &str) -> Result<Options, Fail> {
         Options::parse(list, MAP, "map")
     }
+
     /// Reads the options of `rbd unmap`.
     pub fn for_unmap(list: &str) -> Result<Options, Fail> {
         Options::parse(list, UNMAP, "unmap")
@@ -90,6 +91,7 @@ impl Options {
             let Some(&(name, value)) = known.iter().find(is_named) else {
                 return Err(Fail::wrong(format!("unknown {command} option '{word}'")));
             };
+
             let takes_value = !matches!(value, Value::Negatable | Value::Flag);
             let item = match (text, value.normalize(text)) {
                 ("", _) if takes_value => return Err(Fail::wrong(format!("{name} option requires a value"))),
@@ -99,6 +101,7 @@ impl Options {
             };
             options.0.insert(if name == "ro" { "rw" } else { name }, item);
         }
+
         Ok(options)
     }
 
@@ -107,17 +110,21 @@ impl Options {
         defaults.0.extend(self.0);
         defaults
     }
+
     fn has(&self, item: &str) -> bool {
         self.0.values().any(|given| given == item)
     }
+
     /// Whether the command waits for udev.
     pub fn waits_for_udev(&self) -> bool {
         !self.has("noudev")
     }
+
     /// Whether the kernel is to speak messenger v2. Its default is v1.
     pub fn wants_msgr2(&self) -> bool {
         self.0.contains_key("ms_mode") && !self.has("ms_mode=legacy")
     }
+
     /// Those that are the kernel's business.
     pub fn for_kernel(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter(|(name, _)| **name != "udev").map(|(_, item)| item.as_str())
@@ -137,6 +144,7 @@ mod tests {
         let given = Options::for_map("rw, share,queue_depth=+016,,noshare,ip=::1,noudev,ro").unwrap();
         assert_eq!(shown(&given), "ip=[::1]:0,queue_depth=16,ro,noshare");
         assert!(!given.wants_msgr2() && !given.waits_for_udev());
+
         let all = given.over(Options::for_map("rw,queue_depth=1,ms_mode=prefer-crc,notrim").unwrap());
         assert_eq!(shown(&all), "ip=[::1]:0,ms_mode=prefer-crc,notrim,queue_depth=16,ro,noshare");
         assert!(all.wants_msgr2());
@@ -154,6 +162,7 @@ mod tests {
         assert_eq!(message("ms_mode=v2"), "rbd: invalid ms_mode value 'v2'");
         assert_eq!(message("fsid=1"), "rbd: invalid fsid value '1'");
         assert_eq!(message("ro=0"), "rbd: invalid ro value '0'");
+
         // The kernel would take the rest for pool and image.
         assert_eq!(message("crush_location=host:a p i"), "rbd: invalid crush_location value 'host:a p i'");
         assert_eq!(Options::for_unmap("ro").unwrap_err().text, "rbd: unknown unmap option 'ro'");

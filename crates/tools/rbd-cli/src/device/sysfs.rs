@@ -56,9 +56,11 @@ impl Bus {
     pub fn at(sysfs: impl Into<PathBuf>) -> Bus {
         Bus { sysfs: sysfs.into() }
     }
+
     fn path(&self, name: &str) -> PathBuf {
         self.sysfs.join("bus/rbd").join(name)
     }
+
     fn read(&self, name: &str) -> io::Result<String> {
         let bytes = fs::read(self.path(name))?;
         Ok(String::from_utf8_lossy(bytes.strip_suffix(b"\n").unwrap_or(&bytes)).into_owned())
@@ -68,6 +70,7 @@ impl Bus {
     pub fn exists(&self) -> bool {
         self.path("").exists()
     }
+
     /// The features of images that this kernel knows.
     pub fn supported_features(&self) -> Option<u64> {
         u64::from_str_radix(self.read("supported_features").ok()?.strip_prefix("0x")?, 16).ok()
@@ -79,6 +82,7 @@ impl Bus {
             Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
         };
+
         let mut all = Vec::new();
         for entry in entries {
             // A device that is unmapped meanwhile is left out.
@@ -87,6 +91,7 @@ impl Bus {
         all.sort_by_key(|mapping| mapping.id);
         Ok(all)
     }
+
     fn mapping(&self, id: u32) -> Option<Mapping> {
         let attribute = |name: &str| self.read(&format!("devices/{id}/{name}")).ok();
         let spec = ImageSpec {
@@ -98,6 +103,7 @@ impl Bus {
         };
         Some(Mapping { id, spec })
     }
+
     /// The mapping that a block device is, or is a partition of.
     pub fn mapping_of_device(&self, major: u32, minor: u32) -> Option<Mapping> {
         let mut disk = self.sysfs.join(format!("dev/block/{major}:{minor}")).canonicalize().ok()?;
@@ -115,6 +121,7 @@ impl Bus {
             Err(e) if e.kind() == ErrorKind::NotFound => open(control)?,
             file => file?,
         };
+
         // sysfs takes a page at a time, and each write is a request of its own.
         if file.write(request.as_bytes())? == request.len() {
             Ok(())
@@ -168,9 +175,11 @@ mod tests {
         let sysfs = tempfile::tempdir().unwrap();
         let bus = Bus::at(sysfs.path());
         assert_eq!(bus.write("add", "x").unwrap_err().kind(), ErrorKind::NotFound);
+
         for name in ["add", "remove", "remove_single_major"] {
             put(sysfs.path(), &format!("bus/rbd/{name}"), "");
         }
+
         bus.write("add", "a").unwrap();
         bus.write("remove", "0").unwrap();
         let read = ["add", "remove", "remove_single_major"].map(|name| bus.read(name).unwrap());

@@ -65,6 +65,7 @@ async fn promote(image: &LocalImage, force: bool, peer: &OnceCell<Option<Pool<Lo
     if force {
         return image.mirror_promote(true).await;
     }
+
     match peer.get_or_init(|| reach_peer(image.pool())).await {
         Some(peer) => image.mirror_promote_after(peer).await,
         None => image.mirror_promote(false).await,
@@ -97,6 +98,7 @@ async fn change_all(
             let image = LocalImage::open_id(&pool, id, &Open::default()).await.tried(FAILED)?;
             closed(&image, async |image| work(image).await.map_err(explain(FAILED))).await.map(|()| 1)
         };
+
         match one.await {
             Ok(changed) => count += changed,
             // The user has interrupted it.
@@ -111,6 +113,7 @@ async fn change_all(
             }
         }
     }
+
     say(&format!("{verb} {count} mirrored images")).and(result)
 }
 
@@ -122,6 +125,7 @@ pub async fn check_new(call: &Call, pool: &Pool<Local>, mode: &str) -> Done {
             "rbd: only snapshots mirror an image, and not during a migration",
         ));
     }
+
     match pool::mode(pool).await.tried("rbd: failed to read the pool's mirror mode")? {
         PoolMode::Image => Ok(()),
         _ => Err(Fail::wrong("the pool is not in the mirror mode image")),
@@ -133,6 +137,7 @@ pub async fn enable_new(call: &Call, names: &Names) -> Done {
     if !call.args.is("mirror-image-mode") {
         return Ok(());
     }
+
     let failed = explain("rbd: the image was made, but is not mirrored");
     call.with_image(names, false, async |image| {
         image.mirror_enable(ImageMode::Snapshot).await.map_err(failed)
@@ -156,6 +161,7 @@ pub fn describe_snap(namespace: &SnapNamespace) -> Option<(Fields, String)> {
     if snap.is_original() {
         return Some((fields, format!("mirror ({state} {listed})")));
     }
+
     let fields =
         fields.with("primary_mirror_uuid", of.primary_uuid.as_str()).with("primary_snap_id", of.primary_snap);
     let copied = if of.complete { "copied" } else { "not copied" };

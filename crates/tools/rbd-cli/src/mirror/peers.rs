@@ -33,9 +33,11 @@ pub async fn run(call: &Call, words: &str) -> Done {
     if !pool.nspace.is_empty() && (words.contains("peer") || args.is("site-name")) {
         return Err(Fail::wrong("peers and the site's name belong to the whole pool, not to a namespace"));
     }
+
     if let Some(name) = args.text("site-name") {
         site::set_name(&pool.rados, name).await.tried("rbd: failed to set the site name")?;
     }
+
     let failed = explain("rbd: the pool's mirroring is not changed");
     match words {
         "pool info" => info(call, &pool).await,
@@ -74,6 +76,7 @@ async fn add(call: &Call, pool: &Pool<Local>, spec: &str) -> Done {
     if site.is_empty() {
         return Err(Fail::wrong("remote cluster was not specified"));
     }
+
     let key = args.text("remote-key-file").map(read_secret).transpose()?;
     let given = [("mon_host", args.text("remote-mon-host").map(str::to_owned)), ("key", key)];
     let login: site::Attributes =
@@ -83,6 +86,7 @@ async fn add(call: &Call, pool: &Pool<Local>, spec: &str) -> Done {
     if !login.is_empty() {
         site::set_attributes(pool, &uuid, &login).await.tried("rbd: error storing the peer's login")?;
     }
+
     say(&uuid)
 }
 
@@ -126,6 +130,7 @@ async fn info(call: &Call, pool: &Pool<Local>) -> Done {
         let name = site::name(&pool.rados).await.tried(failed)?;
         let peers = pool::peers(pool).await.tried(failed)?;
         text += &format!("Site Name: {name}\n\nPeer Sites: {}\n", if peers.is_empty() { "none" } else { "" });
+
         let mut nodes = Vec::new();
         for peer in peers {
             let direction = Direction::of(peer.direction).map_or("unknown", Direction::word);
@@ -133,11 +138,13 @@ async fn info(call: &Call, pool: &Pool<Local>) -> Done {
             text.extend(peer.is_target().then(|| format!("Mirror UUID: {}\n", peer.mirror_uuid)));
             text += &format!("Direction: {direction}\n");
             text.extend(peer.is_source().then(|| format!("Client: {}\n", peer.client)));
+
             let mut node = Fields::new().with("uuid", peer.uuid.as_str()).with("direction", direction);
             node = node
                 .with("site_name", peer.site)
                 .with("mirror_uuid", peer.mirror_uuid)
                 .with("client_name", peer.client);
+
             if call.args.is("all") {
                 let login = attributes(pool, &peer.uuid).await?;
                 let [hosts, key] =
@@ -145,9 +152,12 @@ async fn info(call: &Call, pool: &Pool<Local>) -> Done {
                 text += &format!("Mon Host: {hosts}\nKey: {key}\n");
                 node = node.with("key", key).with("mon_host", hosts);
             }
+
             nodes.push(node);
         }
+
         fields = fields.with("site_name", name).with("peers", Node::array("peer", nodes));
     }
+
     form.show("mirror", fields, || text)
 }

@@ -29,6 +29,7 @@ fn level(call: &Call) -> Result<String, Fail> {
         };
         return Ok(names.named(IMAGE, Snap::None, Strict::No)?.to_string());
     }
+
     Ok(match (args.text("pool"), args.text("namespace")) {
         (name, Some(namespace)) => format!("{}/{namespace}/", pool(name.unwrap_or_default())),
         (Some(name), None) => format!("{name}/"),
@@ -54,6 +55,7 @@ fn items(schedule: &Value) -> (Node, String) {
         "" => format!("every {every}"),
         start => format!("every {every} starting at {start}"),
     };
+
     let node =
         |(every, start): &(&str, &str)| Fields::new().with("interval", *every).with("start_time", *start);
     (Node::array("item", all.iter().map(node)), Vec::from_iter(all.iter().map(words)).join(", "))
@@ -68,6 +70,7 @@ fn list(call: &Call, level: &str, answer: &Value) -> Done {
         let (node, words) = items(own.ok_or(Fail::new(Errno::ENOENT, ""))?);
         return form.show("items", node, || words + "\n");
     }
+
     let mut nodes = Vec::new();
     let mut rows = table(&["POOL", "NAMESPACE", "IMAGE", "SCHEDULE"], &[]);
     for schedule in all {
@@ -82,6 +85,7 @@ fn list(call: &Call, level: &str, answer: &Value) -> Done {
                 .with("items", node),
         );
     }
+
     form.show("schedules", Node::array("schedule", nodes), || rows.to_string())
 }
 
@@ -94,6 +98,7 @@ fn status(call: &Call, answer: &Value) -> Done {
         rows.row([time, image].map(str::to_owned));
         nodes.push(Fields::new().with("schedule_time", time).with("image", image));
     }
+
     Form::read(&call.args)?.show("scheduled_images", Node::array("image", nodes), || rows.to_string())
 }
 
@@ -104,9 +109,11 @@ pub async fn run(call: &Call, verb: &str) -> Done {
     if verb == "add" {
         args.need(0, "interval")?;
     }
+
     for (name, value) in ["interval", "start_time"].into_iter().zip(args.positionals_from(0)) {
         command[name] = value.as_str().into();
     }
+
     let answer = call.mgr_command(command).await?;
     match verb {
         "list" => list(call, &level, &answer),

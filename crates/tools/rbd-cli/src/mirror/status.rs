@@ -66,12 +66,14 @@ impl Daemon {
         let leads = self.of_pool["leader"] == true;
         let health = HEALTHS[self.health()];
         let callouts = Vec::from_iter(self.callouts().map(|callout| text(&callout["text"])));
+
         let mut plain = format!(
             "service {}:\n  instance_id: {instance}\n  client_id: {id}\n  hostname: {host}\n  version: {version}\n  leader: {}\n  health: {health}\n",
             self.service,
             truth(leads)
         );
         plain.extend((!callouts.is_empty()).then(|| format!("  callouts: {}\n", callouts.join(", "))));
+
         let fields = Fields::new()
             .with("service_id", self.service.as_str())
             .with("instance_id", instance)
@@ -81,6 +83,7 @@ impl Daemon {
             .with("ceph_version", version)
             .with("leader", leads)
             .with("health", health);
+
         (
             fields.maybe("callouts", (!callouts.is_empty()).then(|| Node::array("callout", callouts))),
             plain + "\n",
@@ -114,6 +117,7 @@ async fn describe(
     let status = pool::status(pool, global).await?;
     let mut plain = format!("{name}:\n  global_id:   {global}\n");
     let mut fields = Fields::new().with("name", name).with("global_id", global);
+
     // Without a peer to copy from, no daemon here has anything to say.
     if let Some(local) = status.local().filter(|local| local.up || peers.iter().any(Peer::is_source)) {
         plain += &format!("  state:       {}\n  description: {}\n", state(local), local.description);
@@ -129,9 +133,11 @@ async fn describe(
                 Fields::new().with("service_id", daemon.service.as_str()).maybe("instance_id", instance);
             fields = fields.with("daemon_service", service.with("daemon_id", id).with("hostname", host));
         }
+
         plain += &format!("  last_update: {}\n", time(local.last_update));
         fields = fields.with("last_update", time(local.last_update));
     }
+
     let mut nodes = Vec::new();
     let mut texts = Vec::new();
     for peer in peers.iter().filter(|peer| peer.is_target() && !peer.mirror_uuid.is_empty()) {
@@ -144,13 +150,16 @@ async fn describe(
         texts.push(format!(
             "    name: {name}\n    state: {state}\n    description: {description}\n    last_update: {at}\n"
         ));
+
         let node = Fields::new().with("site_name", name).with("mirror_uuids", peer.mirror_uuid.as_str());
         nodes.push(node.with("state", state).with("description", description).with("last_update", at));
     }
+
     if !nodes.is_empty() {
         plain += &format!("  peer_sites:\n{}", texts.join("\n"));
         fields = fields.with("peer_sites", Node::array("peer_site", nodes));
     }
+
     Ok((fields, plain))
 }
 
@@ -161,15 +170,18 @@ pub async fn image(call: &Call) -> Done {
     let id = directory::id_of(&pool, &names.image)
         .await
         .tried(&format!("rbd: error opening image {}", names.image))?;
+
     let peers = pool::peers(&pool).await.tried(FAILED)?;
     let daemons = Daemon::all(call, &pool).await.unwrap_or_default();
     let (mut fields, mut plain) = describe(&pool, &id, &peers, &daemons).await.map_err(|e| match e {
         Errno::ENOENT => Fail::wrong("mirroring not enabled on the image"),
         e => Fail::at(FAILED, e),
     })?;
+
     let header = Header::load(&pool, &id, true).await.tried(FAILED)?;
     let mut snaps = header.mirror_snaps();
     snaps.retain(|snap| snap.is_original() && !header.has(feature::NON_PRIMARY));
+
     let mut nodes = Vec::new();
     plain.extend((!snaps.is_empty()).then_some("  snapshots:\n"));
     for snap in &snaps {
@@ -183,6 +195,7 @@ pub async fn image(call: &Call) -> Done {
         let node = Fields::new().with("id", snap.id.0).with("name", name).with("demoted", snap.is_demoted());
         nodes.push(node.with("mirror_peer_uuids", peers));
     }
+
     fields = fields.maybe("snapshots", (!nodes.is_empty()).then(|| Node::array("snapshot", nodes)));
     form.show("image", fields, || plain)
 }
@@ -193,6 +206,7 @@ pub async fn pool(call: &Call) -> Done {
     if pool::mode(&pool).await.tried(FAILED)? == PoolMode::Disabled {
         return Err(Fail::wrong("mirroring not enabled on the pool"));
     }
+
     let counts = pool::summary(&pool).await.tried(FAILED)?;
     let peers = pool::peers(&pool).await.tried(FAILED)?;
     let daemons = Daemon::all(call, &pool).await;
@@ -201,11 +215,13 @@ pub async fn pool(call: &Call) -> Done {
         Ok(all) => all.iter().map(Daemon::health).max().unwrap_or(if is_needed { WARNING } else { 0 }),
         Err(_) => 1,
     };
+
     let of_image = |state: &Replay| match state {
         Replay::Replaying | Replay::Stopped => 0,
         Replay::Error => ERROR,
         _ => WARNING,
     };
+
     let daemons = daemons.unwrap_or_default();
     let of_images = counts.keys().map(of_image).max().unwrap_or(0);
     let [all, of_daemons, of_images] =
@@ -215,6 +231,7 @@ pub async fn pool(call: &Call) -> Done {
         "health: {all}\ndaemon health: {of_daemons}\nimage health: {of_images}\nimages: {total} total\n"
     );
     plain.extend(counts.iter().map(|(state, count)| format!("    {count} {}\n", state.word())));
+
     let states =
         counts.iter().fold(Fields::new(), |all, (state, count)| all.with(state.word(), u64::from(*count)));
     let summary =
@@ -226,6 +243,7 @@ pub async fn pool(call: &Call) -> Done {
             "\nDAEMONS\n{}\nIMAGES",
             if texts.is_empty() { "  none\n".into() } else { texts.concat() }
         );
+
         let mut images = Vec::new();
         for id in pool::images(&pool).await.tried(FAILED)?.keys() {
             match describe(&pool, id, &peers, &daemons).await {
@@ -233,11 +251,13 @@ pub async fn pool(call: &Call) -> Done {
                 found => images.push(found.tried(FAILED)?),
             }
         }
+
         images.sort_by(|(_, a), (_, b)| a.cmp(b));
         let (images, texts): (Vec<_>, Vec<_>) = images.into_iter().unzip();
         plain += &format!("\n{}", if texts.is_empty() { "  none\n".into() } else { texts.join("\n") });
         fields =
             fields.with("daemons", Node::array("daemon", nodes)).with("images", Node::array("image", images));
     }
+
     form.show("status", fields, || plain)
 }

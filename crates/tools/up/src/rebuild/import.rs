@@ -48,6 +48,7 @@ fn read_dumps(files: &[PathBuf]) -> anyhow::Result<BTreeMap<String, String>> {
             ensure!(*known == value, "{} has another value for {key} than an earlier file", path.display());
         }
     }
+
     Ok(keys)
 }
 

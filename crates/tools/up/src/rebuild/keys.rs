@@ -31,6 +31,7 @@ impl Keys {
                 None => keys.osds_without.push(o.id()),
             }
         }
+
         Ok(keys)
     }
 
@@ -43,12 +44,14 @@ impl Keys {
                 self.add(name, auth, path, true)?;
             }
         }
+
         for path in found.iter().filter(|p| !named.contains(p)) {
             let Some(ring) = read(path)? else { continue };
             for (name, auth) in ring.entries {
                 self.add(name, auth, path, false)?;
             }
         }
+
         let all = &self.all;
         self.osds_without.retain(|o| !all.contains_key(&AuthName::new(EntityType::OSD, o.to_string())));
         Ok(())
@@ -58,11 +61,13 @@ impl Keys {
         if auth.key.is_empty() {
             return Ok(());
         }
+
         auth.pending_key = CryptoKey::default();
         if name.kind == EntityType::MON {
             // All monitors share one, whatever it is called.
             auth.caps = EntityAuth::new(CryptoKey::default(), mon_core::stock_caps(&name)).caps;
         }
+
         match self.all.get_mut(&name) {
             Some((have, _)) if have.key == auth.key => {
                 if have.caps.is_empty() {
@@ -78,6 +83,7 @@ impl Keys {
             ),
             None => drop(self.all.insert(name, (auth, path.to_owned()))),
         }
+
         Ok(())
     }
 
@@ -88,6 +94,7 @@ impl Keys {
                 auth.caps = EntityAuth::new(CryptoKey::default(), mon_core::stock_caps(name)).caps;
             }
         }
+
         let admin = AuthName::new(EntityType::CLIENT, "admin");
         if !self.all.contains_key(&admin) {
             bail!(
@@ -95,6 +102,7 @@ impl Keys {
                  -n client.admin --cap mon 'allow *' --cap osd 'allow *' --cap mds 'allow *' --cap mgr 'allow *' makes a new one"
             );
         }
+
         let mut made = Vec::new();
         let mon = AuthName::new(EntityType::MON, "");
         if !self.all.contains_key(&mon) {
@@ -103,6 +111,7 @@ impl Keys {
             self.all.insert(mon.clone(), (auth, PathBuf::new()));
             made.push(mon);
         }
+
         Ok(made)
     }
 
@@ -110,10 +119,12 @@ impl Keys {
     pub fn mon(&self) -> Option<&EntityAuth> {
         self.all.get(&AuthName::new(EntityType::MON, "")).map(|(a, _)| a)
     }
+
     /// All of them.
     pub fn list(&self) -> Vec<(AuthName, EntityAuth)> {
         self.all.iter().map(|(n, (a, _))| (n.clone(), a.clone())).collect()
     }
+
     /// Names of those that may do nothing: their keyrings do not say what they may.
     pub fn without_caps(&self) -> Vec<&AuthName> {
         self.all.iter().filter(|(_, (a, _))| a.caps.is_empty()).map(|(n, _)| n).collect()
@@ -135,19 +146,23 @@ mod tests {
     use super::*;
 
     struct Files(tempfile::TempDir);
+
     impl Files {
         fn new() -> Files {
             Files(tempfile::tempdir().unwrap())
         }
+
         fn write(&self, name: &str, text: &str) -> PathBuf {
             let path = self.0.path().join(name);
             fs::write(&path, text).unwrap();
             path
         }
     }
+
     fn key() -> String {
         CryptoKey::generate(KeyType::Aes, &runtime::System).to_base64()
     }
+
     fn caps(keys: &Keys, name: &str) -> BTreeMap<String, Option<String>> {
         let (auth, _) = &keys.all[&AuthName::parse(name).unwrap()];
         auth.caps.keys().map(|s| (s.clone(), auth.caps_text(s))).collect()
@@ -166,6 +181,7 @@ mod tests {
                 key()
             ),
         );
+
         let mut keys = Keys::default();
         keys.add_files(&[one], &[two, f.0.path().join("not there")]).unwrap();
         assert!(keys.complete().unwrap().is_empty());
@@ -174,8 +190,10 @@ mod tests {
             Some("allow r"),
             "as one of the files says"
         );
+
         assert_eq!(caps(&keys, "mds.x")["mon"].as_deref(), Some("allow profile mds"));
         assert_eq!(caps(&keys, "mon.")["mon"].as_deref(), Some("allow *"));
+
         let names: Vec<String> = keys.without_caps().iter().map(ToString::to_string).collect();
         assert_eq!(names, ["client.u"]);
     }
@@ -189,12 +207,14 @@ mod tests {
             Keys::default().add_files(named, found).unwrap_err().to_string()
         };
         assert!(refused(&[one.clone(), two.clone()], &[]).contains("different keys for client.u"));
+
         assert!(refused(&[], &[one.clone(), two.clone()]).contains("different keys"));
         assert!(
             Keys::default().add_files(std::slice::from_ref(&one), &[two]).is_ok(),
             "the named one counts"
         );
         assert!(refused(&[f.0.path().join("none")], &[]).contains("there is no"));
+
         let mut keys = Keys::default();
         keys.add_files(&[one], &[]).unwrap();
         assert!(keys.complete().unwrap_err().to_string().contains("no keyring with client.admin"));
@@ -206,6 +226,7 @@ mod tests {
         let one = f.write("one", &format!("[client.admin]\nkey = {}\n", key()));
         let mut keys = Keys::default();
         keys.add_files(&[one], &[]).unwrap();
+
         let made: Vec<String> = keys.complete().unwrap().iter().map(ToString::to_string).collect();
         assert_eq!(made, ["mon."]);
         assert!(keys.mon().is_some());

@@ -164,6 +164,7 @@ fn target_of_cluster(layout: &Layout, args: &RebuildArgs) -> anyhow::Result<Rebu
             path.display()
         );
     }
+
     let first = monmap.ranks.first().context("the monitor map is empty")?;
     let conf = layout.conf().to_string_lossy().into_owned();
     let config = config(first, Some(conf), Vec::new())?;
@@ -184,11 +185,13 @@ fn target_of_one(args: &RebuildArgs) -> anyhow::Result<RebuildTarget> {
         None => mon::monmap_of(&config)?,
     };
     ensure!(monmap.mons.contains_key(&id), "mon.{id} is not in the monitor map");
+
     let founder = mon::rebuild::founder(&config, &monmap).context("the monitor map is empty")?;
     ensure!(
         founder == id,
         "the quorum is founded by mon.{founder}, the first of the initial members: rebuild that one, and let mon.{id} join it by --mkfs"
     );
+
     let data = PathBuf::from(config.str("mon_data"));
     let mut next = format!("start mon.{id}");
     let others: Vec<&str> = monmap.ranks.iter().filter(|n| **n != id).map(String::as_str).collect();
@@ -200,6 +203,7 @@ fn target_of_one(args: &RebuildArgs) -> anyhow::Result<RebuildTarget> {
             data.join("keyring").display()
         );
     }
+
     Ok(RebuildTarget { targets: vec![Target { name: id.clone(), data }], founder: id, monmap, config, next })
 }
 
@@ -215,6 +219,7 @@ fn read_monmap(path: &Path) -> anyhow::Result<MonMap> {
     if map.ranks.is_empty() {
         map.calc_ranks();
     }
+
     Ok(map)
 }
 
@@ -226,16 +231,19 @@ fn open_osds(
     let mut dirs: Vec<PathBuf> =
         layout.into_iter().flat_map(|l| l.ids("osd").into_iter().map(|id| l.data("osd", &id))).collect();
     dirs.retain(|d| !args.without.iter().any(|n| d.ends_with(format!("ceph-{n}"))));
+
     for dir in &args.osd_data {
         let dir = dir.canonicalize().with_context(|| dir.display().to_string())?;
         if !dirs.contains(&dir) {
             dirs.push(dir);
         }
     }
+
     ensure!(
         !dirs.is_empty(),
         "no OSD was given: the monitors' stores are made from them (--osd-data DIR ...)"
     );
+
     let mut osds = Vec::new();
     for dir in dirs {
         let osd = OfflineOsd::open(&dir)?;
@@ -249,6 +257,7 @@ fn open_osds(
         ));
         osds.push(osd);
     }
+
     Ok(osds)
 }
 
@@ -265,6 +274,7 @@ fn check_fsid(rebuild_target: &RebuildTarget, map: &OsdMap, osds: &[OfflineOsd])
             map.fsid
         );
     }
+
     Ok(())
 }
 
@@ -289,6 +299,7 @@ fn absent(map: &OsdMap, given: &BTreeSet<OsdId>, without: &[i32]) -> anyhow::Res
         unnamed.join(", osd."),
         unnamed.join(" ")
     );
+
     Ok(absent)
 }
 
@@ -312,9 +323,11 @@ fn keyring_files(layout: Option<&Layout>, rebuild_target: &RebuildTarget) -> Vec
         files.push(l.home(daemon).join("keyring"));
         files.extend(keyrings_in(&l.home(daemon)));
     }
+
     for kind in ["mds", "mgr"] {
         files.extend(l.ids(kind).iter().map(|id| l.data(kind, id).join("keyring")));
     }
+
     files
 }
 

@@ -49,6 +49,7 @@ impl Report<'_> {
         let map = &self.rebuilt.map;
         let newest = self.history.newest.epoch;
         let first = self.history.segments.first().map_or(newest, |s| s.first.epoch);
+
         let mons = self.monitors.join(", mon.");
         let done =
             if self.dry_run { "would be made again (dry run: nothing was written)" } else { "made again" };
@@ -67,22 +68,26 @@ impl Report<'_> {
                 plural(map.pools.values().map(|p| p.pg_num as usize).sum(), "PG"),
             ),
         ];
+
         let names: Vec<String> = self.keys.list().iter().map(|(n, _)| n.to_string()).collect();
         out.push(format!("  keys         {}", names.join(" ")));
         if !self.made.is_empty() {
             let made: Vec<String> = self.made.iter().map(ToString::to_string).collect();
             out.push(format!("               new, because no keyring has it: {}", made.join(" ")));
         }
+
         if !self.rebuilt.to_create.is_empty() {
             let n = plural(self.rebuilt.to_create.len(), "PG");
             out.push(format!("  {n} that no OSD has (the pool was new): created when the OSDs are up"));
         }
+
         self.warnings(&mut out);
         self.lost(&mut out);
         self.lost_secrets(&mut out);
         for (name, path) in self.aside {
             out.push(format!("mon.{name}'s former store is now {}", path.display()));
         }
+
         out.push(format!("next: {}", self.next));
         out
     }
@@ -93,6 +98,7 @@ impl Report<'_> {
         if damaged.len() > DAMAGED_MAX {
             out.push(format!("warning: and {} more", damaged.len() - DAMAGED_MAX));
         }
+
         if !self.absent.is_empty() {
             let list: Vec<String> = self.absent.iter().map(|o| format!("osd.{o}")).collect();
             out.push(format!(
@@ -100,12 +106,14 @@ impl Report<'_> {
                 list.join(" ")
             ));
         }
+
         if self.unreachable_pgs > 0 {
             let n = plural(self.unreachable_pgs, "PG");
             out.push(format!(
                 "warning: {n} on none of the OSDs that were read; not created anew, they may be on the others"
             ));
         }
+
         if !self.keys.osds_without.is_empty() {
             let list: Vec<String> = self.keys.osds_without.iter().map(|o| format!("osd.{o}")).collect();
             out.push(format!(
@@ -113,6 +121,7 @@ impl Report<'_> {
                 list.join(" ")
             ));
         }
+
         let without = self.keys.without_caps();
         if !without.is_empty() {
             let list: Vec<String> = without.iter().map(ToString::to_string).collect();
@@ -129,11 +138,13 @@ impl Report<'_> {
         out.push(
             "  configuration database     ceph config assimilate-conf -i FILE, or ceph config set".to_owned(),
         );
+
         out.push("  config-key, crash reports, balancer and other manager settings   loligo mon import-keys DUMP, ceph balancer on".to_owned());
         out.push("  schedules, alert targets   NO backup runs and NO alert is sent until: loligo deploy apply, or loligo mon import-keys DUMP (config-key.json of a backup of the records)".to_owned());
         for line in file_systems(&self.rebuilt.map) {
             out.push(format!("  file system                {line}"));
         }
+
         out.push("  log, muted health checks, bootstrap keys (new ones were made)".to_owned());
     }
 
@@ -146,12 +157,14 @@ impl Report<'_> {
              have run, in deploy's working folder: loligo mon import-keys dmcrypt.*.json; cat dmcrypt.*.keyring | \
              ceph auth import -i -",
         );
+
         if self.rebuilt.map.pools.values().any(|pool| pool.application_metadata.contains_key("s3")) {
             warn(
                 "S3's master key is NOT recovered, and no gateway starts without it: loligo s3 init --master-key \
                  s3-master-key (`loligo up` does that itself)",
             );
         }
+
         warn(
             "the keys of backup stores and of mirroring peers are NOT recovered: add the stores again with their \
              saved keys, and import new tokens of the peers",
@@ -173,6 +186,7 @@ fn file_systems(map: &OsdMap) -> Vec<String> {
             data.entry(fs).or_default().push(pool);
         }
     }
+
     let command = |(fs, m): (&&str, &&str)| {
         let all = data.get(*fs).map_or(&[][..], Vec::as_slice);
         let first = all.first().copied().unwrap_or("DATA-POOL");

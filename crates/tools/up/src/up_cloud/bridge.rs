@@ -60,13 +60,16 @@ pub fn make(name: &str, gateway: Ipv4Net) -> anyhow::Result<()> {
         let mac = gateway.addr().octets().map(|byte| format!("{byte:02x}")).join(":");
         run_line(&format!("ip link add name {name} address 02:6c:{mac} type bridge"))?;
     }
+
     run_line(&format!("ip address replace {gateway} dev {name}"))?;
     run_line(&format!("ip link set dev {name} up"))?;
+
     // A guest on the bridge must not become the machine's IPv6 router.
     match fs::write(format!("/proc/sys/net/ipv6/conf/{name}/accept_ra"), "0") {
         Err(e) if e.kind() != ErrorKind::NotFound => return Err(e).context("cannot turn accept_ra off"),
         _ => {}
     }
+
     // The agent keeps these rules in force. They must be there before it connects a guest.
     let bridge: NatBridge =
         nat_bridge(name, gateway).parse().map_err(|e| anyhow!("the bridge {name}: {e}"))?;

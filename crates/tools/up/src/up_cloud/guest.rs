@@ -27,11 +27,13 @@ impl Guest {
         fs::create_dir(folder)?;
         let guest = Guest(folder.to_owned());
         unpack(kernel, &folder.join("kernel"))?;
+
         // Installed, it would push out the busybox of the machine's own initramfs.
         unpack(|| Ok("busybox-static".to_owned()), &folder.join("busybox"))?;
         for (name, text) in FILES {
             fs::write(folder.join(name), text)?;
         }
+
         run(Command::new("sh").arg("build.sh").current_dir(folder))
             .context("cannot build the first image")?;
         Ok(guest)

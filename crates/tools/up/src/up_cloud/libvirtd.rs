@@ -57,21 +57,25 @@ fn configure(layout: &Layout) -> anyhow::Result<()> {
         // Another `up` may have been faster.
         run_line(&add).or_else(|e| is_known().map_err(|_| e))?;
     }
+
     let group = kvm_group().map_or(USER.to_owned(), |gid| format!("+{gid}"));
     // AppArmor's profiles and cgroups belong to a libvirt that systemd runs.
     let qemu = format!(
         "user = \"{USER}\"\ngroup = \"{group}\"\nsecurity_driver = \"none\"\n\
          namespaces = []\ncgroup_controllers = []\nremember_owner = 0\n"
     );
+
     let for_root_only = "auth_unix_rw = \"none\"\nauth_unix_ro = \"none\"\n\
          unix_sock_rw_perms = \"0700\"\nunix_sock_ro_perms = \"0700\"\n";
     let etc = layout.dir.join("libvirt/etc");
     fs::create_dir_all(&etc)?;
+
     for (name, text) in [("qemu.conf", qemu.as_str()), ("libvirtd.conf", for_root_only)] {
         if !etc.join(name).exists() {
             runtime::write_secret(&etc.join(name), text)?;
         }
     }
+
     Ok(())
 }
 

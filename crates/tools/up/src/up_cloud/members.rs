@@ -84,6 +84,7 @@ fn former_members(layout: &Layout, count: usize) -> anyhow::Result<Vec<usize>> {
             );
         }
     }
+
     Ok(former)
 }
 
@@ -93,6 +94,7 @@ fn refuse_former_members(layout: &Layout, count: usize) -> anyhow::Result<()> {
     for n in &former {
         process::stop(layout, &daemon(*n));
     }
+
     let folders: Vec<String> = former.iter().map(|n| shell::quote(layout.home(&daemon(*n)))).collect();
     ensure!(
         folders.is_empty(),
@@ -120,10 +122,12 @@ async fn serves(at: SocketAddr) -> bool {
         client.request("GET", "/identity/v3", &[], bytes::Bytes::new()).await.ok()
     };
     let mut answer = request(&client).await;
+
     // Nothing secret is sent, so any CA will do.
     if let Some(ca) = answer.as_ref().and_then(|a| a.header(tls_core::OFFER_HEADER)?.parse().ok()) {
         answer = request(&client.pinned(ca)).await;
     }
+
     answer.is_some_and(|answer| answer.status < 500)
 }
 
@@ -134,6 +138,7 @@ fn add(layout: &Layout, members: &[MemberAddresses], n: usize) -> anyhow::Result
     if n == 1 {
         words += &format!(" --own-address {} --own-peer {}", members[0].api, members[0].peer);
     }
+
     let words: Vec<&OsStr> =
         words.split(' ').map(OsStr::new).chain(["--out".as_ref(), file.as_ref()]).collect();
     operate(layout, 0, &words).with_context(|| format!("member {} cannot be added", name(n)))?;
@@ -146,6 +151,7 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
     for n in (0..settings.member_count()).filter(|n| has_joined(layout, *n)) {
         start(layout, progress, settings, n).await?;
     }
+
     if let Some(members) = settings.more_members.take() {
         if settings.members.is_empty() {
             // A cloud that refuses, because it is not finalized, stays as it is.
@@ -157,6 +163,7 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
         settings.save(layout)?;
         start(layout, progress, settings, 0).await?;
     }
+
     for (n, member) in settings.members.iter().enumerate() {
         if !has_joined(layout, n) {
             let file = add(layout, &settings.members, n)?;
@@ -166,11 +173,13 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
         }
         wait(layout, &daemon(n), async || serves(member.api).await).await?;
     }
+
     if !settings.members.is_empty() {
         operate(layout, 0, &["address", "set", &settings.listen.to_string()].map(OsStr::new))?;
         wait(layout, &daemon(0), async || serves(settings.listen).await).await?;
         progress.step(&format!("{} members serve at {}", settings.members.len(), settings.listen));
     }
+
     Ok(())
 }
 

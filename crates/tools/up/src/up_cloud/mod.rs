@@ -61,6 +61,7 @@ fn agent_command(layout: &Layout, settings: &Settings, n: usize) -> anyhow::Resu
     let mut c = command(layout, "agent", &agent(n))?;
     c.args(["--cloud", &format!("http://{}/compute", settings.listen), "--host", &host(settings, n)]);
     c.args(["--tag", &settings.tag, "--bridge", &format!("{}:{}", initial::PUBLIC, settings.tag)]);
+
     if settings.hypervisor == Hypervisor::Fake {
         c.arg("--fake");
         c.args(settings.fake_vcpus.map(|vcpus| format!("--fake-vcpus={vcpus}")));
@@ -74,12 +75,15 @@ fn agent_command(layout: &Layout, settings: &Settings, n: usize) -> anyhow::Resu
             Err(e) => say::aside(&format!("consoles have no page for browsers: {e:#}")),
         }
     }
+
     if let Some(folder) = &settings.client_lib {
         c.arg("--client-lib").arg(folder);
     }
+
     if settings.hypervisor == Hypervisor::Own {
         c.arg("--libvirt-lib").arg(layout.dir.join("libvirt/lib"));
     }
+
     Ok(c)
 }
 
@@ -92,6 +96,7 @@ async fn wait(layout: &Layout, daemon: &str, serves: impl AsyncFn() -> bool) -> 
         ensure!(Instant::now() < deadline, "{daemon} does not answer:\n{}", tail());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     Ok(())
 }
 
@@ -102,6 +107,7 @@ async fn start_libvirt(layout: &Layout, progress: &Progress, settings: &Settings
             wait(layout, daemon, async || tools::listens(&libvirtd::socket(layout, daemon))).await?;
         }
     }
+
     Ok(())
 }
 
@@ -118,6 +124,7 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
             write_secret(&secret(n), &agent_secret)?;
         }
     }
+
     for n in 0..settings.host_count() {
         let daemon = agent(n);
         process::start(layout, progress, &daemon, agent_command(layout, settings, n)?)?;
@@ -130,6 +137,7 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
             wait(layout, &daemon, is_up).await?;
         }
     }
+
     Ok(())
 }
 
@@ -138,14 +146,17 @@ pub fn install(settings: &Settings) -> anyhow::Result<()> {
     if settings.hypervisor == Hypervisor::Fake {
         return Ok(());
     }
+
     let mut needed = compute_packages(&fs::read_to_string("/etc/os-release").unwrap_or_default());
     needed.extend(packages::FIRST_START.iter().filter(|_| !settings.is_furnished));
     packages::ensure(&needed).context("nothing was started")?;
+
     for (package, loss) in OPTIONAL_PACKAGES {
         if let Err(e) = packages::ensure(&[package]) {
             say::aside(&format!("{loss}: {e:#}"));
         }
     }
+
     Ok(())
 }
 
@@ -186,6 +197,7 @@ async fn start(
     } else if let Some(code) = &args.erasure_code {
         pools::check_code(layout, code).await?;
     }
+
     let agents_flags = |s: &Settings| (s.client_lib.clone(), s.fake_vcpus, s.fake_memory_mib);
     if let Some(saved) = Settings::load(layout)? {
         let is_changed = agents_flags(&saved) != agents_flags(settings);
@@ -195,18 +207,22 @@ async fn start(
                 process::stop(layout, &agent(n));
             }
         }
+
         if is_changed || saved.hosts != settings.hosts {
             settings.save(layout)?;
         }
     }
+
     members::up(layout, progress, settings).await?;
     if settings.hypervisor != Hypervisor::Fake {
         start_libvirt(layout, progress, settings).await?;
         bridge::make(&settings.tag, settings.public)?;
     }
+
     if settings.is_furnished {
         return start_agents(layout, progress, settings).await;
     }
+
     furnish(layout, progress, settings, args.empty).await?;
     settings.is_furnished = true;
     settings.save(layout)
@@ -222,8 +238,10 @@ async fn furnish(
     for name in ["openrc", "clouds.yaml"] {
         write_secret(&layout.dir.join(name), &fs::read_to_string(layout.home("cloud").join(name))?)?;
     }
+
     let api = Api::log_in(settings.listen, &layout.dir.join("openrc")).await?;
     progress.step("the cloud gives tokens");
+
     // The image also shows whether KVM works.
     if settings.hypervisor != Hypervisor::Fake && (!is_empty || libvirtd::kvm_group().is_some()) {
         progress.step("building a small image of Debian's kernel, busybox and dropbear");
@@ -233,10 +251,12 @@ async fn furnish(
             initial::image(&api, "tiny", "disk.raw", || Ok(guest.disk()?)).await?;
         }
     }
+
     start_agents(layout, progress, settings).await?;
     if is_empty {
         return Ok(());
     }
+
     initial::flavors(&api).await?;
     initial::networks(&api, &FirstNetworks::behind(settings.public)).await?;
     progress.step("the cloud has flavors and networks");
@@ -249,22 +269,27 @@ pub fn print_next_steps(layout: &Layout, settings: &Settings, args: &CloudArgs) 
     if let Ok(url) = cloud_client::Openrc::read(&openrc).and_then(|login| login.dashboard()) {
         say::line(&format!("  # in a browser: {url} as admin, with the password in openrc"))?;
     }
+
     say::line(&format!("  . {}", crate::shell::quote(openrc)))?;
     if settings.hypervisor == Hypervisor::Fake || args.empty {
         return say::line("  openstack catalog list");
     }
+
     say::line(
         "  openstack server create --flavor m1.tiny --image tiny --boot-from-volume 1 --network private --security-group ssh --wait one",
     )?;
     say::line("  openstack console log show one")?;
+
     let note = if settings.kvm { "" } else { "   # guests are emulated: QEMU cannot use KVM here" };
     say::line(&format!(
         "  virsh --connect {} list{note}",
         crate::shell::quote(libvirtd::uri(layout, settings))
     ))?;
+
     if !bridge::host_forwards() {
         say::line("  sysctl net.ipv4.ip_forward=1   # only if servers shall reach other machines")?;
     }
+
     Ok(())
 }
 
@@ -278,6 +303,7 @@ pub async fn down(layout: &Layout, progress: &Progress, settings: &Settings) -> 
         // The machine's libvirt keeps domains through a reboot.
         Hypervisor::System => settings.is_furnished || bridge::is_there(&settings.tag),
     };
+
     if has_traces {
         // Guests run on when libvirt has died, and only libvirt can end them well.
         start_libvirt(layout, progress, settings).await?;
@@ -287,5 +313,6 @@ pub async fn down(layout: &Layout, progress: &Progress, settings: &Settings) -> 
         left.context("the storage stays up, because servers may still use it")?;
         bridge::remove(&settings.tag)?;
     }
+
     Ok(agents + daemons(settings).into_iter().filter(|d| process::stop(layout, d)).count())
 }

@@ -59,6 +59,7 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
         with_lists(|| install(Some("--download-only"))).with_context(|| DownloadFailed(missing.join(" ")))?;
         install(None).with_context(|| format!("cannot install {}", missing.join(" ")))?;
     }
+
     Ok(())
 }
 
@@ -70,6 +71,7 @@ pub fn unpack(name: impl Fn() -> anyhow::Result<String>, to: &Path) -> anyhow::R
     fs::create_dir_all(&work)?;
     with_lists(|| run(apt_get("download").arg(name()?).current_dir(&work)))
         .with_context(|| DownloadFailed(name().unwrap_or_else(|_| "a package".to_owned())))?;
+
     let deb = fs::read_dir(&work)?.next().context("apt-get has fetched no package")??.path();
     run(Command::new("dpkg-deb").arg("--extract").arg(&deb).arg(&work))?;
     fs::remove_file(deb)?;

@@ -168,6 +168,7 @@ impl Settings {
         } else if args.no_client_lib {
             settings.client_lib = None;
         }
+
         if let Some(folder) = &mut settings.client_lib {
             *folder =
                 agent::client_lib::check(folder).context("--client-lib (--no-client-lib turns it off)")?;
@@ -175,6 +176,7 @@ impl Settings {
                 agent::client_lib::check_apparmor(folder)?;
             }
         }
+
         Ok(Some(settings))
     }
 
@@ -195,6 +197,7 @@ impl Settings {
             ensure!(n >= there, "{flag} {n}: the cloud has {there}, and `up` takes none away");
             Ok(n)
         };
+
         let members = desired("--members", args.members, self.member_count())?;
         let hosts = desired("--hosts", args.hosts, self.host_count())?;
         let is_fake = self.hypervisor == Hypervisor::Fake;
@@ -202,11 +205,13 @@ impl Settings {
             is_fake || hosts == 1,
             "--hosts {hosts}: one machine runs one real host; try --fake-hypervisor"
         );
+
         let has_size = args.fake_vcpus.is_some() || args.fake_memory.is_some();
         ensure!(is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake-hypervisor");
         self.hosts = Some(hosts).filter(|hosts| *hosts > 1);
         self.fake_vcpus = args.fake_vcpus.or(self.fake_vcpus);
         self.fake_memory_mib = args.fake_memory.or(self.fake_memory_mib);
+
         if members > self.member_count() {
             let mut all: Vec<SocketAddr> = self.members.iter().flat_map(|m| [m.api, m.peer]).collect();
             while all.len() < 2 * members {
@@ -218,6 +223,7 @@ impl Settings {
                 false => self.members = all,
             }
         }
+
         Ok(())
     }
 
@@ -233,11 +239,13 @@ impl Settings {
             );
             return args.cloud.then(|| Settings::choose(layout, args, ceph_conf)).transpose();
         };
+
         ensure!(
             args.listen.is_none_or(|at| at == old.listen),
             "--listen: the cloud is at {} already",
             old.listen
         );
+
         ensure!(
             ceph_conf.is_none() || ceph_conf == old.ceph_conf,
             "--ceph-conf: the cloud has its disks in another cluster already"
@@ -246,6 +254,7 @@ impl Settings {
             !args.fake_hypervisor || old.hypervisor == Hypervisor::Fake,
             "--fake-hypervisor: the cloud has a real one already"
         );
+
         ensure!(
             !args.tls || old.tls || layout.home("cloud").join(tls::client_files::CA).exists(),
             "--tls is for a new cloud. To switch this one: loligo tls enable --openrc {}",
@@ -260,22 +269,26 @@ impl Settings {
             false if tools::listens(Path::new("/run/libvirt/libvirt-sock")) => Hypervisor::System,
             false => Hypervisor::Own,
         };
+
         ensure!(
             args.fake_hypervisor || rustix::process::geteuid().is_root(),
             "--cloud needs root: it makes bridges and runs virtual machines"
         );
+
         ensure!(
             layout.dir.as_os_str().len() <= DIR_BYTES_MAX,
             "--dir {}: the path may have {DIR_BYTES_MAX} bytes, because sockets lie below it",
             layout.dir.display()
         );
         ensure!(layout.is_new()? || ceph_conf.is_none(), "--ceph-conf: the folder has a cluster of its own");
+
         let listen = match args.listen {
             Some(at) => TcpListener::bind(at)
                 .and_then(|l| l.local_addr())
                 .with_context(|| format!("--listen {at}"))?,
             None => free_address(&[])?,
         };
+
         Ok(Settings {
             listen,
             ceph_conf,

@@ -43,6 +43,7 @@ impl Host {
         if let Some(job) = self.waiting() {
             return Some(Block::Notice(Tone::Busy, format!("{}: waiting for the host", job.task)));
         }
+
         let (_, task, progress) = self.report.last.as_ref()?;
         Some(match progress {
             Progress::Step(step) => Block::Notice(Tone::Busy, format!("{task}: {step}")),
@@ -58,10 +59,12 @@ impl Host {
             let row = row.action(Action::link("Replace", self.url(&format!("replace/{id}"))));
             row.action(Action::link("Remove", self.url(&format!("remove/{id}"))).danger())
         };
+
         let disks = self.report.disks.iter().map(|disk| {
             let content = disk.content.as_ref().map_or(Cell::badge("Free", Tone::Ok), Cell::text);
             Row::new("", [Cell::code(&disk.path), Cell::bytes(disk.bytes), content])
         });
+
         let section = Section::new(&self.name).action(match self.waiting() {
             Some(_) => Action::post("Cancel the order", self.url("cancel")),
             None => Action::link("Add a disk", self.url("add")),
@@ -86,10 +89,12 @@ impl Host {
         if self.order.is_some() {
             return Err(Fault::conflict("The host has not ended its last order."));
         }
+
         let keyring =
             async |command| Ok::<_, Fault>(String::from_utf8_lossy(&ceph.run(command).await?).into_owned());
         let bootstrap = keyring(json!({"prefix": "auth get", "entity": "client.bootstrap-osd"})).await?;
         ceph.note(format!("ordered for {}: {task}", self.name)).await?;
+
         let (_, caps) = keys::lent_user(&self.name);
         let caps = ["mon", &caps, "mgr", &caps];
         let keyring =
@@ -117,6 +122,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
         let page = if hosts.is_empty() { page.with(Block::Text(none.into())) } else { page };
         return Ok(hosts.iter().map(Host::section).fold(page, Page::with).into());
     };
+
     let host = hosts.iter().find(|host| host.name == *name).ok_or_else(no_page)?;
     let page = |title: String| Page::new(title).under("Disks", URL);
     let own = |id: &str| host.report.osds.iter().find(|(osd, _)| osd.to_string() == id).ok_or_else(no_page);

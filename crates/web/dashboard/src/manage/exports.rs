@@ -28,13 +28,16 @@ async fn add(ceph: &Ceph, exports: &Exports<Local>, form: &Form) -> Result<Page,
     if exports.get(&iqn).await.map_err(refused)?.is_some_and(|export| !export.logins.is_empty()) {
         return Err(refused("An export has this IQN."));
     }
+
     let secret = iscsi::new_secret();
     let chap = Credentials::new(form.get("user"), &secret).map_err(refused)?;
     ceph.note(format!("the web page exports {:?} as {iqn}", form.get("image"))).await?;
+
     let serial = format!("{:016x}{:016x}", System::random_u64(), System::random_u64());
     exports.add(&iqn, &pool(ceph, of).await?, image, &serial).await.map_err(refused)?;
     let login = Login { chap, mutual: None, initiator: None, read_only: false };
     exports.add_login(&iqn, &login).await.map_err(refused)?;
+
     let facts = vec![("CHAP user", Cell::code(form.get("user"))), ("Secret", Cell::code(secret))];
     let page = Page::new(iqn.to_string()).under("iSCSI exports", URL);
     Ok(page.with(Block::Text("The secret is shown only this once.".into())).with(Block::Facts(facts)))
@@ -45,6 +48,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
         let text = "The cluster has no gateway. Give hosts the role iscsi in cluster.toml.";
         return Ok(Page::new("iSCSI exports").with(Block::Text(text.into())).into());
     }
+
     let exports = &Exports::new(pool(ceph, DEFAULT_POOL).await?);
     match path {
         [] => {
@@ -60,11 +64,13 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
                     Action::link("Remove", format!("{URL}/{}/remove", escape(&iqn.to_string()))).danger(),
                 )
             };
+
             let all = table(
                 "exports",
                 &["Target", "Image", "Logins"],
                 exports.list().await.map_err(refused)?.into_iter().map(row),
             );
+
             let page = Page::new("iSCSI exports")
                 .action(Action::link("Export an image", format!("{URL}/new")).primary());
             Ok(page.with(all.paged(visit)).into())
@@ -75,6 +81,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
                 Field::text("image", "Image").hint("POOL/IMAGE. The gateways need a right to that pool."),
                 Field::text("user", "CHAP user"),
             ];
+
             let mut form = Form::new(visit, "Export", fields).cancel(URL);
             if form.is_valid() {
                 match add(ceph, exports, &form).await {
@@ -82,6 +89,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
                     Err(fault) => form = form.refused(&fault),
                 }
             }
+
             Ok(Page::new("Export an image").with(form).into())
         }
         [iqn, "remove"] => {

@@ -15,12 +15,14 @@ pub async fn new_pool(ceph: &Ceph, visit: &Visit) -> Outcome {
         Field::select("use", "Used for", uses),
         Field::number("size", "Copies", 2).optional().hint("By default as the cluster's other pools."),
     ];
+
     submit(Page::new("New pool"), Form::new(visit, "Create", fields), async |form| {
         let pool = form.get("name");
         ceph.0.await_map(None).await;
         if ceph.0.map().pool_by_name(pool).is_some() {
             return Err(Fault::conflict("A pool has this name."));
         }
+
         let mut create = json!({"prefix": "osd pool create", "pool": pool});
         form.number("size").into_iter().for_each(|size| create["size"] = size.into());
         ceph.run(create).await?;

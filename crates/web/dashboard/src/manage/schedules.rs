@@ -34,6 +34,7 @@ fn row(name: &str, schedule: &Schedule, runs: Option<&Runs>) -> Row {
         Cell::text(schedule.keep.to_string()),
         last_run(runs),
     ];
+
     let url = |page: &str| format!("{URL}/{}/{page}", escape(name));
     Row::new("", cells)
         .action(Action::post("Run now", url("run")))
@@ -44,15 +45,18 @@ fn read(form: &Form, settings: &Settings) -> Result<Schedule, String> {
     fn about<E: ToString>(field: &'static str) -> impl Fn(E) -> String {
         move |why| format!("{field}: {}", why.to_string())
     }
+
     if form.get("name") == MANUAL {
         return Err("This name is taken.".into());
     }
+
     let timezone = form.given("timezone").filter(|zone| *zone != "UTC");
     let store = form.given("store");
     timezone.map(TimeZone::get).transpose().map_err(|_| "There is no such timezone.")?;
     if store.is_some_and(|store| !settings.stores.contains_key(store)) {
         return Err("There is no such store.".into());
     }
+
     Ok(Schedule {
         job: serde_json::from_value(form.get("job").into()).map_err(about("job"))?,
         when: form.get("when").parse().map_err(about("when"))?,
@@ -100,6 +104,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
                     .hint("Such as Europe/Berlin. By default UTC."),
                 Field::text("keep", "Keep").optional().hint("Such as daily=7,weekly=4. By default all."),
             ];
+
             submit(Page::new("Add a schedule"), Form::new(visit, "Add", fields).cancel(URL), async |form| {
                 let schedule = read(form, &settings).map_err(Fault::bad_request)?;
                 ceph.add(form.get("name"), &schedule).await.map(|()| URL.to_owned())

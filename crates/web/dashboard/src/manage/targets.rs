@@ -41,6 +41,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
         ["webhook"] => ("Add a webhook", vec![Field::text("webhook", "URL").about(&["url"])]),
         _ => return Err(no_page()),
     };
+
     let login = [Field::text("user", "User").optional(), Field::password("password", "Password").optional()];
     let ca =
         Field::area("ca", "CA").optional().about(&["certificate"]).hint("In PEM, unless the hosts trust it.");

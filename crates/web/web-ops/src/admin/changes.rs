@@ -49,6 +49,7 @@ fn row(line: &Value) -> Row {
             (line["user"].text("name"), Sentence::of_request(line), result)
         }
     };
+
     let detail = match line["target"].as_str() {
         Some(target) => format!("from {} to {target}", line.text("host")),
         None => words(&["method", "path", "action", "id"]),

@@ -94,11 +94,13 @@ pub async fn list(session: &Session, visit: &Visit) -> Outcome {
         Column("Memory", "memory"),
         Column("Address", ""),
     ];
+
     let rows = hypervisors(session, None).await?.into_iter().map(|host| {
         let [servers, vcpus, memory] = load(&host);
         let address = Cell::code(&host.host_ip);
         Row::new("", [host_link(Some(&host.name)), state(&host), servers, vcpus, memory, address])
     });
+
     let table =
         Table::new("hosts", &COLUMNS, rows).empty("No agent has joined. Give a host the role \"compute\".");
     Ok(Page::new("Hosts")
@@ -118,14 +120,17 @@ pub async fn show(session: &Session, visit: &Visit, name: &str) -> Outcome {
         let row = Row::new(id, [server_link(id, &server.name), server_status(server), flavor]);
         row.action(Action::link("Migrate", below(SERVERS_URL, id) + "/migrate"))
     });
+
     let columns = [Column("Name", "name"), Column("State", "state"), Column("Flavor", "flavor")];
     let [_, vcpus, memory] = load(&host);
     let mut facts = vec![("vCPUs", vcpus), ("Memory", memory), ("Address", Cell::code(&host.host_ip))];
     facts.extend(host.service.disabled_reason.as_ref().map(|why| ("Disabled for", Cell::text(why))));
+
     let switch = match host.status == "enabled" {
         true => Action::link("Disable", format!("{url}/disable")),
         false => Action::post("Enable", format!("{url}/enable")),
     };
+
     let page = Page::new(name).under("Hosts", URL).state(state(&host)).live(Live::OnChange);
     let page = page.action(switch).action(Action::link("Drain", format!("{url}/drain")).primary());
     let servers = Section::new("Servers").with(Table::new("servers", &columns, rows).paged(visit));
@@ -163,6 +168,7 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
             if !form.is_valid() {
                 return Ok(page("Drain").with(form).into());
             }
+
             let drain = session.api.drain_host(name).await?;
             let stuck = drain.servers.iter().filter_map(|server| {
                 let why = Cell::text(server.stuck.as_ref()?);
@@ -172,6 +178,7 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
             if stuck.is_empty() {
                 return Ok(Response::Redirect(url));
             }
+
             let notice =
                 Block::Notice(Tone::Warn, "The host is disabled, but these servers cannot move.".into());
             let table = Table::new("servers", &[Column("Server", ""), Column("Why", "")], stuck);
@@ -189,15 +196,18 @@ pub async fn server(session: &Session, server: Option<observer::Server>, cluster
         ("Project", Cell::link(&server.project, below("/dashboard/admin/projects", &found.project))),
         ("ID", Cell::code(&server.id)),
     ];
+
     let mut page =
         Page::new(&server.name).under("Hosts", URL).state(server_status(&found)).live(storage::LIVE);
     page = page.action(Action::link("Console and actions", below("/dashboard/servers", &server.id)));
     page = page
         .action(Action::link("Migrate", below(SERVERS_URL, &server.id) + "/migrate"))
         .with(Block::Facts(facts));
+
     for cluster in clusters {
         page = storage_of(cluster, &server).await.into_iter().fold(page, Page::with);
     }
+
     Ok(page.with(migrations(session, Some(("instance_uuid", server.id.as_str()))).await?).into())
 }
 

@@ -51,9 +51,11 @@ impl Members {
                 "The processes that serve the cloud's API. Each has all of its records.".into(),
             ))
             .with(Table::new("members", &columns, self.all.iter().map(row)));
+
         if let Some(address) = self.shared_address {
             page = page.with(Block::Facts(vec![("Shared address", Cell::code(address.to_string()))]));
         }
+
         page
     }
 }
@@ -64,6 +66,7 @@ fn row(member: &Member) -> Row {
         "joining" | "leaving" => Tone::Busy,
         _ => Tone::Bad,
     };
+
     let [api, peer] = member.addresses.map(|both| both.map(|at| at.to_string())).unwrap_or_default();
     let role = Cell::badge(humanize(member.role), tone);
     let row = Row::new(&member.name, [Cell::text(&member.name), role, Cell::code(api), Cell::code(peer)]);
@@ -99,6 +102,7 @@ mod tests {
             warning(&["down", "leader", "follower"]).unwrap(),
             "1 of the cloud's 3 members is down: a"
         );
+
         let two = warning(&["follower", "leader", "down", "follower", "down"]);
         assert_eq!(two.unwrap(), "2 of the cloud's 5 members are down: c, e");
     }

@@ -20,10 +20,13 @@ use web::{LocalFuture, NavGroup, Response, Visit};
 pub trait Backend {
     /// The cloud's clusters, its own first.
     fn clusters(&self) -> Vec<Cluster>;
+
     /// The cloud's members.
     fn members(&self) -> Members;
+
     /// A server with its disks.
     fn server(&self, id: &str) -> Option<Server>;
+
     /// The whole lines in the last bytes of this member's audit log.
     fn audit_log(&self, bytes: u64) -> LocalFuture<'static, std::io::Result<String>>;
 }

@@ -94,6 +94,7 @@ pub async fn route(session: &Session, visit: &Visit, path: &[&str]) -> Outcome {
         ["new"] => return create(session, visit).await,
         [id, rest @ ..] => (id, rest),
     };
+
     let project = session.api.show::<Project>(&(*id).into()).await?;
     match rest {
         [] => show(session, &project).await,
@@ -139,6 +140,7 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
         Field::text("description", "Description").optional(),
         select("domain", "Domain", domain_names(session).await?).value("default").about(&["find domain"]),
     ];
+
     let create = async |form: &Form| {
         let project = json!({
             "name": form.get("name"), "description": form.get("description"), "domain_id": form.get("domain"),
@@ -146,6 +148,7 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
         let id = session.api.create::<Project>(project).await?;
         Ok(below(URL, &id))
     };
+
     let form = Form::new(visit, "Create project", fields).cancel(URL);
     submit(Page::new("Create project").under("Projects", URL), form, create).await
 }
@@ -197,6 +200,7 @@ async fn set_quotas(session: &Session, visit: &Visit, project: &Project) -> Outc
                 session.api.set_quotas(service.api, &project.id, &changed).await?;
             }
         }
+
         Ok(project.url())
     };
     submit(project.subpage("Set quotas").with(Block::Text("-1 means no limit.".into())), form, set).await

@@ -64,6 +64,7 @@ pub struct Sentence {
 fn resource_path(path: &str) -> Vec<&str> {
     const SERVICES: [&str; 7] =
         ["identity", "image", "volume", "network", "load-balancer", "compute", "placement"];
+
     let mut segments = path.split('/').filter(|segment| !segment.is_empty()).peekable();
     segments.next_if(|service| SERVICES.contains(service));
     segments.next_if(|version| ["v2", "v2.0", "v2.1", "v3"].contains(version));
@@ -135,6 +136,7 @@ impl Sentence {
                     [action] | ["actions", action] => action_verb(action),
                     _ => None,
                 };
+
                 // A role's path names its holder first: projects/ID/users/ID/roles/ID.
                 let part = rest.iter().find(|part| **part == "roles").or(rest.first());
                 let part = part.map(|part| plural(part)).unwrap_or_default();
@@ -144,6 +146,7 @@ impl Sentence {
                 }
             }
         };
+
         let text = match line["status"].as_u64() {
             Some(..400) => format!("{} {object}", verb.1),
             _ => format!("tried to {} {object}", verb.0),

@@ -28,6 +28,7 @@ pub async fn route(session: &Session, visit: &Visit, path: &[&str]) -> Outcome {
         ["new"] => return create(session, visit).await,
         [id, rest @ ..] => (id, rest),
     };
+
     let user = session.api.show::<User>(&(*id).into()).await?;
     match rest {
         [] => show(session, &user).await,
@@ -69,6 +70,7 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
         Field::text("email", "Email").optional(),
         select("domain", "Domain", domain_names(session).await?).value("default").about(&["find domain"]),
     ];
+
     let create = async |form: &Form| {
         let mut user = json!({
             "name": form.get("name"), "password": form.get("password"), "domain_id": form.get("domain"),
@@ -79,6 +81,7 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
         let id = session.api.create::<User>(user).await?;
         Ok(below(URL, &id))
     };
+
     submit(
         Page::new("Create user").under("Users", URL),
         Form::new(visit, "Create user", fields).cancel(URL),
@@ -113,6 +116,7 @@ async fn show(session: &Session, user: &User) -> Outcome {
     let roles = Section::new("Roles")
         .action(Action::link("Add role", user.url() + "/roles"))
         .with(roles.empty("It has no role of its own. Add one, so that it can work in a project."));
+
     let facts = vec![("ID", Cell::code(user.id.as_str())), ("Email", Cell::text(&user.email))];
     let page = Page::new(user.name()).under("Users", URL).state(user.state()).live(Live::OnChange);
     let page = page.action(Action::link("Set password", user.url() + "/password")).menu(user.actions());

@@ -88,12 +88,14 @@ pub fn usage(used: u64, total: u64, amount: fn(u64) -> String) -> Cell {
     if total == 0 {
         return Cell::text("");
     }
+
     let percent = (u128::from(used) * 100).div_ceil(total.into()).min(100) as u64;
     let tone = match percent {
         0..85 => "",
         85..95 => "warn",
         _ => "bad",
     };
+
     let text = format!("{} of {}", amount(used), amount(total));
     // It sorts by its text, which begins with the percentage.
     Cell::List(vec![Html::of(&Usage { percent, tone, text })], format!("{percent:03}"))

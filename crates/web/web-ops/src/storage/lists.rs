@@ -19,6 +19,7 @@ pub async fn monitors(cluster: &Cluster) -> Result<Page, Error> {
         let addresses = Cell::list(mon.public_addrs.addrvec.iter().map(|at| Cell::code(&at.addr)));
         Row::new("", [Cell::text(&mon.name), state, Cell::text(mon.rank.to_string()), addresses])
     });
+
     let columns = ["Name", "State", "Rank", "Addresses"].map(|name| Column(name, ""));
     Ok(Page::new("Monitors").with(Table::new("monitors", &columns, rows)))
 }
@@ -42,11 +43,13 @@ pub async fn pools(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
         Column("IOPS", "iops"),
         Column("Throughput", "throughput"),
     ];
+
     let observer = &cluster.observer;
     let (map, df, rates) = tokio::join!(observer.map(), observer.df(), observer.pool_rates());
     let map = map?;
     let space =
         BTreeMap::from_iter(df.iter().flat_map(|df| &df.pools).map(|pool| (PoolId(pool.id), &pool.stats)));
+
     let rates =
         rates.iter().flat_map(|all| all.iter()).map(|pool| (PoolId(pool.pool_id), &pool.client_io_rate));
     let rates = BTreeMap::from_iter(rates);
@@ -70,6 +73,7 @@ pub async fn pools(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
         ];
         Row::new("", cells)
     });
+
     let table = Table::new("pools", &COLUMNS, rows)
         .empty("There is no pool yet. \"ceph osd pool create\" makes one.");
     Ok(Page::new("Pools").with(table.paged(visit)))
@@ -84,6 +88,7 @@ pub async fn pgs(cluster: &Cluster, visit: &Visit, osd: Option<OsdId>) -> Result
         Column("Acting OSDs", ""),
         Column("Up OSDs", ""),
     ];
+
     let table = cluster.observer.pgs().await?;
     let map = cluster.observer.map().await?;
     let (page, only) = match osd {
@@ -95,9 +100,11 @@ pub async fn pgs(cluster: &Cluster, visit: &Visit, osd: Option<OsdId>) -> Result
         }
         None => (Page::new("PGs"), None),
     };
+
     let pgs = table.pgs.iter().filter(|pg| only.as_ref().is_none_or(|only| only.contains(pg.pgid)));
     let mut pgs = Vec::from_iter(pgs.map(|pg| (Condition::of(&pg.state), pg)));
     pgs.sort_by_key(|(condition, _)| std::cmp::Reverse(*condition));
+
     let osds = |all: &[i32]| {
         let name = |osd: &i32| if OsdId(*osd) == OsdId::NONE { "none".to_owned() } else { osd.to_string() };
         Cell::text(Vec::from_iter(all.iter().map(name)).join(", "))
@@ -123,6 +130,7 @@ pub async fn file_systems(cluster: &Cluster) -> Result<Page, Error> {
             all.entry(name).or_default()[usize::from(role == "data")].push(*id);
         }
     }
+
     let names =
         |pools: &[PoolId]| Cell::list(pools.iter().filter_map(|id| map.pool_name(*id)).map(Cell::text));
     let rows = all.iter().map(|(name, [metadata, data])| {
@@ -133,6 +141,7 @@ pub async fn file_systems(cluster: &Cluster) -> Result<Page, Error> {
             [Cell::text(*name), stored.map_or(Cell::text(""), Cell::bytes), names(metadata), names(data)],
         )
     });
+
     let columns = ["Name", "Data", "Metadata pool", "Data pools"].map(|name| Column(name, ""));
     let table = Table::new("file systems", &columns, rows);
     let page = Page::new("File systems")
@@ -140,6 +149,7 @@ pub async fn file_systems(cluster: &Cluster) -> Result<Page, Error> {
     if all.is_empty() {
         return Ok(page);
     }
+
     let dump = if all.len() > 1 { observer.fs_dump().await.ok() } else { None };
     let rows = status.fsmap.by_rank.iter().map(|rank| {
         let known = dump.iter().flat_map(|dump| &dump.filesystems).find(|fs| fs.id == rank.filesystem_id);
@@ -149,6 +159,7 @@ pub async fn file_systems(cluster: &Cluster) -> Result<Page, Error> {
         let state = Cell::badge(&rank.status, if rank.status == "up:active" { Tone::Ok } else { Tone::Warn });
         Row::new("", [Cell::text(&rank.name), state, Cell::text(name), Cell::text(rank.rank.to_string())])
     });
+
     let columns = ["MDS", "State", "File system", "Rank"].map(|name| Column(name, ""));
     let ranks = Table::new("ranks", &columns, rows).empty("No MDS serves. Start one.");
     Ok(page.with(
@@ -164,6 +175,7 @@ pub async fn log(cluster: &Cluster, visit: &Visit, channel: Channel) -> Result<P
             "[WRN]" | "[SEC]" => Cell::badge("Warning", Tone::Warn),
             _ => Cell::badge("Info", Tone::Idle),
         };
+
         // Stock's monitors write their own time zone, as `+0100`.
         let parts = entry.stamp.split_at_checked(entry.stamp.len().saturating_sub(2));
         let time =
@@ -171,6 +183,7 @@ pub async fn log(cluster: &Cluster, visit: &Visit, channel: Channel) -> Result<P
         let time = time.map_or_else(|| Cell::text(&entry.stamp), |time| Cell::time(&time));
         Row::new("", [time, level, Cell::text(&entry.name), Cell::text(&entry.message)])
     });
+
     let columns =
         [Column("Time", ""), Column("Level", "level"), Column("From", "from"), Column("Message", "")];
     let page = match channel {

@@ -51,6 +51,7 @@ pub async fn page(
     };
     let cluster = clusters.iter().find(|cluster| cluster.fsid.as_deref() == fsid).ok_or_else(missing)?;
     let cloud_checks = if fsid.is_none() { cloud_checks } else { Vec::new() };
+
     let osd = |id: &str| id.parse::<u16>().map(|id| OsdId(id.into())).map_err(|_| missing());
     let (title, page) = match path {
         [] => ("Health", Ok(overview::page(cluster, clusters, cloud_checks, visit).await)),
@@ -68,6 +69,7 @@ pub async fn page(
     };
     let page = page.unwrap_or_else(|e| Page::new(title).with(cluster::unknown(&e))).live(LIVE);
     let Some(fsid) = fsid else { return Ok(page) };
+
     // The side bar leads to the cloud's own cluster.
     let links =
         nav().links.into_iter().map(|(label, url)| Action::link(label, cluster.url(&url[ROOT.len()..])));

@@ -67,6 +67,7 @@ impl Osds {
             };
             (kind, Cell::text(crush.shown_name(node.id)), state)
         };
+
         let indented = Html::of(&Indented { depth: node.depth, kind, name: &name });
         let cells = [
             Cell::List(vec![indented], name.plain().to_owned()),
@@ -91,12 +92,14 @@ pub async fn tree(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
         Column("PGs", "pgs"),
         Column("Commit latency", "latency"),
     ];
+
     let osds = Osds::of(cluster).await?;
     let map = &osds.map;
     let nodes = hierarchy::walk(&map.crush, &map.crush.roots(false));
     let nodes = nodes.into_iter().chain(hierarchy::strays(map).into_iter().map(Node::stray));
     let table = Table::new("OSDs", &COLUMNS, nodes.map(|node| osds.row(cluster, &node)));
     let table = table.empty("There is no OSD yet. \"loligo deploy osd create\" makes one.").paged(visit);
+
     let flags = flag::names(map.flags);
     let flags =
         Vec::from_iter(flags.split(',').filter(|name| name.starts_with("no") || name.starts_with("pause")));
@@ -112,6 +115,7 @@ pub async fn one(cluster: &Cluster, visit: &Visit, osd: OsdId) -> Result<Page, E
     if !map.exists(osd) {
         return Err(Error::Failed(format!("There is no osd.{}.", osd.0)));
     }
+
     let location =
         map.crush.above(osd.0).into_iter().map(|(kind, name)| Cell::text(format!("{kind} {name}")));
     let address = map.addrs(osd).and_then(|all| all.0.first()?.sock).map(|at| at.to_string());
@@ -122,6 +126,7 @@ pub async fn one(cluster: &Cluster, visit: &Visit, osd: OsdId) -> Result<Page, E
         ("Space", osds.usage(&[osd.0])),
         ("Commit latency", osds.latency(osd)),
     ];
+
     if let Ok(pgs) = &pgs {
         let label = if map.is_up(osd) { "PGs" } else { "PGs when it went down" };
         facts.push((
@@ -129,9 +134,11 @@ pub async fn one(cluster: &Cluster, visit: &Visit, osd: OsdId) -> Result<Page, E
             Cell::link(format::count(pgs.len() as u64), cluster.url(&format!("osds/{}/pgs", osd.0))),
         ));
     }
+
     let since =
         map.xinfo(osd).map(|info| info.down_stamp).filter(|at| map.is_down(osd) && at.as_secs_f64() > 0.0);
     facts.extend(since.map(|at| ("Down since", Cell::time(&http_core::time::zulu(at)))));
+
     let page =
         Page::new(format!("osd.{}", osd.0)).under("OSDs", cluster.url("osds")).state(osd_state(map, osd));
     let page = page.action(Action::link("Its log entries", cluster.url(&format!("log?q=osd.{}", osd.0))));
@@ -139,6 +146,7 @@ pub async fn one(cluster: &Cluster, visit: &Visit, osd: OsdId) -> Result<Page, E
     if cluster.impact.is_none() {
         return Ok(page);
     }
+
     let section = Section::new("Servers with data on it");
     Ok(page.with(match pgs {
         Ok(pgs) => servers::list(cluster, &[pgs], visit).await.into_iter().fold(section, Section::with),

@@ -33,11 +33,13 @@ struct Checks {
 fn cluster_checks(health: &Health) -> Vec<Check> {
     let mut all = Vec::from_iter(&health.checks);
     all.sort_by_key(|(_, check)| (check.muted, check.severity != "HEALTH_ERR"));
+
     let checks = all.into_iter().map(|(code, check)| {
         let mut details = Vec::from_iter(check.detail.iter().take(DETAILS_MAX).map(|d| d.message.clone()));
         if check.detail.len() > DETAILS_MAX {
             details.push(format!("and {} more", check.detail.len() - DETAILS_MAX));
         }
+
         let badge = match check.severity.as_str() {
             _ if check.muted => Cell::badge(format!("{code} (muted)"), Tone::Idle),
             "HEALTH_ERR" => Cell::badge(code, Tone::Bad),
@@ -69,6 +71,7 @@ fn facts(cluster: &Cluster, status: &Status) -> Block {
             tone(Condition::of(&pgs.state_name)),
         )
     });
+
     let mut facts = vec![
         (
             "Monitors",
@@ -88,6 +91,7 @@ fn facts(cluster: &Cluster, status: &Status) -> Block {
         ("PGs", Cell::list(states)),
         ("FSID", Cell::code(&status.fsid)),
     ];
+
     facts.extend(status.progress_events.values().take(DETAILS_MAX).map(|event| {
         let what = event.message.lines().next().unwrap_or_default();
         ("Under way", Cell::text(format!("{what}: {:.0}%", 100.0 * event.progress)))
@@ -116,10 +120,12 @@ async fn others(clusters: &[Cluster]) -> Section {
             Row::new("", [name, verdict(&cluster.observer.status().await)])
         }));
     }
+
     let mut rows = Vec::new();
     for row in waiting {
         rows.extend(row.await);
     }
+
     Section::new("Other clusters").with(Table::new(
         "clusters",
         &[Column("FSID", ""), Column("Health", "")],
@@ -140,10 +146,12 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
     };
     let mut page = Page::new("Health").state(state);
     let mut checks = health.as_ref().map(|health| cluster_checks(health)).unwrap_or_default();
+
     // A steward reports the same.
     if !health.as_ref().is_ok_and(|health| health.checks.contains_key("CLOUD_MEMBER_DOWN")) {
         checks.extend(cloud_checks);
     }
+
     match health {
         Ok(_) if checks.is_empty() => {
             page = page.with(Block::Notice(Tone::Ok, "All health checks pass.".into()))
@@ -151,12 +159,15 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
         Ok(_) => {}
         Err(e) => page = page.with(unknown(&e)),
     }
+
     if !checks.is_empty() {
         page = page.with(Html::of(&Checks { checks }));
     }
+
     if let Some(servers) = servers {
         page = page.with(servers);
     }
+
     if let Ok(status) = status {
         let meter = |label: String, used, total| Meter {
             label: Cell::text(label),
@@ -164,6 +175,7 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
             limit: Some(total),
             format: format::bytes,
         };
+
         let mut meters =
             vec![meter("Raw capacity".into(), status.pgmap.bytes_used, status.pgmap.bytes_total)];
         if let Ok(df) = df {
@@ -172,8 +184,10 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
                 .extend(classes.map(|(class, s)| {
                     meter(format!("Class {class}"), s.total_used_raw_bytes, s.total_bytes)
                 }));
+
             let mut pools = Vec::from_iter(&df.pools);
             pools.sort_by_key(|pool| std::cmp::Reverse(pool.stats.stored));
+
             // The largest pools fill the row.
             let largest = pools.into_iter().take(3 - (meters.len() - 1) % 4);
             meters.extend(
@@ -182,7 +196,9 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
                 }),
             );
         }
+
         page = page.with(Block::Meters(meters)).with(facts(cluster, &status));
     }
+
     others.into_iter().fold(page.with(plots(cluster, visit)), Page::with)
 }

@@ -9,6 +9,7 @@ pub fn of(samples: &[Sample], start: u32, seconds: u32, span: &'static str) -> P
     let line =
         |label, value: fn(&Sample) -> f32| (label, samples.iter().map(|s| (s.time, value(s))).collect());
     let throughput = [line("read", |s| s.throughput[0]), line("write", |s| s.throughput[1])];
+
     let latency = [line("mean", |s| s.latency[0]), line("slowest", |s| s.latency[1])];
     let plots = vec![
         window.plot("IOPS", Unit::Count, &[line("read", |s| s.iops[0]), line("write", |s| s.iops[1])]),

@@ -58,6 +58,7 @@ async fn touched(
         blocks
             .insert(0, Block::Notice(Tone::Busy, "Disks are still being read, so the list may grow.".into()));
     }
+
     blocks
 }
 
@@ -81,6 +82,7 @@ async fn former_pgs(cluster: &Cluster, osds: &[OsdId]) -> (Result<Vec<Rc<PgSet>>
         _ if osds.len() > DOWN_MAX => format!("{DOWN_MAX} of the {} OSDs that are down", osds.len()),
         _ => "OSDs that are down".to_owned(),
     };
+
     let mut sets = Vec::new();
     for osd in osds.iter().take(DOWN_MAX) {
         match cluster.observer.pgs_of(*osd).await {
@@ -88,6 +90,7 @@ async fn former_pgs(cluster: &Cluster, osds: &[OsdId]) -> (Result<Vec<Rc<PgSet>>
             Err(e) => return (Err(e), names),
         }
     }
+
     (Ok(sets), names)
 }
 
@@ -103,6 +106,7 @@ pub async fn summary(cluster: &Cluster) -> Option<Section> {
         Table::new("servers", &COLUMNS, suffering.take(SUMMARY_ROWS).map(row))
             .empty("No server lacks a copy.")
     };
+
     let blocks = match sets {
         Ok(sets) => touched(cluster, &sets, show).await,
         Err(e) => vec![unknown(&e)],
@@ -132,6 +136,7 @@ fn images(cluster: &Cluster, disks: &[Read<'_>], table: Option<&PgTable>) -> Tab
                 format!("/dashboard/volumes/{}", format::escape(id)),
             )
         });
+
         let name = Cell::list([Cell::text(&disk.device)].into_iter().chain(volume));
         match footprint {
             Ok(footprint) => rows.extend(footprint.layers.iter().enumerate().map(|(depth, layer)| {
@@ -155,6 +160,7 @@ fn images(cluster: &Cluster, disks: &[Read<'_>], table: Option<&PgTable>) -> Tab
             }
         }
     }
+
     Table::new("RBD images", &columns, rows)
 }
 
@@ -163,6 +169,7 @@ async fn osds(cluster: &Cluster, disks: &[Read<'_>], table: &PgTable) -> Result<
     let map = cluster.observer.map().await?;
     let down = down(&map);
     let former = former_pgs(cluster, &down).await.0?;
+
     let serving =
         table.by_osd().iter().map(|(osd, pgs)| (OsdId(*osd), pgs)).filter(|(osd, _)| map.is_up(*osd));
     let rows =
@@ -176,6 +183,7 @@ async fn osds(cluster: &Cluster, disks: &[Read<'_>], table: &PgTable) -> Result<
                     pgs.extend(shared.iter());
                 }
             }
+
             devices.dedup();
             (!pgs.is_empty()).then(|| {
                 let disks = Cell::text(devices.join(", "));
@@ -194,13 +202,16 @@ pub async fn storage_of(cluster: &Cluster, server: &Server) -> Vec<Section> {
         let owned = disk.clone();
         (disk, tokio::task::spawn_local(async move { impact.footprint(&owned).await }))
     });
+
     let mut disks = Vec::new();
     for (disk, read) in Vec::from_iter(reads) {
         disks.push((disk, read.await.unwrap_or(Err(Error::Waiting))));
     }
+
     if disks.is_empty() {
         return Vec::new();
     }
+
     let table = cluster.observer.pgs().await;
     let osds = async { osds(cluster, &disks, &*table.clone()?).await }.await;
     let location = cluster.fsid.as_ref().map(|fsid| format!(" in cluster {fsid}")).unwrap_or_default();

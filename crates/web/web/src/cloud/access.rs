@@ -56,15 +56,19 @@ impl Item for Group {
     fn resource() -> &'static Resource {
         &GROUPS
     }
+
     fn key(&self) -> &str {
         &self.id
     }
+
     fn name(&self) -> String {
         name_or_id(&self.name, &self.id)
     }
+
     fn status(&self) -> Option<Cell> {
         None
     }
+
     fn row(&self) -> Row {
         let rules = Cell::number(self.security_group_rules.len() as u64);
         Row::new(&self.id, [GROUPS.link(self), Cell::text(&self.standard.description), rules])
@@ -75,15 +79,19 @@ impl Item for FloatingIp {
     fn resource() -> &'static Resource {
         &FLOATING
     }
+
     fn key(&self) -> &str {
         &self.id
     }
+
     fn name(&self) -> String {
         self.floating_ip_address.to_string()
     }
+
     fn status(&self) -> Option<Cell> {
         Some(badge(self.status.as_str()))
     }
+
     fn row(&self) -> Row {
         let row = Row::new(&self.id, [Cell::code(self.name()), badge(self.status.as_str()), targets(self)]);
         match self.port_id {
@@ -97,15 +105,19 @@ impl Item for KeyPairSummary {
     fn resource() -> &'static Resource {
         &KEYS
     }
+
     fn key(&self) -> &str {
         &self.name
     }
+
     fn name(&self) -> String {
         self.name.clone()
     }
+
     fn status(&self) -> Option<Cell> {
         None
     }
+
     fn row(&self) -> Row {
         Row::new(
             &self.name,
@@ -169,11 +181,13 @@ async fn describe(s: &Session, rule: &Selector) -> [Cell; 4] {
         (Some(min), Some(max)) if min != max => format!("{min}-{max}"),
         (Some(port), _) => port.to_string(),
     };
+
     let remote = match (&rule.remote_group_id, &rule.remote_ip_prefix) {
         (Some(group), _) => Cell::list([GROUPS.link_to(s, group).await, Cell::text(&rule.ethertype)]),
         (None, Some(prefix)) => Cell::code(prefix),
         (None, None) => Cell::text(format!("Any {} address", rule.ethertype)),
     };
+
     let direction = if rule.direction == Direction::Ingress { "Incoming" } else { "Outgoing" };
     let protocol = rule.protocol.as_deref().map_or("Any".to_owned(), str::to_uppercase);
     [Cell::text(direction), Cell::text(protocol), Cell::text(ports), remote]
@@ -185,6 +199,7 @@ async fn show_group(s: &Session, group: &Group) -> Outcome {
         let delete = GROUPS.form_button("Delete", group, &format!("rule/{}", escape(&rule.id)));
         rows.push(Row::new(&rule.id, describe(s, &rule.selector).await).action(delete.danger()));
     }
+
     let table =
         Table::new("rules", &["Direction", "Protocol", "Ports", "Other side"].map(|c| Column(c, "")), rows);
     let page = GROUPS
@@ -210,6 +225,7 @@ async fn add_rule(s: &Session, visit: &Visit, group: &Group) -> Outcome {
             .hint("An address range, or the name of a security group.")
             .about(&["remote", "cidr", "prefix"]),
     ];
+
     let (page, form) = GROUPS.item_form(visit, group, "Add rule", fields);
     submit(page, form, async |f| {
         let remote = f.get("remote");
@@ -223,9 +239,11 @@ async fn add_rule(s: &Session, visit: &Visit, group: &Group) -> Outcome {
             }
             None => rule["remote_ip_prefix"] = remote.into(),
         }
+
         if f.get("protocol") != "any" {
             rule["protocol"] = f.get("protocol").into();
         }
+
         if let Some(ports) = f.given("port") {
             let (min, max) = ports.split_once('-').unwrap_or((ports, ports));
             (rule["port_range_min"], rule["port_range_max"]) = (min.trim().into(), max.trim().into());
@@ -275,11 +293,13 @@ async fn add_key(s: &Session, visit: &Visit) -> Outcome {
         .about(&["public", "fingerprint"]);
     let (page, form) = KEYS.create_form(visit, [name_field().about(&["name", "exists"]), public]);
     let mut private = None;
+
     let outcome = submit(page, form, async |f| {
         private =
             s.api.create_key_pair(f.get("name"), f.given("public_key").map(str::trim)).await?.private_key;
         Ok(KEYS.url.to_owned())
     });
+
     let outcome = outcome.await;
     let Some(private) = private else { return outcome };
     let page = Page::new("Your private key")

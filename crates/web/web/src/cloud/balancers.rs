@@ -25,15 +25,19 @@ impl Item for Balancer {
     fn resource() -> &'static Resource {
         &BALANCERS
     }
+
     fn key(&self) -> &str {
         &self.standard.status.id
     }
+
     fn name(&self) -> String {
         name(&self.standard.status)
     }
+
     fn status(&self) -> Option<Cell> {
         Some(health(&self.standard.status))
     }
+
     fn row(&self) -> Row {
         Row::new(
             self.key(),

@@ -32,6 +32,7 @@ pub async fn begin_sign_on(client: &Session, visit: &Visit) -> Outcome {
         nonce: derived(visit, "nonce"),
         code_challenge: URL_SAFE_NO_PAD.encode(Sha256::digest(derived(visit, "verifier"))),
     };
+
     match client.api.begin_sign_on(&request).await {
         Ok(response) => Ok(Response::Redirect(response.url)),
         Err(error) => refusal(&error.into()),
@@ -83,10 +84,12 @@ fn qr(text: &str) -> Html {
 pub async fn enroll(s: &Session, visit: &Visit) -> Outcome {
     let mut random = [0; 20];
     runtime::System::random(&mut random);
+
     // No link chooses a user's secret.
     if !visit.is_post() && !visit.values("secret").is_empty() {
         return Ok(Response::Redirect(visit.request.path.clone()));
     }
+
     let fields = [
         Field::text("secret", "Secret")
             .value(data_encoding::BASE32_NOPAD.encode(&random))
@@ -95,6 +98,7 @@ pub async fn enroll(s: &Session, visit: &Visit) -> Outcome {
             .hint("The six digits that it shows. Each login will ask for them."),
         Field::password("password", "Password").hint("All your sessions end. Log in again afterwards."),
     ];
+
     let mut form = Form::new(visit, "Set up", fields).cancel(ROOT);
     if form.is_valid() {
         let [secret, passcode, password] =
@@ -104,6 +108,7 @@ pub async fn enroll(s: &Session, visit: &Visit) -> Outcome {
             Err(error) => form = form.refused(&error.into()),
         }
     }
+
     let uri = format!(
         "otpauth://totp/loligo:{}?secret={}&issuer=loligo",
         escape(&s.user),

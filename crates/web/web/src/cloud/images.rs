@@ -38,15 +38,19 @@ impl Item for Image {
     fn resource() -> &'static Resource {
         &IMAGES
     }
+
     fn key(&self) -> &str {
         &self.id
     }
+
     fn name(&self) -> String {
         name_or_id(&self.name, &self.id)
     }
+
     fn status(&self) -> Option<Cell> {
         Some(badge(&self.status))
     }
+
     fn row(&self) -> Row {
         let cells = [
             IMAGES.link(self),
@@ -58,6 +62,7 @@ impl Item for Image {
         ];
         Row::new(self.key(), cells)
     }
+
     /// The API shows an administrator the private images of all projects.
     fn is_listed(&self, s: &Session) -> bool {
         self.owner == s.api.project || self.visibility != "private"
@@ -93,6 +98,7 @@ fn show(s: &Session, image: &Image) -> crate::Page {
         ("ID", Cell::code(image.key())),
         ("MD5", Cell::code(&image.checksum)),
     ];
+
     let create =
         |label, what| Action::link(label, format!("/dashboard/{what}/new?image={}", escape(image.key())));
     let page = IMAGES
@@ -110,9 +116,11 @@ async fn upload(s: &Session, visit: &mut Visit) -> Outcome {
         Field::file("file", "File"),
         Field::select("format", "Format", formats).hint("A file of another format is refused."),
     ];
+
     let (page, form) = IMAGES.create_form(visit, fields);
     let file = &mut visit.file;
     *file = file.take().map(|body| body.draining(REFUSED_UPLOAD));
+
     submit(page, form, async |f| {
         let fields =
             json!({"name": f.get("name"), "disk_format": f.get("format"), "container_format": "bare"});

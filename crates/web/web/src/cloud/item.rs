@@ -20,12 +20,16 @@ pub trait Item {
     fn resource() -> &'static Resource
     where
         Self: Sized;
+
     /// Its id, as URLs have it.
     fn key(&self) -> &str;
+
     /// What people call it.
     fn name(&self) -> String;
+
     /// The badge of its status, if its type has one.
     fn status(&self) -> Option<Cell>;
+
     /// Its row in a list.
     fn row(&self) -> Row;
 

@@ -45,6 +45,7 @@ pub async fn enter(client: &Session, token: &str) -> Result<String, Fault> {
     if !s.project_id().is_empty() {
         return Ok(token.to_owned());
     }
+
     match projects(&s).await?.first() {
         Some(project) => rescope(&s, &project.id).await,
         None => Err(Fault::new(401, "You have no role in any project. Ask an administrator for one.")),
@@ -60,6 +61,7 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
             .hint("From your authenticator, if you have set one up."),
         Field::text("domain", "Domain").value("Default"),
     ];
+
     let mut form = Form::new(visit, "Log in", fields);
     if form.is_valid() {
         match authenticate(client, &form).await {
@@ -67,6 +69,7 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
             Err(fault) => form = form.refused(&fault),
         }
     }
+
     let page = Page::new("Log in").with(form);
     Ok(match client.api.sign_on_provider().await {
         Ok(provider) => page.action(Action::link(format!("Log in with {}", provider.name), "/dashboard/sso")),
@@ -93,6 +96,7 @@ pub async fn switch(s: &Session, visit: &Visit) -> Outcome {
         s.api.revoke_token().await?;
         return Ok(Response::Login(token, ROOT.to_owned()));
     }
+
     Ok(Page::new("Switch project").with(form).into())
 }
 
@@ -113,6 +117,7 @@ pub async fn change_password(s: &Session, visit: &Visit) -> Outcome {
             Err(fault) => form.refused(&fault),
         };
     }
+
     Ok(Page::new("Change password")
         .action(Action::link("Set up an authenticator", "/dashboard/totp"))
         .with(form)

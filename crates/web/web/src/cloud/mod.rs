@@ -34,8 +34,10 @@ use std::rc::Rc;
 pub trait Extension {
     /// The URL of its first page.
     fn home(&self) -> &'static str;
+
     /// The side bar of its pages.
     fn nav(&self) -> Vec<NavGroup>;
+
     /// As [`Site::handle`].
     fn handle<'a>(
         &'a self,
@@ -90,6 +92,7 @@ impl Site for Dashboard {
             ["sso", "callback"] => return factors::finish_sign_on(&client, visit).await,
             _ => {}
         }
+
         let session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
         let extension = session.is_admin.then_some(&self.extension);
         let s = &session;
@@ -97,6 +100,7 @@ impl Site for Dashboard {
         let areas = |e: &Rc<dyn Extension>| {
             vec![("Project", crate::ROOT, operator.is_none()), ("Operator", e.home(), operator.is_some())]
         };
+
         let store = self.api.object_store();
         let members_nav = || nav().into_iter().chain(store.as_ref().map(|_| object_store::nav())).collect();
         visit.chrome = Chrome {
@@ -108,6 +112,7 @@ impl Site for Dashboard {
             nav: operator.map_or_else(members_nav, |e| e.nav()),
             work: Vec::new(),
         };
+
         let pages: LocalFuture<'_, _> = match (path.split_first(), extension) {
             (None, _) => Box::pin(overview::page(s)),
             (Some((&"logout", [])), _) if visit.is_post() => Box::pin(login::logout(s)),
@@ -132,10 +137,12 @@ impl Site for Dashboard {
             }
             _ => return Err(resource::no_page()),
         };
+
         let response = pages.await;
         if matches!(&response, Ok(Response::Page(page)) if page.live != crate::Live::No) {
             visit.chrome.work = overview::work(s).await;
         }
+
         response
     }
 

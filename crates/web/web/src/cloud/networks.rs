@@ -47,19 +47,24 @@ impl Item for Network {
     fn resource() -> &'static Resource {
         &NETWORKS
     }
+
     fn key(&self) -> &str {
         &self.id
     }
+
     fn name(&self) -> String {
         name_or_id(&self.name, &self.id)
     }
+
     fn status(&self) -> Option<Cell> {
         Some(badge(&self.status))
     }
+
     fn row(&self) -> Row {
         let subnets = Cell::number(self.subnets.len() as u64);
         Row::new(&self.id, [NETWORKS.link(self), badge(&self.status), Cell::text(reach(self)), subnets])
     }
+
     /// The API shows an administrator the private networks of all projects.
     fn is_listed(&self, s: &Session) -> bool {
         self.standard.project_id == s.project_id() || self.external || self.shared
@@ -70,15 +75,19 @@ impl Item for Router {
     fn resource() -> &'static Resource {
         &ROUTERS
     }
+
     fn key(&self) -> &str {
         &self.id
     }
+
     fn name(&self) -> String {
         name_or_id(&self.name, &self.id)
     }
+
     fn status(&self) -> Option<Cell> {
         Some(badge(self.status.as_str()))
     }
+
     fn row(&self) -> Row {
         Row::new(&self.id, [ROUTERS.link(self), badge(self.status.as_str()), external_address(self)])
     }
@@ -172,6 +181,7 @@ async fn add_subnet(s: &Session, network: &IdOf<Network>, f: &Form) -> Result<St
         subnet["ip_version"] = 6.into();
         (subnet["ipv6_address_mode"], subnet["ipv6_ra_mode"]) = ("slaac".into(), "slaac".into());
     }
+
     s.api.create::<Subnet>(subnet).await?;
     Ok(NETWORKS.url_of(network))
 }

@@ -78,6 +78,7 @@ pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&
                 ("Access key", key.access.as_str()),
                 ("Secret key", key.secret.as_str()),
             ];
+
             Ok(Page::new("S3 key")
                 .under("S3 keys", KEYS)
                 .with(Block::Facts(facts.map(|(name, text)| (name, Cell::code(text))).into()))

@@ -42,6 +42,7 @@ impl Operation {
     pub const fn delete(warning: &'static str) -> Operation {
         Operation { name: "delete", label: "Delete", warning, action: None }
     }
+
     fn button(&self, url: String) -> Action {
         let button = Action::link(self.label, url);
         if self.action.is_none() { button.danger() } else { button }
@@ -84,6 +85,7 @@ pub async fn submit(
     if !form.is_valid() {
         return Ok(page.with(form).into());
     }
+
     let result = act(&form).await;
     match result {
         Ok(url) => Ok(Response::Redirect(url)),
@@ -97,21 +99,26 @@ impl Resource {
     pub fn url_of(&self, id: &str) -> String {
         format!("{}/{}", self.url, escape(id))
     }
+
     pub fn link(&self, item: &dyn Item) -> Cell {
         Cell::link(item.name(), self.url_of(item.key()))
     }
+
     /// A link to an item by its name. One that is gone or hidden shows as its id.
     pub async fn link_to(&self, s: &Session, id: &str) -> Cell {
         (self.calls.get)(s, id).await.map_or_else(|_| Cell::code(id), |item| self.link(&*item))
     }
+
     /// A button that leads to a form of an item.
     pub fn form_button(&self, label: &str, item: &dyn Item, form: &str) -> Action {
         Action::link(label, format!("{}/{form}", self.url_of(item.key())))
     }
+
     /// A button that leads to an operation on one item.
     pub fn button(&self, operation: &Operation, id: &str) -> Action {
         operation.button(format!("{}/{}?id={}", self.url, operation.name, escape(id)))
     }
+
     pub fn delete_button(&self, id: &str) -> Action {
         self.button(&Operation::delete(""), id)
     }
@@ -120,6 +127,7 @@ impl Resource {
     pub fn table(&self, items: &[Box<dyn Item>]) -> Table {
         Table::new(self.noun.1, self.columns, items.iter().map(|item| item.row()))
     }
+
     /// One page as the API cuts it. A marker with [`BACKWARDS`] gets the page before that item.
     async fn api_page(
         &self,
@@ -157,6 +165,7 @@ impl Resource {
         let next = items.last().filter(|_| has_next).map(|item| item.key().to_owned());
         Ok(self.table(&items).page_of(wanted, previous, next))
     }
+
     /// The table of the list's page.
     pub async fn list_table(&self, s: &Session, visit: &Visit) -> Result<Table, Fault> {
         let table = match self.listing {
@@ -166,6 +175,7 @@ impl Resource {
         let buttons = self.operations.iter().map(|op| op.button(format!("{}/{}", self.url, op.name)));
         Ok(buttons.fold(table.empty(self.empty), Table::bulk))
     }
+
     /// The list's page, still without its table.
     pub fn list_page(&self) -> Page {
         let page = Page::new(self.title).live(Live::OnChange);
@@ -174,6 +184,7 @@ impl Resource {
             label => page.action(Action::link(label, format!("{}/new", self.url)).primary()),
         }
     }
+
     /// The page of an item, with its name and status.
     pub fn item_page(&self, item: &dyn Item) -> Page {
         let page = Page::new(item.name()).under(self.title, self.url).live(Live::OnChange);
@@ -182,11 +193,13 @@ impl Resource {
             None => page,
         }
     }
+
     /// The form of `new`.
     pub fn create_form(&self, visit: &Visit, fields: impl IntoIterator<Item = Field>) -> (Page, Form) {
         let page = Page::new(self.create).under(self.title, self.url);
         (page, Form::new(visit, self.create, fields).cancel(self.url))
     }
+
     /// A form that concerns an item.
     pub fn item_form(
         &self,
@@ -198,6 +211,7 @@ impl Resource {
         let url = self.url_of(item.key());
         (Page::new(title).under(item.name(), &url), Form::new(visit, title, fields).cancel(url))
     }
+
     /// The form that renames an item whose name is `present`.
     pub async fn rename(&self, s: &Session, visit: &Visit, item: &dyn Item, present: &str) -> Outcome {
         let (page, form) = self.item_form(visit, item, "Rename", [name_field().value(present)]);
@@ -212,6 +226,7 @@ impl Resource {
     pub fn has(&self, path: &[&str]) -> bool {
         path.is_empty() || self.operations.iter().any(|op| path == [op.name])
     }
+
     /// Answers a path that it [`Resource::has`].
     pub async fn serve(&self, s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
         match self.operations.iter().find(|op| path == [op.name]) {
@@ -227,15 +242,18 @@ impl Resource {
         if !(1..=PAGE_ROWS).contains(&ids.len()) {
             return Err(Fault::bad_request(format!("Select between 1 and {PAGE_ROWS} {}.", self.noun.1)));
         }
+
         let mut items = Vec::new();
         for id in ids {
             items.push((self.calls.get)(s, id).await?);
         }
+
         let (title, back) = match &items[..] {
             [one] if operation.action.is_some() => (self.noun.0.to_owned(), self.url_of(one.key())),
             [_] => (self.noun.0.to_owned(), self.url.to_owned()),
             _ => (format!("{} {}", items.len(), self.noun.1), self.url.to_owned()),
         };
+
         let label = operation.label;
         let title = if label.contains(' ') { label.to_owned() } else { format!("{label} {title}") };
         let page = Page::new(title).under(self.title, self.url);
@@ -244,6 +262,7 @@ impl Resource {
             let form = Form::new(visit, operation.label, []).confirm(operation.warning, names).cancel(back);
             return Ok(page.with(if operation.action.is_none() { form.danger() } else { form }).into());
         }
+
         let mut refused = Vec::new();
         for item in &items {
             let call = match operation.action {
@@ -255,9 +274,11 @@ impl Resource {
                 refused.push(Row::new(item.key(), [Cell::text(item.name()), reason]));
             }
         }
+
         if refused.is_empty() {
             return Ok(Response::Redirect(back));
         }
+
         let summary = format!("Refused: {}. Accepted: {}.", refused.len(), items.len() - refused.len());
         let reasons = Table::new("refusals", &[Column("Name", ""), Column("Reason", "")], refused);
         Ok(page.with(Block::Notice(Tone::Bad, summary)).with(reasons).into())

@@ -93,20 +93,25 @@ impl Item for Server {
     fn resource() -> &'static Resource {
         &SERVERS
     }
+
     fn key(&self) -> &str {
         &self.id
     }
+
     fn name(&self) -> String {
         name_or_id(&self.name, &self.id)
     }
+
     fn status(&self) -> Option<Cell> {
         Some(server_status(self))
     }
+
     fn row(&self) -> Row {
         let flavor = Cell::text(&self.flavor.original_name);
         let created = Cell::time(&self.created);
         Row::new(&self.id, [SERVERS.link(self), server_status(self), addresses(self), flavor, created])
     }
+
     fn failure(&self) -> Option<&str> {
         self.fault.as_ref().map(|fault| fault.message.as_str())
     }
@@ -134,6 +139,7 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     if let Some((operation, _)) = OPERATIONS.iter().find(|(op, _)| path == [op.name]) {
         return SERVERS.operate(s, visit, operation).await;
     }
+
     match path {
         ["new"] => server_forms::create(s, visit).await,
         [id, rest @ ..] if !SERVERS.has(path) => {
@@ -190,6 +196,7 @@ async fn volumes(s: &Session, server: &Server) -> Result<Table, Fault> {
         let detach = SERVERS.form_button("Detach", server, &format!("detach/{}", escape(&volume.id)));
         rows.push(Row::new(volume.key(), cells).action(detach));
     }
+
     Ok(Table::new("volumes", &["Name", "Status", "Size", "Device"].map(|c| Column(c, "")), rows))
 }
 
@@ -258,17 +265,20 @@ async fn console(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     if !visit.is_post() {
         return Ok(Response::Redirect(SERVERS.url_of(&server.id)));
     }
+
     let page = Page::new("Console").under(server.name(), SERVERS.url_of(&server.id));
     let url = match s.api.open_vnc_console(&server.id()).await {
         Ok(console) => console.url,
         Err(error) => return Ok(page.with(Block::Notice(Tone::Warn, Fault::from(error).message)).into()),
     };
+
     // The host has named it.
     if !["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) {
         return Ok(page
             .with(Block::Notice(Tone::Bad, "The host's console has no web address.".into()))
             .into());
     }
+
     let origin = url.split('/').take(3).collect::<Vec<_>>().join("/");
     Ok(page.framing(origin).with(Html::of(&Console { url: &url })).into())
 }
@@ -279,6 +289,7 @@ async fn log(s: &Session, server: &Server) -> Outcome {
         Ok(log) => Block::Log("The guest's output", printable(&log.output)),
         Err(error) => Block::Notice(Tone::Warn, Fault::from(error).message),
     };
+
     Ok(Page::new("Log")
         .under(server.name(), SERVERS.url_of(&server.id))
         .live(Live::Every(LOG_PERIOD))

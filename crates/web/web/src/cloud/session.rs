@@ -13,8 +13,10 @@ use std::rc::Rc;
 pub trait Api {
     /// Answers a request as if it had come from the network.
     fn call(&self, request: Request, file: Option<Body>) -> LocalFuture<'_, Answer>;
+
     /// A number that changes with each commit.
     fn revision(&self) -> u64;
+
     /// The catalog's object store, if it has one.
     fn object_store(&self) -> Option<ObjectStore>;
 }

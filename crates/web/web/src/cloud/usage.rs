@@ -22,6 +22,7 @@ pub async fn page(s: &Session, visit: &Visit, server: &Server, url: String) -> O
     let line = |label, value: fn(&UsagePoint) -> u64| {
         (label, points.iter().map(|point| (point.time as u32, value(point) as f32)).collect())
     };
+
     let window =
         Window { start: runtime::System::now().sec.saturating_sub(seconds), seconds, interval: INTERVAL };
     let plots = vec![
@@ -30,6 +31,7 @@ pub async fn page(s: &Session, visit: &Visit, server: &Server, url: String) -> O
         window.plot("Disks", Unit::BytesPerSecond, &[line("read", |p| p.read), line("write", |p| p.written)]),
         window.plot("Network", Unit::BytesPerSecond, &[line("in", |p| p.received), line("out", |p| p.sent)]),
     ];
+
     let page = Page::new("Graphs").under(server.name(), url);
     let others = SPANS.into_iter().filter(|(other, _)| *other != seconds);
     let page = others

@@ -226,6 +226,7 @@ async fn create(s: &Session, visit: &Visit) -> Outcome {
             .hint("None makes it empty."),
         Field::select("type", "Type", types).optional().hint("None takes the default."),
     ];
+
     let (page, form) = VOLUMES.create_form(visit, fields);
     submit(page, form, async |f| {
         let volume = json!({

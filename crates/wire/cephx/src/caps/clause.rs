@@ -57,6 +57,7 @@ impl Grammar {
             })
             .or_else(|| self.profile(c))
             .or_else(|| self.keywords.iter().find_map(|w| self.named(c, w)))?;
+
         c.spaces();
         Some(clause)
     }
@@ -69,6 +70,7 @@ impl Grammar {
             });
             c.lit("profile")?;
             c.eq_or_spaces()?;
+
             let profile = c.string()?;
             let args = c.attempt(|c| {
                 c.spaces()?;
@@ -82,6 +84,7 @@ impl Grammar {
         c.attempt(|c| {
             c.lit("allow")?;
             c.keyword(w.word)?;
+
             let name = c.string()?;
             let args = if w.with { with_args(c, self.manager) } else { Constraints::new() };
             let mut allow = 0;
@@ -89,6 +92,7 @@ impl Grammar {
                 c.spaces()?;
                 allow = c.rwx()?;
             }
+
             Some((Clause::Named(Named { keyword: w.word, name, args, allow }), c.network()))
         })
     }
@@ -118,5 +122,6 @@ pub(super) fn add_up(grants: impl Iterator<Item = u8>, needed: u8) -> bool {
             return true;
         }
     }
+
     false
 }

@@ -14,6 +14,7 @@ pub enum Constraint {
     /// Wholly matching this regular expression.
     Regex(String),
 }
+
 impl Constraint {
     fn holds(&self, value: &str) -> bool {
         match self {
@@ -50,6 +51,7 @@ pub(super) fn key_value(c: &mut Cursor<'_>, loose: bool) -> Option<(String, Cons
             }
             c.string().map(Constraint::Equal)
         });
+
         let spaced = |c: &mut Cursor<'_>, word: &str| {
             c.attempt(|c| {
                 c.spaces()?;
@@ -58,6 +60,7 @@ pub(super) fn key_value(c: &mut Cursor<'_>, loose: bool) -> Option<(String, Cons
                 c.string()
             })
         };
+
         let value = match equal {
             Some(v) => v,
             None => match spaced(c, "prefix") {
@@ -74,6 +77,7 @@ pub(super) fn key_values(c: &mut Cursor<'_>, loose: bool) -> Option<Constraints>
     let mut out = Constraints::new();
     let (k, v) = key_value(c, loose)?;
     out.insert(k, v);
+
     while let Some((k, v)) = c.attempt(|c| {
         c.spaces()?;
         key_value(c, loose)
@@ -81,6 +85,7 @@ pub(super) fn key_values(c: &mut Cursor<'_>, loose: bool) -> Option<Constraints>
         // As std::map::insert: the first of equal keys stays.
         out.entry(k).or_insert(v);
     }
+
     Some(out)
 }
 
@@ -103,5 +108,6 @@ pub(super) fn fmt_constraints(f: &mut fmt::Formatter<'_>, constraints: &Constrai
             Constraint::Regex(v) => write!(f, " {} regex {}", quote(k), quote(v))?,
         }
     }
+
     Ok(())
 }

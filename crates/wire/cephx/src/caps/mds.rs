@@ -40,6 +40,7 @@ impl MdsGrant {
         // `/foo` is not meant to cover `/food`.
         self.path.is_empty() || self.path.ends_with('/') || rest.is_empty() || rest.starts_with('/')
     }
+
     fn matches_fs(&self, fs: &str) -> bool {
         self.fs_name.is_empty() || self.fs_name == "*" || self.fs_name == fs
     }
@@ -59,22 +60,26 @@ impl MdsCap {
                 MdsGrant { read: true, write: true, set_vxattr: true, snapshot: true, ..MdsGrant::default() };
             return Ok(MdsCap { grants: vec![g] });
         }
+
         // Stock skips spaces around the whole (`phrase_parse`).
         let grants = Cursor::new(text.trim()).list("mds", grant)?;
         Ok(MdsCap { grants })
     }
+
     /// True when some grant is `allow *` without a condition.
     pub fn is_allow_all(&self) -> bool {
         self.grants.iter().any(|g| {
             g.all && g.path.is_empty() && g.uid.is_none() && g.fs_name.is_empty() && g.network.is_none()
         })
     }
+
     /// May anything at all be done with this file system (`fs_name_capable`)?
     pub fn fs_capable(&self, fs: &str, write: bool, addr: &EntityAddr) -> bool {
         self.grants.iter().any(|g| {
             admits(&g.network, addr) && g.matches_fs(fs) && (g.all || (g.read && (g.write || !write)))
         })
     }
+
     /// May anything at all be done below this path (without leading slash)?
     pub fn path_capable(&self, path: &str) -> bool {
         self.grants.iter().any(|g| g.matches_path(path))
@@ -85,6 +90,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MdsGrant> {
     let mut g = MdsGrant::default();
     c.lit("allow")?;
     c.spaces()?;
+
     if c.lit("*").or_else(|| c.lit("all")).is_some() {
         g.all = true;
     } else {
@@ -96,6 +102,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MdsGrant> {
             g.snapshot = c.lit("s").is_some();
         }
     }
+
     if let Some(fs) = c.attempt(|c| {
         c.spaces()?;
         c.lit("fsname=")?;
@@ -103,6 +110,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MdsGrant> {
     }) {
         g.fs_name = fs;
     }
+
     if let Some(path) = c.attempt(|c| {
         c.spaces()?;
         c.lit("path=")?;
@@ -110,17 +118,20 @@ fn grant(c: &mut Cursor<'_>) -> Option<MdsGrant> {
     }) {
         g.path = path.trim_start_matches('/').to_owned();
     }
+
     g.root_squash = c
         .attempt(|c| {
             c.spaces()?;
             c.lit("root_squash")
         })
         .is_some();
+
     g.uid = c.attempt(|c| {
         c.spaces()?;
         c.lit("uid=")?;
         c.number()
     });
+
     if g.uid.is_some() {
         g.gids = c
             .attempt(|c| {
@@ -133,11 +144,13 @@ fn grant(c: &mut Cursor<'_>) -> Option<MdsGrant> {
                 }) {
                     v.push(n);
                 }
+
                 v.sort_unstable();
                 Some(v)
             })
             .unwrap_or_default();
     }
+
     g.network = c.network();
     Some(g)
 }
@@ -148,20 +161,25 @@ impl fmt::Display for MdsGrant {
         if self.all {
             f.write_str("*")?;
         }
+
         for (on, c) in [(self.read, "r"), (self.write, "w"), (self.set_vxattr, "p"), (self.snapshot, "s")] {
             if on {
                 f.write_str(c)?;
             }
         }
+
         if !self.fs_name.is_empty() {
             write!(f, " fsname={}", if self.fs_name == "*" { "*".into() } else { quote(&self.fs_name) })?;
         }
+
         if !self.path.is_empty() {
             write!(f, " path={}", quote(&format!("/{}", self.path)))?;
         }
+
         if self.root_squash {
             f.write_str(" root_squash")?;
         }
+
         if let Some(uid) = self.uid {
             write!(f, " uid={uid}")?;
             if !self.gids.is_empty() {
@@ -169,12 +187,15 @@ impl fmt::Display for MdsGrant {
                 write!(f, " gids={}", gids.join(","))?;
             }
         }
+
         if let Some(n) = &self.network {
             write!(f, "{n}")?;
         }
+
         Ok(())
     }
 }
+
 impl fmt::Display for MdsCap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt_list(f, &self.grants)

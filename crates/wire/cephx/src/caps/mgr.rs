@@ -63,6 +63,7 @@ impl MgrGrant {
         if !self.service.is_empty() {
             return if self.service == service { self.allow } else { 0 };
         }
+
         if !self.module.is_empty() {
             // For a named command the module checks its arguments itself.
             let ok = self.module == module && (!command.is_empty() || all_hold(&self.args, args));
@@ -71,6 +72,7 @@ impl MgrGrant {
         if !self.command.is_empty() {
             return if self.command == command && all_hold(&self.args, args) { ANY } else { 0 };
         }
+
         self.allow
     }
 }
@@ -90,14 +92,17 @@ impl MgrCap {
         }
         Ok(MgrCap { grants })
     }
+
     /// `allow *`.
     pub fn allow_all() -> MgrCap {
         MgrCap { grants: vec![MgrGrant { allow: ANY, ..MgrGrant::default() }] }
     }
+
     /// True when some grant is `allow *` without a network.
     pub fn is_allow_all(&self) -> bool {
         self.grants.iter().any(|g| g.is_allow_all() && g.network.is_none())
     }
+
     /// May a peer at `addr` do this? Rights add up over the grants.
     #[allow(clippy::too_many_arguments)]
     pub fn is_capable(
@@ -122,6 +127,7 @@ impl MgrCap {
 const fn keyword(name: &'static str, with: bool, letters: bool) -> Keyword {
     Keyword { word: name, with, letters }
 }
+
 const GRAMMAR: Grammar = Grammar {
     keywords: &[
         keyword("service", false, true),
@@ -146,6 +152,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MgrGrant> {
             (g.args, g.allow) = (n.args, n.allow);
         }
     }
+
     Some(g)
 }
 
@@ -164,19 +171,24 @@ impl fmt::Display for MgrGrant {
         } else {
             write!(f, "profile {}", quote(&self.profile))?;
         }
+
         if !self.args.is_empty() {
             f.write_str(if self.profile.is_empty() { " with" } else { "" })?;
             fmt_constraints(f, &self.args)?;
         }
+
         if self.allow != 0 {
             write!(f, " {}", fmt_rwx(self.allow))?;
         }
+
         if let Some(n) = &self.network {
             write!(f, "{n}")?;
         }
+
         Ok(())
     }
 }
+
 impl fmt::Display for MgrCap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt_list(f, &self.grants)

@@ -32,6 +32,7 @@ impl MonGrant {
     fn service(service: &str, allow: u8) -> MonGrant {
         MonGrant { service: service.into(), allow, ..MonGrant::default() }
     }
+
     fn command(command: &str, args: &[(&str, Constraint)]) -> MonGrant {
         MonGrant {
             command: command.into(),
@@ -39,6 +40,7 @@ impl MonGrant {
             ..MonGrant::default()
         }
     }
+
     /// `allow *`.
     pub fn is_allow_all(&self) -> bool {
         self.allow == ANY
@@ -54,12 +56,14 @@ impl MonGrant {
                 .iter()
                 .fold(0, |a, g| a | g.allowed(entity, service, command, args));
         }
+
         if !self.service.is_empty() {
             return if self.service == service { self.allow } else { 0 };
         }
         if !self.command.is_empty() {
             return if self.command == command && all_hold(&self.args, args) { ALL } else { 0 };
         }
+
         // The key store may hold secrets: only `allow *` (checked by the caller) or a grant by name opens it.
         if service == "config-key" { 0 } else { self.allow }
     }
@@ -137,6 +141,7 @@ fn expand(profile: &str, entity: &str) -> Vec<MonGrant> {
         }
         "bootstrap-rbd" | "bootstrap-rbd-mirror" => {
             let mon = if profile == "bootstrap-rbd" { "profile rbd" } else { "profile rbd-mirror" };
+
             // One or more `profile rbd...`, each with an optional pool.
             let osd = r#"([ ,]*profile(=|[ ]+)['"]?rbd[^ ,'"]*['"]?([ ]+pool(=|[ ]+)['"]?[^,'"]+['"]?)?)+"#;
             g.push(s("mon", R));
@@ -167,21 +172,25 @@ fn expand(profile: &str, entity: &str) -> Vec<MonGrant> {
         "role-definer" => g.extend([s("mon", R), s("auth", ALL)]),
         _ => {}
     }
+
     // The mirroring daemon reads the keys of all peers, below `rbd/mirror/peer/`. A peer stores its own
     // there, but reads only what lies directly in `rbd/mirror/`.
     if profile == "rbd-mirror" {
         g.push(c("config-key get", &[("key", Prefix("rbd/mirror/".into()))]));
     }
+
     if profile == "rbd-mirror-peer" {
         g.push(c("config-key get", &[("key", Regex("rbd/mirror/[^/]+".into()))]));
         g.push(c("config-key set", &[("key", Prefix("rbd/mirror/peer/".into()))]));
     }
+
     if matches!(profile, "osd" | "mds" | "mon" | "mgr") {
         let own = Prefix(format!("daemon-private/{entity}/"));
         for verb in ["get", "put", "set", "exists", "delete"] {
             g.push(c(&format!("config-key {verb}"), &[("key", own.clone())]));
         }
     }
+
     g
 }
 
@@ -197,20 +206,24 @@ impl MonCap {
     pub fn parse(text: &str) -> Result<MonCap, CapError> {
         Ok(MonCap { grants: Cursor::new(text).list("mon", grant)? })
     }
+
     /// `allow *`.
     pub fn allow_all() -> MonCap {
         MonCap { grants: vec![MonGrant { allow: ANY, ..MonGrant::default() }] }
     }
+
     /// True when some grant is `allow *` without a network.
     pub fn is_allow_all(&self) -> bool {
         self.grants.iter().any(|g| g.is_allow_all() && g.network.is_none())
     }
+
     /// Names of the only file systems that are shown; `None` when all are.
     pub fn only_fs_names(&self) -> Option<Vec<&str>> {
         let names: Option<Vec<&str>> =
             self.grants.iter().map(|g| (!g.fs_name.is_empty()).then_some(g.fs_name.as_str())).collect();
         names.filter(|n| !n.is_empty())
     }
+
     /// May `entity` at `addr` do this? `command` is empty where no command is meant. Rights add up over the
     /// grants.
     #[allow(clippy::too_many_arguments)]
@@ -256,6 +269,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MonGrant> {
             (g.args, g.allow) = (n.args, n.allow);
         }
     }
+
     Some(g)
 }
 
@@ -265,6 +279,7 @@ impl fmt::Display for MonGrant {
         if !self.service.is_empty() {
             write!(f, " service {}", quote(&self.service))?;
         }
+
         if !self.command.is_empty() {
             write!(f, " command {}", quote(&self.command))?;
             if !self.args.is_empty() {
@@ -272,21 +287,27 @@ impl fmt::Display for MonGrant {
                 fmt_constraints(f, &self.args)?;
             }
         }
+
         if !self.profile.is_empty() {
             write!(f, " profile {}", quote(&self.profile))?;
         }
+
         if self.allow != 0 {
             write!(f, " {}", fmt_rwx(self.allow))?;
         }
+
         if !self.fs_name.is_empty() {
             write!(f, " fsname {}", quote(&self.fs_name))?;
         }
+
         if let Some(n) = &self.network {
             write!(f, "{n}")?;
         }
+
         Ok(())
     }
 }
+
 impl fmt::Display for MonCap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt_list(f, &self.grants)

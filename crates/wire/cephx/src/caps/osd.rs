@@ -24,6 +24,7 @@ pub struct PoolTag {
     /// Value, or `*`.
     pub value: String,
 }
+
 impl PoolTag {
     fn matches(&self, apps: &BTreeMap<String, BTreeMap<String, String>>) -> bool {
         let Some(kv) = apps.get(&self.app) else { return false };
@@ -48,14 +49,17 @@ pub struct OsdMatch {
     /// `object_prefix X`.
     pub object_prefix: String,
 }
+
 impl OsdMatch {
     fn is_all(&self) -> bool {
         self == &OsdMatch::default()
     }
+
     fn matches(&self, op: &OsdOpInfo<'_>) -> bool {
         if !self.pool.is_empty() && self.pool != op.pool {
             return false;
         }
+
         if let Some(ns) = &self.namespace {
             let hit = match ns.strip_suffix('*') {
                 Some(prefix) => op.namespace.starts_with(prefix) || ns == op.namespace,
@@ -65,6 +69,7 @@ impl OsdMatch {
                 return false;
             }
         }
+
         self.tag.as_ref().is_none_or(|t| t.matches(op.app_metadata))
             && op.object.starts_with(self.object_prefix.as_str())
     }
@@ -82,6 +87,7 @@ pub enum OsdSpec {
         method: String,
     },
 }
+
 impl OsdSpec {
     fn bits(&self) -> u8 {
         match self {
@@ -150,12 +156,14 @@ impl OsdGrant {
         let allow = |matches: OsdMatch, spec| OsdGrant::Allow { matches, spec, network: None };
         let prefix = |m: &OsdMatch, p: &str| OsdMatch { object_prefix: p.into(), ..m.clone() };
         let any = OsdMatch::default();
+
         // A pool's settings stand in its default namespace, where users of all its namespaces list them.
         let settings = OsdMatch {
             pool: matches.pool.clone(),
             namespace: Some(String::new()),
             ..prefix(&any, "rbd_info")
         };
+
         let class = |method: &str| OsdSpec::Class { class: "rbd".into(), method: method.into() };
         match name.as_str() {
             "read-only" => vec![allow(matches.clone(), OsdSpec::Rwx(R))],
@@ -206,6 +214,7 @@ impl OsdGrant {
                 (matches, spec)
             }
         };
+
         let bits = spec.bits();
         if !m.matches(op) || (op.may_read && bits & R == 0) || (op.may_write && bits & W == 0) {
             return false;
@@ -213,6 +222,7 @@ impl OsdGrant {
         if op.classes.is_empty() || bits == ANY {
             return true;
         }
+
         for (call, ok) in op.classes.iter().zip(class_ok.iter_mut()) {
             let by_name = matches!(spec, OsdSpec::Class { class, method }
                 if class == call.class && (method.is_empty() || method == call.method));
@@ -220,6 +230,7 @@ impl OsdGrant {
                 call.allowed_list && (!call.read || bits & CLS_R != 0) && (!call.write || bits & CLS_W != 0);
             *ok |= by_name || by_bits;
         }
+
         class_ok.iter().all(|ok| *ok)
     }
 }
@@ -241,6 +252,7 @@ impl OsdCap {
                 Some(g) => grants.push(g),
                 None => return Err(CapError { what: "osd", rest: c.rest().into(), text: text.into() }),
             }
+
             if c.at_end() {
                 return Ok(OsdCap { grants });
             }
@@ -249,20 +261,24 @@ impl OsdCap {
             }
         }
     }
+
     /// `allow *`.
     pub fn allow_all() -> OsdCap {
         let spec = OsdSpec::Rwx(ANY);
         OsdCap { grants: vec![OsdGrant::Allow { matches: OsdMatch::default(), spec, network: None }] }
     }
+
     /// True when some grant is `allow *` without a condition.
     pub fn is_allow_all(&self) -> bool {
         self.grants.iter().any(OsdGrant::is_allow_all)
     }
+
     /// May a peer at `addr` write somewhere in this pool, be it in one namespace or to some objects? Who may,
     /// takes snapshots of its own there. As in stock, a grant by the pool's tag does not count.
     pub fn writes_in(&self, pool: &str, addr: &EntityAddr) -> bool {
         self.grants.iter().any(|g| g.writes_in(pool, addr))
     }
+
     /// May a peer at `addr` do this operation?
     pub fn is_capable(&self, op: &OsdOpInfo<'_>, addr: &EntityAddr) -> bool {
         let mut class_ok = vec![false; op.classes.len()];
@@ -282,6 +298,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<OsdGrant> {
         let matches = matches(c);
         Some(OsdGrant::Allow { matches, spec, network: c.network() })
     });
+
     let g = match spec_first {
         Some(g) => g,
         None => {
@@ -291,12 +308,14 @@ fn grant(c: &mut Cursor<'_>) -> Option<OsdGrant> {
                 let spec = spec(c)?;
                 Some(OsdGrant::Allow { matches, spec, network: c.network() })
             });
+
             match match_first {
                 Some(g) => g,
                 None => c.attempt(profile)?,
             }
         }
     };
+
     blanks(c);
     Some(g)
 }
@@ -315,10 +334,12 @@ fn spec(c: &mut Cursor<'_>) -> Option<OsdSpec> {
     if let Some(b) = rwx(c) {
         return Some(OsdSpec::Rwx(b));
     }
+
     c.attempt(|c| {
         c.spaces()?;
         c.lit("class")?;
         c.spaces()?;
+
         let class = c.string()?;
         let method = c
             .attempt(|c| {
@@ -342,6 +363,7 @@ fn rwx(c: &mut Cursor<'_>) -> Option<u8> {
     if any.is_some() {
         return Some(ANY);
     }
+
     let letters = c.attempt(|c| {
         c.spaces()?;
         let mut b = 0;
@@ -352,19 +374,23 @@ fn rwx(c: &mut Cursor<'_>) -> Option<u8> {
         }
         (b != 0).then_some(b)
     });
+
     let mut word = |w: &str| {
         c.attempt(|c| {
             c.spaces()?;
             c.lit(w)
         })
     };
+
     let mut b = letters.unwrap_or(0);
     if word("class-read").is_some() {
         b |= CLS_R;
     }
+
     if word("class-write").is_some() {
         b |= CLS_W;
     }
+
     (b != 0).then_some(b)
 }
 
@@ -408,6 +434,7 @@ fn pool_tag(c: &mut Cursor<'_>) -> Option<PoolTag> {
         c.spaces()?;
         let app = c.string()?;
         c.spaces()?;
+
         let key = word(c)?;
         c.spaces();
         c.lit("=")?;
@@ -422,6 +449,7 @@ fn matches(c: &mut Cursor<'_>) -> OsdMatch {
     if let Some(tag) = pool_tag(c) {
         return OsdMatch { tag: Some(tag), ..OsdMatch::default() };
     }
+
     let tagged = c.attempt(|c| {
         let namespace = Some(namespace(c)?);
         let tag = Some(pool_tag(c)?);
@@ -430,6 +458,7 @@ fn matches(c: &mut Cursor<'_>) -> OsdMatch {
     if let Some(m) = tagged {
         return m;
     }
+
     let pool = pool(c);
     let namespace = namespace(c);
     let object_prefix = object_prefix(c);
@@ -450,21 +479,26 @@ impl fmt::Display for OsdMatch {
         if !self.pool.is_empty() {
             write!(f, " pool={}", quote(&self.pool))?;
         }
+
         if let Some(ns) = &self.namespace {
             match ns.strip_suffix('*') {
                 Some(p) => write!(f, " namespace={}*", quote(p))?,
                 None => write!(f, " namespace={}", quote(ns))?,
             }
         }
+
         if let Some(t) = &self.tag {
             write!(f, " tag {} {}={}", quote(&t.app), star_or_quote(&t.key), star_or_quote(&t.value))?;
         }
+
         if !self.object_prefix.is_empty() {
             write!(f, " object_prefix {}", quote(&self.object_prefix))?;
         }
+
         Ok(())
     }
 }
+
 impl fmt::Display for OsdSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -476,12 +510,15 @@ impl fmt::Display for OsdSpec {
                         letters.push(c);
                     }
                 }
+
                 if b & X == X {
                     letters.push('x');
                 }
+
                 if !letters.is_empty() {
                     write!(f, " {letters}")?;
                 }
+
                 match b & X {
                     CLS_R => f.write_str(" class-read"),
                     CLS_W => f.write_str(" class-write"),
@@ -493,6 +530,7 @@ impl fmt::Display for OsdSpec {
         }
     }
 }
+
 impl fmt::Display for OsdGrant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let network = match self {
@@ -509,6 +547,7 @@ impl fmt::Display for OsdGrant {
         network.as_ref().map_or(Ok(()), |n| write!(f, "{n}"))
     }
 }
+
 impl fmt::Display for OsdCap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt_list(f, &self.grants)

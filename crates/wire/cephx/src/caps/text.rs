@@ -38,12 +38,15 @@ impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Cursor { text, pos: 0 }
     }
+
     pub(super) fn rest(&self) -> &'a str {
         &self.text[self.pos..]
     }
+
     pub(super) fn at_end(&self) -> bool {
         self.rest().is_empty()
     }
+
     /// Runs `f`; rewinds when it answers `None`.
     pub(super) fn attempt<T>(&mut self, f: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
         let start = self.pos;
@@ -53,19 +56,23 @@ impl<'a> Cursor<'a> {
         }
         r
     }
+
     pub(super) fn lit(&mut self, s: &str) -> Option<()> {
         self.rest().starts_with(s).then(|| self.pos += s.len())
     }
+
     pub(super) fn take_while(&mut self, f: impl Fn(char) -> bool) -> &'a str {
         let rest = self.rest();
         let n = rest.find(|c| !f(c)).unwrap_or(rest.len());
         self.pos += n;
         &rest[..n]
     }
+
     /// One or more whitespace characters.
     pub(super) fn spaces(&mut self) -> Option<()> {
         (!self.take_while(|c| c.is_ascii_whitespace() || c == '\x0b').is_empty()).then_some(())
     }
+
     /// Whitespace, `word`, then `=` or whitespace.
     pub(super) fn keyword(&mut self, word: &str) -> Option<()> {
         self.attempt(|c| {
@@ -74,9 +81,11 @@ impl<'a> Cursor<'a> {
             c.eq_or_spaces()
         })
     }
+
     pub(super) fn eq_or_spaces(&mut self) -> Option<()> {
         self.lit("=").or_else(|| self.spaces())
     }
+
     fn quoted(&mut self, quote: char, may_be_empty: bool) -> Option<&'a str> {
         self.attempt(|c| {
             let q = &quote.to_string();
@@ -86,23 +95,28 @@ impl<'a> Cursor<'a> {
             (may_be_empty || !s.is_empty()).then_some(s)
         })
     }
+
     fn word(&mut self) -> Option<&'a str> {
         let s = self.take_while(|c| c.is_ascii_alphanumeric() || "_./-".contains(c));
         (!s.is_empty()).then_some(s)
     }
+
     /// A quoted string or a word of letters, digits and `_./-`.
     pub(super) fn string(&mut self) -> Option<String> {
         let s = self.quoted('"', false).or_else(|| self.quoted('\'', false)).or_else(|| self.word())?;
         Some(s.to_owned())
     }
+
     /// As [`Cursor::string`], where quotes may hold nothing.
     pub(super) fn empty_string(&mut self) -> Option<String> {
         let s = self.quoted('"', true).or_else(|| self.quoted('\'', true)).or_else(|| self.word())?;
         Some(s.to_owned())
     }
+
     pub(super) fn number(&mut self) -> Option<u32> {
         self.attempt(|c| c.take_while(|x| x.is_ascii_digit()).parse().ok())
     }
+
     /// `-(spaces "network" spaces network_str)`.
     pub(super) fn network(&mut self) -> Option<Network> {
         self.attempt(|c| {
@@ -113,19 +127,23 @@ impl<'a> Cursor<'a> {
             (!s.is_empty()).then(|| Network::new(s))
         })
     }
+
     /// `* | all | [r][w][x]`, at least one.
     pub(super) fn rwx(&mut self) -> Option<u8> {
         if self.lit("*").or_else(|| self.lit("all")).is_some() {
             return Some(ANY);
         }
+
         let mut v = 0;
         for (s, bit) in [("r", R), ("w", W), ("x", X)] {
             if self.lit(s).is_some() {
                 v |= bit;
             }
         }
+
         (v != 0).then_some(v)
     }
+
     /// `grant % (*' ' (';' | ',') *' ')`, to the end.
     pub(super) fn list<T>(
         mut self,
@@ -147,9 +165,11 @@ impl<'a> Cursor<'a> {
                 stopped = self.clone();
             }
         }
+
         if out.is_empty() || !stopped.at_end() {
             return Err(CapError { what, rest: stopped.rest().to_owned(), text: self.text.to_owned() });
         }
+
         Ok(out)
     }
 }
@@ -160,6 +180,7 @@ pub struct Network {
     text: String,
     parsed: Option<(IpAddr, u8)>,
 }
+
 impl Network {
     fn new(text: &str) -> Network {
         let parsed = text.split_once('/').and_then(|(ip, len)| {
@@ -169,6 +190,7 @@ impl Network {
         });
         Network { text: text.to_owned(), parsed }
     }
+
     /// True when the peer's address lies in it.
     pub fn contains(&self, addr: &EntityAddr) -> bool {
         let (Some((net, len)), Some(sock)) = (self.parsed, addr.sock) else { return false };
@@ -182,11 +204,13 @@ impl Network {
         fa == fb && a & mask == b & mask
     }
 }
+
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " network {}", self.text)
     }
 }
+
 /// True when a grant's network (or its absence) admits the address.
 pub(super) fn admits(network: &Option<Network>, addr: &EntityAddr) -> bool {
     network.as_ref().is_none_or(|n| n.contains(addr))

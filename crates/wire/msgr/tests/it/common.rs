@@ -17,11 +17,13 @@ use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Errno, Utime,
 pub struct KeyedClient {
     pub modes: Vec<u32>,
 }
+
 fn keys(seed: u8) -> SessionKeys {
     let session_key = Bytes::from(vec![seed; 16]);
     let connection_secret = Bytes::from((0..64u8).map(|i| i.wrapping_mul(7) ^ seed).collect::<Vec<_>>());
     SessionKeys { session_key, connection_secret }
 }
+
 impl ClientAuth for KeyedClient {
     fn start(&mut self) -> Result<AuthRequest, AuthError> {
         Ok(AuthRequest {
@@ -30,6 +32,7 @@ impl ClientAuth for KeyedClient {
             payload: Bytes::from_static(b"start"),
         })
     }
+
     fn handle_bad_method(
         &mut self,
         _: u32,
@@ -40,19 +43,23 @@ impl ClientAuth for KeyedClient {
         assert_ne!(result, Errno::EAGAIN.negated(), "a client takes this for a wrong key");
         Err(AuthError { reason: "no" })
     }
+
     fn handle_reply_more(&mut self, payload: Bytes) -> Result<Bytes, AuthError> {
         assert_eq!(&payload[..], b"challenge");
         Ok(Bytes::from_static(b"response"))
     }
+
     fn handle_done(&mut self, _: u64, _: u32, payload: Bytes) -> Result<SessionKeys, AuthError> {
         Ok(keys(payload[0]))
     }
 }
+
 pub struct KeyedServer {
     pub seed: u8,
     pub mode: u32,
     pub entity: String,
 }
+
 impl ServerAuth for KeyedServer {
     fn handle_request(&mut self, _: EntityType, method: u32, modes: &[u32], payload: Bytes) -> ServerStep {
         assert_eq!((method, &payload[..]), (METHOD_CEPHX, &b"start"[..]));
@@ -61,6 +68,7 @@ impl ServerAuth for KeyedServer {
         }
         ServerStep::More(Bytes::from_static(b"challenge"))
     }
+
     fn handle_more(&mut self, payload: Bytes) -> ServerStep {
         assert_eq!(&payload[..], b"response");
         ServerStep::Done {
@@ -81,10 +89,12 @@ impl ServerAuth for KeyedServer {
 
 /// A monitor that has no global id to give yet.
 struct BusyServer;
+
 impl ServerAuth for BusyServer {
     fn handle_request(&mut self, _: EntityType, _: u32, _: &[u32], payload: Bytes) -> ServerStep {
         self.handle_more(payload)
     }
+
     fn handle_more(&mut self, _: Bytes) -> ServerStep {
         ServerStep::Bad { result: Errno::EAGAIN.negated(), allowed_methods: vec![], allowed_modes: vec![] }
     }
@@ -151,6 +161,7 @@ pub fn config(name: EntityName) -> EndpointConfig {
         }
         _ => Policy::lossy_client(),
     };
+
     EndpointConfig {
         name,
         nonce: 1,
@@ -185,6 +196,7 @@ impl Pair {
     pub fn osds(auth: AuthKind) -> Pair {
         Pair::new(EntityName::new(EntityType::OSD, 0), EntityName::new(EntityType::OSD, 1), auth)
     }
+
     pub fn new(a: EntityName, b: EntityName, auth: AuthKind) -> Pair {
         let side = |name: EntityName, port: u16| {
             let mut rng = rng::Rng::new(u64::from(port));
@@ -192,6 +204,7 @@ impl Pair {
             ep.my_addrs = addr(port, u32::from(port));
             Side { ep, got: Vec::new(), msgs: Vec::new(), log: Vec::new(), bufs: BTreeMap::new(), name }
         };
+
         Pair {
             now: Utime::from_secs(1_000_000),
             sides: [side(a, 7001), side(b, 7002)],
@@ -208,6 +221,7 @@ impl Pair {
             flip: None,
         }
     }
+
     pub fn connect(&mut self, from: usize) -> SessionId {
         let to = &self.sides[1 - from];
         let addrs = to.ep.my_addrs.clone();
@@ -216,20 +230,24 @@ impl Pair {
         let policy = s.ep.cfg.policy(kind);
         s.ep.connect(self.now, kind, &addrs, policy)
     }
+
     /// Opens a v1 session from side 0 to side 1, each of which gets a v1 address.
     pub fn connect_v1(&mut self) -> SessionId {
         for (i, s) in self.sides.iter_mut().enumerate() {
             let sock = SocketAddr::from(([127, 0, 0, 1], 7101 + i as u16));
             s.ep.my_addrs.0.push(EntityAddr::new(AddrType::Legacy, sock, 3));
         }
+
         let to = &self.sides[1];
         let addrs = AddrVec(vec![*to.ep.my_addrs.legacy().unwrap()]);
         let kind = to.name.kind;
         self.sides[0].ep.connect(self.now, kind, &addrs, Policy::lossy_client())
     }
+
     pub fn send(&mut self, from: usize, sid: SessionId, m: Message) {
         self.sides[from].ep.send(self.now, sid, m);
     }
+
     fn client_auth(&mut self, of: usize, kind: EntityType) -> Box<dyn ClientAuth> {
         let name = self.sides[of].name;
         match self.auth {
@@ -243,10 +261,12 @@ impl Pair {
             AuthKind::Secure => Box::new(KeyedClient { modes: vec![MODE_SECURE, MODE_CRC] }),
         }
     }
+
     fn server_auth(&mut self, peer: usize) -> Box<dyn ServerAuth> {
         if std::mem::take(&mut self.is_busy) {
             return Box::new(BusyServer);
         }
+
         self.seed = self.seed.wrapping_add(1);
         let name = self.sides[peer].name;
         match self.auth {
@@ -254,6 +274,7 @@ impl Pair {
             _ => Box::new(KeyedServer { seed: self.seed, mode: MODE_CRC, entity: name.to_string() }),
         }
     }
+
     fn events(&mut self, i: usize) -> bool {
         let mut any = false;
         while let Some(e) = self.sides[i].ep.poll_event() {
@@ -265,6 +286,7 @@ impl Pair {
                         self.sides[i].ep.connect_failed(now, transport, true);
                         continue;
                     }
+
                     let peer: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 50000));
                     let b = self.sides[1 - i].ep.accept(now, addr.kind == AddrType::Legacy, peer);
                     self.sides[i].ep.connected(now, transport, peer);
@@ -306,8 +328,10 @@ impl Pair {
                 other => self.sides[i].log.push(short(&other)),
             }
         }
+
         any
     }
+
     /// Breaks a link: both ends hear of it, bytes under way are lost.
     pub fn cut(&mut self, l: usize) {
         let now = self.now;
@@ -315,6 +339,7 @@ impl Pair {
         if !std::mem::replace(&mut link.up, false) {
             return;
         }
+
         link.fly = Default::default();
         let from = link.from;
         let a = link.a;
@@ -322,6 +347,7 @@ impl Pair {
         self.sides[from].ep.lost(now, a);
         self.sides[1 - from].ep.lost(now, b);
     }
+
     /// One round; false when nothing moved.
     pub fn step(&mut self) -> bool {
         let mut any = false;
@@ -337,16 +363,19 @@ impl Pair {
                 }
             }
         }
+
         for l in 0..self.links.len() {
             for dir in 0..2 {
                 let link = &mut self.links[l];
                 if !link.up || link.fly[dir].is_empty() {
                     continue;
                 }
+
                 let mut n = link.fly[dir].len().min(self.chunk);
                 if let Some(c) = self.cut_after {
                     n = n.min(c);
                 }
+
                 let mut bytes: Vec<u8> = link.fly[dir].drain(..n).collect();
                 let begin = link.all[dir].len();
                 if let Some((d, at)) = self.flip
@@ -355,16 +384,19 @@ impl Pair {
                 {
                     bytes[at - begin] ^= 0x10;
                 }
+
                 link.all[dir].extend_from_slice(&bytes);
                 let (i, t) = if dir == 0 { (1 - link.from, link.b) } else { (link.from, link.a) };
                 self.delivered += n;
                 any = true;
+
                 if n > 0 {
                     let s = &mut self.sides[i];
                     let buf = s.bufs.entry(t).or_default();
                     buf.extend_from_slice(&bytes);
                     s.ep.received(self.now, t, buf);
                 }
+
                 if let Some(c) = &mut self.cut_after {
                     *c -= n;
                     if *c == 0 {
@@ -373,11 +405,14 @@ impl Pair {
                         self.cut(l);
                     }
                 }
+
                 self.events(i);
             }
         }
+
         any
     }
+
     /// Runs until nothing moves and no timer is due within `horizon`.
     pub fn settle(&mut self, horizon: Duration) {
         let end = self.now + horizon;
@@ -385,6 +420,7 @@ impl Pair {
             if self.step() {
                 continue;
             }
+
             let next = self.sides.iter().filter_map(|s| s.ep.next_timeout()).min();
             match next {
                 Some(t) if t <= end => {
@@ -395,8 +431,10 @@ impl Pair {
                 _ => return,
             }
         }
+
         panic!("does not settle: {:?} / {:?}", self.sides[0].log, self.sides[1].log);
     }
+
     pub fn tids(&self, side: usize) -> Vec<u64> {
         self.sides[side].got.iter().map(|&(_, t)| t).collect()
     }

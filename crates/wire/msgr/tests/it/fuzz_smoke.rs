@@ -22,6 +22,7 @@ fn mutate(seed: &[u8], rng: &mut Rng) -> Vec<u8> {
             _ => v.extend((0..rng.index(60)).map(|i| i as u8)),
         }
     }
+
     v
 }
 
@@ -35,9 +36,11 @@ fn nothing_panics_on_mutated_handshakes_and_noise() {
         p.settle(Duration::from_secs(1));
         seeds.extend(p.links.iter().flat_map(|l| l.all.clone()));
     }
+
     let mut v1 = vec![0];
     v1.extend_from_slice(b"ceph v027");
     v1.extend_from_slice(&[0; 136]);
+
     let mut connect = [0u8; 33];
     connect[..8].copy_from_slice(&types::features::SUPPORTED.to_le_bytes());
     connect[8] = 8;
@@ -46,6 +49,7 @@ fn nothing_panics_on_mutated_handshakes_and_noise() {
     v1.extend_from_slice(&[0; 8]);
     v1.extend_from_slice(&[14, 1, 2, 3, 4, 5, 6, 7, 8]);
     seeds.push(v1);
+
     let mut rng = Rng::new(42);
     for _ in 0..4000 {
         let seed = &seeds[rng.index(seeds.len())];

@@ -18,12 +18,14 @@ const NOW: Utime = Utime::from_secs(1_000_000);
 fn local(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
+
 fn mon_addrs() -> AddrVec {
     AddrVec(vec![
         EntityAddr::new(AddrType::Msgr2, local(22001), 0),
         EntityAddr::new(AddrType::Legacy, local(22000), 0),
     ])
 }
+
 fn endpoint(name: EntityName, policy: Policy) -> Endpoint {
     let cfg = EndpointConfig {
         name,
@@ -78,10 +80,12 @@ fn feed(ep: &mut Endpoint, t: u64, bytes: &[u8], global_id: u64) -> (Vec<String>
                 other => log.push(format!("{other:?}")),
             }
         }
+
         if let Some(out) = ep.out(t) {
             written.extend(out.take_all());
         }
     }
+
     (log, written)
 }
 
@@ -93,6 +97,7 @@ fn frames(bytes: &[u8]) -> BTreeMap<u8, Frame> {
     while let Some(f) = r.next(&mut buf).expect("frames") {
         all.entry(f.tag).or_insert(f);
     }
+
     all
 }
 
@@ -104,17 +109,21 @@ fn a_stock_client_gets_its_session_and_the_same_bytes_as_from_stock() {
     let mut ep = endpoint(EntityName::mon(0), Policy::stateless_server());
     ep.my_addrs = mon_addrs();
     ep.cfg.features_required = 0x0c01_0200_0204_0000;
+
     let theirs = frames(S2C);
     let done = &theirs[&tag::AUTH_DONE].segs[0];
     let global_id = u64::from_le_bytes(done[..8].try_into().unwrap());
     let t = ep.accept(NOW, false, local(41724));
     let (log, written) = feed(&mut ep, t, C2S, global_id);
     assert_eq!(log, ["accepted", "message 5 v1", "message 15 v3"]);
+
     let ours = frames(&written);
     assert_eq!(&written[..26], &S2C[..26], "banner");
+
     for t in [tag::HELLO, tag::AUTH_DONE, tag::AUTH_SIGNATURE] {
         assert_eq!(ours[&t], theirs[&t], "tag {t}");
     }
+
     // Same but for the global_seq, which counts connections.
     let a = &ours[&tag::SERVER_IDENT].segs[0];
     let b = &theirs[&tag::SERVER_IDENT].segs[0];
@@ -133,16 +142,19 @@ fn a_stock_monitor_is_understood_and_gets_the_same_bytes_as_from_stock() {
         other => panic!("{other:?}"),
     };
     ep.connected(NOW, t, local(41724));
+
     let first = ep.out(t).unwrap().take_all();
     let (log, rest) = feed(&mut ep, t, S2C, 0);
     assert_eq!(log[0], "connected");
     assert!(log.contains(&"message 4 v1".to_owned()), "{log:?}");
     assert_eq!(ep.session(s).unwrap().peer_addrs, mon_addrs());
     assert!(ep.session(s).unwrap().policy.lossy, "the server decides");
+
     let written = [first, rest].concat();
     let ours = frames(&written);
     let theirs = frames(C2S);
     assert_eq!(&written[..26], &C2S[..26], "banner");
+
     for t in [tag::HELLO, tag::AUTH_REQUEST, tag::AUTH_SIGNATURE] {
         assert_eq!(ours[&t], theirs[&t], "tag {t}");
     }

@@ -20,6 +20,7 @@ const EXPIRED: u8 = 0xff;
 
 /// Challenges as cephx does, and believes the answer. Without a key no signature is checked.
 struct Trusting;
+
 impl ServerAuth for Trusting {
     fn handle_request(&mut self, _: EntityType, method: u32, _: &[u32], ticket: Bytes) -> ServerStep {
         assert_eq!(method, METHOD_CEPHX);
@@ -28,6 +29,7 @@ impl ServerAuth for Trusting {
         }
         ServerStep::More(Bytes::from_static(b"challenge"))
     }
+
     fn handle_more(&mut self, _: Bytes) -> ServerStep {
         let peer = AuthedPeer {
             entity: "client.host".into(),
@@ -71,6 +73,7 @@ fn serve(name: EntityName, stream: &[u8]) -> Server {
             }
         }
     }
+
     let written = endpoint.out(transport).unwrap().take_all();
     Server { endpoint, transport, session, received, written }
 }
@@ -78,10 +81,12 @@ fn serve(name: EntityName, stream: &[u8]) -> Server {
 /// What a monitor understands of a stream.
 fn read_by_monitor(stream: &[u8]) -> Vec<String> {
     let server = serve(EntityName::mon(0), stream);
+
     // The kernel's keepalive follows the handshake. Without the echo it leaves the monitor after 30 s.
     let keepalive = &stream[FEATURES_AT + 33 + 8..][..9];
     let echo = [&[15], &keepalive[1..]].concat();
     assert!(keepalive[0] == 14 && server.written.windows(9).any(|bytes| bytes == echo));
+
     let describe = |message: &Message| match message.header.kind {
         kinds::AUTH => {
             let auth: MAuth = message.decode().unwrap();
@@ -150,6 +155,7 @@ fn connect_to_mds(endpoint: &mut Endpoint, connect_seq: u32) -> (TransportId, Ve
     let transport = endpoint.accept(NOW, true, SocketAddr::from(([192, 0, 2, 2], 50000)));
     endpoint.out(transport).unwrap().take_all();
     let mut stream = TO_OSD[..FEATURES_AT + 33].to_vec();
+
     // Its count of connects, the protocol of an MDS, no method and no authorizer.
     stream[FEATURES_AT + 16..][..16].copy_from_slice(&[connect_seq, 32, 0, 0].map(u32::to_le_bytes).concat());
     endpoint.received(NOW, transport, &mut stream[..].into());

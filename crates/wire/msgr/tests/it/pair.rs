@@ -19,6 +19,7 @@ fn messages_arrive_in_order_in_all_modes_and_any_chunking() {
             }
             p.settle(SHORT);
             assert_eq!(p.tids(1), (0..20).collect::<Vec<_>>(), "{auth:?} {:?}", p.sides[0].log);
+
             for (n, m) in p.sides[1].msgs.iter().enumerate() {
                 let want = msg(n as u64);
                 assert_eq!(
@@ -26,6 +27,7 @@ fn messages_arrive_in_order_in_all_modes_and_any_chunking() {
                     (&want.front, &want.data, EntityName::new(EntityType::OSD, 0))
                 );
             }
+
             assert_eq!(p.sides[0].log, ["connected"]);
             assert_eq!(p.sides[1].log, ["accepted"]);
             assert_eq!(p.sides[0].ep.session(s).unwrap().pending(), 0, "all acknowledged");
@@ -49,22 +51,27 @@ fn cut_everywhere(auth: AuthKind, stride: usize) {
         let mut p = Pair::osds(auth);
         p.chunk = 61;
         p.cut_after = cut;
+
         let s = p.connect(0);
         for n in 0..6 {
             p.send(0, s, msg(n));
         }
+
         for _ in 0..12 {
             p.step();
         }
+
         // The other side talks on the same session, found by address.
         let back = p.connect(1);
         for n in 0..6 {
             p.send(1, back, msg(100 + n));
             p.step();
         }
+
         for n in 6..9 {
             p.send(0, s, msg(n));
         }
+
         p.settle(Duration::from_secs(120));
         assert_eq!(
             p.tids(1),
@@ -73,6 +80,7 @@ fn cut_everywhere(auth: AuthKind, stride: usize) {
             p.sides[0].log,
             p.sides[1].log
         );
+
         assert_eq!(
             p.tids(0),
             (100..106).collect::<Vec<_>>(),
@@ -80,8 +88,10 @@ fn cut_everywhere(auth: AuthKind, stride: usize) {
             p.sides[0].log,
             p.sides[1].log
         );
+
         p.delivered
     };
+
     let total = run(None);
     for cut in (1..total).step_by(stride) {
         run(Some(cut));
@@ -110,10 +120,12 @@ fn a_second_cut_during_the_reconnect_is_survived_as_well() {
             let mut p = Pair::osds(AuthKind::Crc);
             p.chunk = 100;
             p.cut_after = Some(first);
+
             let s = p.connect(0);
             for n in 0..6 {
                 p.send(0, s, msg(n));
             }
+
             while p.cut_after.is_some() && p.step() {}
             p.cut_after = Some(second);
             p.settle(Duration::from_secs(120));
@@ -136,10 +148,12 @@ fn both_connecting_at_once_end_up_with_one_session() {
             for _ in 0..lead {
                 p.step();
             }
+
             let b = p.connect(1);
             p.send(1, b, msg(2));
             p.settle(Duration::from_secs(120));
             assert_eq!((p.tids(0), p.tids(1)), (vec![2], vec![1]), "lead {lead}");
+
             for side in &p.sides {
                 assert_eq!(side.ep.session_ids().count(), 1, "lead {lead}");
                 assert_eq!(side.ep.transport_count(), 1, "lead {lead}");
@@ -155,6 +169,7 @@ fn a_lossy_session_ends_with_its_transport() {
     p.send(0, s, msg(1));
     p.settle(SHORT);
     assert_eq!(p.tids(1), [1]);
+
     p.cut(0);
     p.settle(SHORT);
     assert_eq!(p.sides[0].log, ["connected", "reset transport lost"]);
@@ -167,6 +182,7 @@ fn a_new_lossy_session_from_the_same_address_replaces_the_old_one() {
     let mut p = Pair::new(EntityName::client(5), EntityName::new(EntityType::OSD, 1), AuthKind::Crc);
     p.connect(0);
     p.settle(SHORT);
+
     let s = p.connect(0);
     p.send(0, s, msg(3));
     p.settle(SHORT);
@@ -181,6 +197,7 @@ fn a_client_may_have_several_sessions_with_a_monitor() {
     p.sides[1].ep.cfg.default_policy = Policy::stateless_server();
     let first = p.connect(0);
     p.settle(SHORT);
+
     let second = p.connect(0);
     p.send(0, second, msg(3));
     p.settle(SHORT);
@@ -197,9 +214,11 @@ fn a_peer_that_restarted_is_noticed_when_asked_for() {
     for s in &mut p.sides {
         s.ep.cfg.policies.insert(EntityType::OSD, Policy::lossless_peer_reuse());
     }
+
     let s = p.connect(0);
     p.send(0, s, msg(1));
     p.settle(SHORT);
+
     // Side 1 loses everything but keeps its address.
     let fresh = Pair::osds(AuthKind::Crc);
     let [_, side] = fresh.sides;
@@ -209,6 +228,7 @@ fn a_peer_that_restarted_is_noticed_when_asked_for() {
     p.send(0, s, msg(2));
     p.settle(SHORT);
     assert!(p.sides[0].log.contains(&"remote reset".to_owned()), "{:?}", p.sides[0].log);
+
     p.send(0, s, msg(3));
     p.settle(SHORT);
     assert_eq!(*p.tids(1).last().unwrap(), 3);
@@ -223,6 +243,7 @@ fn an_idle_lossless_peer_stands_by_until_there_is_something_to_send() {
     p.cut(0);
     p.settle(SHORT);
     assert_eq!(p.links.len(), 1, "nobody reconnects without need");
+
     p.send(0, s, msg(2));
     p.settle(SHORT);
     assert_eq!((p.links.len(), p.tids(1)), (2, vec![1, 2]));
@@ -235,6 +256,7 @@ fn refused_connections_are_tried_again_with_growing_delay() {
     let s = p.connect(0);
     p.send(0, s, msg(1));
     p.settle(Duration::from_secs(20));
+
     let tries = p.sides[0].log.iter().filter(|l| *l == "refused").count();
     assert!((5..12).contains(&tries), "{tries}");
     p.refuse_open = false;
@@ -248,6 +270,7 @@ fn a_silent_peer_does_not_hold_a_transport_for_ever() {
     let from = std::net::SocketAddr::from(([127, 0, 0, 1], 40000));
     p.sides[1].ep.accept(p.now, false, from);
     assert_eq!(p.sides[1].ep.transport_count(), 1);
+
     p.settle(SHORT);
     assert_eq!(p.sides[1].ep.transport_count(), 0);
     assert_eq!(p.sides[1].log, ["close timed out"]);
@@ -262,6 +285,7 @@ fn a_changed_byte_anywhere_in_the_handshake_is_noticed() {
         p.settle(SHORT);
         p
     };
+
     let good = run(None);
     for dir in 0..2 {
         for at in 0..good.links[0].all[dir].len() {
@@ -284,6 +308,7 @@ fn nonces_never_repeat_across_reconnects_and_directions() {
     // because each transport has its own secret (CVE-2020-1759).
     let mut p = Pair::osds(AuthKind::Secure);
     let s = p.connect(0);
+
     for n in 0..4 {
         p.send(0, s, msg(n));
         p.settle(SHORT);
@@ -292,6 +317,7 @@ fn nonces_never_repeat_across_reconnects_and_directions() {
         p.settle(SHORT);
     }
     assert!(p.links.len() >= 4);
+
     let mut tails = std::collections::BTreeSet::new();
     for l in &p.links {
         for dir in &l.all {
@@ -306,6 +332,7 @@ fn keepalives_come_back() {
     let mut p = Pair::osds(AuthKind::Secure);
     let s = p.connect(0);
     p.settle(SHORT);
+
     let now = p.now;
     p.sides[0].ep.keepalive(now, s);
     p.settle(SHORT);
@@ -331,11 +358,13 @@ fn marked_down_sessions_say_nothing_more() {
     let s = p.connect(0);
     p.send(0, s, msg(1));
     p.settle(SHORT);
+
     let sid = p.sides[1].got[0].0;
     p.send(0, s, msg(2));
     for _ in 0..1 {
         p.step();
     }
+
     p.sides[1].ep.mark_down(sid);
     p.sides[0].ep.mark_down(s);
     p.settle(SHORT);
@@ -346,6 +375,7 @@ fn marked_down_sessions_say_nothing_more() {
 fn v1(auth: AuthKind, flip: Option<(usize, usize)>, chunk: usize) -> Pair {
     let mut p = Pair::new(EntityName::client(5), EntityName::new(EntityType::OSD, 1), auth);
     (p.flip, p.chunk) = (flip, chunk);
+
     let s = p.connect_v1();
     (0..5).for_each(|n| p.send(0, s, msg(n)));
     p.settle(SHORT);
@@ -353,6 +383,7 @@ fn v1(auth: AuthKind, flip: Option<(usize, usize)>, chunk: usize) -> Pair {
         (10..15).for_each(|n| p.send(1, back, msg(n)));
         p.settle(SHORT);
     }
+
     p
 }
 
@@ -386,6 +417,7 @@ fn v1_takes_no_message_with_a_changed_byte() {
             harmless += usize::from(got == want);
         }
     }
+
     assert!(harmless <= 10, "one byte of flags in each message");
 }
 

@@ -45,11 +45,13 @@ fn defaults(option: &OptionDef) -> String {
     if client != daemon {
         text += &format!(" (clients: {})", code(&client));
     }
+
     if let Some(stock) = types::options::find(option.name)
         && ![&daemon, &client].iter().any(|ours| is_same(option.kind, ours, stock.default))
     {
         text += &format!(" (stock: {})", code(stock.default));
     }
+
     text
 }
 
@@ -84,6 +86,7 @@ fn page() -> String {
             text += &format!("| `{}` | {} | {} | {} |\n", o.name, o.kind.name(), defaults(o), o.about);
         }
     }
+
     text += &options_of_one_program();
     text += "\n## Without effect\n\n\
         Every option of Ceph 16.2 that the tables above lack is ignored. `ceph config set` stores it for stock's daemons and\n\
@@ -96,6 +99,7 @@ fn page() -> String {
         A daemon logs a warning for those that `ceph.conf` or `ceph config set` gives it, and\n\
         refuses them as flags. Values that hold anyway pass: `crash_dir`, `cephx_require_signatures`, `cephx_require_version` up to 2,\n\
         and `true` for `cephx_sign_messages`, `ms_bind_msgr2`, `ms_crc_*` and `ms_tcp_nodelay`.\n\n";
+
     let unread: Vec<String> = options.iter().filter(|o| !o.is_read).map(|o| code(o.name)).collect();
     let lines: Vec<String> = unread.chunks(4).map(|names| names.join(", ")).collect();
     text + &lines.join(",\n") + ".\n"

@@ -20,6 +20,7 @@ async fn download(acceptor: &Acceptor, trusted: &Authorities) -> io::Result<usiz
         connection.stream.read_u8().await?;
         connection.stream.write_all(&vec![7; 300_000]).await
     };
+
     let client = async {
         let tcp = TcpStream::connect(listener.local_addr()?).await?;
         let mut stream = Connector::new(trusted.fingerprint.clone().into()).connect(tcp).await?;
@@ -37,6 +38,7 @@ async fn only_a_valid_member_of_the_pinned_ca_is_trusted() {
     let acceptor = Acceptor::default();
     let mut borrowed = member(&other.api, now());
     borrowed.chain += &ours.api.chain;
+
     let stolen = Identity { chain: member(&ours.api, now()).chain, key: borrowed.key.clone() };
     for (identity, cause) in [
         (member(&other.api, now()), "pinned CA"),
@@ -50,6 +52,7 @@ async fn only_a_valid_member_of_the_pinned_ca_is_trusted() {
         let message = download(&acceptor, &ours).await.unwrap_err().to_string();
         assert!(message.contains(cause), "{message:?} does not say {cause:?}");
     }
+
     // The operator's certificate does not reach our own clients, even if it has their name.
     acceptor.serve(&member(&ours.api, now()), Some(&member(&other.api, now()))).unwrap();
     assert_eq!(acceptor.ca(), Some(ours.fingerprint.clone()));

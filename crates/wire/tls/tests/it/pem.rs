@@ -25,6 +25,7 @@ fn files_are_read_as_people_save_them() {
         format!("{}{}{leaf}", good.key, ca.chain).into(),
         format!("{leaf}{all}").into(),
     ];
+
     for (n, form) in forms.iter().enumerate() {
         let path = dir.path().join("all.pem");
         std::fs::write(&path, form).unwrap();
@@ -42,6 +43,7 @@ fn a_refusal_names_its_cause() {
     let refusal = |chain: &str, key: &str, at: i64| {
         format!("{:#}", pem::check(&Identity { chain: chain.into(), key: key.into() }, at).unwrap_err())
     };
+
     let no_der = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
     for (message, cause) in [
         (refusal(&good.chain, &other.key, now()), "does not belong"),
@@ -59,6 +61,7 @@ fn a_refusal_names_its_cause() {
     ] {
         assert!(message.contains(cause), "{message:?} does not say {cause:?}");
     }
+
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(1 << 30).unwrap();
     assert!(pem::read(file.path(), None).unwrap_err().to_string().contains("more than"));

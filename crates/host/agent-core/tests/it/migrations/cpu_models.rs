@@ -148,6 +148,7 @@ fn a_guest_with_its_hosts_model_can_go_back() {
 fn a_host_that_cannot_run_its_model_takes_no_server_and_starts_those_it_has() {
     let (mut w, network) = unequal_site(3);
     boot(&mut w, &network, "small");
+
     let warnings = choose(&mut w, "icelake", "-mpx,-mxp").warnings;
     let expected =
         ["node-0 cannot run icelake with -mpx,-mxp, and takes no servers", "no host has the CPU feature mxp"];
@@ -162,6 +163,7 @@ fn an_aggregate_overrides_the_cloud() {
     let (mut w, network) = unequal_site(4);
     boot(&mut w, &network, "small");
     choose(&mut w, "Skylake", "-mpx");
+
     let [one, two] = ["one", "two"].map(|name| {
         w.ok(Post, AGGREGATES, json!({"aggregate": {"name": name}}))["aggregate"]["id"].to_string()
     });
@@ -169,6 +171,7 @@ fn an_aggregate_overrides_the_cloud() {
         let answer = w.api_request(Post, &format!("{AGGREGATES}/{id}/action"), action);
         assert!(answer.status == status && answer.value().to_string().contains(cause), "{}", answer.value());
     };
+
     let metadata = |key: &str, value: &str| json!({"set_metadata": {"metadata": {key: value}}});
     let host = |action: &str| json!({action: {"host": "node-0"}});
     change(&mut w, &one, host("add_host"), 200, "");
@@ -176,6 +179,7 @@ fn an_aggregate_overrides_the_cloud() {
     change(&mut w, &one, metadata("libvirt:cpu_mode", "custom"), 400, "needs cpu_models");
     change(&mut w, &one, metadata("libvirt:cpu_models", "Icelake"), 400, "None of the hosts can run");
     assert_eq!(desired(&mut w, 0), "Skylake with -mpx");
+
     change(&mut w, &one, metadata("libvirt:cpu_models", "Icelake,Skylake"), 200, "");
     assert_eq!(desired(&mut w, 0), "Skylake");
     change(&mut w, &two, metadata("libvirt:cpu_mode", "host-model"), 200, "");
@@ -196,6 +200,7 @@ fn cloud_conf_counts_once_for_each_change() {
         cpu_command(w, HostSettings::ShowCpu).choice.to_string()
     };
     assert_eq!(restart_with(&mut w, "Skylake"), "Skylake");
+
     choose(&mut w, "Icelake", "");
     assert_eq!(restart_with(&mut w, "Skylake"), "Icelake");
     assert_eq!(restart_with(&mut w, ""), "host-model");
@@ -209,10 +214,12 @@ fn nothing_of_it_is_stored_before_the_upgrade_is_finalized() {
     w.run(100);
     assert!(!w.hosts[0].desired.reports_cpus);
     equip(&mut w, 0, "Intel", "avx2", &[("Skylake", "")]);
+
     let reserve = HostSettings::Reserve { host: "node-0".into(), memory_mib: None, cpus: Some(1) };
     for settings in [HostSettings::ChooseCpu(CpuChoice::default()), reserve] {
         assert_eq!(w.command(|_| Command::Hosts(settings.clone())), None);
     }
+
     w.command(|_| Command::Finalize).unwrap();
     w.run(100);
     let report = cpu_command(&mut w, HostSettings::ShowCpu);

@@ -63,6 +63,7 @@ enum Interruption {
     ResetToError,
     ForceDelete,
 }
+
 const INTERRUPTIONS: [Interruption; 3] =
     [Interruption::Reset, Interruption::ResetToError, Interruption::ForceDelete];
 
@@ -102,6 +103,7 @@ impl Scenario {
         let mut run = Run::new(2 * spec.seed + 1, is_verbose);
         run.w.set_fault_profile(FaultProfile::GOOD);
         run.w.ledger = Some(Ledger::default());
+
         for (id, swap, ephemeral) in FLAVORS {
             let flavor = json!({
                 "id": id, "name": id, "vcpus": 1, "ram": 256, "disk": 1, "swap": swap,
@@ -109,6 +111,7 @@ impl Scenario {
             });
             run.w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
         }
+
         let volume = run.volumes.keys().next().expect("a run has one").clone();
         Scenario {
             run,
@@ -137,21 +140,25 @@ impl Scenario {
         let w = &mut self.run.w;
         // The work may be done before the answer arrives.
         loss.into_iter().for_each(|loss| ledger(w).permit(id, loss));
+
         let version = if path.starts_with("/volume") { "volume 3.70" } else { "compute 2.93" };
         let answer = w.api_request_at(version, method, path, body.clone());
         if self.run.is_verbose {
             println!("{:?} {method:?} {path} {body}: {} {}", w.now, answer.status, answer.value());
         }
         assert!(matches!(answer.status, 200..=204 | 400 | 404 | 409), "{path} {body}: {}", answer.value());
+
         let ledger = ledger(w);
         let is_accepted = answer.status < 300;
         if loss.is_some() {
             ledger.withdraw();
         }
+
         if is_accepted {
             ledger.close(id);
             loss.into_iter().for_each(|loss| ledger.permit(id, loss));
         }
+
         is_accepted.then(|| answer.value())
     }
 
@@ -172,12 +179,14 @@ impl Scenario {
             "destination_type": if self.spec.has_root_volume { "volume" } else { "local" },
             "delete_on_termination": true,
         });
+
         let server = json!({
             "name": "s", "flavorRef": w.rng.pick(&FLAVORS).0, "networks": [{"uuid": self.run.network}],
             "block_device_mapping_v2": [disk], "config_drive": w.rng.one_in(2),
         });
         let made = self.request("", None, Post, SERVERS, json!({"server": server}))?;
         self.server = id_of(&made);
+
         let root = self.record()?.volumes().next().map(|volume| (volume.to_owned(), self.server.clone()));
         ledger(&mut self.run.w).roots.extend(root);
         Some(made)
@@ -200,6 +209,7 @@ impl Scenario {
         let image = self.run.image.clone();
         let volume = self.volume.clone();
         let copy = self.copy.clone();
+
         let content = Some(Loss::Content);
         let attachments = format!("{SERVERS}/{}/os-volume_attachments", self.server);
         let writes = ledger(&mut self.run.w).writes;
@@ -260,10 +270,12 @@ impl Scenario {
             }
             _ => self.server_action(None, json!({name: null})),
         }?;
+
         self.is_volume_deleted |= matches!(name, "volume-delete" | "volume-force_delete");
         if matches!(name, "resize" | "migrate") {
             self.resized_at = writes;
         }
+
         Some(answer)
     }
 
@@ -277,9 +289,11 @@ impl Scenario {
         steps.extend(
             state.compute.migrations.iter().filter(|m| m.live.is_some()).map(|m| m.status.word().to_owned()),
         );
+
         steps.extend(all.moves.iter().map(|m| format!("{:?}", m.phase)));
         steps.extend(all.snapshots.iter().filter(|s| s.is_busy).map(|s| s.id.clone()));
         steps.extend(all.backups.iter().filter(|b| b.is_busy).map(|b| b.id.clone()));
+
         let is_passing = |word: &str| ["uploading", "attaching", "detaching"].contains(&word);
         let busy = all.volumes.iter().filter(|v| v.task.is_some() || is_passing(v.status.word()));
         steps.extend(busy.map(|v| format!("{:?}", v.task)));
@@ -298,6 +312,7 @@ impl Scenario {
             steps -= u64::from(now != last);
             last = now;
         }
+
         last.is_some_and(|steps| steps.is_empty())
     }
 
@@ -334,20 +349,24 @@ impl Scenario {
             self.act("volume-reimage");
             self.interrupt(Interruption::Reset, true);
         }
+
         let first = *self.run.w.rng.pick(&["reboot", "reboot", "rescue", "resize", "rebuild", "evacuate"]);
         self.act(if of_volume { "volume-attach" } else { first });
         self.run.w.run(25);
+
         for _ in 0..if self.spec.has_faults { 6 } else { 1 } {
             let w = &mut self.run.w;
             let any = &ACTIONS[1..];
             let actions = *w.rng.pick(any);
             let steps = w.rng.below(8);
             let is_reset = w.rng.one_in(2);
+
             for name in actions.iter().filter(|name| **name != "volume-delete") {
                 self.rest();
                 self.act(name);
                 self.fault();
             }
+
             self.pass(steps);
             if is_reset {
                 self.interrupt(Interruption::Reset, false);
@@ -363,12 +382,14 @@ impl Scenario {
         same("the task", &s.task, &None)?;
         same("what is kept of a resize", (&s.old_size, &s.next_host), (&None, &None))?;
         same("the rescue disk", &s.rescue, &None)?;
+
         let host = self.host().ok_or("it has no host")?;
         same("the domains", copies(w, &s.id), vec![(host, State::Running)])?;
         let listed: BTreeSet<_> = s.disks.iter().filter(|d| d.volume().is_none()).map(|d| &d.id).collect();
         same("the pool vms", &w.disks.keys().collect(), &listed)?;
         let open = &w.domains(host)[&s.id].disks;
         same("the guest's disks", open.keys().filter_map(|d| d.strip_prefix("vms/")).count(), listed.len())?;
+
         let has =
             |suffixes: &[&str]| listed.iter().any(|name| suffixes.iter().any(|end| name.ends_with(end)));
         same("a swap disk", has(&[".swap"]), s.size.swap_mib > 0)?;
@@ -384,13 +405,16 @@ impl Scenario {
                 self.rest();
                 self.act(name);
             }
+
             self.rest();
             self.run.w.run(5);
             if self.check().is_ok() {
                 return Ok(());
             }
+
             self.run.w.run(150);
         }
+
         self.check()
     }
 
@@ -451,6 +475,7 @@ fn draw(seed: u64) -> ScenarioSpec {
     let actions = *rng.pick(ACTIONS);
     let steps = rng.below(7);
     let has_root_volume = rng.one_in(3);
+
     // A deletion ends most of a story.
     let interruption = if rng.one_in(2) { Interruption::Reset } else { *rng.pick(&INTERRUPTIONS) };
     ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: true }
@@ -488,15 +513,18 @@ fn each_long_action_is_broken_off_at_each_step() {
                 let spec =
                     ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: false };
                 scenarios += 1;
+
                 match run_scenario(spec, only.is_some(), |_| {}) {
                     Ok(false) => continue,
                     Ok(true) => {}
                     Err(finding) => findings.push(finding),
                 }
+
                 break;
             }
         }
     }
+
     println!("{scenarios} stories");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
 }
@@ -505,6 +533,7 @@ fn each_long_action_is_broken_off_at_each_step() {
 #[ignore = "cargo xtask sim --cloud runs it"]
 fn a_revert_to_the_snapshot_of_an_earlier_move_is_found() {
     let plant = |ledger: &mut Ledger| (ledger.keeps_snapshots, ledger.trusts_snapshots) = (true, true);
+
     // Only these stories begin by leaving a snapshot. The seed still chooses all that follows.
     let leaves_snapshot = |spec: &ScenarioSpec| {
         matches!(spec.actions, ["resize" | "migrate"])

@@ -62,10 +62,12 @@ impl Daemon {
                 let to = parse(&call.xml)?;
                 self.source(uuid, call.disk.clone())?;
                 self.check_secret(&to)?;
+
                 let live = self.idle(uuid)?;
                 if live.copies.contains_key(&call.disk) {
                     return refuse(ErrorNumber::BLOCK_COPY_ACTIVE, "disk already in active block job");
                 }
+
                 live.copies.insert(call.disk.clone(), BlockCopyJob { to, slices: 0, pivots: None });
                 self.show_mirror(uuid, &call.disk);
                 self.acts.push(Act::Copy(uuid, call.disk));
@@ -89,6 +91,7 @@ impl Daemon {
                 if pivots && job.slices < SLICES {
                     return refuse(ErrorNumber::BLOCK_COPY_ACTIVE, "block job not ready for pivot yet");
                 }
+
                 job.pivots = Some(pivots);
                 self.show_mirror(uuid, &call.disk);
                 self.acts.push(Act::Copy(uuid, call.disk));
@@ -150,6 +153,7 @@ impl Daemon {
         };
         let from = source(running);
         let to = source(&job.to);
+
         if knows {
             replace_source(running, &job.to);
             let defined = guest.defined.as_mut().and_then(|xml| disk(xml, target));
@@ -157,6 +161,7 @@ impl Daemon {
         } else {
             live.unknown_pivots.insert(from.clone(), to.clone());
         }
+
         self.pivots.push((from, to));
         self.end_copy(uuid, target, if knows { COMPLETED } else { CANCELLED });
     }

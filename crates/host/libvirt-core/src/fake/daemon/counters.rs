@@ -12,6 +12,7 @@ pub(super) fn of(domain: &Element) -> Vec<Param> {
     for name in ["current", "maximum"] {
         add(format!("balloon.{name}"), Value::Ulong(number("memory")));
     }
+
     for (n, device) in ObservedDomain::of(domain).devices.into_iter().enumerate() {
         let (kind, name, figures) = match device.name {
             DeviceName::Disk(target) => ("block", target, ["rd.bytes", "wr.bytes"]),
@@ -20,5 +21,6 @@ pub(super) fn of(domain: &Element) -> Vec<Param> {
         add(format!("{kind}.{n}.name"), Value::Text(name));
         figures.iter().for_each(|figure| add(format!("{kind}.{n}.{figure}"), Value::Ulong(0)));
     }
+
     params
 }

@@ -80,6 +80,7 @@ impl Daemon {
                 let Some(Job::Sent { was_paused }) = live.job else {
                     return refuse(ErrorNumber::OPERATION_INVALID, "domain is not being migrated");
                 };
+
                 live.job = None;
                 if call.cancelled != 0 {
                     return self.halt(call.domain.uuid, was_paused);
@@ -121,6 +122,7 @@ impl Daemon {
         if self.live(uuid).is_ok() {
             return refuse(ErrorNumber::OPERATION_INVALID, "domain is already active");
         }
+
         self.started += 1;
         let live =
             Live { id: self.started, xml, is_paused: true, job: Some(Job::Incoming), ..Live::default() };
@@ -160,6 +162,7 @@ impl Daemon {
             live.job = Some(Job::Sending { sent: sent + SLICE_BYTES, was_paused });
             return self.acts.push(Act::Send(uuid));
         }
+
         (live.job, live.is_paused) = (Some(Job::Sent { was_paused }), true);
         self.push_event(uuid, Lifecycle::Suspended);
         self.performed.push((uuid, Ok(Bytes::copy_from_slice(&xdr::encode(&COOKIE.to_owned())))));
@@ -173,6 +176,7 @@ impl Daemon {
         if live.is_paused != was_paused {
             drop(self.halt(uuid, was_paused));
         }
+
         self.performed.push((uuid, refuse(ErrorNumber::OPERATION_ABORTED, "migration out: canceled")));
         true
     }

@@ -88,6 +88,7 @@ fn check_pool(osd: &osd::Pending<'_>, id: PoolId, used_as: PoolUse, force: bool)
     let Some(p) = m.pool(id) else {
         return Err((Errno::ENOENT, format!("pool id '{id}' does not exist")));
     };
+
     let name = m.pool_name(id).unwrap_or_default();
     let objection = match used_as {
         _ if !p.is_erasure() => None,
@@ -99,6 +100,7 @@ fn check_pool(osd: &osd::Pending<'_>, id: PoolId, used_as: PoolUse, force: bool)
         _ if !p.has_flag(pool_flag::EC_OVERWRITES) => Some(", with no overwrite support"),
         _ => None,
     };
+
     if let Some(why) = objection {
         return Err((Errno::EINVAL, format!("pool '{name}' (id '{id}') is an erasure-coded pool{why}")));
     }
@@ -106,6 +108,7 @@ fn check_pool(osd: &osd::Pending<'_>, id: PoolId, used_as: PoolUse, force: bool)
         let text = format!("pool({id}) already has mon-managed snaps; can't attach pool to fs");
         return Err((Errno::EOPNOTSUPP, text));
     }
+
     if force || p.application_metadata.is_empty() {
         return Ok(());
     }
@@ -113,6 +116,7 @@ fn check_pool(osd: &osd::Pending<'_>, id: PoolId, used_as: PoolUse, force: bool)
         let text = format!(" pool '{name}' (id '{id}') has a non-CephFS application enabled.");
         return Err((Errno::EINVAL, text));
     };
+
     match ["data", "metadata"].iter().find_map(|k| app.get(*k).map(|v| (k, v))) {
         None => Ok(()),
         Some((kind, fs)) => Err((
@@ -129,6 +133,7 @@ fn take_pool(osd: &mut osd::Pending<'_>, id: PoolId, used_as: PoolUse, fs: &str)
     let Some(p) = osd.pool_mut(id) else { return };
     let key = if used_as == PoolUse::Metadata { "metadata" } else { "data" };
     p.application_metadata.entry(CEPHFS.to_owned()).or_default().insert(key.to_owned(), fs.to_owned());
+
     if used_as == PoolUse::Metadata {
         p.opts.0.insert(opt::RECOVERY_PRIORITY, PoolOpt::Int(5));
         p.opts.0.insert(opt::PG_NUM_MIN, PoolOpt::Int(16));
@@ -150,10 +155,12 @@ fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         let text = "has id 0, which CephFS does not allow. Use another pool or recreate it to get a non-zero pool id.";
         return fail(Errno::EINVAL, format!("pool '{data_name}' {text}"));
     }
+
     let name = a.text("fs_name");
     if name.is_empty() {
         return fail(Errno::EINVAL, "Filesystem name may not be empty");
     }
+
     if let Some(f) = d.mds.peek().fs_by_name(&name) {
         let m = &f.mds_map;
         if m.data_pools.first() == Some(&data.0) && m.metadata_pool == meta.0 {
@@ -161,11 +168,13 @@ fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         }
         return fail(Errno::EINVAL, format!("filesystem already exists with name '{name}'"));
     }
+
     let force = a.flag("force");
     if !force && volatile.manager.pgmap.pool_sum(meta).num_objects > 0 {
         let text = "already contains some objects. Use an empty pool instead.";
         return fail(Errno::EINVAL, format!("pool '{meta_name}' {text}"));
     }
+
     let m = d.mds.peek();
     if !m.filesystems.is_empty() && !m.enable_multiple {
         return fail(
@@ -173,6 +182,7 @@ fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
             "Creation of multiple filesystems is disabled.  To enable this experimental feature, use 'ceph fs flag set enable_multiple true'",
         );
     }
+
     let taken = |m: &MdsMap| m.data_pools.contains(&data.0) || m.metadata_pool == meta.0;
     if m.filesystems.values().any(|f| taken(&f.mds_map)) && !a.flag("allow_dangerous_metadata_overlay") {
         return fail(
@@ -183,6 +193,7 @@ fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
             ),
         );
     }
+
     let wanted = a.int("fscid").map(|n| i32::try_from(n).unwrap_or(-1));
     if let Some(id) = wanted {
         if !force {
@@ -192,21 +203,25 @@ fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
             return fail(Errno::EINVAL, format!("filesystem already exists with id '{id}'"));
         }
     }
+
     check_pool(&d.osd, data, PoolUse::DefaultData, force)?;
     check_pool(&d.osd, meta, PoolUse::Metadata, force)?;
     take_pool(&mut d.osd, data, PoolUse::Data, &name);
     take_pool(&mut d.osd, meta, PoolUse::Metadata, &name);
+
     let fscid = add_filesystem(v, &mut d.mds, &name, meta, data, wanted, a.flag("recover"));
     let text = format!("new fs with metadata pool {meta} and data pool {data}");
     if a.flag("recover") {
         return done(text);
     }
+
     // Without waiting for the next look at the map.
     if let Some(gid) = available_standby(d.mds.peek(), fscid) {
         let who = d.mds.peek().info(gid).map(human).unwrap_or_default();
         v.clog(LogPrio::INFO, format!("{who} assigned to filesystem {name} as rank 0"));
         promote(d.mds.next(), gid, fscid, 0);
     }
+
     done(text)
 }
 
@@ -225,6 +240,7 @@ fn add_filesystem(
     let m = mds.next();
     let fscid = wanted.unwrap_or(m.next_filesystem_id as i32);
     m.next_filesystem_id = m.next_filesystem_id.max(u64::from(fscid.unsigned_abs()) + 1);
+
     let mut map = MdsMap {
         compat: m.default_compat.clone(),
         created: now,
@@ -235,28 +251,33 @@ fn add_filesystem(
         data_pools: vec![data.0],
         ..MdsMap::default()
     };
+
     // Without a configured value the map's own defaults, which are stock's, hold.
     let set = |field: &mut u32, v: f64| {
         if v >= 1.0 {
             *field = v as u32;
         }
     };
+
     set(&mut map.session_timeout, timeouts[0]);
     set(&mut map.session_autoclose, timeouts[1]);
     if max_file_size >= 65536.0 {
         map.max_file_size = max_file_size as u64;
     }
+
     if recover {
         // The metadata of an older map is there: rank 0 replays, and only when the operator lets it.
         map.in_ranks.insert(0);
         map.failed.insert(0);
         map.flags |= flag::NOT_JOINABLE;
     }
+
     let first = m.filesystems.is_empty();
     m.filesystems.insert(fscid, Filesystem { fscid, mds_map: map, ..Filesystem::default() });
     if first {
         m.legacy_client_fscid = fscid;
     }
+
     fscid
 }
 
@@ -268,9 +289,11 @@ fn fs_fail(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReq
         f.mds_map.flags |= flag::NOT_JOINABLE;
         gids.extend(f.mds_map.mds_info.keys().copied());
     }
+
     for gid in gids {
         d.mds.fail(v, &mut d.osd, gid);
     }
+
     done(format!("{name} marked not joinable; MDS cannot join the cluster. All MDS ranks marked failed."))
 }
 
@@ -285,6 +308,7 @@ pub(crate) fn fail_followers(v: &View, osd: &mut osd::Pending<'_>, mds: &mut mds
         .filter(|i| i.state == state::STANDBY_REPLAY)
         .map(|i| i.global_id)
         .collect();
+
     for gid in gids {
         mds.fail(v, osd, gid);
     }
@@ -296,6 +320,7 @@ fn rm(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest)
         // To be gone is what was asked for.
         return text_outs("", format!("filesystem '{name}' does not exist"));
     };
+
     let fscid = f.fscid;
     if !f.mds_map.up.is_empty() {
         return fail(
@@ -303,6 +328,7 @@ fn rm(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest)
             "all MDS daemons must be inactive/failed before removing filesystem. See `ceph fs fail`.",
         );
     }
+
     if !a.flag("yes_i_really_mean_it") {
         return fail(
             Errno::EPERM,
@@ -310,17 +336,20 @@ fn rm(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest)
              you are sure you wish to continue.",
         );
     }
+
     fail_followers(v, &mut d.osd, &mut d.mds, fscid);
     let m = d.mds.next();
     if m.legacy_client_fscid == fscid {
         m.legacy_client_fscid = FSCID_NONE;
     }
+
     m.filesystems.remove(&fscid);
     let waiting = m.standby_daemons.values_mut();
     let serving = m.filesystems.values_mut().flat_map(|f| f.mds_map.mds_info.values_mut());
     for i in waiting.chain(serving).filter(|i| i.join_fscid == fscid) {
         i.join_fscid = FSCID_NONE;
     }
+
     done("")
 }
 
@@ -335,6 +364,7 @@ fn reset(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReque
             "all MDS daemons must be inactive before resetting filesystem: set the cluster_down flag and use `ceph mds fail` to make this so",
         );
     }
+
     if !a.flag("yes_i_really_mean_it") {
         return fail(
             Errno::EPERM,
@@ -342,6 +372,7 @@ fn reset(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReque
              are sure you wish to continue.",
         );
     }
+
     fail_followers(v, &mut d.osd, &mut d.mds, f.fscid);
     let now = v.now;
     let m = d.mds.next();
@@ -362,6 +393,7 @@ fn reset(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReque
         stopped: old.stopped,
         ..MdsMap::default()
     };
+
     m.filesystems.insert(f.fscid, Filesystem { fscid: f.fscid, mds_map: map, ..Filesystem::default() });
     done("")
 }
@@ -379,6 +411,7 @@ fn ls(v: &View, a: &CommandRequest) -> Answer {
             })
         })
         .collect();
+
     render(a, &Value::Array(out), || {
         if all.is_empty() {
             return "No filesystems enabled\n".to_owned();
@@ -414,6 +447,7 @@ fn flag_set(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer 
     if name != "enable_multiple" {
         return fail(Errno::EINVAL, format!("Unknown flag '{name}'"));
     }
+
     let out = need(a, "val")?;
     let on = parse_bool(&out).map_err(|(e, t)| (e, format!("{t}Invalid boolean value '{out}'")))?;
     let m = mds.next();
@@ -450,11 +484,13 @@ fn add_data_pool(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comm
     if f.is_some_and(|f| f.mds_map.data_pools.contains(&id.0)) {
         return text_outs("", format!("data pool {id} is already on fs {name}"));
     }
+
     check_pool(&d.osd, id, PoolUse::Data, false)?;
     take_pool(&mut d.osd, id, PoolUse::Data, &name);
     if let Some(f) = d.mds.next().filesystems.get_mut(&fscid) {
         f.mds_map.data_pools.push(id.0);
     }
+
     done(format!("added data pool {id} to fsmap"))
 }
 
@@ -466,12 +502,15 @@ fn rm_data_pool(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comma
     if pools.first() == Some(&id.0) {
         return fail(Errno::EINVAL, "cannot remove default data pool");
     }
+
     if !pools.contains(&id.0) {
         return text_outs("", "");
     }
+
     if let Some(f) = d.mds.next().filesystems.get_mut(&fscid) {
         f.mds_map.data_pools.retain(|p| *p != id.0);
     }
+
     done(format!("removed data pool {id} from fsmap"))
 }
 

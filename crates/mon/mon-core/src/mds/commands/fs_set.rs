@@ -41,6 +41,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
     if val.is_empty() && var != "balancer" {
         return fail(Errno::EINVAL, "");
     }
+
     let old = d.mds.peek().filesystems.get(&fscid).map(|f| f.mds_map.clone()).unwrap_or_default();
     let mut m = old.clone();
     let text = match var.as_str() {
@@ -50,6 +51,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
             if !on {
                 fail_followers(v, &mut d.osd, &mut d.mds, fscid);
             }
+
             // Daemons may have left meanwhile: only the flag is taken over.
             let flags = m.flags;
             if let Some(f) = d.mds.next().filesystems.get_mut(&fscid) {
@@ -73,17 +75,20 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
         "down" | "cluster_down" | "joinable" => set_state(&mut m, &name, &var, &val)?,
         _ => set_value(&mut m, &var, &val, a)?,
     };
+
     if let Some(what) = mds::beyond_loligo(&m)
         && let Some(ours) = m.mds_info.values().find(|i| mds::is_loligo(i))
     {
         let text = format!("mds.{} serves {name}, and loligo's MDS does not support {what}", ours.name);
         return fail(Errno::EOPNOTSUPP, text);
     }
+
     if m != old
         && let Some(f) = d.mds.next().filesystems.get_mut(&fscid)
     {
         f.mds_map = m;
     }
+
     done(text)
 }
 
@@ -105,18 +110,22 @@ fn set_state(m: &mut MdsMap, name: &str, var: &str, val: &str) -> Result<String,
         m.max_mds = m.old_max_mds.max(1);
         return Ok(format!("{name} marked up, max_mds = {}", m.max_mds));
     }
+
     let joinable = if var == "joinable" { on } else { !on };
     set_flag(m, flag::NOT_JOINABLE, !joinable);
+
     let mut text = if joinable {
         format!("{name} marked joinable; MDS may join as newly active.")
     } else {
         format!("{name} marked not joinable; MDS cannot join as newly active.")
     };
+
     if var == "cluster_down" {
         text.push_str(
             " WARNING: cluster_down flag is deprecated and will be removed in a future version. Please use \"joinable\".",
         );
     }
+
     Ok(text)
 }
 
@@ -133,6 +142,7 @@ fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &CommandRequest) -> Result
             if n <= 0 {
                 return Err((Errno::EINVAL, "You must specify at least one MDS".into()));
             }
+
             m.max_mds = n as i32;
         }
         "inline_data" => {
@@ -145,6 +155,7 @@ fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &CommandRequest) -> Result
                         .into(),
                 ));
             }
+
             m.inline_data_enabled = on;
             return Ok(format!("inline data {}", if on { "enabled" } else { "disabled" }));
         }
@@ -202,6 +213,7 @@ fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &CommandRequest) -> Result
         }
         _ => return Err((Errno::EINVAL, format!("unknown variable {var}"))),
     }
+
     Ok(String::new())
 }
 
@@ -218,21 +230,25 @@ pub(crate) fn required_client_features(_: &View, mds: &mut mds::Pending<'_>, a: 
             Err(_) => return fail(Errno::EINVAL, format!("Invalid feature name: {val}")),
         },
     };
+
     let name = json::CLIENT_FEATURES[bit];
     let add = match op.as_str() {
         "add" => true,
         "rm" => false,
         _ => return fail(Errno::EINVAL, format!("Must either add or rm a feature; {op}")),
     };
+
     let has = mds.peek().filesystems.get(&fscid).is_some_and(|f| f.mds_map.required_client_features.has(bit));
     if has == add {
         let label = if add { "already set" } else { "already unset" };
         return text_outs("", format!("feature '{name}' is {label}"));
     }
+
     if let Some(f) = mds.next().filesystems.get_mut(&fscid) {
         let bits = &mut f.mds_map.required_client_features;
         if add { bits.insert(bit) } else { bits.remove(bit) }
     }
+
     done(if add {
         format!("added feature '{name}' to required_client_features")
     } else {
@@ -252,10 +268,12 @@ pub(crate) fn compat(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -
     if f.is_some_and(|f| !f.mds_map.up.is_empty()) {
         return fail(Errno::EBUSY, "file system must be failed or down; use `ceph fs fail` to bring down");
     }
+
     // Stock's monitor aborts on larger numbers.
     let Some(n) = u64::try_from(n).ok().filter(|n| (1..64).contains(n)) else {
         return fail(Errno::EINVAL, format!("Invalid feature: {n}"));
     };
+
     let mut c = f.map(|f| f.mds_map.compat.clone()).unwrap_or_default();
     let (verb, kind) = op.split_once('_').unwrap_or((&op, ""));
     let set = match kind {
@@ -263,6 +281,7 @@ pub(crate) fn compat(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -
         "incompat" => &mut c.incompat,
         _ => return fail(Errno::EINVAL, format!("subop `{op}' not recognized. Must be one of: {SUBOPS}")),
     };
+
     let has = set.mask & (1 << n) != 0;
     let text = match verb {
         "rm" if !has => return text_outs("", format!("already removed {kind} feature {n}")),
@@ -276,6 +295,7 @@ pub(crate) fn compat(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -
             else {
                 return fail(Errno::EINVAL, "adding a feature requires a feature string");
             };
+
             match set.names.get(&n).filter(|_| has) {
                 Some(old) if *old == name => return text_outs("", "feature already exists"),
                 Some(old) => {
@@ -283,15 +303,19 @@ pub(crate) fn compat(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -
                 }
                 None => {}
             }
+
             set.mask |= 1 << n;
             set.names.insert(n, name.clone());
             format!("added {kind} feature F({n}, \"{name}\")")
         }
         _ => return fail(Errno::EINVAL, format!("subop `{op}' not recognized. Must be one of: {SUBOPS}")),
     };
+
     if let Some(f) = mds.next().filesystems.get_mut(&fscid) {
         f.mds_map.compat = c;
     }
+
     done(text)
 }
+
 const SUBOPS: &str = "add_compat,add_incompat,rm_compat,rm_incompat";

@@ -82,6 +82,7 @@ fn info_with_laggy(i: &MdsInfo) -> Value {
         }
         return Value::Object(out);
     }
+
     v
 }
 
@@ -121,6 +122,7 @@ pub(crate) fn filesystem(f: &Filesystem) -> Value {
             .collect();
         m.insert("mirror_info".into(), json!({"peers": peers}));
     }
+
     v
 }
 
@@ -135,6 +137,7 @@ pub(crate) fn fsmap(m: &FsMap) -> Value {
             v
         })
         .collect();
+
     json!({
         "epoch": m.epoch.0, "default_fscid": m.legacy_client_fscid, "compat": compat(&m.default_compat),
         "feature_flags": {"enable_multiple": m.enable_multiple, "ever_enabled_multiple": m.ever_enabled_multiple},
@@ -156,19 +159,24 @@ pub(crate) fn info_line(i: &MdsInfo) -> String {
         state::name(i.state),
         i.state_seq
     );
+
     if i.is_laggy() {
         let _ = write!(s, " laggy since {}", i.laggy_since);
     }
+
     if !i.export_targets.is_empty() {
         let _ = write!(s, " export targets {}", list(&i.export_targets));
     }
+
     if i.is_frozen() {
         s.push_str(" frozen");
     }
+
     let _ = write!(s, " addr {}", i.addrs);
     if i.join_fscid >= 0 {
         let _ = write!(s, " join_fscid={}", i.join_fscid);
     }
+
     let _ = write!(
         s,
         " compat {{c=[{:x}],r=[{:x}],i=[{:x}]}}]",
@@ -186,6 +194,7 @@ pub(crate) fn filesystem_text(f: &Filesystem) -> String {
         .iter()
         .map(|b| format!("{b}={}", CLIENT_FEATURES.get(b).copied().unwrap_or("unknown")))
         .collect();
+
     let up: Vec<String> = m.up.iter().map(|(r, g)| format!("{r}={g}")).collect();
     let pools: Vec<String> = m.data_pools.iter().map(i64::to_string).collect();
     let rows: [(&str, String); 25] = [
@@ -215,18 +224,22 @@ pub(crate) fn filesystem_text(f: &Filesystem) -> String {
         ("balancer", m.balancer.clone()),
         ("standby_count_wanted", m.standby_count_wanted.max(0).to_string()),
     ];
+
     for (k, v) in rows {
         let _ = writeln!(s, "{k}\t{v}");
     }
+
     let mut daemons: Vec<&MdsInfo> = m.mds_info.values().collect();
     daemons.sort_by_key(|i| (i.rank, i.global_id));
     for i in daemons {
         s.push_str(&info_line(i));
         s.push('\n');
     }
+
     if f.mirrored {
         s.push_str(&mirror_text(f));
     }
+
     s
 }
 
@@ -254,13 +267,16 @@ pub(crate) fn fsmap_text(m: &FsMap) -> String {
         format_args!("compat: {}", compat_text(&m.default_compat)),
         m.legacy_client_fscid
     );
+
     if m.filesystems.is_empty() {
         s.push_str("No filesystems configured\n");
     }
+
     for f in m.filesystems.values() {
         s.push_str(&filesystem_text(f));
         s.push_str(" \n \n");
     }
+
     if !m.standby_daemons.is_empty() {
         s.push_str("Standby daemons:\n \n");
         for i in m.standby_daemons.values() {
@@ -268,5 +284,6 @@ pub(crate) fn fsmap_text(m: &FsMap) -> String {
             s.push('\n');
         }
     }
+
     s
 }

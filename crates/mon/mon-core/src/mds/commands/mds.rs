@@ -42,12 +42,14 @@ fn parse_role(m: &FsMap, role: &str) -> Result<(i32, i32), (Errno, String)> {
             (m.fs_by_name(fs).or(by_id), rank)
         }
     };
+
     let fs = fs.ok_or((Errno::ENOENT, "Invalid filesystem".to_owned()))?;
     let n = rank.parse::<i32>().ok().filter(|n| *n >= 0);
     let n = n.ok_or_else(|| (Errno::EINVAL, format!("Invalid rank '{rank}'")))?;
     if !fs.mds_map.in_ranks.contains(&n) {
         return Err((Errno::ENOENT, format!("Rank '{n}' not found")));
     }
+
     Ok((fs.fscid, n))
 }
 
@@ -58,6 +60,7 @@ fn gid_of(m: &FsMap, who: &str) -> Result<u64, String> {
     {
         return Ok(i.global_id);
     }
+
     match who.parse::<u64>() {
         Ok(gid) if m.mds_roles.contains_key(&gid) => Ok(gid),
         Ok(_) => Err(String::new()),
@@ -83,9 +86,11 @@ fn metadata_of(v: &View, gid: u64, name: bool) -> Option<Value> {
     if name {
         out.insert("name".into(), v.mds.map.info(gid)?.name.clone().into());
     }
+
     for (k, x) in v.mds.metadata.get(&gid.to_string())?.iter().filter(|(k, _)| *k != "name") {
         out.insert(k.clone(), x.clone().into());
     }
+
     Some(Value::Object(out))
 }
 
@@ -99,6 +104,7 @@ fn metadata(v: &View, a: &CommandRequest) -> Answer {
             },
         };
     }
+
     let gids: Vec<u64> = v.mds.map.mds_roles.keys().copied().collect();
     let all: Vec<Value> = gids.into_iter().filter_map(|g| metadata_of(v, g, true)).collect();
     as_json(a, &Value::Array(all))
@@ -112,6 +118,7 @@ pub(crate) fn count_by(v: &View, property: &str) -> BTreeMap<String, u64> {
         let all = m.and_then(|m| m.get(property)).cloned().unwrap_or_else(|| "unknown".to_owned());
         *out.entry(all).or_insert(0) += 1;
     }
+
     out
 }
 
@@ -125,6 +132,7 @@ pub(crate) fn by_host(v: &View) -> BTreeMap<String, Vec<String>> {
             out.entry(h.clone()).or_default().push(i.name.clone());
         }
     }
+
     out
 }
 
@@ -146,15 +154,18 @@ fn ok_to_stop(v: &View, a: &CommandRequest) -> Answer {
     if ids.is_empty() {
         return fail(Errno::EINVAL, "must specify mds id");
     }
+
     let m = &v.mds.map;
     if m.filesystems.values().any(|f| f.mds_map.is_degraded()) {
         return fail(Errno::EBUSY, "one or more filesystems is currently degraded");
     }
+
     // Who is not there cannot be missed.
     let stopping: BTreeSet<u64> = ids.iter().filter_map(|i| gid_of(m, i).ok()).collect();
     let (active, standby): (BTreeSet<u64>, BTreeSet<u64>) = stopping
         .iter()
         .partition(|g| m.info(**g).is_some_and(|i| i.rank >= 0 && i.state != state::STANDBY_REPLAY));
+
     // Followers count as standbys.
     let followers: usize =
         m.filesystems.values().map(|f| f.mds_map.num_in_state(state::STANDBY_REPLAY)).sum();
@@ -169,6 +180,7 @@ fn ok_to_stop(v: &View, a: &CommandRequest) -> Answer {
             ),
         );
     }
+
     text_outs("", format!("should be safe to stop [{}]", ids.join(",")))
 }
 
@@ -181,9 +193,11 @@ fn mds_fail(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRe
             return text_outs("", format!("{first}MDS named '{who}' {text}"));
         }
     };
+
     let name = d.mds.peek().info(gid).map(human).unwrap_or_default();
     d.mds.fail(v, &mut d.osd, gid);
     v.clog(LogPrio::INFO, format!("{name} marked failed by {}", a.entity));
+
     // Who waits takes the rank at once.
     d.mds.fill_all(v);
     done(format!("failed mds gid {gid}"))
@@ -197,6 +211,7 @@ fn rm(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     if i.state > 0 {
         return fail(Errno::EBUSY, format!("cannot remove active mds.{} rank {}", i.name, i.rank));
     }
+
     erase(mds.next(), gid, Epoch(0));
     done(format!("removed mds gid {gid}"))
 }
@@ -208,6 +223,7 @@ fn rmfailed(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer 
             "WARNING: this can make your filesystem inaccessible! Add --yes-i-really-mean-it if you are sure you wish to continue.",
         );
     }
+
     let who = need(a, "role")?;
     let (fscid, rank) = parse_role(mds.peek(), &who)
         .map_err(|(_, text)| (Errno::EINVAL, format!("{text}invalid role '{who}'")))?;
@@ -215,6 +231,7 @@ fn rmfailed(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer 
         // It stays in: a daemon that were to create it anew would write over what is there.
         f.mds_map.failed.remove(&rank);
     }
+
     done(format!("removed failed mds.{fscid}:{rank}"))
 }
 
@@ -224,10 +241,12 @@ fn repaired(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer 
     if !damaged {
         return text_outs("", "nothing to do: rank is not damaged");
     }
+
     if let Some(f) = mds.next().filesystems.get_mut(&fscid) {
         f.mds_map.damaged.remove(&rank);
         f.mds_map.failed.insert(rank);
     }
+
     done(format!("repaired: restoring rank {fscid}:{rank}"))
 }
 
@@ -238,6 +257,7 @@ fn freeze(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     if let Some(i) = mds.next().info_mut(gid) {
         i.flags = if on { i.flags | MDS_FROZEN } else { i.flags & !MDS_FROZEN };
     }
+
     done(format!("{} mds.{gid}", if on { "freezing" } else { "unfreezing" }))
 }
 
@@ -248,13 +268,16 @@ fn set_state(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer
     if state::name(want) == "???" || !(0..=state::STOPPING).contains(&want) {
         return fail(Errno::EINVAL, format!("error parsing 'state' string value '{}'", a.text("state")));
     }
+
     if i.rank < 0 {
         // A daemon that waits has no state of its own to set.
         return text_outs("", "");
     }
+
     if let Some(i) = mds.next().info_mut(gid) {
         i.state = want;
     }
+
     done(format!("set mds gid {gid} to state {want} {}", state::name(want)))
 }
 

@@ -45,10 +45,12 @@ fn parse_entry(a: &CommandRequest) -> Result<EntityAddr, (Errno, String)> {
     if a.has("range") && a.text("range") != "range" {
         return invalid("Did you mean to specify \"osd blocklist range\"?".to_owned());
     }
+
     let text = need(a, "addr")?;
     let Some(addr @ EntityAddr { sock: Some(sock), nonce, .. }) = parse_addr(&text) else {
         return invalid(format!("unable to parse address {text}"));
     };
+
     if !a.has("range") {
         Ok(EntityAddr { kind: AddrType::Any, ..addr })
     } else if sock.port() != 0 || nonce == 0 {
@@ -79,6 +81,7 @@ fn require_ranges(v: &View, map: &OsdMap) -> Result<(), (Errno, String)> {
         );
         return Err((Errno::EOPNOTSUPP, text));
     }
+
     let lacks_it = |osd: &types::OsdId| {
         map.is_up(*osd) && map.osd_xinfo[osd.0 as usize].features & RANGE_BLOCKLIST != RANGE_BLOCKLIST
     };
@@ -103,10 +106,12 @@ fn add(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest, entry: EntityAd
     if entry.kind == AddrType::Cidr {
         require_ranges(v, osd.peek())?;
     }
+
     let seconds = a.float("expire").unwrap_or_else(|| v.cfg.settings.num("mon_osd_blocklist_default_expire"));
     if !(0.0..=1e9).contains(&seconds) {
         return fail(Errno::EINVAL, "invalid expiry");
     }
+
     let until = v.now + Duration::from_secs_f64(seconds);
     list_for(osd.next(), &entry).insert(entry, until);
     done(format!("blocklisting {} until {until} ({} sec)", show(&entry), fmt_g(seconds, 6)))
@@ -120,6 +125,7 @@ fn remove(osd: &mut osd::Pending<'_>, entry: EntityAddr) -> Answer {
     if !list.keys().any(is_it) {
         return text_outs("", format!("{} isn't blocklisted", show(&entry)));
     }
+
     list_for(osd.next(), &entry).retain(|listed, _| !is_it(listed));
     done(format!("un-blocklisting {}", show(&entry)))
 }
@@ -131,6 +137,7 @@ fn list(v: &View, a: &CommandRequest) -> Answer {
         let lines = || list.iter().map(|(entry, until)| format!("{} {until}\n", show(entry))).collect();
         render(a, &rows.collect(), lines)
     };
+
     let map = &v.osd.map;
     let mut output = part(&map.blocklist, "addr")?;
     let ranges = part(&map.range_blocklist, "range")?;

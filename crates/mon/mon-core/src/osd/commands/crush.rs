@@ -55,6 +55,7 @@ pub(crate) fn edit<T>(
     let mut c = (*osd.peek().crush).clone();
     let t = f(&mut c).map_err(|e| (errno(&e), e.to_string()))?;
     readable(&c)?;
+
     let m = osd.next();
     if m.crush_node_flags.keys().any(|id| c.item_name(*id).is_none()) {
         Arc::make_mut(&mut m.crush_node_flags).retain(|id, _| c.item_name(*id).is_some());
@@ -92,6 +93,7 @@ fn location(a: &CommandRequest) -> Result<Location, (Errno, String)> {
         };
         loc.insert(k.to_owned(), v.to_owned());
     }
+
     Ok(loc)
 }
 
@@ -118,11 +120,13 @@ fn setcrushmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
         }
         return fail(Errno::EPERM, format!("prior_version {v} != crush version {version}"));
     }
+
     let c: CrushMap = match CrushMap::from_bytes(&a.input) {
         Ok(c) => c,
         Err(e) => return fail(Errno::EINVAL, format!("Failed to parse crushmap: {e}")),
     };
     readable(&c)?;
+
     for (id, p) in osd.peek().pools.iter() {
         if c.rule(p.crush_rule.into()).is_none() {
             let n = osd.peek().pool_name(*id).unwrap_or("").to_owned();
@@ -132,6 +136,7 @@ fn setcrushmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
             );
         }
     }
+
     super::pool_redundancy::check_rules(osd.peek(), &c)?;
     osd.next().crush = Arc::new(c);
     done((version + 1).to_string())
@@ -159,6 +164,7 @@ fn rule_json(c: &CrushMap, id: i32) -> Option<Value> {
             }
         })
         .collect();
+
     let name = c.rule_name_map.get(&id).cloned().unwrap_or_default();
     Some(json!({
         "rule_id": id, "rule_name": name, "ruleset": r.ruleset, "type": r.kind, "min_size": r.min_size, "max_size": r.max_size, "steps": steps,
@@ -181,9 +187,11 @@ fn tunables_json(c: &CrushMap) -> Value {
     } else {
         "unknown"
     };
+
     let f = c.required_features();
     let has = |bit: u64| u8::from(f & bit == bit);
     use crush::feature;
+
     let v4 = c.buckets.iter().flatten().any(|b| b.alg() == crush::BucketAlg::Straw2);
     json!({
         "choose_local_tries": t.choose_local_tries, "choose_local_fallback_tries": t.choose_local_fallback_tries,
@@ -211,6 +219,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
             j
         })
         .collect();
+
     let types: Vec<Value> = c.type_map.iter().map(|(t, n)| json!({"type_id": t, "name": n})).collect();
     let buckets: Vec<Value> = c
         .buckets
@@ -225,6 +234,7 @@ fn dump(v: &View, a: &CommandRequest) -> Answer {
             })
         })
         .collect();
+
     let rules: Vec<Value> = (0..c.rules.len() as i32).filter_map(|i| rule_json(c, i)).collect();
     let out = json!({
         "devices": devices, "types": types, "buckets": buckets, "rules": rules, "tunables": tunables_json(c), "choose_args": {},
@@ -260,6 +270,7 @@ fn rule_dump(v: &View, a: &CommandRequest) -> Answer {
             None => fail(Errno::ENOENT, format!("unknown crush rule '{n}'")),
         };
     }
+
     let all: Vec<Value> = (0..c.rules.len() as i32).filter_map(|i| rule_json(c, i)).collect();
     as_json(a, &Value::Array(all))
 }
@@ -271,18 +282,21 @@ fn rule_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
     if osd.peek().crush.rule_id(&name).is_some() {
         return text_outs("", format!("rule {name} already exists"));
     }
+
     let class = a.str("class").filter(|c| !c.is_empty());
     let mode = if a.text("mode") == "indep" { RuleMode::Indep } else { RuleMode::Firstn };
     let c = &osd.peek().crush;
     if c.item_id(&root).is_none() {
         return fail(Errno::ENOENT, format!("root item {root} does not exist"));
     }
+
     if c.type_id(&kind).is_none() {
         return fail(Errno::EINVAL, format!("unknown type {kind}"));
     }
     if let Some(class) = class.as_ref().filter(|k| c.class_id(k).is_none()) {
         return fail(Errno::EINVAL, format!("device class {class} does not exist"));
     }
+
     edit(osd, |c| c.add_simple_rule(&name, &root, &kind, class.as_deref(), mode))?;
     done("")
 }
@@ -295,6 +309,7 @@ fn rule_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if osd.peek().pools.values().any(|p| i32::from(p.crush_rule) == id) {
         return fail(Errno::EBUSY, format!("crush ruleset {name} {id} is in use"));
     }
+
     edit(osd, |c| c.remove_rule(&name).map(drop))?;
     done("")
 }
@@ -306,12 +321,14 @@ fn rule_rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
     if c.rule_id(&s).is_none() && c.rule_id(&d).is_some() {
         return text_outs("", format!("already renamed to '{d}'"));
     }
+
     if c.rule_id(&s).is_none() {
         return fail(Errno::ENOENT, format!("source rule name '{s}' does not exist"));
     }
     if c.rule_id(&d).is_some() {
         return fail(Errno::EEXIST, format!("destination rule name '{d}' already exists"));
     }
+
     edit(osd, |c| c.rename_rule(&s, &d).map(drop))?;
     done("")
 }
@@ -335,6 +352,7 @@ fn tunables(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if !c.set_tunables_profile(&p) {
         return fail(Errno::EINVAL, format!("unrecognized profile '{p}'"));
     }
+
     osd.next().crush = Arc::new(c);
     done(format!("adjusted tunables profile to {p}"))
 }
@@ -376,14 +394,17 @@ fn add_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
     if osd.peek().crush.type_id(&kind).is_none() {
         return fail(Errno::EINVAL, format!("type '{kind}' does not exist"));
     }
+
     let loc = location(a)?;
     edit(osd, |c| {
         let id = c.add_bucket(&name, &kind)?;
         if loc.is_empty() { Ok(()) } else { c.move_bucket(id, &loc) }
     })?;
+
     if loc.is_empty() {
         return done(format!("added bucket {name} type {kind} to crush map"));
     }
+
     done(format!("added bucket {name} type {kind} to location {}", loc_text(&loc)))
 }
 
@@ -400,9 +421,11 @@ fn rename_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> An
         }
         return fail(Errno::ENOENT, format!("srcname = '{s}' does not exist"));
     }
+
     if c.item_id(&d).is_some() {
         return fail(Errno::EEXIST, format!("dstname = '{d}' already exists"));
     }
+
     edit(osd, |c| c.rename_item(&s, &d))?;
     done(format!("renamed bucket {s} into {d}"))
 }
@@ -425,6 +448,7 @@ fn move_item(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             format!("no need to move item id {id} name '{name}' to location {} in crush map", loc_text(&loc)),
         );
     }
+
     edit(osd, |c| {
         if id >= 0 {
             let w = c.item_weight(id).unwrap_or(0);
@@ -446,6 +470,7 @@ fn link(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             format!("cannot link item id {id} name '{name}' to location {}", loc_text(&loc)),
         );
     }
+
     let holds = |n: &String| c.item_id(n).and_then(|p| c.bucket(p)).is_some_and(|b| b.items.contains(&id));
     if loc.values().any(holds) {
         return text_outs(
@@ -453,6 +478,7 @@ fn link(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             format!("no need to move item id {id} name '{name}' to location {} in crush map", loc_text(&loc)),
         );
     }
+
     edit(osd, |c| c.link_bucket(id, &loc))?;
     done(format!("linked item id {id} name '{name}' to location {} in crush map", loc_text(&loc)))
 }
@@ -466,11 +492,13 @@ fn swap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             if c.item_id(&s).is_none() { format!("source item {s}") } else { format!("dest item {d}") };
         return fail(Errno::ENOENT, format!("{missing} does not exist"));
     };
+
     if c.parent(x).is_some() && !a.flag("yes_i_really_mean_it") {
         let text =
             format!("source item {s} is not an orphan bucket; pass --yes-i-really-mean-it to proceed anyway");
         return fail(Errno::EPERM, text);
     }
+
     edit(osd, |c| c.swap_buckets(x, y))?;
     done(format!("swapped bucket of {s} to {d}"))
 }
@@ -487,6 +515,7 @@ fn set_item(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if !a.has("id") && !a.input.is_empty() {
         return setcrushmap(v, osd, a);
     }
+
     let o = crate::osd::commands::map::osd_id(a, "id")?;
     let w = need_float(a, "weight")?;
     let loc = location(a)?;
@@ -496,6 +525,7 @@ fn set_item(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
             format!("osd.{o} does not exist. Create it before updating the crush map"),
         );
     }
+
     let name = format!("osd.{o}");
     let raw = raw_weight(w)?;
     if a.prefix == "osd crush set" && osd.peek().crush.item_id(&name).is_none() {
@@ -508,6 +538,7 @@ fn set_item(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
             ),
         );
     }
+
     let c = &osd.peek().crush;
     let verb = if c.item_id(&name).is_some() { "set" } else { "add" };
     let what =
@@ -515,6 +546,7 @@ fn set_item(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if c.is_at(o.0, &loc) && c.item_weight(o.0) == Some(raw) {
         return text_outs("", what + ": no change");
     }
+
     edit(osd, |c| c.update_item(o.0, raw, &name, &loc).map(drop))?;
     done(what + " to crush map")
 }
@@ -529,6 +561,7 @@ fn create_or_move(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> A
             format!("osd.{o} does not exist.  create it before updating the crush map"),
         );
     }
+
     let name = format!("osd.{o}");
     let raw = raw_weight(w)?;
     if osd.peek().crush.is_at(o.0, &loc) {
@@ -541,6 +574,7 @@ fn create_or_move(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> A
             ),
         );
     }
+
     edit(osd, |c| c.create_or_move(o.0, raw, &name, &loc).map(drop))?;
     done(format!(
         "create-or-move updating item name '{name}' weight {} at location {} to crush map",
@@ -555,6 +589,7 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let Some(id) = c.item_id(&n) else {
         return text_outs("", format!("device '{n}' does not appear in the crush map"));
     };
+
     let ancestor = a.str("ancestor");
     let r = match &ancestor {
         Some(x) => match c.item_id(x) {
@@ -572,6 +607,7 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         },
         None => edit(osd, |c| c.remove_item(id)),
     };
+
     match r {
         Ok(()) => done(format!("removed item id {id} name '{n}' from crush map")),
         Err((Errno::ENOTEMPTY, _)) => fail(Errno::ENOTEMPTY, "(39) Directory not empty"),
@@ -589,6 +625,7 @@ fn reweight(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if id < 0 {
         return fail(Errno::EINVAL, format!("device '{n}' is not a leaf in the crush map"));
     }
+
     edit(osd, |c| c.set_item_weight(id, raw))?;
     done(format!("reweighted item id {id} name '{n}' to {} in crush map", fmt_g(w, 6)))
 }
@@ -600,6 +637,7 @@ fn reweight_subtree(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) ->
     let Some(id) = osd.peek().crush.item_id(&n) else {
         return fail(Errno::ENOENT, format!("device '{n}' does not appear in the crush map"));
     };
+
     edit(osd, |c| c.set_subtree_weight(id, raw).map(drop))?;
     done(format!(
         "reweighted subtree id {id} name '{n}' to {} in crush map",
@@ -612,6 +650,7 @@ fn osd_list(m: &types::osdmap::OsdMap, a: &CommandRequest) -> Result<Vec<i32>, (
     if words.iter().any(|w| matches!(w.as_str(), "any" | "all" | "*")) {
         return Ok(m.osds().map(|o| o.0).collect());
     }
+
     words
         .iter()
         .map(|w| {
@@ -645,6 +684,7 @@ fn osds_or_warnings(osd: &osd::Pending<'_>, a: &CommandRequest) -> (Vec<i32>, St
             }
         }
     }
+
     (ids, warnings)
 }
 
@@ -664,6 +704,7 @@ fn set_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             }
             None => {}
         }
+
         edit(osd, |c| {
             // A booting OSD names its class before it has a place.
             c.name_map.entry(o).or_insert_with(|| format!("osd.{o}"));
@@ -671,6 +712,7 @@ fn set_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
         })?;
         changed.push(o);
     }
+
     text += &format!("set osd(s) {} to class '{class}'", join(&changed));
     done(text)
 }
@@ -680,6 +722,7 @@ fn rm_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if text.contains("unable to parse") {
         return fail(Errno::EINVAL, text);
     }
+
     let mut changed = Vec::new();
     for o in ids {
         if osd.peek().crush.device_class(o).is_none() {
@@ -689,6 +732,7 @@ fn rm_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
         edit(osd, |c| Ok(c.remove_device_class(o)))?;
         changed.push(o);
     }
+
     text += &format!("done removing class of osd(s): {}", join(&changed));
     done(text)
 }
@@ -703,6 +747,7 @@ fn get_class(v: &View, a: &CommandRequest) -> Answer {
             Map::from_iter([("osd".to_owned(), Value::from(*o)), ("device_class".to_owned(), class.into())])
         })
         .collect();
+
     render(a, &json!(list), || {
         let class = |o: &i32| c.device_class(*o).unwrap_or("").to_owned();
         match ids.as_slice() {

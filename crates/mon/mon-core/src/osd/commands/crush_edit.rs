@@ -40,6 +40,7 @@ fn set_tunable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
     if !matches!(value, 0 | 1) {
         return fail(Errno::EINVAL, format!("value must be 0 or 1; got {value}"));
     }
+
     edit(osd, |c| {
         c.tunables.straw_calc_version = value as u8;
         Ok(())
@@ -55,6 +56,7 @@ fn class_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Ans
     if osd.peek().crush.class_id(&class).is_some() {
         return text_outs("", format!("class '{class}' already exists"));
     }
+
     let id = edit(osd, |c| Ok(c.class_id_or_new(&class)))?;
     done(format!("created class {class} with id {id} to crush map"))
 }
@@ -71,6 +73,7 @@ fn class_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if let Some(rule) = user {
         return fail(Errno::EBUSY, format!("class '{class}' still referenced by crush_rule '{rule}'"));
     }
+
     let devices = c.devices_of_class(&class);
     edit(osd, |c| {
         for d in devices {
@@ -100,6 +103,7 @@ fn class_rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Ans
         }
         (Some(_), None) => {}
     }
+
     edit(osd, |c| c.rename_class(&from, &to))?;
     done(format!("rename class '{from}' to '{to}'"))
 }
@@ -110,6 +114,7 @@ fn rules_by_class(v: &View, a: &CommandRequest) -> Answer {
     let Some(id) = c.class_id(&class) else {
         return fail(Errno::ENOENT, format!("failed to get rules by class '{class}'"));
     };
+
     let shadows: BTreeSet<i32> = c.class_bucket.values().filter_map(|m| m.get(&id)).copied().collect();
     let takes =
         |r: &crush::Rule| r.steps.iter().any(|s| s.op == crush::op::TAKE && shadows.contains(&s.arg1));
@@ -128,6 +133,7 @@ fn rule_erasure(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Ans
     if osd.peek().crush.rule_id(&name).is_some() {
         return text_outs("", format!("rule {name} already exists"));
     }
+
     let profile = a.str("profile").unwrap_or_else(|| "default".into());
     let id = prepare_erasure_rule(osd, &name, &profile)?;
     done(format!("created rule {name} at {id}"))
@@ -144,10 +150,12 @@ pub(super) fn prepare_erasure_rule(
     if matches!(plugin, "lrc" | "clay") {
         return Err((Errno::EOPNOTSUPP, format!("rules of the plugin {plugin} are not supported")));
     }
+
     let of = |k: &str, default: &str| p.get(k).filter(|v| !v.is_empty()).cloned().unwrap_or(default.into());
     let root = of("crush-root", "default");
     let domain = of("crush-failure-domain", "host");
     let class = of("crush-device-class", "");
+
     let num = |k: &str| p.get(k).and_then(|v| v.parse::<u8>().ok()).unwrap_or(2);
     let max = num("k").saturating_add(num("m")).max(3);
     edit(osd, |c| {
@@ -165,6 +173,7 @@ fn unlink(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let Some(id) = c.item_id(&n) else {
         return text_outs("", format!("device '{n}' does not appear in the crush map"));
     };
+
     let above = match a.str("ancestor") {
         None => c.roots(false),
         Some(x) => match c.item_id(&x) {
@@ -174,10 +183,12 @@ fn unlink(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             }
         },
     };
+
     let held: Vec<i32> = above.into_iter().filter(|r| c.subtree_contains(*r, id) && *r != id).collect();
     if held.is_empty() {
         return text_outs("", format!("item {id} does not appear in that position"));
     }
+
     edit(osd, |c| held.iter().try_for_each(|p| c.remove_item_under(id, *p)))?;
     done(format!("removed item id {id} name '{n}' from crush map"))
 }
@@ -216,6 +227,7 @@ pub(crate) fn weight_sets_json(c: &CrushMap) -> Map<String, Value> {
                         .collect();
                     m.insert("weight_set".into(), json!(sets));
                 }
+
                 if !a.ids.is_empty() {
                     m.insert("ids".into(), json!(a.ids));
                 }
@@ -224,6 +236,7 @@ pub(crate) fn weight_sets_json(c: &CrushMap) -> Map<String, Value> {
             .collect();
         out.insert(key.to_string(), list.into());
     }
+
     out
 }
 
@@ -237,6 +250,7 @@ fn key(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<(i64, String), (Err
     if a.prefix.ends_with("-compat") {
         return Ok((DEFAULT_CHOOSE_ARGS, String::new()));
     }
+
     let name = need(a, "pool")?;
     match osd.peek().pool_by_name(&name) {
         Some(id) => Ok((id.0, name)),
@@ -250,6 +264,7 @@ fn ws_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
         "positional" => osd.peek().pool(types::PoolId(key)).map_or(1, |p| usize::from(p.size)),
         _ => 1,
     };
+
     if osd.peek().crush.choose_args.contains_key(&key) {
         let text = if name.is_empty() {
             "compat weight-set already created".to_owned()
@@ -258,6 +273,7 @@ fn ws_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
         };
         return text_outs("", text);
     }
+
     edit(osd, |c| Ok(c.create_weight_set(key, positions)))?;
     done("")
 }
@@ -282,21 +298,26 @@ fn ws_reweight(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
         };
         return fail(Errno::ENOENT, text);
     };
+
     let item = need(a, "item")?;
     let Some(id) = c.item_id(&item) else {
         return fail(Errno::ENOENT, format!("item '{item}' does not exist"));
     };
+
     let mut weights = Vec::new();
     for w in a.list("weight") {
         let f: f64 = w.parse().map_err(|_| (Errno::EINVAL, format!("bad weight '{w}'")))?;
         weights.push(raw_weight(f)?);
     }
+
     if weights.len() != positions {
         return fail(Errno::EINVAL, format!("must specify exact {positions} weight values"));
     }
+
     let n = edit(osd, |c| c.set_weight_set(key, id, &weights))?;
     if n == 0 {
         return fail(Errno::ENOENT, format!("item '{item}' is in no bucket"));
     }
+
     done("")
 }

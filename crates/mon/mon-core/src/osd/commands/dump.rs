@@ -22,6 +22,7 @@ fn opts_json(p: &PgPool) -> Map<String, Value> {
         };
         named.push((name, v));
     }
+
     named.sort_by_key(|(n, _)| *n);
     named.into_iter().map(|(n, v)| (n.to_owned(), v)).collect()
 }
@@ -39,10 +40,12 @@ pub(crate) fn pool_json(id: PoolId, name: &str, p: &PgPool, id_key: &str) -> Val
         .values()
         .map(|s| json!({"snapid": s.snap.0, "stamp": s.stamp.to_string(), "name": s.name}))
         .collect();
+
     let snap_mode = if p.is_pool_snaps_mode() { "pool" } else { "selfmanaged" };
     let mut v = Map::new();
     v.insert(id_key.to_owned(), id.0.into());
     v.insert("pool_name".into(), name.into());
+
     let rest = json!({
         "create_time": p.create_time.to_string(), "flags": p.flags, "flags_names": pool_flag::names(p.flags), "type": p.kind as u8,
         "size": p.size, "min_size": p.min_size, "crush_rule": p.crush_rule,
@@ -73,9 +76,11 @@ pub(crate) fn pool_json(id: PoolId, name: &str, p: &PgPool, id_key: &str) -> Val
         "expected_num_objects": p.expected_num_objects, "fast_read": p.fast_read, "options": opts_json(p),
         "application_metadata": p.application_metadata,
     });
+
     if let Value::Object(r) = rest {
         v.extend(r);
     }
+
     Value::Object(v)
 }
 
@@ -86,6 +91,7 @@ pub(crate) fn pool_line(id: PoolId, name: &str, p: &PgPool) -> String {
     } else {
         "replicated".to_owned()
     };
+
     let mut s = format!(
         "pool {id} '{name}' {kind} size {} min_size {} crush_rule {} object_hash rjenkins pg_num {} pgp_num {}",
         p.size, p.min_size, p.crush_rule, p.pg_num, p.pgp_num
@@ -93,12 +99,15 @@ pub(crate) fn pool_line(id: PoolId, name: &str, p: &PgPool) -> String {
     if p.pg_num_target != p.pg_num {
         s += &format!(" pg_num_target {}", p.pg_num_target);
     }
+
     if p.pgp_num_target != p.pgp_num {
         s += &format!(" pgp_num_target {}", p.pgp_num_target);
     }
+
     if p.pg_num_pending != p.pg_num {
         s += &format!(" pg_num_pending {}", p.pg_num_pending);
     }
+
     s += &format!(" autoscale_mode {} last_change {}", autoscale::name(p.pg_autoscale_mode), p.last_change);
     let a = p.last_force_op_resend.0;
     let b = p.last_force_op_resend_prenautilus.0;
@@ -106,22 +115,28 @@ pub(crate) fn pool_line(id: PoolId, name: &str, p: &PgPool) -> String {
     if a + b + c != 0 {
         s += &format!(" lfor {a}/{b}/{c}");
     }
+
     if p.flags != 0 {
         s += &format!(" flags {}", pool_flag::names(p.flags));
     }
+
     if p.quota_max_bytes > 0 {
         s += &format!(" max_bytes {}", p.quota_max_bytes);
     }
+
     if p.quota_max_objects > 0 {
         s += &format!(" max_objects {}", p.quota_max_objects);
     }
+
     s += &format!(" stripe_width {}", p.stripe_width);
     if p.expected_num_objects > 0 {
         s += &format!(" expected_num_objects {}", p.expected_num_objects);
     }
+
     if p.fast_read {
         s += " fast_read 1";
     }
+
     for (k, v) in opts_json(p) {
         let v = match v {
             Value::String(s) => s,
@@ -130,17 +145,21 @@ pub(crate) fn pool_line(id: PoolId, name: &str, p: &PgPool) -> String {
         };
         s += &format!(" {k} {v}");
     }
+
     if !p.application_metadata.is_empty() {
         s +=
             &format!(" application {}", p.application_metadata.keys().cloned().collect::<Vec<_>>().join(","));
     }
+
     s.push('\n');
     for snap in p.snaps.values() {
         s += &format!("\tsnap {} '{}' {}\n", snap.snap.0, snap.name, snap.stamp);
     }
+
     if !p.removed_snaps.is_empty() {
         s += &format!("\tremoved_snaps {}\n", removed_snaps(p));
     }
+
     s
 }
 
@@ -177,19 +196,23 @@ pub(crate) fn osd_line(m: &OsdMap, o: OsdId) -> String {
         if m.is_in(o) { "in " } else { "out" },
         command::print::fmt_g(f64::from(m.weight_of(o)) / 65536.0, 6)
     );
+
     if m.primary_affinity(o) != types::osdmap::AFFINITY_MAX {
         s += &format!(
             " primary_affinity {}",
             command::print::fmt_g(f64::from(m.primary_affinity(o)) / 65536.0, 6)
         );
     }
+
     s += &format!(
         " up_from {} up_thru {} down_at {} last_clean_interval [{},{})",
         i.up_from, i.up_thru, i.down_at, i.last_clean_begin, i.last_clean_end
     );
+
     if i.lost_at.0 > 0 {
         s += &format!(" lost_at {}", i.lost_at);
     }
+
     let shown = |v: &AddrVec| if v.0.is_empty() { String::new() } else { v.to_string() };
     s += &format!(
         " {} {} {}",
@@ -197,9 +220,11 @@ pub(crate) fn osd_line(m: &OsdMap, o: OsdId) -> String {
         shown(&addr_at(&m.cluster_addrs, o)),
         state_list(m.state_of(o)).join(",")
     );
+
     if let Some(u) = m.uuid(o).filter(|u| !u.is_zero()) {
         s += &format!(" {u}");
     }
+
     s + "\n"
 }
 
@@ -224,9 +249,11 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
             })
         })
         .collect();
+
     let block = |l: &types::osdmap::Blocklist| -> Map<String, Value> {
         l.iter().map(|(a, t)| (super::blocklist::show(a), Value::from(t.to_string()))).collect()
     };
+
     let snaps = |l: &types::osdmap::PoolSnaps| -> Vec<Value> {
         l.iter()
             .map(|(p, s)| {
@@ -235,16 +262,19 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
             })
             .collect()
     };
+
     let mut sorted: Vec<&str> = names_list("").into_iter().collect();
     let flags = crate::osd::flag_names(m.flags);
     sorted.extend(names_list(&flags));
     sorted.sort_unstable();
+
     let pg_temp: Vec<Value> =
         m.pg_temp.iter().map(|(p, o)| json!({"pgid": p.to_string(), "osds": temp_list(o)})).collect();
     let primary_temp: Vec<Value> =
         m.primary_temp.iter().map(|(p, o)| json!({"pgid": p.to_string(), "osd": o.0})).collect();
     let upmap: Vec<Value> =
         m.pg_upmap.iter().map(|(p, o)| json!({"pgid": p.to_string(), "osds": temp_list(o)})).collect();
+
     let items: Vec<Value> = m
         .pg_upmap_items
         .iter()
@@ -253,6 +283,7 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
             json!({"pgid": p.to_string(), "mappings": v})
         })
         .collect();
+
     json!({
         "epoch": m.epoch.0, "fsid": m.fsid.to_string(), "created": m.created.to_string(), "modified": m.modified.to_string(),
         "last_up_change": m.last_up_change.to_string(), "last_in_change": m.last_in_change.to_string(), "flags": flags,
@@ -278,6 +309,7 @@ fn node_flags(m: &OsdMap) -> serde_json::Map<String, Value> {
     let name = |id: &i32| m.crush.shown_name(*id);
     m.crush_node_flags.iter().map(|(id, f)| (name(id), json!(types::osdmap::state::names(*f)))).collect()
 }
+
 fn class_flags(m: &OsdMap) -> serde_json::Map<String, Value> {
     let name = |id: &i32| m.crush.class_name.get(id).cloned().unwrap_or_default();
     m.device_class_flags.iter().map(|(id, f)| (name(id), json!(types::osdmap::state::names(*f)))).collect()
@@ -302,6 +334,7 @@ pub(crate) fn map_text(m: &OsdMap) -> String {
         stringify_f32(m.backfillfull_ratio),
         stringify_f32(m.nearfull_ratio)
     );
+
     s += &format!(
         "require_min_compat_client {}\nmin_compat_client {}\nrequire_osd_release {}\nstretch_mode_enabled {}\n",
         release::name(m.require_min_compat_client),
@@ -309,31 +342,40 @@ pub(crate) fn map_text(m: &OsdMap) -> String {
         release::name(m.require_osd_release),
         m.stretch.enabled
     );
+
     for (id, p) in m.pools.iter() {
         s += &pool_line(*id, m.pool_name(*id).unwrap_or(""), p);
     }
+
     s += &format!("max_osd {}\n", m.max_osd);
     for o in m.osds() {
         s += &osd_line(m, o);
     }
+
     for (p, o) in m.pg_upmap.iter() {
         s += &format!("pg_upmap {p} {}\n", command::print::osd_list(o));
     }
+
     for (p, l) in m.pg_upmap_items.iter() {
         let v: Vec<String> = l.iter().map(|(a, b)| format!("{a},{b}")).collect();
         s += &format!("pg_upmap_items {p} [{}]\n", v.join(","));
     }
+
     for (p, o) in m.pg_temp.iter() {
         s += &format!("pg_temp {p} {}\n", command::print::osd_list(o));
     }
+
     for (p, o) in m.primary_temp.iter() {
         s += &format!("primary_temp {p} {o}\n");
     }
+
     for (a, t) in m.blocklist.iter() {
         s += &format!("blocklist {} expires {t}\n", command::print::bare(a));
     }
+
     for (range, t) in m.range_blocklist.iter() {
         s += &format!("range blocklist {range} expires {t}\n");
     }
+
     s
 }

@@ -137,9 +137,11 @@ fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
     for (k, v) in [("crush-device-class", ""), ("crush-failure-domain", "host"), ("crush-root", "default")] {
         p.entry(k.into()).or_insert_with(|| v.into());
     }
+
     for (k, v) in defaults(&plugin, p) {
         p.entry((*k).into()).or_insert_with(|| (*v).into());
     }
+
     if let Some(other) =
         p.get("technique").filter(|t| plugin == "jerasure" && !JERASURE_TECHNIQUES.contains(&t.as_str()))
     {
@@ -149,6 +151,7 @@ fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
         );
         return Err((Errno::ENOENT, text));
     }
+
     let k = int(p, "k", 7)?;
     let m = int(p, "m", 3)?;
     match plugin.as_str() {
@@ -176,6 +179,7 @@ fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
             return Err((Errno::EIO, text));
         }
     }
+
     if plugin == "clay" {
         let d = int(p, "d", k + m - 1)?;
         if d < k || d > k + m - 1 {
@@ -183,12 +187,14 @@ fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
         }
         p.insert("d".into(), d.to_string());
     }
+
     if plugin == "shec" {
         let c = int(p, "c", 2)?;
         if c < 1 || m < c {
             return bad(format!("c={c} must be less than or equal to m={m}"));
         }
     }
+
     Ok(())
 }
 
@@ -201,11 +207,13 @@ fn set(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     let mut words = a.list("profile");
     let mut force = a.flag("force");
+
     // Older clients send the switch as the last word.
     if words.last().is_some_and(|w| w == "--force") {
         words.pop();
         force = true;
     }
+
     let mut p: Profile = v
         .cfg
         .settings
@@ -213,14 +221,17 @@ fn set(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         .split_whitespace()
         .filter_map(|w| w.split_once('=').map(|(k, v)| (k.to_owned(), v.to_owned())))
         .collect();
+
     let given: Profile = words
         .iter()
         .map(|w| w.split_once('=').map_or((w.clone(), String::new()), |(k, v)| (k.to_owned(), v.to_owned())))
         .collect();
+
     // A plugin of one's own begins without the default's parameters.
     if given.get("plugin").is_some_and(|g| p.get("plugin") != Some(g)) {
         p.clear();
     }
+
     p.extend(given);
     if p.keys().any(|k| k.starts_with("ruleset-")) && !force {
         return fail(
@@ -228,12 +239,14 @@ fn set(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             "property names beginning with 'ruleset-' are no longer supported; use 'crush-' instead",
         );
     }
+
     normalize(&mut p)?;
     check_stripe_unit(&p, force)?;
     if let Some(have) = osd.peek().erasure_code_profiles.get(&name) {
         if *have == p {
             return text_outs("", "");
         }
+
         if !force {
             return fail(
                 Errno::EPERM,
@@ -244,12 +257,14 @@ fn set(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
                 ),
             );
         }
+
         // OSDs read the code from the map, and would decode the pools' shards with the wrong one.
         let keeps_code = ec::Profile::parse(have).is_ok_and(|code| ec::Profile::parse(&p) == Ok(code));
         if let Some(users) = in_use(osd.peek(), &name).filter(|_| !keeps_code) {
             return fail(Errno::EBUSY, format!("{users}: its plugin, technique, k and m cannot change"));
         }
     }
+
     Arc::make_mut(&mut osd.next().erasure_code_profiles).insert(name, p);
     done("")
 }
@@ -263,6 +278,7 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if !m.erasure_code_profiles.contains_key(&name) {
         return text_outs("", format!("erasure-code-profile {name} does not exist"));
     }
+
     Arc::make_mut(&mut osd.next().erasure_code_profiles).remove(&name);
     done("")
 }

@@ -21,15 +21,18 @@ fn force_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Ans
     if !osd.peek().pg_exists(pg) {
         return fail(Errno::ENOENT, format!("pg {pg} should not exist"));
     }
+
     if !a.flag("yes_i_really_mean_it") {
         return fail(Errno::EPERM, ARE_YOU_SURE);
     }
     if osd.creating.get(&pg.to_string()).is_some() || !osd.new_creating.insert(pg) {
         return done(format!("pg {pg} already creating"));
     }
+
     // The flag holds `pg_num` still, and makes the epoch in which the PG is created.
     if let Some(pool) = osd.pool_mut(pg.pool) {
         pool.flags |= flag::CREATING;
     }
+
     done(format!("pg {pg} now creating, ok"))
 }

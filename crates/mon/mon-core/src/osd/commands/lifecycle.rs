@@ -55,6 +55,7 @@ fn parse_ids(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<Vec<OsdId>, (
     if words.iter().any(|w| matches!(w.as_str(), "any" | "all" | "*")) {
         return Ok(osd.peek().osds().collect());
     }
+
     words
         .iter()
         .map(|w| {
@@ -99,6 +100,7 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
         Some(_) => Some(osd_id(a, "id")?),
         None => None,
     };
+
     let mut secrets: BTreeMap<String, String> = BTreeMap::new();
     let input = String::from_utf8_lossy(&a.input).trim().to_owned();
     if !input.is_empty() {
@@ -111,6 +113,7 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
             }
         }
     }
+
     let key = match secrets.get("cephx_secret") {
         None => None,
         Some(s) => match CryptoKey::from_base64(s) {
@@ -118,18 +121,21 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
             Err(_) => return fail(Errno::EINVAL, "invalid cephx secret."),
         },
     };
+
     let lockbox = secrets.get("cephx_lockbox_secret").cloned();
     match (&lockbox, secrets.get("dmcrypt_key")) {
         (Some(_), None) => return fail(Errno::EINVAL, "couldn't find dm-crypt key"),
         (None, Some(_)) => return fail(Errno::EINVAL, "couldn't find lockbox secret"),
         _ => {}
     }
+
     if key.is_none() && lockbox.is_some() {
         return fail(Errno::EINVAL, "requires a cephx secret.");
     }
     let Ok(lockbox) = lockbox.as_deref().map(CryptoKey::from_base64).transpose() else {
         return fail(Errno::EINVAL, "invalid lockbox secret");
     };
+
     let m = d.osd.peek();
     let have = by_uuid(m, uuid);
     let o = match (have, requested_id) {
@@ -149,33 +155,40 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
         }
         (None, None) => OsdId(free_id(m)),
     };
+
     if o.0 >= OSDS_MAX {
         return fail(Errno::ERANGE, "too many OSDs");
     }
+
     let name = format!("osd.{o}");
     if let (Some(k), Some(e)) = (&key, d.auth.entities.get(&name))
         && !k.same_secret(&e.key)
     {
         return fail(Errno::EEXIST, format!("key for {name} exists but does not match"));
     }
+
     let lockbox_name = format!("client.osd-lockbox.{uuid}");
     let luks_name = format!("dm-crypt/osd/{uuid}/luks");
+
     // An OSD that is there already is given no key afterwards: who asks again must ask for the same.
     let unknown = |entity: &str| d.auth.entities.get(entity).is_none();
     if have.is_some() && (key.is_some() && unknown(&name) || lockbox.is_some() && unknown(&lockbox_name)) {
         return fail(Errno::EEXIST, format!("osd.{o} exists without the given secrets"));
     }
+
     // Another passphrase would lock the OSD's disks for good.
     if let (Some(given), Some(known)) = (secrets.get("dmcrypt_key"), d.keys.get(&luks_name))
         && known != given.as_bytes()
     {
         return fail(Errno::EEXIST, "dm-crypt key already exists and does not match");
     }
+
     if let (Some(k), Some(e)) = (&lockbox, d.auth.entities.get(&lockbox_name))
         && !k.same_secret(&e.key)
     {
         return fail(Errno::EEXIST, format!("key for {lockbox_name} exists but does not match"));
     }
+
     if have.is_none() {
         let m = d.osd.next();
         let reused = m.state_of(o) & state::DESTROYED != 0;
@@ -185,11 +198,13 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
             set_state(m, o, state::NEW, true);
         }
     }
+
     if let Some(k) = key {
         let caps = [("osd", "allow *"), ("mon", "allow profile osd"), ("mgr", "allow profile osd")];
         let caps = caps.iter().map(|(s, c)| ((*s).to_owned(), (*c).to_owned())).collect();
         d.auth.entities.set(name, make_entity(k, &caps));
     }
+
     if let Some(k) = lockbox {
         let caps = [("mon".to_owned(), format!("allow command \"config-key get\" with key=\"{luks_name}\""))];
         d.auth.entities.set(lockbox_name, make_entity(k, &caps.into()));
@@ -197,6 +212,7 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
             d.keys.set(luks_name, bytes::Bytes::from(secret.clone()));
         }
     }
+
     if let Some(class) = secrets.get("crush_device_class") {
         let crush = Arc::make_mut(&mut d.osd.next().crush);
         crush.name_map.entry(o.0).or_insert_with(|| format!("osd.{o}"));
@@ -204,6 +220,7 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
             return fail(Errno::EINVAL, e.to_string());
         }
     }
+
     id_out(a, o)
 }
 
@@ -223,9 +240,11 @@ fn create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         (None, Some(w)) => w,
         (None, None) => OsdId(free_id(m)),
     };
+
     if o.0 < 0 || o.0 >= OSDS_MAX {
         return fail(Errno::ERANGE, "too many OSDs");
     }
+
     add_osd(osd.next(), o, uuid);
     id_out(a, o)
 }
@@ -241,6 +260,7 @@ fn out_in(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             text += &format!("osd.{o} does not exist. ");
             continue;
         }
+
         if out == m.is_out(o) && all {
             continue;
         }
@@ -248,6 +268,7 @@ fn out_in(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             text += &format!("osd.{o} is already {}. ", if out { "out" } else { "in" });
             continue;
         }
+
         let old = m.weight_of(o);
         let back = m.xinfo(o).map_or(0, |x| x.old_weight);
         let m = osd.next();
@@ -263,6 +284,7 @@ fn out_in(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             text += &format!("marked in osd.{o}. ");
         }
     }
+
     done(text)
 }
 
@@ -283,6 +305,7 @@ fn down(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             text += &format!("marked down osd.{o}. ");
         }
     }
+
     done(text)
 }
 
@@ -299,6 +322,7 @@ fn stop(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReques
             text += &format!("stop {was}osd.{o}. ");
         }
     }
+
     done(text)
 }
 
@@ -307,10 +331,12 @@ fn remove(osd: &mut osd::Pending<'_>, o: OsdId) {
     let m = osd.next();
     set_state(m, o, u32::MAX, false);
     set_weight(m, o, 0);
+
     let slot = m.osd_primary_affinity.as_mut().map(Arc::make_mut).and_then(|v| v.get_mut(o.0 as usize));
     if let Some(x) = slot {
         *x = AFFINITY_MAX;
     }
+
     osd.metadata.remove(&o.0.to_string());
     osd.down_since.remove(&o);
     osd.failures.forget(o);
@@ -332,9 +358,11 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             removed.push(format!("osd.{o}"));
         }
     }
+
     if !removed.is_empty() {
         text = format!("{text}removed {}", removed.join(", "));
     }
+
     if busy { fail(Errno::EBUSY, text) } else { done(text) }
 }
 
@@ -346,6 +374,7 @@ fn lost(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             "are you SURE?  this might mean real, permanent data loss.  pass --yes-i-really-mean-it if you really do.",
         );
     }
+
     let m = osd.peek();
     if !m.exists(o) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
@@ -353,6 +382,7 @@ fn lost(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if m.is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not down"));
     }
+
     let at = m.info(o).map_or(types::Epoch(0), |i| i.down_at);
     Arc::make_mut(&mut osd.next().osd_info)[o.0 as usize].lost_at = at;
     done(format!("marked osd lost in epoch {at}"))
@@ -382,12 +412,14 @@ fn destroy(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReq
     if !d.osd.peek().exists(o) {
         return command::text_outs("", format!("osd.{o} does not exist"));
     }
+
     if d.osd.peek().is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not `down`."));
     }
     if d.osd.peek().state_of(o) & state::DESTROYED != 0 {
         return command::text_outs("", format!("destroyed osd.{o}"));
     }
+
     forget_keys(&mut d.osd, &mut d.auth, &mut d.keys, o);
     let m = d.osd.next();
     set_state(m, o, state::DESTROYED, true);
@@ -400,16 +432,19 @@ fn purge(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReque
     if !sure(a) {
         return fail(Errno::EPERM, ARE_YOU_SURE);
     }
+
     if !d.osd.peek().exists(o) {
         return command::text_outs("", format!("osd.{o} does not exist"));
     }
     if d.osd.peek().is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not `down`."));
     }
+
     // The bootstrap key may purge what it has just made, and nothing else.
     if a.prefix == "osd purge-new" && d.osd.peek().state_of(o) & state::NEW == 0 {
         return fail(Errno::EBUSY, format!("osd.{o} is not `new`."));
     }
+
     forget_keys(&mut d.osd, &mut d.auth, &mut d.keys, o);
     let m = d.osd.next();
     let mut crush = (*m.crush).clone();
@@ -419,6 +454,7 @@ fn purge(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReque
         }
         m.crush = Arc::new(crush);
     }
+
     remove(&mut d.osd, o);
     done(format!("purged osd.{o}"))
 }
@@ -432,6 +468,7 @@ fn reweight(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if !osd.peek().exists(o) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
+
     let raw = (w * 65536.0) as u32;
     set_weight(osd.next(), o, raw);
     done(format!("reweighted osd.{o} to {} ({raw:x})", fmt_g(w, 6)))
@@ -446,11 +483,13 @@ fn affinity(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
     if !osd.peek().exists(o) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
+
     let raw = (w * f64::from(AFFINITY_MAX)) as u32;
     let m = osd.next();
     let n = m.osd_state.len();
     let all = m.osd_primary_affinity.get_or_insert_with(|| Arc::new(vec![AFFINITY_MAX; n]));
     Arc::make_mut(all)[o.0 as usize] = raw;
+
     // Stock's stream prints its manipulators as numbers (8 and 2) around the raw value.
     done(format!("set osd.{o} primary-affinity to {} (8{raw}2)", fmt_g(w, 6)))
 }
@@ -466,6 +505,7 @@ fn flag_map(m: &mut BTreeMap<i32, u32>, id: i32, bits: u32, on: bool) {
     } else {
         *have &= !bits
     }
+
     if *have == 0 {
         m.remove(&id);
     }
@@ -490,23 +530,28 @@ fn group(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             }
         }
     }
+
     if bits == 0 {
         return fail(Errno::EINVAL, "must specify flag(s) {noup,nodwon,noin,noout} to set/unset");
     }
+
     let who = a.list(if grouped { "who" } else { "ids" });
     if who.is_empty() {
         return fail(Errno::EINVAL, "must specify at least one or more targets to set/unset");
     }
+
     let mut osds = Vec::new();
     let mut nodes = Vec::new();
     let mut classes = Vec::new();
     let mut text = String::new();
     let m = osd.peek();
+
     for w in &who {
         if matches!(w.as_str(), "any" | "all" | "*") {
             osds = m.osds().collect();
             break;
         }
+
         if let Some(o) =
             w.strip_prefix("osd.").unwrap_or(w).parse::<i32>().ok().filter(|o| (0..OSDS_MAX).contains(o))
         {
@@ -519,9 +564,11 @@ fn group(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             text += &format!("unable to parse osd id or crush node or device class: \"{w}\". ");
         }
     }
+
     if osds.is_empty() && nodes.is_empty() && classes.is_empty() {
         return fail(Errno::EINVAL, text);
     }
+
     osds.iter().filter(|o| !m.exists(**o)).for_each(|o| text += &format!("osd.{o} does not exist. "));
     osds.retain(|o| m.exists(*o));
     let m = osd.next();
@@ -529,9 +576,11 @@ fn group(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if !nodes.is_empty() {
         nodes.iter().for_each(|id| flag_map(Arc::make_mut(&mut m.crush_node_flags), *id, bits, on));
     }
+
     if !classes.is_empty() {
         classes.iter().for_each(|id| flag_map(Arc::make_mut(&mut m.device_class_flags), *id, bits, on));
     }
+
     done(text)
 }
 
@@ -547,12 +596,15 @@ fn reweightn(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             Value::String(s) => s.parse().ok(),
             _ => None,
         };
+
         let w = w.and_then(|w| u32::try_from(w).ok()).ok_or_else(bad)?;
         if !osd.peek().exists(o) {
             return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
         }
+
         list.push((o, w));
     }
+
     list.iter().for_each(|(o, w)| set_weight(osd.next(), *o, *w));
     let mut text = String::from("reweighted ");
     text += &list

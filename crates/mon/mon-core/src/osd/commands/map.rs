@@ -76,6 +76,7 @@ fn info(v: &View, a: &CommandRequest) -> Answer {
         }
         return render(a, &osd_json(m, o), || osd_line(m, o));
     }
+
     let out: Vec<Value> = m.osds().map(|o| osd_json(m, o)).collect();
     render(a, &Value::Array(out), || m.osds().map(|o| osd_line(m, o)).collect())
 }
@@ -107,6 +108,7 @@ fn setmaxosd(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
     if n < 0 {
         return fail(Errno::EINVAL, "");
     }
+
     if n > v.cfg.settings.num("mon_max_osd") as i64 {
         return fail(
             Errno::ERANGE,
@@ -116,6 +118,7 @@ fn setmaxosd(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             ),
         );
     }
+
     let n = n as i32;
     if let Some(o) = osd.peek().osds().find(|o| o.0 >= n) {
         return fail(
@@ -123,6 +126,7 @@ fn setmaxosd(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             format!("cannot shrink max_osd to {n} because osd.{o} (and possibly others) still in use"),
         );
     }
+
     osd.next().set_max_osd(n);
     done(format!("set new max_osd = {n}"))
 }
@@ -158,6 +162,7 @@ fn metadata(v: &View, a: &CommandRequest) -> Answer {
         out.extend(metadata.filter(|(k, _)| *k != "id").map(|(k, x)| (k.clone(), x.clone().into())));
         out
     };
+
     if a.has("id") {
         let o = osd_id(a, "id")?;
         if !v.osd.map.exists(o) {
@@ -165,6 +170,7 @@ fn metadata(v: &View, a: &CommandRequest) -> Answer {
         }
         return as_json(a, &Value::Object(one(o)));
     }
+
     let all: Vec<Value> = v.osd.map.osds().map(|o| Value::Object(one(o))).collect();
     as_json(a, &Value::Array(all))
 }
@@ -182,6 +188,7 @@ fn find(v: &View, a: &CommandRequest) -> Answer {
     if !m.exists(o) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
+
     let mut out = json!({"osd": o.0, "addrs": addrvec(m.addrs(o).unwrap_or(&Default::default())), "osd_fsid": m.uuid(o).unwrap_or_default().to_string()});
     for (key, from) in [
         ("host", "hostname"),
@@ -193,6 +200,7 @@ fn find(v: &View, a: &CommandRequest) -> Answer {
             out[key] = x.into();
         }
     }
+
     out["crush_location"] = json!(m.crush.location(o.0));
     as_json(a, &out)
 }
@@ -207,14 +215,17 @@ fn map(v: &View, a: &CommandRequest) -> Answer {
     };
     let mut loc = ObjectLocator::pool(id);
     loc.nspace = nspace.clone().into();
+
     let (Some(raw), Some(pg)) =
         (m.object_to_raw_pg(&loc, object.as_bytes()), m.object_to_pg(&loc, object.as_bytes()))
     else {
         return fail(Errno::ENOENT, format!("pool {pool} does not exist"));
     };
+
     let w = m.pg_to_up_acting_osds(pg).unwrap_or_default();
     let nums = |l: &[OsdId]| -> Vec<i32> { l.iter().map(|o| o.0).collect() };
     let full = if nspace.is_empty() { object.clone() } else { format!("{nspace}/{object}") };
+
     let p = |o: Option<OsdId>| o.map_or(-1, |o| o.0);
     let up = p(w.up_primary);
     let acting = p(w.acting_primary);
@@ -222,6 +233,7 @@ fn map(v: &View, a: &CommandRequest) -> Answer {
         "epoch": m.epoch.0, "pool": pool, "pool_id": id.0, "objname": full, "raw_pgid": raw.to_string(), "pgid": pg.to_string(),
         "up": nums(&w.up), "up_primary": up, "acting": nums(&w.acting), "acting_primary": acting,
     });
+
     let list = mgr_core::shards::osd_list;
     render(a, &out, || {
         format!(
@@ -243,6 +255,7 @@ fn pg_map(v: &View, a: &CommandRequest) -> Answer {
     let Some(pg) = m.raw_pg_to_pg(raw).filter(|p| m.pg_exists(*p)) else {
         return fail(Errno::ENOENT, format!("pg '{raw}' does not exist"));
     };
+
     let w = m.pg_to_up_acting_osds(pg).unwrap_or_default();
     let nums = |l: &[OsdId]| -> Vec<i32> { l.iter().map(|o| o.0).collect() };
     let up = osd_list(&w.up);
@@ -267,9 +280,11 @@ fn utilization(v: &View, a: &CommandRequest) -> Answer {
             }
         }
     }
+
     let n = by.len().max(1) as f64;
     let avg = total as f64 / n;
     let dev = (by.values().map(|x| (*x as f64 - avg).powi(2)).sum::<f64>() / n).sqrt();
+
     let expected = (avg * (1.0 - 1.0 / n)).sqrt();
     let min = by.iter().min_by_key(|(o, x)| (**x, **o)).map(|(o, x)| (o.0, *x)).unwrap_or((-1, 0));
     let max = by.iter().max_by_key(|(o, x)| (**x, -o.0)).map(|(o, x)| (o.0, *x)).unwrap_or((-1, 0));
@@ -277,6 +292,7 @@ fn utilization(v: &View, a: &CommandRequest) -> Answer {
         "avg_pgs": avg as u64, "std_dev": dev, "expected_baseline_std_dev": expected, "min_osd": min.0, "min_osd_pgs": min.1,
         "max_osd": max.0, "max_osd_pgs": max.1,
     });
+
     let over = |x: u64| if avg > 0.0 { fmt_g(x as f64 / avg, 6) } else { "0".into() };
     render(a, &out, || {
         format!(
@@ -301,12 +317,14 @@ fn numa(v: &View, a: &CommandRequest) -> Answer {
     for (h, al) in [("OSD", r), ("HOST", l), ("NETWORK", r), ("STORAGE", r), ("AFFINITY", r), ("CPUS", l)] {
         t.define(h, l, al);
     }
+
     let mut out = Vec::new();
     for o in v.osd.map.osds() {
         let host = v.osd.meta(o, "hostname").unwrap_or("").to_owned();
         out.push(json!({"osd": o.0, "host": host}));
         t.row([o.to_string(), host, "-".into(), "-".into(), "-".into(), "-".into()]);
     }
+
     render(a, &Value::Array(out), || t.to_string())
 }
 
@@ -339,6 +357,7 @@ fn set_flags(osd: &mut osd::Pending<'_>, bits: u32, on: bool) -> Answer {
     } else {
         m.flags &= !bits
     }
+
     done(format!("{} is {}", flag::names(bits), if on { "set" } else { "unset" }))
 }
 
@@ -346,13 +365,16 @@ fn set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let bits = flag_bits(&need(a, "key")?, true)?;
     set_flags(osd, bits, true)
 }
+
 fn unset(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let bits = flag_bits(&need(a, "key")?, false)?;
     set_flags(osd, bits, false)
 }
+
 fn pause(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     set_flags(osd, flag::PAUSERD | flag::PAUSEWR, true)
 }
+
 fn unpause(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     set_flags(osd, flag::PAUSERD | flag::PAUSEWR, false)
 }
@@ -362,12 +384,14 @@ fn set_ratio(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
     if !(0.0..=100.0).contains(&r) {
         return fail(Errno::EINVAL, "bad or missing field 'ratio'");
     }
+
     let m = osd.next();
     match a.prefix.as_str() {
         "osd set-full-ratio" => m.full_ratio = r as f32,
         "osd set-nearfull-ratio" => m.nearfull_ratio = r as f32,
         _ => m.backfillfull_ratio = r as f32,
     }
+
     done(format!("{} {}", a.prefix, fmt_g(r, 6)))
 }
 
@@ -376,6 +400,7 @@ fn set_compat(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
     let Some(r) = release::parse(&out) else {
         return fail(Errno::EINVAL, format!("version {out} is not recognized"));
     };
+
     let used = crate::osd::commands::dump::min_compat(osd.peek());
     if release::parse(used).is_some_and(|u| r < u) {
         return fail(
@@ -385,6 +410,7 @@ fn set_compat(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
             ),
         );
     }
+
     osd.next().require_min_compat_client = r;
     done(format!("set require_min_compat_client to {out}"))
 }
@@ -399,6 +425,7 @@ fn require_release(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> 
     let Some(r) = release::parse(&out) else {
         return fail(Errno::EINVAL, format!("unrecognized release {out}"));
     };
+
     let have = osd.peek().require_osd_release;
     if r == have {
         return text_outs("", "");
@@ -406,6 +433,7 @@ fn require_release(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> 
     if r < have {
         return fail(Errno::EPERM, "not supported for this release yet");
     }
+
     fail(Errno::EPERM, format!("not all up OSDs have CEPH_FEATURE_SERVER_{} feature", out.to_uppercase()))
 }
 

@@ -67,6 +67,7 @@ pub(crate) fn prepare_new_pool(
     let mode = autoscale_mode(v, &v.cfg.settings.text("osd_pool_default_pg_autoscale_mode"));
     let m = osd.next();
     m.pool_max += 1;
+
     let id = PoolId(m.pool_max.into());
     let mut p = PgPool {
         kind: redundancy.kind(),
@@ -85,9 +86,11 @@ pub(crate) fn prepare_new_pool(
         pg_autoscale_mode: mode.unwrap_or(autoscale::OFF),
         ..PgPool::default()
     };
+
     if let Redundancy::Erasure { profile, stripe_width, .. } = redundancy {
         (p.erasure_code_profile, p.stripe_width) = (profile, stripe_width);
     }
+
     Arc::make_mut(&mut m.pools).insert(id, Arc::new(p));
     Arc::make_mut(&mut m.pool_names).insert(id, name.to_owned());
     osd.create_pgs(id, pg_num);
@@ -102,22 +105,26 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         }
         return text_outs("", format!("pool '{name}' already exists"));
     }
+
     if name.is_empty() {
         return fail(Errno::EINVAL, "(22) Invalid argument");
     }
     if name.chars().any(char::is_control) {
         return fail(Errno::EINVAL, format!("pool name '{name}' is not valid"));
     }
+
     let kind = a.str("pool_type").unwrap_or_else(|| v.cfg.settings.text("osd_pool_default_type"));
     let redundancy = match kind.as_str() {
         "replicated" | "" => replicas(v, a)?,
         "erasure" => pool_erasure::redundancy(v, osd.peek(), a)?,
         _ => return fail(Errno::EINVAL, format!("unknown pool type '{kind}'")),
     };
+
     let pg_num = match a.int("pg_num").unwrap_or(0) {
         0 => v.cfg.settings.num("osd_pool_default_pg_num") as i64,
         n => n,
     };
+
     let max = v.cfg.settings.num("mon_max_pool_pg_num") as i64;
     if !(1..=max.max(1)).contains(&pg_num) {
         return fail(
@@ -127,6 +134,7 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             ),
         );
     }
+
     if let Some(pgp) = a.int("pgp_num")
         && pgp > pg_num
     {
@@ -137,6 +145,7 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             ),
         );
     }
+
     // `osd pool create NAME replicated RULE` has its rule in the place of a profile.
     let misplaced = || a.str("erasure_code_profile").filter(|_| redundancy.kind() == PoolType::Replicated);
     let rule_id = |name: String| {
@@ -145,16 +154,19 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     };
     let named_rule = a.str("rule").or_else(misplaced).filter(|r| !r.is_empty()).map(rule_id).transpose()?;
     check_pgs_per_osd(v, osd, None, pg_num as u32, redundancy.size())?;
+
     let mode = a.str("autoscale_mode").map(|name| autoscale_mode(v, &name)).transpose()?;
     if a.flag("bulk") {
         require_resizing(v, "the flag bulk")?;
     }
+
     let rule = match (named_rule, &redundancy) {
         (Some(rule), _) => rule,
         (None, Redundancy::Replicated(_)) => default_rule(v, &osd.peek().crush)?,
         (None, Redundancy::Erasure { profile, .. }) => pool_erasure::implicit_rule(osd, &name, profile)?,
     };
     check_rule(&osd.peek().crush, rule, redundancy.kind(), redundancy.size())?;
+
     let id = prepare_new_pool(v, osd, &name, pg_num as u32, rule as u8, redundancy);
     if let Some(p) = osd.pool_mut(id) {
         p.pg_autoscale_mode = mode.unwrap_or(p.pg_autoscale_mode);
@@ -165,6 +177,7 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             (p.pgp_num, p.pgp_num_target) = (pgp_num as u32, pgp_num as u32);
         }
     }
+
     for (key, value) in [
         ("pg_num_min", a.int("pg_num_min").filter(|n| *n > 0).map(PoolOpt::Int)),
         ("pg_num_max", a.int("pg_num_max").filter(|n| *n > 0).map(PoolOpt::Int)),
@@ -177,6 +190,7 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             p.opts.0.insert(at, v);
         }
     }
+
     done(format!(
         "pool '{name}' created{}",
         pool_erasure::placement_warning(osd.peek(), id).unwrap_or_default()
@@ -188,11 +202,13 @@ fn replicas(v: &View, a: &CommandRequest) -> Result<Redundancy, (Errno, String)>
     if a.int("size").is_some_and(|size| size > 10) {
         return Err((Errno::EINVAL, "pool size must be between 1 and 10".to_owned()));
     }
+
     let size = a.int("size").filter(|s| *s > 0).unwrap_or(default_size).clamp(1, 10) as u8;
     // A default of 1 is the operator's own choice.
     if size == 1 && default_size != 1 && !v.cfg.settings.flag("mon_allow_pool_size_one") {
         return Err((Errno::EPERM, "configuring pool size as 1 is disabled by default.".to_owned()));
     }
+
     Ok(Redundancy::Replicated(size))
 }
 
@@ -213,6 +229,7 @@ pub(crate) fn deletable(v: &View, osd: &osd::Pending<'_>, id: PoolId) -> Result<
     if osd.peek().pool(id).is_some_and(|p| p.has_flag(flag::NODELETE)) {
         return Err("pool deletion is disabled; you must unset nodelete flag for the pool first".into());
     }
+
     Ok(())
 }
 
@@ -221,6 +238,7 @@ pub(crate) fn prepare_remove_pool(osd: &mut osd::Pending<'_>, id: PoolId) {
     let m = osd.next();
     Arc::make_mut(&mut m.pools).remove(&id);
     Arc::make_mut(&mut m.pool_names).remove(&id);
+
     let upmaps: Vec<_> = m.pg_upmap_items.keys().filter(|p| p.pool == id).copied().collect();
     if !upmaps.is_empty() {
         upmaps.iter().for_each(|p| drop(Arc::make_mut(&mut m.pg_upmap_items).remove(p)));
@@ -232,6 +250,7 @@ fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequ
     let Some(id) = d.osd.peek().pool_by_name(&name) else {
         return text_outs("", format!("pool '{name}' does not exist"));
     };
+
     let sure = a.flag("yes_i_really_really_mean_it") || a.flag("yes_i_really_really_mean_it_not_faking");
     if a.str("pool2").as_deref() != Some(&name) || !sure {
         return fail(
@@ -242,6 +261,7 @@ fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequ
             ),
         );
     }
+
     if d.mds.peek().pool_in_use(id.0) {
         return fail(Errno::EBUSY, format!("pool '{name}' is in use by CephFS"));
     }
@@ -251,6 +271,7 @@ fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequ
     if let Err(t) = deletable(v, &d.osd, id) {
         return fail(Errno::EPERM, t);
     }
+
     prepare_remove_pool(&mut d.osd, id);
     d.keys.remove(&mgr_core::autoscaler::unconfirmed_key(id));
     done(format!("pool '{name}' removed"))
@@ -282,6 +303,7 @@ fn ls(v: &View, a: &CommandRequest) -> Answer {
             m.pools.iter().map(|(id, p)| pool_line(*id, name(*id), p)).collect::<String>() + "\n"
         });
     }
+
     let names: Vec<&str> = m.pools.keys().map(|id| name(*id)).collect();
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
@@ -303,6 +325,7 @@ fn mksnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if p.snaps.values().any(|s| s.name == snap) {
         return text_outs("", format!("pool {pool} snap {snap} already exists"));
     }
+
     prepare_mksnap(v, osd, id, &snap);
     done(format!("created pool {pool} snap {snap}"))
 }
@@ -327,6 +350,7 @@ pub(crate) fn prepare_rmsnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, s
         p.snap_seq = SnapId(p.snap_seq.0 + 1);
         p.snap_epoch = epoch;
     }
+
     Arc::make_mut(&mut osd.next().new_removed_snaps).entry(id).or_default().insert(snap.0);
 }
 
@@ -337,6 +361,7 @@ fn rmsnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if p.is_unmanaged_snaps_mode() {
         return fail(Errno::EINVAL, format!("pool {pool} is in unmanaged snaps mode"));
     }
+
     let Some(s) = p.snaps.values().find(|s| s.name == snap).map(|s| s.snap) else {
         return text_outs("", format!("pool {pool} snap {snap} does not exist"));
     };
@@ -353,6 +378,7 @@ fn get_quota(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     let Some(id) = v.osd.map.pool_by_name(&n) else {
         return fail(Errno::ENOENT, format!("unrecognized pool '{n}'"));
     };
+
     let p = v.osd.map.pool(id).cloned().unwrap_or_default();
     let s = volatile.manager.pgmap.pool_sum(id);
     let out = json!({
@@ -383,6 +409,7 @@ fn set_quota(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             return fail(Errno::EINVAL, format!("error parsing value '{val}': {e}"));
         }
     };
+
     let Some(p) = osd.pool_mut(id) else { return fail(Errno::ENOENT, "") };
     match field.as_str() {
         "max_objects" => p.quota_max_objects = n,
@@ -392,6 +419,7 @@ fn set_quota(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
             return fail(Errno::EINVAL, text);
         }
     }
+
     done(format!("set-quota {field} = {n} for pool {pool}"))
 }
 
@@ -409,9 +437,11 @@ fn app_enable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
     if app.is_empty() {
         return fail(Errno::EINVAL, "application name must be provided");
     }
+
     if p.is_tier() {
         return fail(Errno::EINVAL, "application must be enabled on base tier");
     }
+
     if !p.application_metadata.contains_key(&app) {
         if !p.application_metadata.is_empty() && !sure {
             let t = format!(
@@ -419,6 +449,7 @@ fn app_enable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
             );
             return fail(Errno::EPERM, t);
         }
+
         if p.application_metadata.len() >= APPS_MAX {
             return fail(
                 Errno::EINVAL,
@@ -428,10 +459,12 @@ fn app_enable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
         if app.len() > APP_MAX {
             return fail(Errno::EINVAL, format!("application name '{app}' too long; max length {APP_MAX}"));
         }
+
         if let Some(p) = osd.pool_mut(id) {
             p.application_metadata.insert(app.clone(), Default::default());
         }
     }
+
     done(format!("enabled application '{app}' on pool '{pool}'"))
 }
 
@@ -449,12 +482,15 @@ fn app_disable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
              --yes-i-really-mean-it to proceed anyway",
         );
     }
+
     if !enabled(osd, id, &app) {
         return text_outs("", format!("application '{app}' is not enabled on pool '{pool}'"));
     }
+
     if let Some(p) = osd.pool_mut(id) {
         p.application_metadata.remove(&app);
     }
+
     done(format!("disable application '{app}' on pool '{pool}'"))
 }
 
@@ -466,9 +502,11 @@ fn app_set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if !enabled(osd, id, &app) {
         return fail(Errno::ENOENT, format!("application '{app}' is not enabled on pool '{pool}'"));
     }
+
     if key.is_empty() || key.len() > APP_MAX || value.len() > APP_MAX {
         return fail(Errno::EINVAL, format!("key or value is too long; max length {APP_MAX}"));
     }
+
     let keys = osd.peek().pool(id).and_then(|p| p.application_metadata.get(&app)).map_or(0, |m| m.len());
     if keys >= KEYS_MAX {
         return fail(
@@ -476,9 +514,11 @@ fn app_set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             format!("too many keys set for application '{app}' on pool '{pool}'; max {KEYS_MAX}"),
         );
     }
+
     if let Some(m) = osd.pool_mut(id).and_then(|p| p.application_metadata.get_mut(&app)) {
         m.insert(key.clone(), value.clone());
     }
+
     done(format!("set application '{app}' key '{key}' to '{value}' on pool '{pool}'"))
 }
 
@@ -489,14 +529,17 @@ fn app_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if !enabled(osd, id, &app) {
         return fail(Errno::ENOENT, format!("application '{app}' is not enabled on pool '{pool}'"));
     }
+
     let apps = osd.peek().pool(id).map(|p| &p.application_metadata);
     if apps.and_then(|m| m.get(&app)).is_none_or(|m| !m.contains_key(&key)) {
         let text = format!("application '{app}' on pool '{pool}' does not have key '{key}'");
         return text_outs("", text);
     }
+
     if let Some(m) = osd.pool_mut(id).and_then(|p| p.application_metadata.get_mut(&app)) {
         m.remove(&key);
     }
+
     done(format!("removed application '{app}' key '{key}' on pool '{pool}'"))
 }
 
@@ -513,10 +556,12 @@ fn app_get(v: &View, a: &CommandRequest) -> Answer {
     let Some(p) = m.pool_by_name(&n).and_then(|id| m.pool(id)) else {
         return fail(Errno::ENOENT, format!("unrecognized pool '{n}'"));
     };
+
     let Some(app) = a.str("app") else { return as_json(a, &json!(p.application_metadata)) };
     let Some(keys) = p.application_metadata.get(&app) else {
         return fail(Errno::ENOENT, format!("pool '{n}' has no application '{app}'"));
     };
+
     match a.str("key") {
         None => as_json(a, &json!(keys)),
         Some(k) => match keys.get(&k) {

@@ -28,10 +28,12 @@ pub(super) fn redundancy(v: &View, map: &OsdMap, a: &CommandRequest) -> Checked<
         );
         return Err((Errno::EOPNOTSUPP, text));
     }
+
     let name = a.str("erasure_code_profile").filter(|name| !name.is_empty()).unwrap_or("default".into());
     let profile = profile_named(map, &name)?;
     let refused = |why: String| (Errno::EOPNOTSUPP, format!("erasure code profile {name}: {why}"));
     let code = ec::Profile::parse(profile).map_err(|e| refused(e.to_string()))?;
+
     let default_unit = v.cfg.settings.num("osd_pool_erasure_code_stripe_unit") as u64;
     let chunk = chunk_size(profile, stripe_unit(profile)?.unwrap_or(default_unit));
     if !(1..=CHUNK_MAX).contains(&chunk) {
@@ -39,6 +41,7 @@ pub(super) fn redundancy(v: &View, map: &OsdMap, a: &CommandRequest) -> Checked<
             "a stripe unit of {chunk} bytes is not supported: at most 4 MiB, not 0"
         )));
     }
+
     // A profile has at most 127 shards.
     let k = code.k as u8;
     let m = code.m as u8;
@@ -62,6 +65,7 @@ pub(super) fn placement_warning(map: &OsdMap, id: PoolId) -> Option<String> {
     let placed = |seed| shards::present(&map.pg_to_raw_osds(PgId { pool: id, seed })).count();
     let fewest = (0..pool.pg_num.min(SAMPLED_PGS)).map(placed).min().filter(|n| *n < pool.size.into())?;
     let domain = upmaps::reach(map, id).and_then(|reach| map.crush.type_name(reach.domain)).unwrap_or("osd");
+
     let outcome = match fewest < pool.min_size.into() {
         true => "serves no I/O",
         false => "has less redundancy than its profile",

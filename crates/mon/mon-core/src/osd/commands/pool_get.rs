@@ -54,6 +54,7 @@ fn value(v: &View, p: &PgPool, var: &str) -> Option<Value> {
     if let Some(f) = flag_of(var) {
         return Some(p.has_flag(f).into());
     }
+
     Some(match var {
         "size" => p.size.into(),
         "min_size" => p.min_size.into(),
@@ -115,6 +116,7 @@ pub(crate) fn get(v: &View, a: &CommandRequest) -> Answer {
     let Some(id) = v.osd.map.pool_by_name(&n) else {
         return fail(Errno::ENOENT, format!("unrecognized pool '{n}'"));
     };
+
     let p = v.osd.map.pool(id).cloned().unwrap_or_default();
     let vars: Vec<&str> = if var == "all" {
         let set = opt::NAMES
@@ -130,14 +132,17 @@ pub(crate) fn get(v: &View, a: &CommandRequest) -> Answer {
         if ERASURE.contains(&var.as_str()) && !p.is_erasure() {
             return fail(Errno::EACCES, format!("pool '{n}' is not a erasure pool: variable not applicable"));
         }
+
         if value(v, &p, &var).is_none() {
             return match opt_of(&var) {
                 Some(_) => fail(Errno::ENOENT, format!("option '{var}' is not set on pool '{n}'")),
                 None => fail(Errno::EINVAL, format!("pool '{n}': invalid variable: '{var}'")),
             };
         }
+
         vec![var.as_str()]
     };
+
     let list: Vec<(&str, Value)> =
         vars.iter().filter_map(|name| value(v, &p, name).map(|x| (*name, x))).collect();
     if a.format() == Format::Plain {
@@ -145,6 +150,7 @@ pub(crate) fn get(v: &View, a: &CommandRequest) -> Answer {
             list.iter().map(|(k, v)| format!("{k}: {}\n", shown(k, v))).collect::<String>(),
         );
     }
+
     let mut m = Map::new();
     m.insert("pool".into(), n.into());
     m.insert("pool_id".into(), id.0.into());

@@ -16,6 +16,7 @@ pub(super) fn require_resizing(v: &View, what: &str) -> Checked<()> {
     if v.can_resize() {
         return Ok(());
     }
+
     let text = format!(
         "{what} needs format level {}: finalize the upgrade first, with `ceph format-level finalize`",
         StorageLevel::V2
@@ -46,6 +47,7 @@ pub(super) fn check_pgs_per_osd(
         );
         return Err((Errno::ERANGE, text));
     }
+
     Ok(())
 }
 
@@ -64,6 +66,7 @@ pub(super) fn set(
             format!("pool {name} change is disabled; you must unset nopgchange flag for the pool first");
         return Err((Errno::EPERM, text));
     }
+
     let mut next = pool.clone();
     match var {
         "pg_num" => set_target(v, osd, id, &mut next, pg_num_in_range(v, n)?)?,
@@ -74,12 +77,14 @@ pub(super) fn set(
             next.pgp_num = pgp_num_in_range(n, "pg_num_pending", pool.pg_num_pending)?;
         }
     }
+
     if next != *pool {
         require_resizing(v, &format!("changing {var}"))?;
         if let Some(p) = osd.pool_mut(id) {
             *p = PgPool { last_change: p.last_change, ..next };
         }
     }
+
     Ok(())
 }
 
@@ -106,9 +111,11 @@ fn set_target(v: &View, osd: &osd::Pending<'_>, id: PoolId, pool: &mut PgPool, n
     if n == pool.pg_num_target {
         return Ok(());
     }
+
     if n > pool.pg_num_target {
         check_pgs_per_osd(v, osd, Some(id), n, pool.size)?;
     }
+
     let bound = |key| match pool.opts.0.get(&key) {
         Some(PoolOpt::Int(bound)) if *bound > 0 => Some(*bound),
         _ => None,
@@ -116,10 +123,12 @@ fn set_target(v: &View, osd: &osd::Pending<'_>, id: PoolId, pool: &mut PgPool, n
     if let Some(min) = bound(opt::PG_NUM_MIN).filter(|min| i64::from(n) < *min) {
         return Err((Errno::EINVAL, format!("specified pg_num {n} < pg_num_min {min}")));
     }
+
     if let Some(max) = bound(opt::PG_NUM_MAX).filter(|max| i64::from(n) > *max) {
         // (The sign is stock's.)
         return Err((Errno::EINVAL, format!("specified pg_num {n} < pg_num_max {max}")));
     }
+
     // A `pgp_num` that the operator set apart stays his, as far as it can.
     if pool.pgp_num_target == pool.pg_num_target || pool.pgp_num_target > n {
         pool.pgp_num_target = n;
@@ -139,6 +148,7 @@ fn set_actual(v: &View, osd: &osd::Pending<'_>, id: PoolId, pool: &mut PgPool, n
     if n < pool.pgp_num {
         return Err((Errno::EINVAL, format!("specified pg_num {n} < pgp_num {}", pool.pgp_num)));
     }
+
     if n < pool.pg_num - 1 {
         let text = format!(
             "specified pg_num {n} < pg_num ({}) - 1; only single pg decrease is currently supported",
@@ -146,18 +156,21 @@ fn set_actual(v: &View, osd: &osd::Pending<'_>, id: PoolId, pool: &mut PgPool, n
         );
         return Err((Errno::EINVAL, text));
     }
+
     // OSDs see each step in a map of its own: a split, a merge's announcement, its end.
     let is_as_committed =
         v.osd.map.pool(id).is_some_and(|p| (p.pg_num, p.pending_merge()) == (pool.pg_num, None));
     if !is_as_committed || pool.pending_merge().is_some() {
         return Err((Errno::EBUSY, "cannot adjust pg_num while a split or merge is pending".to_owned()));
     }
+
     // Old clients do not know that a split, or the announcement of a merge, begins an interval.
     let epoch = v.osd.map.epoch.next();
     pool.last_force_op_resend_preluminous = epoch;
     if n < pool.pg_num {
         pool.last_force_op_resend_prenautilus = epoch;
     }
+
     pool.pg_num = pool.pg_num.max(n);
     pool.pg_num_pending = n;
     Ok(())

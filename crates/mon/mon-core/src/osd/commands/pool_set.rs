@@ -62,6 +62,7 @@ fn check_text(var: &str, val: &str) -> Result<(), (Errno, String)> {
         }
         _ => return Ok(()),
     };
+
     match val == "unset" || known.contains(&val) {
         true => Ok(()),
         false => Err((Errno::EINVAL, format!("unrecognized {what} '{val}'"))),
@@ -106,6 +107,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
         Some(why) => format!("set pool {id} {var} to {value}, but loligo's OSDs ignore it: {why}"),
         None => format!("set pool {id} {var} to {value}"),
     };
+
     if let Some(f) = flag_of(&var).or((var == "eio").then_some(flag::EIO)) {
         let on = switch(&val)?;
         if f == flag::HASHPSPOOL && !a.flag("yes_i_really_mean_it") && on != have.has_flag(f) {
@@ -115,14 +117,17 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                  --yes-i-really-mean-it if you really do.",
             );
         }
+
         if f == flag::BULK && on {
             require_resizing(v, "the flag bulk")?;
         }
+
         if let Some(p) = osd.pool_mut(id) {
             if on { p.flags |= f } else { p.flags &= !f }
         }
         return done(ok(&val));
     }
+
     match var.as_str() {
         "size" => {
             let n = int(&val)?;
@@ -132,16 +137,19 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                     "pool size change is disabled; you must unset nosizechange flag for the pool first",
                 );
             }
+
             if have.is_erasure() {
                 return fail(Errno::EOPNOTSUPP, "can not change the size of an erasure-coded pool");
             }
             if !(1..=10).contains(&n) {
                 return fail(Errno::EINVAL, "pool size must be between 1 and 10");
             }
+
             if n == 1 {
                 if !v.cfg.settings.flag("mon_allow_pool_size_one") {
                     return fail(Errno::EPERM, "configuring pool size as 1 is disabled by default.");
                 }
+
                 if !a.flag("yes_i_really_mean_it") {
                     return fail(
                         Errno::EPERM,
@@ -150,6 +158,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                     );
                 }
             }
+
             if let Some(p) = osd.pool_mut(id) {
                 p.size = n as u8;
                 p.min_size = if p.min_size > p.size { p.size } else { p.min_size };
@@ -166,6 +175,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                     "pool min size change is disabled; you must unset nosizechange flag for the pool first",
                 );
             }
+
             let least = shards::data_shards(osd.peek(), &have);
             if n < least.into() || n > have.size.into() {
                 return fail(
@@ -173,6 +183,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                     format!("pool min_size must be between {least} and size, which is set to {}", have.size),
                 );
             }
+
             if let Some(p) = osd.pool_mut(id) {
                 p.min_size = n as u8;
             }
@@ -192,6 +203,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
             else {
                 return fail(Errno::ENOENT, format!("crush rule {val} does not exist"));
             };
+
             check_rule(c, r, have.kind, have.size)?;
             if let Some(p) = osd.pool_mut(id) {
                 p.crush_rule = r as u8;
@@ -237,6 +249,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
             let Some(key) = opt_of(&var) else {
                 return fail(Errno::EINVAL, format!("unrecognized variable '{var}'"));
             };
+
             let unset = val == "unset" || (val == "0" && !TEXT_OPTS.contains(&var.as_str()));
             let json_ = if TEXT_OPTS.contains(&var.as_str()) {
                 check_text(&var, &val)?;
@@ -261,6 +274,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
             } else {
                 PoolOpt::Int(int(&val)?)
             };
+
             let bad = |t: &str| fail(Errno::EINVAL, t.to_owned());
             match (var.as_str(), &json_) {
                 ("recovery_priority", PoolOpt::Int(n)) if !(-10..=10).contains(n) => {
@@ -285,6 +299,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                 (_, PoolOpt::Double(f)) if *f < 0.0 => return bad(&format!("{var} cannot be negative")),
                 _ => {}
             }
+
             if let Some(p) = osd.pool_mut(id) {
                 if unset {
                     p.opts.0.remove(&key);
@@ -292,10 +307,12 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                     p.opts.0.insert(key, json_);
                 }
             }
+
             if val == "unset" {
                 return done(format!("unset pool {id} {var}"));
             }
         }
     }
+
     done(ok(&val))
 }

@@ -31,6 +31,7 @@ fn pools(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<(Pool, Pool), (Er
     let Some(tier) = m.pool_by_name(&tier_name) else {
         return Err((Errno::ENOENT, format!("unrecognized pool '{tier_name}'")));
     };
+
     let get = |id| m.pool(id).cloned().unwrap_or_default();
     Ok(((base, base_name, get(base)), (tier, tier_name, get(tier))))
 }
@@ -47,6 +48,7 @@ fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         // (Stock 16.2.15 makes a pool its own tier.)
         return fail(Errno::EINVAL, format!("pool '{tier_name}' cannot be a tier of itself"));
     }
+
     if t.tier_of == base.0 {
         return done(yes);
     }
@@ -54,10 +56,12 @@ fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         let of = name_of(&d.osd, b.tier_of);
         return fail(Errno::EINVAL, format!("pool '{base_name}' is already a tier of '{of}', {many}"));
     }
+
     if t.has_tiers() {
         let own: String = t.tiers.iter().map(|i| format!("'{}',", name_of(&d.osd, *i as i64))).collect();
         return fail(Errno::EINVAL, format!("pool '{tier_name}' has following tier(s) already:{own} {many}"));
     }
+
     if t.is_tier() {
         let of = name_of(&d.osd, t.tier_of);
         return fail(Errno::EINVAL, format!("tier pool '{tier_name}' is already a tier of '{of}'"));
@@ -65,6 +69,7 @@ fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
     if d.mds.peek().pool_in_use(tier.0) {
         return fail(Errno::EBUSY, format!("pool '{tier_name}' is in use by CephFS"));
     }
+
     let forced = a.text("force_nonempty") == "--force-nonempty";
     if volatile.manager.pgmap.pool_sum(tier).num_objects != 0 && !forced {
         return fail(
@@ -72,6 +77,7 @@ fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
             format!("tier pool '{tier_name}' is not empty; --force-nonempty to force"),
         );
     }
+
     if t.kind == PoolType::Erasure {
         let why = format!("tier pool '{tier_name}' is an ec pool, which cannot be a tier");
         return fail(Errno::EOPNOTSUPP, why);
@@ -80,6 +86,7 @@ fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         let why = "has snapshot state; it cannot be added as a tier without breaking the pool";
         return fail(Errno::ENOTEMPTY, format!("tier pool '{tier_name}' {why}"));
     }
+
     let next_epoch = v.osd.map.epoch.next();
     if let Some(p) = d.osd.pool_mut(base) {
         p.tiers.insert(tier.0 as u64);
@@ -88,9 +95,11 @@ fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         p.last_force_op_resend_prenautilus = next_epoch;
         p.last_force_op_resend_preluminous = next_epoch;
     }
+
     if let Some(p) = d.osd.pool_mut(tier) {
         p.tier_of = base.0;
     }
+
     done(yes)
 }
 
@@ -106,6 +115,7 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             p.write_tier = -1;
         }
     }
+
     done(format!("pool '{tier_name}' is now (or already was) not a tier of '{base_name}'"))
 }
 

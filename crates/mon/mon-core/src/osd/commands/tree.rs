@@ -32,6 +32,7 @@ struct Filter {
     out: bool,
     destroyed: bool,
 }
+
 impl Filter {
     fn parse(words: &[String]) -> Result<Filter, (Errno, String)> {
         let mut f = Filter { up: false, down: false, in_: false, out: false, destroyed: false };
@@ -45,17 +46,21 @@ impl Filter {
                 _ => return Err((Errno::EINVAL, format!("unrecognized state '{w}'"))),
             }
         }
+
         if f.in_ && f.out {
             return Err((Errno::EINVAL, "cannot specify both 'in' and 'out'".to_owned()));
         }
         if [f.up, f.down, f.destroyed].into_iter().filter(|x| *x).count() > 1 {
             return Err((Errno::EINVAL, "can specify only one of 'up', 'down' and 'destroyed'".to_owned()));
         }
+
         Ok(f)
     }
+
     fn any(&self) -> bool {
         self.up || self.down || self.in_ || self.out || self.destroyed
     }
+
     fn takes(&self, m: &OsdMap, o: OsdId) -> bool {
         (!self.up || m.is_up(o))
             && (!self.down || (m.is_down(o) && m.state_of(o) & state::DESTROYED == 0))
@@ -84,6 +89,7 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
         },
         None => &v.osd.map,
     };
+
     let c = &*m.crush;
     let f = Filter::parse(&a.list("states"))?;
     let roots = match a.str("bucket") {
@@ -94,6 +100,7 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
         },
         None => c.roots(false),
     };
+
     let mut nodes = walk(c, &roots);
     if f.any() {
         // Buckets stay when something below them does.
@@ -107,10 +114,12 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
             }
         });
     }
+
     let stray: Vec<OsdId> = match a.has("bucket") {
         true => Vec::new(),
         false => strays(m).into_iter().filter(|o| f.takes(m, *o)).collect(),
     };
+
     let list: Vec<Value> = nodes
         .iter()
         .map(|n| {
@@ -123,6 +132,7 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
             Value::Object(j)
         })
         .collect();
+
     let stray_nodes: Vec<Node> =
         stray.iter().map(|o| Node { id: o.0, depth: 0, weight: 0.0, children: Vec::new() }).collect();
     let stray_json: Vec<Value> = stray_nodes
@@ -133,10 +143,12 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
             Value::Object(j)
         })
         .collect();
+
     let mut out = json!({"nodes": list});
     if !a.has("bucket") {
         out["stray"] = stray_json.into();
     }
+
     render(a, &out, || {
         let l = Align::Left;
         let r = Align::Right;
@@ -148,6 +160,7 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
             .column("STATUS", l, r)
             .column("REWEIGHT", l, r)
             .column("PRI-AFF", l, r);
+
         for n in nodes.iter().chain(&stray_nodes) {
             let class = c.device_class(n.id).unwrap_or("").to_owned();
             let mut row = vec![n.id.to_string(), class, weightf(n.weight), show_name(c, n)];
@@ -163,8 +176,10 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
                     row.extend(["DNE".to_owned(), "0".to_owned()]);
                 }
             }
+
             t.row(row);
         }
+
         t.to_string()
     })
 }
@@ -192,6 +207,7 @@ fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
             Some((name, args))
         })
         .collect();
+
     let shadow = a.has("shadow") && a.flag("shadow") || a.flag("show_shadow");
     let nodes = walk(c, &c.roots(shadow));
     let list: Vec<Value> = nodes
@@ -201,14 +217,17 @@ fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
             if n.id < 0 {
                 j.insert("children".into(), n.children.clone().into());
             }
+
             if let Some(w) = j.get_mut("pool_weights") {
                 for (name, args) in &sets {
                     w[name] = json!(set_weights(c, args, n.id));
                 }
             }
+
             Value::Object(j)
         })
         .collect();
+
     let out = json!({"nodes": list, "stray": []});
     render(a, &out, || {
         let l = Align::Left;
@@ -217,6 +236,7 @@ fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
         for (name, _) in &sets {
             t.define(name, l, r);
         }
+
         t.define("TYPE NAME", l, l);
         for n in &nodes {
             let class = if n.id < 0 {
@@ -224,6 +244,7 @@ fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
             } else {
                 c.device_class(n.id).unwrap_or("").to_owned()
             };
+
             let mut row = vec![n.id.to_string(), class, weightf(n.weight)];
             for (_, args) in &sets {
                 row.push(set_weights(c, args, n.id).first().map_or_else(String::new, |w| weightf(*w as f32)));
@@ -231,6 +252,7 @@ fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
             row.push(show_name(c, n));
             t.row(row);
         }
+
         t.to_string()
     })
 }

@@ -53,12 +53,14 @@ fn count(osd: &osd::Pending<'_>, pg: PgId, n: usize) -> Result<(), (Errno, Strin
         let text = format!("pg {pg} is erasure coded: name an osd for each of its {max} shards");
         return Err((Errno::EINVAL, text));
     }
+
     if n < min {
         return Err((Errno::EINVAL, format!("num of osds ({n}) < pool min size ({min})")));
     }
     if n > max {
         return Err((Errno::EINVAL, format!("num of osds ({n}) > pool size ({max})")));
     }
+
     Ok(())
 }
 
@@ -69,9 +71,11 @@ fn pg_temp(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         Arc::make_mut(&mut osd.next().pg_temp).remove(&pg);
         return done(format!("done cleaning up pg_temp of {pg}"));
     }
+
     let has_holes = osd.peek().pool(pg.pool).is_some_and(|p| p.is_erasure());
     osds.iter().filter(|o| !has_holes || **o != OsdId::NONE).try_for_each(|o| exists(osd, *o))?;
     count(osd, pg, osds.len())?;
+
     let text = command::print::osd_list(&osds);
     Arc::make_mut(&mut osd.next().pg_temp).insert(pg, osds);
     done(format!("set {pg} pg_temp mapping to {text}"))
@@ -88,6 +92,7 @@ fn primary_temp(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Ans
         exists(osd, o)?;
         Arc::make_mut(&mut osd.next().primary_temp).insert(pg, o);
     }
+
     done(format!("set {pg} primary_temp mapping to {o}"))
 }
 
@@ -98,11 +103,13 @@ fn repeer(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         Errno::ENOENT => (e, format!("pg '{}' does not exist", a.text("pgid"))),
         _ => (e, text),
     })?;
+
     let map = osd.peek();
     let p = map.pg_to_up_acting_osds(pg).unwrap_or_default();
     let Some(primary) = p.acting_primary else {
         return Err((Errno::EAGAIN, "pg currently has no primary".to_owned()));
     };
+
     let set = if map.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
         // The primary has only the shard of its own position.
         p.acting.iter().map(|o| if *o == primary { primary } else { OsdId::NONE }).collect()
@@ -126,6 +133,7 @@ fn compatible(osd: &osd::Pending<'_>) -> Result<(), (Errno, String)> {
     if have >= luminous {
         return Ok(());
     }
+
     let text = format!(
         "min_compat_client {} < luminous, which is required for pg-upmap. Try 'ceph osd set-require-min-compat-client luminous' before using \
          the new interface",
@@ -139,12 +147,14 @@ fn upmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let pg = pg_arg(osd, a)?;
     let osds = ids(a)?;
     count(osd, pg, osds.len())?;
+
     let (mut set, mut text): (Vec<OsdId>, String) = Default::default();
     let has_positions = osd.peek().pool(pg.pool).is_some_and(|p| p.is_erasure());
     for o in osds {
         if o != OsdId::NONE {
             exists(osd, o)?;
         }
+
         if set.contains(&o) && has_positions {
             return fail(Errno::EINVAL, format!("osd.{o} is named for two shards of pg {pg}"));
         } else if set.contains(&o) {
@@ -153,9 +163,11 @@ fn upmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
             set.push(o);
         }
     }
+
     if set.is_empty() {
         return fail(Errno::EINVAL, "no valid upmap items(pairs) is specified");
     }
+
     text += &format!("set {pg} pg_upmap mapping to {}", command::print::osd_list(&set));
     Arc::make_mut(&mut osd.next().pg_upmap).insert(pg, set);
     done(text)
@@ -175,10 +187,12 @@ fn upmap_items(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
     if !osds.len().is_multiple_of(2) {
         return fail(Errno::EINVAL, "you must specify pairs of osd ids to be remapped");
     }
+
     let max = osd.peek().pool(pg.pool).map_or(0, |p| usize::from(p.size));
     if osds.len() / 2 > max {
         return fail(Errno::EINVAL, format!("num of osd pairs ({}) > pool size ({max})", osds.len() / 2));
     }
+
     let (mut items, mut text): (Vec<(OsdId, OsdId)>, String) = Default::default();
     for p in osds.chunks(2) {
         let from = p[0];
@@ -187,19 +201,24 @@ fn upmap_items(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
             text += &format!("from osd.{from} == to osd.{to}, ");
             continue;
         }
+
         exists(osd, from)?;
         if to != OsdId::NONE {
             exists(osd, to)?;
         }
+
         if items.contains(&(from, to)) {
             text += &format!("osd.{from} -> osd.{to} already exists, ");
             continue;
         }
+
         items.push((from, to));
     }
+
     if items.is_empty() {
         return fail(Errno::EINVAL, text + "no valid upmap items(pairs) is specified");
     }
+
     let list: Vec<String> = items.iter().map(|(f, t)| format!("{f}->{t}")).collect();
     text += &format!("set {pg} pg_upmap_items mapping to [{}]", list.join(","));
     Arc::make_mut(&mut osd.next().pg_upmap_items).insert(pg, items);

@@ -49,9 +49,11 @@ pub(super) struct Damage {
 fn info_of(copy: &ScrubObject) -> Option<ObjectInfo> {
     denc::from_bytes::<ObjectInfo>(copy.attrs.get(OI_ATTR)?).ok().filter(|info| info.soid == copy.oid)
 }
+
 fn snapset_of(copy: &ScrubObject) -> Option<SnapSet> {
     denc::from_bytes(copy.attrs.get(SS_ATTR)?).ok()
 }
+
 fn bit_if(condition: bool, bit: u64) -> u64 {
     if condition { bit } else { 0 }
 }
@@ -63,6 +65,7 @@ fn own_faults(copy: &ScrubObject, size: Option<u64>) -> u64 {
         None if copy.attrs.contains_key(OI_ATTR) => shard_error::INFO_CORRUPTED,
         None => shard_error::INFO_MISSING,
     };
+
     let of_snapset = match copy.attrs.contains_key(SS_ATTR) {
         true => bit_if(snapset_of(copy).is_none(), shard_error::SNAPSET_CORRUPTED),
         false => bit_if(copy.oid.is_head(), shard_error::SNAPSET_MISSING),
@@ -78,20 +81,24 @@ fn differences(a: &ScrubObject, b: &ScrubObject) -> u64 {
     fn differ<T: PartialEq>(a: Option<T>, b: Option<T>) -> bool {
         a.zip(b).is_some_and(|(a, b)| a != b)
     }
+
     if a.stat_error || b.stat_error {
         return 0;
     }
+
     let attr_differs = |name: &[u8]| differ(a.attrs.get(name), b.attrs.get(name));
     let mut errors = bit_if(a.size != b.size, object_error::SIZE_MISMATCH)
         | bit_if(differ(a.data_digest, b.data_digest), object_error::DATA_DIGEST_MISMATCH)
         | bit_if(differ(a.omap_digest, b.omap_digest), object_error::OMAP_DIGEST_MISMATCH)
         | bit_if(attr_differs(OI_ATTR), object_error::INFO_INCONSISTENCY)
         | bit_if(attr_differs(SS_ATTR), object_error::SNAPSET_INCONSISTENCY);
+
     for name in a.attrs.keys().chain(b.attrs.keys()).filter(|name| *name != OI_ATTR && *name != SS_ATTR) {
         let in_both = a.attrs.contains_key(name) && b.attrs.contains_key(name);
         errors |= bit_if(!in_both, object_error::ATTR_NAME_MISMATCH)
             | bit_if(attr_differs(name), object_error::ATTR_VALUE_MISMATCH);
     }
+
     errors
 }
 
@@ -157,12 +164,14 @@ pub(super) fn judge<'a>(
             primary: peer == primary,
             ..Shard::default()
         };
+
         if let Some(copy) = copy {
             let size_differs = selected.as_ref().is_some_and(|(_, info)| size_at(n, info) != copy.size);
             shard.errors |= bit_if(size_differs && !copy.stat_error, shard_error::SIZE_MISMATCH_INFO);
             (shard.attrs, shard.size, shard.selected) = (copy.attrs.clone(), copy.size, chosen == Some(n));
             (shard.data_digest, shard.omap_digest) = (copy.data_digest, copy.omap_digest);
         }
+
         shard
     };
     let report = InconsistentObject {
@@ -200,6 +209,7 @@ pub(super) fn check_family(family: &[Verdict<'_>], counters: &mut PgCounters) ->
         object: ObjectId::of(oid),
         ..InconsistentSnapset::default()
     };
+
     let mut found = Vec::new();
     let mut extra = Vec::new();
     for Verdict { oid, selected, .. } in family {
@@ -210,11 +220,13 @@ pub(super) fn check_family(family: &[Verdict<'_>], counters: &mut PgCounters) ->
             counters.num_omap_keys += copy.omap_keys as i64;
             counters.num_omap_bytes += copy.omap_bytes as i64;
         }
+
         let size = selected.as_ref().map(|(_, info)| info.size);
         if oid.is_head() {
             counters.num_bytes += size.unwrap_or(0) as i64;
             continue;
         }
+
         counters.num_clones += 1;
         match &snapset {
             Some(snapset) if snapset.clones.contains(&oid.snap) => {
@@ -231,6 +243,7 @@ pub(super) fn check_family(family: &[Verdict<'_>], counters: &mut PgCounters) ->
             }
         }
     }
+
     if let (Some(copy), Some(snapset)) = (head_copy, &snapset) {
         let exists = |snap: &SnapId| family.iter().any(|member| member.oid.snap == *snap);
         let missing: Vec<SnapId> = snapset.clones.iter().rev().copied().filter(|c| !exists(c)).collect();
@@ -241,6 +254,7 @@ pub(super) fn check_family(family: &[Verdict<'_>], counters: &mut PgCounters) ->
             found.push(InconsistentSnapset { extra, missing, snapset, ..finding(&copy.oid, errors) });
         }
     }
+
     found
 }
 
@@ -258,23 +272,29 @@ mod tests {
         let attrs = attrs.into_iter().collect();
         ScrubObject { oid, size: 10, attrs, data_digest: Some(1), omap_digest: Some(2), ..Default::default() }
     }
+
     fn replica(osd: i32) -> Member {
         Member::replica(OsdId(osd))
     }
+
     fn good() -> ScrubObject {
         copy(SnapId::HEAD, 5, &SnapSet::default())
     }
+
     fn rotten() -> ScrubObject {
         ScrubObject { read_error: true, data_digest: None, omap_digest: None, ..good() }
     }
+
     fn other_data() -> ScrubObject {
         ScrubObject { data_digest: Some(9), ..good() }
     }
+
     /// The first copy is the primary's.
     fn damage(copies: &[Option<ScrubObject>]) -> Option<Damage> {
         let copies: Vec<_> = (0..).map(replica).zip(copies.iter().map(Option::as_ref)).collect();
         judge(&good().oid, &copies, replica(0), &Backend::Replicated).damage
     }
+
     /// The bad OSDs, whether a good copy is known, and whether without a vote.
     fn outcome(copies: &[Option<ScrubObject>]) -> (Vec<i32>, bool, bool) {
         let damage = damage(copies).unwrap();
@@ -309,6 +329,7 @@ mod tests {
             copy.attrs.insert(Bytes::from_static(name), value);
             copy
         };
+
         let newer_snapset = SnapSet { seq: SnapId(3), ..SnapSet::default() }.to_attr();
         for (bad, names, deep_errors) in [
             (rotten(), "read_error", 1),
@@ -338,6 +359,7 @@ mod tests {
             .iter()
             .map(|o| judge(&o.oid, &[(replica(0), Some(o))], replica(0), &Backend::Replicated))
             .collect();
+
         let mut counters = PgCounters::default();
         let found = check_family(&family, &mut counters);
         let names: Vec<_> = found.iter().map(|f| snapset_error::names(f.errors).join(" ")).collect();

@@ -6,16 +6,19 @@ use std::collections::BTreeMap;
 trait OptionValue: ToString + Sized {
     fn parse(text: &str) -> Option<Self>;
 }
+
 impl OptionValue for bool {
     fn parse(text: &str) -> Option<bool> {
         text.parse().ok()
     }
 }
+
 impl OptionValue for u64 {
     fn parse(text: &str) -> Option<u64> {
         text.parse().ok()
     }
 }
+
 impl OptionValue for f64 {
     fn parse(text: &str) -> Option<f64> {
         text.parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.0)
@@ -55,6 +58,7 @@ macro_rules! options {
         }
     };
 }
+
 options! {
     max_scrubs: u64 = 1, "osd_max_scrubs";
     min_interval: f64 = 86_400.0, "osd_scrub_min_interval";
@@ -109,10 +113,12 @@ mod tests {
         for (name, value) in ScrubConfig::default().options() {
             assert_eq!(config.set(name, &value), Some(true), "{name}");
         }
+
         assert_eq!(config, ScrubConfig::default());
         assert_eq!(config.set("osd_deep_scrub_stride", "1M"), Some(true));
         assert_eq!(config.set("osd_scrub_auto_repair", "0"), Some(true));
         assert_eq!(config.set("osd_scrub_sleep", "0.1"), Some(true));
+
         assert_eq!(config.set("osd_scrub_begin_hour", "24"), Some(false));
         assert_eq!(config.set("osd_max_scrubs", "-1"), Some(false));
         assert_eq!(config.set("osd_max_backfills", "1"), None);

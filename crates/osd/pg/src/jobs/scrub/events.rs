@@ -26,9 +26,11 @@ impl Pg {
         if let Some(kind) = request {
             return Some(DueScrub::requested(*kind, record));
         }
+
         let policy = self.map.scrub_policy(self.pgid.pg.pool);
         schedule::scheduled(self.pgid.pg, record, self.info.counters.invalid, &policy, scrubs, now)
     }
+
     /// The results of the PG's scrubs, as far as this copy knows them.
     pub fn scrub_record(&self) -> ScrubRecord {
         if self.scrub.record.serial != EVersion::ZERO {
@@ -49,6 +51,7 @@ impl Pg {
             section["last_deep_scrub_stamp"] = json!(record.deep_stamp.to_string());
             section["last_clean_scrub_stamp"] = json!(record.clean_stamp.to_string());
         }
+
         let sum = &mut info["stats"]["stat_sum"];
         sum["num_scrub_errors"] = json!(record.errors());
         sum["num_shallow_scrub_errors"] = json!(record.shallow_errors);
@@ -78,9 +81,11 @@ impl Pg {
         if self.scrub.interval != self.interval() || self.reset_due || self.state == PgState::Gone {
             return self.reset_scrub(ctx);
         }
+
         if !self.scrub.damaged.is_empty() {
             self.count_repairs(ctx);
         }
+
         if self.scrub.run.is_some() {
             self.lead_scrub(ctx);
         } else if self.scrub.member.is_some() {
@@ -121,13 +126,16 @@ impl Pg {
                 ScrubRecord { serial, stamp, deep_stamp: stamp, clean_stamp: stamp, ..Default::default() };
             self.store_scrub_record(ctx, first);
         }
+
         self.share_scrub_record(ctx, |_, _| {});
     }
+
     /// Stores a changed record at the primary.
     pub(super) fn update_scrub_record(&mut self, ctx: &mut PgCtx<'_>, mut record: ScrubRecord) {
         record.serial = EVersion { epoch: self.map.epoch(), version: record.serial.version + 1 };
         self.store_scrub_record(ctx, record);
     }
+
     fn store_scrub_record(&mut self, ctx: &mut PgCtx<'_>, record: ScrubRecord) {
         self.scrub.record = record;
         let ops = Vec::from_iter(self.scrub.save(self.coll, self.pgid));
@@ -137,6 +145,7 @@ impl Pg {
             ctx.out.push(PgEffect::StatsDirty);
         }
     }
+
     /// Sends the record to all members; `complete` may add to each one's message.
     pub(super) fn share_scrub_record(
         &mut self,
@@ -149,11 +158,13 @@ impl Pg {
             self.send(ctx, peer, PgMsg::ScrubShare(share));
         }
     }
+
     fn on_scrub_share(&mut self, ctx: &mut PgCtx<'_>, from: Member, share: ScrubShare) {
         ctx.scrubs.shards_repaired += u64::from(share.repaired);
         if let Some((_, counters)) = share.counters.filter(|(at, _)| *at == self.info.last_update) {
             self.info.counters = counters;
         }
+
         if share.record.serial > self.scrub.record.serial {
             self.store_scrub_record(ctx, share.record);
             if self.is_primary() {
@@ -171,6 +182,7 @@ impl Pg {
         if self.scrub.interval != self.interval() {
             self.reset_scrub(ctx);
         }
+
         let leads = self.state == PgState::Active && self.primary.members.contains(&from);
         let follows = self.state == PgState::ReplicaActive && self.acting_primary() == Some(from);
         match msg {
@@ -192,6 +204,7 @@ impl Pg {
                         PgMsg::ScrubGrant(ScrubGrant { id: reserve.id, granted: false }),
                     );
                 }
+
                 self.scrub.member =
                     Some(Box::new(Follower { primary: from, reserve, granted: false, scanner: None }));
             }
@@ -218,6 +231,7 @@ impl Pg {
         } else {
             member.scanner.as_mut().and_then(|scanner| scanner.step(ctx)).map(PgMsg::ScrubMap)
         };
+
         if let Some(reply) = reply {
             member.scanner = None;
             let primary = member.primary;

@@ -49,6 +49,7 @@ fn describe(oid: &HObject, damage: &Damage) -> Vec<String> {
         osd: shard.osd,
         shard: shard.position.map_or(ShardId::NO_SHARD, |position| ShardId(position as i8)),
     };
+
     let line = |shard: &Shard| {
         let what = match shard.errors {
             0 => object_error::names(report.errors).join(", "),
@@ -57,11 +58,13 @@ fn describe(oid: &HObject, damage: &Damage) -> Vec<String> {
         };
         format!("shard {} soid {oid} : {what}", member(shard))
     };
+
     let mut lines: Vec<String> =
         report.shards.iter().filter(|s| damage.bad.contains(&member(s))).map(line).collect();
     if damage.good_version.is_none() {
         lines.push(format!("soid {oid} : failed to pick suitable auth object"));
     }
+
     lines
 }
 
@@ -72,6 +75,7 @@ impl ScrubFindings {
             ScrubKind::Deep if config.auto_repair && !requested => config.auto_repair_num_errors,
             _ => 0,
         };
+
         ScrubFindings {
             pgid,
             kind,
@@ -113,6 +117,7 @@ impl ScrubFindings {
                 })
                 .take(usize::try_from(self.repairs_left).unwrap_or(usize::MAX))
                 .collect();
+
             if !repairs.is_empty() {
                 self.repairs_left -= repairs.len() as u64;
                 self.repairing.insert(head, errors);
@@ -158,6 +163,7 @@ impl ScrubFindings {
         if self.repaired {
             text += &format!(", {} fixed", self.fixed);
         }
+
         if errors == 0 { PgEffect::ClusterDebug(text) } else { PgEffect::ClusterLog { error: true, text } }
     }
 }

@@ -33,11 +33,13 @@ record! {
         objects_repaired: u64,
     }
 }
+
 impl ScrubRecord {
     /// All errors that are known.
     pub fn errors(&self) -> u32 {
         self.shallow_errors.saturating_add(self.deep_errors)
     }
+
     pub(super) fn merge(self, other: ScrubRecord) -> ScrubRecord {
         ScrubRecord {
             serial: self.serial.max(other.serial),
@@ -103,11 +105,13 @@ record! {
         parity_seed: Option<u32> = None,
     }
 }
+
 impl ScrubScan {
     pub(crate) fn covers(&self, head: &HObject) -> bool {
         *head > self.after && *head <= self.end && (self.heads.is_empty() || self.heads.contains(head))
     }
 }
+
 record! {
     /// One copy of an object, as a scan saw it.
     ScrubObject, "scrub object" {

@@ -28,6 +28,7 @@ impl Pg {
         if repairs.is_empty() {
             return;
         }
+
         self.inconsistent = true;
         for Repair { oid, need, bad } in repairs {
             for peer in bad {
@@ -37,6 +38,7 @@ impl Pg {
             // The scrub holds its slots meanwhile, so the repair does not wait in line with other recoveries.
             self.primary.urgent.insert(oid.head());
         }
+
         self.kick_recovery(ctx);
     }
 
@@ -50,6 +52,7 @@ impl Pg {
         if ctx.level() >= StorageLevel::V4 {
             gaps.iter().for_each(|gap| self.store_gap(ctx, gap));
         }
+
         if let Some(first) = gaps.first() {
             self.scrub.gaps.insert(first.oid.head(), gaps);
         }
@@ -74,12 +77,14 @@ impl Pg {
             return;
         }
         let item = MissingItem { need, have: EVersion::ZERO };
+
         // A store without space for the record forgets the finding at a restart. The next scrub renews it.
         if self.has_space_for_missing_objects(ctx, self.scrub.deferred_missing.len() + 1) {
             let mut meta = MetaDelta::default();
             meta.missing_set(oid, &item);
             self.queue(ctx, Transaction::new(), meta, Vec::new());
         }
+
         self.scrub.deferred_missing.set(oid.owned(), item);
     }
 
@@ -89,9 +94,11 @@ impl Pg {
         if deferred.is_empty() {
             return;
         }
+
         for (oid, item) in deferred.iter() {
             self.missing.set(oid.clone(), item.clone());
         }
+
         self.complete_to();
     }
 
@@ -143,6 +150,7 @@ impl Pg {
     pub(crate) fn store_missing(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
         self.store_missing_item(ctx, oid, MissingItem { need, have: EVersion::ZERO });
     }
+
     pub(crate) fn store_missing_item(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, item: MissingItem) {
         let mut meta = MetaDelta::default();
         meta.missing_set(oid, &item);
@@ -163,11 +171,13 @@ impl Pg {
         if repaired.is_empty() {
             return;
         }
+
         for copy in &repaired {
             self.scrub.damaged.remove(copy);
             let text = format!("{} shard {} soid {} : repaired", self.pgid, copy.1, copy.0);
             ctx.out.push(PgEffect::ClusterLog { error: false, text });
         }
+
         let count_at = |peer: Member| repaired.iter().filter(|(_, at)| *at == peer).count();
         ctx.scrubs.shards_repaired += count_at(self.whoami) as u64;
         if self.scrub.shared {

@@ -55,10 +55,12 @@ impl Pg {
             counters.num_omap_keys = findings.counters.num_omap_keys;
             counters.num_omap_bytes = findings.counters.num_omap_bytes;
         }
+
         let were_estimates = std::mem::take(&mut counters.invalid);
         if findings.shallow_errors > 0 && !were_estimates {
             return;
         }
+
         let mut parts = Vec::new();
         let mut differ = false;
         for ((kept, name), (got, _)) in counted(counters).into_iter().zip(counted(&mut findings.counters)) {
@@ -66,6 +68,7 @@ impl Pg {
             differ |= *kept != *got;
             *kept = *got;
         }
+
         if differ && !were_estimates {
             let pgid = self.pgid;
             let name = findings.kind.name();

@@ -53,11 +53,13 @@ impl Pg {
         let phase = self.scrub.run.as_ref().map(|run| &run.phase);
         matches!(phase, Some(Phase::Scanning(round)) if round.scan.holds_writes && round.scan.covers(head))
     }
+
     /// The object's family changes at all members, and the PG's counters by `delta`.
     pub(crate) fn scrub_note_change(&mut self, oid: &HObject, delta: &PgCounters) {
         if !self.scrub.gaps.is_empty() {
             self.scrub.gaps.remove(&oid.head());
         }
+
         let Some(run) = &mut self.scrub.run else { return };
         let head = oid.head();
         if run.is_judged(&head) {
@@ -85,6 +87,7 @@ impl Pg {
             findings: ScrubFindings::new(self.pgid, kind, requested, &ctx.scrubs.config),
         }));
     }
+
     pub(super) fn on_scrub_grant(&mut self, ctx: &mut PgCtx<'_>, from: Member, grant: &ScrubGrant) {
         let Some(run) = self.scrub.run.as_mut().filter(|run| run.reserve.id == grant.id) else { return };
         let Phase::Reserving { lacking, requested } = &mut run.phase else { return };
@@ -94,6 +97,7 @@ impl Pg {
             *requested = false;
         }
     }
+
     pub(super) fn on_scrub_map(&mut self, from: Member, map: ScrubMap) {
         if self.acts(from)
             && let Some(run) = &mut self.scrub.run
@@ -110,6 +114,7 @@ impl Pg {
             let Some(mut run) = self.scrub.run.take() else { return };
             let progress = self.advance_scrub(ctx, &mut run);
             self.scrub.run = Some(run);
+
             match progress {
                 Progress::Waits => return,
                 Progress::Continues => {}
@@ -129,6 +134,7 @@ impl Pg {
                 Progress::Stopped(why) => return self.stop_scrub(ctx, &why),
             }
         }
+
         ctx.scrubs.wake_at(self.pgid, ctx.mono);
     }
 
@@ -164,6 +170,7 @@ impl Pg {
                     ctx.scrubs.wake_at(self.pgid, *until);
                     return Progress::Waits;
                 }
+
                 Phase::Listing(Fetch::new(self.coll))
             }
             Phase::Listing(fetch) if fetch.is_pending() => return Progress::Waits,
@@ -173,6 +180,7 @@ impl Pg {
                 let size =
                     if run.contended { config.chunk_min.min(config.chunk_max) } else { config.chunk_max };
                 let size = size.clamp(1, CHUNK_MAX) as usize;
+
                 // The listing may begin with the last chunk's end.
                 let end = match attempt(store, fetch, || store.list(self.coll, &run.after, size + 1)) {
                     None => return Progress::Waits,
@@ -198,6 +206,7 @@ impl Pg {
                     let Some(map) = round.local.step(ctx) else { return Progress::Waits };
                     round.maps.insert(self.whoami, map);
                 }
+
                 if let Some((peer, _)) = round.maps.iter().find(|(_, map)| map.failed) {
                     let text =
                         format!("{} {}: osd.{peer} cannot list its objects", self.pgid, run.kind.name());
@@ -207,6 +216,7 @@ impl Pg {
                 if round.maps.len() < self.acting().count() {
                     return Progress::Waits;
                 }
+
                 return self.end_round(ctx, run);
             }
         };
@@ -230,10 +240,12 @@ impl Pg {
                 .filter(|_| run.kind.is_deep())
                 .map(|_| (ctx.random)() as u32),
         };
+
         // It reaches each member behind all changes that were made so far.
         for peer in self.other_acting() {
             self.send(ctx, peer, PgMsg::ScrubScan(scan.clone()));
         }
+
         let local = Scanner::new(self.pgid, scan.clone());
         Box::new(Round { scan, local, maps: BTreeMap::new(), changed: BTreeSet::new() })
     }
@@ -282,12 +294,14 @@ impl Pg {
     fn other_acting(&self) -> Vec<Member> {
         self.acting().filter(|peer| *peer != self.whoami).collect()
     }
+
     fn release_writes(&mut self, ctx: &mut PgCtx<'_>, scan: &ScrubScan) {
         if scan.holds_writes {
             let held: Vec<HObject> = self.primary.urgent.iter().filter(|h| scan.covers(h)).cloned().collect();
             held.iter().for_each(|head| self.object_ready(ctx, head));
         }
     }
+
     /// Gives up all slots.
     fn end_run(&mut self, ctx: &mut PgCtx<'_>) -> Option<Box<Run>> {
         let run = self.scrub.run.take()?;
@@ -295,11 +309,14 @@ impl Pg {
         for peer in self.other_acting() {
             self.send(ctx, peer, PgMsg::ScrubRelease(ScrubRelease { id: run.reserve.id }));
         }
+
         if let Phase::Scanning(round) = &run.phase {
             self.release_writes(ctx, &round.scan);
         }
+
         Some(run)
     }
+
     fn stop_scrub(&mut self, ctx: &mut PgCtx<'_>, why: &str) {
         let Some(run) = self.end_run(ctx) else { return };
         if run.has_begun() {

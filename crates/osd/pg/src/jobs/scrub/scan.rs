@@ -78,6 +78,7 @@ impl Scanner {
             if self.fetch.is_pending() {
                 return None;
             }
+
             if !self.paid {
                 let cost = self.cost(next, &ctx.scrubs.config);
                 if self.request.holds_writes {
@@ -87,15 +88,18 @@ impl Scanner {
                 }
                 self.paid = true;
             }
+
             let store = &*ctx.store;
             let config = &ctx.scrubs.config;
             let oid = &self.object.oid;
             let piece = attempt(store, &mut self.fetch, || read(store, coll, oid, next, config))?;
             self.next = self.next.take().and_then(|done| self.absorb(done, piece));
+
             let is_data = matches!(self.next, Some(Next::Data { .. }));
             self.fetch = if is_data { Fetch::uncached(coll) } else { Fetch::new(coll) };
             self.paid = false;
         }
+
         ctx.scrubs.wake_at(self.pgid, ctx.mono);
         None
     }
@@ -144,6 +148,7 @@ impl Scanner {
                     self.object.omap_keys += 1;
                     self.object.omap_bytes += value.len() as u64;
                 }
+
                 if let Some((key, _)) = pairs.last() {
                     return Some(Next::Omap { after: Some(key.clone()), crc });
                 }
@@ -161,15 +166,18 @@ impl Scanner {
         if offset < self.object.size {
             return Next::Data { offset, crc };
         }
+
         // Stock's digests lack the final inversion.
         self.object.data_digest = Some(!crc);
         self.object.parity_digest = self.parity.take().map(Digest::finish);
         Next::Omap { after: None, crc: 0 }
     }
+
     fn finish_object(&mut self) -> Option<Next> {
         self.map.objects.push(std::mem::take(&mut self.object));
         self.next_object()
     }
+
     fn next_object(&mut self) -> Option<Next> {
         self.object = ScrubObject { oid: self.unread.pop_front()?, ..ScrubObject::default() };
         Some(Next::Metadata)

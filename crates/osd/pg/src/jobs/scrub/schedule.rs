@@ -30,10 +30,12 @@ pub enum ScrubKind {
     /// Also replaces each bad copy for which a good one is known.
     Repair,
 }
+
 impl ScrubKind {
     pub(super) fn is_deep(self) -> bool {
         self != ScrubKind::Shallow
     }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             ScrubKind::Shallow => "scrub",
@@ -52,6 +54,7 @@ pub struct DueScrub {
     last_scrub: Utime,
     pub(super) kind: ScrubKind,
 }
+
 impl DueScrub {
     pub(super) fn requested(kind: ScrubKind, record: &ScrubRecord) -> DueScrub {
         DueScrub { scheduled: false, priority: Reverse(0), last_scrub: record.stamp, kind }
@@ -83,12 +86,14 @@ pub(super) fn scheduled(
     let age = now.since(record.stamp).as_secs_f64();
     let wait = policy.min_interval.unwrap_or(config.min_interval);
     let is_ripe = age >= wait * (1.0 + delay * config.interval_randomize_ratio);
+
     let limit = policy.max_interval.unwrap_or(config.max_interval);
     let is_overdue = limit > 0.0 && age >= limit;
     let is_time = is_ripe && (is_overdue || (scrubs.is_allowed_time(now) && scrubs.is_load_low()));
     if scrubs.yields_to_recovery() || !(is_time || (recount && config.invalid_stats)) {
         return None;
     }
+
     let deep_age = now.since(record.deep_stamp).as_secs_f64();
     let is_deep_time = deep_age >= policy.deep_interval.unwrap_or(config.deep_interval)
         || (coin < config.deep_randomize_ratio && !policy.no_scrub);
@@ -99,6 +104,7 @@ pub(super) fn scheduled(
     } else {
         ScrubKind::Shallow
     };
+
     let priority = Reverse(policy.priority.unwrap_or(DEFAULT_PRIORITY));
     Some(DueScrub { scheduled: true, priority, last_scrub: record.stamp, kind })
 }
@@ -136,6 +142,7 @@ mod tests {
         busy.observe(HostSample { load: 2.0, long_load: 1.0, utc_offset_secs: 0 }, Duration::ZERO);
         let mut by_day = Scrubs::default();
         (by_day.config.begin_hour, by_day.config.end_hour) = (8, 9);
+
         for mut scrubs in [busy, by_day] {
             assert_eq!(due(167, false, ScrubPolicy::default(), &scrubs), (0, 0));
             assert_eq!(due(168, false, ScrubPolicy::default(), &scrubs), (0, 1000));
@@ -151,6 +158,7 @@ mod tests {
         assert_eq!(due(100, true, ScrubPolicy { no_scrub: true, ..plain }, &scrubs), (0, 0));
         assert_eq!(due(168, false, ScrubPolicy { no_scrub: true, ..plain }, &scrubs), (0, 1000));
         assert_eq!(due(168, false, ScrubPolicy { no_deep_scrub: true, ..plain }, &scrubs), (1000, 0));
+
         let often = ScrubPolicy { min_interval: Some(60.0), deep_interval: Some(60.0), ..plain };
         assert_eq!(due(1, false, often, &scrubs), (0, 1000));
         assert_eq!(due(0, true, plain, &scrubs), (1000, 0), "counting needs no data");

@@ -54,6 +54,7 @@ impl Scrubs {
     pub fn new(config: ScrubConfig) -> Scrubs {
         Scrubs { config, ..Scrubs::default() }
     }
+
     /// Takes a new sample of the host.
     pub fn observe(&mut self, host: HostSample, mono: Duration) {
         let (average, at) = self.daily_load.unwrap_or((host.long_load, mono));
@@ -61,14 +62,17 @@ impl Scrubs {
         self.daily_load = Some((average + (host.load - average) * weight, mono));
         self.host = host;
     }
+
     /// True when the OSD may lead one more scrub.
     pub fn may_start(&self) -> bool {
         (self.leading.len() as u64) < self.config.max_scrubs
     }
+
     /// PGs that hold a slot.
     pub fn holders(&self) -> &BTreeSet<SpgId> {
         &self.holders
     }
+
     /// Frees what PGs hold that do not exist any more.
     pub fn retain(&mut self, exists: impl Fn(&SpgId) -> bool) {
         let all = self.leading.iter().chain(&self.holders).chain(&self.queue);
@@ -76,6 +80,7 @@ impl Scrubs {
             self.release(pgid);
         }
     }
+
     /// PGs whose time has come: each gets [`super::ScrubEvent::Wake`].
     pub fn take_due(&mut self, mono: Duration) -> Vec<SpgId> {
         if self.timers.is_empty() {
@@ -85,6 +90,7 @@ impl Scrubs {
         self.timers.retain(|_, at| *at > mono);
         due
     }
+
     /// When the next PG is to be woken, or chosen.
     pub fn next_wake(&self) -> Option<Duration> {
         if self.reschedule { Some(Duration::ZERO) } else { self.timers.values().min().copied() }
@@ -93,9 +99,11 @@ impl Scrubs {
     pub(super) fn wake_at(&mut self, pgid: SpgId, mono: Duration) {
         self.timers.insert(pgid, mono);
     }
+
     pub(super) fn lead(&mut self, pgid: SpgId) {
         self.leading.insert(pgid);
     }
+
     /// True when the PG has a slot. Otherwise it waits in line, and is woken when it has one.
     pub(super) fn acquire(&mut self, pgid: SpgId, requested: bool) -> bool {
         if !self.holders.contains(&pgid) && !self.queue.contains(&pgid) {
@@ -104,6 +112,7 @@ impl Scrubs {
         self.admit();
         self.holders.contains(&pgid)
     }
+
     pub(super) fn release(&mut self, pgid: SpgId) {
         self.reschedule |= self.leading.remove(&pgid);
         self.holders.remove(&pgid);
@@ -111,6 +120,7 @@ impl Scrubs {
         self.timers.remove(&pgid);
         self.admit();
     }
+
     fn admit(&mut self) {
         while (self.holders.len() as u64) < self.config.max_scrubs
             && let Some(pgid) = self.queue.pop_front()
@@ -129,9 +139,11 @@ impl Scrubs {
         }
         due
     }
+
     pub(super) fn yields_to_recovery(&self) -> bool {
         self.recovering && !self.config.during_recovery
     }
+
     pub(super) fn is_allowed_time(&self, now: Utime) -> bool {
         let local = now.as_secs_f64() as i64 + self.host.utc_offset_secs;
         // The first day of 1970 was a Thursday.
@@ -140,6 +152,7 @@ impl Scrubs {
         is_within(local.rem_euclid(DAY_SECS) / 3600, config.begin_hour, config.end_hour)
             && is_within(week_day, config.begin_week_day, config.end_week_day)
     }
+
     /// Below the threshold, or falling and below the day's average: a host that is always busy scrubs too.
     pub(super) fn is_load_low(&self) -> bool {
         let HostSample { load, long_load, .. } = self.host;
@@ -160,6 +173,7 @@ mod tests {
         assert!(scrubs.acquire(a, false));
         assert!(!scrubs.acquire(b, false));
         assert!(!scrubs.acquire(c, true));
+
         scrubs.release(a);
         assert_eq!(scrubs.take_due(Duration::ZERO), [c]);
         assert!(!scrubs.acquire(b, false));

@@ -56,6 +56,7 @@ impl Scrub {
         let record = stored.map(|bytes| denc::from_bytes_exact(&bytes)).transpose()?;
         Ok(Scrub { record: record.unwrap_or_default(), ..Scrub::default() })
     }
+
     /// For a part of a split PG. Any part may hold the bad objects, so each inherits the errors.
     pub fn split(&self, is_parent: bool) -> Scrub {
         let mut record = self.record.clone();
@@ -64,12 +65,14 @@ impl Scrub {
         }
         Scrub { record, request: self.request, ..Scrub::default() }
     }
+
     /// For a merged PG: the oldest stamps, and all errors.
     pub fn merge<'a>(parts: impl Iterator<Item = &'a Scrub> + Clone) -> Scrub {
         let request = parts.clone().filter_map(|part| part.request).max();
         let records = parts.map(|part| part.record.clone()).filter(|record| record.serial != EVersion::ZERO);
         Scrub { record: records.reduce(ScrubRecord::merge).unwrap_or_default(), request, ..Scrub::default() }
     }
+
     /// The change that stores the record, if there is one.
     pub fn save(&self, coll: CollId, pgid: SpgId) -> Option<TxnOp> {
         let name = Bytes::from_static(RECORD_ATTR);
@@ -81,6 +84,7 @@ impl Scrub {
             value,
         })
     }
+
     /// Its part of the PG's state.
     pub fn state_bits(&self) -> u64 {
         let kind = self.run.as_ref().filter(|run| run.has_begun()).map(|run| run.kind);
@@ -93,6 +97,7 @@ impl Scrub {
         ];
         bits.into_iter().filter(|(is_set, _)| *is_set).fold(0, |all, (_, bit)| all | bit)
     }
+
     pub fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
@@ -149,10 +154,12 @@ impl Run {
     pub fn has_begun(&self) -> bool {
         !matches!(self.phase, Phase::Reserving { .. })
     }
+
     /// The operator's request that it serves.
     pub fn request(&self) -> Option<ScrubKind> {
         self.reserve.requested.then_some(self.kind)
     }
+
     pub fn is_judged(&self, head: &HObject) -> bool {
         let in_chunk = |c: &Chunk| *head <= c.end && c.pending.as_ref().is_some_and(|p| !p.contains(head));
         *head <= self.after || self.chunk.as_ref().is_some_and(in_chunk)

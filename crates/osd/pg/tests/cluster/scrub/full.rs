@@ -23,10 +23,12 @@ impl Cluster {
             self.settle();
         }
     }
+
     fn set_up(&mut self, osd: usize, up: bool) {
         self.map.osds[osd].up = up;
         self.new_interval(0);
     }
+
     fn stored_log(&self, osd: usize) -> PgLog {
         Pg::load(init(osd), Arc::new(self.map.clone()), &self.nodes[osd].store).unwrap().log().clone()
     }

@@ -17,6 +17,7 @@ impl Cluster {
         let reply = self.replies.pop()?;
         Some(if reply.result < 0 { Err(reply.result) } else { Ok(reply.outputs[0].1.clone()) })
     }
+
     /// Gives an object a clone for snapshot 1.
     fn clone_of(&mut self, n: u32) -> HObject {
         self.snapc = SnapContext { seq: SnapId(1), snaps: vec![SnapId(1)] };
@@ -24,6 +25,7 @@ impl Cluster {
         self.settle();
         object(n).at(SnapId(1))
     }
+
     /// The primary loses a write of `end` to an object that held `new`, and a scrub finds that.
     fn make_stale(&mut self, n: u32) {
         let name = Bytes::from_static(osd_ops::info::OI_ATTR);

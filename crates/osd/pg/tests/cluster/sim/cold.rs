@@ -9,12 +9,14 @@ impl Sim {
         if fetching.is_empty() || !self.rng.chance(100) {
             return;
         }
+
         let reads = fetching.swap_remove(self.rng.below(fetching.len() as u64) as usize);
         reads.in_flight.set(reads.in_flight.get() - 1);
         if reads.in_flight.get() == 0 {
             self.event(n, PgEvent::Fetched);
         }
     }
+
     /// The store holds the log and the info that the copy has in memory.
     pub(super) fn compare_with_store(&self, n: usize) {
         let node = &self.nodes[n];
@@ -22,10 +24,12 @@ impl Sim {
         let map = self.map(stored_epoch(&node.store, self.pgid(n)).unwrap());
         let stored = Pg::load(self.init(n), map, &node.store).unwrap();
         assert!(stored.log().entries().eq(pg.log().entries()));
+
         // The oldest batch may hold a few dups that the memory has dropped.
         let all: Vec<_> = stored.log().dups().collect();
         let known: Vec<_> = pg.log().dups().collect();
         assert!(all.ends_with(&known) && all.len() < known.len() + 25);
+
         let facts = |i: &PgInfo| {
             (
                 i.last_update,
@@ -44,6 +48,7 @@ impl Sim {
         let mut sim = Sim::new(1, Opts { osds: 3, chaos: 0, ..Opts::default() });
         sim.start();
         sim.heal();
+
         let keys: BTreeMap<Bytes, Bytes> = (0..100).map(|k| (key(k), key(k))).collect();
         let omap = OsdOp::new(OpCode::OMAP_SET_VALS).with_data(denc::to_bytes(&keys, denc::Features::ALL));
         sim.submit(1, vec![OsdOp::write_full(vec![b'.'; 64].into()), omap]);
@@ -52,9 +57,11 @@ impl Sim {
         sim.nodes[cold].store.miss_every = 1;
         sim
     }
+
     fn submit(&mut self, tid: u64, ops: Vec<OsdOp>) {
         self.submit_to("x", tid, ops);
     }
+
     fn submit_to(&mut self, name: &str, tid: u64, ops: Vec<OsdOp>) {
         let op = ClientOp {
             session: SessionId(0),
@@ -72,6 +79,7 @@ impl Sim {
         };
         self.event(0, PgEvent::ClientOp(Arc::new(op)));
     }
+
     /// Messages arrive and transactions commit, but no read ends.
     fn settle(&mut self) {
         for _ in 0..200 {
@@ -79,6 +87,7 @@ impl Sim {
             self.act(40);
         }
     }
+
     /// All reads that `n` has in flight end. Answers their number.
     fn end_reads(&mut self, n: usize) -> usize {
         let all = self.nodes[n].store.fetching.take();
@@ -87,6 +96,7 @@ impl Sim {
         self.settle();
         all.len()
     }
+
     fn answered(&self) -> Vec<u64> {
         self.replies.iter().map(|(_, r)| r.op.tid).collect()
     }
@@ -95,6 +105,7 @@ impl Sim {
 fn key(number: u32) -> Bytes {
     number.to_string().into()
 }
+
 fn append(text: &'static str) -> Vec<OsdOp> {
     vec![OsdOp::extent_op(OpCode::APPEND, 0, text.len() as u64, Bytes::from_static(text.as_bytes()))]
 }
@@ -114,6 +125,7 @@ fn an_object_keeps_its_order_while_others_go_on() {
     sim.submit(10, vec![OsdOp::read(60, 100)]);
     sim.nodes[0].store.miss_every = 0;
     sim.submit(11, append("a"));
+
     sim.submit(11, append("a"));
     sim.submit(12, vec![OsdOp::read(60, 100)]);
     sim.submit_to("y", 13, append("b"));
@@ -121,6 +133,7 @@ fn an_object_keeps_its_order_while_others_go_on() {
     assert_eq!(sim.answered(), [13]);
     sim.end_reads(0);
     assert_eq!(sim.answered(), [13, 10, 11, 11, 12]);
+
     let data = |at: usize| &sim.replies[at].1.outputs[0].1[..];
     assert_eq!((data(1), data(4)), (&b"...."[..], &b"....a"[..]), "the resent write is applied once");
 }
@@ -133,6 +146,7 @@ fn an_op_with_many_reads_starts_them_all_at_once() {
         OsdOp::new(OpCode::OMAP_GET_VALS_BY_KEYS).with_data(denc::to_bytes(&keys, denc::Features::ALL));
     sim.submit(10, (0..20).map(|off| OsdOp::read(off, 1)).chain([by_keys]).collect());
     assert_eq!((sim.end_reads(0), sim.end_reads(0)), (1, 120));
+
     let reply = &sim.replies[0].1;
     let found: BTreeMap<Bytes, Bytes> = denc::from_bytes(&reply.outputs[20].1).unwrap();
     assert_eq!((reply.result, found.len()), (0, 100));
@@ -170,11 +184,13 @@ fn a_new_interval_takes_waiting_ops_along() {
     sim.submit(12, vec![OsdOp::read(64, 100)]);
     sim.nodes[0].store.miss_every = 0;
     sim.pending.osds[2].up = false;
+
     for _ in 0..4 {
         sim.publish_map();
         (0..2).for_each(|n| sim.next_map(n));
         sim.settle();
     }
+
     assert_eq!(sim.answered(), [10, 11, 12]);
     assert_eq!(sim.replies[2].1.outputs[0].1, "ab");
 }

@@ -32,12 +32,15 @@ impl Sim {
         let loses_disks = self.is_clean() && !acting.is_empty() && self.rng.chance(500);
         let alive: Vec<usize> = (0..self.nodes.len()).filter(|n| self.nodes[*n].alive).collect();
         alive.iter().for_each(|n| self.crash(*n));
+
         for _ in (0..profile.m).filter(|_| loses_disks) {
             let lost = acting.swap_remove(self.rng.index(acting.len()));
             self.nodes[lost.0 as usize].store = CrashStore::default();
         }
+
         alive.iter().for_each(|n| self.restart(*n));
     }
+
     fn acting_now(&self) -> Vec<OsdId> {
         pg::ClusterMap::placement(self.map(self.newest()).as_ref(), super::PGID.pg).acting
     }
@@ -77,6 +80,7 @@ fn reads_go_round_damaged_shards_and_wait_for_the_device() {
 #[ignore = "the long tier runs it"]
 fn planted_bugs_of_shards_are_seen() {
     use Planted::*;
+
     for bug in [NoUndo, UndoDroppedEarly, UndoForgetsData, LongestShardLogWins] {
         let fails = |seed: &u64| {
             std::panic::catch_unwind(|| Sim::new(*seed, Opts { planted: Some(bug), ..opts(*seed) }).run())

@@ -26,18 +26,22 @@ impl Jobs {
         let budgets = (0..osds).map(|_| Budget::new(pacing.clone())).collect();
         Jobs { pacing, budgets, reservations: (0..osds).map(|_| Reservations::new(1)).collect(), sent: None }
     }
+
     pub fn restart(&mut self, n: usize) {
         (self.budgets[n], self.reservations[n]) = (Budget::new(self.pacing.clone()), Reservations::new(1));
     }
+
     pub fn note_sent(&mut self, now: u64, to: OsdId, msg: &PgMsg) {
         if let Some(sent) = &mut self.sent {
             sent.push((now, to, msg.clone()));
         }
     }
+
     fn set_pacing(&mut self, change: impl Fn(&mut Pacing)) {
         change(&mut self.pacing);
         self.budgets.iter_mut().for_each(|b| b.set_pacing(self.pacing.clone()));
     }
+
     /// When the first piece of each object left for `osd`.
     fn starts(&self, osd: usize) -> Vec<u64> {
         let first = |msg: &PgMsg| matches!(msg, PgMsg::Push(p) if p.first);
@@ -54,6 +58,7 @@ impl Sim {
             self.event(n, PgEvent::BudgetRefilled);
         }
     }
+
     pub(super) fn jobs_are_done(&self) -> bool {
         self.jobs.reservations.iter().all(Reservations::is_empty)
             && self.nodes.iter().flat_map(|n| &n.pg).all(|pg| !pg.is_being_removed())
@@ -69,12 +74,14 @@ impl Sim {
         sim.jobs.sent = Some(Vec::new());
         sim
     }
+
     /// Objects named `x*` get no snapshots.
     fn write(&mut self, n: usize) {
         self.next_token += 1;
         self.issue_op(0, format!("x{n}"), ClientRequest::WriteFull(self.next_token, TOKENS));
         self.until("the write's answer", |sim| sim.clients[0].open.is_empty());
     }
+
     fn until(&mut self, what: &str, holds: impl Fn(&Sim) -> bool) {
         for _ in 0..100_000 {
             if holds(self) {
@@ -82,27 +89,34 @@ impl Sim {
             }
             self.step();
         }
+
         panic!("waited in vain for {what}:\n{}", self.dump());
     }
+
     fn until_state(&mut self, name: &str) {
         self.until(name, |sim| state::name(sim.bits()) == name);
     }
+
     fn idle(&mut self) {
         (0..2000).for_each(|_| self.step());
     }
+
     fn bits(&self) -> u64 {
         let primaries = self.nodes.iter().flat_map(|n| &n.pg).filter(|pg| pg.is_primary());
         primaries.max_by_key(|pg| pg.epoch()).map_or(0, |pg| pg.state_bits())
     }
+
     fn objects_at(&self, n: usize) -> usize {
         let all = self.nodes[n].store.list(COLL, &HObject::MIN, 1000).unwrap_or_default();
         all.iter().filter(|o| o.name.starts_with(b"x")).count()
     }
+
     /// The OSDs 2 and 3 change places.
     fn remap(&mut self) {
         self.pending.crush.swap(2, 3);
         self.publish_map();
     }
+
     /// OSD 2 misses a write of every object.
     fn degrade(&mut self) {
         self.pending.crush.truncate(3);
@@ -111,10 +125,12 @@ impl Sim {
         (0..OBJECTS).for_each(|n| self.write(n));
         self.restart(2);
     }
+
     fn finish(&mut self) {
         self.until("clean", |sim| sim.pending.osds.iter().all(|o| o.up) && sim.quiet());
         self.heal();
     }
+
     fn priority_at(&self, n: usize, side: &str) -> serde_json::Value {
         self.jobs.reservations[n].dump()[side]["queues"][0]["priority"].clone()
     }
@@ -136,6 +152,7 @@ fn backfill_resumes_where_it_stopped() {
         ("preemption at the primary", |sim| preempt(sim, 0)),
         ("preemption at the target", |sim| preempt(sim, 3)),
     ];
+
     fn preempt(sim: &mut Sim, n: usize) {
         sim.jobs.reservations[n].set_slots(0);
         sim.until_state("active+remapped+backfill_wait");
@@ -143,15 +160,18 @@ fn backfill_resumes_where_it_stopped() {
         assert!(sim.objects_at(3) < OBJECTS);
         sim.jobs.reservations[n].set_slots(1);
     }
+
     for (name, interrupt) in interruptions {
         let mut sim = Sim::filled(8);
         sim.remap();
         sim.until("half of the objects", |sim| sim.objects_at(3) >= OBJECTS / 2);
+
         let before = sim.jobs.sent.as_ref().unwrap().len();
         interrupt(&mut sim);
         sim.finish();
         let again = sim.jobs.starts(3).len() - OBJECTS;
         assert!(again <= AT_ONCE, "{name}: {again} objects were copied again");
+
         let from_the_start = |(_, to, msg): &(u64, OsdId, PgMsg)| {
             *to == OsdId(3) && matches!(msg, PgMsg::Scan(s) if s.after.is_min())
         };
@@ -170,6 +190,7 @@ fn an_object_that_a_client_waits_for_needs_neither_reservation_nor_budget() {
     sim.until("the one object that the sleep allows", |sim| sim.jobs.starts(2).len() == 1);
     sim.idle();
     assert_eq!(sim.jobs.starts(2).len(), 1);
+
     sim.jobs.reservations[2].set_slots(0);
     sim.until_state("active+recovery_wait+degraded");
     (0..OBJECTS).for_each(|n| sim.write(n));
@@ -183,12 +204,14 @@ fn force_raises_the_priority_at_both_ends_and_ends_with_the_job() {
     sim.jobs.reservations[3].set_slots(0);
     sim.remap();
     sim.until("a request", |sim| sim.priority_at(3, "remote_reservations") == 110);
+
     for (on, priority) in [(true, 254), (false, 110), (true, 254)] {
         sim.event(0, PgEvent::Force { bits: state::FORCED_BACKFILL, on });
         sim.until("the priority", |sim| sim.priority_at(3, "remote_reservations") == priority);
         assert_eq!(sim.bits() & state::FORCED_BACKFILL != 0, on);
         assert_eq!(sim.jobs.reservations[0].dump()["local_reservations"]["in_progress"][0]["prio"], priority);
     }
+
     assert_eq!(sim.objects_at(3), 0);
     sim.jobs.reservations[3].set_slots(1);
     sim.finish();
@@ -213,6 +236,7 @@ fn flags_stop_their_jobs_and_keep_no_reservation() {
             sim.jobs.starts(2).is_empty() && sim.jobs.starts(3).is_empty() && sim.jobs_are_done(),
             "{flag}"
         );
+
         sim.pending.flags.clear();
         sim.finish();
     }
@@ -235,6 +259,7 @@ fn a_receiver_with_clients_of_its_own_slows_an_idle_primary() {
         sim.jobs.budgets[3].set_pacing(Pacing { rotational: true, ..Pacing::default() });
         sim.idle();
         sim.remap();
+
         let client = sim.client_request();
         while sim.objects_at(3) < OBJECTS {
             if busy {
@@ -242,10 +267,12 @@ fn a_receiver_with_clients_of_its_own_slows_an_idle_primary() {
             }
             sim.step();
         }
+
         let starts = sim.jobs.starts(3);
         let pauses = sim.jobs.sent.iter().flatten().filter(|(.., msg)| matches!(msg, PgMsg::Pause(_)));
         (starts[OBJECTS - 1] - starts[0], pauses.count())
     };
+
     let idle = duration(false);
     let busy = duration(true);
     assert_eq!(idle.1, 0);
@@ -261,6 +288,7 @@ impl Sim {
         self.until("the read's answer", |sim| sim.clients[0].open.is_empty());
         op
     }
+
     /// OSD 2 has removed some of its objects, and sleeps.
     fn half_removed() -> Sim {
         let mut sim = Sim::filled(8);
@@ -312,10 +340,12 @@ fn a_scan_that_waits_for_the_device_holds_up_no_write() {
     sim.o.miss_every = 1;
     sim.remap();
     sim.until("the scan's reads", |sim| !sim.nodes[2].store.fetching.borrow().is_empty());
+
     let stalled = sim.nodes[2].store.fetching.take();
     sim.o.miss_every = 0;
     (0..OBJECTS).for_each(|n| sim.write(n));
     assert!(sim.jobs.starts(2).is_empty());
+
     sim.nodes[2].store.fetching.replace(stalled);
     sim.jobs.set_pacing(|p| p.delete_sleep.any = Duration::ZERO);
     sim.finish();

@@ -17,11 +17,13 @@ impl Sim {
         sim.run_until("clean", Sim::quiet);
         sim
     }
+
     fn create_anew(&mut self, n: usize) {
         let epoch = self.nodes[n].epoch;
         let history = PgHistory { epoch_created: epoch, same_interval_since: epoch, ..PgHistory::default() };
         self.create(n, history, Vec::new(), epoch);
     }
+
     /// One step of the OSDs and the monitor. Clients do nothing.
     fn turn(&mut self) {
         self.now += 1;
@@ -30,6 +32,7 @@ impl Sim {
         let roll = self.rng.below(79);
         self.act(roll);
     }
+
     fn run_until(&mut self, what: &str, holds: impl Fn(&Sim) -> bool) {
         for _ in 0..50_000 {
             if holds(self) {
@@ -37,8 +40,10 @@ impl Sim {
             }
             self.turn();
         }
+
         panic!("never {what}:\n{}", self.dump());
     }
+
     /// Until all that can happen without the operator has happened.
     fn come_to_rest(&mut self) {
         let mut idle = 0;
@@ -54,20 +59,25 @@ impl Sim {
             assert!(self.now < 200_000, "no rest:\n{}", self.dump());
         }
     }
+
     fn leader(&self) -> usize {
         self.map(self.newest()).placement(PGID.pg).acting_primary.unwrap().0 as usize
     }
+
     fn primary(&self) -> &Pg {
         self.nodes[self.leader()].pg.as_ref().unwrap()
     }
+
     fn kill(&mut self, n: usize) {
         self.crash(n);
         self.pending.osds[n].up = false;
     }
+
     fn declare_lost(&mut self, n: usize) {
         self.pending.osds[n].lost_at = self.newest().next();
         self.come_to_rest();
     }
+
     fn place_on(&mut self, osds: &[i32]) {
         self.pending.crush = osds.iter().copied().map(OsdId).collect();
     }
@@ -92,6 +102,7 @@ impl Sim {
         };
         self.client_op(self.leader(), Arc::new(op));
     }
+
     fn reply(&mut self) -> Result<String, i32> {
         self.run_until("answered", |sim| !sim.replies.is_empty());
         let (_, reply) = self.replies.pop_front().unwrap();
@@ -101,26 +112,32 @@ impl Sim {
             Ok(String::from_utf8_lossy(&reply.outputs[0].1).into())
         }
     }
+
     fn put(&mut self, name: &str, text: &str) {
         self.request(Self::object(name), OsdOp::write_full(text.to_owned().into()), op_flags::WRITE);
         self.reply().unwrap();
     }
+
     fn read_at(&mut self, name: &str, snap: SnapId) -> Result<String, i32> {
         self.request(Self::object(name).at(snap), OsdOp::read(0, 0), op_flags::READ);
         self.reply()
     }
+
     fn read(&mut self, name: &str) -> Result<String, i32> {
         self.read_at(name, SnapId::HEAD)
     }
+
     fn snapshot(&mut self) -> SnapId {
         let snapc = &mut self.clients[0].snapc;
         snapc.seq.0 += 1;
         snapc.snaps.insert(0, snapc.seq);
         snapc.seq
     }
+
     fn write_many(&mut self, count: usize) {
         (0..count).for_each(|n| self.put(&format!("o{n}"), &n.to_string()));
     }
+
     fn check_many(&mut self, count: usize) {
         (0..count).for_each(|n| assert_eq!(self.read(&format!("o{n}")), Ok(n.to_string())));
     }
@@ -131,11 +148,13 @@ impl Sim {
         names.sort();
         names
     }
+
     fn mark(&mut self, mode: LostMode) -> Result<usize, LostError> {
         self.event(self.leader(), PgEvent::MarkUnfoundLost(mode));
         self.run_until("marked", |sim| sim.primary().marked_lost().is_some());
         self.primary().marked_lost().unwrap()
     }
+
     /// All OSDs come back, and all copies must agree.
     fn reunite(&mut self) {
         (0..self.nodes.len()).for_each(|n| {
@@ -143,6 +162,7 @@ impl Sim {
                 self.restart(n)
             }
         });
+
         self.come_to_rest();
         self.run_until("clean", Sim::quiet);
         self.compare();
@@ -153,6 +173,7 @@ impl Sim {
         self.place_on(&[0, 1]);
         self.kill(1);
         self.come_to_rest();
+
         writes(self);
         self.pending.flags.insert("norecover");
         self.restart(1);
@@ -279,6 +300,7 @@ fn created_anew(seed: u64, planted: Option<Planted>) {
     sim.come_to_rest();
     sim.create_anew(2);
     sim.run_until("clean", |sim| sim.is_clean());
+
     let written = [0, 2, 20][seed as usize % 3];
     sim.write_many(written);
     sim.place_on(if seed % 4 < 2 { &[0, 1, 2, 3] } else { &[2, 0, 1, 3] });
@@ -326,6 +348,7 @@ fn import(store: &mut CrashStore, file: &[u8]) {
         if ended {
             return;
         }
+
         let record = reader.read().unwrap();
         ended = record == Record::End;
         txn = Transaction::new();
@@ -408,16 +431,19 @@ fn a_partial_copy_serves_when_it_is_marked_complete() {
 fn peering_asks_again_an_osd_whose_end_and_start_come_in_one_batch_of_maps() {
     let mut sim = Sim::pair(0, 500, None);
     sim.put("o", "text");
+
     // Nobody has noticed that osd.1 is gone, so the primary's question is lost.
     sim.crash(1);
     sim.place_on(&[0, 2]);
     sim.come_to_rest();
     assert_eq!(sim.primary().state(), PgState::GetInfo);
+
     sim.restart(1);
     while sim.nodes[1].incarnation == Epoch(0) {
         sim.publish_map();
         sim.next_map(1);
     }
+
     while sim.nodes[0].epoch < sim.newest() {
         sim.nodes[0].epoch = sim.nodes[0].epoch.next();
         sim.event(0, PgEvent::AdvMap(sim.map(sim.nodes[0].epoch)));
