@@ -1,6 +1,7 @@
 //! `cargo xtask check` (read-only) and `cargo xtask fix` (writes).
 
 pub mod advisories;
+mod bindings;
 mod cycles;
 mod lint;
 mod manual;

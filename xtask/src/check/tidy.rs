@@ -248,6 +248,10 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
             }
         }
 
+        for n in super::bindings::tuple_bindings(&text) {
+            problems.push(format!("{rel}:{n}: give each of these bindings its own statement"));
+        }
+
         if let Some((n, name)) = names_the_whole(&rel, &text) {
             problems.push(format!("{rel}:{n}: names the whole core ({name}); take what it needs of it"));
         }
