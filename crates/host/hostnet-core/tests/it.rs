@@ -211,8 +211,8 @@ proptest! {
     /// The second plan takes some ports and groups from another one, or loses them.
     #[test]
     fn narrowed_plans_differ_as_the_whole_ones_do(old in plans(), other in plans(), mask in any::<u32>(), members in any::<[u8; 8]>()) {
-        let mut new = old;
-        let mut old = old.clone();
+        let mut new = old.clone();
+        let mut old = old;
         let is_set = |bit: usize| mask >> bit & 1 == 1;
         let mut bits = 0..;
         new.ports.retain(|p| !is_set(bits.next().unwrap()) && other.ports.iter().all(|o| o.id != p.id));

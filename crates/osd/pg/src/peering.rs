@@ -650,15 +650,15 @@ impl Pg {
         }
 
         match self.state {
+            // An OSD of a past interval may have come up, gone down, or been marked lost.
             PgState::GetInfo
             | PgState::GetLog
             | PgState::GetMissing
             | PgState::Down
-            | PgState::Incomplete => {
-                // An OSD of a past interval may have come up, gone down, or been marked lost.
-                if self.build_prior() != self.primary.prior {
-                    self.begin_get_info(ctx);
-                }
+            | PgState::Incomplete
+                if self.build_prior() != self.primary.prior =>
+            {
+                self.begin_get_info(ctx);
             }
             PgState::WaitUpThru => self.check_up_thru(ctx),
             PgState::Activating | PgState::Active => {

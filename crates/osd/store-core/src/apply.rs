@@ -508,7 +508,8 @@ impl State {
         while at < len {
             let s = src_off + at;
             let d = dst_off + at;
-            let aligned = s % UNIT_BYTES == 0 && d % UNIT_BYTES == 0 && len - at >= UNIT_BYTES;
+            let aligned =
+                s.is_multiple_of(UNIT_BYTES) && d.is_multiple_of(UNIT_BYTES) && len - at >= UNIT_BYTES;
             // Never beyond one unit of either side.
             let n = (UNIT_BYTES - s % UNIT_BYTES).min(UNIT_BYTES - d % UNIT_BYTES).min(len - at);
             let part =

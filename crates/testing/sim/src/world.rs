@@ -292,7 +292,7 @@ impl World {
     pub fn mono(&self, osd: usize) -> Duration {
         let i = osd as u64;
         let drift = self.now / 1000;
-        let at = if i % 2 == 0 { self.now + drift } else { self.now - drift };
+        let at = if i.is_multiple_of(2) { self.now + drift } else { self.now - drift };
         Duration::from_nanos(at + (i + 1) * 1000 * SEC)
     }
 

@@ -346,10 +346,7 @@ pub async fn post(call: &mut Call) -> Result<Response> {
     }
 
     let requested_status = head.header("success_action_status").and_then(|text| text.parse::<u16>().ok());
-    response.answer.status = match requested_status {
-        Some(status @ (200 | 201)) => status,
-        _ => 204,
-    };
+    response.answer.status = requested_status.filter(|status| matches!(status, 200 | 201)).unwrap_or(204);
     if response.answer.status == 201 {
         let mut xml = Xml::bare("PostResponse");
         xml.put("Location", &location).put("Bucket", bucket).put("Key", key).put("ETag", etag);
