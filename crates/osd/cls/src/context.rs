@@ -103,7 +103,6 @@ pub trait ClsContext {
     /// The caller: entity (type and global id) and address.
     fn origin(&self) -> (EntityName, EntityAddr);
 
-    /// The request's id.
     fn reqid(&self) -> ReqId;
 
     /// The version that the object has now (`user_version`).

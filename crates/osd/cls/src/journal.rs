@@ -56,7 +56,7 @@ pub const CLASS: Class = Class {
     ],
 };
 
-/// A place in a journal (`cls::journal::ObjectPosition`).
+/// A position in a journal (`cls::journal::ObjectPosition`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Position {
     object: u64,

@@ -27,7 +27,6 @@ pub struct Content {
 pub struct MemObject {
     /// `None` for an absent object.
     pub content: Option<Content>,
-    /// The clock.
     pub now: Utime,
     /// The caller.
     pub origin: (EntityName, EntityAddr),

@@ -8,7 +8,6 @@ use types::Errno;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{errno}")]
 pub struct ClsError {
-    /// The error.
     pub errno: Errno,
     /// Output that goes back with the error (reading ops only), if any.
     pub out: Option<Bytes>,

@@ -15,7 +15,6 @@ pub enum DiskError {
         what: &'static str,
         /// On what.
         path: PathBuf,
-        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -34,7 +33,6 @@ pub enum DiskError {
     /// A write of one unit would rewrite its neighbours, and a power loss could tear them.
     #[error("{path} has sectors of {bytes} bytes, and a store needs those of at most 4096")]
     LargeSectors {
-        /// The device.
         path: PathBuf,
         /// The size of its logical sectors.
         bytes: u32,
@@ -42,7 +40,6 @@ pub enum DiskError {
     /// A device is too small.
     #[error("{path} has {have} bytes, at least {need} are needed")]
     TooSmall {
-        /// The device.
         path: PathBuf,
         /// Its size.
         have: u64,
@@ -54,7 +51,6 @@ pub enum DiskError {
     Open {
         /// The OSD's folder.
         path: PathBuf,
-        /// The cause.
         #[source]
         source: OpenError,
     },

@@ -1,18 +1,18 @@
-//! [`FreeClock`]: when freed room gets a checkpoint of its own.
+//! [`FreeClock`]: when freed space gets a checkpoint of its own.
 //!
-//! Room comes free by a checkpoint. Overwrites free room all the time, and soon start one by themselves. An
+//! Space comes free by a checkpoint. Overwrites free space all the time, and soon start one by themselves. An
 //! earlier one would write most of the same index again. So it waits until the freeing has paused.
 
 use std::time::{Duration, Instant};
 
 /// Less is not worth a checkpoint.
 const BYTES_MIN: u64 = 4 << 20;
-/// So many polls without more freed room are a pause.
+/// So many polls without more freed space are a pause.
 const PAUSE_POLLS: u32 = 5;
-/// Without a pause, room waits for so long.
+/// Without a pause, space waits for so long.
 const WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// The room that waits.
+/// The space that waits.
 #[derive(Debug, Default)]
 pub struct FreeClock {
     bytes: u64,

@@ -134,7 +134,7 @@ impl Reader {
         Ok(Reader { engine, admission, in_flight: BTreeMap::new(), oldest: watch.tracker() })
     }
 
-    /// Starts the reads that `next` gives, as far as there is room.
+    /// Starts the reads that `next` gives, as far as there is capacity.
     pub fn start(&mut self, mut next: impl FnMut() -> Option<ReadRequest>) {
         while self.in_flight() < IN_FLIGHT_MAX
             && let Some(mut request) = next()

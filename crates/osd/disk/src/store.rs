@@ -115,7 +115,7 @@ pub fn is_device(path: &Path) -> bool {
     path.metadata().is_ok_and(|m| m.file_type().is_block_device())
 }
 
-/// Refuses a place whose first MiB is not all zero. It may be another OSD's journal, or a file system.
+/// Refuses a device whose first MiB is not all zero. It may be another OSD's journal, or a file system.
 fn check_blank(path: &Path) -> Result<(), DiskError> {
     let mut head = Vec::new();
     match std::fs::File::open(path).and_then(|f| f.take(1 << 20).read_to_end(&mut head)) {
@@ -420,9 +420,9 @@ impl DiskStore {
         self.store.failure()
     }
 
-    /// To be called at least each second. Room of what was removed comes free by a checkpoint; when nothing
-    /// else asks for one, this does after some seconds. It also notices a grown device, and discards free
-    /// space.
+    /// To be called at least each second. The space of what was removed comes free by a checkpoint; when
+    /// nothing else asks for one, this does after some seconds. It also notices a grown device, and discards
+    /// free space.
     pub fn tick(&mut self) {
         let now = Instant::now();
         if now >= self.next_second {

@@ -1,7 +1,7 @@
 //! [`IoWatch`]: the operations on a store's devices that have not ended, for any thread to see.
 //!
 //! Whoever waits for a device cannot say so, and that may be the store's own thread. So each caller notes its
-//! operation in a slot of its own first. That costs a look at the clock, and no lock.
+//! operation in a slot of its own first. That costs one clock read, and no lock.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,7 +23,7 @@ pub enum Operation {
 /// An operation that has not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
-    /// The same in each look at this operation, and in no look at another.
+    /// The same in each sample of this operation, and in no sample of another.
     pub id: (usize, u64),
     /// Of which device.
     pub dev: Dev,

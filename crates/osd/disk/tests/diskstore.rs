@@ -110,7 +110,7 @@ fn what_was_committed_is_there_after_close_and_after_drop() {
 }
 
 #[test]
-fn room_of_a_removed_object_comes_free_although_nothing_else_happens() {
+fn space_of_a_removed_object_comes_free_although_nothing_else_happens() {
     let folder = tempdir().unwrap();
     let opts = options(&folder);
     DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
@@ -317,7 +317,7 @@ fn cold_reads_are_in_flight_together_and_none_blocks() {
 }
 
 #[test]
-fn a_file_that_has_grown_gives_more_room_at_a_mount_and_while_mounted() {
+fn a_file_that_has_grown_gives_more_space_at_a_mount_and_while_mounted() {
     let (_folder, opts, mut s) = cold_store(2, 100_000, true);
     let block = std::fs::OpenOptions::new().write(true).open(opts.dir.join("block")).unwrap();
     let free = s.statfs().available;

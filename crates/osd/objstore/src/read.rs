@@ -31,7 +31,7 @@ pub enum StoreError {
     /// Inside an [`attempt`](crate::attempt): the answer needs a read of the device.
     #[error("not in memory yet")]
     NotCached,
-    /// No room for the transaction.
+    /// No space for the transaction.
     #[error("no space left in the store")]
     Full,
     /// The device failed. The store stops serving.
@@ -138,7 +138,7 @@ pub trait ObjectStore {
     /// Space and usage.
     fn statfs(&self) -> StoreStatfs;
 
-    /// Somebody waits for room: what was freed should become writable soon.
+    /// Somebody waits for space: what was freed should become writable soon.
     fn reclaim_space(&mut self) {}
 
     /// The space that the objects of each pool take. Empty when the store does not count.
@@ -165,8 +165,8 @@ pub trait ObjectStore {
     /// `token` (transactions commit in queue order). It waits for no write, and for no read that
     /// [`ObjectStore::prepare`] has done.
     ///
-    /// Errors: [`StoreError::Full`] when there is no room; nothing was applied then. Data that fits
-    /// [`StoreStatfs::available`] always has room, and deletions and small records have a reserve of their
+    /// Errors: [`StoreError::Full`] when there is no space; nothing was applied then. Data that fits
+    /// [`StoreStatfs::available`] always has space, and deletions and small records have a reserve of their
     /// own. [`StoreError::Device`] when the store has stopped.
     ///
     /// Panics when a transaction names an absent collection or clones an absent object: a bug of the caller.

@@ -152,8 +152,8 @@ pub struct Transaction {
     /// A hint to the store: this data will be read here, so it is worth keeping in a cache. The hint does not
     /// travel: at a replica, and after a crash, it is false.
     pub will_read: bool,
-    /// Room was found or promised for its data before: the store may take it out of the reserve, which others
-    /// may have used a part of since. Does not travel either.
+    /// Space was found or reserved for its data before: the store may take it out of the reserve, which
+    /// others may have used a part of since. Does not travel either.
     pub space_reserved: bool,
 }
 

@@ -33,7 +33,6 @@ impl OsdAddrs {
 /// Start configuration.
 #[derive(Clone, Debug)]
 pub struct OsdConfig {
-    /// The OSD's number.
     pub whoami: OsdId,
     /// The cluster that the conf names; zero to take the superblock's.
     pub fsid: Fsid,

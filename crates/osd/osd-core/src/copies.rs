@@ -84,7 +84,7 @@ impl OsdCore {
         }
     }
 
-    /// Starts what waits, as far as there is room.
+    /// Starts what waits, as far as there is capacity.
     fn run_copies(&mut self, store: &mut dyn ObjectStore) {
         while self.copies.active.len() < ACTIVE_MAX {
             let Some(job) = self.copies.queued.pop_front() else { return };

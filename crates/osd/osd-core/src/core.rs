@@ -116,7 +116,7 @@ pub struct OsdCore {
     pub(crate) pg_dropped: bool,
     /// Empty; kept for its memory.
     pub(crate) pg_effects: Vec<pg::PgEffect>,
-    /// PGs to create, when the map that the order speaks of is not here yet.
+    /// PGs to create, when the map that the request names is not here yet.
     pub(crate) creates_waiting: Option<messages::MOsdPgCreate2>,
     /// Announced merges that we report on, by source.
     pub(crate) premerges: BTreeMap<types::PgId, crate::resize::Premerge>,
@@ -142,7 +142,7 @@ pub struct OsdCore {
     pub(crate) stopped: bool,
 }
 
-/// PGs whose changes wait for room, and what the monitors were told.
+/// PGs whose changes wait for space, and what the monitors were told.
 #[derive(Debug, Default)]
 pub(crate) struct SpaceWork {
     pub waiting: BTreeSet<SpgId>,
@@ -185,7 +185,7 @@ pub(crate) struct MgrState {
     pub addrs: Option<types::AddrVec>,
     pub open: bool,
     pub stats_dirty: bool,
-    /// Reports sent in this life.
+    /// Reports sent in this incarnation.
     pub stats_sent: u32,
     /// The process's options; `true` while the manager has not been told.
     pub config: (bytes::Bytes, bool),
@@ -302,7 +302,6 @@ impl OsdCore {
         self.cfg.addrs = addrs;
     }
 
-    /// The OSD's number.
     pub fn whoami(&self) -> OsdId {
         self.cfg.whoami
     }

@@ -1,4 +1,4 @@
-//! [`OsdEvent`] tells the OSD what has happened. [`OsdEffect`] is an order of the OSD to its shell.
+//! [`OsdEvent`] tells the OSD what has happened. [`OsdEffect`] is a command of the OSD to its shell.
 //!
 //! The shell (program `osd`, or `sim`) owns sockets, tickets, the store's device and the clock. The core
 //! makes every decision.
@@ -80,10 +80,7 @@ pub enum OsdEvent {
     /// The answer to [`OsdEffect::Rebind`]: the new address on the cluster network.
     Rebound(AddrVec),
     /// Nobody listens at another OSD's heartbeat address.
-    Refused {
-        /// Which OSD.
-        osd: OsdId,
-    },
+    Refused { osd: OsdId },
     /// Transactions are durable, in queue order: all that one sync of the journal made so.
     Committed(Vec<CommitToken>),
     /// An [`objstore::Fetch`] of each of these collections is no longer pending.
@@ -114,14 +111,13 @@ pub enum OsdEvent {
     Shutdown,
 }
 
-/// An order of an OSD to its shell. Orders are carried out in their sequence.
+/// A command of an OSD to its shell. Effects are executed in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum OsdEffect {
     /// Send on a session; dropped when it is gone.
     Send { session: SessionId, msg: Message },
     /// Send to another OSD, opening a session when there is none.
     SendOsd {
-        /// Which.
         osd: OsdId,
         /// On which network.
         net: Net,
@@ -130,16 +126,11 @@ pub enum OsdEffect {
         msg: Message,
     },
     /// A request will not be answered: what was kept for it (its share of the throttle) may go.
-    Dropped {
-        session: SessionId,
-        /// The request.
-        tid: u64,
-    },
+    Dropped { session: SessionId, tid: u64 },
     /// The map says that these addresses are dead: end sessions with them.
     MarkDown {
         /// On which network.
         net: Net,
-        /// The addresses.
         addrs: AddrVec,
     },
     /// The map took us down while we live: end every session on the cluster network and take a new address
@@ -171,7 +162,7 @@ pub enum OsdEffect {
     },
     /// The monitors' configuration for this daemon: one of the sources of [`OsdEvent::Options`].
     Config(BTreeMap<String, String>),
-    /// A `tell` that the process itself answers (its asker may).
+    /// A `tell` that the process itself answers (its sender is authorized).
     Tell {
         session: SessionId,
         /// The request's transaction.

@@ -1,5 +1,5 @@
-//! Room: this module tells the monitors how full the OSD is, and carries the notes by which OSDs promise each
-//! other room.
+//! Fullness: this module tells the monitors how full the OSD is, and carries the messages by which OSDs
+//! reserve space for each other.
 //!
 //! In the map, the OSD's state follows its store (`osd_full`). Clients and other OSDs go by the map. So the
 //! OSD repeats its state each second until the map shows it.
@@ -25,7 +25,7 @@ impl OsdCore {
         }
     }
 
-    /// Settles the questions about room after an event: asks OSDs whose room PGs lack, and answers those that
+    /// Settles space reservations after an event: asks OSDs whose space PGs lack, and answers those that
     /// asked.
     pub(crate) fn settle_space(&mut self, store: &mut dyn ObjectStore) {
         for (osd, note) in self.space.questions() {
@@ -47,14 +47,14 @@ impl OsdCore {
         }
     }
 
-    /// Tells `osd` how much more it may write here, if that is news.
+    /// Tells `osd` how much more it may write here, if that has changed.
     pub(crate) fn reserve_space(&mut self, osd: OsdId, available: u64) {
         if let Some(note) = self.space.reserve(osd, available) {
             self.send_cluster(osd, Message::new(&note, Self::features()));
         }
     }
 
-    /// How full this OSD is. One without room for a change that waits, or for an object that it lacks, is
+    /// How full this OSD is. One without space for a change that waits, or for an object that it lacks, is
     /// full, whatever the ratios say.
     fn fullness(&mut self, store: &dyn ObjectStore) -> Fullness {
         let fs = store.statfs();
@@ -67,7 +67,7 @@ impl OsdCore {
         if ratios.level(&fs, lacks) == Fullness::Full { Fullness::Full } else { ratios.level(&fs, 0) }
     }
 
-    /// Once a second. An OSD with little room wants freed space soon, also when nothing writes to it any
+    /// Once a second. An OSD with little space wants freed space soon, also when nothing writes to it any
     /// more: its PGs may have moved away, and without a write the store has no reason of its own for the
     /// checkpoint that frees their space.
     pub(crate) fn tick_fullness(&mut self, store: &mut dyn ObjectStore) {

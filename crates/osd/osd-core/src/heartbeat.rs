@@ -62,7 +62,7 @@ impl Peer {
     }
 }
 
-/// An order of the heartbeat machine.
+/// An effect of the heartbeat machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HbAction {
     /// Send a ping with this stamp.

@@ -62,17 +62,14 @@ pub enum HistoryError {
     OtherCluster {
         /// One.
         a: String,
-        /// Its cluster.
         a_fsid: Fsid,
         /// The other.
         b: String,
-        /// Its cluster.
         b_fsid: Fsid,
     },
     /// The same OSD twice.
     #[error("{a} and {b} both say that they are osd.{osd}")]
     Twice {
-        /// The number.
         osd: OsdId,
         /// One.
         a: String,
@@ -84,7 +81,6 @@ pub enum HistoryError {
         "{a} and {b} hold different OSDMaps for epoch {epoch}: one of them has lived in another history of this cluster and must be left out"
     )]
     Disagree {
-        /// Where.
         epoch: Epoch,
         /// One.
         a: String,

@@ -162,7 +162,7 @@ impl OsdCore {
                 if up_from > self.mon.boot_epoch {
                     self.phase = Phase::Active;
                     self.sb.mounted = up_from;
-                    // Notes about room that were sent on sessions that have ended may be lost.
+                    // Space messages that were sent on sessions that have ended may be lost.
                     self.space.begin_anew();
                     self.log(LogLevel::Info, format!("up since e{up_from}"));
                 }

@@ -21,16 +21,13 @@ pub enum MapError {
     /// Bytes that are no map.
     #[error("epoch {epoch}: malformed map")]
     Malformed {
-        /// Which epoch.
         epoch: Epoch,
-        /// How.
         #[source]
         source: DencError,
     },
     /// The incremental does not fit the map before it.
     #[error("epoch {epoch}: incremental does not apply")]
     Apply {
-        /// Which epoch.
         epoch: Epoch,
         /// Why.
         #[source]
@@ -42,10 +39,10 @@ pub enum MapError {
     /// Another cluster's map.
     #[error("map of cluster {0}")]
     WrongCluster(Fsid),
-    /// A map says that it is of another epoch than its place.
+    /// A map says that it is of another epoch than the one that it is stored under.
     #[error("epoch {epoch}: the map says {actual}")]
     WrongEpoch {
-        /// Its place.
+        /// The epoch that it is stored under.
         epoch: Epoch,
         /// The epoch that the map itself states.
         actual: Epoch,

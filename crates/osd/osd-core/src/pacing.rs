@@ -1,5 +1,5 @@
 //! The pace of background jobs: this module wakes the PGs whose turn has come at the budget or at the
-//! reservations, and takes the options and the orders that change that pace.
+//! reservations, and takes the options and the commands that change that pace.
 
 use crate::core::OsdCore;
 use crate::event::OsdEffect;

@@ -104,8 +104,8 @@ impl OsdCore {
             MOsdPgCreate2::KIND => {
                 let Some(m) = self.decoded::<MOsdPgCreate2>(&msg) else { return };
                 if m.epoch > self.map.epoch {
-                    // The map that it speaks of is on its way. Each PG is named once in a session: orders add
-                    // up.
+                    // The map that it speaks of is on its way. Each PG is named once in a session: requests
+                    // add up.
                     let waiting = self.creates_waiting.get_or_insert_default();
                     waiting.epoch = waiting.epoch.max(m.epoch);
                     waiting.pgs.extend(m.pgs);
@@ -167,8 +167,7 @@ impl OsdCore {
         match m.op {
             ping_op::PING if self.is_silent() => return,
             ping_op::PING => {
-                // With this answer goes our word to wait for it (see `pg::lease`). Stock has no use for the
-                // field in it.
+                // This answer grants it a read lease (see `pg::lease`). Stock has no use for the field in it.
                 let lease = self.leases.grant(from, self.mono);
                 let reply = MOsdPing {
                     fsid: self.map.fsid,
@@ -294,8 +293,8 @@ impl OsdCore {
         self.hb_actions(actions);
     }
 
-    /// True when the map has the OSD at these addresses now: what is refused at those of an earlier life says
-    /// nothing.
+    /// True when the map has the OSD at these addresses now: what is refused at those of an earlier
+    /// incarnation says nothing.
     pub fn is_at(&self, osd: OsdId, net: Net, addrs: &AddrVec) -> bool {
         let at = match net {
             Net::Public => return self.map.addrs(osd) == Some(addrs),

@@ -1,4 +1,4 @@
-//! The monitors' orders to create PGs.
+//! The monitors' requests to create PGs.
 
 use crate::core::OsdCore;
 use crate::event::LogLevel;
@@ -98,7 +98,7 @@ impl OsdCore {
             Err(e) => return self.stop(format!("osdmap {epoch}: {e}"), true),
         };
         if map.acting_primary(pgid.pg) != Some(self.cfg.whoami) {
-            // The order is of an earlier interval. That of the present one follows.
+            // The request is of an earlier interval. That of the present one follows.
             return;
         }
 
@@ -112,7 +112,7 @@ impl OsdCore {
         self.create_pg(pgid, history, past, epoch, store);
     }
 
-    /// The monitors answer a new subscription with all open orders, as of their newest map.
+    /// The monitors answer a new subscription with all open requests, as of their newest map.
     fn request_creates_again(&mut self) {
         let what = [("osd_pg_creates".to_owned(), SubItem { start: 0, flags: 0 })].into();
         self.send_mon(&MMonSubscribe { what, ..Default::default() });

@@ -286,7 +286,8 @@ impl OsdCore {
         };
 
         if pgid.shard != ShardId::NO_SHARD {
-            // The monitors make such a pool only from this level on. Their word of it may come after the map.
+            // The monitors make such a pool only from this level on. Their notice of it may come after the
+            // map.
             self.follow_level(StorageLevel::V3.number(), store);
             if MapView(map.clone()).pool(pgid.pg.pool).is_none_or(|pool| pool.erasure.is_none()) {
                 let text =
@@ -355,7 +356,7 @@ impl OsdCore {
             );
         }
 
-        // A PG that we do not have: the sender's words decide whether we should.
+        // A PG that we do not have: the sender's message decides whether we should.
         let map = MapView(self.map.clone());
         let leases = (&self.leases, self.mono);
         match pg::absent::answer(m.pgid, self.cfg.whoami, peer, m.epoch, &m.body, &map, leases) {

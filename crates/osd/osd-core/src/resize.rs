@@ -47,7 +47,8 @@ impl OsdCore {
                 continue;
             };
 
-            // The monitors change `pg_num` only from this level on. Their word of it may come after the map.
+            // The monitors change `pg_num` only from this level on. Their notice of it may come after the
+            // map.
             self.follow_level(StorageLevel::V2.number(), store);
 
             let family: Vec<SpgId> = match resize {

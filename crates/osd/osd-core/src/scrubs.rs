@@ -1,4 +1,4 @@
-//! The OSD's part in scrubs: it takes the manager's orders, chooses the PG that goes next, and wakes PGs.
+//! The OSD's part in scrubs: it takes the manager's requests, chooses the PG that goes next, and wakes PGs.
 
 use crate::core::{OsdCore, Phase};
 use crate::event::LogLevel;

@@ -13,7 +13,6 @@ pub struct Superblock {
     pub cluster_fsid: Fsid,
     /// This OSD's own id.
     pub osd_fsid: Fsid,
-    /// Its number.
     pub whoami: OsdId,
     /// Oldest map in the store; 0 when there is none.
     pub oldest_map: Epoch,
@@ -65,7 +64,6 @@ pub enum LoadError {
     Damaged {
         /// The damaged part.
         what: String,
-        /// How.
         #[source]
         source: DencError,
     },
@@ -74,11 +72,7 @@ pub enum LoadError {
     Store(#[from] StoreError),
     /// A PG's state cannot be loaded.
     #[error("pg {pgid}: {why}")]
-    Pg {
-        /// Which.
-        pgid: types::SpgId,
-        why: String,
-    },
+    Pg { pgid: types::SpgId, why: String },
 }
 
 fn meta_object(name: &str) -> HObject {

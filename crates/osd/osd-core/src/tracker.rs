@@ -149,7 +149,7 @@ fn describe(op: &ClientOp, pgid: SpgId) -> String {
     format!("osd_op({} {} {} [{}] e{})", op.reqid, pgid, op.oid, ops.join(","), op.epoch)
 }
 
-/// An op as stock shows it, but for its age. Only the place where it is now is known of its way.
+/// An op as stock shows it, but for its age. Of its progress, only the current stage is known.
 fn show(op: &ClientOp, pgid: SpgId, since: Utime, point: &str) -> Value {
     json!({
         "description": describe(op, pgid),
@@ -276,7 +276,6 @@ impl OpTracker {
         dead
     }
 
-    /// Its session ended.
     pub fn session_closed(&mut self, session: SessionId) {
         let gone: Vec<_> =
             self.in_flight.range((session, 0)..=(session, u64::MAX)).map(|(k, _)| *k).collect();

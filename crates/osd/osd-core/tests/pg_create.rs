@@ -1,4 +1,4 @@
-//! An order to create a PG reaches an OSD that no longer has the PG's first maps.
+//! A request to create a PG reaches an OSD that no longer has the PG's first maps.
 
 use denc::Features;
 use messages::{MMonSubscribe, MOsdMap, MOsdPgCreate2, Message, Payload, PgCreateExtra};
@@ -65,7 +65,7 @@ impl Osd {
         effects
     }
 
-    /// The monitors' order as of `epoch`. Before the PG moved, osd.1 led it.
+    /// The monitors' request as of `epoch`. Before the PG moved, osd.1 led it.
     fn request(&mut self, epoch: Epoch, went_rw: bool) -> Vec<OsdEffect> {
         let mut extra = PgCreateExtra::default();
         extra.history.epoch_created = CREATED;
@@ -102,7 +102,7 @@ fn the_pg_does_not_wait_for_an_earlier_primary_that_never_served() {
 }
 
 #[test]
-fn an_order_that_is_older_than_all_maps_is_requested_again() {
+fn a_create_request_that_is_older_than_all_maps_is_requested_again() {
     let mut osd = Osd::new();
     let effects = osd.request(MOVED, true);
     assert_eq!(osd.core.pgs().count(), 0);

@@ -176,7 +176,6 @@ impl OpClass {
 pub struct OpEnv<'a> {
     /// Local store.
     pub store: &'a dyn ObjectStore,
-    /// The PG's collection.
     pub coll: CollId,
     /// OSD clock.
     pub now: Utime,
@@ -236,9 +235,7 @@ pub struct ErasureEnv<'a> {
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OpResult {
-    /// Its return value.
     pub rval: i32,
-    /// Its output.
     pub out: Bytes,
 }
 

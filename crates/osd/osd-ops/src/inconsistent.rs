@@ -58,7 +58,6 @@ error_bits! {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ObjectId {
     pub name: Bytes,
-    /// Its namespace.
     pub nspace: Bytes,
     /// Its locator key.
     pub locator: Bytes,
@@ -76,7 +75,7 @@ impl ObjectId {
         ObjectId { name, nspace, locator: key, snap }
     }
 
-    /// Its place in a listing.
+    /// Its position in a listing.
     pub fn list_key(&self) -> ListKey {
         (self.nspace.clone(), self.name.clone(), self.snap)
     }

@@ -15,11 +15,10 @@ const HIDDEN_NAMESPACE: &[u8] = b".ceph-internal";
 /// Objects that one call looks at per listed entry, so that a PG full of clones does not hold the OSD up.
 const SCAN_FACTOR: usize = 4;
 
-/// The things that ops on a PG need.
+/// The context that ops on a PG need.
 pub struct PgOpEnv<'a> {
     /// Local store.
     pub store: &'a dyn ObjectStore,
-    /// The PG's collection.
     pub coll: CollId,
     /// First object of the PG ([`HObject`] with the pool and the smallest hash); where a listing starts.
     pub pg_begin: HObject,

@@ -260,7 +260,6 @@ impl ObjectStore for MemStore {
 /// tests.
 pub struct Harness {
     pub store: MemStore,
-    /// The collection.
     pub coll: CollId,
     /// Last version.
     pub version: types::EVersion,

@@ -28,14 +28,13 @@ pub mod event {
 /// Seconds after which the removal of an expired watch is asked for again, when the PG did not get to it.
 const EXPIRE_RETRY_SECS: u64 = 5;
 
-/// An order to the PG.
+/// An effect for the PG to execute.
 #[derive(Clone, PartialEq, Debug)]
 pub enum WatchOut {
     /// Send a message to a session (drop it when the session is gone).
     Send {
         /// To whom.
         session: SessionId,
-        /// The message.
         msg: MWatchNotify,
     },
     /// A watch has expired: persist its removal ([`crate::remove_watches`]) and hand that write's effects to
@@ -49,7 +48,6 @@ pub struct WatchOrigin {
     pub session: SessionId,
     /// The client.
     pub who: EntityName,
-    /// Its address.
     pub addr: EntityAddr,
 }
 

@@ -1,4 +1,4 @@
-//! What an OSD tells of itself: its devices, metadata for `osd metadata`, and its place in the CRUSH map.
+//! What an OSD tells of itself: its devices, metadata for `osd metadata`, and its location in the CRUSH map.
 
 use disk::Drive;
 use runtime::{Config, short_host};

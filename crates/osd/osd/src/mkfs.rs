@@ -118,7 +118,7 @@ fn data_bytes(config: &Config, opts: &DiskOptions) -> std::io::Result<u64> {
     Ok(if is_own { available } else { available.min(wanted) })
 }
 
-/// The place and size of a new db device, if the options ask for one.
+/// The path and size of a new db device, if the options ask for one.
 fn db(config: &Config, dir: &Path) -> anyhow::Result<Option<(PathBuf, u64)>> {
     let path = config.str("bluestore_block_db_path");
     let bytes = config.uint("bluestore_block_db_size");

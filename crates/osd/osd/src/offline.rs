@@ -29,7 +29,6 @@ pub(crate) fn open_error(dir: &Path, e: DiskError) -> anyhow::Error {
 
 /// A stopped OSD. Its store stays locked as long as this lives: no daemon can start on it.
 pub struct OfflineOsd {
-    /// Its folder.
     pub dir: PathBuf,
     /// Who it is.
     pub superblock: Superblock,
@@ -49,7 +48,6 @@ impl OfflineOsd {
         &*self.store
     }
 
-    /// Its number.
     pub fn id(&self) -> OsdId {
         self.superblock.whoami
     }

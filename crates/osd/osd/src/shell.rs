@@ -71,7 +71,6 @@ impl Messengers {
         }
     }
 
-    /// All of them.
     pub fn all(&self) -> [&Messenger; 4] {
         [&self.public, &self.cluster, &self.hb_back, &self.hb_front]
     }
@@ -369,7 +368,7 @@ impl Shell {
             }
             OsdEffect::CommandReply { id, code, outs, outbl } => {
                 if let Some(to) = self.replies.borrow_mut().remove(&id) {
-                    // The asker may have gone.
+                    // The requester may have gone.
                     let _ = to.send((code, outs, outbl));
                 }
             }
@@ -464,7 +463,7 @@ impl Shell {
         }
     }
 
-    /// Takes the store's news in a turn.
+    /// Takes the store's completions in a turn.
     pub fn poll_store(&self) {
         self.gather_from_store();
         self.end_turn();
@@ -607,7 +606,6 @@ fn client_addr(conn: &Connection) -> EntityAddr {
 /// One network's view of the shell: what its messenger calls.
 pub struct Side {
     pub shell: Rc<Shell>,
-    /// Which network.
     pub net: Net,
 }
 

@@ -28,7 +28,7 @@ pub enum Absent {
     },
 }
 
-/// Decides on a message from `from`, sent on map `epoch`. An answer tells of all promises in `leases`:
+/// Decides on a message from `from`, sent on map `epoch`. An answer tells of all grants in `leases`:
 /// without a copy it is not known which matter.
 pub fn answer(
     pgid: SpgId,

@@ -17,11 +17,9 @@ pub const MSG_LOLIGO_ACKS: u16 = 0x4011;
 record! {
     /// One change of one PG is durable at the sender.
     PgAck, "pg ack" {
-        /// The PG.
         pgid: SpgId,
         /// The sender's map epoch.
         epoch: Epoch,
-        /// The acknowledgement.
         ack: RepOpAck,
     }
     since 2 {

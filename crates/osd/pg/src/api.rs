@@ -109,14 +109,7 @@ pub enum PgEvent {
     ActMap,
     /// Another copy speaks. osd-core has checked that `from` is who the map says (address of the
     /// session).
-    Message {
-        /// The sender.
-        from: Member,
-        /// Its map epoch.
-        epoch: Epoch,
-        /// The message.
-        msg: PgMsg,
-    },
+    Message { from: Member, epoch: Epoch, msg: PgMsg },
     /// A client asks; caps are checked.
     ClientOp(Arc<ClientOp>),
     /// A client session ended: its watches go "disconnected", its waiting ops are dropped.
@@ -129,7 +122,7 @@ pub enum PgEvent {
     Tick,
     /// Some OSD has granted us a lease since [`PgEffect::NeedLease`].
     LeaseRenewed,
-    /// There may be room for what waits since [`PgEffect::NeedSpace`].
+    /// There may be space for what waits since [`PgEffect::NeedSpace`].
     SpaceReserved,
     /// An [`objstore::Fetch`] of this PG's collection is no longer pending.
     Fetched,
@@ -137,7 +130,7 @@ pub enum PgEvent {
     BudgetRefilled,
     /// This PG has gained or lost a slot ([`Reservations::next_changed`]).
     ReservationChanged,
-    /// An operator's order to recover or backfill this PG before others.
+    /// An operator's request to recover or backfill this PG before others.
     Force {
         /// `FORCED_RECOVERY`, `FORCED_BACKFILL` or both, of [`crate::state`].
         bits: u64,
@@ -169,7 +162,7 @@ impl PgEvent {
     }
 }
 
-/// An order of a PG to its surroundings. Orders are carried out in their sequence.
+/// A command of a PG to its surroundings. Effects are executed in order.
 #[allow(clippy::large_enum_variant)] // moved once or twice; a box would cost an allocation per message
 #[derive(Clone, Debug, PartialEq)]
 pub enum PgEffect {
@@ -179,7 +172,6 @@ pub enum PgEffect {
         peer: Member,
         /// Our map epoch when it was said.
         epoch: Epoch,
-        /// The message.
         msg: PgMsg,
     },
     /// As [`PgEffect::SendToPeer`], to several replicas: a change goes to all members.
@@ -188,7 +180,6 @@ pub enum PgEffect {
         peers: Vec<Member>,
         /// Our map epoch when it was said.
         epoch: Epoch,
-        /// The message.
         msg: PgMsg,
     },
     /// To the client that asked.
@@ -210,14 +201,14 @@ pub enum PgEffect {
     },
     /// Clients wait because these OSDs' leases have ended: ping them, then say [`PgEvent::LeaseRenewed`].
     NeedLease(Vec<OsdId>),
-    /// Changes wait for room, here or at members (who are in [`SpaceReservations::questions`]): say
-    /// [`PgEvent::SpaceReserved`] when some is promised.
+    /// Changes wait for space, here or at members (who are in [`SpaceReservations::questions`]): say
+    /// [`PgEvent::SpaceReserved`] when some is reserved.
     NeedSpace,
     /// A background job waits for the I/O budget: give it to [`Budget::enqueue`].
     NeedBudget(BudgetRequest),
     /// The monitors must record that we are alive in this epoch before we can activate (`osd_alive`).
     RequestUpThru(Epoch),
-    /// The monitors should let these OSDs act for the PG; empty takes the wish back (`osd_pg_temp`).
+    /// The monitors should let these OSDs act for the PG; empty withdraws the request (`osd_pg_temp`).
     RequestPgTemp {
         pgid: types::PgId,
         /// Wanted acting set.
@@ -260,15 +251,14 @@ pub struct WatchNotify {
     pub notifier_gid: u64,
 }
 
-/// The things that a PG borrows for one event.
+/// The context that a PG borrows for one event.
 pub struct PgCtx<'a> {
-    /// The time.
     pub now: Utime,
     /// The monotonic clock: what leases are counted by.
     pub mono: Duration,
     /// Leases of the OSD, shared by its PGs.
     pub leases: &'a mut Leases,
-    /// Promises of room, shared by its PGs.
+    /// Space reservations, shared by its PGs.
     pub space: &'a mut SpaceReservations,
     /// The I/O budget of background jobs, shared by its PGs.
     pub budget: &'a mut Budget,

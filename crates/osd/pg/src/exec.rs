@@ -29,14 +29,11 @@ pub struct OpClass {
 
 /// Everything that the engine may look at while it runs an op.
 pub struct ExecCtx<'a> {
-    /// The PG.
     pub pgid: SpgId,
     /// This copy leads, so it keeps the watches.
     pub is_primary: bool,
-    /// Its collection.
     pub coll: CollId,
     pub store: &'a dyn ObjectStore,
-    /// The time.
     pub now: Utime,
     /// The monotonic clock, as `Engine::tick` and the engine's other calls get it.
     pub uptime: Utime,

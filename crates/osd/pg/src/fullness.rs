@@ -6,7 +6,7 @@ use objstore::StoreStatfs;
 /// How full an OSD is, and so: who may still write to it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Fullness {
-    /// There is room.
+    /// There is space.
     #[default]
     Free,
     /// The operator is warned.

@@ -25,7 +25,7 @@ pub fn fuzz_pg_message(data: &[u8]) {
     }
 }
 
-/// The small messages between OSDs: acknowledgements, and notes about room.
+/// The small messages between OSDs: acknowledgements, and space reservations.
 pub fn fuzz_pg_acks(data: &[u8]) {
     let msg = Message { front: Bytes::copy_from_slice(data), ..Message::default() };
     if let Ok(m) = PgAcks::decode_parts(&msg) {

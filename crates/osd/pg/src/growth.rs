@@ -1,11 +1,11 @@
-//! Changes that need room: this module says how much room each one takes, and keeps those that wait for it.
+//! Changes that need space: this module says how much space each one takes, and keeps those that wait for it.
 //!
-//! A client's change runs only when every copy has promised room for it ([`crate::SpaceReservations`]). Until then it
-//! waits, and so do later requests to the same object. Meanwhile the OSD that lacks room reports that it is
-//! full. The map then shows the pool as full, and clients hold their writes back. The requests that waited
-//! here are answered as that map demands. Deletions that free space never wait.
+//! A client's change runs only when every copy has reserved space for it ([`crate::SpaceReservations`]).
+//! Until then it waits, and so do later requests to the same object. Meanwhile the OSD that lacks space
+//! reports that it is full. The map then shows the pool as full, and clients hold their writes back. The
+//! requests that waited here are answered as that map demands. Deletions that free space never wait.
 //!
-//! This module also remembers the copies that have no room for recovery.
+//! This module also remembers the copies that have no space for recovery.
 
 use crate::api::{ClientOp, PgCtx, PgEffect, op_flags};
 use crate::exec::Outcome;
@@ -28,7 +28,7 @@ use types::Errno;
 const SMALL_BYTES: u64 = 64 << 10;
 /// What the records of a clone, with its entry in the index of snapshots, take of a store.
 const CLONE_RECORD_BYTES: u64 = 8 << 10;
-/// A copy that had no room for recovery is tried again after this.
+/// A copy that had no space for recovery is tried again after this.
 const AGAIN: Duration = Duration::from_secs(5);
 
 fn whole_units(off: u64, len: u64) -> u64 {
@@ -83,8 +83,8 @@ impl Pg {
         target.is_none_or(|t| entries.iter().all(|e| is_backfilled(&e.oid, &t.started)))
     }
 
-    /// True when we and all members that get its data have room for a change. Those that have not promised it
-    /// will be asked.
+    /// True when we and all members that get its data have space for a change. Those that have not reserved
+    /// it will be asked.
     pub(crate) fn has_space(&mut self, ctx: &mut PgCtx<'_>, cost: Cost, entries: &[LogEntry]) -> bool {
         if cost.bytes == 0 {
             return true;
@@ -106,11 +106,12 @@ impl Pg {
         all
     }
 
-    /// The op comes back when there is room, or when a map says how full the pool is.
+    /// The op comes back when there is space, or when a map says how full the pool is.
     pub(crate) fn wait_for_space(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> Option<Wait> {
         ctx.out.push(PgEffect::NeedSpace);
 
-        // A missing promise is no lack of room: the member may not have been asked yet. Only the map tells.
+        // A missing reservation is no lack of space: the member may not have been asked yet. Only the map
+        // tells.
         let mut copies = self.primary.members.iter().chain([&self.whoami]);
         let is_full = copies.any(|peer| self.map.fullness(peer.osd) == Fullness::Full);
         if op.flags & op_flags::FULL_TRY != 0 && is_full {
@@ -155,7 +156,7 @@ impl Pg {
         self.primary.out_of_space.insert(peer, ctx.mono + AGAIN);
     }
 
-    /// True when `peer` takes no pieces now, by its own word or by the map's.
+    /// True when `peer` takes no pieces now, according to itself or to the map.
     pub(crate) fn is_out_of_space(&self, peer: Member, backfill: bool) -> bool {
         let limit = if backfill { Fullness::Backfill } else { Fullness::Full };
         self.primary.out_of_space.contains_key(&peer) || self.map.fullness(peer.osd) >= limit

@@ -168,7 +168,6 @@ impl PgHistory {
 record! {
     /// One replica's summary of its copy (`pg_info_t`).
     PgInfo, "pg info" {
-        /// The PG.
         pgid: SpgId,
         /// Newest log entry (applied; objects may be missing).
         last_update: EVersion,

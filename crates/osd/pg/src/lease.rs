@@ -1,18 +1,18 @@
-//! Read leases. [`Leases`] holds, for one OSD, the promises that other OSDs have made to it and those that it
-//! has made to them.
+//! Read leases. [`Leases`] holds, for one OSD, the leases that other OSDs have granted to it and those that
+//! it has granted to them.
 //!
-//! A promise begins with a ping. P pings R, and R answers on map epoch `e`. With that answer R promises: for
+//! A lease begins with a ping. P pings R, and R answers on map epoch `e`. With that answer R guarantees: for
 //! a while, no PG of which we both are members in the interval of `e` will serve clients in a newer interval
-//! without waiting for the end of this promise.
+//! without waiting for the end of this lease.
 //!
-//! P may answer clients, as primary or as replica, while the promises of all other members last. P counts
+//! P may answer clients, as primary or as replica, while the leases from all other members last. P counts
 //! each from the moment when it *asked*. A new primary asks the members of older intervals how much of their
-//! promises is left. It serves nothing before that time has passed.
+//! grants is left. It serves nothing before that time has passed.
 //!
 //! Times are monotonic (`mono`, since boot): a step of the wall clock must not stretch a lease. Times never
 //! leave the OSD; only durations travel.
 //!
-//! Two things are elsewhere on purpose. The heartbeats of osd-core carry the promises. [`crate::Pg`] knows
+//! Two things are elsewhere on purpose. The heartbeats of osd-core carry the grants. [`crate::Pg`] knows
 //! the intervals, and so the OSDs to wait for.
 
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
@@ -20,12 +20,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, OsdId};
 
-/// Promises in one message; more are told as one that covers them all.
+/// Grants in one message; more are sent as one that covers them all.
 const REMAINING_MAX: usize = 1024;
 /// In a [`RemainingLease`]: anyone.
 const ANYONE: OsdId = OsdId(-1);
 
-/// The rest of a promise, as it travels.
+/// The remaining time of a grant, as it travels.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RemainingLease {
     /// To whom; -1: to anyone, on maps up to `epoch` (a process that started does not know what the one
@@ -37,7 +37,7 @@ pub struct RemainingLease {
     pub remaining_ms: u32,
 }
 
-/// The rest of an OSD's promises.
+/// The remaining times of an OSD's grants.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RemainingLeases(pub Vec<RemainingLease>);
 
@@ -76,12 +76,12 @@ impl Decode for RemainingLeases {
     }
 }
 
-/// Rounded up: a rest must not shrink on its way.
+/// Rounded up: a remaining time must not shrink in transit.
 pub(crate) fn millis(d: Duration) -> u32 {
     u32::try_from(d.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX)
 }
 
-/// A promise on our clock.
+/// A grant on our clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LeaseGrant {
     pub osd: OsdId,
@@ -89,7 +89,7 @@ pub(crate) struct LeaseGrant {
     pub until: Duration,
 }
 
-/// Until when `osd`, as primary of the interval `first..=last`, may count on these promises.
+/// Until when `osd`, as primary of the interval `first..=last`, may count on these grants.
 pub(crate) fn bound(grants: &[LeaseGrant], osd: OsdId, first: Epoch, last: Epoch) -> Duration {
     grants
         .iter()
@@ -132,7 +132,7 @@ pub struct Leases {
     epoch: Epoch,
     peers: BTreeMap<OsdId, Peer>,
     granted: BTreeMap<OsdId, BTreeMap<Epoch, Duration>>,
-    /// Promises that an earlier process of this OSD may have made, to anyone, on maps up to this epoch.
+    /// Leases that an earlier process of this OSD may have granted, to anyone, on maps up to this epoch.
     forgotten: Option<(Epoch, Duration)>,
     /// The newest map that each OSD has spoken of: what it did in intervals that ended before, it does no
     /// more.
@@ -140,7 +140,7 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// `duration` is how long a promise lasts.
+    /// `duration` is how long a lease lasts.
     pub fn new(duration: Duration) -> Leases {
         Leases { duration, ..Leases::default() }
     }
@@ -155,17 +155,17 @@ impl Leases {
         grace.mul_f64(0.8)
     }
 
-    /// Changes how long promises last from now on.
+    /// Changes how long leases last from now on.
     pub fn set_duration(&mut self, duration: Duration) {
         self.duration = duration;
     }
 
-    /// How long a promise lasts.
+    /// How long a lease lasts.
     pub fn duration(&self) -> Duration {
         self.duration
     }
 
-    /// The process has started with maps up to `epoch`: what the one before it promised is not known.
+    /// The process has started with maps up to `epoch`: what the one before it granted is not known.
     pub fn started(&mut self, epoch: Epoch, mono: Duration) {
         self.forgotten = Some((epoch, mono + self.duration));
     }
@@ -215,7 +215,7 @@ impl Leases {
         any
     }
 
-    /// The OSDs that are pinged, with the epochs they came up in: a life's grants end with it.
+    /// The OSDs that are pinged, with the epochs they came up in: an incarnation's grants end with it.
     pub fn set_peers(&mut self, wanted: &BTreeMap<OsdId, Epoch>) {
         self.peers.retain(|osd, p| wanted.get(osd) == Some(&p.up_from));
         for (osd, up_from) in wanted {
@@ -223,15 +223,15 @@ impl Leases {
         }
     }
 
-    /// How long a promise may be counted on that was asked for at `requested_at` and given for `granted`. A little
-    /// less than that, because clocks do not run alike; and not longer than we would promise, so that a peer
-    /// cannot stretch it.
+    /// How long a lease may be counted on that was requested at `requested_at` and given for `granted`. A
+    /// little less than that, because clocks do not run alike; and not longer than we would grant, so that a
+    /// peer cannot stretch it.
     pub fn usable_until(&self, requested_at: Duration, granted: Duration) -> Duration {
         let d = granted.min(self.duration);
         requested_at + (d - d / 200)
     }
 
-    /// `osd`, on map `epoch`, has promised until `until`; true when it is of use at once.
+    /// `osd`, on map `epoch`, has granted a lease until `until`; true when it is of use at once.
     pub fn granted(&mut self, osd: OsdId, epoch: Epoch, until: Duration) -> bool {
         let ours = self.epoch;
         let Some(p) = self.peers.get_mut(&osd) else { return false };
@@ -245,20 +245,20 @@ impl Leases {
         epoch <= ours
     }
 
-    /// Until when `osd` has promised, to a PG whose interval began in epoch `since`.
+    /// Until when `osd` has granted a lease, to a PG whose interval began in epoch `since`.
     pub(crate) fn lease_of(&self, osd: OsdId, since: Epoch) -> Option<Duration> {
         self.peers.get(&osd)?.usable.filter(|g| g.epoch >= since).map(|g| g.until)
     }
 
-    // ---- what we have promised --------------------------------------------------------------------------
+    // ---- what we have granted ---------------------------------------------------------------------------
 
-    /// We are about to answer `osd`: how long the promise in it lasts. It is remembered.
+    /// We are about to answer `osd`: how long the lease in it lasts. It is remembered.
     pub fn grant(&mut self, osd: OsdId, mono: Duration) -> Duration {
         self.learn(osd, self.epoch, mono + self.duration, mono);
         self.duration
     }
 
-    /// `osd` may have a promise until `until`, given on map `epoch` by us or by others.
+    /// `osd` may have a lease until `until`, given on map `epoch` by us or by others.
     pub(crate) fn learn(&mut self, osd: OsdId, epoch: Epoch, until: Duration, mono: Duration) {
         let to = self.granted.entry(osd).or_default();
         to.retain(|_, until| *until > mono);
@@ -269,7 +269,7 @@ impl Leases {
         }
     }
 
-    /// All promises that last.
+    /// All grants that have not expired.
     pub(crate) fn grants(&self, mono: Duration) -> Vec<LeaseGrant> {
         let forgotten = self.forgotten.map(|(epoch, until)| LeaseGrant { osd: ANYONE, epoch, until });
         self.granted
@@ -281,7 +281,7 @@ impl Leases {
             .collect()
     }
 
-    /// The rest of those promises for which `of_interest` is true, for a message that leaves now.
+    /// The remaining times of those grants for which `of_interest` is true, for a message that leaves now.
     pub(crate) fn remaining(
         &self,
         mono: Duration,
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_life_has_no_grants_and_strangers_give_none() {
+    fn a_new_incarnation_has_no_grants_and_strangers_give_none() {
         let mut l = one_peer(10);
         l.granted(P, Epoch(10), secs(100));
         l.set_peers(&[(P, Epoch(9))].into());
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_binds_the_interval_that_its_map_was_in() {
+    fn a_grant_binds_the_interval_that_its_map_was_in() {
         let mut l = one_peer(10);
         l.grant(P, secs(100));
         l.set_epoch(Epoch(20));
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_started_does_not_know_what_was_promised_before() {
+    fn a_process_that_started_does_not_know_what_was_granted_before() {
         let mut l = one_peer(10);
         l.started(Epoch(10), secs(50));
         let remaining = l.remaining(secs(60), |_, _| false);
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn rests_travel_and_their_number_is_bounded() {
+    fn remaining_leases_travel_and_their_number_is_bounded() {
         let mut l = one_peer(10);
         (0..2000).for_each(|e| l.learn(P, Epoch(e), secs(20), secs(10)));
         let remaining = l.remaining(secs(10), |_, _| true);

@@ -83,14 +83,14 @@ impl Pg {
         self.primary.serving.activate_sent = ctx.mono;
     }
 
-    /// A member has activated and promised.
+    /// A member has activated and granted a lease.
     pub(crate) fn activation_acked(&mut self, ctx: &PgCtx<'_>, from: OsdId, lease_ms: u32) {
         let granted = Duration::from_millis(lease_ms.into());
         let until = ctx.leases.usable_until(self.primary.serving.activate_sent, granted);
         self.primary.serving.with_acks.insert(from, until);
     }
 
-    /// Adds what is known only when a message leaves: what is left of promises, and a new promise.
+    /// Adds what is known only when a message leaves: what is left of earlier grants, and a new grant.
     pub(crate) fn complete_message(&self, ctx: &mut PgCtx<'_>, to: OsdId, msg: &mut PgMsg) {
         match msg {
             PgMsg::Notify(n) => {

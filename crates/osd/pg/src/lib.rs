@@ -1,7 +1,7 @@
 //! One placement group (PG), as a pure state machine: peering, log, replication or erasure coding,
 //! recovery, order of operations.
 //!
-//! Ring 2. [`Pg::handle`] takes a [`PgEvent`] and borrows the things that it needs in a [`PgCtx`]. It asks
+//! Ring 2. [`Pg::handle`] takes a [`PgEvent`] and borrows what it needs in a [`PgCtx`]. It asks
 //! for everything outside by [`PgEffect`]s. The rules are Ceph's (`PeeringState`, `PGLog`, `PrimaryLogPG`);
 //! the messages between OSDs are our own.
 //!
@@ -9,7 +9,7 @@
 //! - A client's write is answered only when every member of the acting set has it durably. A read is answered
 //!   only when every write that it saw is durable in the same way.
 //! - A copy tells others about its log only when that part of the log is durable.
-//! - A primary answers clients only while all other acting members have promised to wait for it, and only
+//! - A primary answers clients only while all other acting members have granted it a read lease, and only
 //!   after every older primary has stopped ([`lease`]).
 //! - At most one interval is live. Messages and requests of an older one are dropped, and clients send theirs
 //!   again.

@@ -92,7 +92,6 @@ impl LogEntry {
 record! {
     /// The rest of an entry that is remembered after it was trimmed (`pg_log_dup_t`).
     LogDup, "log dup" {
-        /// The request.
         reqid: ReqId,
         /// The entry's version.
         version: EVersion,

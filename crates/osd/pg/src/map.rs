@@ -102,7 +102,7 @@ pub trait ClusterMap {
     /// Epoch at which it came up last.
     fn up_from(&self, osd: OsdId) -> Epoch;
 
-    /// Last epoch in which it is known to have been alive by its own word.
+    /// Last epoch in which it is known to have been alive by its own report.
     fn up_thru(&self, osd: OsdId) -> Epoch;
 
     /// Newest epoch in which it was known to be dead, and not only silent (`osd_xinfo_t::dead_epoch`).

@@ -30,7 +30,6 @@ pub struct PgMessage {
     pub from: ShardId,
     /// Sender's map epoch.
     pub epoch: Epoch,
-    /// The message itself.
     pub body: PgMsg,
 }
 
@@ -125,9 +124,8 @@ record! {
     Notify, "pg notify" {
         /// The copy's info; `dne()` when there is none.
         info: PgInfo,
-        /// Its past intervals.
         past_intervals: Vec<PastInterval>,
-        /// The rest of the promises that its OSD gave to primaries of those.
+        /// The remaining times of the leases that its OSD granted to primaries of those.
         rests: RemainingLeases,
     }
 }
@@ -174,7 +172,7 @@ record! {
         activated: Epoch,
         /// The member's info after it.
         info: PgInfo,
-        /// For so long it promises to wait for the sender.
+        /// The duration of the lease that it grants: for so long it waits for the sender.
         lease_ms: u32,
     }
     since 2 {
@@ -213,7 +211,7 @@ pub struct RepOp {
     pub counters: PgCounters,
     /// `last_user_version` after the change.
     pub last_user_version: u64,
-    /// Bytes of room that the receiver has promised for it ([`crate::SpaceReservations`]).
+    /// Bytes of space that the receiver has reserved for it ([`crate::SpaceReservations`]).
     pub reserved_bytes: u64,
     /// As in [`Share`].
     pub stable_to: EVersion,
@@ -231,7 +229,6 @@ record! {
 record! {
     /// See [`PgMsg::Pull`].
     Pull, "pg pull" {
-        /// The object.
         oid: HObject,
         /// The version wanted.
         version: EVersion,
@@ -248,7 +245,6 @@ record! {
 record! {
     /// See [`PgMsg::PullMiss`].
     PullMiss, "pg pull miss" {
-        /// The object.
         oid: HObject,
         /// The version that was wanted.
         version: EVersion,
@@ -289,9 +285,7 @@ pub struct Push {
 record! {
     /// See [`PgMsg::PushAck`].
     PushAck, "pg push ack" {
-        /// The object.
         oid: HObject,
-        /// Its version.
         version: EVersion,
         /// The last piece is durable.
         done: bool,
@@ -300,9 +294,7 @@ record! {
 record! {
     /// See [`PgMsg::NoSpace`].
     NoSpace, "pg push refused" {
-        /// The object.
         oid: HObject,
-        /// Its version.
         version: EVersion,
     }
 }
@@ -387,7 +379,6 @@ record! {
     ShardRead, "pg shard read" {
         /// The request's number in this interval.
         id: u64,
-        /// The object.
         oid: HObject,
         /// The version wanted.
         version: EVersion,

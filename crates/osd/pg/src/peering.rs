@@ -304,7 +304,7 @@ impl Pg {
         };
 
         // A full OSD cannot get the objects that it lacks, and their clients would wait, also those that
-        // delete. So a complete copy leads until there is room.
+        // delete. So a complete copy leads until there is space.
         if self.map.fullness(primary.osd) >= Fullness::Full && self.lacks(primary, auth_info.last_update) {
             let has_all = |peer: &Member| {
                 self.is_recoverable(*peer, auth_info.log_tail) && !self.lacks(*peer, auth_info.last_update)

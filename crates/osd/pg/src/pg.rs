@@ -91,7 +91,6 @@ pub(crate) struct SnapIndexConversion {
 
 /// The arguments of [`Pg::create`] and [`Pg::load`].
 pub struct PgInit {
-    /// The PG.
     pub pgid: SpgId,
     /// The OSD we are.
     pub whoami: OsdId,
@@ -265,7 +264,6 @@ impl Pg {
         }
     }
 
-    /// The PG.
     pub fn pgid(&self) -> SpgId {
         self.pgid
     }
@@ -582,8 +580,8 @@ impl Pg {
         if is_querying
             && self.primary.prior.probe.iter().any(|peer| self.map.up_from(peer.osd) != map.up_from(peer.osd))
         {
-            // Our question went to its earlier life. If the maps of its end and its start come together, the
-            // prior set looks the same.
+            // Our question went to its earlier incarnation. If the maps of its end and its start come
+            // together, the prior set looks the same.
             self.reset_due = true;
         }
 
@@ -750,7 +748,7 @@ impl Pg {
         msg: PgMsg,
         fetch: &mut Fetch,
     ) -> Option<PgMsg> {
-        // Of an older interval, or an earlier life of the sender.
+        // Of an older interval, or an earlier incarnation of the sender.
         let stale =
             self.state == PgState::Gone || epoch < self.interval() || self.map.up_from(from.osd) > epoch;
         if !stale && !self.prepare_message(ctx, &msg, fetch) {

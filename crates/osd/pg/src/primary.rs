@@ -33,7 +33,7 @@ impl Pg {
         }
 
         // The OSD has sent our map to this client. On its way there the client sees the primary change, or
-        // the order to resend, and then sends the op again by itself.
+        // the signal to resend, and then sends the op again by itself.
         let force_resend_since = self.pool.as_ref().map_or(Epoch(0), |pool| pool.last_force_op_resend);
         if op.epoch < self.info.history.same_primary_since || op.epoch < force_resend_since {
             return;

@@ -52,7 +52,7 @@ pub(crate) struct Primary {
     pub prior: PriorSet,
     pub peer_info: BTreeMap<Member, PgInfo>,
     pub peer_missing: BTreeMap<Member, Missing>,
-    /// The copies that have told of themselves, also those that do not exist.
+    /// The copies that have sent their info, also those that do not exist.
     pub notified: BTreeSet<Member>,
     pub queried: BTreeSet<Member>,
     pub auth: Option<Member>,
@@ -82,7 +82,7 @@ pub(crate) struct Primary {
     pub recovering: BTreeMap<HObject, Recovering>,
     /// Objects that clients wait for.
     pub urgent: BTreeSet<HObject>,
-    /// Heads whose first waiting op waits for room.
+    /// Heads whose first waiting op waits for space.
     pub waiting_for_space: BTreeSet<HObject>,
     /// Copies that are too full for recovery, and until when they are not asked again.
     pub out_of_space: BTreeMap<Member, Duration>,
@@ -237,13 +237,13 @@ pub(crate) struct Old {
 /// A primary's leases, in one interval.
 #[derive(Default)]
 pub(crate) struct Serving {
-    /// All other members have promised until then, as we knew when we looked last.
+    /// All other members have granted leases until then, as we knew when we looked last.
     pub lease_until: Duration,
-    /// Promises that members made when they activated.
+    /// Leases that members granted when they activated.
     pub with_acks: BTreeMap<OsdId, Duration>,
     pub activate_sent: Duration,
-    /// The rest of each copy's promises, as it told in this interval. A copy that is in here has seen this
-    /// interval's map.
+    /// The remaining times of each copy's grants, as it reported in this interval. A copy that is in here has
+    /// seen this interval's map.
     pub heard: BTreeMap<OsdId, Vec<LeaseGrant>>,
     /// The old members that we wait for.
     pub old: Vec<Old>,

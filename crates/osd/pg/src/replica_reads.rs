@@ -3,7 +3,7 @@
 //! Invariants:
 //! - An answer shows only changes that every member has durably, as the primary has said. So nothing that it
 //!   shows can be taken back, and no other copy shows less.
-//! - An answer is given only while all other members have promised to wait for us. So no newer interval has
+//! - An answer is given only while all other members have granted us a read lease. So no newer interval has
 //!   answered anything else.
 //!
 //! In all other cases the client is sent to the primary (`EAGAIN`), as in stock Ceph.
@@ -103,8 +103,8 @@ impl Pg {
             || !self.log.entries_after(self.stable_to).any(|e| e.changes_object() && e.oid.head() == *head)
     }
 
-    /// All other members have promised to wait for us. Asks for promises that lack: the next read may find
-    /// them.
+    /// All other members have granted us a read lease. Requests those that are missing: the next read may
+    /// find them.
     fn has_leases(&self, ctx: &mut PgCtx<'_>) -> bool {
         if ctx.leases.is_closed() {
             return false;

@@ -63,7 +63,7 @@ impl Pg {
 
         let trim_to = self.trim_target(ctx);
         if trim_to > self.log.tail() {
-            // Trimming cannot be undone, so it has a transaction of its own. The reserve has room for it.
+            // Trimming cannot be undone, so it has a transaction of its own. The reserve has space for it.
             let mut meta = MetaDelta::default();
             self.trim_log(ctx, trim_to, &mut meta);
             self.queue(ctx, Transaction::new(), meta, Vec::new());

@@ -1,17 +1,17 @@
-//! Promises of room. [`SpaceReservations`] holds, for one OSD, how much other OSDs let its PGs write there, and how much
-//! it has promised to them.
+//! Space reservations. [`SpaceReservations`] holds, for one OSD, how much other OSDs let its PGs write there,
+//! and how much it has reserved for them.
 //!
 //! A change is made at all copies at once and cannot be taken back. So a copy must never find that it has no
-//! room. Therefore a primary sends a change only when every member has promised room for it. A member
-//! promises to all primaries together no more than it has.
+//! space. Therefore a primary sends a change only when every member has reserved space for it. A member
+//! reserves for all primaries together no more than it has.
 //!
 //! Numbers are sums since the two OSDs first spoke, so a late message changes nothing. A member says up to
-//! which sum it has promised. A primary says how much each change takes. The sums begin anew when one of the
+//! which sum it has reserved. A primary says how much each change takes. The sums begin anew when one of the
 //! two OSDs comes up anew. The primary notices that, and gives its new count a number of its own, the
-//! *tally*.
+//! *generation*.
 //!
-//! Two things are elsewhere on purpose. osd-core carries the messages ([`SpaceMessage`]). Objects in recovery or
-//! backfill are promised to nobody: a copy without room refuses them.
+//! Two things are elsewhere on purpose. osd-core carries the messages ([`SpaceMessage`]). Objects in recovery
+//! or backfill have no reservation: a copy without space refuses them.
 
 use crate::info::record;
 use crate::msg::PgMsg;
@@ -24,34 +24,35 @@ use types::{Epoch, OsdId};
 
 /// Message type of [`SpaceMessage`].
 pub const MSG_LOLIGO_SPACE: u16 = 0x4012;
-/// A member promises so much at once, so that a primary need not ask for each change.
+/// A member reserves so much at once, so that a primary need not ask for each change.
 const WINDOW_BYTES: u64 = 32 << 20;
 /// And no more than this part of what it has.
 const WINDOW_PART: u64 = 32;
 
-/// Small changes may go beyond what was promised by this much in all. The reserve of each store is larger.
+/// Small changes may go beyond what was reserved by this much in all. The reserve of each store is larger.
 const SMALL_SUM: u64 = 256 << 10;
-/// A primary that waits for room asks again each second. A need that was not repeated for so long is
+/// A primary that waits for space asks again each second. A need that was not repeated for so long is
 /// forgotten: its client is gone.
 const REPEATED_WITHIN_SECS: u32 = 30;
 
-/// The room that a change takes at each copy, at most.
+/// The space that a change takes at each copy, at most.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cost {
     pub bytes: u64,
     /// Locks, watches and headers of objects that are there: without them nobody could delete an image from a
-    /// full cluster. They may go a little beyond what was promised.
+    /// full cluster. They may go a little beyond what was reserved.
     pub small: bool,
 }
 
 record! {
-    /// A note about room from one OSD to another. A primary asks with `need`, a member answers with `limit`.
+    /// A reservation message from one OSD to another. A primary asks with `need`, a member answers with
+    /// `limit`.
     SpaceMessage, "room note" {
-        /// The primary's count that this is about.
+        /// The generation of the primary's count that this is about.
         tally: u64,
-        /// Asked for: the sum up to which the primary wants to write. 0 in an answer.
+        /// Requested: the sum up to which the primary wants to write. 0 in an answer.
         need: u64,
-        /// Promised: the sum up to which it may. 0 in a question.
+        /// Reserved: the sum up to which it may. 0 in a request.
         limit: u64,
     }
 }
@@ -76,10 +77,10 @@ impl Payload for SpaceMessage {
     }
 }
 
-/// Room that another OSD lets us fill.
+/// Space that another OSD lets us fill.
 #[derive(Clone, Copy, Debug, Default)]
 struct RemoteReservation {
-    /// The life of the other OSD that has promised.
+    /// The incarnation of the other OSD that holds the reservation.
     up_from: Epoch,
     generation: u64,
     spent: u64,
@@ -88,14 +89,14 @@ struct RemoteReservation {
     need: u64,
 }
 
-/// Room here that another OSD may fill.
+/// Space here that another OSD may fill.
 #[derive(Clone, Copy, Debug, Default)]
 struct LocalReservation {
     generation: u64,
     spent: u64,
     limit: u64,
     need: u64,
-    /// The bytes that were promised in advance, the last time.
+    /// The bytes that were reserved in advance, the last time.
     window: u64,
 }
 
@@ -107,35 +108,35 @@ pub struct SpaceReservations {
     ours: BTreeMap<OsdId, LocalReservation>,
     /// OSDs to be asked.
     to_request: BTreeSet<OsdId>,
-    /// OSDs that wait for room here.
+    /// OSDs that wait for space here.
     requesters: BTreeSet<OsdId>,
-    /// The most that one of our own changes lacked here, until there is room for it.
+    /// The most that one of our own changes lacked here, until there is space for it.
     lacked: u64,
     /// Needs of the last seconds, here and of others: all that [`SpaceReservations::second_passed`] keeps.
     lacked_lately: u64,
     requested_lately: BTreeSet<OsdId>,
     seconds: u32,
-    /// The smallest piece of recovery that found no room here, and the same of the last seconds; 0 for none.
+    /// The smallest piece of recovery that found no space here, and the same of the last seconds; 0 for none.
     refused: u64,
     refused_lately: u64,
-    /// Small changes of our own that were made without room.
+    /// Small changes of our own that were made without space.
     small_spent: u64,
 }
 
 impl SpaceReservations {
-    /// `tally` is a number that no earlier process of this OSD has used: random, or a time.
+    /// `generation` is a number that no earlier process of this OSD has used: random, or a time.
     pub fn new(generation: u64) -> SpaceReservations {
         SpaceReservations { last_generation: generation, ..SpaceReservations::default() }
     }
 
-    /// For tests of other things: everybody has room.
+    /// For tests of other things: everybody has space.
     pub fn off() -> SpaceReservations {
         SpaceReservations { off: true, ..SpaceReservations::default() }
     }
 
     // ---- as a primary -----------------------------------------------------------------------------------
 
-    /// True when `osd`, up since `up_from`, has promised room for one more change. Else it will be asked.
+    /// True when `osd`, up since `up_from`, has reserved space for one more change. Else it will be asked.
     pub(crate) fn may_send(&mut self, osd: OsdId, up_from: Epoch, cost: Cost) -> bool {
         if self.off {
             return true;
@@ -168,7 +169,7 @@ impl SpaceReservations {
         }
     }
 
-    /// The OSDs to ask, each with its question.
+    /// The OSDs to ask, each with its request.
     pub fn questions(&mut self) -> Vec<(OsdId, SpaceMessage)> {
         if self.to_request.is_empty() {
             return Vec::new();
@@ -211,22 +212,22 @@ impl SpaceReservations {
         }
     }
 
-    /// Promised, and not used yet.
+    /// Reserved, and not used yet.
     fn owed(&self) -> u64 {
         self.ours.values().map(|o| o.limit.saturating_sub(o.spent)).sum()
     }
 
-    /// The bytes that may be promised, or used by our own PGs, when the store has `available` bytes.
+    /// The bytes that may be reserved, or used by our own PGs, when the store has `available` bytes.
     pub fn free(&self, available: u64) -> u64 {
         if self.off { u64::MAX } else { available.saturating_sub(self.owed()) }
     }
 
-    /// The store's [`StoreStatfs::spare`] bytes, less those that are promised.
+    /// The store's [`StoreStatfs::spare`] bytes, less those that are reserved.
     pub fn spare(&self, fs: &StoreStatfs) -> u64 {
         fs.spare.saturating_sub(self.owed())
     }
 
-    /// Promises `osd` what it needs, and some more in advance; `None` when there is nothing new to say.
+    /// Reserves for `osd` what it needs, and some more in advance; `None` when there is nothing new to say.
     pub fn reserve(&mut self, osd: OsdId, available: u64) -> Option<SpaceMessage> {
         let free = self.free(available);
         let o = self.ours.get_mut(&osd)?;
@@ -237,29 +238,29 @@ impl SpaceReservations {
             return None;
         }
 
-        // (An answer is due even if what was promised before would do: it may have crossed the question.)
+        // (An answer is due even if what was reserved before would do: it may have crossed the request.)
         o.limit += need.max(window.saturating_sub(left));
         (o.need, o.window) = (0, window);
         self.requesters.remove(&osd);
         Some(SpaceMessage { tally: o.generation, need: 0, limit: o.limit })
     }
 
-    /// OSDs that asked and were promised too little.
+    /// OSDs that asked and were granted too little.
     pub fn requesters(&self) -> Vec<OsdId> {
         self.requesters.iter().copied().collect()
     }
 
-    /// True when nobody waits for room here: the usual case, and cheap to know.
+    /// True when nobody waits for space here: the usual case, and cheap to know.
     pub fn is_quiet(&self) -> bool {
         self.requesters.is_empty() && self.lacked == 0
     }
 
-    /// True when `osd` has used much of what it was promised.
+    /// True when `osd` has used much of its reservation.
     pub fn is_due(&self, osd: OsdId) -> bool {
         self.ours.get(&osd).is_some_and(|o| o.limit.saturating_sub(o.spent) < o.window / 2)
     }
 
-    /// True when there is room here for a change of our own.
+    /// True when there is space here for a change of our own.
     pub(crate) fn has_own(&mut self, available: u64, cost: Cost) -> bool {
         if cost.bytes <= self.free(available) {
             self.small_spent = 0;
@@ -276,7 +277,7 @@ impl SpaceReservations {
         small
     }
 
-    /// True while somebody waits for room here: the OSD is full, whatever the ratios say.
+    /// True while somebody waits for space here: the OSD is full, whatever the ratios say.
     pub fn is_short(&mut self, available: u64) -> bool {
         if self.lacked <= self.free(available) {
             (self.lacked, self.lacked_lately) = (0, 0);
@@ -284,7 +285,7 @@ impl SpaceReservations {
         !self.is_quiet()
     }
 
-    /// A piece of recovery that takes `bytes` found no room here.
+    /// A piece of recovery that takes `bytes` found no space here.
     pub(crate) fn refuse(&mut self, bytes: u64) {
         for r in [&mut self.refused, &mut self.refused_lately] {
             *r = if *r == 0 { bytes } else { bytes.min(*r) };
@@ -325,7 +326,7 @@ impl SpaceReservations {
 
     // ---- both -------------------------------------------------------------------------------------------
 
-    /// A note from `osd`. True when changes that waited for its room may go on.
+    /// A message from `osd`. True when changes that waited for its space may go on.
     pub fn on_message(&mut self, osd: OsdId, note: SpaceMessage) -> bool {
         if note.need == 0 {
             return self.on_grant(osd, note);
@@ -362,7 +363,7 @@ mod tests {
 
     /// A member with some primaries, all as machines, and their messages by hand.
     #[test]
-    fn what_is_promised_is_there_whoever_asks_and_however_much() {
+    fn what_is_reserved_is_there_whoever_asks_and_however_much() {
         let mut rng = rng::Rng::new(7);
         for round in 0..50 {
             let member = OsdId(0);
@@ -394,7 +395,7 @@ mod tests {
                 if rng.one_in(3) && !in_flight.is_empty() {
                     let (i, bytes) = in_flight.remove(0);
                     m.arrived(OsdId(i as i32 + 1), bytes);
-                    assert!(available >= bytes, "round {round}: a change found no room");
+                    assert!(available >= bytes, "round {round}: a change found no space");
                     available -= bytes;
                 }
 
@@ -414,22 +415,22 @@ mod tests {
 
             // The largest change did not fit, no more.
             let free = m.free(available);
-            assert!(free < 4096 * 2001, "round {round}: {free} bytes are promised to nobody");
+            assert!(free < 4096 * 2001, "round {round}: {free} bytes are reserved for nobody");
 
-            // Room again: who waits hears of it.
+            // Space again: who waits hears of it.
             available += 400 * MIB;
             let waiting = m.requesters();
             assert!(!waiting.is_empty());
 
             for osd in waiting {
-                let note = m.reserve(osd, available).expect("there is room");
+                let note = m.reserve(osd, available).expect("there is space");
                 assert!(primaries[osd.0 as usize - 1].on_message(member, note));
             }
         }
     }
 
     #[test]
-    fn a_new_life_of_the_member_is_asked_anew() {
+    fn a_new_incarnation_of_the_member_is_asked_anew() {
         let mut p = SpaceReservations::new(5);
         let mut m = SpaceReservations::new(6);
         let osd = OsdId(3);
@@ -441,8 +442,8 @@ mod tests {
         let note = m.reserve(OsdId(1), 100 * MIB).unwrap();
         assert!(p.on_message(osd, note.clone()));
         assert!(p.may_send(osd, Epoch(10), data(100)));
-        assert!(!p.may_send(osd, Epoch(20), data(100)), "who came up anew has promised nothing");
-        assert!(!p.on_message(osd, note), "an old promise is void");
+        assert!(!p.may_send(osd, Epoch(20), data(100)), "who came up anew has reserved nothing");
+        assert!(!p.on_message(osd, note), "an old reservation is void");
         assert!(!p.may_send(osd, Epoch(20), data(100)));
     }
 
@@ -475,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn notes_travel() {
+    fn messages_travel() {
         let n = SpaceMessage { tally: 7, need: 1 << 40, limit: 3 };
         let msg = Message::new(&n, Features::ALL);
         assert_eq!(msg.decode::<SpaceMessage>().unwrap(), n);

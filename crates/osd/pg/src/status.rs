@@ -8,7 +8,6 @@ use types::{EVersion, Epoch, OsdId, SnapId, SpgId, Utime};
 /// A primary's report on its PG.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PgStatus {
-    /// The PG.
     pub pgid: SpgId,
     /// [`state`] bits.
     pub state: u64,

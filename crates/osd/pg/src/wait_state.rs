@@ -23,7 +23,7 @@ pub(crate) enum Wait {
     CopySource,
     /// A copy of its object, here or at a member.
     Recovery,
-    /// A promise of room.
+    /// A space reservation.
     Space,
 }
 
@@ -57,8 +57,8 @@ impl Request {
     }
 }
 
-/// The place of a deletion that may go to the front of its queue: it has not run yet, only other clients are
-/// ahead of it, and the first of them waits for something that may need the very space that it frees.
+/// The position of a deletion that may go to the front of its queue: it has not run yet, only other clients
+/// are ahead of it, and the first of them waits for something that may need the very space that it frees.
 pub(crate) fn passing_deletion(queue: &VecDeque<Request>) -> Option<usize> {
     if !matches!(queue.front()?.wait, Wait::Recovery | Wait::Space) {
         return None;

@@ -1,10 +1,10 @@
 //! Clients' operations that wait at the primary: for the device, shards, the source of a copy, recovery or
-//! room. Each object has one queue, and an operation that goes on runs again from its start.
+//! space. Each object has one queue, and an operation that goes on runs again from its start.
 //!
 //! Invariants:
 //! - The operations of an object run in their order of arrival. Only a plain read passes others, and only
 //!   plain reads that wait for the device. The read of another primary's copy-from goes first. A deletion
-//!   passes what other clients have queued for recovery or for room, since it may free what these lack.
+//!   passes what other clients have queued for recovery or for space, since it may free what these lack.
 //! - A run that ends in waiting has changed nothing.
 //! - Each run checks the lease, the blocklist and the log of answered requests anew.
 
@@ -208,7 +208,7 @@ impl Pg {
         self.advance(ctx, &head);
     }
 
-    /// An object became whole here or everywhere, or there is room or a lease: its operations go on.
+    /// An object became whole here or everywhere, or there is space or a lease: its operations go on.
     pub(crate) fn object_ready(&mut self, ctx: &mut PgCtx<'_>, head: &HObject) {
         self.end_urgency(head);
         self.advance(ctx, head);

@@ -545,7 +545,7 @@ impl State {
         Ok(Part::Unit(location, chunk.mem(i).cloned()))
     }
 
-    /// The place of a unit's copy: the same, shared, or none yet if its bytes are in memory.
+    /// The location of a unit's copy: the same, shared, or none yet if its bytes are in memory.
     fn clone_location(
         &mut self,
         object_id: u64,

@@ -40,10 +40,10 @@ const JOURNAL_PERCENT: u64 = URGENT_PERCENT / 2;
 /// Bytes written between syncs, so that the last sync is short.
 const SYNC_BYTES: usize = 8 << 20;
 
-/// Mirrors (4 MiB) that a hard disk gets together: their far place costs two jumps.
+/// Mirrors (4 MiB) that a hard disk gets together: their distant location costs two jumps.
 const MIRRORS_MAX: usize = 1024;
 
-/// Things that a durable checkpoint has made superfluous, and that wait to be let go.
+/// What a durable checkpoint has made superfluous, and waits to be let go.
 #[derive(Default)]
 pub struct Retired {
     object_ids: Vec<u64>,
@@ -168,7 +168,7 @@ impl State {
         self.dirty_cost = 0;
         self.tidy.has_moved = false;
         self.space.freeze();
-        // A record may name the new room only when a superblock does.
+        // A record may name the new space only when a superblock does.
         let grown = self.grow_to.take().inspect(|units| self.space.grow(&mut self.io, *units)).is_some();
 
         let mut object_ids = std::mem::take(&mut self.dirty_objects);

@@ -3,7 +3,7 @@
 //! Its units are numbered from [`DB_BASE`], and it has a [`Space`] of its own. So the rest of the store knows
 //! one range of units, and only the border to the shell tells the devices apart.
 //!
-//! It takes the first copies of pages while it has room. Mirrors stay on the data device, so a blank db
+//! It takes the first copies of pages while it has space. Mirrors stay on the data device, so a blank db
 //! device in the place of a lost one loses nothing.
 
 use crate::bitmap::Bitmap;
@@ -75,7 +75,7 @@ impl State {
 
         // Before any page: those may fill the device.
         let Some(has_changed) = db.extend_layout(&mut self.io) else {
-            self.fail("the db device has no room for its space map");
+            self.fail("the db device is too full for its space map");
             return None;
         };
         has_changed.then(|| Item::Pair(keys::db_layout(), Some(denc::to_bytes(&db.layout, Features::ALL))))

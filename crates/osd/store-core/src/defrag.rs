@@ -70,7 +70,7 @@ impl State {
         Ok(())
     }
 
-    /// A unit that a clone shares would take room twice.
+    /// A unit that a clone shares would take space twice.
     fn owns_all(&mut self, chunk: &Chunk) -> Result<bool, StoreError> {
         for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
             if self.sharers(unit)? > 0 {

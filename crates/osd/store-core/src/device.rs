@@ -36,13 +36,12 @@ pub fn resolve(off: u64) -> (Dev, u64) {
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 #[error("{dev:?} device, {what} at {off}: {text}")]
 pub struct DeviceError {
-    /// The device.
     pub dev: Dev,
     /// The step that was tried: `read`, `write`, `sync`, `open`.
     pub what: &'static str,
     /// Byte offset (0 for a sync).
     pub off: u64,
-    /// The system's own words.
+    /// The system's error message.
     pub text: String,
 }
 
@@ -122,13 +121,12 @@ pub struct ReadDone {
 pub enum IoStep {
     /// Writes `bufs` back to back at `off`; offset and total length are multiples of [`UNIT_BYTES`].
     Write {
-        /// The device.
         dev: Dev,
         /// Byte offset.
         off: u64,
         /// Buffers, written one behind the other.
         bufs: Vec<Bytes>,
-        /// It is likely to be read again soon: worth room in a cache.
+        /// It is likely to be read again soon: worth space in a cache.
         read_soon: bool,
     },
     /// Gives a range of the data device back to the file system or disk. Afterwards it may read as anything.
@@ -140,10 +138,7 @@ pub enum IoStep {
         len: u64,
     },
     /// Makes all earlier writes to the device durable.
-    Sync {
-        /// The device.
-        dev: Dev,
-    },
+    Sync { dev: Dev },
 }
 
 /// Bytes of whole units on their way to the data device.

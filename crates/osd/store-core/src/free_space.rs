@@ -1,4 +1,4 @@
-//! Room: how much may still be written, and how much must stay free so that the store can always go on.
+//! Free space: how much may still be written, and how much must stay free so that the store can always go on.
 //!
 //! A full store must still take deletions, write its next checkpoint, and mount again. So its units are given
 //! out in layers:
@@ -13,7 +13,7 @@
 //! peering.
 //!
 //! A freed unit counts only when it can be written again. That is when the checkpoint after its removal is
-//! durable. So a checkpoint starts early when much of the room waits for one.
+//! durable. So a checkpoint starts early when much of the space waits for one.
 
 use crate::device::UNIT_BYTES;
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS};
@@ -129,7 +129,7 @@ impl State {
         (self.dirty_keys, self.grown_bytes) = (0, 0);
     }
 
-    /// True when a checkpoint would make room where there is little.
+    /// True when a checkpoint would free space where there is little.
     pub fn is_tight(&self) -> bool {
         let usable = self.usable();
         let waiting = self.space.pending_units();
@@ -137,7 +137,7 @@ impl State {
             || (self.dirty_cost > SMALL_CHANGE && self.pages_needed(&Growth::default()) > usable / 4)
     }
 
-    /// Somebody waits for room.
+    /// Somebody waits for space.
     pub fn reclaim_space(&mut self) {
         self.want_checkpoint |= self.space.pending_units() > 0;
     }
@@ -162,8 +162,8 @@ impl State {
                     g.data |= *coll != CollId::Meta;
                 }
                 TxnOp::CloneRange { coll, src, len, .. } => {
-                    // Whole units are shared. Parts of units are copied, and so is what has no place on the
-                    // disk yet.
+                    // Whole units are shared. Parts of units are copied, and so is what has no location on
+                    // the disk yet.
                     let parts = len.div_ceil(UNIT_BYTES).min(64) + 1;
                     g.units += (parts + self.in_memory(*coll, src)).min(len.div_ceil(UNIT_BYTES) + 1);
                     let chunks = len / CHUNK_BYTES + 2;
@@ -203,8 +203,8 @@ impl State {
     /// Refuses a transaction that would leave too little.
     pub fn admit(&mut self, txn: &Transaction) -> Result<(), StoreError> {
         let g = self.growth(txn);
-        // Data is kept away from the reserve by whoever hands out room. Most of it is the last line for data,
-        // so that a mistake there stops an OSD that can be started again.
+        // Data is kept away from the reserve by whoever hands out space. Most of it is the last line for
+        // data, so that a mistake there stops an OSD that can be started again.
         let least = match g.data && !g.frees && !txn.space_reserved {
             true => self.owed(&g).max(self.owed_at_most()) + self.reserve_units() / 4 * 3,
             false => self.owed(&g),

@@ -33,7 +33,7 @@ pub enum Fault {
     /// Nothing is lost: the map follows from the index.
     #[error("the stored space map is damaged")]
     SpaceMap,
-    /// Room is lost.
+    /// Space is lost.
     #[error("{0} units are marked as used, but nothing refers to them")]
     Leaked(u64),
     /// Data could be overwritten.
@@ -57,7 +57,6 @@ pub enum Fault {
     /// The object has to come from another copy.
     #[error("{oid} in {coll:?} is damaged at {offset}")]
     Data {
-        /// Its collection.
         coll: CollId,
         oid: HObject,
         /// The first bad byte.

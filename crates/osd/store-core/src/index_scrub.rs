@@ -1,7 +1,7 @@
 //! The scrub of the index: both copies of every page are read from the device, a few pages a second.
 //!
 //! Ordinary reads repair a page's first copy when they meet it. Only this pass finds a bad second copy, and
-//! pages that nobody reads. It keeps its place by key, since checkpoints replace pages meanwhile.
+//! pages that nobody reads. It keeps its position by key, since checkpoints replace pages meanwhile.
 
 use crate::page::{Page, PageRef, child_index};
 use crate::reader::Source;

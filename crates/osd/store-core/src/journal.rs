@@ -50,7 +50,6 @@ pub enum JournalError {
     Lost {
         /// Sequence that was expected.
         seq: u64,
-        /// Where.
         pos: u64,
         /// The later record.
         later: u64,
@@ -58,7 +57,6 @@ pub enum JournalError {
     /// A later release wrote a record.
     #[error("journal record {seq} is newer than this program")]
     Newer {
-        /// Its sequence.
         seq: u64,
         /// Its level.
         #[source]
@@ -67,9 +65,7 @@ pub enum JournalError {
     /// A whole record does not make sense.
     #[error("journal record {seq}")]
     Format {
-        /// Its sequence.
         seq: u64,
-        /// The fault.
         #[source]
         source: DencError,
     },
@@ -421,7 +417,6 @@ pub struct Replay<'a> {
     size: u64,
     /// Where the next record is or will be.
     pub pos: u64,
-    /// Its sequence.
     pub seq: u64,
     /// Bytes of ring between the start and `pos`, skipped ends included.
     pub used: u64,

@@ -1,15 +1,15 @@
 //! Keys of the index: byte strings that sort in the same order as the things that they name.
 //!
 //! - `10 coll`: a collection
-//! - `20 nid key`: an omap pair
+//! - `20 object_id key`: an omap pair
 //! - `30 space object`: an object's record
-//! - `40 nid chunk`: an extent chunk
+//! - `40 object_id chunk`: an extent chunk
 //! - `50`: the layout of the space map; `50 01`: that of the db device
 //! - `60 region`: the shared extents of a region
 //!
-//! All integers are big-endian. The store knows an object by a number (`object_id`) that is never used twice. So a
-//! rename moves one record, and a removal deletes two ranges of keys. An object's key sorts as [`HObject`]
-//! does: by the bit-reversed hash first.
+//! All integers are big-endian. The store knows an object by a number (`object_id`) that is never used twice.
+//! So a rename moves one record, and a removal deletes two ranges of keys. An object's key sorts as
+//! [`HObject`] does: by the bit-reversed hash first.
 
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};

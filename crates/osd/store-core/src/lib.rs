@@ -100,7 +100,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::{Fsid, HObject, PoolId};
 
-/// Things that are let go for each transaction, so that the next freeze finds none left.
+/// Items that are let go for each transaction, so that the next freeze finds none left.
 const RETIRE_STEPS: usize = 40;
 
 /// Numbers about a store's inside, for a shell to show.
@@ -243,7 +243,7 @@ impl Store {
         self.state.get_mut().io.requests.pop_front()
     }
 
-    /// Takes the end of a read. [`Store::poll_fetched`] and [`Store::poll_io`] may have news then.
+    /// Takes the end of a read. [`Store::poll_fetched`] and [`Store::poll_io`] may have results then.
     pub fn handle_read_done(&mut self, done: ReadDone) {
         self.state.get_mut().io.read_done(done);
     }
@@ -266,7 +266,7 @@ impl Store {
         self.state.get_mut().space.trim();
     }
 
-    /// The data device has `bytes` now: the next checkpoint takes the new room in.
+    /// The data device has `bytes` now: the next checkpoint takes the new space in.
     pub fn grow(&mut self, bytes: u64) {
         self.state.get_mut().grow_device(bytes);
     }
@@ -422,7 +422,7 @@ impl State {
             if self.ring.head - self.ring.tail + skipped + len <= self.ring.size {
                 batch = Some(self.build_commit(n, len, skipped));
             } else if self.checkpoint.is_none() {
-                // No room, or never any for so large a transaction: what waits becomes durable by a
+                // No space, or never any for so large a transaction: what waits becomes durable by a
                 // checkpoint.
                 self.freeze();
                 return None;

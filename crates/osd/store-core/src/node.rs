@@ -52,7 +52,7 @@ const HOLE: Unit = Unit { lo: 0, hi: 0, crc: 0 };
 const BAD: Unit = Unit { lo: u32::MAX, hi: u32::MAX, crc: 0 };
 
 /// 64 neighbouring units of an object. A unit's newest bytes are in `mem` when they have not been written
-/// home. If it has a place then, no clone shares that, and the next checkpoint overwrites it.
+/// home. If it has a location then, no clone shares that, and the next checkpoint overwrites it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
     units: [Unit; CHUNK_UNITS],
@@ -350,9 +350,7 @@ pub struct Node {
     pub coll: CollId,
     /// The key space of its record.
     pub space: KeySpace,
-    /// Its name.
     pub oid: HObject,
-    /// Its record.
     pub rec: Rc<Rec>,
     /// Generation of the record's last change.
     pub rec_gen: u64,

@@ -46,7 +46,6 @@ pub enum OpenError {
     /// A device is smaller than the store on it.
     #[error("{dev:?} device has {have} bytes, the store needs {need}")]
     TooSmall {
-        /// The device.
         dev: Dev,
         /// Its size.
         have: u64,
@@ -58,12 +57,7 @@ pub enum OpenError {
     Index(#[from] TreeError),
     /// The index contradicts itself.
     #[error("index: {what} (unit {unit})")]
-    Inconsistent {
-        /// The fault.
-        what: &'static str,
-        /// Where.
-        unit: u64,
-    },
+    Inconsistent { what: &'static str, unit: u64 },
     /// The journal is damaged.
     #[error(transparent)]
     Journal(#[from] JournalError),

@@ -1,7 +1,7 @@
 //! The replay of the journal at a mount.
 //!
 //! Each transaction needs a few pages of the index, and a hard disk takes a jump for each. So records are
-//! read in batches, and the pages of a batch are fetched together, in the order of their places.
+//! read in batches, and the pages of a batch are fetched together, in the order of their locations.
 
 use crate::device::{Dev, ReadDone, UNIT_BYTES};
 use crate::journal::{JournalError, JournalOp, Replay, Seg};

@@ -217,7 +217,7 @@ impl SimDevice {
     }
 
     /// The devices as a power loss leaves them: separate from these, all unsynced sectors decided by the
-    /// dice.
+    /// random number generator.
     pub fn crashed(&self, rng: &mut Rng) -> SimDevice {
         let mut inner = self.inner.borrow().clone();
         inner.fail_at = None;

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Runs of this many units (1 MiB) are long enough for any write.
 const LONG_UNITS: u32 = 256;
-/// Units (4 MiB) between a page and its mirror at least, while there is room so far away.
+/// Units (4 MiB) between a page and its mirror at least, while there is space so far away.
 const MIRROR_DISTANCE: u64 = 1024;
 /// Groups are loaded ahead while fewer free units (256 MiB) than this are known.
 const KNOWN_FREE_MIN: u64 = 65_536;
@@ -70,7 +70,7 @@ pub struct Space {
     base: u64,
     /// A hard disk gets its writes in long free runs: each hole would cost a jump.
     pub is_rotational: bool,
-    /// Next-fit positions of short runs and of mirrors, and the lowest place where a long run may be.
+    /// Next-fit positions of short runs and of mirrors, and the lowest position where a long run may be.
     cursor: u64,
     mirror_cursor: u64,
     long_cursor: u64,
@@ -417,8 +417,8 @@ impl Space {
         self.directory.resize(self.map.groups() as usize, Entry::default());
     }
 
-    /// Finds places for a space map of all groups. Answers whether the layout has changed, or `None` when
-    /// there is no room.
+    /// Finds locations for a space map of all groups. Answers whether the layout has changed, or `None` when
+    /// there is no space.
     pub fn extend_layout(&mut self, io: &mut Reader) -> Option<bool> {
         let groups = self.map.groups();
         let missing = groups - self.layout.groups();

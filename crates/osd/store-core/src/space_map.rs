@@ -1,8 +1,9 @@
 //! The stored form of the [`Bitmap`](crate::bitmap::Bitmap), from format level 2 on.
 //!
-//! Each group has two units for its bits, and the directory of all groups has two places, too. A checkpoint
-//! writes to the side that the one before it does not use. The places are allocated once, so storing the map
-//! does not change it. The superblock has the directory's checksum, and the directory those of the bits.
+//! Each group has two units for its bits, and the directory of all groups has two locations, too. A
+//! checkpoint writes to the side that the one before it does not use. The locations are allocated once, so
+//! storing the map does not change it. The superblock has the directory's checksum, and the directory those
+//! of the bits.
 
 use crate::bitmap::{GROUP_UNITS, Run};
 use crate::device::UNIT_BYTES;
@@ -96,7 +97,7 @@ fn len(runs: &[Run]) -> u64 {
 }
 
 impl Layout {
-    /// Groups that it has places for.
+    /// Groups that it has locations for.
     pub fn groups(&self) -> u32 {
         (len(&self.bits) / 2) as u32
     }

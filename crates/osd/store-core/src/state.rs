@@ -54,7 +54,6 @@ pub struct Ring {
     pub size: u64,
     /// Where the next record goes.
     pub pos: u64,
-    /// Its sequence.
     pub seq: u64,
     /// Bytes ever written or skipped, and the same at the start of what must be kept.
     pub head: u64,
@@ -494,7 +493,7 @@ impl State {
     }
 }
 
-/// Chunk and place in it of an object's unit.
+/// Chunk and position in it of an object's unit.
 pub fn split_unit(unit: u64) -> (u32, usize) {
     let idx = u32::try_from(unit / CHUNK_UNITS as u64).expect("objects are shorter than 1 PiB");
     (idx, (unit % CHUNK_UNITS as u64) as usize)

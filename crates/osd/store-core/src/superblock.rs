@@ -1,11 +1,11 @@
-//! The superblock: it names the newest checkpoint, and the place in the journal where replay begins.
+//! The superblock: it names the newest checkpoint, and the position in the journal where replay begins.
 //!
 //! Units 0 and 1 of the data device hold two of them. Generation `g` is written to unit `g % 2`, when
 //! everything that it refers to is durable. Mount takes the newest superblock that is whole, so a torn one
 //! costs nothing. From format level 2 on, units 2 and 3 hold copies: the older superblock cannot stand in for
 //! one that rots, since the units that it names have been reused.
 //!
-//! Every level keeps the places of magic, level and checksum. So a program tells a newer superblock from a
+//! Every level keeps the offsets of magic, level and checksum. So a program tells a newer superblock from a
 //! torn one.
 
 use crate::device::{Dev, IoStep, UNIT_BYTES};

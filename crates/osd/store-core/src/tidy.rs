@@ -49,7 +49,7 @@ impl State {
         for _ in 0..STEP_NOTES {
             let tidy = &mut self.tidy;
 
-            // A checkpoint under way would give its share of a stretch a place of its own.
+            // A checkpoint under way would give its share of a stretch a location of its own.
             if !tidy.has_time()
                 || tidy.fetch.is_pending()
                 || self.checkpoint.is_some()

@@ -46,7 +46,6 @@ pub enum TreeError {
     Format {
         /// First unit of the page.
         unit: u64,
-        /// The fault.
         #[source]
         source: DencError,
     },

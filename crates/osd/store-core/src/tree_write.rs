@@ -48,7 +48,7 @@ pub struct Ctx<'a> {
     pub cache: &'a mut PageCache,
     /// Where pages come from and go to.
     pub space: &'a mut Space,
-    /// The same for their first copies, while it has room.
+    /// The same for their first copies, while it has space.
     pub db: Option<&'a mut Space>,
 }
 

@@ -1,9 +1,9 @@
 //! [`World`]: what all simulated OSDs know together: the newest map, the PGs and how far each of them is, and
 //! when each epoch had reached everybody.
 //!
-//! A PG's life is cut to what monitors and manager see: told to be created, a new interval with every change
-//! of its place, active and clean once its primary's `up_thru` shows that interval. No data moves, so nothing
-//! is ever degraded for long.
+//! A PG's lifecycle is cut to what monitors and manager see: told to be created, a new interval with every
+//! change of its mapping, active and clean once its primary's `up_thru` shows that interval. No data moves,
+//! so nothing is ever degraded for long.
 
 use crate::placement::{self, Placed, Placer};
 use messages::MOsdMap;

@@ -26,7 +26,7 @@ pub struct Report {
     pub trace_hash: u64,
     /// Simulated seconds.
     pub seconds: u64,
-    /// Calls, faults and other things, by name.
+    /// Calls, faults and other events, by name.
     pub counts: BTreeMap<&'static str, u64>,
     /// What was violated. A panic counts.
     pub violation: Option<String>,

@@ -28,7 +28,7 @@ const OPERATIONS: u64 = 200;
 
 /// What a run has done.
 pub struct Report {
-    /// How often each thing has happened.
+    /// How often each event has happened.
     pub counts: BTreeMap<&'static str, u64>,
     /// What went wrong.
     pub violation: Option<String>,

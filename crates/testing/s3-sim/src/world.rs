@@ -39,7 +39,7 @@ impl Wake for Ready {
 /// An event, and the process that must be there for it.
 type Event = (Option<Rc<Process>>, Box<dyn FnOnce()>);
 
-/// One life of a gateway.
+/// One incarnation of a gateway.
 pub(crate) struct Process {
     world: Weak<World>,
     id: u64,

@@ -26,9 +26,7 @@ pub struct Op {
 }
 
 pub struct Client {
-    /// Its global id.
     pub gid: u64,
-    /// The machine.
     pub core: rados_core::Client,
     /// Session with the monitor.
     pub(crate) mon: Option<Sid>,

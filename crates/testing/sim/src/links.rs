@@ -1,4 +1,4 @@
-//! Sessions' life in the world: opening, sending, arriving, breaking, marking down.
+//! The lifecycle of sessions in the world: opening, sending, arriving, breaking, marking down.
 
 use crate::clock::{MS, SEC};
 use crate::net::{Chan, End, Node, Sid};
@@ -58,7 +58,8 @@ impl World {
                     self.after(wait, Ev::Handshake(sid));
                 }
                 _ => {
-                    // As the daemon's shell does: what is refused at an earlier life's address says nothing.
+                    // As the daemon's shell does: what is refused at an earlier incarnation's address says
+                    // nothing.
                     if let (Node::Osd(i), Node::Osd(peer), Chan::Osd(net)) = (a.node, b.node, chan)
                         && let Some(run) = self.osds[i].run.as_ref()
                         && run.core.is_at(OsdId(peer as i32), net, &types::AddrVec(vec![target]))

@@ -45,7 +45,6 @@ impl Env for SimEnv {
 
 /// The monitor, running or not.
 pub struct MonNode {
-    /// The machine.
     pub core: Option<MonCore>,
     /// Counts starts.
     pub inc: u32,

@@ -43,7 +43,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them.
     pub const ALL: [Kind; 13] = [
         Kind::OsdKill,
         Kind::OsdPower,
@@ -159,7 +158,7 @@ impl Nemesis {
             running: false,
             lasts: rng.range(20, 60) * SEC,
             grace_secs: *rng.pick(&[3, 4, 6]),
-            // On a disk of a few MiB long logs would leave no room for anything else.
+            // On a disk of a few MiB long logs would leave no space for anything else.
             log_entries: (*rng.pick(&[10, 40, 500, 500])).min(if is_tight(seed) { 40 } else { 500 }),
             out_after_secs: *rng.pick(&[8, 600, 600]),
             chunk: *rng.pick(&[8 << 10, 1 << 20]),

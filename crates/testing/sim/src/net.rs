@@ -56,7 +56,6 @@ pub type Sid = u64;
 pub struct End {
     /// The process.
     pub node: Node,
-    /// Its incarnation.
     pub inc: u32,
 }
 

@@ -2,15 +2,15 @@
 //! effect as a whole at one moment between its sending and its answer, once.
 //!
 //! Just-in-time linearization: the oracle keeps every way in which the requests so far can have taken effect
-//! (a [`Linearization`]) and drops those that an answer contradicts. When none is left, an acknowledged write was lost,
-//! a read was stale or torn, or a write happened twice.
+//! (a [`Linearization`]) and drops those that an answer contradicts. When none is left, an acknowledged write
+//! was lost, a read was stale or torn, or a write happened twice.
 
 use crate::model::{Act, ECANCELED, ENOENT, Obj, ReadResult, State, WriteReq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
-/// Ways kept for one object; more are a fault of the workload.
+/// Linearizations kept for one object; more are a fault of the workload.
 const LINEARIZATIONS_MAX: usize = 20_000;
 
 /// A request's name.
@@ -184,7 +184,7 @@ impl History {
                 continue;
             }
             if known.len() > LINEARIZATIONS_MAX {
-                return Err("oracle: too many ways; the workload has too many open writes".to_owned());
+                return Err("oracle: too many linearizations; too many writes are open".to_owned());
             }
 
             if !enough(&w) {

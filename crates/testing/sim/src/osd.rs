@@ -48,7 +48,6 @@ pub struct LaneWork {
 
 /// A running OSD.
 pub struct OsdRun {
-    /// The machine.
     pub core: OsdCore,
     pub store: TapStore,
     /// Disk work.

@@ -31,7 +31,7 @@ impl OsdNode {
 
         let mut store = Store::open(Box::new(dev.clone()), store_config()).expect("a made store opens");
         let txn = Superblock::mkfs(cluster, uuid, OsdId(i as i32));
-        store.queue(txn, CommitToken(1)).expect("an empty store has room");
+        store.queue(txn, CommitToken(1)).expect("an empty store has space");
         while let Some(batch) = store.poll_io() {
             let done = dev.run(&batch);
             store.handle_io_done(done);

@@ -64,7 +64,7 @@ impl World {
     pub(crate) fn on_client_next(&mut self, c: usize) {
         let wait = 1 + self.work.rng.below(self.work.think);
         if !self.work.running {
-            // Without room there are requests that are never answered, and copies that are never whole.
+            // Without space there are requests that are never answered, and copies that are never whole.
             if self.work.large {
                 self.after(wait, Ev::ClientNext(c));
                 self.delete_for_space(c);
@@ -148,7 +148,7 @@ impl World {
         self.submit_change(c, pool, name, request_id, req);
     }
 
-    /// Sends a change to an object. `ask` is its number.
+    /// Sends a change to an object. `request_id` is its number.
     pub(crate) fn submit_change(
         &mut self,
         c: usize,
@@ -161,7 +161,7 @@ impl World {
         let snapc =
             SnapContext { seq: SnapId(req.snap_seq), snaps: req.snaps.iter().copied().map(SnapId).collect() };
 
-        // Deletions make room, however full the cluster is.
+        // Deletions free space, however full the cluster is.
         let deletes = matches!(ops[..], [OsdOp { code: OpCode::DELETE, .. }]);
         let force = if deletes { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
         let object = Object::new(pool, name.clone());
@@ -278,7 +278,7 @@ impl World {
     pub(crate) fn delete_for_space(&mut self, c: usize) -> bool {
         let (pool, name) = self.work.object();
 
-        // Once all is healed there must be room for backfill, too.
+        // Once all is healed there must be space for backfill, too.
         let limit =
             if self.work.running { flag::FULL } else { flag::FULL | flag::BACKFILLFULL | flag::NEARFULL };
         let full = self.clients[c].core.map().pool(pool).is_some_and(|p| p.flags & limit != 0);

@@ -44,7 +44,7 @@ impl Resizer {
         );
 
         let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
-        // A disk of a few MiB has no room for the many maps of a resize.
+        // A disk of a few MiB has no space for the many maps of a resize.
         let enabled = ((drawn || needed) && !crate::tight::is_tight(seed)) || opts.resize;
         let gap = (enabled && rng.chance(20)) || opts.long_absence;
         let absence = gap || (enabled && Rng::stream(seed, 51).chance(200));
@@ -88,7 +88,7 @@ impl World {
             if grows { rng.range(now + 1, now + 6) } else { rng.range(now.saturating_sub(4).max(1), now) };
 
         // The manager splits only PGs that are well. The operator need not wait for that, where there is
-        // room.
+        // space.
         let forced = grows && rng.chance(600) && !self.work.large;
         self.set_pool(&name, "pg_num", wanted);
         if forced {

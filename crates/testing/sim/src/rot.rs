@@ -64,7 +64,7 @@ impl Rot {
 
 impl World {
     fn rots(&self) -> bool {
-        // A disk without room cannot be repaired.
+        // A disk without space cannot be repaired.
         self.nemesis.kinds.contains(&Kind::Rot) && !self.work.large
     }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 /// Events kept for the report of a failure.
 const KEPT: usize = 400;
 
-/// One thing that happened.
+/// One event of a run.
 #[derive(Clone, Debug)]
 struct Line {
     at: u64,

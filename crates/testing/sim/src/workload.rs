@@ -112,7 +112,7 @@ impl Workload {
         match self.rng.below(16) {
             0..=2 => {
                 let n = if self.large { self.rng.range(50_000, 200_000) as usize } else { self.len() };
-                // Shards take less room than replicas.
+                // Shards take less space than replicas.
                 let n = if self.large && self.is_erasure { 3 * n } else { n };
                 vec![Act::WriteFull(self.bytes(n))]
             }

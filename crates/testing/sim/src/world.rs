@@ -201,15 +201,13 @@ pub struct World {
     pub seed: u64,
     /// Nanoseconds since the start.
     pub now: u64,
-    /// Dice for everything but the faults and the workload.
+    /// Random numbers for everything but the faults and the workload.
     pub rng: Rng,
     agenda: Agenda<Ev>,
     /// What happened.
     pub trace: Trace,
-    /// The network.
     pub net: Net,
     pub osds: Vec<OsdNode>,
-    /// The monitor.
     pub mon: MonNode,
     pub clients: Vec<Client>,
     /// What clients may see.
@@ -228,7 +226,6 @@ pub struct World {
     pub rot: crate::rot::Rot,
     /// Counters.
     pub stats: Stats,
-    /// The cluster.
     pub fsid: Fsid,
     /// What was violated.
     pub violation: Option<String>,

@@ -133,7 +133,6 @@ s3_records! {
     }
     /// A condition on the first rows whose keys have a prefix.
     pub struct Expect {
-        /// The prefix.
         prefix: Bytes,
         /// How many count.
         max: u32,
@@ -145,7 +144,6 @@ s3_records! {
     /// ESTALE: the name is not here. EBUSY: it is being moved. EROFS: the shard is sealed. ECANCELED: a
     /// condition does not hold.
     pub struct Commit {
-        /// The name.
         name: Bytes,
         /// For the changed rows.
         stamp: u64,

@@ -27,7 +27,6 @@ s3_records! {
         row: Row,
         /// The length of that.
         length: u32,
-        /// Its units.
         units: Vec<u32>,
     }
 }

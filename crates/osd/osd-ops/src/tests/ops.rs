@@ -1,4 +1,4 @@
-//! The answers and effects of every operation, and the promises of a request as a whole.
+//! The answers and effects of every operation, and the guarantees of a request as a whole.
 
 use crate::copy::{CopyData, CopyFetch, CopyProgress};
 use crate::testing::Harness;

@@ -13,7 +13,6 @@ use types::{AddrVec, EntityName, EntityType, OsdId};
 
 /// How the OSD logs in.
 pub struct Login {
-    /// Its number.
     pub osd: OsdId,
     pub key: CryptoKey,
     /// The connection modes that it offers.

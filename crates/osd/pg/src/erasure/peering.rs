@@ -28,7 +28,7 @@ impl Pg {
         want.sort_by_key(|member| position(*member));
         want.dedup_by_key(|member| member.shard);
         // A full OSD cannot get the shards that it lacks, and their clients would wait, also those that
-        // delete. Only the first member can lead, so that one stays out until there is room.
+        // delete. Only the first member can lead, so that one stays out until there is space.
         while want.len() > self.min_size() {
             let is_up_set = self.up().eq(want.iter().copied());
             let leads = |member: &Member| !is_up_set || self.placement.up_primary == Some(member.osd);

@@ -34,7 +34,6 @@ record! {
 record! {
     /// The xattr of a record's object, whose data is the overwritten ranges.
     UndoRecord, "undo record" {
-        /// Its name.
         name: UndoName,
         /// The ops that take the change back, in whichever collection the record is by then.
         ops: Vec<TxnOp>,

@@ -6,8 +6,8 @@
 //! - A family that is being copied may not be changed.
 //! - Families behind `started` get log entries only. The primary compares them when their turn comes.
 //!
-//! A target without room may be full of old objects that nobody needs any more. Backfill would remove them in
-//! their turn, which never comes. So the primary *sweeps* such a target: it removes those objects ahead of
+//! A target without space may be full of old objects that nobody needs any more. Backfill would remove them
+//! in their turn, which never comes. So the primary *sweeps* such a target: it removes those objects ahead of
 //! backfill.
 //!
 //! The target stores its progress, `last_backfill`, durably. So an interrupted backfill goes on from there.
@@ -183,7 +183,7 @@ impl Pg {
         false
     }
 
-    /// Sweeps need no reservation: they make room.
+    /// Sweeps need no reservation: they free space.
     pub(crate) fn sweep_full_targets(&mut self, ctx: &mut PgCtx<'_>) {
         for peer in self.primary.backfill_targets.clone() {
             if self.is_out_of_space(peer, true) && !self.map.no_backfill() {
@@ -192,7 +192,7 @@ impl Pg {
         }
     }
 
-    /// Asks for the next objects of a target without room.
+    /// Asks for the next objects of a target without space.
     fn sweep(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
         let t = self.target(peer);
         if let Some((reply, fetch)) = t.sweep_reply.take() {
@@ -238,7 +238,7 @@ impl Pg {
         }
     }
 
-    /// Takes back what is under way: the target had no room for it, or we cannot read it. Clients may change
+    /// Takes back what is under way: the target had no space for it, or we cannot read it. Clients may change
     /// these objects again; they are compared when their turn comes anew.
     pub(crate) fn backfill_again(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
         let t = self.target(peer);

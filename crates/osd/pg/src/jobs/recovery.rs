@@ -144,7 +144,7 @@ impl Pg {
         let mut next = None;
         let mut unfound = Vec::new();
 
-        // Nothing comes here while there is no room, and what is not here cannot be sent on.
+        // Nothing comes here while there is no space, and what is not here cannot be sent on.
         if !self.is_out_of_space(self.whoami, false) {
             for oid in self.missing.iter().map(|(o, _)| o).filter(waits) {
                 if self.source_of(oid).is_some() {
@@ -166,7 +166,7 @@ impl Pg {
         next
     }
 
-    /// The missing sets of those members that have room for recovery.
+    /// The missing sets of those members that have space for recovery.
     fn member_missing(&self) -> impl Iterator<Item = (Member, &crate::missing::Missing)> {
         let members = self.primary.members.iter().filter(|o| !self.is_out_of_space(**o, false));
         members.filter_map(|o| Some((*o, self.primary.peer_missing.get(o)?)))

@@ -2,7 +2,7 @@
 //!
 //! The first transaction sets `last_backfill` back to the start. From then on the copy is a stray that was
 //! never filled, which no primary takes for data. So the removal needs no record of its own: a restart or a
-//! new interval ends it, and the next primary that is clean orders it again. If the copy is wanted again
+//! new interval ends it, and the next primary that is clean requests it again. If the copy is wanted again
 //! instead, it is backfilled, and keeps the objects that are left.
 //!
 //! The copy of a deleted pool needs no such mark. The stored maps tell every start to go on.

@@ -53,7 +53,6 @@ pub enum FormatError {
 record! {
     /// Where an export is from, and what the copy knew of itself.
     Header, "export header" {
-        /// The cluster.
         cluster: Fsid,
         /// The OSD that held the copy.
         osd: OsdId,
@@ -65,15 +64,11 @@ record! {
         pg_num: u32,
         /// The copy's info.
         info: PgInfo,
-        /// Its past intervals.
         past: Vec<PastInterval>,
         /// The up set in that epoch.
         up: Vec<OsdId>,
-        /// The acting set.
         acting: Vec<OsdId>,
-        /// The up primary.
         up_primary: Option<OsdId>,
-        /// The acting primary.
         acting_primary: Option<OsdId>,
     }
 }
@@ -90,7 +85,6 @@ impl Header {
 record! {
     /// The beginning of an object. Its data and omap follow.
     ObjectStart, "exported object" {
-        /// The object.
         oid: HObject,
         /// Its size. What no data record covers is a hole.
         size: u64,

@@ -29,7 +29,6 @@ pub struct StoredPg {
     pub info: PgInfo,
     /// Its placement in that epoch.
     pub placement: Placement,
-    /// Its past intervals.
     pub past: Vec<PastInterval>,
     pub log: PgLog,
     /// The objects that it lacks.

@@ -77,7 +77,7 @@ impl Pg {
         })
     }
 
-    /// Merges `parts` as `map`, their next one, orders. They are all copies here of the PG of `init` and of
+    /// Merges `parts` as `map`, their next one, requires. They are all copies here of the PG of `init` and of
     /// its [`descendants`], at least one; the others must have no collections. `last_merge` is the pool's in
     /// `map`. Newer maps and `ActMap` must follow.
     pub fn merge(

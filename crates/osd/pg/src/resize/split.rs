@@ -17,7 +17,7 @@ use std::sync::Arc;
 use types::EVersion;
 
 impl Pg {
-    /// Splits the copy as `map`, its next one, orders. `parts` names this PG and then its
+    /// Splits the copy as `map`, its next one, requires. `parts` names this PG and then its
     /// [`descendants`](crate::descendants), which must have no collections. Newer maps and `ActMap` must
     /// follow.
     pub fn split(

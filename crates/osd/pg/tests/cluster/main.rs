@@ -68,7 +68,7 @@ fn remapping_moves_all_data() {
 }
 
 #[test]
-fn min_size_one_is_as_safe_while_disks_keep_their_word() {
+fn min_size_one_is_as_safe_while_disks_keep_synced_writes() {
     for s in seeds(100) {
         run(s, Opts { min_size: 1, log_max: if s % 2 == 0 { 12 } else { 500 }, ..Opts::default() });
     }
@@ -120,8 +120,8 @@ fn wild_weather() {
     }
 }
 
-/// The tests above are worth something: each planted bug is seen by some seed. (`SpeakOfUndurable`, `NoFlush`
-/// and `StaleCommitCounts` need a crash in a window of a few steps: 300 seeds do not meet it.)
+/// The tests above are worth something: each planted bug is found by some seed. (`SpeakOfUndurable`,
+/// `NoFlush` and `StaleCommitCounts` need a crash in a window of a few steps: 300 seeds do not meet it.)
 #[test]
 #[ignore = "the long tier runs it"]
 fn planted_bugs_are_found() {

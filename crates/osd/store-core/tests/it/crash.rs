@@ -8,7 +8,7 @@ use rng::Rng;
 use store_core::simdev::SimDevice;
 use store_core::{Dev, IoStep, JournalError, OpenError, ReadDevice, Store, StoreConfig};
 
-/// One run: `txns` transactions; every device step is followed by a look at what a crash would leave.
+/// One run: `txns` transactions; every device step is followed by a check of what a crash would leave.
 fn run(seed: u64, txns: u64, crash_every_step: bool) {
     let mut rng = Rng::new(seed);
 
@@ -35,7 +35,7 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
                 match w.queue(t) {
                     Ok(()) => done += 1,
                     Err(StoreError::Full) => {
-                        // Make room, then go on.
+                        // Free some space, then go on.
                         w.settle(&mut rng);
                         let n = rng.below(9);
                         let ops = (0..2).map(|p| TxnOp::Remove {

@@ -63,7 +63,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
                             .sum::<u64>();
                         writes += 1;
                         w.queue(t).unwrap_or_else(|e| {
-                            panic!("seed {seed}, round {round}: {e}, with room for {remaining}")
+                            panic!("seed {seed}, round {round}: {e}, with space for {remaining}")
                         });
                     }
                     None => {
@@ -151,9 +151,9 @@ fn a_careless_writer_is_refused_before_anything_was_applied() {
     }
 }
 
-/// Room that was promised stays good, although small records used a part of it since.
+/// Space that was reserved stays good, although small records used a part of it since.
 #[test]
-fn data_with_a_promise_is_taken_from_the_reserve() {
+fn data_with_a_reservation_is_taken_from_the_reserve() {
     for seed in 0..6 {
         let mut rng = Rng::new(seed + 70);
         let mut w = World::new(12 * MIB, MIB, small_config()).at_level_of(seed, &mut rng);

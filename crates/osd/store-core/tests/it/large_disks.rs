@@ -399,7 +399,7 @@ fn freed_space_is_discarded_when_it_stays_free_also_after_a_mount() {
 }
 
 #[test]
-fn a_grown_device_gives_room_whenever_the_power_fails() {
+fn a_grown_device_gives_space_whenever_the_power_fails() {
     for seed in 0..4 {
         let mut rng = Rng::new(seed);
         let mut w = World::new(12 * MIB, 2 * MIB, small_config()).at_level_of(seed, &mut rng);

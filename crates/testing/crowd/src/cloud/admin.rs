@@ -15,7 +15,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// They share a network and a security group, so each is news for the hosts of the others.
+/// They share a network and a security group, so each is an update for the hosts of the others.
 pub const SERVERS_PER_PROJECT: usize = 100;
 const FLAVOR: &str = "scale";
 const TIMEOUT: Duration = Duration::from_secs(90);

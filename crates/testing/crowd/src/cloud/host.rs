@@ -28,7 +28,7 @@ pub struct Counters {
     pub bytes: Cell<usize>,
     /// Requests that failed.
     pub failures: Cell<usize>,
-    /// The time that a host takes for an update. Meanwhile its news add up to one.
+    /// The time that a host takes for an update. Meanwhile its changes add up to one.
     pub apply_time: Cell<Duration>,
 }
 

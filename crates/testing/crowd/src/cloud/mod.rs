@@ -1,4 +1,4 @@
-//! Many compute hosts and their tenants, for `cargo xtask scale --cloud`. The orders:
+//! Many compute hosts and their tenants, for `cargo xtask scale --cloud`. The commands:
 //!
 //! - `{"do": "join", "hosts": N}`: N hosts register, and get their first state.
 //! - `{"do": "fill", "projects": N}`: N more projects, each with all its servers running.
@@ -30,7 +30,7 @@ const FILLED_AT_ONCE: usize = 25;
 const FILL_APPLY_TIME: Duration = Duration::from_secs(1);
 /// Without any progress for so long, a run has failed.
 const STALL: Duration = Duration::from_secs(120);
-/// The hosts have all news when none has had an update for so long.
+/// The hosts are up to date when none has had an update for so long.
 const QUIET: Duration = Duration::from_millis(300);
 /// The same between two single creates.
 const BRIEFLY_QUIET: Duration = Duration::from_millis(50);
@@ -127,7 +127,7 @@ impl Crowd {
         reach("servers run", || self.counters.servers.get(), servers).await
     }
 
-    /// All register before any polls: each new host is news for all others.
+    /// All register before any polls: each new host is an update for all others.
     async fn join(&self, count: usize) -> anyhow::Result<()> {
         self.admin.prepare().await?;
         let hosts = stream::iter(0..count).map(|n| Host::register(&self.admin, n, self.counters.clone()));

@@ -35,7 +35,7 @@ pub struct Request {
     pub losses: Option<u64>,
 }
 
-/// See the module's documentation. Times are nanoseconds of the simulation.
+/// Times are nanoseconds of the simulation.
 #[derive(Debug, Default)]
 pub struct Client {
     pub id: u64,

@@ -115,7 +115,6 @@ impl ScrubScan {
 record! {
     /// One copy of an object, as a scan saw it.
     ScrubObject, "scrub object" {
-        /// The object.
         oid: HObject,
         /// Its size in the store.
         size: u64,
@@ -153,7 +152,6 @@ record! {
 record! {
     /// The member's copy of an object is bad: it counts as missing until recovery has replaced it.
     ScrubDamaged, "scrub damaged" {
-        /// The object.
         oid: HObject,
         /// The version of the good copies.
         need: EVersion,
@@ -166,7 +164,6 @@ record! {
 record! {
     /// The sender's record. A member that has a newer one answers with that.
     ScrubShare, "scrub share" {
-        /// The record.
         record: ScrubRecord,
         /// Copies of the receiver that have just been repaired.
         repaired: u32,

@@ -1,4 +1,4 @@
-//! Lost objects and lost PGs. Each story runs under many orders of messages, commits and maps.
+//! Lost objects and lost PGs. Each scenario runs under many orders of messages, commits and maps.
 
 use super::*;
 use objstore::Transaction;
