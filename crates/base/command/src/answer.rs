@@ -39,7 +39,7 @@ pub fn fail(e: Errno, outs: impl Into<String>) -> Answer {
     Err((e, outs.into()))
 }
 
-/// JSON in the wanted form; plain text where none is wanted.
+/// JSON in the requested format; plain text where none is requested.
 pub fn render(a: &CommandRequest, v: &Value, plain: impl FnOnce() -> String) -> Answer {
     match a.format() {
         Format::Plain => text(plain()),

@@ -2,7 +2,7 @@
 //! clients.
 //!
 //! Ring 1. Monitors, the manager's role, OSDs and admin sockets all answer commands of stock's clients; they
-//! share these words.
+//! share these types.
 //! - [`CommandRequest`]: a command as it arrived, parsed once.
 //! - [`Answer`]: output and status text, or an errno with stock's words.
 //! - [`signature`]: a command's words and parameters, in the form of a declaration and as the JSON that

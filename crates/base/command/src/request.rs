@@ -1,10 +1,10 @@
-//! [`CommandRequest`]: a command as it arrives. Its JSON is parsed once, and arguments are read leniently: numbers may
-//! come as text, and the other way round.
+//! [`CommandRequest`]: a command as it arrives. Its JSON is parsed once, and arguments are read leniently:
+//! numbers may come as text, and the other way round.
 
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-/// Which of stock's renderings is wanted.
+/// Which of stock's renderings is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// Tables and sentences.
@@ -36,13 +36,13 @@ pub struct CommandRequest {
     pub map: Map<String, Value>,
     /// Data that came with it (`-i FILE`).
     pub input: Bytes,
-    /// The asker, such as `client.admin`.
+    /// The requester, such as `client.admin`.
     pub entity: String,
     /// It was told to this daemon alone.
     pub is_tell: bool,
-    /// The asker may see the values of secret options.
+    /// The requester may see the values of secret options.
     pub secrets: bool,
-    /// Names of the file systems that the asker may see; `None` for all.
+    /// Names of the file systems that the requester may see; `None` for all.
     pub file_systems: Option<Vec<String>>,
     /// The end of its JSON; a fact of the command that whoever looks it up fills in.
     pub json_end: JsonEnd,

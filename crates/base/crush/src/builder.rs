@@ -580,7 +580,7 @@ impl CrushMap {
         Ok(true)
     }
 
-    /// Moves a bucket with all below it to another place (`osd crush move`).
+    /// Moves a bucket with all below it to another location (`osd crush move`).
     pub fn move_bucket(&mut self, id: i32, loc: &Location) -> Result<(), CrushError> {
         let weight = self.bucket(id).ok_or(CrushError::NoSuchItem(id))?.weight;
         let name = self.item_name(id).ok_or(CrushError::NoSuchItem(id))?.to_owned();
@@ -591,7 +591,7 @@ impl CrushMap {
         Ok(())
     }
 
-    /// Puts a bucket at one more place (`osd crush link`).
+    /// Puts a bucket at one more location (`osd crush link`).
     pub fn link_bucket(&mut self, id: i32, loc: &Location) -> Result<(), CrushError> {
         let weight = self.bucket(id).ok_or(CrushError::NoSuchItem(id))?.weight;
         let name = self.item_name(id).ok_or(CrushError::NoSuchItem(id))?.to_owned();

@@ -15,23 +15,18 @@ use types::{Epoch, Fsid};
 message! {
     /// The file system map, for MDS daemons, managers and the CLI.
     MFsMap = FS_MAP, "fsmap", 1/1 {
-        /// Its epoch.
         epoch: Epoch,
-        /// The map.
         fsmap: FsMap,
     }
     /// Names of file systems, for clients.
     MFsMapUser = FS_MAP_USER, "fsmap.user", 1/1 {
-        /// Its epoch.
         epoch: Epoch,
-        /// The map.
         fsmap: FsMapUser,
     }
     /// One file system's map.
     MMdsMap = MDS_MAP, "mdsmap", 2/1 {
         /// Cluster.
         fsid: Fsid,
-        /// Its epoch.
         epoch: Epoch,
         /// An encoded `MDSMap`.
         encoded: Bytes,

@@ -149,7 +149,6 @@ message! {
     }
     /// A daemon's counters and status, to the manager.
     MMgrReport = MGR_REPORT, "mgrreport", 9/1 {
-        /// Daemon.
         daemon_name: String,
         /// Counters that appear for the first time.
         declare_types: Vec<PerfCounterType>,
@@ -174,27 +173,21 @@ message! {
     }
     /// A daemon leaves.
     MMgrClose = MGR_CLOSE, "mgrclose", 1/1 {
-        /// Daemon.
         daemon_name: String,
-        /// Service.
         service_name: String,
     }
     /// Monitor to anyone: the manager map.
     MMgrMap = MGR_MAP, "mgrmap", 1/1 {
-        /// The map.
         map: MgrMap,
     }
     /// A manager's sign of life to the monitor.
     MMgrBeacon = MGR_BEACON, "mgrbeacon", 11/8 {
         /// Paxos header.
         paxos: PaxosHeader,
-        /// Its addresses.
         server_addrs: AddrVec,
-        /// Its global id.
         gid: u64,
         /// It is ready.
         available: bool,
-        /// Its name.
         name: String,
         /// Cluster.
         fsid: Fsid,
@@ -206,7 +199,6 @@ message! {
         metadata: Texts,
         /// URIs that modules serve.
         services: Texts,
-        /// Its modules.
         modules: Vec<ModuleInfo>,
         /// Feature bits.
         mgr_features: u64 = since 9,
@@ -236,7 +228,6 @@ message! {
         digest
     /// The service map.
     MServiceMap = SERVICE_MAP, "service_map", 1/1 {
-        /// The map.
         service_map: ServiceMap,
     }
     /// A command for the manager.
@@ -257,7 +248,6 @@ message! {
         data
     /// Monitor to manager: keys of the configuration store.
     MKvData = KV_DATA, "kv_data", 1/1 {
-        /// Version.
         version: u64,
         /// What the keys begin with.
         prefix: String,
@@ -270,9 +260,7 @@ message! {
     MGetConfig = GET_CONFIG, "get_config", 1/1 {
         /// The entity.
         name: AuthName,
-        /// Its host.
         host: String,
-        /// Its device class.
         device_class: String,
     }
 }

@@ -44,7 +44,7 @@ impl Payload for MPing {
     }
 }
 
-/// One wish of a [`MMonSubscribe`].
+/// One subscription of a [`MMonSubscribe`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct SubItem {
     /// First version wanted.
@@ -135,7 +135,7 @@ message! {
     MMonSubscribe = MON_SUBSCRIBE, "mon_subscribe", 3/1 {
         /// Name of the map (`osdmap`, `monmap`, `mgrmap`, `config`, `mdsmap.1`, ...) to what is wanted.
         what: BTreeMap<String, SubItem>,
-        /// The asker's host.
+        /// The requester's host.
         hostname: String = since 3,
     }
     /// Answer to [`MMonSubscribe`] for clients without CEPH_FEATURE_MON_STATEFUL_SUB; nobody needs it any
@@ -295,7 +295,6 @@ message! {
         paxos: PaxosHeader,
         /// Cluster.
         fsid: Fsid,
-        /// The entries.
         entries: Vec<LogEntry>,
     }
     /// The monitor has logged entries up to `last`.
@@ -371,7 +370,7 @@ impl MFormatLevel {
 }
 
 impl MMonSubscribe {
-    /// One wish: `what` from `start` on, once or for good.
+    /// One subscription: `what` from `start` on, once or for good.
     pub fn one(what: &str, start: u64, onetime: bool) -> MMonSubscribe {
         let flags = if onetime { SubItem::ONETIME } else { 0 };
         MMonSubscribe { what: [(what.to_owned(), SubItem { start, flags })].into(), hostname: String::new() }

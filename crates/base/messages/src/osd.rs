@@ -56,7 +56,6 @@ message! {
         data
     /// Tells a client to hold back requests to a range of objects, its answer, and the end of it.
     MOsdBackoff = OSD_BACKOFF, "osd_backoff", 1/1 {
-        /// The PG.
         pgid: SpgId,
         /// The sender's map epoch.
         map_epoch: Epoch,

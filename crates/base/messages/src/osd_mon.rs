@@ -97,9 +97,7 @@ message! {
         paxos: PaxosHeader,
         /// Cluster.
         fsid: Fsid,
-        /// The OSD.
         target_osd: OsdId,
-        /// Its addresses.
         target_addrs: AddrVec,
         /// Its map epoch.
         epoch: Epoch,
@@ -114,7 +112,6 @@ message! {
         paxos: PaxosHeader,
         /// Cluster.
         fsid: Fsid,
-        /// The OSD.
         target_osd: OsdId,
         /// Its map epoch.
         epoch: Epoch,
@@ -156,7 +153,6 @@ message! {
     MOsdPgCreated = OSD_PG_CREATED, "osd_pg_created", 1/1 {
         /// Paxos header.
         paxos: PaxosHeader,
-        /// The PG.
         pgid: PgId,
     }
     /// The monitor tells an OSD to create PGs.
@@ -172,7 +168,6 @@ message! {
     MOsdPgReadyToMerge = OSD_PG_READY_TO_MERGE, "osd_pg_ready_to_merge", 1/1 {
         /// Paxos header.
         paxos: PaxosHeader,
-        /// The PG.
         pgid: PgId,
         /// Version of the PG that goes away.
         source_version: EVersion,
@@ -222,7 +217,6 @@ message! {
         fsid: Fsid,
         /// Map epoch.
         epoch: Epoch,
-        /// The PGs.
         scrub_pgs: Vec<SpgId>,
         /// Repair what is found.
         repair: bool,
@@ -233,7 +227,6 @@ message! {
     MOsdForceRecovery = OSD_FORCE_RECOVERY, "osd_force_recovery", 2/2 {
         /// Cluster.
         fsid: Fsid,
-        /// The PGs.
         forced_pgs: Vec<SpgId>,
         /// Bits: 1 recovery, 2 backfill, 4 cancel.
         options: u8,

@@ -280,7 +280,7 @@ impl Payload for MOsdOp {
 /// do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
-    /// New place.
+    /// New location.
     pub locator: ObjectLocator,
     /// New object name.
     pub object: Bytes,

@@ -1,4 +1,4 @@
-//! [`Dice`]: a small generator whose numbers repeat with its seed (splitmix64).
+//! [`Rng`]: a small generator whose numbers repeat with its seed (splitmix64).
 //!
 //! Ring 1. Elections, simulations, tests and the fuzzer draw from it, so a failure is found again by its
 //! seed. Its numbers are *guessable*: keys, nonces and challenges come from `cephx::Env`.
@@ -35,7 +35,7 @@ impl Rng {
         self.next_u64() % n.max(1)
     }
 
-    /// A place in something of `len` elements; 0 when it is empty.
+    /// An index into something of `len` elements; 0 when it is empty.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }

@@ -1,6 +1,6 @@
 //! Bounds of what one daemon says.
 //!
-//! Its words come into the cluster log, into health checks and into maps, and so into the monitors'
+//! Its text comes into the cluster log, into health checks and into maps, and so into the monitors'
 //! proposals. A proposal also carries the changes of others: no single daemon may make one that does not fit.
 
 use std::collections::BTreeMap;

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 /// A cluster that a file system is mirrored to (`Peer` with its `ClusterInfo`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MirrorPeer {
-    /// Its id.
     pub uuid: String,
     /// User there.
     pub client_name: String,
@@ -47,7 +46,6 @@ impl Decode for MirrorPeer {
 /// One file system (`Filesystem` 2/1).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Filesystem {
-    /// Its id.
     pub fscid: i32,
     pub mds_map: MdsMap,
     pub mirrored: bool,
@@ -310,7 +308,6 @@ impl Decode for FsMap {
 /// One file system's id and name (`FSMapUser::fs_info_t`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FsInfo {
-    /// Id.
     pub cid: i32,
     pub name: String,
 }

@@ -376,9 +376,9 @@ impl fmt::Debug for EVersion {
 pub struct ReqId {
     /// The client that asked.
     pub name: EntityName,
-    /// The asker's transaction id.
+    /// The requester's transaction id.
     pub tid: u64,
-    /// The asker's incarnation.
+    /// The requester's incarnation.
     pub inc: i32,
 }
 

@@ -91,7 +91,6 @@ pub struct LogEntry {
     pub name: AuthName,
     /// The same as a session entity.
     pub rank: EntityName,
-    /// Its addresses.
     pub addrs: AddrVec,
     /// When.
     pub stamp: Utime,

@@ -159,7 +159,6 @@ pub struct MdsInfo {
     pub state: i32,
     /// Sequence of the beacon that brought the state.
     pub state_seq: u64,
-    /// Its addresses.
     pub addrs: AddrVec,
     /// Since when it is silent; zero when it is not.
     pub laggy_since: Utime,

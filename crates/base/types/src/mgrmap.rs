@@ -117,7 +117,6 @@ fn names(modules: &[ModuleInfo]) -> BTreeSet<&String> {
 /// A manager that waits (`MgrMap::StandbyInfo`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StandbyInfo {
-    /// Its global id.
     pub gid: u64,
     pub name: String,
     pub available_modules: Vec<ModuleInfo>,
@@ -162,7 +161,6 @@ pub struct MgrMap {
     pub epoch: Epoch,
     /// Global id of the active manager; 0 without one.
     pub active_gid: u64,
-    /// Its addresses.
     pub active_addrs: AddrVec,
     /// It listens.
     pub available: bool,

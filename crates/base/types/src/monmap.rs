@@ -51,13 +51,12 @@ impl Decode for MonFeatures {
 pub struct MonInfo {
     /// Its name (`a` of `mon.a`).
     pub name: String,
-    /// Its addresses.
     pub public_addrs: AddrVec,
     /// Clients prefer low numbers.
     pub priority: u16,
     /// Weight among those of one priority.
     pub weight: u16,
-    /// Place, for stretch clusters.
+    /// CRUSH location, for stretch clusters.
     pub crush_loc: BTreeMap<String, String>,
 }
 

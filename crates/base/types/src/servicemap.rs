@@ -11,7 +11,6 @@ use std::ops::{Deref, DerefMut};
 pub struct ServiceDaemon {
     /// Global id.
     pub gid: u64,
-    /// Address.
     pub addr: EntityAddr,
     /// Map epoch in which it appeared.
     pub start_epoch: Epoch,

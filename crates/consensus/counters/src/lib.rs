@@ -141,7 +141,7 @@ impl Counters {
         }
     }
 
-    /// Proposes what is staged.
+    /// Proposes what is pending.
     fn flush(&mut self, out: &mut Out) {
         if self.proposals.is_in_flight() || self.proposals.waiting_for_next().is_empty() {
             return;

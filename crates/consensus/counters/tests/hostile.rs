@@ -1,4 +1,4 @@
-//! A member of the ensemble that is mixed up or corrupt: whatever it says, the others live on and believe
+//! A member of the Raft group that is mixed up or corrupt: whatever it says, the others live on and believe
 //! nothing of it that it did not prove.
 
 use bytes::Bytes;
@@ -65,7 +65,7 @@ fn who_has_not_said_who_it_is_is_not_heard() {
     let forward = message(&Forward { token: 1, client: Caller(7), msg: add });
     assert!(hangs_up(&m.handle(now(20_000), Input::Heard(1, forward.clone())), 1));
 
-    // Nor one of another ensemble, or with our own identity.
+    // Nor one of another Raft group, or with our own identity.
     let stranger = Hello { fsid: Fsid::from_random([7; 16]), name: "b".into(), node: 6, ..Hello::default() };
     assert!(hangs_up(&m.handle(now(20_000), Input::Heard(2, message(&stranger))), 2));
     assert!(hangs_up(&m.handle(now(20_000), Input::Heard(3, hello(US.0))), 3));

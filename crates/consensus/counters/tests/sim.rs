@@ -1,4 +1,4 @@
-//! A seeded simulation of whole ensembles that count, under every fault. No acknowledged addition is lost,
+//! A seeded simulation of whole Raft groups that count, under every fault. No acknowledged addition is lost,
 //! and none is made twice. No answer is older than what somebody was told before. A disk holds derived keys
 //! exactly with what they follow from. The properties are in `sim/client.rs` and `sim/derived.rs`, the faults
 //! in `sim/faults.rs`.

@@ -57,7 +57,7 @@ pub struct Envelope {
     /// The sender leads in `term`.
     pub leads: bool,
     /// From the leader: "your lease is good for its length from this moment of yours on". From a follower: "I
-    /// promise not to help anyone else into office, counted from this moment of yours on".
+    /// promise not to help elect anyone else, counted from this moment of yours on".
     pub echo: Option<Echo>,
     /// Entries up to here may be shown: no lease holder can still answer without them.
     pub visible: u64,

@@ -31,7 +31,7 @@ impl Moment {
 ///
 /// Not the rank, which shifts when a monitor is removed, and not derived from the name: a monitor whose store
 /// was wiped has forgotten what it voted for and what it acknowledged. If it came back under its old identity
-/// it could vote a member into office that lacks committed entries. With a new identity it is a stranger who
+/// it could elect a leader that lacks committed entries. With a new identity it is a stranger who
 /// must be let in ([`crate::Event::Add`]).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeId(pub u64);
@@ -98,7 +98,7 @@ impl Timing {
         Timing { election, heartbeat: election / 5, lease: election * 4 / 5, ..Timing::default() }
     }
 
-    /// How long a member that heard the leader refuses to help another into office.
+    /// How long a member that heard the leader refuses to help elect another.
     pub(crate) fn promise(&self) -> Duration {
         self.election
     }
@@ -183,7 +183,7 @@ pub struct Config {
     /// A number drawn at random for this run of the process: tells requests of this run from those before a
     /// restart.
     pub boot_nonce: u64,
-    /// Seed of the election dice.
+    /// Seed of the random election timeouts.
     pub seed: u64,
     /// Durations.
     pub timing: Timing,

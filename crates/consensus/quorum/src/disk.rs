@@ -4,7 +4,7 @@
 //! and the applied index, which is written *inside the state machine's own transactions*. [`Loaded`] is all
 //! of that, as read at the start.
 //!
-//! [`Loaded`] is checked for these invariants: entries have no gaps, from the place where the log starts by
+//! [`Loaded`] is checked for these invariants: entries have no gaps, from the index where the log starts by
 //! the meta record. Terms do not fall. The applied index lies within the log. Nothing relies on a commit
 //! index: an applied entry was committed, and the member learns the rest from the leader again.
 
@@ -23,7 +23,7 @@ pub struct Loaded {
     pub meta: Bytes,
     /// All entries in order of their index.
     pub entries: Vec<Bytes>,
-    /// The state machine's applied index; 1 for a seed, 0 for a joiner.
+    /// The state machine's applied index; 1 for the bootstrap member, 0 for a joiner.
     pub applied: u64,
 }
 
@@ -106,7 +106,7 @@ impl Decode for Meta {
 }
 
 /// The first meta record of a new cluster's members. Every one of them must start from the same state
-/// machine, so a real cluster has one seed, and its other monitors join.
+/// machine, so a real cluster has one bootstrap monitor, and its other monitors join.
 ///
 /// # Panics
 /// Without members, or with more than [`crate::MEMBERS_MAX`].

@@ -17,7 +17,7 @@ pub struct Member {
 /// Something that happens to a member.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// Some time passed. Wanted at [`crate::Quorum::deadline`], harmless at any other time.
+    /// Some time passed. Due at [`crate::Quorum::deadline`], harmless at any other time.
     Tick,
     /// Put `data` into the log. Answered by [`Effect::Committed`] with this tag, [`Effect::Refused`] or
     /// [`Effect::Orphaned`].
@@ -96,7 +96,7 @@ pub enum Payload {
 /// One entry of the one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
-    /// Place; the shell stores it with the state that the entry leads to.
+    /// Position in the log; the shell stores it with the state that the entry leads to.
     pub index: u64,
     /// The leader's term.
     pub term: u64,
@@ -125,7 +125,7 @@ pub enum Refusal {
     BadMember,
 }
 
-/// An order of the machine to its shell. Orders are carried out in their sequence.
+/// What the machine requires of its shell. Effects are carried out in their sequence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Write, sync, then report [`Event::Persisted`].
@@ -154,9 +154,9 @@ pub enum Effect {
     },
     /// Nobody needs the view any more.
     DropSnapshot,
-    /// Bring the state that a member offers to a place beside our own, then report [`Event::Fetched`]. The
-    /// order is repeated for as long as the leader makes this offer: something may have been lost. Another
-    /// offer takes the place of the one before.
+    /// Bring the state that a member offers to a staging area beside our own, then report [`Event::Fetched`].
+    /// The effect is repeated for as long as the leader makes this offer: something may have been lost.
+    /// Another offer takes the place of the one before.
     Fetch {
         /// Who offers it.
         from: NodeId,

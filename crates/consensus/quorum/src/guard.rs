@@ -109,7 +109,7 @@ impl LocalState<'_> {
             MessageType::MsgSnapshot => {
                 let meta = m.get_snapshot().get_metadata();
                 if meta.index == 0 || meta.term == 0 || meta.term > m.term {
-                    return bad("a snapshot without a place");
+                    return bad("a snapshot without a log position");
                 }
                 let committed = meta.index <= self.committed;
                 if committed && self.known_term(meta.index).is_some_and(|t| t != meta.term) {
@@ -127,7 +127,7 @@ impl LocalState<'_> {
 
         // (The library takes term zero as that of any index which it does not have.)
         if (m.index == 0) != (m.log_term == 0) {
-            return bad("a place without a term");
+            return bad("a log index without a term");
         }
 
         let mut index = m.index;

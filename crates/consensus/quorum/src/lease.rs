@@ -2,7 +2,7 @@
 //!
 //! Three clocks are involved, and none is compared with another: a stamp always returns to the clock that
 //! made it.
-//! - **A voter's promise.** A member that has heard the leader helps nobody else into office for one election
+//! - **A voter's promise.** A member that has heard the leader helps elect nobody else for one election
 //!   timeout from then. (`Quorum` drops vote requests meanwhile. It also drops them for that long after its
 //!   own start, because it may have forgotten a promise.) The member returns the leader's stamp. The leader's
 //!   own lease runs from the stamp that a majority has returned, and is shorter.
@@ -16,8 +16,8 @@
 //!   election after `mon_accept_timeout`.)
 //! - **A new leader** waits until every lease of its predecessors has run out, except for holders that it has
 //!   heard in its own term. It need not wait for the leader of the term before. That one held no follower's
-//!   lease, and its own ended with the promises. Predecessors give no more leases once a successor may be in
-//!   office, because they give only while their own lease holds.
+//!   lease, and its own ended with the promises. Predecessors give no more leases once a successor may be the
+//!   leader, because they give only while their own lease holds.
 
 use crate::codec::Echo;
 use crate::config::{Moment, Timing};

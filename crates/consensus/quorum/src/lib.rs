@@ -17,12 +17,12 @@
 //! # Guarantees
 //!
 //! 1. *One history.* Every member gives out the same entries in the same order ([`Effect::Committed`]), each
-//!    once per life.
+//!    once per incarnation.
 //! 2. *Nothing acknowledged is lost* while a majority of the voters' disks survive. A message that promises
 //!    something durable leaves after [`Event::Persisted`].
 //! 3. *A tagged [`Effect::Committed`] is the acknowledgement*: the proposal is in the history, once.
 //!    [`Effect::Refused`] says that it is not and never will be. [`Effect::Orphaned`] says that nobody knows:
-//!    the member lost its office meanwhile, and the client asks again.
+//!    the member lost leadership meanwhile, and the client asks again.
 //! 4. *Reads are never stale.* While [`Quorum::readable`] says yes, the state machine holds everything that
 //!    any member has given out by then. `lease.rs` has the argument.
 //! 5. *It goes on* when a majority can talk. With the default timing, in simulation, writes pause for a lease
@@ -30,10 +30,10 @@
 //!
 //! # Why `NodeId`s are random
 //!
-//! A member is known by a random number that is drawn with its store ([`joiner_meta`], [`bootstrap_meta`]). Ranks
-//! would not do: they shift when a member is removed. Names would not do: a wiped member comes back with its
-//! old name, and has forgotten its votes and its entries. So a wiped member comes as a stranger. The leader
-//! removes the former identity, if it hears nothing from it any more, and lets the new one in.
+//! A member is known by a random number that is drawn with its store ([`joiner_meta`], [`bootstrap_meta`]).
+//! Ranks would not do: they shift when a member is removed. Names would not do: a wiped member comes back
+//! with its old name, and has forgotten its votes and its entries. So a wiped member comes as a stranger. The
+//! leader removes the former identity, if it hears nothing from it any more, and lets the new one in.
 //!
 //! Somebody may restore an old copy of a store under its old identity. [`Fault::LogLost`] tells that, as soon
 //! as the leader counts on an entry that is missing. From then on the member takes no part.

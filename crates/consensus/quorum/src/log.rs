@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wanted_snapshot_is_noticed_once() {
+    fn a_missing_snapshot_is_noticed_once() {
         let log = MemLog::default();
         assert!(log.snapshot(0, 1).is_err());
         assert!(log.take_snapshot_missing());

@@ -6,7 +6,7 @@
 //!   once: the leader's appends in a term that is durable, and answers to heartbeats.
 //! - Entries are given out once, in order, without gaps, and only when no lease holder could still answer
 //!   without them ([`crate::lease`]).
-//! - A member helps nobody into office while a promise to the leader may be in force. That includes promises
+//! - A member helps elect nobody while a promise to the leader may be in force. That includes promises
 //!   that it has forgotten.
 //! - The library's own election timers and random numbers are not used: a follower is never ticked.
 //!
@@ -111,7 +111,7 @@ fn raft_config(id: u64, cfg: &Config, applied: u64) -> raft::Config {
         heartbeat_tick: 1,
         election_tick: ticks,
         min_election_tick: ticks,
-        // An empty range of one: the library's dice have nothing to decide.
+        // An empty range of one: the library's random number generator has nothing to decide.
         max_election_tick: ticks + 1,
         max_size_per_msg: cfg.limits.message_bytes,
         max_inflight_msgs: 64,
@@ -221,7 +221,7 @@ impl Quorum {
         std::mem::take(&mut self.effects)
     }
 
-    /// When [`Event::Tick`] is wanted at the latest.
+    /// When [`Event::Tick`] is due at the latest.
     pub fn deadline(&self) -> Moment {
         if self.broken {
             return Moment(u64::MAX);

@@ -68,7 +68,7 @@ impl Quorum {
         self.leading.as_ref().is_some_and(|l| l.leases.alive(id, within, self.now))
     }
 
-    /// The next step of whatever is wanted, if a step is possible now.
+    /// The next step of the pending membership changes, if a step is possible now.
     pub(crate) fn change_members(&mut self) {
         let ready = self.leading.as_ref().is_some_and(|l| l.ready);
         // Only one change at a time, and none before an entry of this term is committed (two leaders could
@@ -99,7 +99,7 @@ impl Quorum {
                 (_, Some(h)) if self.would_stall_without(h) => {
                     self.refuse_member(name.clone(), Refusal::WouldStall);
                 }
-                // (The wish to add stays, and is looked at again when this is done.)
+                // (The request to add stays, and is looked at again when this is done.)
                 (_, Some(h)) => return Some(Change::Remove { id: NodeId(h) }),
             }
 

@@ -103,7 +103,7 @@ impl Quorum {
             && !raft.raft_log.match_term(at.index, at.term)
     }
 
-    /// Orders the state that a message offers.
+    /// Has the shell fetch the state that a message offers.
     pub(crate) fn fetch(&mut self, message: Message) {
         let s = message.get_snapshot();
         // (It was decoded when the message was let in.)

@@ -2,8 +2,8 @@
 //!
 //! `counters NAME DIR MEMBERS KEY [--founds]`: DIR is the member's folder, with its store and the Unix socket
 //! `clients`. MEMBERS is a file with a line `name address` for each member; it is followed while the program
-//! runs, so a member may come back at another address. KEY is the members' key. One member of a new ensemble
-//! is started with `--founds`, and must be there for it to begin. It prints `listens ADDRESS` once, and
+//! runs, so a member may come back at another address. KEY is the members' key. One member of a new Raft
+//! group is started with `--founds`, and must be there for it to begin. It prints `listens ADDRESS` once, and
 //! `leader NAME` whenever another one leads.
 //!
 //! A client says `client NUMBER` first, then `add ID COUNTER N` and `read ID COUNTER`, and hears `ID SUM`.

@@ -77,7 +77,7 @@ impl Fence {
         self.dir.join(if self.level == levels::FIRST { FIRST_FILE } else { LATER_FILE })
     }
 
-    /// Shuts out programs that do not read `level`, durably. The database may be open. A crash leaves the old
+    /// Locks out programs that do not read `level`, durably. The database may be open. A crash leaves the old
     /// level or the new one.
     pub fn raise(&mut self, level: u16) -> anyhow::Result<()> {
         if level > self.level {

@@ -1,8 +1,8 @@
 //! [`MemberKey`]: how members prove to each other that they are some, by a key that all of them hold.
 //!
-//! Both sides prove it, by a ticket that the dialing one seals with the key, and a challenge (cephx, as among
-//! monitors). Their sessions are always encrypted. [`MembersOnly`] is a whole dispatcher for a program whose
-//! clients do not come by the same messenger.
+//! Both sides prove it, by a ticket that the dialing one encrypts with the key, and a challenge (cephx, as
+//! among monitors). Their sessions are always encrypted. [`MembersOnly`] is a whole dispatcher for a program
+//! whose clients do not come by the same messenger.
 
 use crate::RaftGroup;
 use bytes::Bytes;
@@ -45,7 +45,7 @@ impl ServerAuth for AnyOf {
     }
 }
 
-/// See the module's documentation. Its clones share their keys.
+/// The key by which members authenticate each other. Its clones share their keys.
 #[derive(Clone)]
 pub struct MemberKey {
     /// It dials with the first.

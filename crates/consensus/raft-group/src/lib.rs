@@ -1,8 +1,8 @@
-//! Runs a replicated state machine: the sessions between the members of an ensemble, their stores, and the
+//! Runs a replicated state machine: the sessions between the members of a Raft group, their stores, and the
 //! quorum's clock.
 //!
 //! Ring 3, the shell round [`replica::Member`]. A program brings a [`Machine`] and carries out what it wants
-//! ([`Host`]); it opens the store ([`store`]), makes an [`RaftGroup`], tells it who the members are, hands it
+//! ([`Host`]); it opens the store ([`store`]), makes a [`RaftGroup`], tells it who the members are, hands it
 //! what its messenger hears from them, and awaits [`RaftGroup::run`].
 //!
 //! All inputs go through one queue, in order, so that no machine is entered while it works. Not here, on
@@ -65,7 +65,7 @@ pub trait Host<M: Machine> {
     fn settled(&self) {}
 }
 
-/// How the quorum of this process's life is set up. `nonce` is drawn at random for it.
+/// How the quorum of this process's incarnation is set up. `nonce` is drawn at random for it.
 pub fn quorum_config(nonce: u64) -> quorum::Config {
     let mut c = quorum::Config::new(nonce, nonce);
     c.limits.keep_bytes = LOG_BYTES;

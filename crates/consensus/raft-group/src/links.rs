@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 use types::{AddrVec, EntityType, Utime};
 
-/// How often [`Links::tick`] is wanted.
+/// How often [`Links::tick`] is due.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// A session that is not ready after so long is dialed again.
 const DIAL_MAX: Duration = Duration::from_secs(2);

@@ -77,7 +77,7 @@ fn open_at(file: &Path, create: bool) -> anyhow::Result<Database> {
 }
 
 /// Makes a new store with these keys. One that is there is refused. With `seed` the member may found the
-/// quorum; one at most of a new ensemble may, and the others wait to be let in.
+/// quorum; one at most of a new Raft group may, and the others wait to be let in.
 pub fn create(
     data: &Path,
     keys: &BTreeMap<String, Bytes>,
@@ -732,7 +732,7 @@ mod tests {
     }
 
     #[test]
-    fn older_programs_are_shut_out_by_each_way_in_which_a_level_arrives_and_change_nothing() {
+    fn older_programs_are_locked_out_by_each_way_in_which_a_level_arrives_and_change_nothing() {
         let founds = vec![Write::Found(quorum::bootstrap_meta(NodeId(5), &[(NodeId(5), "a".into())]))];
         let snapshot = Write::Persist(Persist { snapshot: Some(9), ..persist_of(1, &[]) });
         let logs = Write::Persist(Persist { put: vec![(2, entry_with_level(2))], ..persist_of(1, &[]) });

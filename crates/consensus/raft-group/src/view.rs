@@ -12,7 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// Wishes that may wait. More are dropped: whoever wants a piece asks again.
+/// Requests that may wait. More are dropped: whoever wants a piece asks again.
 const WANTS_MAX: usize = 64;
 
 /// Something that was read.
@@ -24,7 +24,7 @@ pub(crate) enum ViewRead {
     Part(String, Part),
 }
 
-/// See the module's documentation. Dropping it closes the view.
+/// An open view of the store. Dropping it closes the view.
 pub(crate) struct View {
     wants: Option<mpsc::SyncSender<(String, PartRequest)>>,
     closed: Arc<AtomicBool>,

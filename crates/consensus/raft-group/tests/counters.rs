@@ -113,7 +113,7 @@ impl Drop for RaftGroup {
     }
 }
 
-/// Looks until there is something.
+/// Polls until there is something.
 fn wait_until<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> anyhow::Result<T> {
     let since = Instant::now();
     loop {
@@ -125,7 +125,7 @@ fn wait_until<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> anyhow::Res
     }
 }
 
-/// A client's way to one member.
+/// A client's connection to one member.
 struct Session(BufReader<UnixStream>);
 
 impl Session {

@@ -1,12 +1,13 @@
 //! Parts of a replicated state machine: everything between one replicated log and the services that keep
 //! their state by it.
 //!
-//! Ring 2 (cores): no sockets, files or clocks. The members of an ensemble hold the same keys ([`Stored`])
+//! Ring 2 (cores): no sockets, files or clocks. The members of a Raft group hold the same keys ([`Stored`])
 //! and change them by the same [`Proposal`]s, which only the leader makes. A service keeps its records in a
-//! [`Table`], or brings its own; what it staged becomes visible when the proposal that holds it is committed.
+//! [`Table`], or brings its own; a pending change becomes visible when the proposal that holds it is
+//! committed.
 //!
 //! - [`Machine`]: a program's state machine. `crates/consensus/counters` is the smallest one.
-//! - [`Member`]: one member of an ensemble, with the quorum's machine and the program's in it. Crate
+//! - [`Member`]: one member of a Raft group, with the quorum's machine and the program's in it. Crate
 //!   `raft-group` is its shell.
 //! - [`Proposals`], [`Deferred`]: the proposal in flight, and the requests that wait for it.
 //! - [`Answers`]: a request that is asked again, because a member went away, is not carried out twice.

@@ -1,4 +1,4 @@
-//! [`Machine`]: a program's replicated state machine, as each member of an ensemble runs it. [`Event`]s go
+//! [`Machine`]: a program's replicated state machine, as each member of a Raft group runs it. [`Event`]s go
 //! in, [`Effect`]s come out.
 
 use crate::{Batch, Proposal};
@@ -18,7 +18,7 @@ pub trait Identity: Encode + Decode + Clone + core::fmt::Debug {
     fn is_same(&self, other: &Self) -> bool;
 }
 
-/// See the module's documentation. Invariants that a machine keeps:
+/// A program's replicated state machine. Invariants that a machine keeps:
 /// - its state changes only by [`Event::Committed`] and [`Event::Installed`], and only by what they hold;
 /// - it proposes only while [`QuorumInfo::leads`], one [`Effect::Propose`] at a time, with the version that
 ///   follows the last committed one;
@@ -95,7 +95,7 @@ impl QuorumInfo {
 /// Why the quorum did not take a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unproposed {
-    /// For a reason (for the log) that passes: who wanted it asks again.
+    /// For a reason (for the log) that passes: who requested it asks again.
     NotNow(&'static str),
     /// It is larger than an entry of the log may be (in bytes), and always will be.
     TooLarge {
@@ -146,7 +146,7 @@ pub enum Event<C, E> {
     Refused { version: u64, why: Unproposed },
     /// The quorum's state replaces the machine's: these are all keys, derived ones included.
     Installed(BTreeMap<String, Bytes>),
-    /// The quorum changed, or this member's part in it. A machine that leads no more forgets its staged
+    /// The quorum changed, or this member's part in it. A machine that leads no more forgets its pending
     /// changes, and its clients ask again.
     Quorum(QuorumInfo),
     /// Reads may (or may not) be answered from the state that is here.
@@ -182,7 +182,7 @@ pub enum Event<C, E> {
     Own(E),
 }
 
-/// An order of the machine.
+/// What the machine requires of its member.
 #[derive(Clone, Debug)]
 pub enum Effect<C, E> {
     /// Put it into the history: [`Event::Committed`] or [`Event::Refused`] follows, or this member stops

@@ -109,7 +109,7 @@ pub struct MemoryView {
 }
 
 impl MemoryView {
-    /// A piece of at most `bytes`; nothing if another view is wanted.
+    /// A piece of at most `bytes`; nothing if another view is requested.
     pub fn part(&self, want: PartRequest, bytes: usize) -> Option<Part> {
         (want.transfer == self.transfer).then(|| {
             let from = want.from.key.clone();

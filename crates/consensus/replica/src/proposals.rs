@@ -5,7 +5,7 @@
 
 use crate::{Batch, Proposal, Stored, VERSION_KEY, encoded};
 
-/// See the module's documentation. `A` is what is done once a change is committed: an answer to send, mostly.
+/// The proposal in flight. `A` is what is done once a change is committed: an answer to send, mostly.
 #[derive(Debug)]
 pub struct Proposals<A> {
     /// The last committed one.
@@ -27,7 +27,7 @@ impl<A> Proposals<A> {
         self.in_flight.is_some()
     }
 
-    /// This waits for what is staged now.
+    /// This waits for what is pending now.
     pub fn wait(&mut self, a: A) {
         self.behind_next.push(a);
     }
@@ -64,7 +64,7 @@ impl<A> Proposals<A> {
         self.in_flight == Some(version)
     }
 
-    /// Makes the next proposal of what was staged.
+    /// Makes the next proposal of the pending changes.
     ///
     /// # Panics
     /// When one is in flight.

@@ -1,4 +1,5 @@
-//! [`Table`]: one service's keyed records as committed. [`PendingTable`]: the same with what the leader staged.
+//! [`Table`]: one service's keyed records as committed. [`PendingTable`]: the same with the leader's pending
+//! changes.
 //!
 //! Keys are relative to the table's prefix.
 
@@ -75,7 +76,7 @@ impl<V> Default for PendingChanges<V> {
 }
 
 impl<V> PendingChanges<V> {
-    /// True when nothing is staged.
+    /// True when nothing is pending.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -90,7 +91,7 @@ pub struct PendingTable<'a, V> {
 }
 
 impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
-    /// The committed records with what is staged on top of them.
+    /// The committed records with the pending changes on top of them.
     pub fn new(table: &'a Table<V>, pending: &'a mut PendingChanges<V>) -> PendingTable<'a, V> {
         PendingTable { table, pending }
     }
@@ -119,7 +120,7 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
         names.into_iter().filter_map(|n| Some((n.to_owned(), self.get(n)?.clone()))).collect()
     }
 
-    /// Stages a record; nothing happens when it is that already.
+    /// Sets a record, as a pending change; nothing happens when it is that already.
     pub fn set(&mut self, name: impl Into<String>, v: V) {
         let name = name.into();
         if self.get(&name) != Some(&v) {
@@ -127,19 +128,19 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
         }
     }
 
-    /// Stages a removal.
+    /// Removes a record, as a pending change.
     pub fn remove(&mut self, name: &str) {
         if self.get(name).is_some() {
             self.pending.0.insert(name.to_owned(), None);
         }
     }
 
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_pending(&mut self, batch: &mut Batch) {
         for (k, v) in std::mem::take(&mut self.pending.0) {
             let key = format!("{}{k}", self.table.prefix);
@@ -163,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn staged_changes_show_only_after_commit() {
+    fn pending_changes_show_only_after_commit() {
         let mut t: Table<String> = Table::take("t/", &mut Stored::new());
         let mut pending = PendingChanges::default();
         let mut commit = |t: &mut Table<String>, change: fn(&mut PendingTable<'_, String>)| {

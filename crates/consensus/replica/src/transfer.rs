@@ -1,11 +1,11 @@
 //! The whole state on its way to a member that lacks too much of the log: in pieces, each of which is asked
 //! for.
 //!
-//! The sender holds a view of its store, which does not change, and answers a [`PartRequest`] with the [`Part`] that
-//! begins there. So it keeps nothing about those who ask, a piece may be asked for twice, and a slow receiver
-//! holds up nobody. The receiver ([`Incoming`]) takes pieces in order and hands them to its store, which
-//! keeps them beside the old state. It is all there when the store comes to the same [`Sum`] that the sender
-//! offered.
+//! The sender holds a view of its store, which does not change, and answers a [`PartRequest`] with the
+//! [`Part`] that begins there. So it keeps nothing about those who ask, a piece may be asked for twice, and a
+//! slow receiver holds up nobody. The receiver ([`Incoming`]) takes pieces in order and hands them to its
+//! store, which keeps them beside the old state. It is all there when the store comes to the same [`Sum`]
+//! that the sender offered.
 //!
 //! Invariants: a piece is bounded ([`PART_BYTES`] and its keys). Nobody can make a receiver store more than
 //! was offered.
@@ -52,7 +52,8 @@ pub struct Offer {
     pub sum: Sum,
 }
 
-/// A place in a state: this byte of this key's value. If there is no such key, the beginning of the next one.
+/// A position in a state: this byte of this key's value. If there is no such key, the beginning of the next
+/// one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StateCursor {
     pub key: String,
@@ -60,7 +61,7 @@ pub struct StateCursor {
     pub at: u64,
 }
 
-/// The wish for the piece that begins at a place.
+/// The request for the piece that begins at a position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartRequest {
     /// From [`Offer`].
@@ -74,8 +75,8 @@ pub struct PartRequest {
 pub struct Part {
     /// The [`PartRequest`] that it answers.
     pub of: PartRequest,
-    /// Keys and values in order. The first value lacks its beginning when [`PartRequest::from`] is within it, the
-    /// last one lacks its end when `next` is.
+    /// Keys and values in order. The first value lacks its beginning when [`PartRequest::from`] is within it,
+    /// the last one lacks its end when `next` is.
     pub records: Vec<(String, Bytes)>,
     /// Where the next piece begins. `None`: this is the last one.
     pub next: Option<StateCursor>,
@@ -94,7 +95,8 @@ impl Packer {
         Packer { part: Part { of, ..Part::default() }, capacity: capacity.max(1) }
     }
 
-    /// Adds the next record of the view, from the key of [`PartRequest::from`] on. False when the piece is full.
+    /// Adds the next record of the view, from the key of [`PartRequest::from`] on. False when the piece is
+    /// full.
     pub fn add(&mut self, key: &str, value: &[u8]) -> bool {
         let cursor = |at: usize| Some(StateCursor { key: key.to_owned(), at: at as u64 });
         if self.capacity == 0 {
@@ -122,12 +124,12 @@ impl Packer {
     }
 }
 
-/// Records of a state that comes from another member, for the place beside our own state.
+/// Records of a state that comes from another member, for the staging area beside our own state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stage {
     /// From [`Offer`].
     pub transfer: u64,
-    /// These are the first ones: what is at that place is out of date.
+    /// These are the first ones: what is in that area is out of date.
     pub first: bool,
     /// Keys with their whole values.
     pub records: Vec<(String, Bytes)>,
@@ -168,14 +170,14 @@ impl Incoming {
         }
     }
 
-    /// The wish for the next piece, if it is time for it.
+    /// The request for the next piece, if it is time for it.
     pub fn want(&mut self) -> Option<PartRequest> {
         let from = self.next.as_ref().filter(|_| !self.requested && self.unwritten < UNWRITTEN_MAX)?;
         self.requested = true;
         Some(PartRequest { transfer: self.offer.transfer, from: from.clone() })
     }
 
-    /// A wish or its answer may be lost.
+    /// A request or its answer may be lost.
     pub fn request_again(&mut self) {
         self.requested = false;
     }
@@ -383,7 +385,7 @@ mod tests {
             let strange = PartRequest { transfer: 8, ..want.clone() };
             assert_eq!(i.take(answer(&other, strange, 50)), Ok(None));
 
-            // A lost wish is repeated, and both answers come.
+            // A lost request is repeated, and both answers come.
             i.request_again();
             assert_eq!(i.want().as_ref(), Some(&want));
 

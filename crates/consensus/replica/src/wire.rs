@@ -29,7 +29,7 @@ pub struct Hello {
     pub node: u64,
     /// The cluster.
     pub fsid: Fsid,
-    /// It has (or had) a place in a quorum: a seed must not found another one.
+    /// It has (or had) a part in a quorum: a bootstrap member must not found another one.
     pub belongs: bool,
     /// Where it listens.
     pub addrs: AddrVec,

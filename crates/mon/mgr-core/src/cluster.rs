@@ -34,7 +34,7 @@ pub struct Cluster<'a> {
     pub osdmap: &'a OsdMap,
     /// PGs may split and merge: the format level allows it.
     pub can_resize: bool,
-    /// Metadata that each OSD told when it booted, by its number.
+    /// Metadata that each OSD reported when it booted, by its number.
     pub osd_metadata: &'a BTreeMap<String, Texts>,
     /// loligo's OSDs scrub: the format level allows it.
     pub can_scrub: bool,
@@ -76,7 +76,7 @@ impl<'a> Cluster<'a> {
         self.osd_meta(osd, "osd_objectstore") == "loligo"
     }
 
-    /// One word of an OSD's metadata; empty without it.
+    /// One value of an OSD's metadata; empty without it.
     pub(crate) fn osd_meta(&self, osd: OsdId, key: &str) -> &'a str {
         self.osd_metadata.get(&osd.0.to_string()).and_then(|m| m.get(key)).map_or("", String::as_str)
     }

@@ -1,8 +1,8 @@
 //! Counters that daemons report to the manager, as last reported.
 //!
 //! A daemon declares a counter once. Then it sends the values of all declared ones in the order of their
-//! paths. Daemons of one kind declare much the same, so declarations are kept once, in [`Declarations`]. Of each
-//! daemon only its numbers are kept.
+//! paths. Daemons of one kind declare much the same, so declarations are kept once, in [`Declarations`]. Of
+//! each daemon only its numbers are kept.
 
 use denc::{Decoder, DencError};
 use messages::MMgrReport;

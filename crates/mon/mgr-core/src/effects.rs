@@ -20,34 +20,35 @@ pub struct ManagerEffects {
     pub close: Vec<(u64, String)>,
     /// PGs that an OSD reported as created.
     pub created: Vec<PgId>,
-    /// Orders to the worker, which has a client of the OSDs.
+    /// Requests to the worker, which has a client of the OSDs.
     pub jobs: Vec<WorkerRequest>,
-    /// Answers to commands that came as [`crate::Asked`], by their token. They wait for the wishes.
+    /// Answers to commands that came as [`crate::DeferredCommand`], by their token. They wait for
+    /// `mon_commands`.
     pub answers: Vec<(u64, Answer)>,
 }
 
 impl ManagerEffects {
-    /// Wishes that an option of a module has this value: `mgr/balancer/mode`.
+    /// Has the monitors set a module's option to this value: `mgr/balancer/mode`.
     pub(crate) fn set_option(&mut self, name: &str, value: &str) {
         self.mon_commands.push(json!({"prefix": "config set", "who": "mgr", "name": name, "value": value}));
     }
 
-    /// Wishes that the option has its default again.
+    /// Has the monitors reset the option to its default.
     pub(crate) fn remove_option(&mut self, name: &str) {
         self.mon_commands.push(json!({"prefix": "config rm", "who": "mgr", "name": name}));
     }
 
-    /// Wishes that a pool's variable has this value.
+    /// Has the monitors set a pool's variable to this value.
     pub(crate) fn set_pool(&mut self, pool: &str, var: &str, value: &str) {
         self.mon_commands.push(json!({"prefix": "osd pool set", "pool": pool, "var": var, "val": value}));
     }
 
-    /// Wishes that the key store has this value.
+    /// Has the monitors put this value into the key store.
     pub(crate) fn set_key(&mut self, key: &str, value: &str) {
         self.mon_commands.push(json!({"prefix": "config-key set", "key": key, "val": value}));
     }
 
-    /// Wishes that the key store does not have the key any more.
+    /// Has the monitors remove the key from the key store.
     pub(crate) fn remove_key(&mut self, key: &str) {
         self.mon_commands.push(json!({"prefix": "config-key rm", "key": key}));
     }

@@ -4,8 +4,7 @@
 //! Ring 2 (cores): no sockets, files or clocks. The monitor that leads runs it; it could as well be a process
 //! of its own.
 //! - It sees the cluster through [`Cluster`], which only borrows.
-//! - It changes nothing but its own memory. Changes of the monitors' state are *wishes*: commands for the
-//!   monitors.
+//! - It changes nothing but its own memory. Changes of the monitors' state are commands for the monitors.
 //! - Nothing here is replicated. After a restart the daemons report again within seconds.
 //! - Work with images and volumes takes a client. Workers have one: they get [`ManagerEffects::jobs`].
 //!

@@ -98,7 +98,7 @@ impl Manager {
         gone.into_iter().for_each(|o| self.pgmap.remove_osd(o));
     }
 
-    /// Every second or so. With `may_change` the monitors can take wishes now.
+    /// Every second or so. With `may_change` the monitors can take commands now.
     pub fn tick(&mut self, c: &Cluster<'_>, may_change: bool, out: &mut ManagerEffects) {
         self.scrubs_since = c.can_scrub.then(|| self.scrubs_since.unwrap_or(c.now).min(c.now));
         if c.now.since(self.sampled) >= SAMPLE_EVERY {

@@ -45,7 +45,7 @@ impl DaemonConfig {
         Some(DaemonConfig { values, ignored })
     }
 
-    /// Stock's word for a source.
+    /// Stock's name for a source.
     pub fn source(level: i32) -> &'static str {
         const NAMES: [&str; 7] = ["default", "mon", "file", "env", "cmdline", "override", "final"];
         usize::try_from(level).ok().and_then(|i| NAMES.get(i)).copied().unwrap_or("???")
@@ -64,7 +64,7 @@ pub(crate) struct Daemon {
     pub osd: Option<OsdId>,
     /// Features that it can decode.
     pub features: Features,
-    /// Its options, as it told them last.
+    /// Its options, as it reported them last.
     pub config: DaemonConfig,
     pub slow: SlowOps,
     pub counters: Counters,

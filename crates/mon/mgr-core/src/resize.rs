@@ -69,7 +69,7 @@ impl MoveBudget {
 }
 
 impl Manager {
-    /// Wishes for the next step of each pool that is not at its targets. To be called when a map or a
+    /// Requests the next step of each pool that is not at its targets. To be called when a map or a
     /// report has come, and no change of the map is under way.
     pub fn resize_pools(&self, c: &Cluster<'_>, out: &mut ManagerEffects) {
         let pgs = &self.pgmap;
@@ -113,7 +113,7 @@ fn split(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool) -> Option<u32>
     may.then(|| pool.pg_num + missing.min(max - lag))
 }
 
-/// The `pg_num` to merge to now. Wishes away the upmaps that keep the two PGs apart.
+/// The `pg_num` to merge to now. Has the monitors remove the upmaps that keep the two PGs apart.
 fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut ManagerEffects) -> Option<u32> {
     if pool.pg_num <= pool.pg_num_target.max(pool.pgp_num) {
         return None;

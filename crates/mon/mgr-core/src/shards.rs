@@ -15,7 +15,7 @@ pub fn osd_list(osds: &[OsdId]) -> String {
     format!("[{}]", osds.iter().map(name).collect::<Vec<_>>().join(","))
 }
 
-/// The PG with its primary's shard, as orders to that OSD name it.
+/// The PG with its primary's shard, as requests to that OSD name it.
 pub fn primary_shard(map: &OsdMap, pg: PgId) -> SpgId {
     let position = || {
         map.pool(pg.pool).filter(|pool| pool.is_erasure())?;

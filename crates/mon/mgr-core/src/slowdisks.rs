@@ -110,7 +110,7 @@ impl SlowDisks {
             times.sort_unstable();
             let middle = (times.len() - 1) / 2;
             for (osd, typical, worst) in &list {
-                // The median of the others: those behind its own place move down by one.
+                // The median of the others: those behind its own position move down by one.
                 let own = times.partition_point(|t| t < typical);
                 let peers = times[if own <= middle { middle + 1 } else { middle }];
                 let bar = floor.max(peers * TIMES);

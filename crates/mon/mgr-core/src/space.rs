@@ -1,4 +1,5 @@
-//! Space: raw space by device class, and pools with the room that is left in them. `df` shows all of it.
+//! Space: raw space by device class, and pools with the free space that is left in them. `df` shows all of
+//! it.
 //!
 //! Functions over [`PgMap`] and [`OsdMap`] alone, because the monitors answer from them too (`df`, `statfs`).
 

@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    /// Lets the manager do something, and carries out its wishes for options and keys.
+    /// Lets the manager do something, and carries out its monitor commands for options and keys.
     fn with<T>(
         &mut self,
         f: impl FnOnce(&mut Manager, &Cluster<'_>, &mut ManagerEffects) -> T,
@@ -190,7 +190,7 @@ impl World {
         })
     }
 
-    /// Runs a command whose answer comes by the orders, for somebody who may use only this pool (or all).
+    /// Runs a command whose answer comes in the effects, for somebody who may use only this pool (or all).
     pub fn submit(&mut self, token: u64, pool: Option<&'static str>, json: &str) -> ManagerEffects {
         let request = CommandRequest::parse(&[json.to_owned()]).expect("a command");
         let Some(Run::Later(f)) = command(&request.prefix) else {

@@ -4,7 +4,7 @@
 //!   Its PG may be gone. A target may be out, gone or not under the pool's CRUSH rule. Or more members would
 //!   share a failure domain than the rule puts there.
 //! - [`optimize`] is the balancer: it computes a few upmaps that bring the PGs of each OSD nearer to its
-//!   share. It reads the map alone and throws no dice. So the same map always gives the same plan.
+//!   share. It reads the map alone and draws no random numbers. So the same map always gives the same plan.
 
 use crate::shards::present;
 use crush::{CrushMap, Step, op};

@@ -76,7 +76,7 @@ pub struct Command {
     pub mon_addrs: Vec<String>,
 }
 
-/// An order to the worker for volumes.
+/// A request to the worker for volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VolumeRequest {
     /// The volume's name.
@@ -98,7 +98,7 @@ impl VolumeRequest {
     }
 }
 
-/// News from that worker.
+/// A report from that worker.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Report {
     /// It has logged in with these addresses.
@@ -191,7 +191,7 @@ fn volume_of(c: &Cluster<'_>, a: &CommandRequest) -> Result<(String, Option<i32>
         return Err((Errno::EPERM, why.to_owned()));
     }
 
-    // Without a file system there may still be pools that an interrupted removal has left. The worker looks.
+    // Without a file system there may still be pools that an interrupted removal has left. The worker checks.
     if a.file_systems.as_ref().is_some_and(|visible| !visible.contains(&name)) {
         return Err((Errno::ENOENT, format!("volume {name} doesn't exist")));
     }
@@ -245,7 +245,7 @@ fn with_pools(mgr: &Manager, c: &Cluster<'_>, a: &CommandRequest, output: &Outpu
 }
 
 impl Manager {
-    /// Takes news from the worker for volumes.
+    /// Takes a report from the worker for volumes.
     pub fn volumes_reported(&mut self, c: &Cluster<'_>, report: Report, out: &mut ManagerEffects) {
         match report {
             Report::Answered(token, answer) => {

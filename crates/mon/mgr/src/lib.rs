@@ -1,4 +1,4 @@
-//! The workers of the manager's role: they do what `mgr-core` orders, each with a client of its own.
+//! The workers of the manager's role: they do what `mgr-core` requests, each with a client of its own.
 //!
 //! Ring 3. A [`Worker`] is a thread, so that no work with images holds up whoever has the role. It logs in
 //! when it starts, and ends when it has had nothing to do for a while. Dropping it ends all at once: jobs are

@@ -24,14 +24,14 @@ const MDS_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long an MDS has to confirm the end of a session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module's documentation. Dropping it ends the thread.
+/// The worker for volumes. Dropping it ends the thread.
 pub struct VolumeWorker {
     requests: mpsc::UnboundedSender<Box<VolumeRequest>>,
     _ends: oneshot::Sender<()>,
 }
 
 impl VolumeWorker {
-    /// Starts one with its first order. It will log in as `conf` says.
+    /// Starts one with its first request. It will log in as `conf` says.
     pub fn start(
         conf: Conf,
         first: Box<VolumeRequest>,
@@ -49,7 +49,7 @@ impl VolumeWorker {
         Ok(VolumeWorker { requests, _ends: ends })
     }
 
-    /// Gives it an order. It comes back when the worker has ended.
+    /// Gives it a request. It comes back when the worker has ended.
     pub fn submit(&self, request: Box<VolumeRequest>) -> Result<(), Box<VolumeRequest>> {
         self.requests.send(request).map_err(|e| e.0)
     }
@@ -155,7 +155,7 @@ impl Mounts {
                     if !self.commands.borrow().is_empty() || self.volumes.values().any(|(_, v)| !v.is_idle()) {
                         last_busy = Instant::now();
                     } else if last_busy.elapsed() >= IDLE {
-                        // An order that has slipped in goes back: no two workers may work at once.
+                        // A request that has slipped in goes back: no two workers may work at once.
                         requests.close();
                         return !requests.is_empty();
                     }

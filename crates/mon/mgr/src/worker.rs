@@ -1,4 +1,4 @@
-//! [`Worker`]: the thread with the client. Orders go in, [`Report`]s come out.
+//! [`Worker`]: the thread with the client. Requests go in, [`Report`]s come out.
 
 use crate::jobs;
 use mgr_core::rbd::{Done, Job, JobId, WorkerRequest};
@@ -14,7 +14,7 @@ use types::AddrVec;
 /// A worker without a job for so long ends: its connections cost something.
 const IDLE: Duration = Duration::from_secs(100);
 
-/// A worker's news.
+/// A worker's report.
 #[derive(Debug)]
 pub enum Report {
     /// It has logged in with these addresses.
@@ -23,7 +23,7 @@ pub enum Report {
     Ended(JobId, Result<Done, Errno>),
     /// A job has done this part of its work.
     Advanced(JobId, f64),
-    /// News from the worker for volumes.
+    /// A report from the worker for volumes.
     Volumes(mgr_core::volumes::Report),
 }
 
@@ -54,7 +54,7 @@ impl Worker {
         Ok(Worker { requests, _ends: ends })
     }
 
-    /// Gives it an order. It comes back when the worker has ended.
+    /// Gives it a request. It comes back when the worker has ended.
     pub fn submit(&self, request: WorkerRequest) -> Result<(), WorkerRequest> {
         self.requests.send(request).map_err(|e| e.0)
     }
@@ -64,7 +64,7 @@ impl Worker {
 struct RunningJobs {
     rados: Local,
     reports: mpsc::UnboundedSender<Report>,
-    /// Each with the wish that it end.
+    /// Each with the request to cancel it.
     running: RefCell<BTreeMap<JobId, Rc<Cell<bool>>>>,
     /// A job has ended.
     changed: Notify,
@@ -164,7 +164,7 @@ async fn serve(
         }
 
         if jobs.is_out.get() {
-            // The next order is for another worker.
+            // The next request is for another worker.
             requests.close();
         }
     }

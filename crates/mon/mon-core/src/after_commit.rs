@@ -15,7 +15,7 @@ pub(crate) enum AfterCommit {
     Maps(SessionId, u32),
     /// Handle this message again.
     Retry(SessionId, Message),
-    /// Orders to the manager's worker.
+    /// Requests to the manager's worker.
     WorkerRequests(Vec<WorkerRequest>),
     /// The answer to a command of the admin socket.
     Local {

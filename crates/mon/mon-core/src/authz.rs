@@ -1,5 +1,5 @@
 //! The rights of peers: which messages and subscriptions are allowed. What is in no table is refused.
-//! (`office/rights.rs` has the commands.)
+//! (`dispatch/rights.rs` has the commands.)
 
 use crate::event::{Peer, Role};
 use cephx::caps::{MgrCap, MonCap, R, W, X};
@@ -178,7 +178,7 @@ pub fn subscription(p: &Peer, what: &str) -> bool {
     })
 }
 
-/// May the asker see the values of options that are named like secrets? Who may set options may.
+/// May the requester see the values of options that are named like secrets? Who may set options may.
 pub fn sees_secrets(peer: Option<&Peer>, role: Role) -> bool {
     let none = BTreeMap::new();
     match (role, peer) {

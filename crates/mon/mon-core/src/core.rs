@@ -4,15 +4,16 @@
 //! - State changes only by committed proposals. The leader makes them, one in flight; changes prepared
 //!   meanwhile wait. Messages that want to change something while a proposal is in flight are kept and
 //!   handled after its commit, in order.
-//! - Nobody but the leader stages anything: requests that committed state cannot answer go to the leader.
+//! - Nobody but the leader has pending changes: requests that committed state cannot answer go to the leader.
 //! - A reply that promises a change leaves only after the commit that holds it.
 //! - Subscribers hear of committed state only, and nothing is answered while another member may know better
 //!   (`readable`).
-//! - A leader that loses its office forgets what it staged, and ends the sessions whose requests it cannot
-//!   answer any more; their clients ask again, and [`replica::Answers`] keeps a change from being made twice.
+//! - A leader that loses leadership forgets its pending changes, and ends the sessions whose requests it
+//!   cannot answer any more; their clients ask again, and [`replica::Answers`] keeps a change from being made
+//!   twice.
 //!
-//! Only this file and those in `dispatch` know the whole machine. Services get the parts that they may read and
-//! change ([`crate::state`]).
+//! Only this file and those in `dispatch` know the whole machine. Services get the parts that they may read
+//! and change ([`crate::state`]).
 
 use crate::after_commit::AfterCommit;
 use crate::auth;
@@ -43,11 +44,11 @@ const UNSERVED_MAX: Duration = Duration::from_millis(2500);
 const GATHER: Duration = Duration::from_millis(100);
 const GATHER_SESSIONS: usize = 200;
 
-/// The machine. See the module's documentation.
+/// The monitor's state machine.
 pub struct MonCore {
     /// The committed state.
     pub(crate) view: View,
-    /// The leader's: staged changes.
+    /// The leader's: pending changes.
     pub(crate) work: Work,
     /// Sessions, reports and members, as this process sees them.
     pub(crate) volatile: VolatileState,
@@ -81,9 +82,9 @@ pub struct MonCore {
 /// What is known of the monitors besides the monitor map.
 #[derive(Default)]
 pub(crate) struct Members {
-    /// What those of the quorum told about themselves; the leader's.
+    /// What those of the quorum reported about themselves; the leader's.
     pub reports: BTreeMap<String, MemberReport>,
-    /// What members told us as their leader before we knew that we are.
+    /// What members reported to us as their leader before we knew that we are.
     pub early_reports: BTreeMap<String, MemberReport>,
     /// Monitors that are being removed, and who waits for it.
     pub leaving: BTreeMap<String, Vec<AfterCommit>>,
@@ -331,12 +332,12 @@ impl MonCore {
         }
     }
 
-    /// True when something is staged.
+    /// True when something is pending.
     pub(crate) fn is_dirty(&self) -> bool {
         self.work.is_dirty(&self.view)
     }
 
-    /// Proposes what is staged, if nothing is in flight; replies that wait for nothing leave.
+    /// Proposes what is pending, if nothing is in flight; replies that wait for nothing leave.
     fn flush(&mut self) {
         self.write_lines();
         if self.proposals.is_in_flight() {
@@ -344,12 +345,12 @@ impl MonCore {
         }
 
         if !self.leads() && self.is_dirty() {
-            // Only the leader changes anything: whoever staged this asked the wrong member.
+            // Only the leader changes anything: whoever prepared this asked the wrong member.
             self.own_line("a change outside of the leader is dropped");
             self.discard_pending();
         }
 
-        // What waits for nothing leaves; a message that is handled again may stage something new.
+        // What waits for nothing leaves; a message that is handled again may prepare a new change.
         while !self.is_dirty() {
             if self.proposals.waiting_for_next().is_empty() {
                 return;

@@ -1,4 +1,5 @@
-//! [`DeferredReplies`]: commands that wait for the manager's worker, each with the address of its answer ([`ReplyTo`]).
+//! [`DeferredReplies`]: commands that wait for the manager's worker, each with the address of its answer
+//! ([`ReplyTo`]).
 
 use crate::event::SessionId;
 use std::collections::BTreeMap;

@@ -22,7 +22,7 @@ pub enum Role {
     Local,
 }
 
-/// Who is at the other end of a session; all of it proven or seen, nothing claimed.
+/// Who is at the other end of a session; all of it proven or observed, nothing claimed.
 #[derive(Clone, Debug)]
 pub struct Peer {
     /// Which listener.
@@ -54,7 +54,7 @@ pub struct MemberReport {
     pub mgr_addrs: AddrVec,
     /// Lines for the cluster log.
     pub log: Vec<LogEntry>,
-    /// It runs out of global ids: its life (a random number since its start), for which it wants more.
+    /// It runs out of global ids: its incarnation (a random number since its start), for which it wants more.
     pub wants_global_ids: Option<u64>,
     /// A principal that logged in there with its pending key.
     pub used_pending: Option<UsedPending>,
@@ -91,13 +91,13 @@ pub enum MonEvent {
     LeaderLost,
     /// Our whole state was replaced by the quorum's.
     Installed(BTreeMap<String, Bytes>),
-    /// A monitor (we too) told the leader something about itself.
+    /// A monitor (we too) reported on itself to the leader.
     MemberReport(MemberReport),
     /// A monitor that leads (by name) looks at us.
     Probe(String, Probe),
-    /// A monitor (by name) answered our look.
+    /// A monitor (by name) answered our probe.
     ProbeReply(String, ProbeReply),
-    /// The shell looked at our store.
+    /// The shell checked our store.
     Store(StoreState),
     /// The leader answered a message that was handed to it.
     Routed(SessionId, Message),
@@ -125,7 +125,7 @@ pub enum MonEvent {
         name: String,
         why: String,
     },
-    /// Some time passed; wanted every second or so.
+    /// Some time passed; due every second or so.
     Tick,
     /// The wall clock was set, so the time since earlier events is unknown.
     ClockStepped,
@@ -140,7 +140,7 @@ pub enum MonEvent {
     NeedGlobalIds,
     /// A login used a pending key.
     PendingKeyUsed(UsedPending),
-    /// The manager has orders for its worker, which has no key yet.
+    /// The manager has requests for its worker, which has no key yet.
     WorkerRequests(Vec<WorkerRequest>),
     /// The worker has logged in with these addresses.
     WorkerAt(AddrVec),
@@ -148,7 +148,7 @@ pub enum MonEvent {
     Worked(JobId, Result<Done, Errno>),
     /// A job of the worker has done this part.
     Advanced(JobId, f64),
-    /// News from the worker for volumes.
+    /// A report from the worker for volumes.
     Volumes(mgr_core::volumes::Report),
     /// An option of this process has another value now.
     OptionChanged {
@@ -185,9 +185,9 @@ pub enum MonEffect {
     /// Hand a session's message to the leader, which answers by [`MonEvent::Routed`].
     Forward(SessionId, Peer, Message),
     TellLeader(MemberReport),
-    /// Look at this member.
+    /// Probe this member.
     Probe(String, Probe),
-    /// Answer this monitor's look.
+    /// Answer this monitor's probe.
     ProbeReply(String, ProbeReply),
     /// Let this monitor into the quorum.
     Admit {
@@ -216,7 +216,8 @@ pub enum MonEffect {
     },
     /// Entities, keys or rotating keys changed: whoever caches them looks again.
     AuthChanged,
-    /// A `tell` that the process itself answers, on this session (its asker has been found to be allowed to).
+    /// A `tell` that the process itself answers, on this session (its requester has been found to be allowed
+    /// to).
     Tell {
         session: SessionId,
         /// The request's transaction.
@@ -224,7 +225,7 @@ pub enum MonEffect {
         /// JSON.
         command: String,
     },
-    /// An order to the manager's worker, which is [`crate::WORKER`] to the cluster.
+    /// A request to the manager's worker, which is [`crate::WORKER`] to the cluster.
     Work(WorkerRequest),
     /// Take part in the quorum, or be silent to the other monitors.
     TakePart(bool),

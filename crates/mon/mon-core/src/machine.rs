@@ -1,4 +1,4 @@
-//! [`MonCore`] as the machine of an ensemble: its events and effects in the words that all such machines
+//! [`MonCore`] as the machine of a Raft group: its events and effects in the types that all such machines
 //! share.
 
 use crate::core::MonCore;
@@ -41,7 +41,7 @@ impl Machine for MonCore {
             ProbeReply::KIND => Some(MonEvent::ProbeReply(from.to_owned(), msg.decode()?)),
             MemberReport::KIND => {
                 let report: MemberReport = msg.decode()?;
-                // A member may see us elected before we do. So news count also while we do not lead.
+                // A member may see us elected before we do. So reports count also while we do not lead.
                 (report.name == from).then_some(MonEvent::MemberReport(report))
             }
             kind => return Err(DencError::Invalid { what: "message of a monitor", value: kind.into() }),

@@ -90,7 +90,6 @@ pub enum RebuildError {
     /// An incremental cannot be used.
     #[error("incremental {epoch} of the OSDMap")]
     Incremental {
-        /// Which.
         epoch: Epoch,
         /// Why.
         #[source]
@@ -99,7 +98,6 @@ pub enum RebuildError {
     /// It does not decode.
     #[error("incremental {epoch} of the OSDMap does not decode")]
     Decode {
-        /// Which.
         epoch: Epoch,
         /// Why.
         #[source]

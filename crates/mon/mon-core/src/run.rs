@@ -6,7 +6,7 @@ use crate::volatile::VolatileState;
 use crate::{auth, config, health, log, mds, mon, osd};
 use command::{Answer, CommandRequest};
 
-/// See the module's documentation. Those that get a draft may change that service.
+/// A handler. Those that get a service's pending state may change that service.
 #[derive(Clone, Copy)]
 pub(crate) enum Run {
     /// Reads committed state: any member answers.

@@ -11,7 +11,6 @@ pub const SUBS_MAX: usize = 32;
 
 #[derive(Clone, Debug)]
 pub struct Session {
-    /// Its number.
     pub id: SessionId,
     /// Who.
     pub peer: Peer,

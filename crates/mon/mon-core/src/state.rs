@@ -1,11 +1,11 @@
 //! The monitors' state in its two halves.
 //!
 //! - [`View`] is committed: every member has it, and whoever reads gets it.
-//! - [`Work`] is the leader's: the changes that no commit holds yet, and what the leader watches. [`PendingState`]
-//!   joins both, for the code that prepares the next proposal. It ends with the leader's office.
+//! - [`Work`] is the leader's: the changes that no commit holds yet, and what the leader watches.
+//!   [`PendingState`] joins both, for the code that prepares the next proposal. It ends with leadership.
 //!
-//! Code that reads gets a [`View`] and cannot see what is staged. Code that changes one service gets that
-//! service's draft. The services are listed in this file, and nowhere else.
+//! Code that reads gets a [`View`] and cannot see what is pending. Code that changes one service gets that
+//! service's pending state. The services are listed in this file, and nowhere else.
 
 use crate::config::ConfigLocation;
 use crate::event::{LogLevel, QuorumInfo};
@@ -275,7 +275,7 @@ pub(crate) struct PendingState<'a> {
 }
 
 impl Work {
-    /// Nothing staged, and nothing seen yet.
+    /// Nothing pending, and nothing observed yet.
     pub fn new(v: &View) -> Work {
         Work {
             osd: osd::Work::new(&v.osd, v.now),
@@ -290,7 +290,7 @@ impl Work {
         }
     }
 
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self, v: &View) -> bool {
         self.osd.is_dirty()
             || self.mds.is_dirty(&v.mds)
@@ -330,7 +330,7 @@ impl Work {
 }
 
 impl PendingState<'_> {
-    /// Moves all that is staged into one batch.
+    /// Moves all that is pending into one batch.
     pub fn encode_pending(&mut self, now: Utime) -> Batch {
         let mut batch = Batch::default();
         self.osd.encode_osdmap(&mut batch, now);

@@ -39,13 +39,13 @@ pub type Work = fn(&Job) -> Result<Done, Errno>;
 pub struct World {
     /// The machine.
     pub core: MonCore,
-    /// Its clock and dice.
+    /// Its clock and random number generator.
     pub env: Rc<TestEnv>,
     /// What is durable.
     pub disk: Disk,
     /// What was sent, until someone takes it.
     pub sent: Vec<(SessionId, Message)>,
-    /// Orders to the manager's worker.
+    /// Requests to the manager's worker.
     pub worker_requests: Vec<WorkerRequest>,
     /// The worker, if there is one: it ends each job at once.
     pub worker: Option<Work>,

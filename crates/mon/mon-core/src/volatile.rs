@@ -11,8 +11,7 @@ use std::collections::BTreeMap;
 use types::Utime;
 use types::servicemap::ServiceMap;
 
-/// See the module's documentation. Only the leader gets the reports of daemons, and looks at the other
-/// members.
+/// Only the leader gets the reports of daemons, and probes the other members.
 pub struct VolatileState {
     /// The manager's role, with what daemons report.
     pub manager: Manager,

@@ -15,13 +15,13 @@ const LOG_MAX: usize = 1000;
 /// The leader looks at a member, which answers with [`ProbeReply`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Probe {
-    /// Grows with each look.
+    /// Grows with each probe.
     pub number: u64,
     /// The newest change that the leader has.
     pub version: u64,
 }
 
-/// What a member shows to a leader that looks.
+/// What a member shows to a leader's probe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProbeReply {
     /// From [`Probe`].
@@ -179,7 +179,7 @@ pub fn fuzz(data: &[u8]) {
     let _ = m.decode::<ProbeReply>();
 }
 
-/// News with something in every field that has no codec of its own.
+/// A report with something in every field that has no codec of its own.
 fn member_report() -> MemberReport {
     MemberReport {
         name: "a".into(),

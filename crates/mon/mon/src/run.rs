@@ -32,7 +32,7 @@ fn metadata() -> BTreeMap<String, String> {
 
 /// How often the core looks at the time.
 const TICK: Duration = Duration::from_secs(1);
-/// How often it hears of its store's room and speed.
+/// How often it hears of its store's free space and speed.
 const STORE: Duration = Duration::from_secs(5);
 
 /// A monitor that listens.

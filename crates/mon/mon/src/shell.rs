@@ -1,8 +1,8 @@
 //! Between the core and the world: sessions to events, effects to messages, logins over the core's auth
 //! database.
 //!
-//! The core runs inside an [`RaftGroup`], which speaks to the other monitors and keeps the store; here is what
-//! clients and the process see of it. The manager's workers have threads of their own ([`mgr::Worker`]).
+//! The core runs inside a [`RaftGroup`], which speaks to the other monitors and keeps the store; here is
+//! what clients and the process see of it. The manager's workers have threads of their own ([`mgr::Worker`]).
 
 mod login;
 
@@ -128,7 +128,7 @@ impl Host<MonCore> for Shell {
             | MonEffect::ProbeReply(..)
             | MonEffect::Admit { .. }
             | MonEffect::TakePart(_)
-            | MonEffect::Expel(_) => unreachable!("the ensemble takes these"),
+            | MonEffect::Expel(_) => unreachable!("the Raft group takes these"),
         }
     }
 
@@ -223,7 +223,7 @@ impl Shell {
         self.raft_group.event(Event::Own(event));
     }
 
-    /// Gives the worker an order. One that has ended makes room for another.
+    /// Gives the worker a request. One that has ended makes room for another.
     fn work(&self, request: WorkerRequest) {
         let request = match request {
             WorkerRequest::Stop => return drop((self.worker.take(), self.volume_worker.take())),

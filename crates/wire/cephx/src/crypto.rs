@@ -187,7 +187,6 @@ impl CryptoKey {
         base64::engine::general_purpose::STANDARD.encode(denc::to_bytes(self, Features::default()))
     }
 
-    /// Its type.
     pub fn kind(&self) -> KeyType {
         self.kind
     }

@@ -345,6 +345,6 @@ pub struct SessionAuthInfo {
     pub ticket: AuthTicket,
     /// Fresh session key.
     pub session_key: CryptoKey,
-    /// Span of validity told to the principal.
+    /// Span of validity sent to the principal.
     pub validity: Utime,
 }

@@ -70,7 +70,7 @@ impl Fault {
     }
 }
 
-/// HTTP's words for a status.
+/// HTTP's reason phrase for a status.
 pub fn title(status: u16) -> &'static str {
     match status {
         300 => "Multiple Choices",

@@ -3,7 +3,7 @@
 //! Ring 2. Crate `http` is the server that makes [`Request`]s of bytes; a service turns one into an
 //! [`Answer`]. Not here, on purpose: sockets, rights, and the meaning of any path.
 //!
-//! - [`Request`], [`Answer`]: values, which can also travel to another member of an ensemble.
+//! - [`Request`], [`Answer`]: values, which can also travel to another member of a Raft group.
 //! - [`find`]: the route of a path, by patterns like `/v3/users/{user_id}`.
 //! - [`Fault`], [`Form`]: an error, and the body that each service puts it into.
 //! - [`Fields`]: checked reads of a JSON body.

@@ -17,7 +17,7 @@ impl fmt::Display for Microversion {
 /// The versions of one service.
 #[derive(Clone, Copy, Debug)]
 pub struct Microversions {
-    /// Its word in the header: `compute`.
+    /// Its name in the header: `compute`.
     pub service: &'static str,
     /// A header of its own from before there was a common one.
     pub old_header: Option<&'static str>,

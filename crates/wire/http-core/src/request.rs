@@ -35,7 +35,7 @@ pub const KEPT_HEADERS: &[&str] = &[
 /// The server puts the client's IP address into this header. It is not kept from a client.
 pub const CLIENT_HEADER: &str = "x-loligo-client";
 
-/// A way to work with a thing. Services know no others.
+/// An HTTP method. Services know no others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Method {
     Get,
@@ -71,9 +71,8 @@ pub struct Request {
     /// `req-` and a UUID, new for each request: the thread through the logs.
     pub id: String,
     /// Random bytes of the system. Every id and secret that the request makes comes out of them, so a service
-    /// needs no dice, and a request that is worked on again makes the same ones.
+    /// needs no random number generator, and a request that is worked on again makes the same ones.
     pub random: [u8; 32],
-    /// The way.
     pub method: Method,
     /// Path as it was sent, without the query.
     pub path: String,
@@ -172,9 +171,10 @@ impl Decode for Request {
         let (_, mut d) = d.open("request", 1)?;
         let id = d.get()?;
         let random: Bytes = d.get()?;
-        let random = random[..]
-            .try_into()
-            .map_err(|_| DencError::Invalid { what: "dice of a request", value: random.len() as u64 })?;
+        let random = random[..].try_into().map_err(|_| DencError::Invalid {
+            what: "random bytes of a request",
+            value: random.len() as u64,
+        })?;
 
         let method: String = d.get()?;
         let method =

@@ -124,7 +124,7 @@ struct ServerContext {
     is_draining: watch::Sender<bool>,
 }
 
-/// A connection's place under one of the two limits. A TLS thread holds it, too.
+/// A connection's permit under one of the two limits. A TLS thread holds it, too.
 struct Permit(Mutex<OwnedSemaphorePermit>);
 
 impl Permit {

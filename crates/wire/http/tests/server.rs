@@ -216,7 +216,7 @@ fn nobody_can_make_it_wait_or_hold_much() {
         let endless = format!("GET / HTTP/1.1\r\nhost: h\r\nx: {}", "x".repeat(200 << 10));
         assert!(!send_raw(&server, &endless).await.contains(" 201 "));
 
-        // Connections that say nothing take all places, and lose them.
+        // Connections that say nothing take all permits, and lose them.
         let idle = [TcpStream::connect(server.addr()).await, TcpStream::connect(server.addr()).await];
         assert!(
             send_raw(&server, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
@@ -303,7 +303,7 @@ fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too()
 }
 
 #[test]
-fn a_stalled_handshake_loses_its_place() {
+fn a_stalled_handshake_loses_its_permit() {
     let (tls, _) = with_certificate();
     run_with(limits(), &tls, async |server| {
         // A record that never ends, and one that is no handshake.

@@ -73,7 +73,7 @@ impl EndpointConfig {
     }
 }
 
-/// An order to the shell, or news for the owner.
+/// An action for the shell, or an event for the owner.
 #[derive(Debug)]
 pub enum Event {
     /// Open a socket to this address; then [`Endpoint::connected`] or [`Endpoint::connect_failed`].

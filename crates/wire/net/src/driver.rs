@@ -20,9 +20,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 use types::EntityAddr;
 
-/// A reader starts with this much room, and idle connections keep no more than that.
+/// A reader starts with this much capacity, and idle connections keep no more than that.
 const READ_BYTES_MIN: usize = 8 << 10;
-/// Room it grows to while reads fill it.
+/// Capacity it grows to while reads fill it.
 const READ_BYTES_MAX: usize = 256 << 10;
 /// A frame that lacks this much gets a buffer of its own.
 const OWN_BUFFER_BYTES: usize = 64 << 10;

@@ -80,7 +80,7 @@ impl MsgrInner {
         self.stats.set(n);
     }
 
-    /// Something may be waiting to be written or told; inside a batch its end sees to that.
+    /// Something may be waiting to be written or reported; inside a batch its end sees to that.
     pub(crate) fn kick(&self) {
         if !self.pumping.get() && !self.kicked.replace(true) {
             self.work.notify_one();

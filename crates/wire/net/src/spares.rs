@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 8 << 20;
 /// Without any use for so long, all go.
 const IDLE: Duration = Duration::from_secs(1);
 
-/// See the module's documentation. Each is an empty handle; others may still read the buffer behind it.
+/// Spare buffers. Each is an empty handle; others may still read the buffer behind it.
 #[derive(Default)]
 pub(crate) struct Spares {
     all: RefCell<VecDeque<BytesMut>>,
@@ -26,7 +26,7 @@ pub(crate) struct Spares {
 }
 
 impl Spares {
-    /// An empty buffer with this much room, new if no spare one is free and of a fitting size.
+    /// An empty buffer with this much capacity, new if no spare one is free and of a fitting size.
     pub(crate) fn take(&self, capacity: usize) -> BytesMut {
         self.is_used.set(true);
         let mut all = self.all.borrow_mut();

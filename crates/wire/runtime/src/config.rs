@@ -42,7 +42,7 @@ impl Source {
         }
     }
 
-    /// Stock's word for it (`config diff`).
+    /// Stock's name for it (`config diff`).
     pub fn name(self) -> &'static str {
         match self {
             Source::Default => "default",

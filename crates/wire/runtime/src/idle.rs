@@ -13,7 +13,7 @@ const QUIET_TICKS: u32 = 10;
 /// Events between two ticks that are no work: heartbeats, ticks, reports.
 const IDLE_EVENTS: u64 = 100;
 
-/// Says how freed memory goes back to the system. The first word counts.
+/// Says how freed memory goes back to the system. The first call counts.
 pub fn on_idle(give_back: fn()) {
     let _ = GIVE_BACK.set(give_back);
 }

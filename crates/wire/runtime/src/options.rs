@@ -31,7 +31,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Stock's word for it (`config help`).
+    /// Stock's name for it (`config help`).
     pub fn name(self) -> &'static str {
         match self {
             Kind::Str => "str",
@@ -129,7 +129,6 @@ pub fn find(name: &str) -> Option<&'static OptionDef> {
 
 macro_rules! options {
     ($($name:literal $kind:ident $default:literal $rt:ident $about:literal;)*) => {
-        /// All of them.
         pub const OPTIONS: &[OptionDef] = &[$(OptionDef {
             name: $name, kind: Kind::$kind, default: $default, about: $about, runtime: options!(@ $rt),
             is_read: options!(@read $rt),
@@ -289,7 +288,7 @@ options! {
     "osd_crush_initial_weight" Float "-1" start "Weight of a new OSD; negative for its size in TiB";
     "osd_class_update_on_start" Bool "true" start "An OSD sets its device class";
     "crush_location" Str "" start "Place in the CRUSH map";
-    "crush_location_hook" Str "" kept "Program that prints the place";
+    "crush_location_hook" Str "" kept "Program that prints the CRUSH location";
     // OSD
     "osd_data" Str "/var/lib/ceph/osd/$cluster-$id" start "Folder of the OSD";
     "osd_journal" Str "/var/lib/ceph/osd/$cluster-$id/journal" start "Journal";
@@ -392,8 +391,8 @@ options! {
     "rbd_cache_writethrough_until_flush" Bool "true" live "The cache holds writes back only after the first flush";
     "rbd_discard_granularity_bytes" Uint "65536" live "Smaller parts of a discard stay as they are";
     "rbd_skip_partial_discard" Bool "true" live "Discards leave parts below `rbd_discard_granularity_bytes` as they are";
-    "rbd_blocklist_on_break_lock" Bool "true" live "Whoever loses an image's lock by force is shut out of the cluster";
-    "rbd_blocklist_expire_seconds" Uint "0" live "Seconds that a client is shut out after its lock is broken; 0 leaves it to the monitors";
+    "rbd_blocklist_on_break_lock" Bool "true" live "Whoever loses an image's lock by force is blocklisted";
+    "rbd_blocklist_expire_seconds" Uint "0" live "Seconds that a client is blocklisted after its lock is broken; 0 leaves it to the monitors";
     "rbd_move_to_trash_on_remove" Bool "false" live "Removed images go to the trash";
     "rbd_move_to_trash_on_remove_expire_seconds" Uint "0" live "They stay there for so long at least";
     "rbd_default_clone_format" Str "auto" live "Version of a clone's bond with its parent";

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-/// See the module's documentation. Clones are the same configuration, for any thread.
+/// Clones are the same configuration, for any thread.
 #[derive(Clone, Debug)]
 pub struct SharedConfig(Arc<RwLock<Config>>);
 

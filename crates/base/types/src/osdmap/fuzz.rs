@@ -28,7 +28,7 @@ pub fn with_right_crc(data: &[u8]) -> Bytes {
     with_crc(data, 4)
 }
 
-/// An incremental with a right crc, that promises nothing of the map that it leads to.
+/// An incremental with a right crc, that carries no crc of the map that it leads to.
 pub fn without_full_crc(data: &[u8]) -> Bytes {
     let mut v = data.to_vec();
     if let Some(full_crc) = v.last_chunk_mut::<4>() {

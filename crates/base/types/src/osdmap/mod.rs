@@ -3,7 +3,7 @@
 //! which OSDs an object belongs to.
 //!
 //! Invariants:
-//! - A full map has the crc that `full_crc` promises, if it is encoded with the features of the incremental
+//! - A full map has the crc that `full_crc` gives, if it is encoded with the features of the incremental
 //!   that led to it.
 //! - Every vector with an entry for each OSD is `max_osd` long. (The primary affinities may be absent as a
 //!   whole.)

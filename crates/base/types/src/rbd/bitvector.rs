@@ -83,7 +83,6 @@ impl BitVector {
         e.finish()
     }
 
-    /// Its bytes.
     pub fn encode(&self, with_crc: bool) -> Bytes {
         let header = self.header();
         let mut e = Encoder::with_capacity(Features::ALL, self.data.len() + 64);

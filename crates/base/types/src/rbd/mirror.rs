@@ -3,7 +3,7 @@
 use crate::Utime;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 
-/// Declares an enum with stock's numbers and words.
+/// Declares an enum with stock's numbers and names.
 macro_rules! numbered {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $word:literal),* $(,)? }) => {
         $(#[$doc])*
@@ -15,7 +15,7 @@ macro_rules! numbered {
             pub fn of(number: u8) -> Option<$name> {
                 [$($name::$variant),*].get(usize::from(number)).copied()
             }
-            /// By its word.
+            /// By its name.
             pub fn named(word: &str) -> Option<$name> {
                 [$($name::$variant),*].into_iter().find(|value| value.word() == word)
             }

@@ -86,7 +86,6 @@ pub struct Parent {
     /// Its namespace; empty for the default one.
     pub namespace: String,
     pub image_id: String,
-    /// The snapshot.
     pub snap: SnapId,
     /// Bytes from the start that the image still shares with it.
     pub head_overlap: Option<u64>,

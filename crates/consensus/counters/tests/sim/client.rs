@@ -169,7 +169,7 @@ impl World {
         }
     }
 
-    /// Why the healed ensemble is not well yet, if it is not.
+    /// Why the healed group is not well yet, if it is not.
     pub fn unwell(&self) -> Option<String> {
         let busy = self.clients.iter().filter(|c| !c.is_idle()).count();
         if busy > 0 {

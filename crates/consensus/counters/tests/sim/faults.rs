@@ -84,7 +84,7 @@ impl World {
         }
     }
 
-    /// Runs the healed ensemble until all is well.
+    /// Runs the healed group until all is well.
     pub fn until_well(&mut self) -> Result<(), String> {
         // Elections, a snapshot's retry and a newcomer's way in all fit in this.
         let limit = self.t + 40 * SEC;

@@ -3,7 +3,7 @@
 //! | property | where |
 //! |---|---|
 //! | one history: every member gives out the same entry at an index | [`Checks::committed`] |
-//! | no member gives out an entry twice in one life, or leaves one out | [`Checks::committed`] |
+//! | no member gives out an entry twice in one incarnation, or leaves one out | [`Checks::committed`] |
 //! | a state that came as a snapshot is the one that the history leads to | [`Checks::installed`] |
 //! | an acknowledged proposal is in the history, exactly once | [`Checks::committed`], [`Checks::end`] |
 //! | one leader in a term | [`Checks::leader`] |

@@ -1,5 +1,5 @@
-//! [`Member`]: one member of an ensemble. The quorum's machine and the program's, and all that passes between
-//! them, the other members and clients.
+//! [`Member`]: one member of a Raft group. The quorum's machine and the program's, and all that passes
+//! between them, the other members and clients.
 //!
 //! A pure machine itself: it takes an [`Input`] and gives [`Output`]s, which the shell carries out in order.
 //! Inside, what one machine makes the other do goes through one queue, so that neither is entered while it
@@ -33,18 +33,18 @@ use types::{AddrVec, Fsid, Utime};
 /// [`Member::deadline`] is never farther away.
 const DEADLINE_MAX: Duration = Duration::from_secs(10);
 
-/// A member's place in its ensemble, as its program knows it.
+/// A member's configuration in its Raft group, as its program knows it.
 #[derive(Clone, Debug)]
 pub struct MemberConfig {
     /// Its name, by which the other members know it.
     pub name: String,
-    /// The ensemble; members of another one are not spoken to.
+    /// The Raft group; members of another one are not spoken to.
     pub cluster: Fsid,
     /// Where it listens.
     pub addrs: AddrVec,
     /// It may found the quorum, should there be none. One member at most may ever do so.
     pub may_found: bool,
-    /// The quorum's bounds and dice.
+    /// The quorum's bounds and random seed.
     pub quorum: quorum::Config,
 }
 
@@ -65,8 +65,9 @@ pub enum Write {
     /// The state's changes by the entry with this index, and what the machine derived from them;
     /// [`Input::Applied`] follows.
     Apply(u64, Batch),
-    /// Records for the place beside the state, where another member's state is gathered; [`Input::Staged`]
-    /// follows. [`Persist::snapshot`] puts what is there in the place of the state. (It survives no restart.)
+    /// Records for the staging area beside the state, where another member's state is gathered;
+    /// [`Input::Staged`] follows. [`Persist::snapshot`] puts what is there in the place of the state. (It
+    /// survives no restart.)
     Stage(Stage),
     /// What is gathered there is of no use any more.
     DropStaged,
@@ -83,7 +84,7 @@ pub enum Write {
 pub enum Input<C, E> {
     /// All is ready: the member begins to take part.
     Start,
-    /// Time passed; wanted at [`Member::deadline`], harmless at any other time.
+    /// Time passed; due at [`Member::deadline`], harmless at any other time.
     Tick,
     /// The program has something for its machine: what its clients do, and events of its own.
     Machine(Event<C, E>),
@@ -118,7 +119,7 @@ pub enum Input<C, E> {
     Retired(String, Retired),
 }
 
-/// An order of the member to its shell.
+/// What the member requires of its shell.
 #[derive(Clone, Debug)]
 pub enum Output<E> {
     /// Make it durable.
@@ -304,7 +305,7 @@ impl<M: Machine> Member<M> {
         self.expected = names;
     }
 
-    /// When [`Input::Tick`] is wanted.
+    /// When [`Input::Tick`] is due.
     pub fn deadline(&self, now: Moment) -> Moment {
         let far = now.plus(DEADLINE_MAX);
         if self.out.is_some() { far } else { self.quorum.deadline().min(far) }

@@ -131,7 +131,7 @@ impl<M: Machine> Member<M> {
         let node = NodeId(hello.node);
         if hello.fsid != self.cfg.cluster || node == self.quorum.id() {
             return Err(DencError::Invalid {
-                what: "member of another ensemble, or with our identity",
+                what: "member of another Raft group, or with our identity",
                 value: node.0,
             });
         }

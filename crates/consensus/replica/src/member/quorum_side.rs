@@ -8,7 +8,7 @@ use quorum::{NodeId, Payload as Entry, Refusal};
 use std::time::Duration;
 use types::{MonState, Utime};
 
-/// News of a session with this member.
+/// An event of a session with this member.
 fn is_of(event: &quorum::Event, node: NodeId) -> bool {
     matches!(event, quorum::Event::PeerUp(n) | quorum::Event::PeerDown(n) if *n == node)
 }
@@ -95,7 +95,7 @@ impl<M: Machine> Member<M> {
                 };
                 self.tell(Event::Refused { version: tag, why });
             }
-            // The machine has left its office, and knows.
+            // The machine has lost leadership, and knows.
             quorum::Effect::Orphaned { .. } => {}
             quorum::Effect::MemberRefused { name, why } => {
                 let why = match why {

@@ -12,8 +12,8 @@ impl<M: Machine> Member<M> {
     /// Somebody needs the whole state.
     pub(super) fn open_view(&mut self) {
         self.views += 1;
-        // (The nonce is drawn for this life of the process: no other member's view has this number, nor one
-        // of our former lives.)
+        // (The nonce is drawn for this incarnation of the process: no other member's view has this number,
+        // nor one of our former incarnations.)
         let transfer = self.cfg.quorum.boot_nonce.wrapping_add(self.views);
         self.view = Some(transfer);
         self.outputs.push(Output::OpenView(transfer));

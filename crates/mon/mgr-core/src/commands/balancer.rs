@@ -1,8 +1,8 @@
 //! `balancer *`, in upmap mode only.
 //!
-//! Stock's module computes on a copy of the map in Python; here it is [`crate::upmaps`], without dice.
+//! Stock's module computes on a copy of the map in Python; here it is [`crate::upmaps`], without randomness.
 //! Settings are options (`mgr/balancer/...`), so the monitors keep them. Plans live in memory, as with stock.
-//! A plan is carried out by wishes, one for each PG.
+//! A plan is carried out by monitor commands, one for each PG.
 
 use super::run::Run::{self, Change, Read};
 use crate::upmaps::{self, Limits};
@@ -82,7 +82,7 @@ impl Plan {
         m
     }
 
-    /// Wishes for it, one for each PG.
+    /// Monitor commands for it, one for each PG.
     fn execute(&self, out: &mut ManagerEffects) {
         let command = |(pg, items): (&PgId, &Vec<(OsdId, OsdId)>)| -> Value {
             let pg = pg.to_string();
@@ -109,7 +109,7 @@ fn setting<'a>(cluster: &Cluster<'a>, name: &str) -> Option<&'a str> {
     cluster.options.get(&format!("mgr/balancer/{name}")).map(String::as_str)
 }
 
-/// Off unless told (stock: on).
+/// Off by default (stock: on).
 fn active(cluster: &Cluster<'_>) -> bool {
     setting(cluster, "active")
         .is_some_and(|v| matches!(v.to_lowercase().as_str(), "true" | "1" | "yes" | "on"))
@@ -386,7 +386,7 @@ mod tests {
     use types::osdmap::OsdMap;
     use types::{OsdId, PgId};
 
-    /// Carries out wishes for upmaps, as the monitors do.
+    /// Carries out the commands for upmaps, as the monitors do.
     fn carry_out(m: &mut OsdMap, mon_commands: &[serde_json::Value]) {
         let all = std::sync::Arc::make_mut(&mut m.pg_upmap_items);
         for w in mon_commands {
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_becomes_a_wish_for_each_pg() {
+    fn a_plan_becomes_a_command_for_each_pg() {
         let mut w = World::of(map(6, 2, 256, "host"));
         w.options.insert("mgr/balancer/upmap_max_deviation".into(), "1".into());
         w.text(r#"{"prefix":"balancer optimize","plan":"x"}"#);

@@ -51,7 +51,7 @@ fn config_of(mgr: &Manager, cluster: &Cluster<'_>, who: &str) -> Result<DaemonCo
 struct Rows {
     table: TextTable,
     json: Vec<Value>,
-    /// The asker may see secrets.
+    /// The requester may see secrets.
     secrets: bool,
 }
 
@@ -123,7 +123,7 @@ fn show_with_defaults(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) 
     let mut all: BTreeMap<String, Layers> =
         options::all().map(|o| (o.name.to_owned(), Layers::from([(0, o.default.to_owned())]))).collect();
 
-    // A default is no override: stock names only the sources that the daemon told of.
+    // A default is no override: stock names only the sources that the daemon reported.
     all.extend(config.values.iter().filter(|(_, l)| !l.is_empty()).map(|(k, l)| (k.clone(), l.clone())));
     let mut rows = Rows::new(a.secrets);
     for (name, layers) in &all {

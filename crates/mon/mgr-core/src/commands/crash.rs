@@ -1,7 +1,7 @@
 //! `crash *`: reports of crashed daemons (stock's module `crash`), kept in the key store under the names that
 //! stock uses.
 //!
-//! Reports are read from the committed keys each time. Changes are wishes for the key store.
+//! Reports are read from the committed keys each time. Changes are monitor commands for the key store.
 
 use super::run::Run::{self, Change, Read};
 use crate::{Cluster, Manager, ManagerEffects};

@@ -1,4 +1,4 @@
-//! `device *`: the disks under the OSDs, as these told of them when they booted, and their health.
+//! `device *`: the disks under the OSDs, as these reported them when they booted, and their health.
 //!
 //! The steward reads that, and leaves it in the key store (`steward_core::devices`).
 

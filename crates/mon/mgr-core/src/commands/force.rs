@@ -80,7 +80,7 @@ fn pgs_arg(
     Ok((pgs, text))
 }
 
-/// A PG that needs no order is no error: the operator's script may race with the cluster.
+/// A PG that needs no request is no error: the operator's script may race with the cluster.
 fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let (pgs, mut text) = pgs_arg(mgr, cluster, a)?;
     let job = if a.prefix.ends_with("backfill") { BACKFILL } else { RECOVERY };

@@ -66,7 +66,7 @@ pub(crate) fn ended(
     }
 }
 
-/// Looks how far everything is, and keeps completed events.
+/// Checks how far everything is, and keeps completed events.
 pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects) {
     if mgr.progress.is_busy() {
         mgr.progress.refresh(&mgr.pgmap, cluster.osdmap.epoch, cluster.now, || cluster.new_id());

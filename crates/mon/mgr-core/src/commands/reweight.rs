@@ -1,6 +1,6 @@
 //! `osd reweight-by-utilization` and `osd reweight-by-pg`, and their `test-` forms that change nothing.
 //!
-//! The new weights are one wish: `osd reweightn`.
+//! The new weights are one monitor command: `osd reweightn`.
 
 use super::run::Run::{self, Change, Read};
 use crate::{Cluster, Manager, ManagerEffects};

@@ -1,4 +1,4 @@
-//! Orders to OSDs: `pg scrub`, `osd scrub`, `osd pool scrub` and their deep and repairing forms.
+//! Requests to OSDs: `pg scrub`, `osd scrub`, `osd pool scrub` and their deep and repairing forms.
 
 use super::args::{joined, osds_arg};
 use super::run::Run::{self, Change};
@@ -26,7 +26,7 @@ fn action(a: &CommandRequest) -> &str {
     a.prefix.rsplit(' ').next().unwrap_or("scrub")
 }
 
-/// Refuses an order to any of these OSDs that it could not carry out.
+/// Refuses a request to any of these OSDs that it could not carry out.
 fn require_scrubs(
     cluster: &Cluster<'_>,
     mut osds: impl Iterator<Item = OsdId>,

@@ -1,4 +1,4 @@
-//! Checks of PGs: availability, redundancy, damage, and room for recovery.
+//! Checks of PGs: availability, redundancy, damage, and free space for recovery.
 
 use crate::pgmap::PgMap;
 use crate::shards::osd_list;
@@ -14,10 +14,10 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// A PG may peer for so long before it is called unavailable.
 const PEERING: Duration = Duration::from_secs(5);
 
-/// PGs with one kind of trouble.
+/// PGs with one kind of problem.
 #[derive(Default)]
 struct PgProblems {
-    /// How many, by stock's word.
+    /// How many, by stock's name of the state.
     by_state: BTreeMap<&'static str, usize>,
     /// A line for each PG.
     detail: Vec<String>,
@@ -89,7 +89,7 @@ impl UnhealthyPg<'_> {
         )
     }
 
-    /// Stock's word for a PG that serves nobody; none while that is not known for long enough.
+    /// Stock's state name for a PG that serves nobody; none while that is not known for long enough.
     fn unavailable(&self) -> Option<&'static str> {
         if self.is(pg_state::ACTIVE) && !self.is(pg_state::STALE) {
             return None;
@@ -218,7 +218,7 @@ impl UnhealthyPgs {
     }
 }
 
-/// Adds the checks. The manager has listened for `listening`; trouble that lasts for `stuck` is called so.
+/// Adds the checks. The manager has listened for `listening`; a problem that lasts for `stuck` is called so.
 pub fn checks(pgmap: &PgMap, now: Utime, listening: Duration, stuck: Duration, out: &mut HealthCheckMap) {
     let stuck = stuck.max(Duration::from_secs(1));
     let mut unhealthy = UnhealthyPgs::default();

@@ -1,4 +1,4 @@
-//! Monitors, managers, OSDs and MDS daemons: their places, states and space.
+//! Monitors, managers, OSDs and MDS daemons: their locations, states and space.
 
 use super::page::Page;
 use crate::{Cluster, Manager, Texts};
@@ -23,7 +23,7 @@ fn host(a: &AddrVec) -> String {
     a.legacy_or_front().sock.map(|s| s.ip().to_string()).unwrap_or_default()
 }
 
-/// One word of what a daemon said of itself.
+/// One value of a daemon's metadata.
 fn metadata_value<'a>(metadata: Option<&'a Texts>, key: &str) -> &'a str {
     metadata.and_then(|m| m.get(key)).map_or("", String::as_str)
 }

@@ -1,6 +1,6 @@
 //! [`Job`]: work with images that takes requests to OSDs. A worker does it and says how it ended ([`Done`]).
 //!
-//! Jobs are values: the machine that orders them knows no client, and the worker knows no queue.
+//! Jobs are values: the machine that requests them knows no client, and the worker knows no queue.
 
 use super::action::Action;
 use std::collections::BTreeMap;
@@ -56,7 +56,7 @@ pub enum Job {
     Purge(PoolNamespace),
     /// Takes a mirror snapshot of the image with this id, if it is primary.
     MirrorSnapshot(PoolNamespace, String),
-    /// Names of a place's images by id: [`Done::Names`].
+    /// Names of a namespace's images by id: [`Done::Names`].
     Names(PoolNamespace),
 }
 
@@ -105,18 +105,18 @@ pub struct ImageInfo {
     pub has_parent: bool,
     /// It has snapshots of any kind.
     pub has_snaps: bool,
-    /// It is on its way to another place.
+    /// It is being migrated.
     pub migrates: bool,
 }
 
-/// An order to the worker.
+/// A request to the worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerRequest {
     /// Begin a job.
     Begin(JobId, Job),
     /// End a job soon; it answers ECANCELED, unless it is done before.
     End(JobId),
-    /// An order to the other worker, which has the volumes of CephFS.
+    /// A request to the other worker, which has the volumes of CephFS.
     Volumes(Box<crate::volumes::VolumeRequest>),
     /// Drop all jobs and the connection: the role is somebody else's, or begins anew.
     Stop,

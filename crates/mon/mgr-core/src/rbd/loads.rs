@@ -29,7 +29,7 @@ const KINDS: [u8; 6] = [
 /// The operations that each latency is a sum over.
 const OPS_OF: [Option<usize>; 6] = [None, None, None, None, Some(0), Some(1)];
 
-/// Images of each order that an OSD tells, and that an answer has.
+/// Images of each order that an OSD reports, and that an answer has.
 const REPORTED_MAX: u64 = 256;
 const SHOWN_MAX: usize = 64;
 /// Images of one question. More are not counted.
@@ -45,7 +45,7 @@ const NAMES_OLD: Duration = Duration::from_secs(300);
 /// Which images a question is about: a pool's, those of one of its namespaces, or all.
 pub(super) type Scope = Option<(PoolId, Option<String>)>;
 type Numbers = [u64; 6];
-/// Place and id.
+/// Pool, namespace and id.
 type ImageKey = (PoolNamespace, String);
 
 /// An image of one question.
@@ -77,12 +77,12 @@ impl Image {
 struct ActiveQuery {
     query: LoadQuery,
     last: Utime,
-    /// Numbers that OSDs told since the last step.
+    /// Numbers that OSDs reported since the last step.
     fresh: BTreeMap<ImageKey, Numbers>,
     images: BTreeMap<ImageKey, Image>,
 }
 
-/// Names of a place's images.
+/// Names of a namespace's images.
 struct Names {
     read: Utime,
     by_id: BTreeMap<String, String>,
@@ -200,7 +200,7 @@ impl Loads {
         self.active.len() != before
     }
 
-    /// Places with images whose names nobody knows. They are being read from now on.
+    /// Namespaces with images whose names nobody knows. They are being read from now on.
     pub fn nameless(&mut self) -> Vec<PoolNamespace> {
         let images = self.active.values().flat_map(|a| a.images.keys());
         let is_new = |(pool_namespace, id): &&ImageKey| match self.names.get(pool_namespace) {
@@ -215,7 +215,7 @@ impl Loads {
         namespaces.into_iter().collect()
     }
 
-    /// The names of a place's images were read. Images without one are gone.
+    /// The names of a namespace's images were read. Images without one are gone.
     pub fn named(&mut self, pool_namespace: PoolNamespace, by_id: BTreeMap<String, String>, now: Utime) {
         for a in self.active.values_mut() {
             a.images.retain(|(at, id), _| *at != pool_namespace || by_id.contains_key(id));

@@ -1,7 +1,7 @@
 //! [`Support`]: the manager's work with images of RBD: tasks, schedules, loads of images. It does
 //! what stock's module `rbd_support` does.
 //!
-//! A pure machine: commands, time and the ends of jobs come in, answers and orders for the worker go out.
+//! A pure machine: commands, time and the ends of jobs come in, answers and requests for the worker go out.
 //! Tasks and schedules are in the pools, in stock's form, and are read when the role begins. So another
 //! manager, stock's too, goes on where this one ended.
 

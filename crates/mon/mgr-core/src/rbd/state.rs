@@ -36,9 +36,9 @@ pub(super) enum PoolState {
 
 /// The purpose of a job: what its end means.
 pub(super) enum Purpose {
-    /// The tasks and schedules of a pool are wanted.
+    /// The tasks and schedules of a pool are requested.
     Pool(PoolId),
-    /// The namespaces of a pool are wanted again.
+    /// The namespaces of a pool are requested again.
     Namespaces(PoolId),
     /// The same for this command.
     Command(PoolId, DeferredCommand),
@@ -56,7 +56,7 @@ pub(super) enum Purpose {
     Schedule(u64, PoolId, &'static str),
     /// The purge of a namespace's trash, or an image's mirror snapshot.
     Turn(Level),
-    /// The names of a place's images are wanted.
+    /// The names of a namespace's images are requested.
     Names(PoolNamespace),
 }
 

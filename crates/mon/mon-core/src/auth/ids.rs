@@ -1,8 +1,8 @@
 //! [`Ids`]: the global ids that this monitor gives to those who log in.
 //!
 //! The leader reserves ids for one monitor at a time, as a range that is committed before any id of it is
-//! used. A monitor takes ids from ranges that it saw being committed in this life only. So no id is ever
-//! given twice, by whomever, also not after a crash.
+//! used. A monitor takes ids from ranges that it saw being committed in this incarnation only. So no id is
+//! ever given twice, by whomever, also not after a crash.
 
 use super::state::GID_RANGE;
 use denc::Decoder;
@@ -15,7 +15,7 @@ const LOW: u64 = 1024;
 pub struct Ids {
     /// The monitor's name, for which ranges are committed.
     name: String,
-    /// The life of this process, a random number. An earlier life may have used what it was given.
+    /// The incarnation of this process, a random number. An earlier one may have used what it was given.
     incarnation: u64,
     /// Ids above `next` up to `end` are free.
     next: u64,
@@ -23,12 +23,12 @@ pub struct Ids {
 }
 
 impl Ids {
-    /// No ids yet, for the monitor `name` in its life `incarnation`.
+    /// No ids yet, for the monitor `name` in this `incarnation`.
     pub fn new(name: &str, incarnation: u64) -> Ids {
         Ids { name: name.to_owned(), incarnation, next: 0, end: 0 }
     }
 
-    /// Takes over a range that a committed batch reserves for this life.
+    /// Takes over a range that a committed batch reserves for this incarnation.
     pub fn commit(&mut self, batch: &Batch) {
         if let Some(Some(v)) = batch.changes.get(&format!("{GID_RANGE}{}", self.name))
             && let Ok(((start, end), incarnation)) = Decoder::new(v).get::<((u64, u64), u64)>()
@@ -38,12 +38,12 @@ impl Ids {
         }
     }
 
-    /// This process's life.
+    /// This process's incarnation.
     pub fn incarnation(&self) -> u64 {
         self.incarnation
     }
 
-    /// When few ids are left: the life that wants more.
+    /// When few ids are left: the incarnation that wants more.
     pub fn refill_request(&self) -> Option<u64> {
         (self.end - self.next < LOW).then_some(self.incarnation)
     }

@@ -71,7 +71,7 @@ impl State {
         entities || rotating
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_auth<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
             gid_max: self.gid_max,
@@ -109,14 +109,14 @@ impl State {
 pub struct Work {
     entities: PendingChanges<EntityAuth>,
     rotating: PendingChanges<RotatingSecrets>,
-    /// Monitors that ids are to be reserved for, with their lives.
+    /// Monitors that ids are to be reserved for, with their incarnations.
     id_requests: BTreeMap<String, u64>,
     /// Ids to leave out before the next range.
     skipped_ids: u64,
 }
 
 impl Work {
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         !self.entities.is_empty() || !self.rotating.is_empty() || !self.id_requests.is_empty()
     }
@@ -134,7 +134,7 @@ pub struct Pending<'a> {
 }
 
 impl Pending<'_> {
-    /// Reserves ids for a monitor in one of its lives.
+    /// Reserves ids for a monitor in one of its incarnations.
     pub fn reserve_global_ids(&mut self, name: &str, incarnation: u64) {
         self.id_requests.insert(name.to_owned(), incarnation);
     }
@@ -170,7 +170,7 @@ impl Pending<'_> {
         }
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_auth(&mut self, batch: &mut Batch) {
         self.entities.encode_pending(batch);
         self.rotating.encode_pending(batch);

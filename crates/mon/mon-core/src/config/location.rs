@@ -13,8 +13,8 @@ pub struct ConfigLocation {
 }
 
 impl ConfigLocation {
-    /// The place of `entity`. For an OSD the CRUSH map alone says it. Others are on the host that they name,
-    /// and in what holds that host.
+    /// The CRUSH location of `entity`. For an OSD the CRUSH map alone says it. Others are on the host that
+    /// they name, and in what holds that host.
     pub fn of(crush: &CrushMap, entity: &str, host: &str) -> ConfigLocation {
         if let Some(osd) = entity.strip_prefix("osd.").and_then(|id| id.parse::<i32>().ok()) {
             let class = crush.device_class(osd).unwrap_or_default().to_owned();

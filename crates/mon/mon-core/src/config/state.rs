@@ -82,12 +82,12 @@ impl State {
         changed
     }
 
-    /// The values for `entity` at this place, by option.
+    /// The values for `entity` at this location, by option.
     pub fn values_for(&self, entity: &str, location: &ConfigLocation) -> BTreeMap<String, String> {
         self.effective(entity, location).into_iter().map(|(k, (_, v))| (k, v)).collect()
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_config<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
             values: replica::PendingTable::new(&self.values, &mut work.values),
@@ -95,12 +95,13 @@ impl State {
         }
     }
 
-    /// True when some value is for a place only.
+    /// True when some value is for a CRUSH location only.
     pub fn has_masks(&self) -> bool {
         self.values.iter().any(|(k, _)| !Who::split(k).0.mask.is_empty())
     }
 
-    /// What `entity` at this place is configured to: option to (section and mask that it comes from, value).
+    /// What `entity` at this location is configured to: option to (section and mask that it comes from,
+    /// value).
     pub fn effective(&self, entity: &str, location: &ConfigLocation) -> BTreeMap<String, (Who, String)> {
         type Rank = (usize, Reverse<usize>);
         let mut found: BTreeMap<String, (Rank, Who, String)> = BTreeMap::new();
@@ -126,7 +127,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         !self.values.is_empty() || !self.history.is_empty()
     }
@@ -145,7 +146,7 @@ impl Pending<'_> {
         self.history.all().keys().next_back().and_then(|k| k.parse().ok()).unwrap_or(0)
     }
 
-    /// Stages a value (or its removal) with its history.
+    /// Sets a value (or removes it), with its history.
     pub fn change(&mut self, now: Utime, name: &str, changes: Vec<(String, Option<String>)>) {
         let mut diff = Vec::new();
         for (key, value) in changes {
@@ -172,7 +173,7 @@ impl Pending<'_> {
         }
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_config(&mut self, batch: &mut Batch) {
         self.values.encode_pending(batch);
         self.history.encode_pending(batch);

@@ -39,7 +39,7 @@ impl Who {
             }
         }
 
-        // Stock names the place before the class.
+        // Stock names the location before the class.
         masks.sort_by_key(|m| m.starts_with("class:"));
         who.mask = masks.join("/");
         Some(who)

@@ -236,8 +236,8 @@ impl MonCore {
     }
 
     /// Checks and runs a command, and answers it. The answer of one that may change something waits for the
-    /// next commit: the command sees what is staged, so its answer, a refusal too, may speak of a state that
-    /// nobody has agreed to yet. (With nothing staged it leaves at once.)
+    /// next commit: the command sees what is pending, so its answer, a refusal too, may speak of a state that
+    /// nobody has agreed to yet. (With nothing pending it leaves at once.)
     fn run(&mut self, cmd: &[String], input: &Bytes, caller: &Caller, to: ReplyTo) {
         let mut request = match CommandRequest::parse(cmd) {
             Ok(a) => a,
@@ -351,7 +351,7 @@ impl MonCore {
             Run::Across(f) => f(v, &self.volatile, d, a),
             Run::Manager(mgr_core::Run::Read(f)) => v.with_cluster(|c| f(&self.volatile.manager, c, a)),
             Run::Manager(mgr_core::Run::Change(f)) => return self.manage(f, a),
-            // This way of asking has no place for a late answer.
+            // This way of asking has no channel for a late answer.
             Run::Manager(mgr_core::Run::Later(_)) => fail(Errno::EOPNOTSUPP, "its answer comes later"),
             Run::Whole => return self.report(a),
             Run::Own(f) => {
@@ -368,7 +368,7 @@ impl MonCore {
         answer
     }
 
-    /// A command of the manager: it changes the cluster by wishes, which are commands, too.
+    /// A command of the manager: it changes the cluster by monitor commands.
     fn manage(
         &mut self,
         f: fn(&mut mgr_core::Manager, &mgr_core::Cluster<'_>, &mut ManagerEffects, &CommandRequest) -> Answer,

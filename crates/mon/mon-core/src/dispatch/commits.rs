@@ -28,7 +28,7 @@ impl MonCore {
         self.ids.commit(&p.batch);
         self.answers.commit(&p.batch);
 
-        // Masks name places of the CRUSH map: who moves in it may be configured otherwise.
+        // Masks name locations in the CRUSH map: who moves in it may be configured otherwise.
         changed.config |= !Arc::ptr_eq(&crush, &self.view.osd.map.crush) && self.view.config.has_masks();
         if changed.osdmap {
             self.map_changed = self.view.now;
@@ -122,7 +122,7 @@ impl MonCore {
         self.effects.push(MonEffect::Send(id, msg));
     }
 
-    /// Does something when what is staged now has been committed (at once when nothing is).
+    /// Does something when what is pending now has been committed (at once when nothing is).
     pub(crate) fn later(&mut self, a: AfterCommit) {
         match self.members.waits_for.take() {
             Some(name) => self.members.leaving.entry(name).or_default().push(a),
@@ -144,7 +144,7 @@ impl MonCore {
         }
     }
 
-    /// Nothing that is staged is left for the next proposal: who waits for it need not.
+    /// Nothing that is pending is left for the next proposal: who waits for it need not.
     pub(crate) fn release_next(&mut self) {
         for a in self.proposals.take_next() {
             self.release(a);

@@ -99,7 +99,7 @@ impl MonCore {
     /// The answer where the manager is an external one: its commands, then the monitors'.
     pub(super) fn external_descriptions(&mut self) -> Bytes {
         let commands = &self.view.mgr.commands;
-        // Until one has told its own, those of the built-in manager stand for them: most are stock's.
+        // Until one has reported its own, those of the built-in manager stand for them: most are stock's.
         let text = || {
             let its = commands.iter().map(described).collect();
             Bytes::from(describe(its, Role::Mon, Channel::Service, commands.is_empty()))

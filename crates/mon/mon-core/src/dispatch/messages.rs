@@ -213,7 +213,7 @@ impl MonCore {
         let manager = &mut self.volatile.manager;
         let answer = self.view.with_cluster(|c| manager.message(c, &from, msg, &mut effects))?;
 
-        // (Reports make no wishes.)
+        // (Reports cause no monitor commands.)
         let _ = self.carry_out(effects);
         if msg.header.kind == kinds::PG_STATS && self.volatile.manager.pgmap.pgs.len() <= PROMPT_PGS_MAX {
             self.resize_pools();

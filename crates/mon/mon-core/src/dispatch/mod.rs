@@ -1,4 +1,4 @@
-//! The office of a monitor: everything that needs the whole machine. Messages come in here, and go to the
+//! A monitor's dispatch: everything that needs the whole machine. Messages come in here, and go to the
 //! service that they are for.
 
 mod commands;

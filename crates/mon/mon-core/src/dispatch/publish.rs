@@ -146,7 +146,7 @@ impl MonCore {
                 "mgrmap" => mgrmap(v, s).into_iter().collect(),
                 "osdmap" => maps.subscribed(v, s),
                 "osd_pg_creates" => {
-                    // An OSD subscribes again when an order is older than all its maps.
+                    // An OSD subscribes again when a request to create a PG is older than all its maps.
                     s.creates_sent.clear();
                     osd::publish::creates(v, s).into_iter().collect()
                 }

@@ -15,7 +15,7 @@ use std::rc::Rc;
 /// stock.
 ///
 /// A range of the blocklist is `cidr`, not `addr`. Its text passes for an address with a nonce, so otherwise
-/// `profile rbd` would let any hypervisor shut out all clients with one command.
+/// `profile rbd` would let any hypervisor blocklist all clients with one command.
 fn cap_args(a: &CommandRequest) -> BTreeMap<String, String> {
     let mut out = BTreeMap::new();
     // The keys that it changes are in its input, so no grant for some keys can cover it.

@@ -137,8 +137,8 @@ mod tests {
                     | Run::Manager(mgr_core::Run::Read(_) | mgr_core::Run::Later(_))
             );
 
-            // (One of the few that only refuse needs no draft. `rbd task cancel` is for readers, as in
-            // stock.)
+            // (One of the few that only refuse needs no pending state. `rbd task cancel` is for readers, as
+            // in stock.)
             assert!(reads || s.perm.contains('w'), "{}", s.prefix);
         }
     }

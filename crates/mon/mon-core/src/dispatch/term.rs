@@ -1,4 +1,4 @@
-//! Taking and leaving office, and how requests get to the leader when another member leads.
+//! Gaining and losing leadership, and how requests get to the leader when another member leads.
 
 use crate::after_commit::AfterCommit;
 use crate::core::MonCore;
@@ -14,7 +14,7 @@ use types::logentry::LogPrio;
 const HANDED_MAX: Duration = Duration::from_secs(30);
 
 impl MonCore {
-    /// Everything that is staged is forgotten, with all that this monitor saw as the leader.
+    /// Everything that is pending is forgotten, with all that this monitor saw as the leader.
     pub(crate) fn discard_pending(&mut self) {
         self.work = Work::new(&self.view);
     }
@@ -89,7 +89,7 @@ impl MonCore {
         self.members.reports.retain(|name, _| name == own);
     }
 
-    /// Stages what the leader itself has to say, as far as it is not committed.
+    /// Prepares what the leader itself has to say, as far as it is not committed.
     fn prepare_own(&mut self) {
         let v = &self.view;
         let mut d = self.work.pending(v);
@@ -126,7 +126,7 @@ impl MonCore {
         }
     }
 
-    /// Staged changes are nobody's any more, and the sessions that wait for them must ask again.
+    /// Pending changes are nobody's any more, and the sessions that wait for them must ask again.
     fn on_leadership_lost(&mut self) {
         let mut waiting = self.proposals.give_up();
         waiting.extend(std::mem::take(&mut self.members.leaving).into_values().flatten());
@@ -172,7 +172,7 @@ impl MonCore {
         }
     }
 
-    /// Tells the leader, if there is one and it is not this monitor (which has yet to take its office).
+    /// Tells the leader, if there is one and it is not this monitor (which has yet to take up leadership).
     pub(crate) fn tell_leader(&mut self, report: MemberReport) {
         if self.view.quorum.leader.as_ref().is_some_and(|l| *l != self.view.cfg.name) {
             self.effects.push(MonEffect::TellLeader(report));
@@ -208,8 +208,8 @@ impl MonCore {
         self.served_or_not();
     }
 
-    /// After the quorum or the lease changed: deferred messages are handled when we can answer, or the clock
-    /// of patience starts.
+    /// After the quorum or the lease changed: deferred messages are handled when we can answer, or the
+    /// timeout starts.
     fn served_or_not(&mut self) {
         match self.can_serve() {
             true => {

@@ -36,7 +36,7 @@ impl MonCore {
             let manager = &mut self.volatile.manager;
             self.view.with_cluster(|c| manager.tick(c, may_change, &mut effects));
             if let Err((_, why)) = self.carry_out(effects) {
-                self.own_line(format!("the manager's wish was refused: {why}"));
+                self.own_line(format!("the manager's command was refused: {why}"));
             }
         }
 
@@ -73,7 +73,7 @@ impl MonCore {
             if let Err((errno, why)) = self.run_mon_command(command)
                 && errno != Errno::EBUSY
             {
-                self.own_line(format!("the manager's wish was refused: {why}"));
+                self.own_line(format!("the manager's command was refused: {why}"));
             }
         }
     }
@@ -145,7 +145,7 @@ impl MonCore {
         }
     }
 
-    /// Does what the manager wants done. The first wish that is refused ends it; the last answer is the
+    /// Does what the manager wants done. The first command that is refused ends it; the last answer is the
     /// monitors'.
     pub(crate) fn carry_out(&mut self, effects: ManagerEffects) -> Answer {
         for (id, why) in effects.close {

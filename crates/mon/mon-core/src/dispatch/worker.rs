@@ -1,5 +1,5 @@
 //! The manager's workers: two clients in this process, which do the long work with images and with volumes.
-//! Orders go to them, and their reports come back. Here are also the commands that wait for them.
+//! Requests go to them, and their reports come back. Here are also the commands that wait for them.
 
 use super::commands::Reply;
 use crate::after_commit::AfterCommit;
@@ -36,7 +36,7 @@ impl MonCore {
         let deferred = mgr_core::DeferredCommand::new(request, token, may_use);
         self.view.with_cluster(|c| f(manager, c, &mut effects, deferred));
 
-        // (A wish that is refused is the command's answer.)
+        // (The refusal of a monitor command is the command's answer.)
         let _ = self.carry_out(effects);
     }
 
@@ -46,7 +46,7 @@ impl MonCore {
         }
     }
 
-    /// Gives orders to the workers.
+    /// Sends requests to the workers.
     pub(crate) fn submit_work(&mut self, requests: Vec<WorkerRequest>) {
         let (mut of_volumes, of_images): (Vec<_>, Vec<_>) =
             requests.into_iter().partition(|request| matches!(request, WorkerRequest::Volumes(_)));

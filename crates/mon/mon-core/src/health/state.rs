@@ -1,4 +1,4 @@
-//! Muted health checks, and the checks that the leader told of last.
+//! Muted health checks, and the checks that the leader reported last.
 
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use replica::{Batch, PendingChanges, Stored, Table};
@@ -53,7 +53,7 @@ impl State {
         self.mutes.commit(batch);
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_health<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending { mutes: replica::PendingTable::new(&self.mutes, &mut work.mutes), logged: &mut work.logged }
     }
@@ -67,7 +67,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         !self.mutes.is_empty()
     }
@@ -82,7 +82,7 @@ pub struct Pending<'a> {
 }
 
 impl Pending<'_> {
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_health(&mut self, batch: &mut Batch) {
         self.mutes.encode_pending(batch);
     }

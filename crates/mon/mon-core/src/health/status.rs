@@ -189,7 +189,7 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
     s
 }
 
-/// What goes on, as the status shows it: the built-in manager's word, or an external one's.
+/// What goes on, as the status shows it: the built-in manager's report, or an external one's.
 fn progress_text(v: &View, volatile: &VolatileState) -> String {
     if !v.mgr.external {
         return volatile.manager.progress.status_text(v.now);

@@ -28,7 +28,7 @@ impl State {
         self.entries.commit(batch);
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_log<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         let entries = replica::PendingTable::new(&self.entries, &mut work.entries);
         Pending { entries, next: &mut work.next, oldest: &mut work.oldest }
@@ -87,7 +87,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Nothing staged.
+    /// Nothing pending.
     pub fn new(is: &State) -> Work {
         let number = |k: &String| k.parse().ok();
         let next = is.entries.iter().next_back().and_then(|(k, _)| number(k)).map_or(1, |n: u64| n + 1);
@@ -95,7 +95,7 @@ impl Work {
         Work { entries: PendingChanges::default(), next, oldest }
     }
 
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         !self.entries.is_empty()
     }
@@ -121,7 +121,7 @@ impl Pending<'_> {
         }
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_log(&mut self, batch: &mut Batch) {
         self.entries.encode_pending(batch);
     }

@@ -1,5 +1,5 @@
 //! The MDS service's state: the committed FSMap with its history ([`State`]), and the leader's next one
-//! ([`Work`], [`Draft`]).
+//! ([`Work`], [`Pending`]).
 //!
 //! Changes are made to a copy of the map that is one epoch ahead. It is proposed when it says something new.
 //! History is a full map of each of the last [`EPOCHS_MAX`] epochs; a store without any has the empty map of
@@ -109,7 +109,7 @@ impl State {
         m
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_fsmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
             is: self,
@@ -150,7 +150,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Nothing staged. Every daemon has its whole grace from now on.
+    /// Nothing pending. Every daemon has its whole grace from now on.
     pub fn new(is: &State, now: Utime) -> Work {
         Work {
             next: None,
@@ -169,7 +169,7 @@ impl Work {
         }
     }
 
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self, is: &State) -> bool {
         let tables = self.metadata.is_empty() && self.health.is_empty();
         !tables || self.next.as_ref().is_some_and(|n| !is_same(&is.map, n))
@@ -236,7 +236,7 @@ impl Pending<'_> {
         }
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_fsmap(&mut self, batch: &mut Batch, now: Utime) {
         if let Some(mut next) = self.next.take().filter(|n| !is_same(&self.is.map, n)) {
             for (id, f) in &mut next.filesystems {

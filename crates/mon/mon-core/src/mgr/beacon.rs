@@ -358,8 +358,8 @@ impl Pending<'_> {
         }
     }
 
-    /// `mgr fail`: the named manager (the active one by default) loses its place. What there is to say about
-    /// it.
+    /// `mgr fail`: the named manager (the active one by default) loses its entry in the map. What there is to
+    /// say about it.
     pub(crate) fn fail(
         &mut self,
         v: &View,

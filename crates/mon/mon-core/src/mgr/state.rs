@@ -1,5 +1,5 @@
 //! The state of the manager's role: the MgrMap with all that belongs to it ([`State`]), and the leader's next
-//! one ([`Work`], [`Draft`]).
+//! one ([`Work`], [`Pending`]).
 
 use super::report::Report;
 use denc::{Decode, Decoder, Encode};
@@ -93,7 +93,7 @@ impl State {
         active.into_iter().chain(self.map.standbys.values().map(|s| &s.name)).cloned().collect()
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_mgrmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
             is: self,
@@ -132,7 +132,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         self.next.is_some()
             || self.external.is_some()
@@ -159,7 +159,6 @@ pub struct Pending<'a> {
 }
 
 impl Pending<'_> {
-    /// The map.
     pub fn peek(&self) -> &MgrMap {
         self.next.as_ref().unwrap_or(&self.is.map)
     }
@@ -175,7 +174,7 @@ impl Pending<'_> {
         self.external.unwrap_or(self.is.external)
     }
 
-    /// Stages whose the role is.
+    /// Sets who has the role.
     pub fn set_external(&mut self, external: bool) {
         *self.external = Some(external);
     }
@@ -185,13 +184,13 @@ impl Pending<'_> {
         self.modules.as_ref().or(self.is.modules.as_ref())
     }
 
-    /// Stages which modules are turned on, in the map too.
+    /// Sets which modules are turned on, in the map too.
     pub fn choose_modules(&mut self, modules: BTreeSet<String>) {
         self.next().modules = modules.clone();
         *self.modules = Some(modules);
     }
 
-    /// Stages the commands that the active external manager answers.
+    /// Sets the commands that the active external manager answers.
     pub fn set_commands(&mut self, commands: Vec<CommandDesc>) {
         if self.is.commands != commands {
             *self.commands = Some(commands);
@@ -203,7 +202,7 @@ impl Pending<'_> {
         self.report.as_ref().unwrap_or(&self.is.last_report).as_ref()
     }
 
-    /// Stages a report, or that there is none any more.
+    /// Records a report, or that there is none any more.
     pub fn set_report(&mut self, report: Option<Report>) {
         if self.last_report() != report.as_ref() {
             *self.report = Some(report);
@@ -259,7 +258,7 @@ impl Pending<'_> {
         gone
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_mgrmap(&mut self, batch: &mut Batch) {
         fn put<T: Encode>(batch: &mut Batch, key: &str, value: Option<T>) {
             if let Some(v) = value {

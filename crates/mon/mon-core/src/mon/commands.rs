@@ -255,13 +255,13 @@ fn count_versions<'a>(list: impl Iterator<Item = &'a str>) -> BTreeMap<String, u
     m
 }
 
-/// Versions of the OSDs that told theirs.
+/// Versions of the OSDs that reported theirs.
 pub(crate) fn osd_versions_map(v: &View) -> BTreeMap<String, u64> {
     let up = v.osd.map.osds().filter(|o| v.osd.map.is_up(*o));
     count_versions(up.filter_map(|o| v.osd.meta(o, "ceph_version")))
 }
 
-/// Versions of the monitors in the quorum, as they told them.
+/// Versions of the monitors in the quorum, as they reported them.
 fn mon_versions_map(v: &View) -> BTreeMap<String, u64> {
     let version_of =
         |n: &String| v.mon.metadata.get(n).and_then(|m| m.get("ceph_version")).map(String::as_str);
@@ -381,7 +381,7 @@ fn node_ls(v: &View, a: &CommandRequest) -> Answer {
         Some("mds") => json!(crate::mds::commands::mds::by_host(v)),
         Some(t) if t != "all" => return text(""),
         _ => match crate::mds::commands::mds::by_host(v) {
-            // Without any, stock has no word of them.
+            // Without any, stock does not mention them.
             none if none.is_empty() => json!({"mon": mon, "osd": osd, "mgr": mgr}),
             mds => json!({"mon": mon, "osd": osd, "mds": mds, "mgr": mgr}),
         },

@@ -58,7 +58,7 @@ fn monitors<'a>(
 }
 
 /// Makes the metadata of the quorum's monitors agree with what they announced when they connected. Their own
-/// news can be lost with a leader, and the metadata is all that a later leader knows of one that is down.
+/// a report can be lost with a leader, and the metadata is all that a later leader knows of one that is down.
 pub(crate) fn tick(v: &View, volatile: &VolatileState, mon: &mut super::Pending<'_>) {
     for (name, reads) in volatile.announced.iter().filter(|(name, _)| v.quorum.quorum.contains(name)) {
         if announced(mon.metadata.get(name)) != *reads && mon.peek().mons.contains_key(name) {
@@ -87,7 +87,7 @@ fn show(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     render(a, &json!(status), || format!("{status}\n"))
 }
 
-/// Goes by the next state: a boot that is staged for the same commit counts.
+/// Goes by the next state: a boot that is pending for the same commit counts.
 fn finalize(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, _: &CommandRequest) -> Answer {
     let monitors = monitors(v, d.mon.peek(), volatile, |name| d.mon.metadata.get(name));
     let osds = osds(d.osd.peek(), |id| d.osd.metadata.get(id));

@@ -6,7 +6,7 @@
 //! and forgotten with them.
 //!
 //! Invariants: a skew is stated only as far as the time that the answer took cannot explain it; an answer to
-//! a look that was not sent, or that would have come before it was sent (the own clock was set back), says
+//! a probe that was not sent, or that would have come before it was sent (the own clock was set back), says
 //! nothing.
 
 use crate::event::StoreState;
@@ -19,9 +19,9 @@ use std::time::Duration;
 use types::Utime;
 use types::servicemap::{HealthCheckMap, HealthStatus};
 
-/// Time between two looks.
+/// Time between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
-/// Looks whose answers are awaited; older ones are not any more.
+/// Probes whose answers are awaited; older ones are not any more.
 const SENT_MAX: usize = 16;
 /// Answers that are remembered of each member: a minute's.
 const RECENT_MAX: usize = 12;
@@ -44,9 +44,9 @@ pub(crate) struct Skew {
 
 #[derive(Debug, Default)]
 struct Member {
-    /// Looks that it has not answered: number, when, and the newest change then.
+    /// Probes that it has not answered: number, when, and the newest change then.
     sent: VecDeque<(u64, Utime, u64)>,
-    /// Of the last looks: how long the answer took, and the longest write of its store.
+    /// Of the last probes: how long the answer took, and the longest write of its store.
     recent: VecDeque<(Duration, Duration)>,
     /// Since when it has lacked changes, and how many.
     behind: Option<(Utime, u64)>,
@@ -117,7 +117,7 @@ pub(crate) struct Probes {
     /// Odd while it goes on.
     round: u64,
     round_at: Utime,
-    /// The first look of the round.
+    /// The first probe of the round.
     round_first: u64,
     awaited: BTreeSet<String>,
     rounds_since_clean: u32,
@@ -135,13 +135,13 @@ impl Probes {
             Probes { own, number: self.number, untold_write_us: self.untold_write_us, ..Probes::default() };
     }
 
-    /// The shell looked at our own store.
+    /// The shell checked our own store.
     pub fn own_store(&mut self, s: StoreState) {
         self.untold_write_us = self.untold_write_us.max(s.slowest_write_us);
         self.own.remember(Duration::ZERO, s);
     }
 
-    /// Our answer to a leader that looks.
+    /// Our answer to a leader's probe.
     pub fn answer(&mut self, probe: &Probe, clock: Utime, version: u64) -> ProbeReply {
         let slowest_write_us = std::mem::take(&mut self.untold_write_us);
         ProbeReply {
@@ -152,7 +152,7 @@ impl Probes {
         }
     }
 
-    /// Time passed: whom to send a look.
+    /// Time passed: whom to send a probe.
     pub fn tick(&mut self, now: Utime, others: &[String], version: u64, t: &Timing) -> Vec<(String, Probe)> {
         self.members.retain(|n, _| others.contains(n));
         if others.is_empty() {
@@ -310,7 +310,7 @@ impl Probes {
         Value::Object(out)
     }
 
-    /// Warnings about members of the quorum: clocks, room, speed.
+    /// Warnings about members of the quorum: clocks, free space, speed.
     pub(crate) fn checks(&self, v: &View, b: &mut HealthCheckMap) {
         if !v.quorum.leads {
             return;

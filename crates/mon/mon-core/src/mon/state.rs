@@ -83,7 +83,7 @@ impl State {
         true
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_monmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         let metadata = replica::PendingTable::new(&self.metadata, &mut work.metadata);
         Pending {
@@ -107,7 +107,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         self.next.is_some() || self.level.is_some() || !self.metadata.is_empty()
     }
@@ -124,7 +124,6 @@ pub struct Pending<'a> {
 }
 
 impl Pending<'_> {
-    /// The map.
     pub fn peek(&self) -> &MonMap {
         self.next.as_ref().unwrap_or(&self.is.map)
     }
@@ -178,7 +177,7 @@ impl Pending<'_> {
         });
     }
 
-    /// Stages the injected map as the next epoch; false if there is none.
+    /// Prepares the injected map as the next epoch; false if there is none.
     pub fn adopt_injected(&mut self, now: Utime) -> bool {
         let is = self.is;
         if is.injected.is_none() {
@@ -198,7 +197,7 @@ impl Pending<'_> {
         *self.expelled = Some(name.to_owned());
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_monmap(&mut self, batch: &mut Batch) {
         self.metadata.encode_pending(batch);
         if let Some(level) = self.level.take() {

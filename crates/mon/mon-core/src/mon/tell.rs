@@ -1,4 +1,4 @@
-//! What is told to one monitor (`ceph tell mon.X`, `ceph daemon mon.X`) and concerns it alone: taking part in
+//! What is sent to one monitor (`ceph tell mon.X`, `ceph daemon mon.X`) and concerns it alone: taking part in
 //! the quorum.
 
 use crate::event::MonEffect;

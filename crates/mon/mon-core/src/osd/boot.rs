@@ -1,4 +1,4 @@
-//! OSDs that come and go: boot, and the end that an OSD tells of itself.
+//! OSDs that come and go: boot, and the end that an OSD reports of itself.
 
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Pending;
@@ -79,7 +79,7 @@ impl Pending<'_> {
             return Response::Nothing;
         }
         if map.is_up(osd) {
-            // Its former life ends first; the boot is handled again when that is committed.
+            // Its former incarnation ends first; the boot is handled again when that is committed.
             self.mark_down(v, osd, "has booted again");
             return Response::Again(Message::new(&m, s.features()));
         }
@@ -143,7 +143,7 @@ impl Pending<'_> {
         Response::MapsLater(first)
     }
 
-    /// Stages that an OSD is down.
+    /// Records in the pending map that an OSD is down.
     pub(crate) fn mark_down(&mut self, v: &View, osd: OsdId, why: &str) {
         if !self.peek().is_up(osd) {
             return;
@@ -156,8 +156,8 @@ impl Pending<'_> {
         v.clog(LogPrio::INFO, format!("osd.{osd} marked down: {why}"));
     }
 
-    /// Stages that a process that was up is not only silent but gone: new primaries need not wait for its
-    /// leases.
+    /// Records in the pending map that a process that was up is not only silent but gone: new primaries need
+    /// not wait for its leases.
     pub(super) fn mark_dead(&mut self, osd: OsdId) {
         let epoch = self.is.map.epoch;
         if let Some(x) = Arc::make_mut(&mut self.next().osd_xinfo).get_mut(osd.0 as usize) {

@@ -105,7 +105,7 @@ impl History {
         derived
     }
 
-    /// Stages the removal of what nobody needs any more when `epoch` comes. Every PG was clean at `clean`.
+    /// Prepares the removal of what nobody needs any more when `epoch` comes. Every PG was clean at `clean`.
     pub(super) fn trim(&self, batch: &mut Batch, epoch: u32, clean: u32) {
         let floor = epoch.saturating_sub(EPOCHS_MIN).min(clean).max(epoch.saturating_sub(EPOCHS_MAX));
         let target = floor / FULL_EVERY * FULL_EVERY;

@@ -28,7 +28,7 @@ pub(super) fn end_creating(osd: &mut Pending<'_>) {
     }
 }
 
-/// Stages the increment to `next`, if that says anything new.
+/// Encodes the increment to `next`, if that says anything new.
 pub(super) fn propose(osd: &mut Pending<'_>, mut next: OsdMap, batch: &mut Batch, now: Utime) {
     let is = &osd.is.map;
     let moved = !Arc::ptr_eq(&next.crush, &is.crush)

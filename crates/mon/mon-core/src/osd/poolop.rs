@@ -205,7 +205,7 @@ impl Pending<'_> {
         }
     }
 
-    /// True when the snapshot's removal is staged, queued, or done long ago.
+    /// True when the snapshot's removal is pending, queued, or done long ago.
     pub(super) fn snap_removed(&self, pool: PoolId, snap: SnapId) -> bool {
         let m = self.peek();
         let has = |l: &types::osdmap::PoolSnaps| l.get(&pool).is_some_and(|s| s.contains(snap.0));

@@ -18,7 +18,7 @@ use types::{PoolId, SnapId};
 const SNAP_ID_MAX: u64 = 1 << 62;
 
 impl Pending<'_> {
-    /// Stages the removals, and acknowledges them when they are committed.
+    /// Prepares the removals, and acknowledges them when they are committed.
     pub(crate) fn remove_snaps(&mut self, v: &View, s: &Session, mut m: MRemoveSnaps) -> Response {
         m.snaps.retain(|pool, snaps| {
             let pool = PoolId(i64::from(*pool));

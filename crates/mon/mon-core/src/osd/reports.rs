@@ -1,4 +1,4 @@
-//! Reports of OSDs that are up: about each other, their PGs and their room.
+//! Reports of OSDs that are up: about each other, their PGs and their free space.
 
 use super::failure::Report;
 use super::flags::set_state;
@@ -44,7 +44,7 @@ impl Pending<'_> {
 
         let map = &v.osd.map;
         if !map.is_up(target) || map.addrs(target) != Some(&m.target_addrs) {
-            // It is about a former life of the target: the reporter needs newer maps.
+            // It is about a former incarnation of the target: the reporter needs newer maps.
             return Response::Maps(m.epoch.0 + 1);
         }
 
@@ -134,7 +134,7 @@ impl Pending<'_> {
 
             let real = osds.iter().all(|o| *o == OsdId::NONE || self.peek().is_up(*o));
             let have = self.peek().pg_temp.get(pg);
-            // Wishes that name OSDs that are not up are stale; the primary sees the new map and wishes again.
+            // Requests that name OSDs that are not up are stale; the primary sees the new map and asks again.
             if !real || have.map(Vec::as_slice) == (!osds.is_empty()).then_some(osds.as_slice()) {
                 continue;
             }

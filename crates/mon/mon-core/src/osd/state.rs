@@ -1,7 +1,7 @@
 //! The OSD service's state: the committed OSDMap with all that belongs to it ([`State`]), and the leader's
-//! next one ([`Work`], [`Draft`]).
+//! next one ([`Work`], [`Pending`]).
 //!
-//! Changes are made to a copy of the map ([`Draft::next`]). When they are proposed, the increment is taken
+//! Changes are made to a copy of the map ([`Pending::next`]). When they are proposed, the increment is taken
 //! from the difference. The map that becomes current is the old one with that increment applied; every member
 //! derives it, and finds the crc that the increment names.
 
@@ -154,7 +154,7 @@ impl State {
         self.metadata.get(&osd.0.to_string())?.get(key).map(String::as_str)
     }
 
-    /// The next state: this one with what `work` has staged.
+    /// The next state: this one with the pending changes of `work`.
     pub fn pending_osdmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
         Pending {
             is: self,
@@ -190,7 +190,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Nothing staged. Every OSD has its whole grace from now on.
+    /// Nothing pending. Every OSD has its whole grace from now on.
     pub fn new(is: &State, now: Utime) -> Work {
         let m = &is.map;
         Work {
@@ -206,7 +206,7 @@ impl Work {
         }
     }
 
-    /// True when something is staged.
+    /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         let tables = [self.metadata.is_empty(), self.purged.is_empty(), self.creating.is_empty()];
         self.next.is_some() || tables.contains(&false)
@@ -219,7 +219,7 @@ pub struct Pending<'a> {
     pub is: &'a State,
     next: &'a mut Option<OsdMap>,
     pub(super) ready: &'a mut Option<Full>,
-    /// PGs that the next map creates: their epoch is known when it is staged.
+    /// PGs that the next map creates: their epoch is known when it is encoded.
     pub(super) new_creating: &'a mut BTreeSet<PgId>,
     /// See [`State::metadata`].
     pub metadata: replica::PendingTable<'a, Texts>,
@@ -269,7 +269,7 @@ impl Pending<'_> {
         self.purged.get(&pool.0.to_string()).is_some_and(|s| s.contains(snap.0))
     }
 
-    /// Moves what is staged into `batch`.
+    /// Moves what is pending into `batch`.
     pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime) {
         self.metadata.encode_pending(batch);
         self.purged.encode_pending(batch);

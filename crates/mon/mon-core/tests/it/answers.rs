@@ -66,7 +66,7 @@ fn whoever_finds_a_pool_made_hears_so_when_it_is_committed() {
 }
 
 #[test]
-fn a_refusal_for_what_another_has_staged_waits_too() {
+fn a_refusal_for_anothers_pending_change_waits_too() {
     let mut w = World::new(3);
     w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"x","pg_num":8}"#);
     request_twice(&mut w, |tid| command(r#"{"prefix":"osd pool rename","srcpool":"x","destpool":"y"}"#, tid));
@@ -96,7 +96,7 @@ fn the_epoch_in_an_answer_holds_what_another_client_has_asked_for() {
 }
 
 #[test]
-fn no_command_that_may_change_something_is_answered_before_what_is_staged_is_committed() {
+fn no_command_that_may_change_something_is_answered_before_what_is_pending_is_committed() {
     let mut w = World::new(3);
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
     let mut count = 0;

@@ -24,7 +24,7 @@ fn report(w: &mut World, alerts: BTreeMap<String, String>) {
 #[test]
 fn an_osds_alerts_are_few_and_short() {
     let mut w = World::new(1);
-    // (An earlier look, to which the next one is compared.)
+    // (An earlier check, to which the next one is compared.)
     w.advance(5);
     w.entry_bytes_max = 1 << 20;
 

@@ -212,7 +212,7 @@ osd_max_backfills = 5
 }
 
 #[test]
-fn an_option_for_a_place_reaches_the_osds_there_and_follows_them_when_they_move() {
+fn an_option_for_a_location_reaches_the_osds_there_and_follows_them_when_they_move() {
     let mut w = World::new(1);
     let one = w.boot(1);
     let two = w.boot(2);

@@ -26,7 +26,7 @@ fn failure(w: &World, flags: u8) -> MOsdFailure {
     }
 }
 
-/// Down, and known to be dead in its last life.
+/// Down, and known to be dead in its last incarnation.
 fn down_and_dead(w: &World) -> (bool, bool) {
     let map = w.core.osdmap();
     let up_from = map.info(ONE).map_or(Epoch(0), |i| i.up_from);

@@ -446,8 +446,8 @@ fn what_an_osd_says_of_itself_does_not_take_the_place_of_its_number() {
     assert_eq!(json(&mut w, "osd metadata"), serde_json::json!([{"id": 2, "hostname": "h"}]));
 }
 
-/// A member that follows serves keys and maps itself; beacons, reports and the wish for digests are the
-/// leader's.
+/// A member that follows serves keys and maps itself; beacons, reports and the subscription to digests are
+/// the leader's.
 #[test]
 fn a_member_hands_to_the_leader_what_only_the_leader_answers() {
     let mut w = world();
@@ -491,7 +491,7 @@ fn a_member_hands_to_the_leader_what_only_the_leader_answers() {
         matches!(&effects[..], [MonEffect::Forward(id, _, m)] if *id == x && m.header.kind == kinds::MGR_BEACON)
     );
 
-    // Another leader knows nothing of that wish: the manager must say it again.
+    // Another leader knows nothing of that subscription: the manager must say it again.
     let info = QuorumInfo { leader: Some("c".into()), election_epoch: 9, ..follows };
     let effects = w.core.handle(now, MonEvent::Quorum(info));
     assert!(effects.iter().any(|e| matches!(e, MonEffect::Close(id) if *id == x)));

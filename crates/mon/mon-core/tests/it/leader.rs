@@ -1,4 +1,4 @@
-//! Taking and losing office, and requests that are asked again.
+//! Gaining and losing leadership, and requests that are asked again.
 
 use denc::Features;
 use messages::Message;
@@ -73,7 +73,7 @@ fn answers_with_keys_are_not_kept() {
 }
 
 #[test]
-fn who_waits_when_the_leader_loses_its_office_must_ask_again() {
+fn who_waits_when_the_leader_loses_leadership_must_ask_again() {
     let mut w = World::new(1);
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
     let now = w.now();

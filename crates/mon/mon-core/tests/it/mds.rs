@@ -355,7 +355,7 @@ fn a_daemon_cannot_make_itself_active_or_speak_for_another() {
 }
 
 #[test]
-fn a_wish_made_on_an_old_map_does_not_count() {
+fn a_request_made_on_an_old_map_does_not_count() {
     let (mut w, mut a, _) = pair();
     a.see(&mut w);
     ok(&mut w, r#"{"prefix":"fs set","fs_name":"f","var":"down","val":"true"}"#);

@@ -1,4 +1,4 @@
-//! Orders to create PGs: who is told, and when again.
+//! Requests to create PGs: who gets them, and when again.
 
 use messages::MOsdPgCreate2;
 use mon_core::testing::World;
@@ -21,7 +21,7 @@ fn led_by(w: &World, osd: i32) -> BTreeSet<PgId> {
     (0..8).map(|seed| PgId { pool, seed }).filter(|pg| map.acting_primary(*pg) == Some(OsdId(osd))).collect()
 }
 
-/// On its newer map an OSD may find that it is not primary, and ignores the order. When it becomes primary
+/// On its newer map an OSD may find that it is not primary, and ignores the request. When it becomes primary
 /// again, it must hear again.
 #[test]
 fn an_osd_that_becomes_primary_again_is_told_again_to_create_the_pg() {
@@ -77,7 +77,7 @@ fn a_lost_pg_is_ordered_again_when_the_operator_is_sure() {
 }
 
 #[test]
-fn an_osd_that_subscribes_anew_gets_its_orders_again() {
+fn an_osd_that_subscribes_anew_gets_its_pg_creates_again() {
     let mut w = World::new(0);
     let sessions: Vec<SessionId> = (0..3).map(|o| w.boot(o)).collect();
     ok(&mut w, r#"{"prefix":"osd pool create","pool":"p","pg_num":8}"#);

@@ -39,7 +39,7 @@ impl Two {
         self.a.event(MonEvent::Readable(true));
     }
 
-    /// Seconds pass; the members talk. Answers how often the leader looked.
+    /// Seconds pass; the members talk. Answers how often the leader probed.
     fn pass(&mut self, secs: u32) -> usize {
         let mut probes = 0;
         for _ in 0..secs {
@@ -151,7 +151,7 @@ fn another_quorum_begins_anew() {
 }
 
 #[test]
-fn the_leader_looks_every_few_seconds() {
+fn the_leader_probes_every_few_seconds() {
     let mut t = Two::new();
     t.pass(10);
     assert_eq!(t.pass(100), 20);
@@ -161,7 +161,7 @@ fn the_leader_looks_every_few_seconds() {
 }
 
 #[test]
-fn stores_that_run_out_of_room_or_are_big_or_slow_are_named() {
+fn stores_that_run_out_of_space_or_are_big_or_slow_are_named() {
     let store_with = |percent: u64| StoreState {
         total_bytes: 100 << 30,
         avail_bytes: percent << 30,

@@ -44,7 +44,7 @@ fn a_change_that_is_too_large_is_refused_once_and_forgotten() {
     assert!(w.lines.iter().any(|l| l.contains("is dropped")), "{:?}", w.lines);
     assert_eq!(exists(&mut w, "big"), Errno::ENOENT.negated());
 
-    // The monitor goes on, in its office, with what was reported to it.
+    // The monitor goes on, as the leader, with what was reported to it.
     w.advance(5);
     let (code, text, _) = w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#);
     assert_eq!(code, 0, "{text}");

@@ -2,7 +2,7 @@
 //!
 //! Few rules, and strict ones: a mark keeps the form of what it stands for. What can be fixed is fixed
 //! instead, in `cluster.rs` and `record.py`: the cluster's id, the monitor's addresses, the OSDs' ids,
-//! weights and places.
+//! weights and locations.
 
 use regex_lite::{Captures, Regex};
 use std::sync::LazyLock;

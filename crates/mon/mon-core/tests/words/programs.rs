@@ -42,7 +42,7 @@ fn at<'a>(v: &'a Value, path: &str) -> Vec<&'a Value> {
     })
 }
 
-/// One wish of a row.
+/// One expectation of a row.
 fn holds(want: &str, out: &str, outs: &str) -> bool {
     let (kind, rest) = want.split_once(' ').expect("a kind and what it wants");
     let text = rest.replace("\\n", "\n").replace("\\t", "\t");
@@ -57,7 +57,7 @@ fn holds(want: &str, out: &str, outs: &str) -> bool {
                 None => is(x, what),
             })
         }
-        _ => panic!("no such kind of wish: {kind}"),
+        _ => panic!("no such kind of expectation: {kind}"),
     }
 }
 

@@ -49,7 +49,7 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
     shell
 }
 
-/// The questions for ids that the leader was asked: for which life of this monitor.
+/// The questions for ids that the leader was asked: for which incarnation of this monitor.
 fn questions(shell: &Shell) -> Vec<u64> {
     let incarnation = |m: Message| m.decode::<MemberReport>().ok()?.wants_global_ids;
     shell.raft_group.waiting_for("b").into_iter().filter_map(incarnation).collect()
@@ -98,8 +98,8 @@ fn a_follower_without_global_ids_asks_once_and_after_the_login() {
             shell.raft_group.event(Event::Committed(p));
         };
         let incarnation = questions(&shell)[0];
-        // What a monitor of this name was given in another life, it may have used; it comes again after a
-        // crash before it was applied on disk.
+        // What a monitor of this name was given in another incarnation, it may have used; it comes again
+        // after a crash before it was applied on disk.
         range(5000, incarnation ^ 1);
         assert_eq!(db.new_global_id(), None);
         range(9000, incarnation);

@@ -11,7 +11,7 @@ pub(super) enum Clause {
     Letters(u8, String),
     /// `[allow] profile X [k=v ...]`.
     Profile(String, Constraints),
-    /// `allow WORD X [with k=v ...] [rwx]`.
+    /// `allow KEYWORD X [with k=v ...] [rwx]`.
     Named(Named),
 }
 
@@ -21,13 +21,13 @@ pub(super) struct Named {
     pub keyword: &'static str,
     /// What it names.
     pub name: String,
-    /// Constraints, where the word takes them.
+    /// Constraints, where the keyword takes them.
     pub args: Constraints,
-    /// Letters, where the word takes them.
+    /// Letters, where the keyword takes them.
     pub allow: u8,
 }
 
-/// What a word of the grammar takes behind its name.
+/// What a keyword of the grammar takes behind its name.
 pub(super) struct Keyword {
     pub word: &'static str,
     /// `with k=v`.
@@ -36,8 +36,8 @@ pub(super) struct Keyword {
     pub letters: bool,
 }
 
-/// A grammar: its words in the order in which they are tried, and whether it is the manager's (profiles take
-/// arguments, spaces are allowed around `=`).
+/// A grammar: its keywords in the order in which they are tried, and whether it is the manager's (profiles
+/// take arguments, spaces are allowed around `=`).
 pub(super) struct Grammar {
     pub keywords: &'static [Keyword],
     pub manager: bool,

@@ -159,7 +159,7 @@ fn expand(profile: &str, entity: &str) -> Vec<MonGrant> {
         // Every name that begins so, as in stock: `rbd-read-only` is written here by mistake, too.
         rbd if rbd.starts_with("rbd") => {
             g.extend(read(&["mon", "osd", "pg"]));
-            // A dead lock owner is shut out by its exact address and nonce.
+            // A dead lock owner is blocklisted by its exact address and nonce.
             for (command, op) in [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")] {
                 g.push(c(command, &[(op, Equal("add".into())), ("addr", Regex("[^/]+/[0-9]+".into()))]));
             }

@@ -1,4 +1,4 @@
-//! The words that all four grammars share: letters, strings and networks, how they are read from a text, and
+//! The tokens that all four grammars share: letters, strings and networks, how they are read from a text, and
 //! how they are written.
 
 use core::net::IpAddr;

@@ -62,7 +62,7 @@ pub(crate) fn fs_arg(mds: &mds::Pending<'_>, a: &CommandRequest) -> Result<i32, 
     f.map(|f| f.fscid).ok_or_else(|| (Errno::ENOENT, format!("Filesystem not found: '{name}'")))
 }
 
-/// The map as the asker may see it.
+/// The map as the requester may see it.
 pub(crate) fn visible_map(v: &View, a: &CommandRequest) -> FsMap {
     only(v.mds.map.clone(), a)
 }
@@ -215,7 +215,7 @@ fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &Command
         return done(text);
     }
 
-    // Without waiting for the next look at the map.
+    // Without waiting for the next check of the map.
     if let Some(gid) = available_standby(d.mds.peek(), fscid) {
         let who = d.mds.peek().info(gid).map(human).unwrap_or_default();
         v.clog(LogPrio::INFO, format!("{who} assigned to filesystem {name} as rank 0"));

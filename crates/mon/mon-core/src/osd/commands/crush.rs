@@ -706,7 +706,7 @@ fn set_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
         }
 
         edit(osd, |c| {
-            // A booting OSD names its class before it has a place.
+            // A booting OSD names its class before it has a CRUSH location.
             c.name_map.entry(o).or_insert_with(|| format!("osd.{o}"));
             c.set_device_class(o, &class).map(drop)
         })?;

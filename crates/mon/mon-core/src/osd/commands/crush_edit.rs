@@ -139,7 +139,7 @@ fn rule_erasure(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Ans
     done(format!("created rule {name} at {id}"))
 }
 
-/// Stages the rule that places the shards of a profile; its id.
+/// Prepares the rule that places the shards of a profile; its id.
 pub(super) fn prepare_erasure_rule(
     osd: &mut osd::Pending<'_>,
     name: &str,

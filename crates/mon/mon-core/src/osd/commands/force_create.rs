@@ -14,7 +14,7 @@ const ARE_YOU_SURE: &str = "This command will recreate a lost (as in data lost) 
     of the PG are in fact lost and you are willing to accept that the data is permanently destroyed.  Pass \
     --yes-i-really-mean-it to proceed.";
 
-/// Orders the PG as a new pool would. A primary that has a copy keeps it.
+/// Requests the PG's creation as a new pool would. A primary that has a copy keeps it.
 fn force_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let text = need(a, "pgid")?;
     let Ok(pg) = text.parse::<PgId>() else { return fail(Errno::EINVAL, format!("invalid pgid '{text}'")) };

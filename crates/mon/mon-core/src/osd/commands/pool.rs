@@ -53,7 +53,7 @@ fn default_flags(v: &View) -> u64 {
     if v.can_resize() { flags } else { flags & !flag::BULK }
 }
 
-/// Stages a pool; its id.
+/// Prepares a pool; its id.
 pub(crate) fn prepare_new_pool(
     v: &View,
     osd: &mut osd::Pending<'_>,
@@ -233,7 +233,7 @@ pub(crate) fn deletable(v: &View, osd: &osd::Pending<'_>, id: PoolId) -> Result<
     Ok(())
 }
 
-/// Stages a pool's removal.
+/// Prepares a pool's removal.
 pub(crate) fn prepare_remove_pool(osd: &mut osd::Pending<'_>, id: PoolId) {
     let m = osd.next();
     Arc::make_mut(&mut m.pools).remove(&id);
@@ -330,7 +330,7 @@ fn mksnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     done(format!("created pool {pool} snap {snap}"))
 }
 
-/// Stages a pool snapshot.
+/// Prepares a pool snapshot.
 pub(crate) fn prepare_mksnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, name: &str) {
     let now = v.now;
     let epoch = v.osd.map.epoch.next();
@@ -342,7 +342,7 @@ pub(crate) fn prepare_mksnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, n
     }
 }
 
-/// Stages the removal of a pool snapshot.
+/// Prepares the removal of a pool snapshot.
 pub(crate) fn prepare_rmsnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, snap: SnapId) {
     let epoch = v.osd.map.epoch.next();
     if let Some(p) = osd.pool_mut(id) {
