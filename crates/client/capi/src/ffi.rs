@@ -1,4 +1,4 @@
-//! The border to C: arguments as types that check themselves, results as numbers, and no panic beyond it.
+//! The FFI boundary: arguments as types that check themselves, results as numbers, and no panic beyond it.
 //!
 //! Whoever calls a C function promises that its pointers are null or lead to what their types name: until it
 //! returns, or for the buffers of an asynchronous call until that is complete. Only such a call makes the
@@ -236,7 +236,7 @@ impl Input {
     }
 }
 
-/// The pieces in which bytes are best copied to a place: mostly one.
+/// The pieces in which bytes are best copied to a destination: mostly one.
 ///
 /// glibc copies from 2 KiB up to the size of the L2 cache by `rep movsb`. On AMD's Zen 3 that takes ten times
 /// as long when the target lies a few bytes further into its page than the source. This is common: frames'
@@ -247,7 +247,7 @@ fn pieces_to_copy(bytes: &[u8], to: *const u8) -> std::slice::Chunks<'_, u8> {
     bytes.chunks(if is_slow { 2048 } else { usize::MAX })
 }
 
-/// Room for one result. Null when the caller does not want it.
+/// An out-parameter for one result. Null when the caller does not want it.
 #[repr(transparent)]
 pub struct Out<T>(*mut T);
 
@@ -258,7 +258,7 @@ impl<T> Clone for Out<T> {
 }
 
 impl<T> Copy for Out<T> {}
-// SAFETY: the caller leaves the room to us until the call is complete, whichever thread fills it.
+// SAFETY: the caller leaves the memory to us until the call is complete, whichever thread fills it.
 unsafe impl<T: Send> Send for Out<T> {}
 
 impl<T> Out<T> {
@@ -273,7 +273,8 @@ impl<T> Out<T> {
     /// Gives the result.
     pub fn set(self, value: T) {
         if !self.0.is_null() {
-            // SAFETY: the caller gave null or room for one. (What is there is no value yet.)
+            // SAFETY: the caller gave null or a valid pointer to space for one. (What is there is no value
+            // yet.)
             unsafe { self.0.write(value) }
         }
     }
@@ -293,7 +294,7 @@ impl<T> Out<T> {
         self.needed().map(|out| unsafe { out.0.replace(value) })
     }
 
-    /// The room for the value at a place of an array.
+    /// The out-parameter for the value at an index of an array.
     pub fn at(self, index: usize) -> Out<T> {
         // (An address beyond the array is never used.)
         Out(if self.0.is_null() { self.0 } else { self.0.wrapping_add(index) })
@@ -309,7 +310,7 @@ impl<T> Out<Owned<T>> {
     }
 }
 
-/// Room for bytes; its size is another argument.
+/// An output buffer for bytes; its size is another argument.
 pub type OutBuffer = Out<u8>;
 
 impl OutBuffer {
@@ -323,7 +324,7 @@ impl OutBuffer {
             let buffer = self.needed()?;
             let mut at = 0;
             for piece in pieces_to_copy(bytes, buffer.0) {
-                // SAFETY: the caller gave so much room, and we own the bytes.
+                // SAFETY: the caller gave a buffer this large, and we own the bytes.
                 unsafe { std::ptr::copy_nonoverlapping(piece.as_ptr(), buffer.0.add(at), piece.len()) }
                 at += piece.len();
             }
@@ -336,7 +337,7 @@ impl OutBuffer {
     pub fn zero(self, size: usize) -> Result<(), Errno> {
         if size > 0 {
             let buffer = self.needed()?;
-            // SAFETY: the caller gave so much room.
+            // SAFETY: the caller gave a buffer this large.
             unsafe { std::ptr::write_bytes(buffer.0, 0, size) }
         }
         Ok(())
@@ -347,7 +348,7 @@ impl OutBuffer {
         List(self.0)
     }
 
-    /// A text with its zero, into room whose size the caller gave in `size`. That is then what the text
+    /// A text with its zero, into a buffer whose size the caller gave in `size`. That is then what the text
     /// needs.
     pub fn give_text(self, size: Out<usize>, text: &[u8]) -> Result<(), Errno> {
         let capacity = size.get()?;
@@ -384,10 +385,10 @@ impl Given {
             return Given::NONE;
         }
 
-        // SAFETY: `malloc` gives room of this size or null.
+        // SAFETY: `malloc` gives memory of this size or null.
         let memory = unsafe { malloc(bytes.len()) };
         if !memory.is_null() {
-            // SAFETY: the room is new.
+            // SAFETY: the allocation is new.
             unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), memory.cast(), bytes.len()) }
         }
 
@@ -404,10 +405,10 @@ impl Given {
         self.0.is_null()
     }
 
-    /// Room for an array, not filled yet.
+    /// Memory for an array, not filled yet.
     pub fn array<T>(count: usize) -> Out<T> {
         let size = count.saturating_mul(size_of::<T>());
-        // SAFETY: `malloc` gives room of this size or null.
+        // SAFETY: `malloc` gives memory of this size or null.
         Out(if size == 0 { std::ptr::null_mut() } else { unsafe { malloc(size) }.cast() })
     }
 
@@ -437,7 +438,7 @@ pub fn give(buffer: Out<Given>, len: Out<usize>, bytes: &[u8]) {
     len.set(bytes.len());
 }
 
-/// Gives several lists of texts, each into its room, with the sizes that they need. ERANGE when one of them
+/// Gives several lists of texts, each into its buffer, with the sizes that they need. ERANGE when one of them
 /// does not fit; then none is given.
 pub fn give_all<const N: usize>(
     buffers: [(OutBuffer, Out<usize>); N],
@@ -559,7 +560,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn panics_and_errors_are_numbers_beyond_the_border() {
+    fn panics_and_errors_are_numbers_beyond_the_ffi_boundary() {
         let fails = |e| answer::<c_int>(|| Err(e));
         assert_eq!(fails(Errno::ENOENT), -2);
         assert_eq!(answer::<c_int>(|| panic!("as a test")), -5);
@@ -592,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_is_filled_exactly_at_each_distance_from_the_source() {
+    fn a_buffer_is_filled_exactly_at_each_distance_from_the_source() {
         let bytes: Vec<u8> = (0..5000).map(|i| (i % 251 + 1) as u8).collect();
         for at in 0..4096 {
             let mut memory = vec![0; 9100];

@@ -19,7 +19,7 @@ pub enum Version {
     Two,
 }
 
-/// A place for the disk's key.
+/// A key slot, which holds the disk's key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slot {
     /// The way from the passphrase to the key of its area.

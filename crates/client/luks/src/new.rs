@@ -42,7 +42,7 @@ fn uuid(random: &mut dyn FnMut(&mut [u8])) -> String {
 }
 
 impl New {
-    /// Room for one slot.
+    /// Space for one slot.
     pub(crate) fn area(&self) -> u64 {
         ((STRIPES * self.key_size) as u64).next_multiple_of(AREA_ALIGN)
     }

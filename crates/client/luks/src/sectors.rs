@@ -1,6 +1,6 @@
-//! [`Sectors`]: AES-XTS over a disk's sectors, each by its place (`aes-xts-plain64`).
+//! [`Sectors`]: AES-XTS over a disk's sectors, each by its position (`aes-xts-plain64`).
 //!
-//! The place counts pieces of 512 bytes, whatever the size of a sector is.
+//! The position counts pieces of 512 bytes, whatever the size of a sector is.
 //!
 //! A sector of zeros stays as it is when it is read: it was never written. No sector that was written looks
 //! so (the chance is 2 to the power of -4096).
@@ -10,7 +10,7 @@ use aes::cipher::inout::InOutBuf;
 use aes::cipher::{BlockDecrypt, BlockEncrypt, BlockSizeUser, KeyInit, consts::U16};
 use aes::{Aes128, Aes256};
 
-/// What places are counted in.
+/// The unit of a sector's position, which is its IV.
 const IV_UNIT_BYTES: u64 = 512;
 
 /// Two ciphers: one for the bytes, one for what makes equal blocks differ.

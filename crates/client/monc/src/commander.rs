@@ -59,7 +59,6 @@ pub struct Answer {
 pub struct Login {
     /// Monitors.
     pub mons: Vec<AddrVec>,
-    /// The user.
     pub name: AuthName,
     /// Its key; `None` for a cluster without authentication.
     pub key: Option<CryptoKey>,
@@ -167,7 +166,7 @@ impl State {
 
     fn answer(&self, tid: u64, answer: Answer) {
         if let Some(w) = self.waiting.borrow_mut().remove(&tid) {
-            // The asker may have given up; then nobody wants the answer.
+            // The caller may have given up; then nobody wants the answer.
             let _ = w.to.send(answer);
         }
     }
@@ -260,7 +259,7 @@ impl Dispatcher for State {
             return;
         }
 
-        // The askers hear it by the loss of their sender.
+        // The callers learn of it by the loss of their sender.
         self.waiting.borrow_mut().retain(|_, w| w.via.as_ref() != Some(conn));
     }
 
@@ -269,7 +268,7 @@ impl Dispatcher for State {
     }
 }
 
-/// See the module's documentation. Must live inside a `LocalSet`.
+/// A tool's connection for sending commands. Must live inside a `LocalSet`.
 pub struct Commander {
     state: Rc<State>,
     messenger: Messenger,

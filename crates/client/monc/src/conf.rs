@@ -24,7 +24,6 @@ pub enum ConfError {
     /// The file of the option `monmap` cannot be read.
     #[error("monmap {path}: {why}")]
     BadMonMap {
-        /// The file.
         path: PathBuf,
         /// What is wrong with it.
         why: String,
@@ -35,7 +34,6 @@ pub enum ConfError {
     /// A keyring cannot be read.
     #[error("keyring {path}: {why}")]
     BadKeyring {
-        /// The file.
         path: PathBuf,
         /// What is wrong with it.
         why: String,
@@ -43,7 +41,6 @@ pub enum ConfError {
     /// The keyring has no key for the entity.
     #[error("keyring {path} has no key for {name}")]
     NoKey {
-        /// The file.
         path: PathBuf,
         /// The entity.
         name: String,

@@ -41,7 +41,7 @@ impl Maps {
         self.wants.insert(what.to_owned(), SubItem { start: 0, flags });
     }
 
-    /// What the monitor is to be told; `None` when nothing is wanted.
+    /// The subscription to send to the monitor; `None` when nothing is wanted.
     pub fn subscription(&self) -> Option<MMonSubscribe> {
         if self.wants.is_empty() {
             return None;

@@ -20,7 +20,7 @@ const DIRECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A monitor that is named and refuses so often is not there (`mon_client_directed_command_retry`).
 const DIRECT_ATTEMPTS: u32 = 3;
 
-/// See the module's documentation. Must live inside a `LocalSet`.
+/// Sends commands to named daemons, as `ceph tell` does. Must live inside a `LocalSet`.
 pub struct TellClient {
     /// With the monitors.
     pub monitors: Commander,

@@ -15,7 +15,7 @@ use std::time::Duration;
 use types::osdmap::OsdMap;
 use types::{Epoch, Errno, Utime};
 
-/// See the module's documentation.
+/// Access to a cluster, the same in programs and in the simulation.
 pub trait Rados: Clone {
     /// Sends a request on an object for as long as it takes.
     fn ask(&self, request: Ask) -> impl Future<Output = Answer>;
@@ -49,7 +49,7 @@ pub trait Rados: Clone {
     /// A random number.
     fn random(&self) -> u64;
 
-    /// The time.
+    /// The current time, by this client's clock.
     fn now(&self) -> Utime;
 
     /// Lets time pass.
@@ -75,7 +75,7 @@ pub trait Host: Rados + 'static {
 
     /// Tells somebody when the configuration changes, for as long as it lives.
     fn follow_options(&self, _who: Weak<dyn Follower>) {}
-    /// Something for the client's log. It is only put into words when somebody wants it.
+    /// Something for the client's log. It is only formatted when somebody wants it.
     fn note(&self, _note: Note, _what: impl FnOnce() -> String) {}
 }
 
@@ -96,7 +96,7 @@ pub enum Note {
     Detail,
 }
 
-/// News of a watched object.
+/// An event on a watched object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchEvent {
     /// Somebody notified it, and waits for a reply (`Pool::notify_ack`).
@@ -105,7 +105,7 @@ pub enum WatchEvent {
         notify: u64,
         /// Global id of who notifies.
         by: u64,
-        /// What it says.
+        /// The notify's payload.
         payload: Bytes,
     },
     /// The watch broke, and notifies may have been missed. Nothing more comes.

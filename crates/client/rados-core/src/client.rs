@@ -1,8 +1,8 @@
 //! [`Client`]: the machine.
 //!
 //! Invariants:
-//! - Requests of one client on one object arrive in the order in which they were asked, also when they are
-//!   sent again.
+//! - Requests of one client on one object arrive in the order in which they were submitted, also when they
+//!   are sent again.
 //! - A request keeps its number over all attempts, so an OSD that carried it out answers it from memory. Only
 //!   a request that was refused without effect gets another number.
 //! - An answer counts only when it comes from where the request was sent last, and to that attempt.
@@ -56,7 +56,7 @@ impl MonRequest {
     }
 }
 
-/// See the module's documentation.
+/// The state machine of a RADOS client: it takes events and returns effects.
 pub struct Client {
     pub(crate) now: Utime,
     rng: Rng,
@@ -168,7 +168,7 @@ impl Client {
         std::mem::take(&mut self.out)
     }
 
-    /// Takes back a list of [`Client::handle`] whose effects are done. The next event uses its room.
+    /// Takes back a list of [`Client::handle`] whose effects are done. The next event reuses its allocation.
     pub fn recycle(&mut self, mut effects: Vec<Effect>) {
         effects.clear();
         self.out = effects;
@@ -196,7 +196,7 @@ impl Client {
         self.mon_requests.insert(tid, request);
     }
 
-    /// Every new map is wanted. The monitor is told again when one seems to be missing.
+    /// Every new map is subscribed to. The subscription is sent again when one seems to be missing.
     fn subscribe(&mut self) {
         if !self.mon_open || !self.wants_map || self.now.since(self.subscribed) < SUBSCRIBE_AGAIN {
             return;
@@ -311,7 +311,7 @@ impl Client {
         Ok(())
     }
 
-    /// A request to the wrong OSD is dropped without a word, so with such a map all of them fail.
+    /// A request to the wrong OSD is dropped silently, so with such a map all of them fail.
     fn refuse(&mut self, refusal: Option<String>) {
         if self.refusal == refusal {
             return;

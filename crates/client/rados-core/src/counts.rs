@@ -21,7 +21,7 @@ pub struct Counts {
     pub sent_bytes: u64,
     /// Those of them that were sent again.
     pub resent: u64,
-    /// Answers.
+    /// Requests that were answered.
     pub answered: u64,
     /// Beginnings of watches and notifies.
     pub watched: u64,

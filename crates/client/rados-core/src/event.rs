@@ -19,7 +19,7 @@ pub struct SessionId(pub u64);
 pub struct Object {
     /// Pool, namespace, and the key that places it when that is not its name.
     pub locator: ObjectLocator,
-    /// Its name.
+    /// The object's name within its namespace.
     pub name: Bytes,
 }
 
@@ -39,7 +39,7 @@ impl Object {
 /// Operations on one object. They succeed or fail as one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ask {
-    /// The object.
+    /// The object that the operations apply to.
     pub object: Object,
     /// The operations, in order.
     pub ops: Vec<OsdOp>,
@@ -100,7 +100,7 @@ pub enum Event {
     AwaitMap(AskId, Option<Epoch>),
     /// Begins to watch an object; [`Effect::Answered`] follows. The number names the watch from then on.
     Watch(AskId, Object, Duration),
-    /// Ends a watch. (The OSD hears of it by an operation, which is the asker's to send.)
+    /// Ends a watch. (The OSD hears of it by an operation, which is the caller's to send.)
     Unwatch(AskId),
     /// Tells everyone who watches an object, and gathers what they reply; [`Effect::Answered`] follows, with
     /// the replies as the output of one operation.
@@ -128,13 +128,13 @@ pub enum Effect {
     MonAnswered(AskId, Message),
     /// Somebody notified a watched object. The watcher replies by the operation `notify-ack`.
     Notified {
-        /// The watch.
+        /// The id of the watch that was notified.
         watch: AskId,
         /// The notify's number, for the reply.
         notify: u64,
         /// Global id of who notifies.
         by: u64,
-        /// What it says.
+        /// The notify's payload.
         payload: Bytes,
     },
     /// A watch broke: notifies may have been missed. The errno says why.

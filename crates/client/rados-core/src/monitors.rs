@@ -22,7 +22,7 @@ pub struct CommandAnswer {
     pub code: i32,
     /// Text for the user.
     pub text: String,
-    /// Output.
+    /// The data that the command returned.
     pub output: Bytes,
 }
 
@@ -98,7 +98,7 @@ async fn send_pool_op(rados: &impl Rados, m: MPoolOp) -> Result<Bytes, Errno> {
     Ok(reply.response_data.unwrap_or_default())
 }
 
-/// Room in the cluster, or in one pool.
+/// Space in the cluster, or in one pool.
 pub async fn statfs(rados: &impl Rados, pool: Option<PoolId>) -> Result<MStatfsReply, Errno> {
     let m = MStatfs { paxos: PaxosHeader::default(), fsid: rados.map().fsid, data_pool: pool };
     call(rados, &m).await

@@ -27,7 +27,8 @@ pub enum Cmp {
     Le = 6,
 }
 
-/// See the module's documentation. Made step by step: `Op::write().create(true).set_xattr("a", b"1")`.
+/// Operations on one object, which succeed or fail together. Made step by step:
+/// `Op::write().create(true).set_xattr("a", b"1")`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Op {
     /// The operations, in order.
@@ -135,7 +136,7 @@ impl Op {
         self.with(OsdOp::new(OpCode::CREATE).with_flags(flags))
     }
 
-    /// Bytes into their place.
+    /// Writes bytes at an offset.
     pub fn write_at(self, offset: u64, bytes: Bytes) -> Op {
         self.with(OsdOp::write(offset, bytes))
     }
@@ -341,7 +342,7 @@ impl Answer {
         if self.result < 0 { Err(Errno::new(-self.result)) } else { Ok(self) }
     }
 
-    /// The output of the operation at a place; empty when there is none.
+    /// The output of the operation at an index; empty when there is none.
     pub fn output(&self, at: usize) -> Bytes {
         self.ops.get(at).map(|o| o.op.data.clone()).unwrap_or_default()
     }
@@ -411,7 +412,7 @@ pub struct Watcher {
     pub cookie: u64,
     /// Silent for so many seconds, it is forgotten.
     pub timeout_secs: u32,
-    /// Its address.
+    /// The address of the watching client.
     pub addr: EntityAddr,
 }
 
@@ -434,7 +435,7 @@ pub fn watchers(output: &Bytes) -> Result<Vec<Watcher>, Errno> {
 pub struct ObjectClone {
     /// The newest of them, or [`SnapId::HEAD`].
     pub id: SnapId,
-    /// All of them.
+    /// The snapshots that this clone belongs to.
     pub snaps: Vec<SnapId>,
     /// Bytes that the next newer state shares with it: offset, length.
     pub overlap: IntervalSet,
@@ -470,9 +471,9 @@ pub fn scrubbed(output: &Bytes) -> Result<(u32, Vec<Bytes>), Errno> {
 /// An object in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Listed {
-    /// Its namespace.
+    /// The namespace that the object is in.
     pub nspace: Bytes,
-    /// Its name.
+    /// The object's name within its namespace.
     pub name: Bytes,
     /// The key that places it, when that is not its name.
     pub key: Bytes,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use types::osdmap::{OsdMap, OsdMapIncremental, UpActing};
 use types::{Epoch, PgId, PgPool, PoolId, ShardId, SpgId};
 
-/// The place of an object in one map.
+/// Where an object is placed in one map.
 #[derive(Clone, Debug)]
 pub(crate) struct Placement {
     pub pg: PgId,
@@ -64,7 +64,7 @@ pub(crate) enum Step {
     Gap,
 }
 
-/// See the module's documentation.
+/// Maps objects to PGs and OSDs, by the client's OSDMap.
 #[derive(Default)]
 pub(crate) struct Placements {
     pub map: Arc<OsdMap>,

@@ -22,7 +22,7 @@ const PAIRS_MAX: u64 = 1024;
 pub struct Pool<R> {
     /// The way to the cluster.
     pub rados: R,
-    /// The pool.
+    /// The pool's id in the OSDMap.
     pub id: PoolId,
     /// Namespace of the objects; empty for the default one.
     pub nspace: Bytes,
@@ -38,7 +38,7 @@ pub struct Pool<R> {
     pub timeout: Option<Duration>,
 }
 
-/// A place in a listing of objects.
+/// A position in a listing of objects.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor(pub HObject);
 
@@ -65,7 +65,7 @@ pub type Replier = (u64, u64);
 /// What came back from a notify.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replies {
-    /// Replies.
+    /// The payload of each watcher that replied.
     pub replies: BTreeMap<Replier, Bytes>,
     /// Watchers that did not reply in time.
     pub missing: Vec<Replier>,
@@ -111,7 +111,7 @@ impl<R: Rados> Pool<R> {
         Pool { nspace: nspace.into(), ..self.clone() }
     }
 
-    /// The same by another way to the cluster.
+    /// The same pool through another client handle.
     pub fn over<S>(&self, rados: S) -> Pool<S> {
         let Pool { id, snap, flags, timeout, .. } = *self;
         let nspace = self.nspace.clone();
@@ -174,7 +174,7 @@ impl<R: Rados> Pool<R> {
         self.output(name, Op::read().read_at(offset, length)).await
     }
 
-    /// Writes bytes into their place. The object is made when it is not there.
+    /// Writes bytes at an offset. The object is made when it is not there.
     pub async fn write(&self, name: impl Into<Bytes>, offset: u64, bytes: Bytes) -> Result<(), Errno> {
         self.change(name, Op::write().write_at(offset, bytes)).await
     }
@@ -357,7 +357,7 @@ impl<R: Rados> Pool<R> {
 
     // ---- snapshots ----------------------------------------------------------------------------------------
 
-    /// A new snapshot id that the asker manages itself, by [`Pool::snapc`].
+    /// A new snapshot id that the caller manages itself, by [`Pool::snapc`].
     pub async fn create_snap_id(&self) -> Result<SnapId, Errno> {
         let data = self.pool_op(pool_op::CREATE_UNMANAGED_SNAP, "", SnapId(0)).await?;
         denc::from_bytes(&data).map(SnapId).map_err(|_| Errno::EIO)

@@ -14,7 +14,7 @@ pub struct Target {
     pub pg: PgId,
     /// Nobody now: the cluster has none to ask, or wants nothing.
     pub osd: Option<OsdId>,
-    /// As the asker named it.
+    /// As the caller named it.
     pub object: Object,
     /// As it is asked for.
     pub requested: Object,
@@ -31,7 +31,7 @@ pub struct Target {
 pub struct Pending {
     /// Its number on the wire.
     pub tid: u64,
-    /// The object.
+    /// The object that the request is for.
     pub target: Target,
     /// When it was sent last.
     pub sent: Option<Utime>,
@@ -43,7 +43,7 @@ pub struct Pending {
     pub snapc: SnapContext,
     /// The time that it leaves on the object.
     pub mtime: Utime,
-    /// Its operations.
+    /// The operations that the request carries.
     pub ops: Vec<OsdOp>,
 }
 

@@ -10,7 +10,7 @@ use types::{Epoch, OsdId, SpgId, Utime, pool};
 /// Who gets the answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// The asker.
+    /// The caller that submitted the request.
     Caller(AskId),
     /// A watch, which begins or is taken up again.
     Watch(AskId),
@@ -32,14 +32,14 @@ pub(crate) struct Sent {
     pub is_outdated: bool,
 }
 
-/// See the module's documentation.
+/// A request that has no answer yet.
 pub(crate) struct Request {
     pub origin: Origin,
-    /// As the asker named it. (A cache tier or a redirection may lead elsewhere.)
+    /// As the caller named it. (A cache tier or a redirection may lead elsewhere.)
     pub object: Object,
     /// As it is sent. PG, epoch and attempt are set each time.
     pub msg: MOsdOp,
-    /// Nowhere: it waits for a map, for room, or for a session.
+    /// `None` while it waits for a map, for free space, or for a session.
     pub sent: Option<Sent>,
     /// A map that came since it was sent holds it back.
     pub was_held: bool,

@@ -15,7 +15,7 @@ struct Session {
     backoffs: Vec<MOsdBackoff>,
 }
 
-/// See the module's documentation.
+/// The client's sessions with OSDs, and their backoffs.
 #[derive(Default)]
 pub(crate) struct Sessions {
     of: BTreeMap<OsdId, Session>,

@@ -41,7 +41,7 @@ struct Notify {
     known: Option<Sent>,
 }
 
-/// See the module's documentation.
+/// The watches and notifies that must follow their objects' PGs.
 #[derive(Default)]
 pub(crate) struct Watches {
     watches: BTreeMap<AskId, Watch>,
@@ -81,7 +81,7 @@ impl Client {
         o.set_watch(args);
         let is_ping = op == watch_op::PING;
 
-        // A watch takes no room. Without one nobody could open an image of a full pool, to delete it.
+        // A watch takes no space. Without one nobody could open an image of a full pool, to delete it.
         let flags = if is_ping { OsdFlags::READ } else { OsdFlags::WRITE | OsdFlags::FULL_TRY };
         let mut request = Ask::new(w.object.clone(), flags, vec![o]);
         request.timeout = self.op_timeout.filter(|_| op == watch_op::WATCH);
@@ -202,7 +202,7 @@ impl Client {
         self.submit(Origin::Notify(id), request);
     }
 
-    /// The OSD has told the watchers, or has refused. Their replies come later.
+    /// The OSD has notified the watchers, or has refused. Their replies come later.
     pub(crate) fn notify_began(&mut self, id: AskId, sent: Option<Sent>, answer: Answer) {
         let Some(n) = self.watches.notifies.get_mut(&id) else { return };
         if answer.result < 0 {

@@ -279,7 +279,7 @@ fn an_object_that_leads_on_in_a_circle_is_an_error() {
 }
 
 #[test]
-fn a_watch_is_taken_up_again_and_its_loss_is_told() {
+fn a_watch_is_taken_up_again_and_its_loss_is_reported() {
     let mut t = Test::new(&map(1, &[0, 1]));
     t.event(Event::Watch(AskId(5), Object::new(POOL, "o"), Duration::ZERO));
     t.reply(|_| ());
@@ -317,7 +317,7 @@ fn bytes_that_are_no_message_end_the_session_and_requests_go_again() {
 }
 
 #[test]
-fn a_client_tells_what_it_has_under_way_and_what_it_did() {
+fn a_client_reports_what_it_has_under_way_and_what_it_did() {
     let mut t = Test::new(&map(1, &[0, 1]));
     t.event(Event::Watch(AskId(5), Object::new(POOL, "w"), Duration::ZERO));
     t.reply(|_| ());

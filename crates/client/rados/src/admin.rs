@@ -21,7 +21,7 @@ use types::{AddrVec, Epoch};
 /// A request that waits longer is slow (`objecter_timeout`).
 const SLOW: Duration = Duration::from_secs(10);
 
-/// See the module's documentation.
+/// A running client's options, log and admin socket.
 pub(crate) struct Admin {
     conf: Conf,
     log: Option<Log>,
@@ -152,7 +152,7 @@ impl Admin {
 
     // ---- the log ------------------------------------------------------------------------------------------
 
-    /// Time passes: requests that became slow are told once.
+    /// Time passes: requests that became slow are reported once.
     pub fn report_slow_requests(&self, client: &Client) {
         if !tracing::enabled!(target: "objecter", tracing::Level::WARN) {
             return;

@@ -77,7 +77,8 @@ impl<F: FnOnce(Answer)> Drop for Reply<F> {
     }
 }
 
-/// See the module's documentation. Cloning clones the handle; the connection ends with the last one.
+/// A client on its own thread, for use from any thread. Cloning clones the handle; the connection ends with
+/// the last one.
 #[derive(Clone)]
 pub struct Cluster(Arc<Handle>);
 
@@ -136,7 +137,7 @@ impl Cluster {
             None => Some(Box::new(job)),
         };
 
-        // The asker hears it by the loss of the answer, and may ask again.
+        // The caller learns of it by the loss of the answer, and may retry.
         drop(jobs);
         drop(left);
     }
@@ -270,7 +271,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// The thread's life: logs in, and does jobs until the last handle is gone.
+/// The thread's main function: logs in, and does jobs until the last handle is gone.
 async fn serve(
     conf: Conf,
     log: Option<Log>,

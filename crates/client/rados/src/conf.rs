@@ -23,9 +23,9 @@ pub enum ConfError {
     /// A file cannot be read or understood.
     #[error("{path}: {why}")]
     File {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// The reason.
+        /// What is wrong with it.
         why: String,
     },
     /// An option cannot be set.
@@ -36,11 +36,11 @@ pub enum ConfError {
     Key(#[from] monc::conf::ConfError),
 }
 
-/// See the module's documentation. Clones are the same configuration: a client that is connected goes by it,
+/// A client's name and options. Clones are the same configuration: a client that is connected goes by it,
 /// and adds what the monitors say.
 #[derive(Clone, Debug)]
 pub struct Conf {
-    /// The user.
+    /// The cephx user that the client logs in as.
     pub name: AuthName,
     pub(crate) config: SharedConfig,
 }

@@ -134,7 +134,7 @@ pub(crate) struct Shell {
     facts: Arc<Facts>,
     /// A monitor answered, or refused us.
     settled: Notify,
-    /// Where the news of file systems go, if the client uses any.
+    /// Where the events of file systems go, if the client uses any.
     fs_events: Option<mpsc::UnboundedSender<FsEvent>>,
 }
 
@@ -382,7 +382,7 @@ impl Drop for Owned {
     }
 }
 
-/// See the module's documentation. Cloning clones the handle. Lives inside a tokio `LocalSet`.
+/// A client on the thread that created it. Cloning clones the handle. Lives inside a tokio `LocalSet`.
 #[derive(Clone)]
 pub struct Local(Rc<Owned>);
 
@@ -402,7 +402,7 @@ impl Local {
     }
 
     /// Logs in for file systems too. Their daemons and the OSDs then know the client by one name and one
-    /// address, so that one entry in the blocklist shuts it out of both.
+    /// address, so that one entry in the blocklist fences it from both.
     pub async fn connect_for_files(
         conf: &Conf,
     ) -> Result<(Local, mpsc::UnboundedReceiver<FsEvent>), ConnectError> {
@@ -535,7 +535,7 @@ impl Local {
         }
     }
 
-    /// Does something once all answers that are there now have been told, from whichever OSD.
+    /// Does something once all answers that are there now have been delivered, from whichever OSD.
     pub fn after_turn(&self, f: impl FnOnce() + 'static) {
         self.0.shell.after.borrow_mut().push(Box::new(f));
         self.0.shell.turn_end.notify_one();
@@ -593,7 +593,7 @@ impl Local {
     async fn answer(&self, event: impl FnOnce(AskId) -> Event) -> Answer {
         let (to, from) = oneshot::channel();
         let waiting = Waiting { local: self, id: self.ask_id() };
-        // (The asker may have gone.)
+        // (The caller may have gone.)
         self.answered_event(waiting.id, event(waiting.id), move |answer| drop(to.send(answer)));
         from.await.unwrap_or_else(|_| ended())
     }

@@ -19,7 +19,8 @@ impl Drop for ResidentId {
     }
 }
 
-/// See the module's documentation. Cloning clones the handle; the value ends with the last one.
+/// A handle for any thread to a value on the client's thread. Cloning clones the handle; the value ends with
+/// the last one.
 pub struct Resident<T> {
     id: Arc<ResidentId>,
     kind: PhantomData<fn() -> T>,

@@ -12,7 +12,7 @@ use types::{ObjectLocator, SnapContext, Utime};
 /// The group of the counters.
 const GROUP: &str = "objecter";
 
-/// A message for the log: requests on objects and their results in words, of others the kind.
+/// A message for the log: requests on objects and their results in full, of others the type.
 pub fn message(msg: &Message) -> String {
     let tid = msg.header.tid;
     match msg.header.kind {

@@ -1,11 +1,11 @@
-//! [`ImageBuilder`]: a new image that is written once, and then sealed by a protected snapshot.
+//! [`ImageBuilder`]: a new image that is written once, and then finished with a protected snapshot.
 //!
 //! An open image takes two locks, changes its object map before each new object, and tells others of each
-//! step. For a small file those are some twenty durable writes in a row. A draft needs five, because nobody
-//! else may change it before it is sealed. Its maker has to see to that.
+//! step. For a small file those are some twenty durable writes in a row. The builder needs five, because
+//! nobody else may change the image before it is finished. The caller has to see to that.
 //!
-//! Invariant: size and object map cover all objects that were written. So a draft that breaks off anywhere is
-//! removed like any other image.
+//! Invariant: size and object map cover all objects that were written. So an image whose build breaks off
+//! anywhere is removed like any other image.
 
 use crate::directory::{self, Create};
 use crate::header::Rbd;
@@ -21,10 +21,10 @@ use types::rbd::object_state::{CLEAN, EXISTS, NONE};
 use types::rbd::{SnapNamespace, protection};
 use types::{Errno, PoolId, SnapId};
 
-/// Objects that a draft begins with at most. Its removal visits them all, also if no byte ever came.
+/// Objects that a new image begins with at most. Its removal visits them all, also if no byte ever came.
 const OBJECTS_FIRST: u64 = 16;
 
-/// See the module's documentation.
+/// Writes a new image once, and finishes it with a protected snapshot.
 pub struct ImageBuilder<R: Host> {
     pool: Pool<R>,
     /// The pool of its data and of its snapshots' ids.
@@ -36,7 +36,7 @@ pub struct ImageBuilder<R: Host> {
     growing: Gate,
     /// The end of the last bytes that were written.
     end: Cell<u64>,
-    /// The true object map. The stored one shows all objects until the seal.
+    /// The true object map. The stored one shows all objects until the image is finished.
     written: RefCell<BitVector>,
     snap: Slot<Result<SnapId, Errno>>,
 }
@@ -60,7 +60,7 @@ impl<R: Host> ImageBuilder<R> {
         let layout = Layout::new(order, 0, 0)?;
         let size = expected.min(OBJECTS_FIRST * layout.object_size());
 
-        // The monitors work on the snapshot's id meanwhile. An id that is never used takes no room.
+        // The monitors work on the snapshot's id meanwhile. An id that is never used takes no space.
         let snap = Slot::default();
         let to = snap.clone();
         let data_pool_handle = data.clone();
@@ -82,7 +82,7 @@ impl<R: Host> ImageBuilder<R> {
         })
     }
 
-    /// The image's id.
+    /// The id that names the image's objects.
     pub fn id(&self) -> &str {
         &self.id
     }

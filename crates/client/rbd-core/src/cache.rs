@@ -29,11 +29,11 @@ const SMALL: usize = 64 << 10;
 impl<R: Host> Image<R> {
     /// True when a write is answered before it is durable.
     pub(crate) fn answers_early(&self) -> bool {
-        // (Encrypted sectors are written with a look at what is there.)
+        // (Encrypted sectors are written by read-modify-write.)
         self.0.cache.is_on() && self.0.volume.borrow().is_none()
     }
 
-    /// Takes the bytes of an extent. `then` is called as soon as there is room for them.
+    /// Takes the bytes of an extent. `then` is called as soon as there is space for them.
     pub(crate) fn hold(&self, x: Extent, bytes: Bytes, inside: Inside<R>, then: impl FnOnce() + 'static) {
         let cache = &self.0.cache;
         if !cache.late.borrow().is_empty() || !cache.has_capacity(&bytes) {
@@ -105,7 +105,7 @@ impl<R: Host> Image<R> {
             ranges.iter().fold(op, |op: Op, (at, bytes)| op.write_at(*at, bytes.clone()))
         };
 
-        // The short way, as in `quick`: nothing is to be done before it.
+        // The fast path, as in `fast_path`: nothing is to be done before it.
         if let Some(may_be_new) = self.may_be_new(object).filter(|_| !self.is_shared(object))
             && self.may_write_now()
             && ranges.len() <= RANGES_MAX

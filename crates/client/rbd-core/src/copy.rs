@@ -36,7 +36,7 @@ impl<R: Host> Image<R> {
     }
 
     /// Makes another image with the state that is read, and the metadata. Zeros in pieces of `piece` bytes
-    /// take no room there (0: all do).
+    /// take no space there (0: all do).
     pub async fn copy_to(
         &self,
         pool: &Pool<R>,

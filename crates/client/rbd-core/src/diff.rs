@@ -14,7 +14,7 @@ use types::{Errno, IntervalSet, SnapId};
 pub struct Changed {
     /// Offset in the image.
     pub offset: u64,
-    /// Bytes.
+    /// The range's length in bytes.
     pub length: u64,
     /// It has bytes now. Otherwise it is zero.
     pub exists: bool,

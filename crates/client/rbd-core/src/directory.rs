@@ -27,7 +27,7 @@ pub use crate::ids::{id_of, name_of};
 const PAGE: u64 = 1024;
 /// Objects of 4 MiB.
 const ORDER: u8 = 22;
-/// `RBD_MAX_IMAGE_ID_LENGTH`: the names of data objects have no room for more.
+/// `RBD_MAX_IMAGE_ID_LENGTH`: the names of data objects have no space for more.
 const ID_MAX: usize = 14;
 /// The text in [`names::INFO`] once the pool has proven that it can hold images.
 const VALIDATED: &[u8] = b"overwrite validated";
@@ -364,7 +364,8 @@ pub(crate) async fn id_to_remove<R: Rados>(pool: &Pool<R>, name: &str) -> Result
         listed => decoded(&listed?)?,
     };
 
-    // Any other image that is listed so may be live under another name, as a restore's draft is in its swap.
+    // Any other image that is listed so may be live under another name, as a restore's staging image is in
+    // its swap.
     let has_lost_header = matches!(pool.stat(names::header(&id)).await, Err(Errno::ENOENT));
     let is_moving = trash_entry(pool, &id).await.is_ok_and(|entry| entry.state == state::MOVING);
     if has_lost_header || is_moving { Ok(id) } else { Err(Errno::ENOENT) }

@@ -23,7 +23,7 @@ pub struct Held<W> {
     pub waiting: Option<Batch<W>>,
 }
 
-/// A write that waits for room.
+/// A write that waits for space in the cache.
 pub struct Late<W> {
     pub x: Extent,
     pub bytes: Bytes,
@@ -31,7 +31,7 @@ pub struct Late<W> {
     pub then: Box<dyn FnOnce()>,
 }
 
-/// See the module's documentation.
+/// The write-back cache: acknowledged bytes that are not durable yet.
 pub struct Cache<W> {
     pub size: Cell<CacheSize>,
     /// The user has flushed once.

@@ -61,7 +61,7 @@ impl<R: Host> Image<R> {
     }
 
     /// Gives the image a new header and its volume. What it held is lost. EOPNOTSUPP for a clone, ENOSPC when
-    /// there is no room behind the header.
+    /// there is no space behind the header.
     pub async fn encrypt(&self, header: Bytes, volume: Volume) -> Result<(), Errno> {
         self.check_encryptable(volume.data_offset)?;
         {
@@ -120,8 +120,8 @@ impl<R: Host> Image<R> {
 
     // ---- writing ------------------------------------------------------------------------------------------
 
-    /// Does something with each range of the data in a part of an object: its place in the data, and where it
-    /// begins and ends in the part.
+    /// Does something with each range of the data in a part of an object: its offset in the data, and where
+    /// it begins and ends in the part.
     fn each_range(&self, volume: &Volume, x: Extent, mut work: impl FnMut(u64, usize, usize)) {
         let layout = self.0.header.borrow().layout;
         for (image, inside, length) in layout.ranges(x.object, x.offset, x.length) {
@@ -130,7 +130,7 @@ impl<R: Host> Image<R> {
     }
 
     /// Writes clear text to a part of an object. With `expected`, only if that is there now; EILSEQ with the
-    /// first place that differs when it is not.
+    /// first offset that differs when it is not.
     pub(crate) async fn write_clear(
         &self,
         volume: &Volume,

@@ -13,13 +13,13 @@ use types::{Errno, PoolId, SnapId};
 pub struct Relative {
     /// Its pool's name.
     pub pool_name: String,
-    /// Its pool.
+    /// The pool that holds the image.
     pub pool: PoolId,
-    /// Its namespace.
+    /// The image's namespace in that pool.
     pub namespace: String,
     /// Its name, or the one that it had.
     pub name: String,
-    /// Its id.
+    /// The id that names the image's objects.
     pub id: String,
     /// It is in the trash.
     pub in_trash: bool,

@@ -1,8 +1,8 @@
-//! The short way of small reads and writes: one request to one object, when nothing is waited for before it.
+//! The fast path of small reads and writes: one request to one object, when nothing is waited for before it.
 //! A write that is answered early goes to the `cache` instead.
 //!
-//! It needs no task, which costs more than all the rest of a small request. `read` and `write` have the long
-//! way, for everything else: the header may be old, the lock elsewhere, the object the parent's.
+//! It needs no task, which costs more than all the rest of a small request. `read` and `write` have the slow
+//! path, for everything else: the header may be old, the lock elsewhere, the object the parent's.
 
 use crate::layout::Extent;
 use crate::read::{self, Piece};

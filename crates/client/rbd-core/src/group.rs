@@ -39,9 +39,9 @@ fn header(id: &str) -> String {
 /// An image in a group (`cls::rbd::GroupImageStatus`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// Its pool.
+    /// The pool that holds the member image.
     pub pool: i64,
-    /// Its id.
+    /// The id of the member image.
     pub id: String,
     /// 0 when the image knows its group, too.
     pub state: u8,
@@ -71,9 +71,9 @@ impl Decode for Member {
 pub struct Part {
     /// The image's pool.
     pub pool: i64,
-    /// The image's id.
+    /// The id of the member image.
     pub id: String,
-    /// Its snapshot.
+    /// That image's snapshot within the group snapshot.
     pub snap: SnapId,
 }
 
@@ -99,9 +99,9 @@ impl Decode for Part {
 /// A group's snapshot (`cls::rbd::GroupSnapshot`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSnap {
-    /// Its id.
+    /// The id under which the group stores this snapshot.
     pub id: String,
-    /// Its name.
+    /// The name that the user gave the snapshot.
     pub name: String,
     /// 1 when all images have it.
     pub state: u8,

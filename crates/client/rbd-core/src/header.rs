@@ -52,13 +52,13 @@ pub struct Snap {
 /// A group that an image is in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupRef {
-    /// Its pool.
+    /// The pool that holds the group.
     pub pool: i64,
-    /// Its id.
+    /// The group's id in that pool.
     pub id: String,
 }
 
-/// See the module's documentation.
+/// An image's description, as read from its header object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
     /// Present size in bytes.
@@ -79,11 +79,11 @@ pub struct Header {
     pub data_pool: Option<PoolId>,
     /// The newest snapshot id that the image has seen.
     pub snap_seq: SnapId,
-    /// Its snapshots.
+    /// The image's snapshots, by id.
     pub snaps: BTreeMap<SnapId, Snap>,
     /// The snapshot that it is a clone of, with the bytes that it still shares.
     pub parent: Option<Parent>,
-    /// Its group.
+    /// The group that the image is a member of, if any.
     pub group: Option<GroupRef>,
     /// Its record of a migration, as source or as target.
     pub migration: Option<Spec>,

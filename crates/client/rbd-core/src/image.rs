@@ -84,7 +84,7 @@ impl<R: Host> Image<R> {
         image.0.migration.is_managed.set(for_migration);
         if !read_only {
             image.watch().await?;
-            // Changes between the reading and the watching told nobody.
+            // Changes between the reading and the watching were not notified to us.
             image.0.stale.set(true);
         }
 
@@ -173,7 +173,8 @@ impl<R: Host> Image<R> {
         if self.is_read_only() { " for reading" } else { "" }
     }
 
-    /// Lets the lock go and ends the watch. All that was asked before is finished first; its error is told.
+    /// Lets the lock go and ends the watch. All that was submitted before is finished first; its error is
+    /// returned.
     pub async fn close(&self) -> Result<(), Errno> {
         if self.0.closed.replace(true) {
             return Ok(());
@@ -201,7 +202,7 @@ impl<R: Host> Image<R> {
         self.0.header.borrow().clone()
     }
 
-    /// The image's id.
+    /// The id that names the image's objects.
     pub fn id(&self) -> &str {
         &self.0.id
     }
@@ -460,7 +461,8 @@ impl<R: Host> Image<R> {
         }
     }
 
-    /// Waits for all writes that were asked before. They are durable then, or the error of one is told.
+    /// Waits for all writes that were submitted before. They are durable then, or the error of one is
+    /// returned.
     pub async fn flush(&self) -> Result<(), Errno> {
         self.0.flights.land().await;
         self.0.cache.flushed()
@@ -483,7 +485,7 @@ impl<R: Host> Image<R> {
                     self.header_updated();
                     return self.renew_cookie().await;
                 }
-                // The image is gone, or this client is shut out.
+                // The image is gone, or this client is blocklisted.
                 Err(Errno::ENOENT | Errno::ESHUTDOWN) => {
                     self.lost();
                     return self.header_updated();

@@ -8,7 +8,8 @@ use types::Errno;
 /// Orders that a new image may have.
 pub(crate) const ORDERS: std::ops::RangeInclusive<u8> = 12..=25;
 
-/// See the module's documentation. Invariant: `unit` divides the object's size, and nothing is 0.
+/// How an image's bytes are striped over its objects. Invariant: `unit` divides the object's size, and
+/// nothing is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     order: u8,
@@ -16,14 +17,14 @@ pub struct Layout {
     count: u64,
 }
 
-/// A piece of one object, and its place in the range that was asked for.
+/// A piece of one object, and its offset in the requested range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {
     /// The object's number.
     pub object: u64,
     /// Offset in the object.
     pub offset: u64,
-    /// Bytes.
+    /// The piece's length in bytes.
     pub length: u64,
     /// Offset in the range.
     pub at: u64,
@@ -146,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_byte_has_one_place_and_the_way_back_leads_to_it() {
+    fn each_byte_has_one_location_and_the_inverse_mapping_leads_to_it() {
         for (unit, count) in [(0, 0), (4096, 1), (4096, 3), (16384, 5), (65536, 4)] {
             let l = Layout::new(16, unit, count).unwrap();
             let from = 50_000;

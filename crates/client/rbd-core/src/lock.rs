@@ -1,8 +1,8 @@
 //! The exclusive lock: one client writes an image, and hands the lock over when another asks.
 //!
 //! The lock lies on the header. Its cookie names the watch of its owner. So others see whether the owner
-//! lives, and ask it by a notify. An owner that is gone is shut out of the cluster (blocklisted) before its
-//! lock is broken: it cannot write any more, wherever it is.
+//! lives, and ask it by a notify. An owner that is gone is blocklisted before its lock is broken: it
+//! cannot write any more, wherever it is.
 
 use crate::header::LOCK;
 use crate::notify::{ClientId, NOTIFY, News, RequestId, Work, read_response, response, tell_all};
@@ -35,11 +35,11 @@ pub fn blocklist_name(addr: &EntityAddr) -> String {
     addr.sock.map_or_else(String::new, |s| format!("{s}/{}", addr.nonce))
 }
 
-/// Shuts a client out of the cluster, by its [`blocklist_name`]. With 0 seconds the cluster sets the time.
+/// Blocklists a client, by its [`blocklist_name`]. With 0 seconds the cluster sets the time.
 pub async fn shut_out(rados: &impl Rados, addr: &str, seconds: u64) -> Result<(), Errno> {
     let expire = if seconds == 0 { String::new() } else { format!(r#","expire":{seconds}.0"#) };
 
-    // (Releases before 16 know the older word only.)
+    // (Releases before 16 know the older command only.)
     for (prefix, op) in [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")] {
         let command = format!(r#"{{"prefix":"{prefix}","{op}":"add","addr":"{addr}"{expire}}}"#);
         match monitors::command(rados, &command, Bytes::new()).await.code {
@@ -77,8 +77,8 @@ impl<R: Host> Image<R> {
         tell_all(&self.0.pool, self.header_name(), News::HeaderUpdated).await;
     }
 
-    /// The same by what the OSD says: the lock may have been taken away. ESHUTDOWN when this client is shut
-    /// out of the cluster.
+    /// The same by what the OSD says: the lock may have been taken away. ESHUTDOWN when this client is
+    /// blocklisted.
     pub async fn check_owner(&self) -> Result<bool, Errno> {
         let op = Op::read().assert_locked(&lock(&self.0.owner.cookie(), TAG), kind::EXCLUSIVE);
         match self.0.pool.operate(self.header_name(), op).await {
@@ -196,13 +196,13 @@ impl<R: Host> Image<R> {
     }
 
     /// Breaks the lock of an owner without a watch. An owner that has closed the image meanwhile has no watch
-    /// either, and must not be shut out.
+    /// either, and must not be blocklisted.
     async fn break_dead(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
         let info = self.0.pool.lock_info(self.header_name(), LOCK).await?;
         if info.lockers.contains_key(id) { self.break_hold(id, facts).await } else { Ok(()) }
     }
 
-    /// Shuts a holder out of the cluster, and takes its lock away.
+    /// Blocklists a holder, and takes its lock away.
     pub async fn break_hold(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
         let addr = blocklist_name(&facts.addr);
         let settings = self.settings();
@@ -281,7 +281,7 @@ impl<R: Host> Image<R> {
 
     // ---- what others say ----------------------------------------------------------------------------------
 
-    /// Hears news, and replies.
+    /// Handles notifies, and replies.
     pub(crate) fn heard(&self, notify: u64, payload: &Bytes) {
         let me = self.client_id();
         let owner = &self.0.owner;
@@ -330,7 +330,7 @@ impl<R: Host> Image<R> {
         self.rados().spawn(async move { image.reply(me.handle, notify, reply).await });
     }
 
-    /// Notes news of a request, if it is ours.
+    /// Notes a notify about a request, if it is ours.
     fn heard_of(&self, id: RequestId, change: impl FnOnce(Request) -> Request) -> Bytes {
         let request = &self.0.owner.request;
         if let Some(ours) = request.get().filter(|r| r.id == id) {
@@ -340,7 +340,7 @@ impl<R: Host> Image<R> {
     }
 
     async fn reply(&self, watch: u64, notify: u64, reply: Bytes) {
-        // (Without it, the asker waits for its timeout. There is nobody else to tell.)
+        // (Without it, the requester waits for its timeout. There is nobody else to tell.)
         let _ = self.0.pool.notify_ack(self.header_name(), notify, AskId(watch), &reply).await;
     }
 

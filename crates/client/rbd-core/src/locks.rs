@@ -29,7 +29,7 @@ impl<R: Host> Image<R> {
         self.0.pool.unlock(self.header_name(), LOCK, cookie).await
     }
 
-    /// Takes the lock away from a holder, and shuts it out of the cluster. ENOENT when it has none.
+    /// Takes the lock away from a holder, and blocklists it. ENOENT when it has none.
     pub async fn break_lock(&self, entity: EntityName, cookie: &str) -> Result<(), Errno> {
         let id = LockerId { entity, cookie: cookie.to_owned().into() };
         let info = self.lockers().await?;

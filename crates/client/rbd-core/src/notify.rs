@@ -17,9 +17,9 @@ pub(crate) const NOTIFY: Duration = Duration::from_secs(5);
 /// A client that has the image open: its global id, and the cookie of its watch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientId {
-    /// Global id.
+    /// The client's global id in the cluster.
     pub gid: u64,
-    /// Cookie.
+    /// The cookie of its watch on the header.
     pub handle: u64,
 }
 
@@ -41,7 +41,7 @@ impl Decode for ClientId {
 /// A request that one client sent and another carries out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId {
-    /// The asker.
+    /// The client that sent the request.
     pub client: ClientId,
     /// Its number there.
     pub request: u64,
@@ -109,7 +109,7 @@ pub enum Work {
     },
 }
 
-/// See the module's documentation.
+/// A message among an image's clients, sent as a notify on its header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
     /// Somebody got the exclusive lock.

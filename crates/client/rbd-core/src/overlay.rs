@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 pub struct Piece {
     /// Offset in the range.
     pub at: u64,
-    /// The bytes.
+    /// The data of this piece.
     pub bytes: Bytes,
 }
 
-/// See the module's documentation. No two entries overlap, and none is empty.
+/// Bytes at offsets, where newer ones hide older ones. No two entries overlap, and none is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overlay(BTreeMap<u64, Bytes>);
 

@@ -8,12 +8,13 @@ use types::options::{self, Opt};
 use types::rbd::feature;
 use types::{Errno, Utime};
 
-/// See the module's documentation.
+/// What precedes an option's name in the metadata of a pool or an image.
 pub const PREFIX: &str = "conf_";
 /// Set to the present time when a pool's options change, so that clients read them again.
 pub const CHANGED: &str = "rbd_config_pool_override_update_timestamp";
 
-/// The next value of [`CHANGED`], after the one that a client knows. Two changes in one second are told, too.
+/// The next value of [`CHANGED`], after the one that a client knows. Two changes in one second are signalled,
+/// too.
 pub fn changed_at(now: Utime, known: &str) -> String {
     let now = u64::from(now.sec);
     let known = known.parse::<u64>().unwrap_or(0);
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn two_changes_in_one_second_are_told() {
+    fn two_changes_in_one_second_are_signalled() {
         let now = Utime { sec: 7, nsec: 0 };
         assert_eq!(["", "6", "7", "8"].map(|known| changed_at(now, known)), ["7", "7", "8", "7"]);
     }

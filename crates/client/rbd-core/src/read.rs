@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use rados_core::{Answer, Ask, Host, Op};
 use types::{Errno, SnapId};
 
-/// Writes the pieces of a range into its place. Bytes without a piece become zero.
+/// Writes the pieces of a range into its buffer. Bytes without a piece become zero.
 ///
 /// # Panics
 /// When `to` is shorter than the range.
@@ -45,8 +45,8 @@ pub(crate) fn bytes_of(answer: Answer, length: u64) -> Result<Bytes, Errno> {
 }
 
 impl<R: Host> Image<R> {
-    /// The place in the image of a range that a user means, cut off where the image ends. EINVAL when it
-    /// begins behind that.
+    /// The offset and length in the image of a range that a user means, cut off where the image ends. EINVAL
+    /// when it begins behind that.
     pub(crate) fn image_range(&self, offset: u64, length: u64) -> Result<(u64, u64), Errno> {
         let start = self.data_offset();
         let size = self.0.header.borrow().size_at(self.snap())?.saturating_sub(start);

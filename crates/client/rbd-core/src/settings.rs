@@ -10,13 +10,13 @@ pub struct CacheSize {
     pub after_flush: bool,
 }
 
-/// See the module's documentation.
+/// The options that an open image goes by.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
     /// Discards leave parts that are smaller as they are; 0 leaves none (`rbd_discard_granularity_bytes`,
     /// `rbd_skip_partial_discard`).
     pub discard_granularity: u64,
-    /// Whoever loses the lock by force is shut out of the cluster (`rbd_blocklist_on_break_lock`).
+    /// Whoever loses the lock by force is blocklisted (`rbd_blocklist_on_break_lock`).
     pub blocklist_on_break: bool,
     /// For so many seconds; 0 leaves it to the monitors (`rbd_blocklist_expire_seconds`).
     pub blocklist_seconds: u64,

@@ -1,4 +1,4 @@
-//! Giving back the room of zeros.
+//! Freeing the space that zeros take.
 
 use crate::header::Rbd;
 use crate::state::Image;

@@ -42,7 +42,7 @@ pub(crate) enum Access {
     Replayer,
 }
 
-/// See the module's documentation. Cloning clones the handle.
+/// An open image. Cloning clones the handle.
 pub struct Image<R: Host>(pub(crate) Rc<Inner<R>>);
 
 impl<R: Host> Clone for Image<R> {
@@ -111,7 +111,7 @@ pub(crate) struct Inner<R: Host> {
     /// Changes of the header that were announced, or may have been missed.
     pub updates: Cell<u64>,
     pub closed: Cell<bool>,
-    /// When the header was last told of a read, and of a write.
+    /// When the header last recorded a read, and a write.
     pub touched: Cell<(Utime, Utime)>,
 }
 

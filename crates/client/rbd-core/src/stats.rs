@@ -8,7 +8,7 @@ use types::Errno;
 /// Sums over images.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Images.
+    /// The number of images.
     pub images: u64,
     /// Their present sizes.
     pub bytes: u64,

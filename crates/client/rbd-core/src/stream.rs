@@ -66,7 +66,7 @@ pub enum Property {
     StripeUnit(u64),
     /// Objects that take turns.
     StripeCount(u64),
-    /// Metadata.
+    /// A key and its value in the image's metadata.
     Meta(String, String),
     /// The diffs follow.
     End,

@@ -275,7 +275,7 @@ enum Step<'a, T> {
     Done(T),
 }
 
-/// Does something with each item, `limit` of them at a time, and tells the results in the items' order. The
+/// Does something with each item, `limit` of them at a time, and reports the results in the items' order. The
 /// first error ends it at once.
 pub async fn in_order<'a, I, T: 'a, F>(
     limit: usize,
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn results_are_told_in_the_order_of_the_items() {
+    fn results_are_reported_in_the_order_of_the_items() {
         // Later items are done earlier.
         let work = |i: u32| {
             let mut left = 10 - i;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use types::rbd::{feature, object_state};
 use types::{Errno, SnapContext, SnapId, Utime};
 
-/// The header is told of reads and writes so often (`rbd_atime_update_interval`,
+/// The header records reads and writes so often (`rbd_atime_update_interval`,
 /// `rbd_mtime_update_interval`).
 const TOUCH: Duration = Duration::from_secs(60);
 
@@ -130,7 +130,7 @@ impl<R: Host> Image<R> {
         .await
     }
 
-    /// Writes bytes if others are there now. EILSEQ with the first place that differs when they are not.
+    /// Writes bytes if others are there now. EILSEQ with the first offset that differs when they are not.
     pub async fn compare_and_write(
         &self,
         offset: u64,

@@ -44,7 +44,7 @@ impl Presence {
         Presence::begin(pool, OBJECT).await
     }
 
-    /// Takes the lock, unless a living daemon has it. A dead one is shut out of the cluster first.
+    /// Takes the lock, unless a living daemon has it. A dead one is blocklisted first.
     pub async fn lead(&self) -> Result<bool, Errno> {
         let pool = &self.pool;
         let cookie = format!("auto {}", self.watched.id.0);

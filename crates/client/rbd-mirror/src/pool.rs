@@ -54,7 +54,7 @@ struct Session<'a> {
     link: Link<Local>,
     images: RefCell<BTreeMap<Key, Tracked>>,
     check_permits: Semaphore,
-    /// One of the pools has news.
+    /// One of the pools has changed.
     changed: Rc<Notify>,
 }
 
@@ -295,7 +295,7 @@ async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Re
     }
 }
 
-/// One life of the pool's sessions. Whatever it leaves open is fenced by the next leader.
+/// One run of the pool's sessions. Whatever it leaves open is fenced by the next leader.
 async fn live(job: &Job, id: PoolId) -> anyhow::Result<bool> {
     let pool = Pool::new(Local::connect(&job.conf).await?, id);
     let mut stopping = job.stopping.clone();

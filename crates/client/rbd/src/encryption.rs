@@ -83,7 +83,7 @@ pub async fn load(image: &LocalImage, version: Version, passphrase: Passphrase) 
 pub struct Layer {
     /// The version that its header must have; `None` for either.
     pub version: Option<Version>,
-    /// Its passphrase.
+    /// The passphrase that unlocks this layer.
     pub passphrase: Passphrase,
 }
 
@@ -139,7 +139,7 @@ async fn unlock(image: &LocalImage, Layer { version, passphrase }: Layer) -> Res
 }
 
 /// Encrypts an image with a new key, and shows it in clear text. What it held is lost. EOPNOTSUPP for a
-/// clone, ENOSPC when there is no room behind the header.
+/// clone, ENOSPC when there is no space behind the header.
 pub async fn format(
     image: &LocalImage,
     version: Version,

@@ -22,7 +22,7 @@ pub trait Mount: 'static {
     /// The way to its objects.
     type Rados: Host;
 
-    /// That way.
+    /// The RADOS client.
     fn rados(&self) -> &Self::Rados;
 
     /// Hands a call to the [`crate::Session`], and waits for its end.
@@ -72,7 +72,7 @@ fn check_name(name: &[u8]) -> Result<(), Errno> {
     }
 }
 
-/// A place in a listing. The default is its start.
+/// A position in a listing. The default is its start.
 #[derive(Clone, Debug, Default)]
 pub struct Cursor {
     frag: Frag,

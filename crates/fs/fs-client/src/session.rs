@@ -271,7 +271,7 @@ impl Session {
                 self.finish(msg.header.tid, reply.r, Reply::default());
             }
             kinds::CLIENT_CAPS => {
-                // All other news of a cap has crossed its release.
+                // Any other message about a cap has crossed its release.
                 let m: MClientCaps = msg.decode()?;
                 if m.op == CapOp::Import {
                     self.release(vec![CapRelease {

@@ -105,9 +105,7 @@ record! {
     /// One fragment of one directory (`dirfrag_t`).
     #[derive(Copy, PartialOrd, Ord)]
     DirFrag {
-        /// The directory.
         ino: Ino,
-        /// The fragment.
         frag: Frag,
     }
 }

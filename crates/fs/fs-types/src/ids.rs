@@ -22,7 +22,7 @@ impl Ino {
     /// The rank's own directory, `~mds0`, which holds the stray directories.
     pub const MDS_DIR: Ino = Ino(0x100);
     pub const JOURNAL: Ino = Ino(0x200);
-    /// The journal's other place, used while it is rewritten.
+    /// The journal's other location, used while it is rewritten.
     pub const JOURNAL_BACKUP: Ino = Ino(0x300);
     /// The object that says which of the two is the journal.
     pub const JOURNAL_POINTER: Ino = Ino(0x400);
@@ -120,7 +120,6 @@ record! {
 
     /// A client with its address (`entity_inst_t`).
     ClientInst {
-        /// Its name.
         name: EntityName,
         /// Its address, as a blocklist entry names it.
         addr: EntityAddr,

@@ -94,15 +94,12 @@ impl FromIterator<(ClientId, ClientRange)> for ClientRanges {
 /// An inode's attributes (`inode_t`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inode {
-    /// Its number.
     pub ino: Ino,
     /// Rises with each change. It comes from the version of the fragment that holds the inode.
     pub version: u64,
     /// Type and permissions.
     pub mode: Mode,
-    /// Its owner.
     pub uid: u32,
-    /// Its group.
     pub gid: u32,
     /// Its names; 1 for a linked directory.
     pub nlink: u32,
@@ -374,7 +371,6 @@ impl Decode for Inode {
 /// An inode with all that is stored beside its attributes (`InodeStore`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InodeRecord {
-    /// Its attributes.
     pub inode: Inode,
     pub xattrs: Xattrs,
     /// All else.

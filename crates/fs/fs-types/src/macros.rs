@@ -153,7 +153,6 @@ macro_rules! codes {
             Unknown($int),
         }
         impl $name {
-            /// Its number.
             pub const fn code(self) -> $int {
                 match self {
                     $( $name::$variant => $code, )*

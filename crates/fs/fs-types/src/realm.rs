@@ -10,13 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::{SnapId, Utime};
 
 record! {
-    /// A snapshot.
     SnapInfo = "SnapInfo", 3/2 {
-        /// Its id.
         id: SnapId,
         /// The directory of which it was taken.
         ino: Ino,
-        /// When.
         stamp: Utime,
         /// Its name in that directory's `.snap`.
         name: Bytes,
@@ -47,7 +44,7 @@ flags! {
     RealmFlags(u32) {
         /// Its inode has several links, so every snapshot of the file system applies to it.
         PARENT_GLOBAL = 1,
-        /// `ceph.dir.subvolume`: no snapshots further down, and no links or renames across its border.
+        /// `ceph.dir.subvolume`: no snapshots further down, and no links or renames across its boundary.
         SUBVOLUME = 2,
     }
 }
@@ -71,7 +68,6 @@ pub struct Realm {
     pub past_parents: BTreeMap<SnapId, PastParent>,
     /// The snapshots that it has from former parents.
     pub past_parent_snaps: BTreeSet<SnapId>,
-    /// Its properties.
     pub flags: RealmFlags,
     /// What a newer release added.
     pub newer: NewerFields,

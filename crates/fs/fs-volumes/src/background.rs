@@ -27,7 +27,7 @@ impl<M: Mount> Volume<M> {
         !self.jobs.is_scanning.get() && self.jobs.all.borrow().is_empty()
     }
 
-    /// There may be new work, or room for it.
+    /// There may be new work, or capacity for it.
     pub(crate) fn wake(self: &Rc<Self>) {
         self.jobs.should_scan.set(true);
         if self.jobs.is_scanning.replace(true) {

@@ -23,7 +23,7 @@ const PIECE: u64 = 4 << 20;
 pub(crate) struct TreeCopy<'a, M> {
     pub fs: &'a Client<M>,
     pub is_canceled: &'a Cell<bool>,
-    /// Is told the bytes that are done.
+    /// Is called with the bytes that are done.
     pub progress: &'a dyn Fn(u64),
     /// Bytes that quotas still allow.
     pub quota_left: Cell<i64>,

@@ -14,7 +14,7 @@ pub struct Settings {
     pub snapshot_clone_delay: Duration,
 }
 
-/// News of a clone that is being copied, for `ceph progress`.
+/// A report on a clone that is being copied, for `ceph progress`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CloneEvent {
     /// The same for one clone, also after a restart.
@@ -47,7 +47,7 @@ pub(crate) struct Jobs {
     pub all: RefCell<BTreeMap<(Kind, String), Rc<Job>>>,
     /// A task is looking for new jobs.
     pub is_scanning: Cell<bool>,
-    /// It should look once more.
+    /// It should check once more.
     pub should_scan: Cell<bool>,
 }
 

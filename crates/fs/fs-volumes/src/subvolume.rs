@@ -237,7 +237,7 @@ impl<M: Mount> Volume<M> {
         Ok(own.map(|name| String::from_utf8_lossy(name).into_owned()).collect())
     }
 
-    /// Keeps snapshots further down, links and renames from crossing the border of a directory.
+    /// Keeps snapshots further down, links and renames from crossing the boundary of a directory.
     pub(crate) async fn mark_subvolume(&self, dir: &Node) -> Result<()> {
         self.fs.setxattr(dir, "ceph.dir.subvolume", "1".to_owned()).await.during("setxattr")
     }

@@ -11,7 +11,7 @@ use types::{Epoch, Errno};
 pub(crate) enum Blocked {
     /// A load from the metadata pool.
     Store(Wait),
-    /// Room in the journal.
+    /// Space in the journal.
     Journal,
     /// Clients must give back caps of this inode or leases of its names; or its objects are being cut or
     /// probed.

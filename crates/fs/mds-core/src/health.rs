@@ -181,7 +181,7 @@ impl State {
     fn cause(&self, blocked: Option<Blocked>) -> String {
         match blocked {
             Some(Blocked::Store(_)) => "waiting for a read of the metadata pool".into(),
-            Some(Blocked::Journal) => "waiting for room in the journal".into(),
+            Some(Blocked::Journal) => "waiting for space in the journal".into(),
             Some(Blocked::Caps(ino)) => format!("waiting for caps or leases of {}", self.describe(ino)),
             Some(Blocked::FileLock(ino, holder)) => {
                 format!("waiting for a lock of {holder} on {}", self.describe(ino))

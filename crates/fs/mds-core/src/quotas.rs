@@ -4,7 +4,7 @@ use crate::state::State;
 use fs_types::Ino;
 use fs_types::client::MClientQuota;
 
-/// A push is due when the usage has moved by a sixteenth of the room that was left. So pushes get denser
+/// A push is due when the usage has moved by a sixteenth of the quota that was left. So pushes get denser
 /// towards the limit.
 fn is_due(limit: i64, pushed: i64, used: i64) -> bool {
     limit > 0 && used != pushed && (used >= limit || used.abs_diff(pushed) > limit.abs_diff(pushed) / 16)

@@ -318,7 +318,6 @@ impl Rank {
         self.state.settings = settings;
     }
 
-    /// The namespace.
     pub fn store(&self) -> &Store {
         &self.state.store
     }
@@ -328,7 +327,6 @@ impl Rank {
         self.state.health(now)
     }
 
-    /// Its counts.
     pub fn counters(&self) -> Counters {
         Counters {
             sessions: self.state.sessions.len() as u64,

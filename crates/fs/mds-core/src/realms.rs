@@ -1,7 +1,7 @@
 //! Realms: which snapshots apply where, and how clients learn it (stock's `SnapRealm.cc`).
 //!
 //! A client writes data with the snapshots of the file's realm, and the OSDs keep old data only for those. So
-//! an inode must never lose a snapshot that holds it: when it changes its place, it takes the old place's
+//! an inode must never lose a snapshot that holds it: when it moves, it takes the old location's
 //! snapshots along in a realm of its own. An inode with several names is in the global realm, which has all.
 
 use crate::state::State;

@@ -28,7 +28,7 @@ const DENTRY_BYTES: u64 = size_of::<Dentry>() as u64 + in_tree::<u32, Vec<Dentry
 /// With its directory, and the first node of that one's map.
 const FRAGMENT_BYTES: u64 =
     (size_of::<Fragment>() + size_of::<Directory>()) as u64 + 6 * in_tree::<u32, Vec<()>>();
-/// A name's key in its fragment, and its inode's place in the queue of backtraces.
+/// A name's key in its fragment, and its inode's entry in the queue of backtraces.
 const DIRTY_BYTES: u64 = in_tree::<Key, ()>() + in_tree::<Seq, Ino>();
 /// What a plain file takes.
 pub(crate) const FILE_BYTES: u64 = NODE_BYTES + DENTRY_BYTES;

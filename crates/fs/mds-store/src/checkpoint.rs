@@ -1,4 +1,5 @@
-//! Checkpoints: what the oldest segments hold is stored in its place, and then they leave the journal.
+//! Checkpoints: what the oldest segments hold is written back to its objects, and then they leave the
+//! journal.
 //!
 //! Each write has the cache's present state, not that of the segment. A replay from an earlier point then
 //! sets older values for a while, and ends at the same state.

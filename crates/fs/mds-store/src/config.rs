@@ -9,7 +9,6 @@ pub struct Config {
     pub metadata_pool: PoolId,
     /// The pools of files' data. The first is the default one, which has a backtrace of every file.
     pub data_pools: Vec<PoolId>,
-    /// The bounds.
     pub limits: Limits,
 }
 

@@ -16,7 +16,7 @@ pub enum DamageKind {
     Dentry,
     /// A fragment's object is missing, or its header is broken.
     Fragment,
-    /// An inode's backtrace is missing or names another place.
+    /// An inode's backtrace is missing or names another location.
     Backtrace,
     /// A directory's sums differ from what it holds.
     Statistics,

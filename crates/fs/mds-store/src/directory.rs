@@ -53,7 +53,6 @@ pub(crate) struct Dentry {
 /// What a name in a directory leads to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The inode.
     pub ino: Ino,
     /// The inode is stored in another name, and may not be cached.
     pub remote: bool,
@@ -106,7 +105,7 @@ pub(crate) struct Fragment {
     pub evicted: Option<BTreeSet<u32>>,
     /// The names that changed since the last write of its object was made.
     pub unwritten: BTreeSet<Key>,
-    /// The oldest change since then: its place in the queue of dirty fragments.
+    /// The oldest change since then: its position in the queue of dirty fragments.
     pub since: Option<Seq>,
     /// Its last change, until that is in its object.
     pub dirty: Seq,

@@ -25,8 +25,8 @@ struct Group {
 struct Index {
     /// Each group's position in `groups`.
     positions: BTreeMap<u64, u32>,
-    /// A direct-mapped cache of `positions`, with room for all. A listing visits the groups in random order,
-    /// and would spend a fifth of its time in the tree. Its length is a power of two, or zero.
+    /// A direct-mapped cache of `positions`, with capacity for all. A listing visits the groups in random
+    /// order, and would spend a fifth of its time in the tree. Its length is a power of two, or zero.
     recent: Vec<Cell<Option<(u64, u32)>>>,
     /// Boxed, so that an empty group's memory is freed.
     groups: Vec<Option<Box<Group>>>,

@@ -37,7 +37,7 @@ pub(crate) enum Opening {
     Base(Ino),
 }
 
-/// A write that takes something from the journal to its place. It has all changes up to `seq`.
+/// A write that takes something from the journal to its object. It has all changes up to `seq`.
 pub(crate) enum Commit {
     Fragment {
         at: DirFrag,

@@ -9,7 +9,7 @@
 //!
 //! Invariants:
 //! - Nothing is written to RADOS before the events that it shows are durable.
-//! - A segment leaves the journal only when all its changes are stored in their places.
+//! - A segment leaves the journal only when all its changes are written back to their objects.
 //! - Nothing is written before the whole journal has been read and found to be that of a single rank.
 //! - Only [`Store::step`] evicts, so what a caller has found stays until then.
 //!

@@ -78,7 +78,7 @@ impl Store {
             backtrace.as_ref().and_then(|b| b.ancestors.first()).map(|step| (step.dir, step.name.clone()));
         match backtrace.map(|backtrace| backtrace.pool) {
             Some(pool) if pool.0 > 0 && search.pools.last() != Some(&pool) => search.pools.push(pool),
-            // The same place twice: the inode is gone, and its objects are not purged yet.
+            // The same parent and name twice: the inode is gone, and its objects are not purged yet.
             Some(_) if parent_and_name.is_none() || parent_and_name == search.parent_and_name => {
                 search.pools.clear()
             }

@@ -1,4 +1,4 @@
-//! [`Node`]: a cached inode, with its place in the tree and its state in the journal.
+//! [`Node`]: a cached inode, with its location in the tree and its state in the journal.
 
 use crate::directory::{Directory, Key, Name};
 use crate::output::Seq;
@@ -22,7 +22,7 @@ pub struct Node {
     pub(crate) directory: Option<Box<Directory>>,
     /// The last event that holds it. Whoever replays that event's segment knows the inode from there on.
     pub(crate) journaled: Seq,
-    /// The last change of its place or pool, until that is in its backtrace.
+    /// The last change of its location or pool, until that is in its backtrace.
     pub(crate) dirty_backtrace: Seq,
     /// The cache's clock at its last use.
     pub(crate) used: Cell<u64>,
@@ -41,7 +41,6 @@ pub struct Node {
 /// An inode as the present or a snapshot sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct Version<'a> {
-    /// Its attributes.
     pub inode: &'a Inode,
     pub xattrs: &'a Xattrs,
     /// A symbolic link's target.
@@ -82,7 +81,6 @@ impl Node {
         self.first = last_old.map_or(of_name, |last| of_name.max(SnapId(last.0.saturating_add(1))));
     }
 
-    /// Its attributes.
     pub fn inode(&self) -> &Inode {
         &self.record.inode
     }

@@ -50,7 +50,6 @@ pub enum Output {
     Truncated(Ino),
     /// What a file's objects say of it.
     Probed {
-        /// The file.
         ino: Ino,
         /// The end of its last byte; 0 without objects.
         size: u64,
@@ -63,7 +62,7 @@ pub enum Output {
     QuotaUsage(Ino),
     /// The monitors should remove these snapshots from the pools. Repeated until they have.
     RemoveSnaps(BTreeMap<PoolId, Vec<SnapId>>),
-    /// All that was in the journal when its trimming was ordered is stored in its place.
+    /// All that was in the journal when its trimming was requested is written back to its objects.
     Trimmed,
     /// A new entry in the table of damage.
     Damage(Damage),

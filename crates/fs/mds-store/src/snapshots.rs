@@ -23,7 +23,6 @@ pub struct Edit<'a> {
 }
 
 impl Edit<'_> {
-    /// Its attributes.
     pub fn inode(&mut self) -> &mut Inode {
         self.inode
     }

@@ -49,7 +49,7 @@ pub(crate) enum Phase {
     Creating,
     /// Tables and journal are being read.
     Replaying,
-    /// A follower has reached the journal's end, and will look again.
+    /// A follower has reached the journal's end, and will poll again.
     Following,
     /// The journal is replayed, and the end of the purge queue is being looked for.
     OpeningPurgeQueue,

@@ -19,7 +19,6 @@ use types::{Errno, PoolId, Utime};
 /// An object's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredObject {
-    /// Its bytes.
     pub data: Vec<u8>,
     pub xattrs: Pairs,
     /// Its omap's header.

@@ -37,7 +37,7 @@ pub struct Txn<'a> {
     version_step: u64,
     /// The head inodes that changed, each with its pool before.
     inodes: BTreeMap<Ino, PoolId>,
-    /// Those of them with a new place.
+    /// Those of them that moved.
     moved: Vec<Ino>,
     /// The names that changed. Those of `inodes` are added at the end.
     pub(crate) names: BTreeSet<(Ino, Key)>,
@@ -53,7 +53,6 @@ pub struct Txn<'a> {
 /// A number for a new inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allocation {
-    /// The number.
     pub ino: Ino,
     /// It is durably set aside for this client, so a replay of the request after a crash can have it again.
     pub may_reply_early: bool,

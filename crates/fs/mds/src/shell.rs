@@ -45,11 +45,11 @@ const UNREAD_BYTES_MAX: u64 = 256 << 20;
 /// Takes a command's answer to its caller.
 type Reply = Box<dyn FnOnce(command::Answer)>;
 
-/// One life of the daemon, with its sockets.
+/// One incarnation of the daemon, with its sockets.
 pub struct Shell {
     process: Process,
     daemon: RefCell<Daemon>,
-    /// Empty between events; its room is used again.
+    /// Empty between events; its allocation is reused.
     effects: Cell<Vec<Effect>>,
     /// Listens for clients.
     server: Messenger,

@@ -234,7 +234,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
                     return Ok(Some(Poll::Ready(end)));
                 }
 
-                // Asked before the write: only then has `receive` made room in the buffer.
+                // Asked before the write: only then has `receive` reserved space in the buffer.
                 let may_read = session.wants_input() && !is_congested;
                 let unsent = session.outbox.len();
                 let _ = poll_flush(&mut self.transport, cx, &mut session.outbox)?;

@@ -24,7 +24,7 @@ const MAX_CONNECTIONS: usize = 4096;
 /// Connections that have not logged in yet, or only for discovery: in all, and from one address.
 const MAX_LOGINS: usize = 1024;
 const MAX_LOGINS_OF_PEER: usize = 64;
-/// How often the gateway looks whether it was fenced.
+/// How often the gateway checks whether it was fenced.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 /// How long a notify waits for its work before the reply is "busy".
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);

@@ -301,7 +301,7 @@ impl Handshake {
             text::put(&mut self.reply, "MaxRecvDataSegmentLength", MAX_SEGMENT);
         }
 
-        // The rest is room for the target's CHAP response.
+        // The rest is space for the target's CHAP response.
         if self.reply.len() > MAX_TEXT - 512 {
             return Err(Refusal::Protocol("a login request has too many keys"));
         }

@@ -188,7 +188,7 @@ pub fn decode(buffer: &mut BytesMut, digests: Digests, max_data: usize) -> Resul
     Ok(Frame::Whole(Pdu { header, data, is_damaged }))
 }
 
-/// Gives an input buffer room for the rest of a PDU, and for many small ones at a time.
+/// Reserves space in an input buffer for the rest of a PDU, and for many small ones at a time.
 pub fn reserve(buffer: &mut BytesMut, missing: usize) {
     if buffer.capacity() - buffer.len() < missing {
         // Not `reserve`, which would double a large buffer that slices still share.

@@ -55,7 +55,7 @@ pub(crate) async fn notify<R: Rados>(
         match (reply, result) {
             (Some((_, reply)), _) => return Ok(if reply == DONE { Reply::Done } else { Reply::Busy }),
             (None, Err(Errno::ENOENT)) => break,
-            // Only the OSD's word counts: a timeout of our own says nothing about the gateway.
+            // Only the OSD's answer counts: a timeout of our own says nothing about the gateway.
             (None, Err(Errno::ETIMEDOUT)) if !replies.missing.is_empty() => break,
             (None, Err(e)) => return Err(e),
             (None, Ok(())) => rados.sleep(RETRY).await,
@@ -65,7 +65,7 @@ pub(crate) async fn notify<R: Rados>(
     Ok(Reply::Silent)
 }
 
-/// Shuts a gateway out of the cluster. The exports that name it as their owner are free then.
+/// Blocklists a gateway. The exports that name it as their owner are free then.
 pub(crate) async fn fence<R: Rados>(store: &Store<R>, gateway: &Instance) -> Result<(), Errno> {
     let rados = &store.pool.rados;
     if !is_fenced(rados, gateway) {

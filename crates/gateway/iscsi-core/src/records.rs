@@ -51,7 +51,6 @@ pub(crate) fn check_name(name: &str) -> Result<(), Invalid> {
 pub struct Iqn(String);
 
 impl Iqn {
-    /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -187,7 +187,7 @@ impl Session {
         self.end.is_none() && self.outbox.len() < 2 * BUDGET
     }
 
-    /// The next PDU of a buffer. If there is none, the buffer gets room for it.
+    /// The next PDU of a buffer. If there is none, the buffer gets space for it.
     pub fn decode(&mut self, buffer: &mut BytesMut) -> Option<Pdu> {
         match pdu::decode(buffer, self.parameters.digests, self.max_receive) {
             Ok(Frame::Whole(pdu)) => return Some(pdu),

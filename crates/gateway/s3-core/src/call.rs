@@ -320,7 +320,7 @@ impl Call {
             return false;
         }
 
-        // An owner can always mend a policy that shuts it out.
+        // An owner can always mend a policy that denies it access.
         if let Some(verdict) = self
             .evaluate_policy(subject, action)
             .filter(|_| !(owns_bucket && action.ends_with("BucketPolicy")))

@@ -1,4 +1,4 @@
-//! [`Keystone`]: the cloud's word on EC2 keys and tokens. It is kept for half a minute.
+//! [`Keystone`]: the cloud's verdict on EC2 keys and tokens. It is kept for half a minute.
 
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
@@ -31,7 +31,6 @@ pub struct CloudLink {
 
 /// A text that a client has signed with an EC2 key.
 pub struct SignedText<'a> {
-    /// The access key.
     pub access: &'a str,
     /// In base64.
     pub text: String,

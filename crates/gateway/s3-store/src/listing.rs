@@ -50,7 +50,7 @@ pub struct Listing<T> {
 
 pub(crate) struct Item {
     pub table: u8,
-    /// Its place. That of a current version is the one that it would have among the others.
+    /// Its position. That of a current version is the one that it would have among the others.
     pub position: Bytes,
     pub row: Option<Row>,
 }

@@ -237,7 +237,7 @@ impl Store {
         }
     }
 
-    /// Makes staged content the latest version of a name.
+    /// Makes uncommitted content the latest version of a name.
     ///
     /// Gateways take no locks. The commit is guarded by the rows that it was decided on, and if another
     /// writer has changed one of them, all is read and decided again.

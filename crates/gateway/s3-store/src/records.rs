@@ -69,7 +69,6 @@ records! {
         /// Of its Swift account.
         metadata: BTreeMap<String, String>,
     }
-    /// A bucket.
     pub struct Bucket {
         /// Random, so that a later bucket of its name is another.
         id: u64,
@@ -95,7 +94,6 @@ records! {
         ownership: Option<String>,
         /// New objects get SSE-S3 by default.
         is_encrypted: bool,
-        /// Its tags.
         tags: Vec<(String, String)>,
         /// Its rules for browsers.
         cors: Vec<CorsRule>,
@@ -110,7 +108,6 @@ records! {
     }
     /// A deleted bucket whose index is still there.
     pub struct Tombstone {
-        /// Its id.
         id: u64,
         /// When it was deleted.
         deleted: u64,
@@ -139,7 +136,6 @@ records! {
     }
     /// Requests that pages of other origins may make.
     pub struct CorsRule {
-        /// Its name.
         id: Option<String>,
         /// Each may have one `*`.
         origins: Vec<String>,
@@ -154,7 +150,6 @@ records! {
     }
     /// Which objects expire, and when.
     pub struct LifecycleRule {
-        /// Its name.
         id: String,
         /// It holds.
         is_enabled: bool,

@@ -1,7 +1,7 @@
 //! [`Registry`]: the one object with all users, keys and buckets.
 //!
 //! Its version tells whether a cache is current. A request asks for that version first, and requests that
-//! arrive together share the question. So each sees every change that was acknowledged before it began.
+//! arrive together share the query. So each sees every change that was acknowledged before it began.
 
 use crate::error::{Error, Result};
 use crate::io::{Io, Pending, request, unless_absent, unless_canceled};
@@ -73,7 +73,7 @@ pub struct Registry {
     pool: PoolId,
     version: Cell<u64>,
     cache: RefCell<BTreeMap<String, Option<Rc<dyn Any>>>>,
-    /// Who waits for the next question. `None` while none is under way.
+    /// Who waits for the next query. `None` while none is under way.
     waiting: RefCell<Option<Vec<Pending>>>,
 }
 

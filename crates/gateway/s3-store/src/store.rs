@@ -1,4 +1,4 @@
-//! [`Store`]: one gateway's way to the buckets. Its methods are in the files of their subjects.
+//! [`Store`]: one gateway's access to the buckets. Its methods are in the files of their subjects.
 
 use crate::error::{Error, Result};
 use crate::io::{Io, Pending, request};
@@ -88,7 +88,7 @@ pub struct Usage {
     pub shards: u64,
 }
 
-/// One gateway's way to the buckets. Clones share their caches.
+/// One gateway's access to the buckets. Clones share their caches.
 #[derive(Clone)]
 pub struct Store(Rc<State>);
 

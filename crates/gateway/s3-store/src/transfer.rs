@@ -1,8 +1,8 @@
 //! Giving a bucket and its objects to another user.
 //!
-//! One change of the registry replaces the owner and turns ACLs off, so the former owner is shut out at once.
-//! Then each object is rewritten, and only after that may ACLs count again. A transfer that is interrupted
-//! leaves them off.
+//! One change of the registry replaces the owner and turns ACLs off, so the former owner loses access at
+//! once. Then each object is rewritten, and only after that may ACLs count again. A transfer that is
+//! interrupted leaves them off.
 
 use crate::buckets::{current, link, unlink};
 use crate::error::{Error, Result};

@@ -18,7 +18,6 @@ cls::s3_records! {
         sent: u64,
         /// Bytes of requests.
         received: u64,
-        /// Requests.
         requests: u64,
         /// Those that succeeded.
         successes: u64,

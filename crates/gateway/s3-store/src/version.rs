@@ -40,23 +40,17 @@ cls::s3_records! {
     }
     /// What a writer says about an object.
     pub struct Attributes {
-        /// Its owner.
         owner: Owner,
         /// Its ACL; `None` is private.
         grants: Option<Vec<Grant>>,
         /// Headers that reads repeat, with names in lower case.
         headers: Vec<(String, String)>,
-        /// Its tags.
         tags: Vec<(String, String)>,
-        /// Its storage class.
         class: String,
-        /// Its lock.
         retention: Option<Retention>,
         /// Its legal hold, if that was ever set.
         legal_hold: Option<bool>,
-        /// Its encryption.
         encryption: Option<Encryption>,
-        /// Its checksum.
         checksum: Option<Checksum>,
     }
     /// A version of an object, or a delete marker.
@@ -93,7 +87,6 @@ cls::s3_records! {
     }
     /// Bytes that never change, in chunks of a data pool.
     pub struct Blob {
-        /// The pool.
         pool: i64,
         /// Random.
         id: (u64, u64),
@@ -104,7 +97,6 @@ cls::s3_records! {
     }
     /// A part of an object or an upload. An object of one PUT has one.
     pub struct Part {
-        /// Its number.
         number: u32,
         /// When it was written.
         modified: u64,
@@ -112,11 +104,9 @@ cls::s3_records! {
         size: u64,
         /// The digest of its entity tag.
         md5: [u8; 16],
-        /// Its checksum.
         checksum: Option<Checksum>,
         /// From which its key is derived, if it is encrypted.
         salt: Bytes,
-        /// Its data.
         blob: Blob,
         /// The name under which it holds the blob.
         holder: u64,
@@ -164,7 +154,7 @@ impl Blob {
 pub enum VersionId {
     /// The version that was written while versioning was not enabled.
     Null,
-    /// Its place among those of its name, and its random number.
+    /// Its position among those of its name, and its random number.
     Id(u64, u64),
 }
 
@@ -194,7 +184,7 @@ impl Version {
         if self.is_null { VersionId::Null } else { self.position() }
     }
 
-    /// A name that keeps its place in a listing, also for a null version that is gone.
+    /// A name that keeps its position in a listing, also for a null version that is gone.
     pub fn position(&self) -> VersionId {
         VersionId::Id(self.sequence, self.id)
     }
@@ -252,7 +242,7 @@ pub enum Content {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
     pub version: Version,
-    /// Its bytes, or their places.
+    /// Its bytes, or where they are stored.
     pub content: Content,
 }
 

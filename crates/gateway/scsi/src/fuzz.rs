@@ -86,7 +86,7 @@ impl Rig {
     }
 }
 
-/// Runs a series of commands, management functions and logouts from four nexuses. Gives what they were told.
+/// Runs a series of commands, management functions and logouts from four nexuses. Gives their responses.
 pub fn fuzz_commands(mut input: &[u8]) -> Vec<u64> {
     let disk = disk(&Bytes::new()).expect("nothing is stored");
     let mut rig =

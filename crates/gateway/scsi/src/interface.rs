@@ -70,7 +70,7 @@ pub struct Command {
     pub lun: u64,
     /// The command descriptor block, padded.
     pub cdb: [u8; 16],
-    /// Its place in the queue.
+    /// Its position in the queue.
     pub attribute: Attribute,
     /// How many bytes the initiator offers: the expected transfer length of a write, else 0.
     pub data_out: u32,
@@ -131,27 +131,20 @@ pub struct IoId(pub(crate) u64);
 pub enum Io {
     /// Reads; completes with [`Completion::Data`].
     Read {
-        /// Where.
         offset: u64,
-        /// How much.
         length: u32,
     },
     Write {
-        /// Where.
         offset: u64,
-        /// What.
         data: Bytes,
     },
     /// Frees space. Every byte of the range reads as zero afterwards.
     Deallocate {
-        /// Where.
         offset: u64,
-        /// How much.
         length: u64,
     },
     /// Writes one block if it holds `expected`, in one step; else completes with [`Completion::Miscompare`].
     CompareAndWrite {
-        /// Where.
         offset: u64,
         /// What must be there.
         expected: Bytes,
@@ -160,9 +153,7 @@ pub enum Io {
     },
     /// Finds the parts of a range that take space; completes with [`Completion::Allocated`].
     Allocation {
-        /// Where.
         offset: u64,
-        /// How much.
         length: u64,
     },
     /// Replaces the stored reservations, which the next [`Disk::new`](crate::Disk::new) gets. One at a time.

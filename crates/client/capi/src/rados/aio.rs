@@ -136,7 +136,7 @@ fn start(io: Handle<IoCtx>, name: Text, call: Call, op: impl FnOnce() -> Result<
     })
 }
 
-/// Begins an operation whose output goes into the program's room.
+/// Begins an operation whose output goes into the program's buffer.
 fn start_into(
     io: Handle<IoCtx>,
     name: Text,

@@ -59,7 +59,7 @@ impl Client {
             return Err(Errno::EINPROGRESS);
         }
 
-        // Many programs end without a word. The admin socket's file shall not outlast them.
+        // Many programs end without shutting down. The admin socket's file shall not outlast them.
         at_exit(runtime::asok::remove_files);
 
         // (The log says why it failed.)

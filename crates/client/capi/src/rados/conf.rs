@@ -98,7 +98,7 @@ extern "C" fn rados_conf_read_file(client: Handle<Client>, path: Text) -> c_int 
     })
 }
 
-/// Takes our options out of a command line; answers the places of the other words.
+/// Takes our options out of a command line; answers the indexes of the other arguments.
 fn parse_argv(client: &Client, words: &[Text]) -> Result<Vec<usize>, Errno> {
     let texts = words.iter().map(Text::escaped).collect::<Result<Vec<_>, _>>()?;
     let (options, rest) = rados::take_options(texts.clone());
@@ -112,7 +112,7 @@ fn parse_argv(client: &Client, words: &[Text]) -> Result<Vec<usize>, Errno> {
 extern "C" fn rados_conf_parse_argv(client: Handle<Client>, argc: c_int, argv: List<Text>) -> c_int {
     answer(|| {
         let count = usize::try_from(argc).map_err(|_| Errno::EINVAL)?;
-        // (The first word is the program's name.)
+        // (The first argument is the program's name.)
         parse_argv(client.get()?, argv.items(count)?.get(1..).unwrap_or_default()).map(|_| 0)
     })
 }

@@ -1,4 +1,5 @@
-//! [`InFlightWrites`]: the writes of an I/O context that are on their way, for those who wait until they are done.
+//! [`InFlightWrites`]: the writes of an I/O context that are in flight, for those who wait until they are
+//! done.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -44,7 +44,7 @@ impl IoCtx {
         Ok(found)
     }
 
-    /// An object's place in the order of listings.
+    /// An object's position in the order of listings.
     fn position(&self, of: &Listed) -> Result<HObject, Errno> {
         let pool = self.settings().id;
         let locator =

@@ -143,7 +143,7 @@ extern "C" fn rados_list_lockers(
 }
 
 /// Gives the holders of a lock: the tag, and lists of clients, cookies and addresses. ERANGE, with the sizes
-/// that they need, when there is not enough room.
+/// that they need, when a buffer is too small.
 pub fn give_lockers(
     info: &LockInfo,
     exclusive: Out<c_int>,

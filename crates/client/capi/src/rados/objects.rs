@@ -15,7 +15,7 @@ pub fn payload(from: Input, len: usize) -> Result<Bytes, Errno> {
     if len > BYTES_MAX { Err(Errno::E2BIG) } else { from.copy(len) }
 }
 
-/// Copies the first output into the caller's room; answers its length.
+/// Copies the first output into the caller's buffer; answers its length.
 pub fn output(answer: &Answer, to: OutBuffer, size: usize) -> Result<i64, Errno> {
     if answer.result < 0 {
         return Err(Errno::new(-answer.result));
@@ -43,7 +43,7 @@ pub fn write_same(from: Input, len: usize, all: usize, offset: u64) -> Result<Op
     Ok(Op::write().write_same(offset, all as u64, bytes))
 }
 
-/// The operation `delete`. It makes room, so it is done on a full cluster, too.
+/// The operation `delete`. It frees space, so it is done on a full cluster, too.
 pub fn remove() -> Op {
     Op::write().remove().with_flags(OsdFlags::FULL_FORCE)
 }

@@ -16,7 +16,7 @@ type Sink = Box<dyn FnOnce(&OpReply) + Send>;
 
 pub struct Compound {
     op: Op,
-    /// By the operation's place.
+    /// By the operation's index.
     sinks: Vec<(usize, Sink)>,
     /// An operation could not be added. The others are not done without it.
     refused: Option<Errno>,

@@ -14,8 +14,8 @@ struct State {
     next: usize,
 }
 
-/// See the module's documentation. It is empty until an answer fills it. What a program gets out of it is
-/// valid until it ends.
+/// An iterator over xattrs or omap entries. It is empty until an answer fills it. What a program gets out of
+/// it is valid until it ends.
 #[derive(Default)]
 pub struct Iter(Mutex<State>);
 

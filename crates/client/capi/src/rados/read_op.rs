@@ -97,7 +97,7 @@ fn decoded<T>(
     }
 }
 
-/// Copies an output into the program's room. One that is too long is ERANGE.
+/// Copies an output into the program's buffer. One that is too long is ERANGE.
 fn copied(to: OutBuffer, size: usize, len: Out<usize>, value: Out<c_int>) -> impl FnOnce(&OpReply) + Send {
     move |reply| {
         value.set(reply.rval);

@@ -22,7 +22,7 @@ type OnError = Option<extern "C" fn(Arg, u64, c_int)>;
 /// The same in the oldest form: always 0, always 0, argument.
 type OnOldNotify = Option<extern "C" fn(u8, u64, Arg)>;
 
-/// How a program is told.
+/// How a program is notified.
 #[derive(Clone, Copy)]
 enum Program {
     New(extern "C" fn(Arg, u64, u64, u64, Input, usize), OnError, Arg),
@@ -63,7 +63,7 @@ fn reply(pool: &Pool<Cluster>, object: Bytes, notify: u64, cookie: u64, bytes: B
     }));
 }
 
-/// Begins a watch, and keeps the program told.
+/// Begins a watch, and keeps the program notified.
 async fn begin(
     client: Arc<Client>,
     (pool, local): (Pool<Cluster>, Pool<Local>),
@@ -226,7 +226,7 @@ extern "C" fn rados_watch_check(io: Handle<IoCtx>, cookie: u64) -> c_int {
 }
 
 impl Client {
-    /// Waits until programs have been told of all that came.
+    /// Waits until programs have been notified of all that came.
     pub fn flush_watches(&self) {
         // (What came before is handed on before this runs.)
         let _ = self.run(|_| async {});

@@ -18,7 +18,7 @@ fn like(image: &Opened, to: &IoCtx, options: &Options) -> Result<Create, Errno> 
     options.create(to, Some(like))
 }
 
-/// Copies the state that is read. Zeros in pieces of `piece` bytes take no room (0: whole objects).
+/// Copies the state that is read. Zeros in pieces of `piece` bytes take no space (0: whole objects).
 fn copy(
     image: Handle<Opened>,
     to: Handle<IoCtx>,

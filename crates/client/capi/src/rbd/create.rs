@@ -189,7 +189,7 @@ extern "C" fn rbd_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int {
     })
 }
 
-/// Texts one behind the other, each with its zero. ERANGE, with the size, when there is not enough room.
+/// Texts one behind the other, each with its zero. ERANGE, with the size, when the buffer is too small.
 pub fn texts(
     buffer: OutBuffer,
     size: Out<usize>,

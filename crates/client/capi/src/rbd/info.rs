@@ -167,7 +167,7 @@ extern "C" fn rbd_is_exclusive_lock_owner(image: Handle<Opened>, out: Out<c_int>
     })
 }
 
-/// A text of the image into a room of a fixed size.
+/// A text of the image into a buffer of a fixed size.
 fn text(
     image: Handle<Opened>,
     buffer: OutBuffer,

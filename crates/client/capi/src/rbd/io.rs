@@ -317,7 +317,7 @@ async fn discard(image: LocalImage, offset: u64, len: u64) -> Result<(), Errno> 
     image.discard(offset, len, granularity).await
 }
 
-/// All bytes are written out, if that is wanted: room is then taken for them.
+/// All bytes are written out, if that is wanted: space is then allocated for them.
 const THICK: c_int = 1;
 
 async fn zeroes(image: LocalImage, offset: u64, len: u64, flags: c_int) -> Result<(), Errno> {
@@ -578,7 +578,7 @@ extern "C" fn rbd_diff_iterate(
     rbd_diff_iterate2(image, from, offset, len, 1, 0, tell, arg)
 }
 
-/// A program's function for bytes that were read: their place in the range, and how many they are. An error
+/// A program's function for bytes that were read: their offset in the range, and how many they are. An error
 /// ends the walk.
 type Take = extern "C" fn(u64, usize, Input, *mut c_void) -> c_int;
 

@@ -76,7 +76,7 @@ extern "C" fn rbd_get_parent(image: Handle<Opened>, of: Out<Linked>, snap: Out<S
     })
 }
 
-/// Each into a room that may be null.
+/// Each into a buffer that may be null.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_get_parent_info2(
     image: Handle<Opened>,

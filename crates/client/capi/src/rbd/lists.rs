@@ -1,4 +1,4 @@
-//! Lists that programs make room for, of records that own texts.
+//! Lists that programs allocate, of records that own texts.
 
 use crate::ffi::{Given, Out};
 use ::rados::Errno;
@@ -31,8 +31,8 @@ macro_rules! record {
 
 pub(crate) use record;
 
-/// Gives a list, and the number of its entries. ERANGE, with that number, when there is not enough room.
-/// (The room is made empty first: programs free what is in it even after an error.)
+/// Gives a list, and the number of its entries. ERANGE, with that number, when the array is too small.
+/// (The array is cleared first: programs free what is in it even after an error.)
 pub fn give<T: Record, N, I>(
     to: Out<T>,
     count: Out<N>,
@@ -54,8 +54,8 @@ where
     Ok(list.len())
 }
 
-/// The same for a list whose end is marked by an empty record. Its number is only given when there is not
-/// enough room; the answer does not count the mark.
+/// The same for a list whose end is marked by an empty record. Its number is only given when the array is too
+/// small; the answer does not count the mark.
 pub fn give_ended<T: Record, I>(
     to: Out<T>,
     count: Out<c_int>,

@@ -80,7 +80,7 @@ extern "C" fn rbd_lock_get_owners_cleanup(owners: Out<Owner>, count: usize) {
     lists::free(owners, count);
 }
 
-/// Takes the lock away from the client with that address, which is shut out of the cluster. EBUSY when it is
+/// Takes the lock away from the client with that address, which is blocklisted. EBUSY when it is
 /// another one's by now.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_lock_break(image: Handle<Opened>, mode: c_uint, owner: Text) -> c_int {
@@ -124,7 +124,7 @@ extern "C" fn rbd_unlock(image: Handle<Opened>, cookie: Text) -> c_int {
     })
 }
 
-/// The client is shut out of the cluster, too.
+/// The client is blocklisted, too.
 #[unsafe(no_mangle)]
 extern "C" fn rbd_break_lock(image: Handle<Opened>, client: Text, cookie: Text) -> c_int {
     answer(|| {

@@ -345,7 +345,7 @@ extern "C" fn rbd_snap_mirror_namespace_cleanup(of: Out<Namespace>, size: usize)
 struct Page(Text, usize, Out<Given>, Out<usize>);
 
 impl Page {
-    /// Gives the ids of the images for which `find` has something, and calls `give` with each place.
+    /// Gives the ids of the images for which `find` has something, and calls `give` with each index.
     fn list<T: Send + 'static>(
         self,
         io: Handle<IoCtx>,

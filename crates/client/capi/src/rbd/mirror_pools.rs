@@ -81,7 +81,7 @@ extern "C" fn rbd_mirror_peer_site_add(
     client: Text,
 ) -> c_int {
     answer(|| {
-        // Stock's answer where a uuid has no room.
+        // Stock's answer where a uuid does not fit.
         if size <= 36 {
             return Err(Errno::E2BIG);
         }

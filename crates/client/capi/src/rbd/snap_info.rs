@@ -1,4 +1,4 @@
-//! Snapshots by their ids: name, time, limit, and the kinds that are not a user's.
+//! Snapshots by their ids: name, time, limit, and the namespaces that are not a user's.
 
 use crate::ffi::{Given, Handle, Out, OutBuffer, Text, answer};
 use crate::rbd::image::Opened;

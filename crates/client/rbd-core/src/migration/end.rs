@@ -176,7 +176,7 @@ async fn revert<R: Host>(
     source: &Image<R>,
     progress: &impl Fn(u64, u64),
 ) -> Result<(), Errno> {
-    // This shuts out a writer that only seems dead.
+    // This fences a writer that only seems dead.
     drop(target.alone().await?);
     let layout = target.header().layout;
     let size = target.size();

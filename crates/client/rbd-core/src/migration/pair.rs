@@ -18,11 +18,11 @@ use types::Errno;
 pub struct Location {
     /// Its pool; -1 for the source of an import.
     pub pool: i64,
-    /// Its namespace.
+    /// The image's namespace in its pool.
     pub namespace: String,
-    /// Its name.
+    /// The image's name in that namespace.
     pub name: String,
-    /// Its id.
+    /// The id that names the image's objects.
     pub id: String,
 }
 

@@ -117,7 +117,7 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
     let spec = record(Role::Source, target, flatten)?;
     let image = Image::open_for_migration(&source.pool, &source.id).await?;
     let mark = async {
-        // A former writer that only seems dead is shut out by this.
+        // A former writer that only seems dead is fenced by this.
         if image.header().has(feature::EXCLUSIVE_LOCK) {
             image.acquire_if_free().await?;
         }

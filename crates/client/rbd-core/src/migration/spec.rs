@@ -62,7 +62,7 @@ pub struct Spec {
     pub role: Role,
     /// The other image's pool; -1 for an import.
     pub pool: i64,
-    /// Its namespace.
+    /// The image's namespace in its pool.
     pub namespace: String,
     /// Its name when the migration began.
     pub image_name: String,

@@ -11,7 +11,7 @@ pub(super) const NOT_HANDED_OVER: &str = "the other site is primary, or its demo
 /// A mirror snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorSnap {
-    /// Its id.
+    /// The snapshot's id in its image.
     pub id: SnapId,
     /// What it stands for.
     pub state: SnapState,

@@ -345,7 +345,7 @@ impl<R: Host> Image<R> {
         self.remove_user_snaps(|id| id > base.id).await
     }
 
-    /// Waits until no daemon has the image open, and shuts out those that stay.
+    /// Waits until no daemon has the image open, and blocklists those that stay.
     async fn await_daemons(&self) -> Result<(), Errno> {
         for second in 0..=DAEMON_SECONDS {
             let daemons = pool::daemons(self.pool()).await?;

@@ -48,7 +48,7 @@ impl Report {
     }
 }
 
-/// See the module's documentation.
+/// A local pool and a peer's, between which images are mirrored.
 #[derive(Clone)]
 pub struct Link<R: Host> {
     /// The pool or namespace with the copies.

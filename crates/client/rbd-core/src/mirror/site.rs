@@ -78,7 +78,7 @@ pub struct Token {
     pub fsid: String,
     /// The user, without `client.`.
     pub client_id: String,
-    /// Its secret.
+    /// That user's secret key.
     pub key: String,
     /// The monitors' addresses.
     pub mon_host: String,
@@ -92,7 +92,7 @@ impl Token {
         token.map_or_else(|| refuse(Errno::EINVAL, "this is no token of `peer bootstrap create`"), Ok)
     }
 
-    /// Its text.
+    /// The token encoded as text.
     pub fn text(&self) -> String {
         STANDARD.encode(json!(self).to_string())
     }

@@ -28,7 +28,7 @@ const PROGRESS: &str = ".rbd_mirror_progress";
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 /// Objects between two looks at the clock.
 const WINDOW: u64 = 64;
-/// Zeros in pieces of so many bytes take no room.
+/// Zeros in pieces of so many bytes take no space.
 const PIECE: usize = 64 << 10;
 
 /// Where an interrupted transfer goes on. It counts only with its marker.
@@ -54,7 +54,7 @@ pub(super) struct Transfer<'a, R: Host> {
     pub peer: &'a str,
     pub from: Option<&'a MirrorSnap>,
     pub target: &'a MirrorSnap,
-    /// Is told the objects that are done, of all.
+    /// Is called with the objects that are done, of all.
     pub tell: &'a dyn Fn(u64, u64),
 }
 

@@ -1,4 +1,4 @@
-//! Drafts beside images that were made step by step, and drafts whose client dies.
+//! Images from `ImageBuilder` beside those that were made step by step, and builds whose client dies.
 
 use crate::fake_cluster::FakeCluster;
 use bytes::Bytes;
@@ -45,7 +45,7 @@ async fn observe(pool: &Pool<FakeCluster>, name: &str) -> impl PartialEq + use<>
 }
 
 #[test]
-fn a_sealed_draft_equals_an_image_with_a_protected_snapshot() {
+fn a_built_image_equals_an_image_with_a_protected_snapshot() {
     for seed in 0..60 {
         let cluster = FakeCluster::new(seed);
         let mut rng = Rng::new(seed);
@@ -72,7 +72,7 @@ fn a_sealed_draft_equals_an_image_with_a_protected_snapshot() {
 }
 
 #[test]
-fn a_draft_neither_cuts_bytes_off_nor_touches_another_image() {
+fn a_builder_neither_cuts_bytes_off_nor_touches_another_image() {
     let cluster = FakeCluster::new(1);
     let pool = cluster.pool();
     cluster.run(async {
@@ -87,7 +87,7 @@ fn a_draft_neither_cuts_bytes_off_nor_touches_another_image() {
 }
 
 #[test]
-fn a_draft_leaves_nothing_wherever_its_client_died() {
+fn a_builder_leaves_nothing_wherever_its_client_died() {
     for seed in 0..5 {
         let parts = parts(&mut Rng::new(seed), 90_000);
         for steps in 0.. {

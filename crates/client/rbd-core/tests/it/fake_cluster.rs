@@ -45,7 +45,7 @@ struct Inner {
     is_slow: Cell<bool>,
 }
 
-/// See the module's documentation. Cloning clones the client's handle.
+/// A cluster in memory. Cloning clones the client's handle.
 #[derive(Clone)]
 pub struct FakeCluster(Rc<Inner>);
 

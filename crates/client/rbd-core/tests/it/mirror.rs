@@ -16,7 +16,7 @@ const SIZE: u64 = 300_000;
 /// An image's bytes, those of its users' snapshots with their protection, and its metadata.
 type View = (Vec<u8>, BTreeMap<String, (Vec<u8>, u8)>, Vec<u8>);
 
-/// The sites, by their places.
+/// The sites, by index.
 pub struct Sites(pub [FakeCluster; 2]);
 
 impl Sites {

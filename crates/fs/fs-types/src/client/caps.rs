@@ -15,7 +15,7 @@ use std::sync::Arc;
 use types::{Epoch, SnapId, Utime};
 
 codes! {
-    /// What a cap message says.
+    /// The operation of a cap message.
     CapOp(u32) {
         /// From the MDS: more bits, or new attributes.
         Grant = 0,
@@ -60,7 +60,7 @@ flags! {
 }
 
 codes! {
-    /// What a lease message says.
+    /// The action of a lease message.
     LeaseAction(u8) {
         /// From the MDS: give it up.
         Revoke = 1,
@@ -92,9 +92,7 @@ record! {
     /// A cap that a client has dropped whole.
     #[derive(Copy)]
     CapRelease {
-        /// The inode.
         ino: Ino,
-        /// The cap's id.
         cap_id: u64,
         /// Its count of migrations.
         mseq: u32,
@@ -104,11 +102,9 @@ record! {
 
     /// A step in the life of a lease on a name.
     MClientLease {
-        /// Which.
         action: LeaseAction,
         /// What the lease covers.
         mask: super::reply::LeaseMask,
-        /// The directory.
         ino: Ino,
         /// The first snapshot of the name.
         first: SnapId,
@@ -118,14 +114,12 @@ record! {
         seq: u32,
         /// For a renewal: how long it lasts.
         duration_ms: u32,
-        /// The name.
         name: Bytes,
     }
 
     /// A directory's limits and use, for the clients that enforce them.
     #[derive(Copy)]
     MClientQuota {
-        /// The directory.
         ino: Ino,
         /// The latest ctime below it.
         rctime: Utime,
@@ -135,7 +129,6 @@ record! {
         rfiles: i64,
         /// Directories below it, and itself.
         rsubdirs: i64,
-        /// Its limits.
         quota: Quota,
     }
 }

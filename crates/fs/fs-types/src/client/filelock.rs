@@ -43,16 +43,13 @@ record! {
         owner: u64,
         /// The process that took it.
         pid: u64,
-        /// Its strength.
         kind: LockType,
     }
 
     /// The arguments of setfilelock and getfilelock.
     #[derive(Copy)]
     FileLockArgs {
-        /// The family.
         rule: LockRule,
-        /// The strength.
         kind: LockType,
         /// As in [`FileLock`].
         owner: u64,

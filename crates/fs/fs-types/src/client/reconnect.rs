@@ -12,7 +12,6 @@ use types::SnapId;
 /// A cap that a client holds (`cap_reconnect_t`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CapReconnect {
-    /// The inode.
     pub ino: Ino,
     pub cap_id: u64,
     /// What the client wants.
@@ -82,11 +81,9 @@ record! {
     /// A realm as a client knows it.
     #[derive(Copy)]
     RealmReconnect = "snaprealm_reconnect_t", 1/1 {
-        /// The realm.
         ino: Ino,
         /// The last change of it that the client saw.
         seq: SnapId,
-        /// Its parent.
         parent: Ino,
     }
 }

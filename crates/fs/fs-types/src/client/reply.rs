@@ -111,7 +111,6 @@ record! {
         caps: Caps,
         /// What the MDS believes it to want.
         wanted: Caps,
-        /// The cap's id.
         cap_id: u64,
         /// This grant's number.
         seq: u32,
@@ -119,13 +118,11 @@ record! {
         mseq: u32,
         /// The inode's realm.
         realm: Ino,
-        /// Its flags.
         flags: CapGrantFlags,
     }
 
     /// The extra part of the reply to getvxattr.
     VxattrValue = "getvxattr", 1/1 {
-        /// The value.
         value: Bytes,
     }
 }
@@ -174,14 +171,12 @@ impl MClientReply {
 pub struct Trace {
     /// The name. Without a target, it does not exist.
     pub dentry: Option<DentryTrace>,
-    /// The inode.
     pub target: Option<InodeStat>,
 }
 
 /// A name with its directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DentryTrace {
-    /// The directory.
     pub dir: InodeStat,
     /// The fragment that holds the name.
     pub dir_stat: DirStat,
@@ -193,7 +188,6 @@ pub struct DentryTrace {
 /// Where a fragment is. With one rank it is on rank 0, and has no replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DirStat {
-    /// The fragment.
     pub frag: Frag,
     /// The rank that has it, or a negative number for that of its directory.
     pub auth: i32,
@@ -468,11 +462,9 @@ impl Decode for InodeStat {
 record! {
     /// One name of a listing.
     DirEntry {
-        /// The name.
         name: Bytes,
         /// How long it may be cached.
         lease: Lease,
-        /// Its inode.
         inode: InodeStat,
     }
 }
@@ -483,7 +475,6 @@ pub struct Listing {
     /// The fragment that was listed.
     pub dir_stat: DirStat,
     pub flags: ListingFlags,
-    /// The names.
     pub entries: Vec<DirEntry>,
 }
 
@@ -510,7 +501,7 @@ impl ListingWriter {
     /// notes.
     pub const ENTRY_BYTES: usize = 448;
 
-    /// Begins the listing of a fragment, with room for so many names.
+    /// Begins the listing of a fragment, with capacity for so many names.
     pub fn new(features: Features, dir_stat: DirStat, names: usize) -> ListingWriter {
         let mut encoder = Encoder::with_capacity(features, (names + 1) * Self::ENTRY_BYTES);
         encoder.put(&dir_stat);

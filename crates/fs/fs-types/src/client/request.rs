@@ -37,7 +37,6 @@ record! {
     Release {
         /// The inode; for a lease its directory.
         ino: Ino,
-        /// The cap's id.
         cap_id: u64,
         /// What the client keeps.
         caps: Caps,

@@ -53,7 +53,7 @@ pub mod feature {
 }
 
 codes! {
-    /// What a session message says.
+    /// The operation of a session message.
     SessionOp(u32) {
         /// The client asks for a session.
         RequestOpen = 0,
@@ -106,7 +106,6 @@ record! {
         entries: Metadata,
         /// Its bits of [`feature`].
         features: FeatureBits = since 2,
-        /// Its metrics.
         metrics: MetricSpec = since 3,
     }
 
@@ -150,7 +149,6 @@ impl ClientMetadata {
 /// A step in a session's life.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MClientSession {
-    /// Which.
     pub op: SessionOp,
     /// For a renewal or a flush its number; else the count of messages that the MDS has pushed.
     pub seq: u64,

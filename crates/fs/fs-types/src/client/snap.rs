@@ -84,7 +84,6 @@ codes! {
 /// A realm has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MClientSnap {
-    /// How.
     pub op: SnapOp,
     /// For a split: the realm that takes the inodes.
     pub split: Ino,

@@ -49,7 +49,6 @@ flags! {
 record! {
     /// A name that is a hard link.
     RemoteBit = "EMetaBlob::remotebit", 3/2 {
-        /// The name.
         name: Bytes,
         /// The first snapshot that sees it.
         first: SnapId,
@@ -57,9 +56,7 @@ record! {
         last: SnapId,
         /// The name's version.
         version: u64,
-        /// The inode.
         ino: Ino,
-        /// Its type.
         file_type: FileType,
         /// The name must be stored.
         dirty: bool,
@@ -69,7 +66,6 @@ record! {
 
     /// A name that does not exist.
     NullBit = "EMetaBlob::nullbit", 2/2 {
-        /// The name.
         name: Bytes,
         /// The first snapshot that lacks it.
         first: SnapId,

@@ -49,7 +49,6 @@ codes! {
 record! {
     /// The first event of each segment: the subtrees that the rank has.
     SubtreeMap = "ESubtreeMap", 6/5 {
-        /// When.
         stamp: Utime,
         /// The subtrees' roots, with the paths to them.
         blob: MetaBlob,
@@ -65,11 +64,9 @@ record! {
 
     /// A change of the namespace.
     Update = "EUpdate", 4/4 {
-        /// When.
         stamp: Utime,
         /// What it was, for people: `mkdir`.
         kind: Bytes,
-        /// The change.
         blob: MetaBlob,
         /// Sessions that a rename brought from another rank, encoded.
         client_map: Bytes,
@@ -83,7 +80,6 @@ record! {
 
     /// Files that are open for writing, so that a replay has them in its cache.
     Open = "EOpen", 4/3 {
-        /// When.
         stamp: Utime,
         /// The files, with the paths to them.
         blob: MetaBlob,
@@ -95,9 +91,7 @@ record! {
 
     /// A session opens or closes.
     Session = "ESession", 6/5 {
-        /// When.
         stamp: Utime,
-        /// The client.
         inst: ClientInst,
         /// It opens.
         open: bool,
@@ -115,11 +109,9 @@ record! {
 
     /// Several sessions open, without their clients' asking.
     Sessions = "ESessions", 2/1 {
-        /// The clients.
         clients: BTreeMap<ClientId, ClientInst>,
         /// The version of the table of sessions afterwards.
         sessionmap_version: u64,
-        /// When.
         stamp: Utime,
         /// What they said of themselves.
         metadata: BTreeMap<ClientId, ClientMetadata> = since 2,
@@ -127,11 +119,9 @@ record! {
 
     /// A step of a split or merge.
     Fragment = "EFragment", 5/4 {
-        /// When.
         stamp: Utime,
         /// Which step.
         op: FragmentOp,
-        /// The directory.
         ino: Ino,
         /// The fragment that is split, or that a merge makes.
         base: Frag,
@@ -147,13 +137,11 @@ record! {
 
     /// What a rollback restores of an old fragment (`dirfrag_rollback`).
     FragmentRollback = "dirfrag_rollback", 1/1 {
-        /// Its header.
         fnode: crate::stats::Fnode,
     }
 
     /// A table takes a step.
     TableServer = "ETableServer", 3/3 {
-        /// When.
         stamp: Utime,
         /// [`SNAP_TABLE`].
         table: u16,
@@ -173,7 +161,6 @@ record! {
 
     /// The rank knows that a table has committed its change.
     TableClient = "ETableClient", 3/3 {
-        /// When.
         stamp: Utime,
         /// [`SNAP_TABLE`].
         table: u16,
@@ -195,7 +182,6 @@ record! {
 
     /// A repair tool has emptied the journal: all sessions are void.
     ResetJournal = "EResetJournal", 2/2 {
-        /// When.
         stamp: Utime,
     }
 
@@ -208,7 +194,6 @@ record! {
 
 macro_rules! events {
     ($( $variant:ident = $code:literal, )*) => {
-        /// An event.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum Event {
             $( #[doc = concat!("See [`", stringify!($variant), "`].")] $variant($variant), )*
@@ -218,7 +203,6 @@ macro_rules! events {
             Other {
                 /// Its type's number.
                 code: u32,
-                /// Its encoding.
                 body: Bytes,
             },
         }

@@ -18,7 +18,6 @@ record! {
 
     /// An inode's path when it was last written (`inode_backtrace_t`). A parent may have moved since.
     Backtrace = "inode_backtrace_t", 5/4 {
-        /// The inode.
         ino: Ino,
         /// Its own name first, then those of the directories above.
         ancestors: Vec<Backpointer>,

@@ -25,7 +25,6 @@ record! {
     PurgeItem = "PurgeItem", 2/1 {
         /// What of it.
         action: PurgeAction,
-        /// The inode.
         ino: Ino,
         /// No object lies beyond this size.
         size: u64,

@@ -28,7 +28,6 @@ record! {
     InoTable {
         /// The table's version.
         version: u64,
-        /// Its contents.
         state: FreeInos,
     }
 
@@ -47,7 +46,6 @@ record! {
     SnapTable {
         /// The table's version.
         version: u64,
-        /// Its contents.
         state: SnapState,
         /// Who waits for each prepared change, by its tid.
         pending: BTreeMap<u64, PendingChange>,

@@ -26,7 +26,7 @@ pub(crate) struct Cap {
     pub granted: Caps,
     /// What it may hold now: `granted`, and bits that are being revoked.
     pub held: Caps,
-    /// Its place in its client's list.
+    /// Its index in its client's list.
     list_index: u32,
     /// Where the store had the inode when the cap was added.
     pub slot: Slot,
@@ -67,7 +67,8 @@ fn is_after(a: u32, b: u32) -> bool {
 /// The caps on one inode, by client. Most inodes have one.
 type Holders = SmallVec<[(ClientId, Cap); 1]>;
 
-/// The room that a second holder brings. More tend to follow, and each move of the list costs an allocation.
+/// The capacity that a second holder brings. More tend to follow, and each move of the list costs an
+/// allocation.
 const SHARED_CAPACITY: usize = 4;
 
 fn position(holders: &Holders, client: ClientId) -> Result<usize, usize> {

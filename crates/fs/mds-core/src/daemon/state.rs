@@ -13,7 +13,7 @@ use std::sync::Arc;
 use types::mdsmap::{MdsInfo, MdsMap, state};
 use types::{EntityAddr, Epoch, Utime};
 
-/// One life of an MDS process: from its login until it stops or respawns.
+/// One incarnation of an MDS process: from its login until it stops or respawns.
 pub struct Daemon {
     pub(super) identity: Identity,
     pub(super) options: Options,

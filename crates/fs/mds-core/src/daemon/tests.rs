@@ -162,7 +162,7 @@ fn without_answers_it_tries_another_monitor_and_then_pauses_its_rank() {
 }
 
 #[test]
-fn a_farewell_is_repeated_for_a_newer_map_and_needs_no_answer() {
+fn a_last_beacon_is_repeated_for_a_newer_map_and_needs_no_answer() {
     let mut w = World::standby();
     w.event(Event::Shutdown);
     w.mdsmap(state::REPLAY, |_| {});

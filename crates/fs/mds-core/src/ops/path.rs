@@ -1,4 +1,4 @@
-//! What all handlers begin with: from a request's path to inodes, and the checks of rights and room.
+//! What all handlers begin with: from a request's path to inodes, and the checks of rights and free space.
 
 use crate::access::{Access, Caller};
 use crate::blocked::Stop;
@@ -158,7 +158,7 @@ impl Context<'_> {
         refuse_if(is_full && !self.replay, Errno::ENOSPC)
     }
 
-    /// Refuses a change that takes room while the metadata pool is full. Removals never call this.
+    /// Refuses a change that takes space while the metadata pool is full. Removals never call this.
     pub(super) fn check_pool_space(&self, request: &MClientRequest, ino: Ino) -> Result<(), Stop> {
         let pool = self.state.osdmap.pool(PoolId(self.state.mdsmap.metadata_pool));
         let is_full = !self.replay && pool.is_some_and(|pool| pool.has_flag(types::pool::flag::FULL));

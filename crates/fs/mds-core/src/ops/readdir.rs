@@ -22,7 +22,7 @@ const MAX_ENTRIES: usize = 2048;
 /// More than the listing's header, and the fixed part of the reply around it.
 const HEADER_BYTES: usize = 1024;
 
-/// What is left of a reply. Linux's client has allocated room for just as many names as it asks for.
+/// What is left of a reply. Linux's client has allocated space for just as many names as it asks for.
 struct ReplyBudget {
     entries: usize,
     bytes: usize,

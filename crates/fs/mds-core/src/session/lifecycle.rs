@@ -117,7 +117,7 @@ impl State {
         let missing: Vec<usize> =
             self.mdsmap.required_client_features.iter().filter(|bit| !features.has(*bit)).collect();
         if self.osdmap.is_blocklisted(&peer.addr) {
-            // Linux looks for the older word.
+            // Linux looks for the older term.
             Some("blocklisted (blacklisted)".into())
         } else if !peer.rights.fs_capable(&self.mdsmap.fs_name, false, &peer.addr) {
             Some(format!("client doesn't have caps for FS \"{}\"", self.mdsmap.fs_name))

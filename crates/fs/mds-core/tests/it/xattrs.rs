@@ -111,7 +111,7 @@ fn a_quota_makes_a_realm_and_its_usage_is_pushed() {
 }
 
 #[test]
-fn nothing_crosses_the_border_of_a_subvolume() {
+fn nothing_crosses_the_boundary_of_a_subvolume() {
     let mut lab = Lab::new();
     lab.mkdirs(&["v", "v/inner"]);
     lab.setxattr("v", "ceph.dir.subvolume", "1").unwrap();

@@ -15,7 +15,6 @@ pub(super) const WRITE: u8 = 2;
 /// A command's parameters, and the store that it works on.
 pub struct Admin<'a> {
     pub store: &'a Store,
-    /// Its master key.
     pub master: &'a Vault,
     /// By the names of the admin API.
     pub parameters: Vec<(String, String)>,

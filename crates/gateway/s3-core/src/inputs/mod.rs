@@ -43,7 +43,7 @@ pub fn foreign_subresource<'a>(head: &'a Head, operation: &Operation) -> Option<
         return None;
     }
 
-    // Links to objects and health checks carry any words in their queries, to get past caches.
+    // Links to objects and health checks carry arbitrary parameters in their queries, to get past caches.
     let takes_any_parameter = operation.level != Level::Bucket && operation.is_read();
     let is_foreign = |name: &str, value: &str| {
         let is_selector =

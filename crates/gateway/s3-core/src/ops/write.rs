@@ -273,7 +273,7 @@ async fn bucket_now(call: &Call, uncommitted: &UncommittedContent) -> Result<Rc<
     Ok(bucket)
 }
 
-/// Makes staged data the latest version of the call's key.
+/// Makes uncommitted data the latest version of the call's key.
 pub async fn commit(call: &Call, mut version: Version, uncommitted: UncommittedContent) -> Result<Version> {
     let bucket = bucket_now(call, &uncommitted).await?;
     if version.attributes.retention.is_none() {

@@ -40,7 +40,7 @@ fn every_listed_page_and_command_is_there() {
 }
 
 #[test]
-fn growth_is_told_once_to_each_nexus_and_not_to_inquiry() {
+fn growth_is_reported_once_to_each_nexus_and_not_to_inquiry() {
     let mut rig = Rig::new();
     let a = rig.login("a");
     let b = rig.login("b");
