@@ -128,7 +128,7 @@ with contextlib.ExitStack() as former_members:
         former_members.enter_context(paused(leader, follower))
     clients = {file.read_text() for file in (D / leader).glob("client.*.address")}
     same(len(clients), 2)
-    assert "shuts all former members out" in loligo("cloud", "restore", BACKUP, "--dir", T / "first")
+    assert "fences all former members" in loligo("cloud", "restore", BACKUP, "--dir", T / "first")
     first = Member("first", free_address(), WITH_STORAGE)
     make_volume(first.api, "of-first")
     blocklist = json.loads(loligo("ceph", "osd", "dump", "-f", "json"))["blocklist"]

@@ -146,7 +146,7 @@ response! {
         name: String,
         /// It is not handed over.
         is_waiting: bool,
-        /// It is on its way to run here, or to stop.
+        /// It is starting here, or stopping.
         is_busy: bool,
         /// What holds it up.
         reason: Option<String>,

@@ -3,7 +3,6 @@
 use crate::{choice, response};
 
 response! {
-    /// A URL.
     pub struct Link: Decode {
         rel: Relation,
         href: String,

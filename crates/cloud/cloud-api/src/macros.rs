@@ -139,7 +139,7 @@ macro_rules! decode_field {
     };
 }
 
-/// Declares enums whose values are words, in requests and responses. The first spelling is the one written.
+/// Declares enums whose values are strings, in requests and responses. The first spelling is the one written.
 #[macro_export]
 macro_rules! choice {
     ($(
@@ -155,7 +155,7 @@ macro_rules! choice {
             /// All, in the order of their declaration.
             pub const ALL: &[$name] = &[$($name::$variant,)*];
 
-            /// Its word on the wire.
+            /// Its string on the wire.
             pub fn as_str(self) -> &'static str {
                 match self { $($name::$variant => $word,)* }
             }

@@ -6,7 +6,6 @@ use serde_json::{Value as Json, json};
 
 pub use crate::wire::Property;
 
-/// A JSON object.
 pub type Object = serde_json::Map<String, Json>;
 
 /// What becomes of fields that a type does not declare, or not in this microversion.
@@ -115,7 +114,7 @@ pub fn schema(properties: impl IntoIterator<Item = Property>, extent: Extent) ->
     json!({"type": "object", "properties": schemas, "required": required, "additionalProperties": additional})
 }
 
-/// The schema of one of these words.
+/// The schema of one of these strings.
 pub fn enum_schema(values: &[&str]) -> Json {
     json!({"type": "string", "enum": values})
 }

@@ -109,9 +109,9 @@ pub struct Invalid {
     pub field: Option<String>,
     /// The value as Python prints it, shortened.
     pub value: String,
-    /// In the words of Python's `jsonschema`, which all of OpenStack uses.
+    /// In the wording of Python's `jsonschema`, which all of OpenStack uses.
     pub reason: String,
-    /// For services that have words of their own.
+    /// For services that have wording of their own.
     pub cause: Cause,
     /// The part is of the query, not of the body.
     pub is_in_query: bool,
@@ -136,7 +136,7 @@ impl Invalid {
         Invalid::because(json, &format!("is not of type '{expected}'"))
     }
 
-    /// The value is none of these words.
+    /// The value is none of these strings.
     pub fn not_one_of(json: &Json, values: &[&str]) -> Invalid {
         Invalid::because(json, &format!("is not one of {}", repr(&values.into())))
     }

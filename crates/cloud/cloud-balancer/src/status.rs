@@ -46,7 +46,7 @@ impl<'s> Statuses<'s> {
         self.observed?.health.get(member).copied()
     }
 
-    /// False: no part needs a look to know that none has failed.
+    /// False: no part needs a check to know that none has failed.
     pub fn has_failed_members(&self) -> bool {
         self.observed.is_some_and(|observed| observed.health.values().any(|is_up| !is_up))
     }

@@ -82,7 +82,7 @@ impl Api {
         self.server_action(id, json!({"os-getConsoleOutput": {"length": lines}})).returning::<ConsoleOutput>()
     }
 
-    /// Opens a server's screen for a browser.
+    /// Opens a server's console for a browser.
     pub fn open_vnc_console(&self, id: &IdOf<Server>) -> Call<'_, Console> {
         self.prepare(Method::Post, &path_of(id, "/remote-consoles"))
             .body(json!({"remote_console": {"protocol": "vnc", "type": "novnc"}}))

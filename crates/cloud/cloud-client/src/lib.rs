@@ -4,7 +4,7 @@
 //! [`Call`], which is sent when it is awaited. Results are types of `cloud-api`.
 //!
 //! ```ignore
-//! let api = Login::read(openrc)?.open().await?;
+//! let api = Openrc::read(openrc)?.open().await?;
 //! for volume in api.list::<Volume>(&[("status", "error")]).await? {
 //!     api.delete(&volume.id).await?;
 //! }

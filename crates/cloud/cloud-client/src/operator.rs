@@ -121,7 +121,7 @@ impl Api {
         returning_restore(self.of_restore(Method::Post, id, "/renew"))
     }
 
-    /// Has the cloud begin to swap its drafts in.
+    /// Has the cloud begin to swap its staging images in.
     pub fn swap_drafts(&self, id: &IdOf<Restore>, request: &SwapDrafts) -> Call<'_, Restore> {
         let SwapDrafts { draft_ids } = request;
         returning_restore(self.of_restore(Method::Post, id, "/swap").body(json!({"draft_ids": draft_ids})))

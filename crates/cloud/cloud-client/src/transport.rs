@@ -102,7 +102,7 @@ impl fmt::Display for Request {
     }
 }
 
-/// A way to reach the cloud.
+/// Carries requests to the cloud.
 pub trait Transport {
     /// The cloud's `HOST:PORT`.
     fn address(&self) -> &str;

@@ -2,7 +2,7 @@
 //! `desired` has what it waits for.
 //!
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
-//! to the leader, and into the log if they are news.
+//! to the leader, and into the log if they change anything.
 
 use crate::hardware::cpu;
 use crate::{guest, live_migration, other_services, scheduler, tasks};
@@ -16,7 +16,8 @@ use serde_json::json;
 use subtle::ConstantTimeEq;
 use tls_core::token;
 
-/// `POST /agents`: an administrator lets a host in, or gives it a new secret. It is told this once.
+/// `POST /agents`: an administrator lets a host in, or gives it a new secret. The secret is returned only
+/// once.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "agent")?;
     let name = Fields(&body).need_text("host", 1..=255)?.to_owned();
@@ -123,7 +124,7 @@ pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
     }
 }
 
-/// The answer to a `told` that only says that a host still lives.
+/// The answer to a report that only says that a host still lives.
 pub fn heartbeat(ctx: &Ctx<'_>, state: &State) -> Option<Answer> {
     let host = host(ctx, state).ok().filter(|host| host.up)?;
     body::<AgentReport>(ctx).ok().filter(|report| *report == AgentReport::default())?;
@@ -131,7 +132,7 @@ pub fn heartbeat(ctx: &Ctx<'_>, state: &State) -> Option<Answer> {
     Some(Answer::empty(204))
 }
 
-/// `POST /agents/{host}/told`: what is new there. An empty one is a sign of life.
+/// `POST /agents/{host}/told`: the agent's report of changes. An empty one is a heartbeat.
 pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
     let report: AgentReport = body(ctx)?;

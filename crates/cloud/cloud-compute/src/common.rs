@@ -42,17 +42,17 @@ pub fn host_id(project: &str, host: Option<&str>) -> String {
     Sha224::digest(format!("{project}{host}")).iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// The URL of a thing.
+/// The URL of a resource.
 pub fn url(ctx: &Ctx<'_>, collection: &str, id: &str) -> String {
     format!("{}/v2.1/{collection}/{id}", ctx.root)
 }
 
-/// The link to a thing without the API's version.
+/// The link to a resource without the API's version.
 pub fn bookmark(ctx: &Ctx<'_>, collection: &str, id: &str) -> Link {
     Link { rel: Relation::Bookmark, href: format!("{}/{collection}/{id}", ctx.root) }
 }
 
-/// Both links of a thing.
+/// Both links of a resource.
 pub fn links(ctx: &Ctx<'_>, collection: &str, id: &str) -> Vec<Link> {
     vec![Link { rel: Relation::Itself, href: url(ctx, collection, id) }, bookmark(ctx, collection, id)]
 }

@@ -386,7 +386,7 @@ fn local_disk(plan: &Plan, mapping: &Mapping, name: &str, is_root: bool) -> NewD
     NewDisk { name: name.to_owned(), from, bytes, packing: None, format: None, anew: false }
 }
 
-/// Reserves a volume for a server. Unless the mapping names an existing one, it is ordered first.
+/// Reserves a volume for a server. Unless the mapping names an existing one, it is created first.
 fn reserve_volume(
     ctx: &Ctx<'_>,
     state: &mut State,
@@ -417,7 +417,7 @@ fn reserve_volume(
     Ok(Source::Volume { volume, attachment, dies: mapping.dies })
 }
 
-/// Turns 404 into 400: the absent thing is named in the request's body, and not by its URL.
+/// Turns 404 into 400: the absent resource is named in the request's body, and not by its URL.
 fn named(halt: Halt) -> Halt {
     match halt {
         Halt::Fault(fault) if fault.status == 404 => Halt::Fault(Fault { status: 400, ..fault }),
@@ -468,7 +468,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     crate::hardware::create(ctx, state, &mut server, &plan.disks, &mut steps)?;
     other_services::bind(state, now, &server);
 
-    // The host hears of the server only with this last step, when all its disks exist.
+    // The host learns of the server only with this last step, when all its disks exist.
     steps.push((TaskState::Spawning, Step::Host(Power::Running)));
     tasks::begin(state, server.clone(), now, steps, None, action);
     Ok(server)

@@ -122,7 +122,7 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
     let version = version(ctx, state, &host, &parts);
     let is_current = request.version == version;
 
-    // There is no news. The request waits, and runs again when a commit changes one of these topics.
+    // Nothing has changed. The request waits, and runs again when a commit changes one of these topics.
     if is_current && questions.is_empty() {
         let mut topics = parts.topics();
         topics.push(Topic::Questions(&host.name).id());

@@ -149,8 +149,8 @@ pub fn can_restart_any(state: &State, host: &str) -> bool {
     servers.any(|s| restart_target(state, s, host, Timestamp::default()).is_some())
 }
 
-/// Gives each server of a fenced host another one, if there is one with room. It keeps its desired state,
-/// and a task that is under way goes on there.
+/// Gives each server of a fenced host another one, if there is one with capacity. It keeps its desired state,
+/// and a task that is in progress goes on there.
 pub fn restart_all(state: &mut State, source: &str, now: Timestamp) {
     for mut s in state.compute.servers.by(ServersBy::Host(source)).cloned().collect::<Vec<_>>() {
         let target = restart_target(state, &s, source, now);

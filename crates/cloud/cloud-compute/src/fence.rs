@@ -180,7 +180,7 @@ fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
     save(state, Fence { phase, since: now, last_error: None, ..fence });
 }
 
-/// Has a host probed, unless that is under way or done.
+/// Has a host probed, unless that is in progress or done.
 fn suspect(state: &mut State, host: &str, now: Timestamp) {
     let own = own_addresses(&state.compute, host);
     let addresses = own.clone().ok();
@@ -225,7 +225,7 @@ fn servers<'s>(all: &'s Tables, host: &str) -> impl Iterator<Item = &'s Server> 
     all.servers.by(ServersBy::Host(host)).chain(held)
 }
 
-/// No guest of the host can write to the cloud's own cluster any more. The host hears of no further disk, so
+/// No guest of the host can write to the cloud's own cluster any more. The host learns of no further disk, so
 /// the other clusters that need a fence are known now.
 fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
     let host = fence.host.clone();
@@ -289,7 +289,7 @@ fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) {
     }
 }
 
-/// The order of a fence for one cluster.
+/// The job of a fence for one cluster.
 fn fence_job(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<JobSpec> {
     let phase = match cluster {
         // The last one, so that the host stays fenced while any blocklist has it.
@@ -338,7 +338,7 @@ fn parse_job_key(key: &str) -> Option<(&str, ClusterId)> {
     Some(rest.split_once('/').map_or((rest, None), |(host, fsid)| (host, Some(fsid.to_owned()))))
 }
 
-/// Adds the orders of fences. One that changes with other records than its own follows at the next tick.
+/// Adds the jobs of fences. One that changes with other records than its own follows at the next tick.
 pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
     let fences = &state.compute.fences;
     let specs_of = |host: &str| -> Vec<(String, Option<JobSpec>)> {
@@ -360,7 +360,7 @@ pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
     }
 }
 
-/// Takes the result of an order for another cluster than the cloud's own.
+/// Takes the result of a job for another cluster than the cloud's own.
 fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: &JobOutcome, now: Timestamp) {
     let host = fence.host.clone();
     if let JobOutcome::Failed { why, .. } = outcome {

@@ -1,5 +1,5 @@
 //! Key pairs: public keys by which users get into their servers. A private key is made only if its user sent
-//! no public one, and is told once.
+//! no public one, and is returned once.
 
 use crate::public_keys::{self, KeyError};
 use crate::{input, query, quotas};

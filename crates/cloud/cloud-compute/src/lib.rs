@@ -2,24 +2,25 @@
 //!
 //! Ring 2. Its records are in [`cloud_state::compute`].
 //! - `routes`: paths with their rules. `policy`: the rules. `input`: how bodies are read.
-//! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
-//!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
+//! - `create`, `mapping`: from a request to servers. `scheduler`: their hosts. `view`, `lists`: how clients
+//!   see them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `action_steps`: how each begins. `tasks`: how it is done.
 //! - `resize`: another size or host, and back. `local_disks`: what that does to disks. `reset`: how a task is
 //!   broken off.
-//! - `snapshots`: images and backups of a server. `image_volumes`: their way back. `diagnostics`: counters.
+//! - `snapshots`: images and backups of a server. `image_volumes`: volumes from those. `diagnostics`:
+//!   counters.
 //! - `restores`: disks get their content back from a backup of the steward.
-//! - `moves`: how a move to another host begins. `live`: the phases of a live one. `migrations`: their
-//!   records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
+//! - `moves`: how a move to another host begins. `live_migration`: the phases of a live one. `migrations`:
+//!   their records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
 //! - `fence`: what happens to a host that fails. `evacuate`: and to its servers.
 //! - `desired`: what a host should have. `agents`: what it reports.
 //! - [`adopt`]: servers of another cloud. `tpm`: the state of guests' TPMs.
 //! - `tls`: the settings of TLS, and what agents need of them.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
-//! - `others`: all that compute wants of other services. `events`: what they may tell it. The calls that only
-//!   pass a request on to them are in [`cloud_proxies`].
-//! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
+//! - `other_services`: all that compute needs from other services. `events`: what they may tell it. The calls
+//!   that only pass a request on to them are in [`cloud_proxies`].
+//! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of resource.
 //!   `public_keys`: the check of an imported key. `aggregate_specs`: which aggregates a flavor asks for.
 
 mod action_steps;

@@ -2,7 +2,7 @@
 //!
 //! Until `running` is committed nothing has started, so the cloud may end a migration by itself. From then on
 //! it ends only by a host's final report, or after a fence. Meanwhile the server's task is at
-//! [`Step::Migration`], and [`Server::next_host`] holds its room on the target.
+//! [`Step::Migration`], and [`Server::next_host`] holds its capacity on the target.
 
 use crate::{history, migrations, other_services, tasks};
 use cloud_state::compute::MigrationStatus::{Completed, Failed, Preparing, Queued, Running};
@@ -46,7 +46,7 @@ pub fn part(state: &State, s: &Server, host: &str) -> Option<wire::Migration> {
     })
 }
 
-/// Stores a change that both hosts must hear of.
+/// Stores a change that both hosts must learn of.
 pub fn publish(state: &mut State, m: Migration, now: Timestamp) {
     m.source.iter().chain(&m.target).for_each(|host| state.compute.touch(host));
     state.compute.migrations.put(Migration { updated: now, ..m });

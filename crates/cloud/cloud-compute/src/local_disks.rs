@@ -60,7 +60,7 @@ fn remove(s: &mut Server, name: &str) {
     s.hardware.drives.remove(name);
 }
 
-/// Lists the blank disks that the size `to` gives a server of the size `from`. Returns the orders that make
+/// Lists the blank disks that the size `to` gives a server of the size `from`. Returns the jobs that make
 /// and remove their images, for when the guest is off.
 pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) -> Result<Vec<DiskJob>, Fault> {
     let swap = swap_name(s);
@@ -95,13 +95,13 @@ pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) ->
     Ok(jobs)
 }
 
-/// The blank disks that an order makes.
+/// The blank disks that a job makes.
 fn made_by(s: &Server, job: &DiskJob) -> Vec<String> {
     let DiskJob::Make(disks) = job else { return Vec::new() };
     [swap_name(s), added_name(s)].into_iter().filter(|name| disks.iter().any(|d| d.name == *name)).collect()
 }
 
-/// Takes back what [`fit_blank_disks`] has listed for an order that never began. The server has its earlier
+/// Takes back what [`fit_blank_disks`] has listed for a job that never began. The server has its earlier
 /// size again.
 pub fn cancel(state: &State, s: &mut Server, job: &DiskJob) -> Result<(), Fault> {
     for name in made_by(s, job) {
@@ -117,7 +117,7 @@ pub fn cancel(state: &State, s: &mut Server, job: &DiskJob) -> Result<(), Fault>
         .try_for_each(|name| add(state, s, name))
 }
 
-/// The server goes on without the blank disks of an order that has failed, since it could not start with
+/// The server goes on without the blank disks of a job that has failed, since it could not start with
 /// them. Returns their names.
 pub fn give_up(s: &mut Server, job: &DiskJob) -> Vec<String> {
     let names = made_by(s, job);

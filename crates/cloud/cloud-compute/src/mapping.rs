@@ -20,7 +20,6 @@ pub enum Destination {
     Volume,
 }
 
-/// One disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mapping {
     pub origin: VolumeSource,
@@ -266,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_write_the_same_disk_in_many_ways() {
+    fn clients_write_the_same_disk_in_many_forms() {
         let volume = VolumeSource::Volume("v".into());
         for (body, image) in [
             (

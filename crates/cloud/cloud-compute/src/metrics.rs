@@ -12,7 +12,7 @@ const MIB: f64 = (1 << 20) as f64;
 const GIB: f64 = (1 << 30) as f64;
 const HOST: &[&str] = &["hostname", "availability_zone", "aggregates"];
 
-/// The exporter's number of a status is its place here.
+/// The exporter's number of a status is its position here.
 const STATUSES: &str = "ACTIVE BUILD BUILD(spawning) DELETED ERROR HARD_REBOOT PASSWORD REBOOT REBUILD RESCUE \
     RESIZE SHUTOFF SUSPENDED UNKNOWN VERIFY_RESIZE MIGRATING PAUSED REVERT_RESIZE SHELVED SHELVED_OFFLOADED";
 
@@ -31,9 +31,9 @@ pub const GAUGES: &[Gauge] = &[
     of_hosts("nova_memory_used_bytes", "Memory of its servers, and its reserve", |s| {
         sums(s, "memory_mb_used", MIB)
     }),
-    of_hosts("nova_local_storage_available_bytes", "Room for its disks", |s| sums(s, "local_gb", GIB)),
+    of_hosts("nova_local_storage_available_bytes", "Capacity for its disks", |s| sums(s, "local_gb", GIB)),
     of_hosts("nova_local_storage_used_bytes", "Disks of its servers", |s| sums(s, "local_gb_used", GIB)),
-    of_hosts("nova_free_disk_bytes", "Room that is left for its disks", |s| sums(s, "free_disk_gb", GIB)),
+    of_hosts("nova_free_disk_bytes", "Free space for its disks", |s| sums(s, "free_disk_gb", GIB)),
     Gauge {
         name: "nova_agent_state",
         help: "1 if a host's agent is up",

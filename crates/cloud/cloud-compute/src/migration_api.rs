@@ -81,7 +81,7 @@ pub fn history(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Migrations>,
     }))
 }
 
-/// The view of a live migration that is under way.
+/// The view of a live migration that is in progress.
 fn in_progress_view(state: &State, m: &Migration) -> Option<api::ServerMigration> {
     let progress = m.live.as_ref()?.progress;
     let no_disks = progress.map(|_| 0);

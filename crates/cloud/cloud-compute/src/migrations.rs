@@ -1,5 +1,5 @@
 //! The records of migrations. A cold migration, a resize and an evacuation are tasks of their server, and
-//! their records only follow these. A live migration leads its server's task (`live.rs`).
+//! their records only follow these. A live migration leads its server's task (`live_migration.rs`).
 
 use cloud_state::compute::{Migration, MigrationKind, MigrationStatus, MigrationsBy, Server};
 use cloud_state::table::Row;
@@ -66,7 +66,7 @@ pub fn record(
     Some(migration)
 }
 
-/// The migration of a server that is under way.
+/// The migration of a server that is in progress.
 pub fn active<'s>(state: &'s State, server: &str) -> Option<&'s Migration> {
     state.compute.migrations.by(MigrationsBy::Active(server)).next()
 }

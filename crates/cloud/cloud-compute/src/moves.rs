@@ -84,7 +84,7 @@ pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<
     let steps = vec![
         (TaskState::ResizeMigrating, Step::Host(Power::Gone)),
         (TaskState::ResizeMigrated, Step::Move),
-        // It gives up the room on the old host.
+        // It gives up the capacity on the old host.
         (TaskState::ResizeMigrated, Step::Size(s.size.clone())),
         (TaskState::ResizeFinish, Step::Host(Power::Off)),
     ];

@@ -213,7 +213,7 @@ pub fn plugged(state: &mut State, now: Timestamp, d: &Disk) {
     }
 }
 
-/// An order has ended. If it made a volume larger, the guests that have it are told. Gives their servers.
+/// A job has ended. If it made a volume larger, the guests that have it are told. Gives their servers.
 pub fn grown(state: &mut State, job: &Job) -> Vec<Server> {
     let JobSpec::Volume(volume::VolumeJob::Extend { size, .. }) = &job.spec else { return Vec::new() };
     let volume = job.key.strip_prefix("volume/").unwrap_or_default();
@@ -318,7 +318,7 @@ pub fn unplugged(state: &mut State, now: Timestamp, n: &Nic) {
     network::unplug(state, now.utime(), &n.port);
 }
 
-/// Volumes and ports of a server are wanted at its host now, and nowhere else.
+/// Volumes and ports of a server are bound to its host now, and nowhere else.
 pub fn bind(state: &mut State, now: Timestamp, s: &Server) {
     network::bind(state, now.utime(), &s.id, s.host.as_deref().unwrap_or_default());
     if let Some(host) = &s.host {
@@ -328,7 +328,7 @@ pub fn bind(state: &mut State, now: Timestamp, s: &Server) {
     }
 }
 
-/// The ports of a server are wanted at the target of its live migration, too; without one no longer.
+/// The ports of a server are bound to the target of its live migration, too; without one no longer.
 pub fn bind_target(state: &mut State, now: Timestamp, server: &str, target: Option<&str>) {
     network::bind_target(state, now.utime(), server, target);
 }
@@ -460,7 +460,7 @@ pub fn with_queues(state: &State, mut plan: Plan) -> Plan {
     plan
 }
 
-/// A host has told of itself.
+/// A host has reported its facts.
 pub fn host_is(state: &mut State, now: Timestamp, h: &Host) {
     let facts = h.facts.as_ref();
     if let Some((facts, Ok(address))) = facts.map(|f| (f, f.address.parse())) {
@@ -549,7 +549,7 @@ pub fn access(state: &State, d: &Disk) -> volume::Access {
     attachment(d).and_then(|a| volume::access(state, a)).unwrap_or_default()
 }
 
-/// The way for a host to a disk that is attached by iSCSI.
+/// A host's connection details for a disk that is attached by iSCSI.
 pub fn iscsi_source(state: &State, d: &Disk, host: &str) -> Option<DiskSource> {
     volume::exports::source(&state.volume, d.volume()?, attachment(d)?, host)
 }

@@ -132,8 +132,8 @@ fn unfinished_work(state: &State, s: &mut Server, task: &Task) -> Vec<Step> {
     work
 }
 
-/// What takes the place of work whose first step has failed. A server has one order at a time, so even a
-/// removal of nothing waits for the end of an order that still runs.
+/// What takes the place of work whose first step has failed. A server has one job at a time, so even a
+/// removal of nothing waits for the end of a job that still runs.
 fn give_up(s: &mut Server, work: &[Step]) -> Vec<Step> {
     let mut unused = Vec::new();
     for (n, step) in work.iter().enumerate() {

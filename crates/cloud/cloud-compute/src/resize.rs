@@ -121,7 +121,7 @@ pub fn known_host(state: &State, host: Option<String>) -> Result<Option<String>,
     }
 }
 
-/// Gives up the way back to the old size and host. Returns the steps that remove the snapshots.
+/// Gives up the option to revert to the old size and host. Returns the steps that remove the snapshots.
 pub fn commit(s: &mut Server) -> Vec<Step> {
     let snapshotted = local_disks::snapshotted(s);
     (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);

@@ -183,7 +183,8 @@ pub fn renew(ctx: &Ctx<'_>, state: &mut State) -> Response {
     respond(&restore)
 }
 
-/// `POST /operator/restores/{restore_id}/swap`: all drafts are whole. From here on it needs no client.
+/// `POST /operator/restores/{restore_id}/swap`: all staging images are whole. From here on it needs no
+/// client.
 pub fn swap(ctx: &Ctx<'_>, state: &mut State, request: api::SwapDrafts) -> Response {
     let mut restore = find_filling(ctx, state)?;
     if request.draft_ids.len() != restore.disks.len() {
@@ -243,7 +244,7 @@ fn end(state: &mut State, now: Timestamp, mut restore: DiskRestore, failure: Opt
     state.volume.restores.put(DiskRestore { since: now, why: failure, ..restore });
 }
 
-/// Takes the result of a restore's order.
+/// Takes the result of a restore's job.
 pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
     let Some(id) = job.key.strip_prefix("restore/") else { return };
     let Some(mut restore) = state.volume.restores.get(id).cloned() else { return };
@@ -263,7 +264,7 @@ pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutco
         (true, JobOutcome::Failed { why, again: false }) => {
             return end(state, now, restore, Some(why.clone()));
         }
-        // A swap that has begun is never given up: its draft may be the disk already.
+        // A swap that has begun is never given up: its staging image may be the disk already.
         (true, JobOutcome::Failed { why, .. }) if restore.why.as_ref() != Some(why) => {
             restore.why = Some(why.clone());
         }

@@ -51,12 +51,12 @@ impl RequestSpec {
     }
 }
 
-/// The room that its servers take of a host.
+/// The capacity that its servers take of a host.
 pub fn used(all: &Tables, host: &str) -> Used {
     all.servers.totals(ServersBy::Host(host)).into()
 }
 
-/// The room of a host that servers can take.
+/// The capacity of a host that servers can take.
 pub fn capacity(host: &Host) -> Used {
     let Some(f) = &host.facts else { return Used::default() };
     Used {
@@ -75,7 +75,7 @@ pub fn zone(all: &Tables, host: &str) -> String {
 type Fits<'a> = Box<dyn Fn(&Host) -> bool + 'a>;
 type Filter<'a> = (String, Fits<'a>);
 
-/// Conditions besides room, the cheapest first.
+/// Conditions besides capacity, the cheapest first.
 fn filters<'a>(all: &'a Tables, spec: &'a RequestSpec) -> Vec<Filter<'a>> {
     let mut filters: Vec<Filter<'a>> =
         vec![("up".into(), Box::new(Host::is_up)), ("enabled".into(), Box::new(|h| h.enabled))];

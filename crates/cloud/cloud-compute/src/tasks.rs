@@ -1,7 +1,7 @@
-//! The way of a server from one state to another: a [`Task`] is begun, its steps end one by one, and the last
-//! one ends it.
+//! The transition of a server from one state to another: a [`Task`] is begun, its steps end one by one, and
+//! the last one ends it.
 //!
-//! Each step has one owner, who says that it has ended: the host (`agents.rs`), or whoever carries out orders
+//! Each step has one owner, who says that it has ended: the host (`agents.rs`), or whoever runs jobs
 //! ([`jobs`], [`finished`]). A step that takes too long, or fails, shows: the server is in error, or the
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
@@ -28,7 +28,7 @@ pub type Steps = Vec<(TaskState, Step)>;
 /// Stands before a server's id in the key of its job.
 const JOB_PREFIX: &str = "server/";
 
-/// After so many tries in vain the host's trouble is shown as an error.
+/// After so many tries in vain the host's last error is shown as an error.
 pub const TRIES: u32 = 5;
 
 /// The step that ends when nobody has a server's disks open.
@@ -380,7 +380,7 @@ pub fn unshared_disks(state: &State, s: &Server) -> Vec<Location> {
     images(state, s).into_iter().filter(|(_, is_shared)| !is_shared).map(|(image, _)| image).collect()
 }
 
-/// The order that a server waits for, if there is one.
+/// The job that a server waits for, if there is one.
 fn disk_job(state: &State, s: &Server) -> Option<DiskJob> {
     match s.step()? {
         Step::Disks(DiskJob::Config { name, .. }) => {
@@ -432,7 +432,7 @@ pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
     let of_images = changes.of::<Image>().flat_map(|id| servers.by(ServersBy::NewImage(id)));
     let waiting = of_volumes.chain(of_images).map(|server| server.id.as_str());
     let of_leftovers = changes.of::<Leftover>().filter_map(|key| Some(key.rsplit_once('/')?.1));
-    // An order that has ended may have been out of date: a config drive is made of many records.
+    // A job that has ended may have been out of date: a config drive is made of many records.
     let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
     let ids = changes.of::<Server>().chain(waiting).chain(of_leftovers).chain(ended);
 

@@ -60,7 +60,7 @@ pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result
                 all.hosts.iter().find(|host| !ctx.local.announced.accepts(&host.name, &cas.fingerprint));
             if let Some(host) = late.filter(|_| body.force != Some(true)) {
                 let message = format!(
-                    "The agent of {} does not know the new CA yet, and would be shut out.",
+                    "The agent of {} does not know the new CA yet, and would be locked out.",
                     host.name
                 );
                 return Err(Fault::conflict(message).into());

@@ -6,7 +6,7 @@ use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::{Answer, Fault, Microversion, Microversions};
 use serde_json::{Value, json};
 
-/// Zed has 2.1 to 2.93. The news until 2.96 are small, and all clients of today know it.
+/// Zed has 2.1 to 2.93. The changes up to 2.96 are small, and all clients of today know it.
 pub const VERSIONS: Microversions = Microversions {
     service: "compute",
     old_header: Some("x-openstack-nova-api-version"),

@@ -45,10 +45,10 @@ pub struct AuditEntry {
     action: Option<String>,
     /// None if the client left first; the change may have been made all the same.
     status: Option<u16>,
-    /// Of the thing in the response.
+    /// Of the resource in the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<String>,
-    /// Of the first resource in the path, before the change; or else of the thing in the response.
+    /// Of the first resource in the path, before the change; or else of the resource in the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
     #[serde(skip)]

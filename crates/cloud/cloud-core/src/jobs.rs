@@ -1,6 +1,6 @@
 //! [`Jobs`]: the leader's list of work outside of the state ([`cloud_state::jobs`]).
 //!
-//! Invariant: a record has one order at a time. When it wants another one, the first is told to end, and the
+//! Invariant: a record has one job at a time. When it wants another one, the first is told to end, and the
 //! next begins when it has ended: a volume that is deleted while it is made would else be made behind its
 //! deletion.
 
@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Utime;
 
-/// Orders that are carried out at a time in one [`Lane`].
+/// Jobs that are run at a time in one [`Lane`].
 const AT_ONCE: usize = 64;
-/// Behind a failure an order waits so long, and twice as long behind the next one.
+/// Behind a failure a job waits so long, and twice as long behind the next one.
 const WAIT: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -20,9 +20,9 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "nearly every turn is a beginning")]
 pub enum JobTransition {
-    /// Begin with this, under a number that no other order had.
+    /// Begin with this, under a number that no other job had.
     Begin(u64, JobSpec),
-    /// Nobody wants this any more. It ends as soon as it can, and tells when it has; its result is not heard.
+    /// Nobody wants this any more. It ends as soon as it can, and reports when it has; its result is ignored.
     End(u64),
 }
 
@@ -35,7 +35,7 @@ struct Running {
     is_ending: bool,
 }
 
-/// An order that does not begin again before its time.
+/// A job that does not begin again before its time.
 #[derive(Debug)]
 struct Pause {
     spec: JobSpec,
@@ -43,20 +43,20 @@ struct Pause {
     wait: Duration,
 }
 
-/// A service's place among the services, and the key of one of its jobs. Earlier ones start first.
+/// A service's position among the services, and the key of one of its jobs. Earlier ones start first.
 type Key = (usize, String);
 
-/// The clusters that some orders need ([`Order::clusters`]). One that does not answer fills only its lanes.
+/// The clusters that some jobs need ([`JobSpec::clusters`]). One that does not answer fills only its lanes.
 type Lane = BTreeSet<String>;
 
-/// The orders that records want, and those that are being carried out.
+/// The jobs that records want, and those that are being run.
 #[derive(Debug, Default)]
 pub struct Jobs {
     last: u64,
     desired: BTreeMap<Key, JobSpec>,
     /// Those that may be able to start. A key that cannot is put back when its obstacle ends.
     ready: BTreeSet<Key>,
-    /// Those of them that wait for room in their lanes.
+    /// Those of them that wait for capacity in their lanes.
     queued: BTreeMap<Lane, BTreeSet<Key>>,
     running: BTreeMap<Key, Running>,
     paused: BTreeMap<Key, Pause>,
@@ -68,7 +68,7 @@ pub struct Jobs {
 }
 
 impl Jobs {
-    /// Takes what a service's records want now. Returns the orders that must end.
+    /// Takes what a service's records want now. Returns the jobs that must end.
     pub fn update(&mut self, service: usize, update: JobUpdate) -> Vec<JobTransition> {
         let specs = match update {
             JobUpdate::Only(specs) => specs,
@@ -105,7 +105,7 @@ impl Jobs {
         turns
     }
 
-    /// Starts as many orders as there is room for.
+    /// Starts as many jobs as there is capacity for.
     pub fn start(&mut self, now: Utime) -> Vec<JobTransition> {
         while self.timers.first().is_some_and(|(until, _)| *until <= now) {
             self.ready.extend(self.timers.pop_first().map(|(_, key)| key));
@@ -140,7 +140,7 @@ impl Jobs {
         turns
     }
 
-    /// An order was carried out, or has ended. Gives its job, if somebody still wants to know.
+    /// A job has completed, or was ended. Gives it, if somebody still wants to know.
     pub fn done(&mut self, now: Utime, number: u64, outcome: &JobOutcome) -> Option<Job> {
         let key = self.running.iter().find(|(_, r)| r.number == number).map(|(key, _)| key.clone())?;
         let Running { spec, is_ending, .. } = self.running.remove(&key)?;
@@ -154,7 +154,7 @@ impl Jobs {
                 self.pause(key, Pause { spec, until: now + *wait, wait: WAIT });
                 return None;
             }
-            // (A record may go on wanting an order that has failed for good.)
+            // (A record may go on wanting a job that has failed for good.)
             JobOutcome::Failed { .. } => {
                 let before = self.paused.get(&key).filter(|p| p.spec == spec);
                 let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));
@@ -172,7 +172,7 @@ impl Jobs {
         self.paused.insert(key, pause);
     }
 
-    /// The results that were told are proposed.
+    /// The results that were reported are proposed.
     pub fn proposed(&mut self) {
         self.proposed.append(&mut self.uncommitted);
     }
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_runs_once_until_its_result_is_committed() {
+    fn a_job_runs_once_until_its_result_is_committed() {
         let mut jobs = Jobs::default();
         assert_eq!(jobs.want(at(1), [job("a", 1)]), [JobTransition::Begin(1, spec(1))]);
         assert_eq!(jobs.want(at(2), [job("a", 1)]), []);
@@ -263,7 +263,7 @@ mod tests {
         }
         assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60]);
 
-        // Another order of the same record does not wait for it.
+        // Another job of the same record does not wait for it.
         assert_eq!(jobs.want(at(now), [job("a", 2)]).len(), 1);
     }
 
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn news_of_one_record_leave_the_other_orders_alone() {
+    fn a_change_of_one_record_leaves_the_other_jobs_alone() {
         let mut jobs = Jobs::default();
         assert_eq!(jobs.want(at(1), [job("a", 1), job("b", 1)]).len(), 2);
         assert_eq!(jobs.update(1, JobUpdate::All(Vec::new())), [], "those are another service's");
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_does_not_answer_takes_no_room_from_the_others() {
+    fn a_cluster_that_does_not_answer_takes_no_capacity_from_the_others() {
         use cloud_state::storage::{Account, CephPool};
         let account = Account { cluster: Some("silent".into()), user: "u".into() };
         let pool = CephPool { account, name: "p".into() };

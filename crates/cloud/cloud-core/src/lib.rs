@@ -2,7 +2,7 @@
 //!
 //! Ring 2. [`Cloud`] is a [`replica::Machine`]. It takes requests as values (`http-core`), reads and changes
 //! the tables of all services ([`State`]), and proposes each change together with its answer. Program `cloud`
-//! is its shell. Not here, on purpose: sockets, threads, clocks and dice.
+//! is its shell. Not here, on purpose: sockets, threads, clocks and random number generators.
 //!
 //! **A service is a crate** with its rules, its routes and their handlers. It may depend only on earlier
 //! ones: [`identity`], [`image`], [`volume`], [`network`], `cloud_balancer`, [`compute`], [`placement`].
@@ -11,7 +11,7 @@
 //! 2. a handler reads or changes the whole state. Records of another service are read and changed by that
 //!    service's functions, in the same change, so both are committed or neither is;
 //! 3. ids, secrets and times come from [`cloud_state::Ctx`];
-//! 4. work outside of the state (in RBD, at a host) is wanted by a record's state, and ordered by [`jobs`];
+//! 4. work outside of the state (in RBD, at a host) is wanted by a record's state, and scheduled by [`jobs`];
 //! 5. a handler that has nothing new to tell waits for a change of some topics ([`cloud_state::Halt::Wait`]).
 
 pub mod audit;

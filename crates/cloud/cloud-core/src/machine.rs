@@ -47,12 +47,12 @@ const SHARE_MAX: usize = 500;
 const SHARE_BYTES_MAX: usize = 8 << 20;
 /// A request that waits for a majority or the leader is given up after so long.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Requests that wait for news: agents of hosts, above all.
+/// Requests that wait for a change: agents of hosts, above all.
 const WAITERS_MAX: usize = 20_000;
 /// Woken requests that one [`CloudEvent::Resume`] answers. A change that concerns thousands of hosts must not
 /// hold up its own response, other clients or the quorum.
 const WAKES_MAX: usize = 8;
-/// The place that remembered answers are sealed for.
+/// The store key that remembered answers are sealed for.
 const ANSWER: &str = "answer";
 
 /// Events of the cloud's own program.
@@ -60,15 +60,15 @@ const ANSWER: &str = "answer";
 pub enum CloudEvent {
     /// A client asks; the number is for its answer.
     Request(u64, Request),
-    /// Work that was ordered by [`CloudEffect::Work`] is done.
+    /// Work that was requested by [`CloudEffect::Work`] is done.
     Done(u64, WorkResult),
-    /// An order of [`CloudEffect::Job`] was carried out, or failed.
+    /// A job of [`CloudEffect::Job`] was run, or failed.
     JobDone(u64, jobs::JobOutcome),
-    /// News of the cloud's own Ceph cluster.
+    /// The status of the cloud's own Ceph cluster.
     Ceph(Ceph),
-    /// News of the backend with this name.
+    /// The status of the backend with this name.
     Backend(String, Health),
-    /// Time passes; with random bytes. Wanted every few seconds.
+    /// Time passes; with random bytes. Needed every few seconds.
     Tick([u8; 32]),
     /// As [`CloudEffect::Resume`] has asked.
     Resume,
@@ -76,7 +76,7 @@ pub enum CloudEvent {
     CutOff,
 }
 
-/// Orders to the cloud's own program.
+/// Effects for the cloud's own program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "an effect is carried out at once")]
 pub enum CloudEffect {
@@ -125,7 +125,7 @@ pub struct Cloud {
     checks: Checks,
     rates: RateLimiter,
     deferred: Deferred<InFlightRequest>,
-    /// Requests that have nothing new to hear yet.
+    /// Requests that wait for a change.
     waiters: Waiters<InFlightRequest>,
     /// A [`CloudEvent::Resume`] is on its way.
     is_resuming: bool,
@@ -151,8 +151,8 @@ enum Outcome {
     Waits,
 }
 
-/// A request as the leader remembers it. Its dice are like no other's; a client that wants to ask again by
-/// itself names it (`Idempotency-Key`), and is told the same if it asks for the same.
+/// A request as the leader remembers it. Its random bytes are unique; a client that wants to retry by
+/// itself names it (`Idempotency-Key`), and gets the same response to the same request.
 fn request_id_of(request: &Request, user: Option<&str>) -> replica::RequestId {
     let name = match (request.header("idempotency-key"), user) {
         (Some(key), Some(user)) => {
@@ -439,7 +439,7 @@ impl Cloud {
         // (Only Keystone and Neutron answer HEAD where there is a GET.)
         let has_head = !matches!(service.form, Form::Keyed | Form::Image);
 
-        // (To them, a path that ends in a slash names a thing without an id.)
+        // (To them, a path that ends in a slash names a resource without an id.)
         if !has_head && path.ends_with('/') && path.trim_matches('/').contains('/') {
             let message = "The resource could not be found.";
             if service.form == Form::Image {
@@ -516,7 +516,7 @@ impl Cloud {
                 target.project = ctx.caller().project().map(str::to_owned);
             }
 
-            // (At identity a reader changes things of his own: password, tokens, credentials.)
+            // (At identity a reader changes resources of his own: password, tokens, credentials.)
             let is_barred = service.kind != identity::SERVICE.kind
                 && ctx.local.options.roles.bars(ctx.caller(), is_change);
             if is_barred || !rights::allows(service.rules, rule, ctx.caller(), &target) {
@@ -607,7 +607,7 @@ impl Cloud {
         }
     }
 
-    /// Proposes what is staged. A request that changed nothing is answered at once, if nothing before it
+    /// Proposes the pending changes. A request that changed nothing is answered at once, if nothing before it
     /// waits.
     fn flush(&mut self, out: &mut Out) {
         if self.proposals.is_in_flight() || !self.quorum.leads {
@@ -732,7 +732,7 @@ impl Cloud {
 
     fn job_done(&mut self, now: Utime, number: u64, outcome: &jobs::JobOutcome) {
         if let Some(job) = self.jobs.done(now, number, outcome) {
-            // (Each knows its own orders.)
+            // (Each knows its own jobs.)
             service::SERVICES.iter().for_each(|s| (s.finished)(&mut self.next, now, &job, outcome));
             self.changes.ended_jobs.insert(job.key);
         }
@@ -842,7 +842,7 @@ impl Cloud {
     }
 }
 
-/// True when a request has waited long enough for news.
+/// True when a request has waited long enough for a change.
 fn has_waited(in_flight: &InFlightRequest, now: Utime) -> bool {
     now.since(in_flight.since) > REQUEST_TIMEOUT / 2
 }

@@ -10,7 +10,6 @@ use replica::Identity;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardedRequest(pub Request);
 
-/// Its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardedResponse(pub Answer);
 

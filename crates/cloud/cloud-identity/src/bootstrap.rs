@@ -17,9 +17,7 @@ const KEY_LIFETIME_US: u64 = 86_400 * 1_000_000;
 /// The choices for a new cloud.
 #[derive(Clone, Debug)]
 pub struct BootstrapOptions {
-    /// The time.
     pub now: Utime,
-    /// Random bytes.
     pub random: [u8; 32],
     /// Hash of the password of `admin`.
     pub password: String,

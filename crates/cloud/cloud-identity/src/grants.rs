@@ -10,7 +10,7 @@ use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
 use serde_json::{Value, json};
 
-/// The actor, place and kind of grant that the path names. All of it must be there.
+/// The actor, scope and kind of grant that the path names. All of it must be there.
 fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, AssignmentTarget, bool), Fault> {
     let actor = match (ctx.param("user_id"), ctx.param("group_id")) {
         ("", id) if all.groups.get(id).is_none() => {

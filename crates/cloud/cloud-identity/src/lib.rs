@@ -1,11 +1,11 @@
 //! Identity: who there is, what they may do where, and which services there are (Keystone's API v3).
 //!
 //! Ring 2. Its records, tokens and callers are in [`cloud_state::identity`].
-//! - `routes`: paths with their rules. `policy`: the rules. `first`: the records of a new cloud.
+//! - `routes`: paths with their rules. `policy`: the rules. `bootstrap`: the records of a new cloud.
 //! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
 //! - `factors`, `enroll`: TOTP. `openid`: single sign-on. `federated_users`: whom that logs in.
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
-//!   each kind of thing. `lists`: their filters and pages.
+//!   each kind of resource. `lists`: their filters and pages.
 //! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
 
 mod bootstrap;

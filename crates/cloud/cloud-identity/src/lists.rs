@@ -71,7 +71,7 @@ pub fn page<T: Render<Value = T>>(
 /// The items of a page, and its links.
 type Page = (Vec<Value>, ListLinks);
 
-/// The link to a thing at this path of the service.
+/// The link to a resource at this path of the service.
 pub fn link(ctx: &Ctx<'_>, path: &str) -> SelfLink {
     SelfLink { url: format!("{}{path}", ctx.root) }
 }

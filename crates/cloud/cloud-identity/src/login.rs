@@ -30,7 +30,7 @@ pub struct Proven {
     /// No token lives longer than the one that it was got with.
     until: Option<u64>,
     parent: Option<String>,
-    /// The one place that may be entered so.
+    /// The one scope that may be entered so.
     only: Option<Scope>,
     credential: Option<String>,
 }
@@ -73,7 +73,7 @@ fn domain<'s>(state: &'s State, of: Fields<'_>, location: &str) -> Result<Option
     Ok(found.map(|p| p.id.as_str()))
 }
 
-/// The user that somebody says to be, and a word for him that is there also when he is not.
+/// The user that somebody says to be, and a key for that user, also when no such user exists.
 fn user<'s>(state: &'s State, f: Fields<'_>) -> Result<(Option<&'s User>, String), Fault> {
     if let Some(id) = f.text("id", 0..=TEXT_MAX)? {
         return Ok((state.identity.users.get(id), id.to_owned()));
@@ -322,7 +322,6 @@ fn unsatisfied<'s>(state: &'s State, proven: &Proven) -> Option<&'s User> {
     (!is_exempt && !rules.iter().any(|rule| rule.iter().all(|method| has(method)))).then_some(user)
 }
 
-/// The handler.
 pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
     let auth = Fields::body(ctx.request, "auth")?;
     let auth = Fields(&auth);

@@ -53,7 +53,7 @@ pub fn options(f: Fields<'_>, old: &Extra) -> Result<Extra, Fault> {
     Ok(all)
 }
 
-/// A thing with that option can only be changed by taking the option away.
+/// A resource with that option can only be changed by taking the option away.
 pub fn check_mutable(what: &str, id: &str, options: &Extra, change: Option<Fields<'_>>) -> Result<(), Fault> {
     let is_immutable = |o: &Extra| o.get("immutable") == Some(&Value::Bool(true));
     let frees = change.is_some_and(|f| {

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 const KNOWN: &[&str] = &["id", "name", "domain_id", "description", "options", "links"];
 
-/// A role.
 pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Role, Fault> {
     all.roles.get(id).ok_or_else(|| Fault::not_found(format!("Could not find role: {id}.")))
 }

@@ -82,7 +82,7 @@ pub const ABSENT: &[Absent] = &[
     ("/v3/OS-SIMPLE-CERT", "PKI tokens"),
 ];
 
-/// See the module's documentation. The first that fits is taken.
+/// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, catalog::versions),
     read("/v3", Everybody, catalog::version),

@@ -38,7 +38,6 @@ const OPTIONS: &[&str] = &[
 /// Longest password (`[identity] max_password_length`).
 const PASSWORD_MAX: usize = 4096;
 
-/// A user.
 pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s User, Fault> {
     all.users.get(id).ok_or_else(|| Fault::not_found(format!("Could not find user: {id}.")))
 }

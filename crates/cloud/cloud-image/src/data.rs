@@ -1,11 +1,11 @@
-//! The way of an image's file. A file has many GiB, so its bytes go past this machine, from the socket into
+//! Transfers of an image's file. A file has many GiB, so its bytes go past this machine, from the socket into
 //! RBD or back. Here it is decided who may send or read one, before the first byte; the program gets a
 //! [`Flow`] with the answer, and has to complete it.
 //!
 //! An upload begins with a ticket, new for each. Whoever has it may say how the upload ended
 //! ([`Flow::ended`]): the user's token may have ended meanwhile. The program keeps the image open in RBD
 //! until that is committed, so everybody can see whether the upload still goes on
-//! ([`crate::Order::Watch`]).
+//! ([`crate::ImageJob::Watch`]).
 
 use crate::limits::{self, Resource};
 use crate::visibility::{find, find_own, is_admin};

@@ -98,7 +98,7 @@ pub fn is_copied(state: &State, id: &str) -> Result<bool, String> {
     }
 }
 
-/// Makes the record; the copy is made by its order. The volume's status is its service's business.
+/// Makes the record; the copy is made by its job. The volume's status is its service's business.
 pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Image, Fault> {
     let owner = ctx.caller().project().map(str::to_owned);
     let owner =

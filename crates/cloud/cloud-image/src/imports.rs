@@ -1,4 +1,4 @@
-//! Imports: a staged file begins to count, or the cloud downloads one ([`crate::Order::Download`]).
+//! Imports: a staged file begins to count, or the cloud downloads one ([`crate::ImageJob::Download`]).
 
 use crate::data;
 use crate::limits::{self, Resource};

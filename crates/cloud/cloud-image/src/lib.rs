@@ -4,12 +4,12 @@
 //! - `routes`: paths with their rules. `policy`: the rules.
 //! - `images`: making, showing, listing, deleting. `patch`: changes. `members`: whom an image is shared with.
 //! - `filters`: those of the list.
-//! - `data`: the way of a file: who may write or read it is decided here, its bytes never come here
+//! - `data`: transfers of a file: who may write or read it is decided here, its bytes never come here
 //!   ([`Flow`]).
 //! - `imports`: staged and downloaded files. `limits`: what a project may have.
 //! - `metadefs`: the catalog of properties.
-//! - `seen`: the callers that see an image, and its JSON.
-//! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
+//! - `visibility`: the callers that see an image, and its JSON.
+//! - `work`: the jobs of the records, and their ends ([`cloud_state::jobs`]).
 //! - `disk`: what other services may know and do.
 //! - [`of_servers`]: backups of servers, and images that stand for snapshots of volumes.
 //! - `schemas`: descriptions of the JSON, which clients ask for at each image.

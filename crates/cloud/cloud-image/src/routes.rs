@@ -49,7 +49,7 @@ fn json_patch(_: u16) -> Vec<Signature> {
     vec![Signature { request: Some(request), ..Signature::default() }]
 }
 
-/// See the module's documentation. The first that fits is taken.
+/// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, images::versions),
     read("/versions", Everybody, images::listed_versions),

@@ -31,7 +31,7 @@ fn rewrites_disks(s: &Server) -> bool {
     s.is_going() || s.task.iter().flat_map(|task| &task.steps).any(|(_, step)| rewrites(step))
 }
 
-/// Refuses a user's change that would close the way back.
+/// Refuses a user's change that would prevent a rollback.
 pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
     let imported = &after.compute.imported;
     if imported.is_empty() {

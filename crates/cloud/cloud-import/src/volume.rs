@@ -107,7 +107,7 @@ pub fn check_same_image(state: &State, r: Record<'_>) -> Result<(), Fault> {
 
 /// It keeps its attachments although their servers may not come: their guests still write to it.
 pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    // Nova leaves the volumes of a shelved server reserved. Without a server, an attachment is under way.
+    // Nova leaves the volumes of a shelved server reserved. Without a server, an attachment is in progress.
     let is_shelved = r.str("status") == "reserved" && r.list("attachments").next().is_some();
     if !is_shelved {
         check_status(r, &["available", "in-use", "awaiting-transfer"])?;

@@ -61,7 +61,7 @@ fn json(d: &DefaultRule) -> Json {
     .json()
 }
 
-/// The place of the rule that the path names.
+/// The position of the rule that the path names.
 fn position(ctx: &Ctx<'_>, rules: &[DefaultRule]) -> Result<usize, Fault> {
     let id = ctx.param("id");
     rules.iter().position(|d| d.rule.id == id).ok_or_else(|| {

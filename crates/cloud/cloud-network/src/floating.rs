@@ -84,7 +84,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::FloatingIp> {
     lists::show(ctx, json(all, find(all, &Visibility::of(ctx), ctx.param("id"))?))
 }
 
-/// The port that an address shall lead to, and the way there.
+/// The port that an address shall lead to, and the route there.
 pub fn target(
     all: &Tables,
     visibility: &Visibility,

@@ -1,4 +1,4 @@
-//! Checks of requests, and refusals in this service's words: clients test the names of its exceptions.
+//! Checks of requests, and refusals in this service's wording: clients test the names of its exceptions.
 
 use cloud_api::network::Owner;
 use cloud_api::{Cause, Invalid};
@@ -48,7 +48,7 @@ pub fn required<T>(name: &str, value: Option<T>) -> Result<T, Fault> {
     value.ok_or_else(|| missing(name))
 }
 
-/// Neutron's words for a typed body that does not fit.
+/// Neutron's wording for a typed body that does not fit.
 pub fn refusal(invalid: Invalid) -> Fault {
     match &invalid.cause {
         Cause::Missing(name) => missing(name),

@@ -4,7 +4,7 @@
 //! - `routes`: paths with their rules. `policy`: the rules. `visibility`: what a caller sees.
 //! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
 //!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `trunks`, `segment_ranges`,
-//!   `default_rules`, `about`: a file for each kind of thing. `segments`, `subports`, `dns`,
+//!   `default_rules`, `about`: a file for each kind of resource. `segments`, `subports`, `dns`,
 //!   `port_attributes`: parts of networks and ports. `dependents`: what a change must not undo.
 //! - `input`, `lists`, `standard`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule
 //!   of a group matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.

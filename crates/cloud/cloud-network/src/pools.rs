@@ -240,7 +240,7 @@ fn weight(net: &IpNet) -> u64 {
     1_u64.checked_shl(free.into()).unwrap_or(u64::MAX)
 }
 
-/// A network out of a pool: the wanted one, or a free one.
+/// A network out of a pool: the requested one, or a free one.
 pub fn cut(
     all: &Tables,
     pool: &Pool,

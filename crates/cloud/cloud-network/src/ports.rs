@@ -178,8 +178,8 @@ fn random_u64(ctx: &Ctx<'_>) -> u64 {
     ctx.random()[..8].iter().fold(0, |n, b| n << 8 | u64::from(*b))
 }
 
-/// The addresses of a port. Without wishes it gets one of each IP version that the network has; addresses
-/// that guests make themselves it has in any case.
+/// The addresses of a port. If none is requested, it gets one of each IP version that the network has;
+/// addresses that guests make themselves it has in any case.
 pub fn allocate(
     ctx: &Ctx<'_>,
     all: &Tables,

@@ -171,7 +171,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
 }
 
-/// The place of the rule that the path names.
+/// The position of the rule that the path names.
 fn rule_index(ctx: &Ctx<'_>, policy: &QosPolicy) -> Result<usize, Fault> {
     let id = ctx.param("rule_id");
     policy.rules.iter().position(|rule| rule.id == id).ok_or_else(|| {

@@ -44,7 +44,7 @@ fn limit(all: &Tables, project: &str, what: &str) -> i64 {
     own.or_else(|| DEFAULTS.iter().find(|(n, _)| *n == what).map(|(_, l)| *l)).unwrap_or(-1)
 }
 
-/// Refuses `more` things that a project may not have.
+/// Refuses `more` resources that a project may not have.
 pub fn check(all: &Tables, project: &str, what: &'static str, more: i64) -> Result<(), Fault> {
     let limit = limit(all, project, what);
     if limit < 0 || used(all, project, what) + more <= limit {

@@ -22,7 +22,7 @@ fn of(project: Option<&str>) -> Target {
     Target { project: project.map(str::to_owned), ..Target::default() }
 }
 
-/// The owner of the new things. One that is for another project than the caller's decides.
+/// The owner of the new resources. One that is for another project than the caller's decides.
 fn new(ctx: &Ctx<'_>, _: &State) -> Target {
     let own = ctx.caller().project();
     let body: Value = serde_json::from_slice(&ctx.request.body).unwrap_or_default();
@@ -32,8 +32,8 @@ fn new(ctx: &Ctx<'_>, _: &State) -> Target {
     of(owners.find(|p| Some(*p) != own).or(own))
 }
 
-/// The owner of the thing that the path names. If the caller does not see it, the handler shall say that it
-/// is not there: so the rule must not refuse first.
+/// The owner of the resource that the path names. If the caller does not see it, the handler shall say that
+/// it is not there: so the rule must not refuse first.
 fn named(ctx: &Ctx<'_>, state: &State) -> Target {
     let all = &state.network;
     let visibility = Visibility::of(ctx);
@@ -94,7 +94,7 @@ pub const ABSENT: &[Absent] = &[
     ("/v2.0/vpn", "VPNs"),
 ];
 
-/// See the module's documentation. The first that fits is taken.
+/// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/", Everybody, about::versions),
     route!(Get, "/v2.0", Rule("get_resources", none), about::resources),

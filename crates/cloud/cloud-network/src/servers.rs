@@ -33,7 +33,6 @@ pub struct Interface {
     pub network: String,
     /// The network's name, by which a server shows its addresses.
     pub name: String,
-    /// Its MAC address.
     pub mac: String,
     /// The device on the host that the guest's interface is plugged into.
     pub tap: String,
@@ -282,7 +281,7 @@ pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
     ports.iter().filter_map(one).collect()
 }
 
-/// A host says which of its ports are connected. True when that is news.
+/// A host says which of its ports are connected. True when that is a change.
 pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>) -> bool {
     let all = &mut state.network;
     let own = all.ports.by(PortsBy::Host(host)).filter(|p| p.host == host && !p.is_own());

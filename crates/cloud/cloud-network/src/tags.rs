@@ -1,4 +1,4 @@
-//! Tags, which are the same for every kind of thing that has them.
+//! Tags, which are the same for every kind of resource that has them.
 
 use crate::input::{self, bad, fault};
 use crate::visibility::Visibility;

@@ -1,4 +1,4 @@
-//! The ways of compute and hosts through this folder, from a server's first interface to a router's move.
+//! How compute and hosts use this crate, from a server's first interface to a router's move.
 
 use crate::{
     NetworkRequest, bind, groups_of, host_is, host_lives, interfaces, networks, networks_of, plan, plug,
@@ -56,7 +56,7 @@ fn by_member<T>(random: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T
     })
 }
 
-/// Makes a thing by its handler, and gives its id.
+/// Makes a resource by its handler, and gives its id.
 fn made<'s, I>(
     state: &'s mut State,
     random: u8,

@@ -1,6 +1,6 @@
 //! [`Visibility`]: what a caller sees, and which fields are for administrators alone.
 //!
-//! A thing that somebody may not see is not there for him: he is told 404, not 403.
+//! A resource that somebody may not see is not there for him: he gets 404, not 403.
 
 use crate::input::fault;
 use crate::sharing;

@@ -1,4 +1,4 @@
-//! `GET /allocation_candidates`: hosts that have room, with what they have and what is taken.
+//! `GET /allocation_candidates`: hosts that have capacity, with what they have and what is taken.
 
 use crate::filters::{self, has_capacity};
 use crate::providers::{fresh, hosts, traits_of};

@@ -33,7 +33,7 @@ pub fn aggregates(state: &State, h: &Host) -> BTreeSet<String> {
     all.map(|a| a.uuid.clone()).collect()
 }
 
-/// True when there is room for all of this.
+/// True when there is capacity for all of this.
 pub fn has_capacity(h: &Host, used: &Used, requested: &BTreeMap<String, u64>) -> bool {
     requested.iter().all(|(class, n)| of(used, class).saturating_add(*n) <= capacity(h, class))
 }

@@ -3,7 +3,7 @@
 //! Ring 2. All of it is a view of compute's tables. Nothing is stored here, so it is never out of step; what
 //! stock's services would write is refused (501).
 //!
-//! - `providers`: hosts as resource providers. `candidates`: hosts that have room for something.
+//! - `providers`: hosts as resource providers. `candidates`: hosts that have capacity for something.
 //! - `resources`: classes, amounts, and how queries name them.
 
 mod candidates;

@@ -36,7 +36,7 @@ fn json(ctx: &Ctx<'_>, h: &Host) -> Value {
     one
 }
 
-/// Hosts that their agents have told about.
+/// Hosts whose agents have reported.
 pub fn hosts(state: &State) -> impl Iterator<Item = &Host> {
     state.compute.hosts.iter().filter(|h| h.facts.is_some())
 }

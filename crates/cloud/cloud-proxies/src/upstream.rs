@@ -59,7 +59,6 @@ impl Body {
         parse(&self.0[key])
     }
 
-    /// All of it.
     pub fn whole<T: DeserializeOwned>(&self) -> Result<T, Fault> {
         parse(&self.0)
     }

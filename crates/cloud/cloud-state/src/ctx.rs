@@ -151,7 +151,7 @@ impl Ctx<'_> {
         format!("{}{}", self.request.host, self.request.next_page(last))
     }
 
-    /// `{"user": {..., "links": {"self": ...}}}`; `path` leads to the thing, from the service's root.
+    /// `{"user": {..., "links": {"self": ...}}}`; `path` leads to the resource, from the service's root.
     pub fn member(&self, status: u16, name: &str, path: &str, value: Value) -> Answer {
         let mut body = serde_json::Map::new();
         body.insert(name.to_owned(), self.linked(path, value));

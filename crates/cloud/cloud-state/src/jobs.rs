@@ -1,16 +1,16 @@
 //! [`Job`]: work outside of the state that a record wants: in RBD, say.
 //!
-//! A record that is not as it should be says so by its state. Its service gives the order that leads on
+//! A record that is not as it should be says so by its state. Its service derives the job that leads on
 //! ([`crate::Service::jobs`]), and takes the result into the tables ([`crate::Service::finished`]). Nothing
-//! of the list is replicated: the next leader finds the same records, and orders the same. So each order can
-//! be carried out twice.
+//! of the list is replicated: the next leader finds the same records, and derives the same jobs. Each can
+//! therefore run twice.
 
 use crate::storage::CephPool;
 use crate::{compute, image, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// An order. Each service has a kind of its own.
+/// What a job does. Each service has a kind of its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "few exist at a time")]
 pub enum JobSpec {
@@ -40,44 +40,43 @@ impl JobSpec {
     }
 }
 
-/// The result of an order that was carried out.
+/// The result of a job that was run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobOutcome {
     /// There is nothing to say of it.
     Done,
     /// A file was stored; this is in it.
     Stored(image::Content),
-    /// Nothing is wrong, and there is nothing to tell yet. The same is wanted again after this time.
+    /// Nothing is wrong, and there is nothing to report yet. The job runs again after this time.
     Later(Duration),
     /// It did not work. The reason is for the record, where users see it; `again` when it can come right by
     /// itself.
     Failed {
         /// The reason, as a sentence.
         why: String,
-        /// The same order may work later.
+        /// The same job may work later.
         again: bool,
     },
 }
 
-/// An order, with the record that wants it.
+/// A job's specification, with the record that wants it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// The record that wants it: `volume/<id>`. It has one order at a time.
+    /// The record that wants it: `volume/<id>`. It has one job at a time.
     pub key: String,
-    /// The order.
     pub spec: JobSpec,
 }
 
-/// The orders that a service's records want.
+/// The jobs that a service's records want.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobUpdate {
     /// These, and no others.
     All(Vec<Job>),
-    /// News under these keys; the other orders stay.
+    /// Changes under these keys; the other jobs stay.
     Only(BTreeMap<String, Option<JobSpec>>),
 }
 
 impl JobUpdate {
-    /// All orders stay.
+    /// All jobs stay.
     pub const NONE: JobUpdate = JobUpdate::Only(BTreeMap::new());
 }

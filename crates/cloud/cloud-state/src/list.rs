@@ -178,7 +178,6 @@ fn rank<T: Listed>(row: &T) -> u64 {
 }
 
 impl<'a, T: Listed> Candidates<'a, T> {
-    /// All of them.
     pub fn iter(&self) -> Rows<'a, T> {
         match self {
             Candidates::Ranked(rows) => rows.seek(None, true),

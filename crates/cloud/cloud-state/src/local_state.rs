@@ -92,7 +92,7 @@ pub struct LocalState {
     pub secrets: Secrets,
     /// Passwords that were right, and users who give wrong ones.
     pub logins: Logins,
-    /// When hosts were heard, and what they are asked.
+    /// Hosts' last heartbeats, and the pending queries to them.
     pub hosts: Hosts,
     /// Those of the committed state.
     pub generations: Generations,
@@ -104,7 +104,7 @@ pub struct LocalState {
     pub announced: Announced,
     /// Nothing before it was reached.
     pub ceph: Option<Ceph>,
-    /// By backend; nothing before the first look at it.
+    /// By backend; nothing before the first probe of it.
     pub backends: BTreeMap<String, Health>,
     /// The id of an import's dry run, and the state as it would be so far.
     pub dry_run: RefCell<Option<(String, crate::State)>>,

@@ -20,7 +20,6 @@ pub type Sample = (Vec<String>, f64);
 /// The samples of a gauge. Each is computed when it is asked for.
 pub type Samples<'a> = Box<dyn Iterator<Item = Sample> + 'a>;
 
-/// One metric.
 #[derive(Clone, Copy, Debug)]
 pub struct Gauge {
     /// Its name behind `openstack_`.

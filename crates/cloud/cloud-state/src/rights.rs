@@ -68,14 +68,14 @@ impl RoleOptions {
     }
 }
 
-/// The things that a request is about, as far as rights go.
+/// The resources that a request is about, as far as rights go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
-    /// The user that it is about, or who owns the thing.
+    /// The user that it is about, or who owns the resource.
     pub user: Option<String>,
-    /// The project that it is about, or that owns the thing.
+    /// The project that it is about, or that owns the resource.
     pub project: Option<String>,
-    /// The domains of all things that it is about.
+    /// The domains of all resources that it is about.
     pub domains: Vec<String>,
 }
 
@@ -133,7 +133,7 @@ fn may_change(caller: &Caller) -> bool {
     ["member", "_member_", "admin", "service"].iter().any(|role| caller.has(role))
 }
 
-/// True for a caller whose highest role is `reader`. Zed lets such a one change all things of the project.
+/// True for a caller whose highest role is `reader`. Zed lets such a one change all resources of the project.
 /// Later releases do not, and neither do we.
 pub fn only_reads(caller: &Caller) -> bool {
     caller.has("reader") && !may_change(caller)

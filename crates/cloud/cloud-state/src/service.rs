@@ -55,7 +55,6 @@ pub fn none_finished(_: &mut State, _: Utime, _: &Job, _: &JobOutcome) {}
 pub struct Entry {
     /// The callers that may take it.
     pub may: May,
-    /// Its handler.
     pub run: Run,
     /// What it takes and gives in a minor version. Empty if its handler is not typed.
     pub signatures: fn(u16) -> Vec<Signature>,
@@ -79,10 +78,8 @@ pub struct Signature {
     pub responses: Vec<(u16, Option<Content>)>,
 }
 
-/// A body.
 #[derive(Clone, Debug)]
 pub struct Content {
-    /// Its `Content-Type`.
     pub media_type: &'static str,
     /// Its JSON schema.
     pub schema: Value,
@@ -106,11 +103,10 @@ impl Content {
 pub enum May {
     /// Everybody, without a token.
     Everybody,
-    /// Callers that this rule of the service allows, for the things that the request is about.
+    /// Callers that this rule of the service allows, for the resources that the request is about.
     Rule(&'static str, fn(&Ctx<'_>, &State) -> Target),
 }
 
-/// A handler.
 #[derive(Clone, Copy, Debug)]
 pub enum Run {
     /// Answers from the committed state, at any member.

@@ -7,7 +7,7 @@ use crate::{balancer, compute, identity, image, members, network, volume};
 use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
 
-/// See the module's documentation. A copy is cheap ([`crate::table`]).
+/// A copy is cheap ([`crate::table`]).
 #[derive(Clone, Debug)]
 pub struct State {
     level: CloudLevel,
@@ -145,7 +145,7 @@ impl State {
             || self.members.is_changed()
     }
 
-    /// Has the next records of a walk staged as they are, `remaining` at most. True if none is left.
+    /// Marks the next records of a walk as pending, unchanged, `remaining` at most. True if none is left.
     pub fn restage(&mut self, walk: &mut Walk, mut remaining: usize) -> bool {
         self.identity.restage(walk, &mut remaining);
         self.network.restage(walk, &mut remaining);

@@ -54,7 +54,6 @@ impl fmt::Display for Account {
 pub struct CephPool {
     /// The cluster and the user.
     pub account: Account,
-    /// The pool's name.
     pub name: String,
 }
 
@@ -172,9 +171,9 @@ pub struct Backend {
     pub secret_uuid: Option<String>,
     /// `rados_connect_timeout`, in seconds.
     pub connect_timeout: Option<u32>,
-    /// `max_over_subscription_ratio`: its volumes' sizes may add up to so many times its room.
+    /// `max_over_subscription_ratio`: its volumes' sizes may add up to so many times its capacity.
     pub over_subscription: f64,
-    /// `reserved_percentage`: the scheduler leaves so much of its room alone.
+    /// `reserved_percentage`: the scheduler leaves so much of its capacity alone.
     pub reserved_percentage: u8,
     /// `backend_availability_zone`, unless that is [`DEFAULT_ZONE`]. From format level 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -323,7 +322,7 @@ impl Storage {
         self.backends.values().find(|backend| backend.host() == host || backend.service() == host)
     }
 
-    /// The way for a host to a pool's images. `None` if its own key and secret open them.
+    /// A host's connection details for a pool's images. `None` if its own key and secret open them.
     pub fn source(&self, pool: &CephPool, secret_uuid: Option<&String>) -> Option<DiskSource> {
         let account = &pool.account;
         if *account == Account::own(HOST_USER) && secret_uuid.is_none() {
@@ -341,7 +340,7 @@ impl Storage {
     }
 }
 
-/// The room of a backend's pool.
+/// The capacity of a backend's pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Capacity {
     /// Bytes that it could hold if it were empty.
@@ -350,17 +349,17 @@ pub struct Capacity {
     pub free_bytes: u64,
 }
 
-/// What a member found at its last look at a backend.
+/// What a member found at its last probe of a backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// Its monitors answer. Not each user may see the room.
+    /// Its monitors answer. Not each user may see the capacity.
     Up(Option<Capacity>),
     /// With the reason.
     Down(String),
 }
 
 impl Health {
-    /// Its room, if that is known.
+    /// Its capacity, if that is known.
     pub fn capacity(&self) -> Option<Capacity> {
         match self {
             Health::Up(capacity) => *capacity,

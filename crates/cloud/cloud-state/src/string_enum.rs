@@ -1,6 +1,6 @@
-//! [`words!`]: enums whose values have words: the same in records, answers and requests.
+//! [`string_enum!`]: enums whose values have strings: the same in records, answers and requests.
 
-/// Declares such an enum, `Value = "word"` for each.
+/// Declares such an enum, `Value = "string"` for each.
 macro_rules! string_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$value_doc:meta])* $value:ident = $word:literal,)* }) => {
         $(#[$doc])*
@@ -9,12 +9,12 @@ macro_rules! string_enum {
         )]
         pub enum $name { $($(#[$value_doc])* #[serde(rename = $word)] $value,)* }
         impl $name {
-            /// Its word.
+            /// Its string.
             #[allow(dead_code)] // (Not each of these enums is shown, or read from a request.)
             pub fn word(self) -> &'static str {
                 match self { $($name::$value => $word,)* }
             }
-            /// The value with this word.
+            /// The value with this string.
             #[allow(dead_code)]
             pub fn parse(word: &str) -> Option<$name> {
                 match word { $($word => Some($name::$value),)* _ => None }
@@ -28,7 +28,7 @@ pub(crate) use string_enum;
 #[cfg(test)]
 mod tests {
     super::string_enum! {
-        /// Two words.
+        /// An enum with two values.
         Two {
             /// One.
             InUse = "in-use",
@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_has_one_word_everywhere() {
+    fn a_value_has_one_string_everywhere() {
         assert_eq!((Two::parse("in-use"), Two::parse("x")), (Some(Two::InUse), None));
         assert_eq!(serde_json::to_string(&Two::InUse).unwrap(), format!("\"{}\"", Two::InUse.word()));
         assert_eq!(serde_json::from_str::<Two>("\"error\"").unwrap(), Two::Error);

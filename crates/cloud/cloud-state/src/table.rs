@@ -105,7 +105,6 @@ impl<R> Table<R> {
         self.records.visits.get()
     }
 
-    /// A record.
     pub fn get(&self, key: &str) -> Option<&R> {
         self.records.get(key).map(self.typed)
     }
@@ -141,7 +140,6 @@ impl<R> Table<R> {
         Selection { table: self, sets: None }
     }
 
-    /// How many.
     pub fn len(&self) -> usize {
         self.records.keys.size()
     }
@@ -212,7 +210,7 @@ impl<R: Row> Table<R> {
         }
     }
 
-    /// Has the next records of a walk staged as they are, and takes their number from `budget`.
+    /// Marks the next records of a walk as pending, unchanged, and takes their number from `budget`.
     pub fn restage(&mut self, walk: &mut Walk, budget: &mut usize) {
         self.records.restage(R::PREFIX, walk, budget);
     }
@@ -323,7 +321,7 @@ macro_rules! tables {
             pub fn topics(&self, batch: Option<&::replica::Batch>, all: &mut $crate::feed::Generations) {
                 $(self.$field.topics(batch, all);)*
             }
-            /// Has the next records of a walk staged as they are.
+            /// Marks the next records of a walk as pending, unchanged.
             pub fn restage(&mut self, walk: &mut $crate::table::Walk, budget: &mut usize) {
                 $(self.$field.restage(walk, budget);)*
             }

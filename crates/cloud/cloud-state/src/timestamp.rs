@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_service_has_its_own_way_to_write_a_time() {
+    fn each_service_has_its_own_time_format() {
         let t = Timestamp::from(Utime { sec: 1_797_957_600, nsec: 5_000_000 });
         assert_eq!(
             (t.seconds(), t.micros()),

@@ -50,8 +50,9 @@ impl Vault {
         Vault { keys: [secrets.current()].into_iter().chain(others).map(key).collect() }
     }
 
-    /// Seals a value for one place; nothing opens it at another one. The same value in the same place gives
-    /// the same bytes: this cipher (RFC 8452) needs no nonce that is new each time, and a core has no dice.
+    /// Seals a value for one store key; nothing opens it under another one. The same value under the same
+    /// store key gives the same bytes: this cipher (RFC 8452) needs no nonce that is new each time, and a
+    /// core has no random number generator.
     pub fn seal(&self, store_key: &str, value: &[u8]) -> Bytes {
         let mut sealed = value.to_vec();
         self.keys[0]
@@ -60,7 +61,7 @@ impl Vault {
         sealed.into()
     }
 
-    /// Opens it; `None` for what was not sealed for this place with this key.
+    /// Opens it; `None` for what was not sealed for this store key with this key.
     pub fn open(&self, store_key: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         self.keys.iter().find_map(|key| {
             let mut value = Zeroizing::new(sealed.to_vec());
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_opens_in_its_place_and_with_its_key_alone() {
+    fn a_value_opens_under_its_store_key_and_with_its_key_alone() {
         let v = Vault::new(&[1; 32]);
         let sealed = v.seal("a/1", b"secret");
         assert!(!sealed.windows(6).any(|w| w == b"secret"));

@@ -17,7 +17,6 @@ impl Password {
         Password(Zeroizing::new(text.to_owned()))
     }
 
-    /// Its text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -65,7 +65,7 @@ pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
         ("Services", "os-services", "Backends are enabled and disabled."),
         ("ExtendedServices", "os-extended-services", "Services show why they are disabled."),
         ("Capabilities", "capabilities", "What a backend can do."),
-        ("Scheduler_stats", "scheduler-stats", "Pools, and their room."),
+        ("Scheduler_stats", "scheduler-stats", "Pools, and their capacity."),
         ("AvailabilityZones", "os-availability-zone", "The zones of volumes."),
         ("AdminActions", "os-admin-actions", "Administrators reset, migrate and delete by force."),
         ("VolumeActions", "os-volume-actions", "Volumes are attached, extended, retyped and reimaged."),

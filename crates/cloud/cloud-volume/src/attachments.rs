@@ -24,7 +24,8 @@ pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
     (qos.consumer != "back-end" && !qos.specs.is_empty()).then_some(&qos.specs)
 }
 
-/// The way to a volume's image: where the monitors are now, and which secret of libvirt has the key.
+/// The connection details of a volume's image: where the monitors are now, and which secret of libvirt has
+/// the key.
 fn rbd_connection(local: &LocalState, all: &Tables, v: &Volume) -> Result<Value, Fault> {
     let (backend, image) =
         all.backend(&v.placement).zip(all.location(&v.id)).ok_or_else(|| lost("Volume", &v.id))?;
@@ -43,7 +44,8 @@ fn rbd_connection(local: &LocalState, all: &Tables, v: &Volume) -> Result<Value,
     }))
 }
 
-/// The way for a host to open a volume. It goes by iSCSI if there is a grant under the key `grant`.
+/// The connection details for a host to open a volume. It goes by iSCSI if there is a grant under the key
+/// `grant`.
 pub fn connection(
     ctx: &Ctx<'_>,
     state: &State,

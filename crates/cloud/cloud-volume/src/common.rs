@@ -1,4 +1,4 @@
-//! Common to all files of this folder: rights over a thing, bodies, lists, links.
+//! Common to all files of this folder: rights over a resource, bodies, lists, links.
 
 use crate::filters::{self, Filtered};
 use cloud_api::{Invalid, Link, Relation, Render};
@@ -50,7 +50,7 @@ pub fn sees(ctx: &Ctx<'_>, project: &str) -> bool {
     is_admin(ctx) || ctx.caller().project() == Some(project)
 }
 
-/// The project whose things a list has. `None`: an administrator wants those of all.
+/// The project whose resources a list has. `None`: an administrator wants those of all.
 pub fn listed_project<'c>(ctx: &'c Ctx<'_>) -> Result<Option<&'c str>, Fault> {
     let is_all = is_admin(ctx) && ctx.request.switch("all_tenants")?;
     Ok((!is_all).then(|| ctx.caller().project().unwrap_or_default()))
@@ -74,7 +74,7 @@ pub fn invalid(what: impl std::fmt::Display) -> Fault {
     Fault::bad_request(format!("Invalid input received: {what}"))
 }
 
-/// Cinder's words for a body or a query that does not fit its form.
+/// Cinder's wording for a body or a query that does not fit its form.
 pub fn refusal(Invalid { field, value, reason, .. }: Invalid) -> Fault {
     match field {
         Some(field) => {
@@ -175,7 +175,7 @@ pub fn checked(all: &Map<String, Value>) -> Result<Metadata, Fault> {
     all.iter().map(pair).collect()
 }
 
-/// Links to a thing: `collection` is the part of the path.
+/// Links to a resource: `collection` is the part of the path.
 pub fn links_of(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Vec<Link> {
     vec![
         Link { rel: Relation::Itself, href: format!("{}/v3/{project}/{collection}/{id}", ctx.root) },

@@ -1,8 +1,8 @@
-//! Attachments by iSCSI: the grants of a volume's [`Export`], and the order that applies them.
+//! Attachments by iSCSI: the grants of a volume's [`Export`], and the job that applies them.
 //!
 //! Invariants:
-//! - A client is told its secret only when the gateways admit it, and that its attachment has ended only when
-//!   its sessions have. The request waits meanwhile ([`wait`]).
+//! - A client gets its secret only when the gateways admit it, and learns that its attachment has ended only
+//!   when its sessions have. The request waits meanwhile ([`wait`]).
 //! - No grant outlives its attachment, however that ends ([`follow`]).
 //! - An attachment keeps its protocol, whatever becomes of the volume's type or backend.
 
@@ -234,7 +234,7 @@ pub fn connection(all: &Tables, volume: &str, key: &str, with_secret: bool) -> O
     Some(info)
 }
 
-/// The way for a host to a server's attachment, if that goes by iSCSI.
+/// A host's connection details for a server's attachment, if that goes by iSCSI.
 pub fn source(all: &Tables, volume: &str, attachment: &str, host: &str) -> Option<DiskSource> {
     let grant = grant(all, volume, attachment)?;
     let is_admitted = matches!(&grant.holder, Holder::Hosts(hosts) if hosts.contains(host));
@@ -264,14 +264,14 @@ fn desired_job(all: &Tables, export: &Export) -> Option<VolumeJob> {
     })
 }
 
-/// The volumes whose targets are not as they should be, each with its order.
+/// The volumes whose targets are not as they should be, each with its job.
 pub fn desired_jobs(all: &Tables) -> impl Iterator<Item = (&str, VolumeJob)> {
     all.exports
         .by(ExportsBy::Busy)
         .filter_map(|export| Some((export.volume.as_str(), desired_job(all, export)?)))
 }
 
-/// Takes the result of such an order. One that has failed is given again for ever.
+/// Takes the result of such a job. One that has failed is retried for ever.
 pub fn finished(all: &mut Tables, volume: &str, done: &VolumeJob, outcome: &JobOutcome) {
     let Some(old) =
         all.exports.get(volume).filter(|export| desired_job(all, export).as_ref() == Some(done)).cloned()

@@ -2,9 +2,9 @@
 //!
 //! Ring 2. Its records are in [`cloud_state::volume`].
 //! - `routes`: paths with their rules. `policy`: the rules.
-//! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `kinds` (types), `qos`,
-//!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `about` tells of
-//!   the service itself.
+//! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `volume_types`, `qos`,
+//!   `quotas`: a file for each kind of resource. `metadata` is common to volumes and snapshots; `about` tells
+//!   of the service itself.
 //! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
 //!   backends as Cinder shows them.
 //! - `retype`, [`moves`]: a volume goes to another type or backend. `swaps`: another takes its place at a
@@ -12,9 +12,9 @@
 //! - `groups`, with their types and snapshots. `encryption`: encrypted types, and keys. `default_types`.
 //! - `reimage`: an image replaces what a volume holds. `records`: export and import of backups.
 //! - [`restores`]: a volume is held while a backup of the steward replaces it.
-//! - `find`: things by their ids.
+//! - `find`: resources by their ids.
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
-//! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
+//! - `work`: the jobs of the records, and their ends ([`cloud_state::jobs`]).
 //! - `sharing`: the RBD features of volumes that several servers may have.
 //! - [`exports`]: attachments by iSCSI.
 //! - `servers`: what the compute service does with volumes, in its own changes.

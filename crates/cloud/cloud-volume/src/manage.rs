@@ -260,7 +260,7 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     v.size = gib(image.bytes);
 
-    // Its room is taken already.
+    // Its space is taken already.
     check_backend(ctx, state, backend, &v.volume_type_id, 0)?;
     check_size(state, &v.project, v.size)?;
     check(state, &v.project, &v.volume_type_id, &[("volumes", 1), ("gigabytes", v.size)])?;

@@ -113,7 +113,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"message": found.json(ctx)})))
 }
 
-/// `DELETE /v3/{project_id}/messages/{message_id}`: the thing forgets the reason.
+/// `DELETE /v3/{project_id}/messages/{message_id}`: the resource forgets the reason.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     show(ctx, state)?;
     let id = ctx.param("message_id");

@@ -7,7 +7,7 @@ use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
 use serde_json::json;
 
-/// The thing that the path names.
+/// The resource that the path names.
 enum MetadataOwner {
     Volume(Volume),
     Snapshot(Snapshot),

@@ -11,7 +11,7 @@ pub(crate) fn of_volume<'s>(all: &'s Tables, volume: &str) -> Option<&'s Move> {
     all.moves.get(swap.map_or(volume, |swap| &swap.volume))
 }
 
-/// True while a volume is on its way to another image. One that is swapped keeps its own.
+/// True while a volume moves to another image. One that is swapped keeps its own.
 pub(crate) fn is_moving(all: &Tables, volume: &str) -> bool {
     all.moves.get(volume).is_some() && all.swaps.get(volume).is_none()
 }

@@ -21,7 +21,7 @@ use host_state::{ObservedServer, Power};
 use http_core::Fault;
 use std::time::Duration;
 
-/// Before an image's name in the key of its job. So its removal waits for the end of the order that makes it.
+/// Before an image's name in the key of its job. So its removal waits for the end of the job that makes it.
 const JOB_PREFIX: &str = "image/";
 /// A move ends after so many attempts that have failed on a host.
 const FAILURES_MAX: u32 = 3;

@@ -1,5 +1,5 @@
-//! The rules of volumes. They say whose project a path may name; whose a thing is, is looked at where it is
-//! found
+//! The rules of volumes. They say whose project a path may name; whose a resource is, is looked at where it
+//! is found
 //! (`sees`), and what only administrators may do, where it is done (`need_admin`).
 
 use cloud_state::rights::Grant::{Admin, InProject, Token};

@@ -21,7 +21,7 @@ const LIMITS: &[(&str, i64)] = &[
 const GROUPS: (&str, i64) = ("groups", 10);
 /// Those that each type has for itself.
 const OF_TYPES: &[&str] = &["volumes", "gigabytes", "snapshots"];
-/// The place of the limits that all projects have.
+/// The key of the limits that all projects have.
 const CLASS: &str = "class/default";
 
 fn limits<'s>(all: &'s Tables, project: &str) -> Option<&'s BTreeMap<String, i64>> {

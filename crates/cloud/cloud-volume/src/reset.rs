@@ -1,6 +1,6 @@
-//! `os-reset_status` of a volume: an administrator's word about its status.
+//! `os-reset_status` of a volume: an administrator overrides its status.
 //!
-//! It ends the volume's task, whose order may still be writing. So nobody gets the volume before that order
+//! It ends the volume's task, whose job may still be writing. So nobody gets the volume before that job
 //! has ended ([`Volume::is_settling`]), nor while a server of this cloud has it.
 
 use crate::common::need_admin;
@@ -28,7 +28,6 @@ fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
     }
 }
 
-/// The action.
 pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
     need_admin(ctx, "volume_extension:volume_admin_actions:reset_status")?;
     move_status::check_not_restoring(state, &v.id)?;

@@ -202,7 +202,7 @@ pub fn check_backend(
 
     fits.map_err(|_| {
         Fault::bad_request(match scheduler::check_specs(ctx.local, &state.volume, to, &specs) {
-            Ok(()) => format!("Invalid host: {} has no room for {gib} GiB.", to.host()),
+            Ok(()) => format!("Invalid host: {} has no capacity for {gib} GiB.", to.host()),
             Err(_) => {
                 format!("Invalid host: {} does not meet the extra specs of the volume's type.", to.host())
             }

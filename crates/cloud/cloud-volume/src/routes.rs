@@ -44,7 +44,7 @@ const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -
     change(method, path, OWN, run)
 }
 
-/// See the module's documentation. The first that fits is taken.
+/// The first route that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, about::versions),
     read("/v3", Rule("get_version", none), about::version),

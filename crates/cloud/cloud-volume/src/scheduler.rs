@@ -1,4 +1,4 @@
-//! The scheduler: the backend for a volume, by its type's extra specs and by room. It follows Cinder's
+//! The scheduler: the backend for a volume, by its type's extra specs and by capacity. It follows Cinder's
 //! capabilities filter, capacity filter and capacity weigher.
 
 use cloud_state::storage::{Backend, Capacity, HOST_USER, Health, Owner, Protocol};
@@ -37,7 +37,7 @@ fn capacity(local: &LocalState, backend: &Backend) -> Option<Capacity> {
     local.backends.get(&backend.name)?.capacity()
 }
 
-/// True if the backend's cluster answered at the last look.
+/// True if the backend's cluster answered at the last probe.
 pub fn is_up(local: &LocalState, backend: &Backend) -> bool {
     matches!(local.backends.get(&backend.name), Some(Health::Up(_)))
 }
@@ -157,8 +157,8 @@ pub fn check_specs(
     Ok(())
 }
 
-/// The GiB that may still be promised to volumes. `None` if the room is unknown, as in a cluster whose OSDs
-/// have not reported yet.
+/// The GiB that may still be allocated to volumes. `None` if the capacity is unknown, as in a cluster whose
+/// OSDs have not reported yet.
 fn virtual_free_gib(local: &LocalState, all: &Tables, backend: &Backend) -> Option<f64> {
     let Capacity { total_bytes, free_bytes } = capacity(local, backend).filter(|c| c.total_bytes > 0)?;
     let reserved = gib(total_bytes) * f64::from(backend.reserved_percentage) / 100.0;
@@ -180,7 +180,7 @@ pub fn check(
 
     let is_full = virtual_free_gib(local, all, backend).is_some_and(|free| free < request.gib as f64);
     if is_full && !is_unconfigured(all) {
-        return Err(format!("No backend for the volume's type has room for {} GiB.", request.gib));
+        return Err(format!("No backend for the volume's type has capacity for {} GiB.", request.gib));
     }
 
     Ok(())

@@ -2,8 +2,9 @@
 //! service, so a server never has a volume that does not know of it, and a volume never waits for a server
 //! that is gone.
 //!
-//! The way of a volume: [`reserve`] or [`create_for`], then [`connect`] when the host opens it, [`attached`]
-//! when the server has it, [`begin_detaching`] when the server is asked to give it up, [`detach`] in the end.
+//! The steps of an attachment: [`reserve`] or [`create_for`], then [`connect`] when the host opens it,
+//! [`attached`] when the server has it, [`begin_detaching`] when the server is asked to give it up,
+//! [`detach`] in the end.
 
 use crate::attachments::{check_free, complete, end, front_end_qos};
 use crate::common::lost;
@@ -22,7 +23,7 @@ pub struct Disk {
     /// The attachment, by which the other functions name it.
     pub attachment: String,
     pub volume: String,
-    /// Its place in the server: `/dev/vdb`.
+    /// Its device name in the server: `/dev/vdb`.
     pub device: Option<String>,
     /// GiB. A host tells the server when it grows.
     pub size: u64,
@@ -63,7 +64,7 @@ pub fn access(state: &State, attachment: &str) -> Option<Access> {
     Some(Access { read_only: a.mode.as_deref() == Some("ro"), shared: v.multiattach, qos, gib: v.size })
 }
 
-/// The volume has another place in its server.
+/// The volume has another device name in its server.
 pub fn set_device(state: &mut State, attachment: &str, device: &str) {
     if let Some(a) = state.volume.attachments.get(attachment).cloned() {
         state.volume.attachments.put(Attachment { device: Some(device.to_owned()), ..a });

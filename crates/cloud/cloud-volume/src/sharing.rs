@@ -5,7 +5,7 @@ use cloud_state::State;
 use cloud_state::volume::{Sharing, Status, Tables, Volume, VolumeJob, VolumesBy};
 use levels::CloudLevel;
 
-/// The volumes whose features are not known to be right, each with its order.
+/// The volumes whose features are not known to be right, each with its job.
 pub fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJob)> {
     let all = &state.volume;
     let to_share = all
@@ -14,7 +14,7 @@ pub fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJob)> {
         .filter(|v| all.sharing.get(&v.id).is_none_or(|s| !s.is_applied));
     let to_lock = all.sharing.iter().filter_map(|s| all.volumes.get(&s.volume)).filter(|v| !v.multiattach);
 
-    // A volume has one order at a time, and one in error may have no image.
+    // A volume has one job at a time, and one in error may have no image.
     let is_ready = |v: &&Volume| {
         state.level() >= CloudLevel::V2
             && v.task.is_none()
@@ -27,14 +27,14 @@ pub fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJob)> {
     })
 }
 
-/// A volume's `multiattach` changes. An order that is broken off by that leaves its features in any state.
+/// A volume's `multiattach` changes. A job that is broken off by that leaves its features in any state.
 pub fn changed(state: &mut State, volume: &str) {
     if state.level() >= CloudLevel::V2 {
         state.volume.sharing.put(Sharing { volume: volume.to_owned(), is_applied: false });
     }
 }
 
-/// Such an order has succeeded.
+/// Such a job has succeeded.
 pub fn finished(all: &mut Tables, volume: &str, shared: bool) {
     if shared && all.volumes.get(volume).is_some() {
         all.sharing.put(Sharing { volume: volume.to_owned(), is_applied: true });

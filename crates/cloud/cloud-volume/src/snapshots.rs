@@ -207,7 +207,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         progress.clone_into(&mut s.progress);
     }
 
-    // (The administrator's word ends what was being done.)
+    // (The administrator's reset ends what was being done.)
     (s.is_busy, s.updated) = (false, Some(ctx.now.into()));
     state.volume.save(s);
     Ok(Answer::empty(202))

@@ -141,9 +141,9 @@ pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
 #[derive(Clone, Debug, Default)]
 pub struct VolumeSpec {
     pub name: Option<String>,
-    /// Words for people.
+    /// A free-form description.
     pub description: Option<String>,
-    /// GiB; as much as the thing has that it begins with.
+    /// GiB; as much as its source has.
     pub size: Option<u64>,
     /// Name or id of a type.
     pub volume_type: Option<String>,
@@ -220,7 +220,7 @@ pub fn of_image(
     Ok((origin, size, disk.metadata))
 }
 
-/// Makes a volume's record, within the project's limits. The volume is made by its order.
+/// Makes a volume's record, within the project's limits. The volume is made by its job.
 pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume, Fault> {
     let mut v =
         Volume { name: spec.name, description: spec.description, metadata: spec.metadata, ..new(ctx)? };

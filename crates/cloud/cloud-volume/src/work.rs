@@ -1,7 +1,7 @@
 //! Work that volumes, snapshots and backups want in Ceph.
 //!
-//! A record says by its task what it wants, and the order follows from the record alone. Nothing gets stuck:
-//! an order that fails is given again, the reason stands in the record (`GET .../messages`), and what does
+//! A record says by its task what it wants, and the job follows from the record alone. Nothing gets stuck:
+//! a job that fails is retried, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
 use crate::{exports, move_status, moves, sharing};
@@ -17,7 +17,7 @@ use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
 
-/// An order that fails again and again for so long has failed.
+/// A job that fails again and again for so long has failed.
 const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 /// Behind a deletion, so long, it is made sure that nothing is left.
 const RECHECK_DELAY: Duration = Duration::from_secs(600);
@@ -104,7 +104,7 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
             Some(found_as) => VolumeJob::ManageSnapshot { volume, found_as, snapshot },
             None => VolumeJob::Snapshot { volume, snapshot },
         }),
-        // The volume's draft may have a copy of it already.
+        // The volume's staging image may have a copy of it already.
         _ if is_refilled => None,
         _ => (!is_source_in_use(all, &s.id)).then_some(VolumeJob::Unsnapshot { volume, snapshot }),
     }
@@ -138,7 +138,7 @@ fn of_gone(all: &Tables, g: &Gone, now: Timestamp) -> Option<VolumeJob> {
 
 /// See [`cloud_state::Service::jobs`].
 pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
-    // Its orders depend on each other's records, and on those of no other service.
+    // Its jobs depend on each other's records, and on those of no other service.
     if !changes.is_all && changes.under("volume/").next().is_none() {
         return JobUpdate::NONE;
     }
@@ -188,7 +188,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
         _ => End::Done,
     };
 
-    // (A record that wants something else by now does not hear of this.)
+    // (A record that wants something else by now does not get this result.)
     match kind {
         "volume" => {
             if let Some(v) =
@@ -220,7 +220,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     }
 }
 
-/// How an order ended, as far as its record goes.
+/// How a job ended, as far as its record goes.
 enum End {
     Done,
     /// It will be given again.

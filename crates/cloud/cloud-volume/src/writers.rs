@@ -15,7 +15,7 @@ pub(crate) fn check_unused(state: &State, volume: &str) -> Result<(), Fault> {
     }
 }
 
-/// Refuses a volume that an order which was broken off may still write to.
+/// Refuses a volume that a job which was broken off may still write to.
 pub(crate) fn check_settled(v: &Volume) -> Result<(), Fault> {
     if v.is_settling() {
         let message = format!("Volume {} is ending the work that a reset broke off. Try again later.", v.id);

@@ -233,7 +233,7 @@ impl Admin {
         Status { members, shared_address: membership.shared_address, has_majority: info.leader.is_some() }
     }
 
-    /// This member's record. One that is alone begins to listen now, so that a port in use is told.
+    /// This member's record. One that is alone begins to listen now, so that a port in use is reported.
     fn own_record(
         &self,
         name: &str,

@@ -16,7 +16,7 @@ pub struct AuditLog {
     is_failing: Cell<bool>,
 }
 
-/// A request under way. Its line is written when this is dropped, also if the client has left.
+/// A request in flight. Its line is written when this is dropped, also if the client has left.
 pub struct Pending<'a> {
     pub log: &'a AuditLog,
     pub entry: AuditEntry,

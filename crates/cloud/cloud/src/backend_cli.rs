@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(Subcommand)]
 pub enum BackendCommand {
-    /// Show the backends, with their state and room
+    /// Show the backends, with their state and capacity
     List {
         /// All that is known of each, as JSON
         #[arg(long)]

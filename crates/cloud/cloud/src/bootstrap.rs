@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn options_have_stocks_names_and_what_is_unknown_is_told() {
+    fn options_have_stocks_names_and_what_is_unknown_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let with = |text: &str| {
             fs::write(dir.path().join("cloud.conf"), text).unwrap();

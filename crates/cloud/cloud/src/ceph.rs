@@ -2,7 +2,7 @@
 //! at the first need, and again when that failed.
 //!
 //! A cloud that was killed leaves watches and locks on images, and writes may still be on their way. So each
-//! client notes its address in the cloud's folder, and the next one shuts it out before it does anything.
+//! client notes its address in the cloud's folder, and the next one blocklists it before it does anything.
 
 use crate::disks::{self, Fail, rights};
 use crate::rados_thread::{self, Connection, RadosThread};
@@ -76,14 +76,14 @@ pub struct Ceph {
     requests: Rc<Requests>,
     thread: RadosThread,
     clients: RefCell<BTreeMap<Account, Rc<Slot>>>,
-    /// Users whose work fails at once, with the reason: their cluster did not answer at the last look.
+    /// Users whose work fails at once, with the reason: their cluster did not answer at the last probe.
     silent: RefCell<BTreeMap<Account, Fail>>,
     /// Clients of an earlier one get no new work.
     generation: Cell<u64>,
 }
 
 impl Ceph {
-    /// Without a `ceph.conf` the cloud has no cluster of its own, and each order that needs that fails with
+    /// Without a `ceph.conf` the cloud has no cluster of its own, and each job that needs that fails with
     /// the reason.
     pub fn new(dir: PathBuf, conf: Option<PathBuf>, requests: Rc<Requests>) -> std::io::Result<Ceph> {
         let (clients, silent, generation) = Default::default();
@@ -201,7 +201,7 @@ impl Ceph {
             c.generation == generation && has_key(c) && !has_moved(c) && !c.is_outdated.get()
         };
 
-        // A host that took us for dead has shut us out. A new client has a new address.
+        // A host that took us for dead has blocklisted us. A new client has a new address.
         let is_let_in =
             async |local: Local| Ok(!local.addrs().0.iter().any(|a| local.map().is_blocklisted(a)));
         if let Some(client) = slot.as_ref().filter(is_current)
@@ -233,7 +233,7 @@ impl Ceph {
     /// After a refusal: has a client replaced if a new login may use a pool that this one may not.
     ///
     /// A session keeps the capabilities of its login, so `ceph auth caps` does not reach it. The new login is
-    /// tried first, because a client's successor shuts it out, which ends its transfers.
+    /// tried first, because a client's successor blocklists it, which ends its transfers.
     async fn check_rights(&self, client: &Client, pool: &CephPool, writes: bool) {
         let may_use = async |connection: &Connection| {
             let pool = pool.clone();
@@ -253,7 +253,7 @@ impl Ceph {
         }
     }
 
-    /// Shuts the last client of a user out, and notes the new one. Gives the one that was shut out.
+    /// Blocklists the last client of a user, and notes the new one. Gives the one that was blocklisted.
     async fn succeed(
         &self,
         account: &Account,
@@ -268,7 +268,7 @@ impl Ceph {
                 connection.run(async move |local| Ok(rbd_core::shut_out(&local, &address, 0).await)).await?
         {
             tracing::warn!(
-                "{account} cannot shut its last client out ({e}); it needs mon 'profile rbd' for that"
+                "{account} cannot blocklist its last client ({e}); it needs mon 'profile rbd' for that"
             );
             last = None;
         }

@@ -64,7 +64,7 @@ enum Cli {
     /// Set or remove the address that moves with the leader
     #[command(subcommand)]
     Address(AddressCommand),
-    /// Empty a compute host for maintenance, bring it back, or reserve room on it
+    /// Empty a compute host for maintenance, bring it back, or reserve capacity on it
     #[command(subcommand)]
     Host(HostCommand),
     /// Show or choose the CPU model of guests
@@ -313,9 +313,9 @@ fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
 /// Says what becomes of the former members.
 fn print_fencing(is_fencing: bool) -> std::io::Result<()> {
     say::line(if is_fencing {
-        "at its start, this cloud shuts all former members out of the storage and the hosts"
+        "at its start, this cloud fences all former members from the storage and the hosts"
     } else {
-        "below format level 3 nothing shuts the former members out: make sure that none of them runs again"
+        "below format level 3 nothing fences the former members: make sure that none of them runs again"
     })
 }
 

@@ -1,4 +1,4 @@
-//! The web page at `/dashboard/`. Its requests to the API take the way of any client's.
+//! The web page at `/dashboard/`. Its requests to the API take the same path as any client's.
 
 use crate::admin::role;
 use crate::shell::Shell;

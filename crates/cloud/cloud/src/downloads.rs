@@ -22,7 +22,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pieces between the socket and the cluster's client.
 const QUEUE: usize = 2;
-/// Downloads at a time: of all, and of one project. Slow sources must leave room for the other jobs.
+/// Downloads at a time: of all, and of one project. Slow sources must leave capacity for the other jobs.
 const RUNNING_MAX: usize = 16;
 const OF_PROJECT_MAX: usize = 2;
 
@@ -31,7 +31,7 @@ const OF_PROJECT_MAX: usize = 2;
 pub struct Downloads(RefCell<Vec<String>>);
 
 impl Downloads {
-    /// Runs a project's download, if there is room for it.
+    /// Runs a project's download, if there is capacity for it.
     pub async fn admit<T>(&self, project: &str, download: impl Future<Output = T>) -> Option<T> {
         let own = self.0.borrow().iter().filter(|other| *other == project).count();
         if own >= OF_PROJECT_MAX || self.0.borrow().len() >= RUNNING_MAX {

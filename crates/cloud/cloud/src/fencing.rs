@@ -95,12 +95,11 @@ impl Leadership {
         if is_current { Ok(()) } else { Err(Fail::later("the cloud's members have held an election")) }
     }
 
-    /// The clusters.
     pub fn ceph(&self) -> &Ceph {
         &self.fencing.ceph
     }
 
-    /// A user's client, once it is recorded and those of former leaders are shut out.
+    /// A user's client, once it is recorded and those of former leaders are blocklisted.
     pub async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
         self.ceph().check_silent(account)?;
         let client = self.fencing.ownership.client(account).await?;

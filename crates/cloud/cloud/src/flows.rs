@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 /// Pieces between the socket and the cluster's client. A piece has 512 KiB at most.
 const QUEUE: usize = 2;
-/// While there is no majority, the end of an upload is told again, so often and in such steps.
+/// While there is no majority, the end of an upload is reported again, so often and in such steps.
 const REPORT_ATTEMPTS: u32 = 60;
 const REPORT_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Between two reports to the leader that an upload goes on.
@@ -109,7 +109,7 @@ fn refuse(fault: &Fault, request: &Request) -> Reply {
     Form::Image.answer(fault, request, "").into()
 }
 
-/// The machine's word on the end of an upload.
+/// The machine's verdict on the end of an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Taken,

@@ -105,7 +105,6 @@ impl MemberFile {
         write_secret(&dir.join(MEMBER), &serde_json::to_string_pretty(self)?)
     }
 
-    /// This member's record.
     pub fn own(&self) -> Option<&Member> {
         self.members.iter().find(|m| m.name == self.name)
     }

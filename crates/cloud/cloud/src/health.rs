@@ -1,5 +1,5 @@
-//! [`watch`]: this member's looks at the clusters: whether they answer, where their monitors are, and how
-//! much room the backends have. Each user has a look of its own, so none waits for another cluster.
+//! [`watch`]: this member's probes of the clusters: whether they answer, where their monitors are, and how
+//! much capacity the backends have. Each user has a probe of its own, so none waits for another cluster.
 
 use crate::ceph::Ceph;
 use crate::disks::{self, Fail};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
-/// Between two looks.
+/// Between two probes.
 const INTERVAL: Duration = Duration::from_secs(20);
 /// The same while something is not known.
 const RETRY: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ const RETRY: Duration = Duration::from_secs(5);
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait for a pool's options, which an OSD has.
 const OPTIONS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The looks follow new settings after so long.
+/// The probes follow new settings after so long.
 const SETTINGS_POLL: Duration = Duration::from_millis(500);
 
 /// A cluster's monitors.
@@ -70,7 +70,7 @@ async fn mon_command(local: &Local, command: Value) -> Result<Value, Fail> {
     value.ok_or_else(|| Fail::later(format!("ceph {}: {} ({})", command["prefix"], answer.text, answer.code)))
 }
 
-/// A pool's room in the output of `df detail`. As in Cinder, its quota bounds it.
+/// A pool's capacity in the output of `df detail`. As in Cinder, its quota bounds it.
 fn capacity(df: &Value, pool: &str) -> Option<Capacity> {
     let stats = &df["pools"].as_array()?.iter().find(|p| p["name"] == pool)?["stats"];
     let available = stats["max_avail"].as_u64()?;
@@ -118,7 +118,7 @@ async fn probe(
     let query = async move |local: Local| {
         let monitors = Monitors::fetch(&local).await?;
 
-        // Where the user may not see it, only the room is unknown.
+        // Where the user may not see it, only the capacity is unknown.
         let df = mon_command(&local, json!({"prefix": "df", "detail": "detail", "format": "json"}))
             .await
             .unwrap_or_default();
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn monitors_are_told_as_qemu_wants_them() {
+    fn monitors_are_listed_as_qemu_wants_them() {
         let mon = |port: u16| {
             json!({"public_addrs": {"addrvec": [
                 {"type": "v2", "addr": "[::1]:3300", "nonce": 0}, {"type": "v1", "addr": format!("[::1]:{port}"), "nonce": 0},
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_bounds_the_room() {
+    fn a_quota_bounds_the_capacity() {
         let capacity_with = |quota: u64| {
             let stats = json!({"max_avail": 70, "stored": 30, "quota_bytes": quota});
             capacity(&json!({"pools": [{"name": "p", "stats": stats}]}), "p")

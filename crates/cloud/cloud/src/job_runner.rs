@@ -1,4 +1,4 @@
-//! [`JobRunner`]: carries out what the machine's records want outside of it, each order as a task.
+//! [`JobRunner`]: runs what the machine's records want outside of it, each job as a task.
 
 use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
@@ -25,11 +25,11 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_local;
 
-/// Between two looks into the trash.
+/// Between two sweeps of the trash.
 const SWEEP: Duration = Duration::from_secs(300);
-/// An order that cannot begin is given again after so long.
+/// A job that cannot begin is retried after so long.
 const RETRY: Duration = Duration::from_secs(3);
-/// Between two looks after an upload.
+/// Between two checks of an upload.
 const WATCH: Duration = Duration::from_secs(30);
 /// Pieces between the reader of a disk and the writer of its image.
 const QUEUE: usize = 2;
@@ -67,7 +67,7 @@ impl JobRunner {
         })
     }
 
-    /// Runs an upload. Orders for its image wait meanwhile: it could make the file behind its deletion.
+    /// Runs an upload. Jobs for its image wait meanwhile: it could make the file behind its deletion.
     pub async fn upload<T>(&self, image: &str, work: impl Future<Output = T>) -> T {
         self.uploads.borrow_mut().push(image.to_owned());
         let done = work.await;
@@ -109,7 +109,7 @@ impl JobRunner {
         }
     }
 
-    /// Looks into the trash, if this member leads.
+    /// Sweeps the trash, if this member leads.
     pub fn sweep_soon(&self) {
         self.sweeper.wake();
     }
@@ -143,7 +143,7 @@ impl JobRunner {
             JobSpec::Disks(job) => for_disks(leader, job, stop).await.map(|()| JobOutcome::Done),
             JobSpec::Fence(job) => for_fence(leader, job).await.map(|()| JobOutcome::Done),
             JobSpec::Image(job) => self.for_image(leader, job, stop).await,
-            // (The end of any order wakes the sweeper.)
+            // (The end of any job wakes the sweeper.)
             JobSpec::Volume(volume::VolumeJob::Sweep) => Ok(JobOutcome::Later(SWEEP)),
             JobSpec::Volume(job) => for_volume(leader, job, stop).await.map(|()| JobOutcome::Done),
         }
@@ -206,7 +206,7 @@ impl JobRunner {
 }
 
 fn failed(Fail { why, again, .. }: Fail) -> JobOutcome {
-    tracing::warn!("an order was not carried out: {why}");
+    tracing::warn!("a job did not complete: {why}");
     JobOutcome::Failed { why, again }
 }
 
@@ -332,7 +332,7 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
         O::Extend { volume: Location { pool, image }, size, is_encrypted } => {
             let bytes = image_bytes(size, is_encrypted);
             let extend = async move |[pool]: [_; 1]| {
-                // This is also the order that follows a task which a reset has broken off.
+                // This is also the job that follows a task which a reset has broken off.
                 overwrite::settle(&pool, &image).await?;
                 volumes::extend(&pool, &image, bytes).await
             };

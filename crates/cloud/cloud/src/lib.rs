@@ -1,11 +1,11 @@
 //! `loligo cloud`: OpenStack's services over HTTP, from a folder of its own. No database, queue or cache
 //! server beside it.
 //!
-//! Ring 4. `cloud-core` has the logic; this is its shell: the folder and its first start (`first`), threads
-//! for passwords (`passwords`), the Ceph clusters below (`ceph`, `rados_thread`, `health`) with the disks in
-//! them (`disks`), the settings that name them (`backends`), the records' orders for them (`orders`,
-//! `sweeper`), files on their way there (`flows`, `downloads`, `inspection`), and the loop that holds it
-//! together (`run`).
+//! Ring 4. `cloud-core` has the logic; this is its shell: the folder and its first start (`bootstrap`),
+//! threads for passwords (`passwords`), the Ceph clusters below (`ceph`, `rados_thread`, `health`) with the
+//! disks in them (`disks`), the settings that name them (`backends`), the records' jobs for them
+//! (`job_runner`, `sweeper`), files on their way there (`flows`, `downloads`, `inspection`), and the loop
+//! that holds it together (`run`).
 //!
 //! For several members: the sessions among them (`peers`), the address that moves (`shared_address`), the
 //! blocklisting of former leaders (`fencing`) and of former clouds (`ownership`), and the operator's commands
@@ -151,7 +151,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     let flags = [
         "-i".to_owned(),
         member.name.clone(),
-        // (Else each image that is opened would be told.)
+        // (Else each image that is opened would be logged.)
         "--debug-rbd=0".to_owned(),
         format!("--log-file={}", file("cloud.log")),
         format!("--pid-file={}", file("cloud.pid")),

@@ -1,5 +1,5 @@
-//! [`Ownership`]: this member's side of the [`OwnerRecord`]. It shuts the members of a cloud that was
-//! restored or recovered out of the storage, and finds out when this member is one of them.
+//! [`Ownership`]: this member's side of the [`OwnerRecord`]. It blocklists the members of a cloud that was
+//! restored or recovered, and finds out when this member is one of them.
 //!
 //! The record lies in the pool of images, which no compute host may write. There is none below format level
 //! 3, and none for a cloud that has no such pool.
@@ -117,7 +117,7 @@ impl Ownership {
             }
 
             if is_takeover {
-                tracing::warn!("this cloud has taken the storage over; the former members are shut out");
+                tracing::warn!("this cloud has taken the storage over; the former members are blocklisted");
             }
 
             self.registered.borrow_mut().retain(|client| record.has_client(client));

@@ -68,7 +68,7 @@ impl Workers {
             let done = done.clone();
             let thread = move || {
                 loop {
-                    // (One thread waits for the next order, the others for their turn to do so.)
+                    // (One thread waits for the next job, the others for their turn to do so.)
                     let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
                     let Ok((number, job)) = next else { return };
                     if done.send((number, work(&job))).is_err() {

@@ -1,4 +1,4 @@
-//! The daemon's life: start order, the loop, the end.
+//! The daemon's lifecycle: start order, the loop, the end.
 
 use crate::admin::Admin;
 use crate::audit::AuditLog;

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// Between two looks at the lease.
+/// Between two checks of the lease.
 const POLL: Duration = Duration::from_millis(50);
 /// Between two renewals of the IP, and two attempts after a failure.
 const RENEW: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! [`Sweeper`]: the leader empties the trash of all pools behind each order. Each cluster has a task of its
+//! [`Sweeper`]: the leader empties the trash of all pools behind each job. Each cluster has a task of its
 //! own, so none waits for another.
 
 use crate::disks::trash;
@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Between two looks into the trash while something there is open, or has failed.
+/// Between two sweeps of the trash while something there is open, or has failed.
 const RETRY: Duration = Duration::from_secs(3);
 
 /// The tasks that empty the trash.

@@ -6,7 +6,7 @@
 use crate::{Format, Need, Reader, Refusal, Refused, Source, Step};
 use bytes::Bytes;
 
-/// Reads a file of this length and gives the bytes of its disk with their places. Zeroes are left out. The
+/// Reads a file of this length and gives the bytes of its disk with their positions. Zeroes are left out. The
 /// result is the size of the disk.
 pub fn convert(
     format: Format,

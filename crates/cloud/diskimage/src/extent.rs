@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_checksum_is_seen() {
+    fn a_wrong_checksum_is_detected() {
         let mut stream = compress_to_vec_zlib(&cluster(), 6);
         *stream.last_mut().unwrap() ^= 1;
         assert_eq!(packed(Codec::Marked, 65536, 65536).unpack(&marked(&stream)), Err(Refusal::Damaged));

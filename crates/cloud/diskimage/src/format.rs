@@ -42,7 +42,7 @@ use Format::{Bochs, Cloop, Gpt, Iso, Luks, Parallels, Qcow2, Qed, Raw, Vdi, Vhd,
 
 const ALL: &[Format] = &[Raw, Gpt, Iso, Luks, Qcow2, Vmdk, Vhd, Vhdx, Vdi, Qed, Parallels, Bochs, Cloop];
 
-/// Bytes at a place in the file, and the format that they are a sign of.
+/// Bytes at an offset in the file, and the format that they are a sign of.
 const SIGNS: &[(Format, usize, &[u8])] = &[
     (Qcow2, 0, b"QFI\xfb"),
     (Qed, 0, b"QED\0"),

@@ -94,7 +94,7 @@ const STEPS: usize = 10_000;
 /// Longest file that an inspector sees.
 const UPLOAD_MAX: u64 = 4 << 20;
 
-/// Inspects and reads a file, and checks whatever must hold for each one. It tells the way that it went.
+/// Inspects and reads a file, and checks whatever must hold for each one. It returns the path that it took.
 pub fn fuzz_image(data: &[u8]) -> Vec<u64> {
     let file = Sparse::from_bytes(data);
     let mut reader = Reader::new(file.format, file.length);

@@ -52,7 +52,7 @@ impl Inspector {
         self.tail.extend_from_slice(&bytes[bytes.len().saturating_sub(TAIL)..]);
         self.tail.drain(..self.tail.len().saturating_sub(TAIL));
         while let Some(need) = self.needed {
-            // Bytes before the wanted ones pass by.
+            // Bytes before the needed ones pass by.
             let before = need.offset.saturating_sub(self.bytes_seen).min(bytes.len() as u64);
             let (_, rest) = bytes.split_at(before as usize);
             let (keep, rest) = rest.split_at(rest.len().min(need.length - self.kept.len()));

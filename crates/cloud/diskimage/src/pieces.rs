@@ -7,7 +7,7 @@
 use crate::{Refusal, Refused};
 use bytes::Bytes;
 
-/// A part of the file that is wanted.
+/// A part of the file that is needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {
     /// Where it begins.

@@ -51,7 +51,7 @@ impl Reader {
         self.layout.as_ref().map(|layout| layout.size())
     }
 
-    /// Takes the bytes in that were wanted. If they are fewer, the file ends there.
+    /// Takes the bytes in that were needed. If they are fewer, the file ends there.
     pub fn give(&mut self, need: Need, bytes: Bytes) {
         if bytes.len() < need.length {
             self.file.length = Some(need.offset + bytes.len() as u64);

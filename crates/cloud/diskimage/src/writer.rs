@@ -26,7 +26,7 @@ pub enum Part {
     Disk(Range<u64>),
 }
 
-/// See the module's documentation. It gives the parts of the file in their order.
+/// It gives the parts of the file in their order.
 #[derive(Debug, Clone)]
 pub struct Writer {
     size: u64,

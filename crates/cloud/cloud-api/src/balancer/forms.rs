@@ -16,7 +16,7 @@ fn unsupported(json: &Json, what: &str) -> Invalid {
     Invalid { cause: Cause::Value, ..Invalid::new(json, format!("{UNSUPPORTED} {what}.")) }
 }
 
-/// The forms of enums that hosts know. Behind each stand the words that only Octavia has.
+/// The forms of enums that hosts know. Behind each stand the values that only Octavia has.
 macro_rules! string_enum {
     ($($type:ident $(| $absent:literal)*,)*) => {$(
         impl Wire for $type {

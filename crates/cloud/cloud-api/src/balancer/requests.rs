@@ -49,7 +49,6 @@ request! {
     pub struct CreateBalancer: Closed { loadbalancer: NewBalancer, }
     /// The body that updates a balancer.
     pub struct UpdateBalancer: Closed { loadbalancer: BalancerSettings, }
-    /// A balancer's settings.
     pub struct BalancerSettings: Closed {
         common: Flatten<Common>,
         vip_qos_policy_id: Unsupported,
@@ -77,7 +76,6 @@ request! {
     pub struct CreateListener: Closed { listener: NewListener, }
     /// The body that updates a listener.
     pub struct UpdateListener: Closed { listener: ListenerSettings, }
-    /// A listener's settings.
     pub struct ListenerSettings: Closed {
         common: Flatten<Common>,
         connection_limit: Limit,
@@ -115,7 +113,6 @@ request! {
     pub struct CreatePool: Closed { pool: NewPool, }
     /// The body that updates a pool.
     pub struct UpdatePool: Closed { pool: PoolSettings, }
-    /// A pool's settings.
     pub struct PoolSettings: Closed {
         common: Flatten<Common>,
         lb_algorithm: Option<Algorithm>,
@@ -154,7 +151,6 @@ request! {
     pub struct ReplaceMembers: Closed { members: List<NewMember, MEMBERS_MAX>, }
     /// The query beside [`ReplaceMembers`].
     pub struct Replacement: Open { additive_only: Switch, }
-    /// A member's settings.
     pub struct MemberSettings: Closed {
         common: Flatten<Common>,
         weight: Nullable<Between<0, 256>>,
@@ -162,7 +158,6 @@ request! {
         monitor_address: Nullable<SpelledAddress>,
         monitor_port: Nullable<Port>,
     }
-    /// A member.
     pub struct NewMember: Closed {
         settings: Flatten<MemberSettings>,
         owner: Flatten<InheritedOwner>,
@@ -188,7 +183,6 @@ request! {
         http_version: Nullable<HttpVersion>,
         domain_name: Nullable<Text<1, 255>>,
     }
-    /// A health monitor.
     pub struct NewMonitor: Closed {
         settings: Flatten<MonitorSettings>,
         owner: Flatten<InheritedOwner>,
@@ -210,7 +204,6 @@ request! {
         redirect_prefix: Option<Text<1, 255>>,
         redirect_http_code: Nullable<Between<301, 308>>,
     }
-    /// An L7 policy.
     pub struct NewPolicy: Closed {
         settings: Flatten<PolicySettings>,
         owner: Flatten<InheritedOwner>,
@@ -232,7 +225,6 @@ request! {
         key: Nullable<Name>,
         invert: Nullable<Flag>,
     }
-    /// An L7 rule.
     pub struct NewRule: Closed {
         settings: Flatten<RuleSettings>,
         owner: Flatten<InheritedOwner>,

@@ -32,7 +32,6 @@ response! {
     /// Another resource.
     pub struct IdOnly: Decode { id: String, }
 
-    /// A load balancer.
     pub struct Balancer: Decode {
         standard: Flatten<Standard>,
         vip_address: String,
@@ -52,7 +51,6 @@ response! {
         host: Omit<String>,
     }
 
-    /// A listener.
     pub struct Listener: Decode {
         standard: Flatten<Standard>,
         protocol: Protocol,
@@ -77,7 +75,6 @@ response! {
         alpn_protocols: (),
     }
 
-    /// A pool.
     pub struct Pool: Decode {
         standard: Flatten<Standard>,
         protocol: Protocol,
@@ -104,7 +101,6 @@ response! {
         persistence_granularity: Option<String>,
     }
 
-    /// A member.
     pub struct Member: Decode {
         standard: Flatten<Standard>,
         address: String,
@@ -116,7 +112,6 @@ response! {
         monitor_port: Option<u16>,
     }
 
-    /// A health monitor.
     pub struct Monitor {
         standard: Flatten<Standard>,
         kind: MonitorType as "type",
@@ -132,7 +127,6 @@ response! {
         pools: Vec<IdOnly>,
     }
 
-    /// An L7 policy.
     pub struct Policy {
         standard: Flatten<Standard>,
         listener_id: String,
@@ -145,7 +139,6 @@ response! {
         rules: Vec<IdOnly>,
     }
 
-    /// An L7 rule.
     pub struct Rule {
         standard: Flatten<Standard>,
         kind: RuleType as "type",
@@ -210,7 +203,6 @@ response! {
 
     /// The versions of the API.
     pub struct Versions { versions: Vec<Version>, }
-    /// One of them.
     pub struct Version { id: String, status: String, updated: String, links: Vec<Link>, }
 }
 

@@ -83,7 +83,7 @@ request! {
     /// `createBackup`.
     pub struct CreateBackup: Closed {
         name: Name,
-        /// Any word, such as `daily`. Each has its own rotation.
+        /// Any string, such as `daily`. Each has its own rotation.
         backup_type: Text<0, 255>,
         /// So many backups stay.
         rotation: Count<0>,
@@ -192,7 +192,6 @@ response! {
         remote_console: Console,
     }
 
-    /// An open console.
     pub struct Console: Decode {
         protocol: ConsoleProtocol where 6..,
         kind: String as "type",

@@ -12,7 +12,6 @@ use serde_json::{Value as Json, json};
 pub const DISKS_MAX: usize = 255;
 
 request! {
-    /// The body.
     pub struct CreateServer: Closed {
         server: NewServer,
         hints: Option<SchedulerHints> as "os:scheduler_hints",
@@ -73,7 +72,6 @@ request! {
         tag: Option<Name>,
     }
 
-    /// A disk.
     pub struct BlockDevice: Closed {
         source_type: Option<SourceType>,
         destination_type: Option<DestinationType>,
@@ -152,7 +150,7 @@ pub enum Networks {
 
 type NetworkRequests = List<NetworkRequest, 1000>;
 
-/// From this version the field is required, and may be a word.
+/// From this version the field is required, and may be a keyword.
 const NETWORKS_BY_KEYWORD: Minor = 37;
 
 impl Wire for Networks {

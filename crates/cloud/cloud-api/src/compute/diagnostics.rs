@@ -58,7 +58,6 @@ response! {
         used: Option<u64>,
     }
 
-    /// A processor.
     pub struct CpuDetails {
         id: u64,
         /// Nanoseconds.
@@ -66,7 +65,6 @@ response! {
         utilisation: Option<u64>,
     }
 
-    /// A network card.
     pub struct NicDetails {
         mac_address: String,
         rx_octets: Option<u64>,
@@ -81,7 +79,6 @@ response! {
         tx_rate: Option<u64>,
     }
 
-    /// A disk.
     pub struct DiskDetails {
         read_bytes: Option<u64>,
         read_requests: Option<u64>,

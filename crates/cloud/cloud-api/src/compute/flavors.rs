@@ -49,7 +49,6 @@ response! {
         description: Option<String> where 55..,
     }
 
-    /// A flavor.
     pub struct Flavor: Decode {
         summary: Flatten<FlavorSummary>,
         vcpus: u32,
@@ -75,7 +74,6 @@ response! {
         flavors_links: Omit<Vec<Link>>,
     }
 
-    /// One flavor.
     pub struct FlavorResponse {
         flavor: Flavor,
     }

@@ -40,7 +40,6 @@ response! {
         events: Omit<Vec<ActionEvent>>,
     }
 
-    /// One action.
     pub struct ActionResponse {
         action: Action as "instanceAction",
     }

@@ -63,7 +63,7 @@ response! {
         keypair: KeyPair,
     }
 
-    /// A new key pair. A private key is told only here.
+    /// A new key pair. A private key is returned only here.
     pub struct CreatedKeyPair: Decode {
         summary: Flatten<KeyPairSummary>,
         user_id: String,

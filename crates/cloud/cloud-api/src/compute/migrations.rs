@@ -96,7 +96,7 @@ response! {
         migrations_links: Omit<Vec<Link>> where 59..,
     }
 
-    /// A live migration that is under way.
+    /// A live migration that is in progress.
     pub struct ServerMigration {
         summary: Flatten<MigrationSummary>,
         server_uuid: String,

@@ -36,7 +36,7 @@ request! {
     }
     /// `POST /operator/restores/{restore_id}/swap`.
     pub struct SwapDrafts: Closed {
-        /// The RBD id of each disk's draft, in the order of the disks.
+        /// The RBD id of each disk's staging image, in the order of the disks.
         draft_ids: List<Text<1, 64>, 1024>,
     }
     /// An agent's `POST /agents/{host}/tpm`, as `host_state::TpmReport`.
@@ -87,7 +87,7 @@ response! {
         certificate_ends: Option<i64>,
     }
 
-    /// One thing that is wrong.
+    /// One health problem.
     pub struct HealthCheck: Decode {
         code: String,
         /// Its first word names the node, host or backend.
@@ -118,7 +118,6 @@ response! {
         disks: Vec<InventoryDisk>,
     }
 
-    /// An RBD image.
     #[derive(Clone, Debug, Default)]
     pub struct InventoryDisk: Decode {
         /// A server's device, or `disk`.

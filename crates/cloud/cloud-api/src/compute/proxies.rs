@@ -130,7 +130,6 @@ response! {
         links: Vec<Link>,
     }
 
-    /// An image.
     pub struct Image {
         summary: Flatten<ImageSummary>,
         status: ImageStatus,
@@ -162,7 +161,6 @@ response! {
         images_links: Omit<Vec<Link>>,
     }
 
-    /// One image.
     pub struct ImageResponse {
         image: Image,
     }
@@ -204,17 +202,14 @@ response! {
         security_groups: Vec<SecurityGroup>,
     }
 
-    /// One group.
     pub struct SecurityGroupResponse {
         security_group: SecurityGroup,
     }
 
-    /// One rule.
     pub struct RuleResponse {
         security_group_rule: Rule,
     }
 
-    /// A floating address.
     pub struct FloatingIp {
         id: String,
         ip: String,
@@ -228,7 +223,6 @@ response! {
         floating_ips: Vec<FloatingIp>,
     }
 
-    /// One floating address.
     pub struct FloatingIpResponse {
         floating_ip: FloatingIp,
     }
@@ -255,12 +249,10 @@ response! {
         networks: Vec<Network>,
     }
 
-    /// One network.
     pub struct NetworkResponse {
         network: Network,
     }
 
-    /// A volume.
     pub struct Volume {
         id: String,
         status: String,
@@ -290,12 +282,10 @@ response! {
         volumes: Vec<Volume>,
     }
 
-    /// One volume.
     pub struct VolumeResponse {
         volume: Volume,
     }
 
-    /// A volume's snapshot.
     pub struct Snapshot {
         id: String,
         volume_id: String as "volumeId",
@@ -311,7 +301,6 @@ response! {
         snapshots: Vec<Snapshot>,
     }
 
-    /// One snapshot.
     pub struct SnapshotResponse {
         snapshot: Snapshot,
     }

@@ -40,7 +40,6 @@ request! {
 }
 
 response! {
-    /// One server.
     pub struct ServerResponse {
         server: Server,
     }
@@ -182,7 +181,6 @@ response! {
         addresses: Addresses,
     }
 
-    /// A server's metadata.
     pub struct MetadataResponse {
         metadata: BTreeMap<String, String>,
     }
@@ -192,7 +190,6 @@ response! {
         meta: BTreeMap<String, String>,
     }
 
-    /// A server's tags.
     pub struct TagsResponse {
         tags: Vec<String>,
     }
@@ -202,7 +199,6 @@ response! {
 pub type Addresses = BTreeMap<String, Vec<Address>>;
 
 choice! {
-    /// A server's `status`.
     pub enum ServerStatus {
         Active = "ACTIVE",
         Build = "BUILD",

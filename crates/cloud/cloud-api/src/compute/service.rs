@@ -29,7 +29,6 @@ request! {
         events: List<NewEvent, 1000>,
     }
 
-    /// An event.
     pub struct NewEvent: Closed {
         name: EventName,
         server_uuid: Uuid,

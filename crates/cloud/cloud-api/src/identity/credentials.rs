@@ -10,7 +10,6 @@ request! {
     pub struct CreateCredential: Open {
         credential: NewCredential,
     }
-    /// A new credential.
     pub struct NewCredential: Open {
         user_id: Reference,
         project_id: Option<Reference>,
@@ -21,7 +20,6 @@ request! {
     pub struct UpdateCredential: Open {
         credential: CredentialUpdate,
     }
-    /// Its fields.
     pub struct CredentialUpdate: Open {
         user_id: Option<Reference>,
         project_id: Nullable<Reference>,
@@ -46,7 +44,6 @@ request! {
 }
 
 response! {
-    /// A credential.
     pub struct CredentialView {
         id: String,
         user_id: String,
@@ -55,7 +52,6 @@ response! {
         blob: String,
         links: SelfLink,
     }
-    /// One credential.
     pub struct CredentialResponse {
         credential: CredentialView,
     }
@@ -73,7 +69,6 @@ response! {
         trust_id: (),
         links: SelfLink,
     }
-    /// One pair.
     pub struct Ec2KeyResponse {
         credential: Ec2Key,
     }

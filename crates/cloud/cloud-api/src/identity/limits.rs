@@ -24,7 +24,6 @@ request! {
     pub struct UpdateRegisteredLimit: Open {
         registered_limit: RegisteredLimitUpdate,
     }
-    /// Its fields.
     pub struct RegisteredLimitUpdate: Closed {
         service_id: Option<Reference>,
         region_id: Nullable<Reference>,
@@ -50,7 +49,6 @@ request! {
     pub struct UpdateLimit: Open {
         limit: LimitUpdate,
     }
-    /// Its fields.
     pub struct LimitUpdate: Closed {
         resource_limit: Option<Amount>,
         description: Nullable<Description>,
@@ -68,7 +66,6 @@ response! {
         description: Option<String>,
         links: SelfLink,
     }
-    /// One default.
     pub struct RegisteredLimitResponse {
         registered_limit: RegisteredLimitView,
     }
@@ -93,7 +90,6 @@ response! {
         description: Option<String>,
         links: SelfLink,
     }
-    /// One limit.
     pub struct LimitResponse {
         limit: LimitView,
     }

@@ -7,7 +7,7 @@ pub mod trusts;
 pub mod views;
 
 crate::response! {
-    /// The `links` of one thing.
+    /// The `links` of one resource.
     pub struct SelfLink: Decode {
         url: String as "self",
     }

@@ -8,7 +8,6 @@ request! {
     pub struct CreateTrust: Open {
         trust: NewTrust,
     }
-    /// A new trust.
     pub struct NewTrust: Open {
         trustor_user_id: Reference,
         trustee_user_id: Reference,
@@ -32,7 +31,6 @@ request! {
 }
 
 response! {
-    /// A trust.
     pub struct TrustView {
         id: String,
         trustor_user_id: String,
@@ -48,7 +46,6 @@ response! {
         roles_links: ListLinks,
         links: SelfLink,
     }
-    /// One trust.
     pub struct TrustResponse {
         trust: TrustView,
     }
@@ -62,7 +59,6 @@ response! {
         roles: Vec<Json>,
         links: ListLinks,
     }
-    /// One of them.
     pub struct TrustRole {
         role: Json,
     }

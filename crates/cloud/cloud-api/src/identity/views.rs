@@ -30,7 +30,6 @@ view! {
         description: Lenient<String>,
     }
 
-    /// A domain.
     pub struct Domain {
         id: IdOf<Domain>,
         name: Lenient<String>,
@@ -41,7 +40,6 @@ view! {
         name: Lenient<String>,
     }
 
-    /// A role.
     pub struct Role {
         id: IdOf<Role>,
         name: Lenient<String>,
@@ -73,7 +71,6 @@ view! {
         region_id: Option<String>,
     }
 
-    /// An application credential.
     pub struct ApplicationCredential {
         id: IdOf<ApplicationCredential>,
         /// Only the response to its creation has it.

@@ -63,7 +63,6 @@ response! {
     pub struct TaskRequest {
         method: TaskMethod,
     }
-    /// Its method.
     pub struct TaskMethod {
         name: ImportMethod,
         uri: Omit<String>,

@@ -75,11 +75,9 @@ request! {
         required: Defaulted<List<Name, 1000>>,
         properties: Definitions,
     }
-    /// A tag.
     pub struct TagRequest: Open {
         name: Name,
     }
-    /// Several tags.
     pub struct TagsRequest: Open {
         tags: List<TagRequest, 10_000>,
     }
@@ -136,7 +134,6 @@ response! {
     pub struct ResourceType {
         name: String,
     }
-    /// All of them.
     pub struct ResourceTypes {
         resource_types: Vec<ResourceType>,
     }
@@ -160,7 +157,6 @@ response! {
         objects: Vec<ObjectResponse>,
         schema: String,
     }
-    /// A tag.
     pub struct TagResponse {
         name: String,
         created_at: SecondsTimestamp,
@@ -170,7 +166,6 @@ response! {
     pub struct TagName {
         name: String,
     }
-    /// Several tags.
     pub struct Tags {
         tags: Vec<TagName>,
     }

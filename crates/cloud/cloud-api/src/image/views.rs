@@ -5,7 +5,6 @@ use crate::volume::views::Snapshot;
 use crate::{Decode, IdOf, Json, Lenient, view};
 
 view! {
-    /// An image.
     pub struct Image {
         id: IdOf<Image>,
         name: Lenient<String>,

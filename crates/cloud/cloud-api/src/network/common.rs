@@ -82,13 +82,11 @@ response! {
         project_id: String,
     }
 
-    /// A route.
     pub struct Route: Decode {
         destination: String,
         nexthop: Address,
     }
 
-    /// A resource's tags.
     pub struct Tags {
         tags: Vec<String>,
     }

@@ -25,7 +25,6 @@ pub trait Resource: Render<Value = Self> + Sized {
 
 /// The fields that create or update a resource.
 pub trait Body: Parse<Value = Self> + Sized {
-    /// The resource.
     type Of: Resource;
 }
 

@@ -28,7 +28,6 @@ request! {
 }
 
 response! {
-    /// A floating IP.
     pub struct FloatingIp: Decode {
         id: String,
         floating_ip_address: Address,

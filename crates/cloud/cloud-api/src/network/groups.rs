@@ -6,7 +6,6 @@ use super::{Naming, Number, Owner, Prefix, Standard};
 use crate::{Flag, Flatten, Id, Ignored, Omit, SecondsTimestamp, Text, request, response};
 
 request! {
-    /// A new group.
     pub struct NewGroup: Closed {
         settings: Flatten<GroupSettings>,
         owner: Flatten<Owner>,
@@ -50,7 +49,6 @@ request! {
 }
 
 response! {
-    /// A security group.
     pub struct Group: Decode {
         id: String,
         name: String,

@@ -5,7 +5,6 @@ use super::{Naming, Number, Owner, Standard};
 use crate::{Defaulted, Flag, Flatten, List, Nullable, Omit, Text, request, response};
 
 request! {
-    /// A new network.
     #[derive(Default)]
     pub struct NewNetwork: Closed {
         settings: Flatten<NetworkSettings>,
@@ -51,7 +50,6 @@ request! {
 }
 
 response! {
-    /// A network.
     pub struct Network: Decode {
         id: String,
         name: String,

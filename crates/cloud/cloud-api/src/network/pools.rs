@@ -80,7 +80,6 @@ response! {
         standard: Flatten<Standard>,
     }
 
-    /// An address scope.
     pub struct AddressScope {
         id: String,
         project_id: String,

@@ -20,7 +20,6 @@ choice! {
 }
 
 request! {
-    /// A new port.
     pub struct NewPort: Closed {
         settings: Flatten<PortSettings>,
         owner: Flatten<Owner>,
@@ -69,7 +68,6 @@ request! {
 }
 
 response! {
-    /// A port.
     pub struct Port: Decode {
         id: String,
         name: String,

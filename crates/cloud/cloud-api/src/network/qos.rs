@@ -17,7 +17,6 @@ request! {
         policy: NewPolicy,
     }
 
-    /// A new policy.
     pub struct NewPolicy: Closed {
         settings: Flatten<PolicySettings>,
         project_id: Option<Text<1, 255>>,
@@ -51,7 +50,6 @@ request! {
 }
 
 response! {
-    /// A policy.
     pub struct Policy {
         id: String,
         project_id: String,

@@ -48,7 +48,6 @@ request! {
 }
 
 response! {
-    /// A policy.
     pub struct RbacPolicy {
         id: String,
         project_id: String,

@@ -27,7 +27,6 @@ impl Parse for GatewayOrNone {
 }
 
 request! {
-    /// A new router.
     #[derive(Default)]
     pub struct NewRouter: Closed {
         settings: Flatten<RouterSettings>,
@@ -52,7 +51,6 @@ request! {
         routes: Defaulted<List<RouteSetting, 1000>>,
     }
 
-    /// A gateway.
     #[derive(Default)]
     pub struct GatewaySettings: Open {
         network_id: Text<1, 64>,
@@ -70,7 +68,6 @@ request! {
 }
 
 response! {
-    /// A router.
     pub struct Router: Decode {
         id: String,
         name: String,

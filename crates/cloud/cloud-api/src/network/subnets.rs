@@ -49,7 +49,6 @@ request! {
 }
 
 response! {
-    /// A subnet.
     pub struct Subnet: Decode {
         id: String,
         name: String,

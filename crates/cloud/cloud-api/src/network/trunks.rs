@@ -17,7 +17,6 @@ choice! {
 }
 
 request! {
-    /// A new trunk.
     pub struct NewTrunk: Closed {
         settings: Flatten<TrunkSettings>,
         owner: Flatten<Owner>,
@@ -46,7 +45,6 @@ request! {
 }
 
 response! {
-    /// A trunk.
     pub struct Trunk {
         id: String,
         name: String,

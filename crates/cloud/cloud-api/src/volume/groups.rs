@@ -140,7 +140,6 @@ response! {
         group_specs: Omit<BTreeMap<String, String>>,
     }
 
-    /// One of them.
     pub struct GroupTypeResponse {
         group_type: GroupType,
     }
@@ -162,7 +161,6 @@ response! {
         name: Option<String>,
     }
 
-    /// A group.
     pub struct Group {
         summary: Flatten<Summary>,
         status: GroupStatus,
@@ -179,12 +177,10 @@ response! {
         project_id: Omit<String> where 58..,
     }
 
-    /// A new group.
     pub struct GroupCreated {
         group: Summary,
     }
 
-    /// One group.
     pub struct GroupResponse {
         group: Group,
     }
@@ -201,7 +197,6 @@ response! {
         group_links: Omit<Vec<Link>>,
     }
 
-    /// A group snapshot.
     pub struct GroupSnapshot {
         summary: Flatten<Summary>,
         group_id: String,
@@ -224,7 +219,6 @@ response! {
         group_snapshot: NewGroupSnapshotSummary,
     }
 
-    /// One group snapshot.
     pub struct GroupSnapshotResponse {
         group_snapshot: GroupSnapshot,
     }

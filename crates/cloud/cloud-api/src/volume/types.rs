@@ -95,12 +95,10 @@ response! {
         volume_type_id: String,
     }
 
-    /// One of them.
     pub struct DefaultTypeResponse {
         default_type: DefaultType,
     }
 
-    /// All of them.
     pub struct DefaultTypeList {
         default_types: Vec<DefaultType>,
     }

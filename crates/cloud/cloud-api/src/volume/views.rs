@@ -5,7 +5,6 @@ use crate::identity::views::Project;
 use crate::{IdOf, Lenient, view};
 
 view! {
-    /// A volume.
     pub struct Volume {
         id: IdOf<Volume>,
         name: Lenient<String>,
@@ -49,7 +48,6 @@ view! {
         volume_id: Lenient<IdOf<Volume>>,
     }
 
-    /// A volume type.
     pub struct VolumeType {
         id: IdOf<VolumeType>,
         name: Lenient<String>,

@@ -33,7 +33,6 @@ crate::response! {
         zones: Vec<Zone> as "availabilityZoneInfo",
     }
 
-    /// One of them.
     pub struct Zone {
         name: String as "zoneName",
         state: ZoneState as "zoneState",

@@ -86,7 +86,7 @@ fn check_runs<'a>(
     )))
 }
 
-/// Checks the next version of an aggregate. Its hosts hear of a change of their model.
+/// Checks the next version of an aggregate. Its hosts learn of a change of their model.
 pub fn check_aggregate(state: &mut State, new: &Aggregate) -> Result<(), Fault> {
     let old = state.compute.aggregates.get(&new.key()).cloned();
     let before = old.as_ref().and_then(of_aggregate);

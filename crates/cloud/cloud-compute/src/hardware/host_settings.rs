@@ -18,7 +18,6 @@ pub enum HostSettings {
     ChooseCpu(CpuChoice),
     /// Sets what a host keeps for itself. A part without a value stays as it is.
     Reserve {
-        /// Its name.
         host: String,
         /// Nova's `reserved_host_memory_mb`.
         memory_mib: Option<u64>,

@@ -1,8 +1,8 @@
-//! [`Scene`]: a cloud in which two projects have one thing of each kind, and requests for all of its routes.
-//! The fuzzer and the tests of rights begin there: a request for nothing ends at the first look-up.
+//! [`Scene`]: a cloud in which two projects have one resource of each kind, and requests for all of its
+//! routes. The fuzzer and the tests of rights begin there: a request for nothing ends at the first look-up.
 //!
-//! A request is a line: `METHOD[@minor version] path [body]`. In it `$name` is the id of a thing of the
-//! first project or of the administrator, and `^name` that of the same thing of the second project.
+//! A request is a line: `METHOD[@minor version] path [body]`. In it `$name` is the id of a resource of the
+//! first project or of the administrator, and `^name` that of the same resource of the second project.
 
 use crate::compute::DiskJob;
 use crate::identity::BootstrapOptions;
@@ -95,9 +95,9 @@ pub struct Scene {
     keys: Option<Stored>,
     /// Ids by `$name` and `^name`. Tokens by the names of their users.
     pub names: BTreeMap<String, String>,
-    /// The host makes each wish true at once.
+    /// The host reaches each desired state at once.
     pub has_agent: bool,
-    /// The orders for servers' disks that were carried out.
+    /// The jobs for servers' disks that were run.
     pub disk_jobs: Vec<DiskJob>,
     /// What the inspector says of each upload.
     pub refusal: Option<String>,
@@ -127,7 +127,7 @@ impl Default for Scene {
 }
 
 impl Scene {
-    /// The same things in a cloud at format level 1, whose upgrade is not finalized.
+    /// The same resources in a cloud at format level 1, whose upgrade is not finalized.
     pub fn at_first_level() -> Scene {
         let mut keys = first_keys();
         keys.remove(replica::level::KEY);
@@ -144,12 +144,12 @@ impl Scene {
         self
     }
 
-    /// The same things after a restart with these options.
+    /// The same resources after a restart with these options.
     pub fn with_options(self, options: Options) -> Scene {
         Scene { cloud: serving_with(Stored::new(), options).with_state(self.state().clone()), ..self }
     }
 
-    /// The same things after a change that no request makes, such as one that an older release allowed.
+    /// The same resources after a change that no request makes, such as one that an older release allowed.
     pub fn with_change(self, change: impl FnOnce(&mut State)) -> Scene {
         let mut state = self.state().clone();
         change(&mut state);
@@ -227,7 +227,7 @@ impl Scene {
         self.names.insert(user.into(), answer.header("x-subject-token").expect("a token").into());
     }
 
-    /// Makes things. `=> name` behind a line names the id in its answer, with each of the signs.
+    /// Makes resources. `=> name` behind a line names the id in its answer, with each of the signs.
     fn play(&mut self, user: &str, script: &str, signs: &str) {
         for line in lines(script) {
             let (line, name) = line.split_once(" => ").unwrap_or((line, ""));
@@ -289,7 +289,7 @@ impl Scene {
     }
 
     /// Asks as `admin`, `member` or `reader` of the first project, as `stranger` of the second, or as
-    /// `nobody`. All work that follows is done. A request that waits for news is answered 304.
+    /// `nobody`. All work that follows is done. A request that waits for a change is answered 304.
     pub fn call(&mut self, user: &str, line: &str) -> Answer {
         self.request_with(user, line, &[])
     }
@@ -346,7 +346,7 @@ impl Scene {
             r.headers.extend(["x-auth-token", "x-subject-token"].map(|name| (name.into(), token.clone())));
         }
 
-        // A server's first action is named `k`, like all things without an id of their own. Later ones
+        // A server's first action is named `k`, like all resources without an id of their own. Later ones
         // differ.
         let id = if target.ends_with("/servers") { "k".into() } else { format!("req-{}", self.count) };
         (r.id, r.port_of, r.body) = (id, "identity".into(), body.to_owned().into());
@@ -364,7 +364,7 @@ impl Scene {
         self.answer(self.request("admin", &format!("POST /compute/agents/node/told {report}")));
     }
 
-    /// Every password is right, and every order works.
+    /// Every password is right, and every job works.
     fn answer(&mut self, mut request: Request) -> Answer {
         self.count += 1;
         request.random[..8].copy_from_slice(&self.count.to_le_bytes());

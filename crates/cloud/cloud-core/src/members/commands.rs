@@ -53,7 +53,6 @@ pub enum Command {
     Finalize,
     /// Disables a compute host, and moves its servers away. It is repeated until none is pending.
     Drain {
-        /// Its name.
         host: String,
         /// [`DrainReport::since`] of the last response.
         since: Option<u32>,
@@ -70,7 +69,7 @@ pub enum Command {
     ForgetJobClients(Vec<String>),
     /// The upload with this ticket goes on. Refused with 410 if it was given up.
     ReportUpload(String),
-    /// Begins to replace the cloud's secret, unless that is under way.
+    /// Begins to replace the cloud's secret, unless that is in progress.
     ReplaceSecret {
         /// All tokens end now, not when they expire.
         ends_sessions: bool,

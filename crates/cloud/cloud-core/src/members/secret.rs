@@ -20,7 +20,7 @@ pub(super) fn check_settled(tables: &Tables) -> Result<(), Fault> {
     }
 }
 
-/// Begins a replacement, unless one is under way. Tokens get a new key, too.
+/// Begins a replacement, unless one is in progress. Tokens get a new key, too.
 pub(super) fn begin(ctx: &Ctx<'_>, state: &mut State, ends_sessions: bool) -> Result<(), Fault> {
     state.check_level(CloudLevel::V3, "a new secret")?;
     if check_settled(&state.members).is_ok() {

@@ -247,9 +247,9 @@ fn a_volume_on_its_way_to_a_server_is_not_free() {
     assert_eq!(s.call("member", &attach).status, 400);
 }
 
-/// OSSN-0065 and -0090: users gave an image another place, and so other bytes under the same checksum.
+/// OSSN-0065 and -0090: users gave an image another location, and so other bytes under the same checksum.
 #[test]
-fn nobody_changes_the_place_or_the_bytes_of_an_image() {
+fn nobody_changes_the_location_or_the_bytes_of_an_image() {
     let location = json!({"url": "rbd://f/images/^images/snap", "metadata": {}});
     let mut lines = vec![format!("POST /image/v2/images {}", json!({"locations": [location]}))];
     for image in ["$images", "$queued"] {
@@ -278,7 +278,7 @@ fn no_image_is_fetched_from_an_address() {
     expect("member", ["web-download", "glance-download", "copy-image"].map(import), |s| s == 400);
 }
 
-/// OSSN-0085: Cinder told users the key of the whole pool.
+/// OSSN-0085: Cinder gave users the key of the whole pool.
 #[test]
 fn a_connection_names_its_secret_and_has_no_key() {
     let mut s = Scene::default();

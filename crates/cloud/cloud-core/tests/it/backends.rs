@@ -59,7 +59,7 @@ fn host(w: &mut World, volume: &str) -> Value {
 }
 
 #[test]
-fn a_volume_goes_by_its_type_then_its_source_then_health_then_room() {
+fn a_volume_goes_by_its_type_then_its_source_then_health_then_capacity() {
     let mut w = world(1);
     let mut s = Store::new(1);
     let c = Client::new(&mut w, "c");
@@ -75,13 +75,13 @@ fn a_volume_goes_by_its_type_then_its_source_then_health_then_room() {
     let (at, first) = make(&mut w, ssd(30));
     assert_eq!(at, "loligo@a#ssd");
     let (at, second) = make(&mut w, ssd(1));
-    assert_eq!(at, "loligo@b#ssd", "a may promise 10 GiB more, and b 20");
+    assert_eq!(at, "loligo@b#ssd", "a may allocate 10 GiB more, and b 20");
     s.settle(&mut w);
     report(&mut w, "a", Some(100));
     assert_eq!(make(&mut w, json!({"source_volid": second})).0, "loligo@b#ssd");
     report(&mut w, "a", None);
     assert_eq!(make(&mut w, ssd(1)).0, "loligo@b#ssd");
-    assert_eq!(make(&mut w, ssd(50)).0, "loligo@a#ssd", "it waits for the only one that may have room");
+    assert_eq!(make(&mut w, ssd(50)).0, "loligo@a#ssd", "it waits for the only one that may have capacity");
 
     let connector = json!({"attachment": {"volume_uuid": first, "connector": {"host": "h"}}});
     let info = c.ok(&mut w, Post, "attachments", connector)["attachment"]["connection_info"].take();
@@ -116,7 +116,7 @@ fn a_volume_that_fits_nowhere_says_why_and_can_be_deleted() {
     };
 
     fails(&mut w, "tape", 1, "capabilities");
-    fails(&mut w, "a", 21, "room for 21 GiB");
+    fails(&mut w, "a", 21, "capacity for 21 GiB");
     admin(&mut w, Put, "os-services/disable", json!({"host": "loligo@a", "binary": "cinder-volume"}));
     fails(&mut w, "a", 1, "disabled");
     assert_eq!(w.members[0].state().faults(), [""; 0]);

@@ -112,7 +112,7 @@ impl Scene {
         Scene { w, s: Store::new(1), ids }
     }
 
-    /// `! word` changes the world.
+    /// `! directive` changes the world.
     fn apply_directive(&mut self, line: &str) {
         let admin = self.ids["admin"].clone();
         match line.trim_start_matches("! ").split_once(' ').unwrap_or((&line[2..], "")) {

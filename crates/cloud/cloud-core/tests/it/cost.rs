@@ -194,7 +194,7 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
 fn a_cloud_of_four_times_the_size_reads_no_more() {
     for ((what, small), (_, large)) in costs(HOSTS).into_iter().zip(costs(4 * HOSTS)) {
         println!("{what}: {small}, {large}");
-        // Hosts have different servers by chance. One look at each server would add 210.
+        // Hosts have different servers by chance. One read of each server would add 210.
         assert!(large <= small + small / 5, "{what} reads {small} records, and in the larger cloud {large}");
     }
 }

@@ -27,7 +27,7 @@ fn kind(v: &Value) -> &'static str {
 pub fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
     match (stock, ours) {
         (Value::Null, _) | (_, Value::Null) => {}
-        // (Which options there are depends on the thing.)
+        // (Which options there are depends on the resource.)
         (Value::Object(_), Value::Object(_)) if at.ends_with(".options") => {}
         (Value::Object(s), Value::Object(o)) => {
             for key in s.keys().chain(o.keys()).collect::<BTreeSet<_>>() {

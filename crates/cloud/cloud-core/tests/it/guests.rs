@@ -247,7 +247,7 @@ fn a_subnet_gives_its_routes_and_its_ipv6_mode() {
 }
 
 #[test]
-fn the_host_hears_of_a_renamed_security_group() {
+fn the_host_learns_of_a_renamed_security_group() {
     let mut scene = Scene::default();
     let id = scene.names["$servers"].clone();
     let before = host_state(&mut scene).version;
@@ -324,7 +324,7 @@ fn a_guest_keeps_its_instance_id_through_an_upgrade() {
 }
 
 #[test]
-fn orders_for_disks_are_stored_as_the_first_level_has_them() {
+fn jobs_for_disks_are_stored_as_the_first_level_has_them() {
     let mut scene = Scene::default();
     create(&mut scene, json!({"config_drive": true}));
     let [make, config] = [0, 1].map(|n| json!(scene.disk_jobs[n]));

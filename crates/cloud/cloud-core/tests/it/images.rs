@@ -1,4 +1,4 @@
-//! The way of an image's file, and who sees an image.
+//! The upload and download of an image's file, and who sees an image.
 
 use crate::store::Store;
 use crate::world::World;
@@ -146,7 +146,7 @@ fn a_staged_file_counts_when_it_is_imported() {
 }
 
 #[test]
-fn an_image_is_seen_by_those_that_it_is_for() {
+fn an_image_is_visible_to_those_that_it_is_for() {
     let mut w = World::new(1);
     w.user("u", "member");
     let (_, other) = w.user("v", "member");

@@ -69,7 +69,7 @@ fn a_store_is_retired_only_when_it_has_left_the_log() {
     in_log(&mut w, &["a"]);
     assert!(w.members[0].is_retired(7) && w.members[0].membership().members.len() == 1);
 
-    // Its admission was still under way.
+    // Its admission was still in progress.
     in_log(&mut w, &["a", "b"]);
     assert_eq!(w.log_changes, ["-b"]);
 }

@@ -79,7 +79,7 @@ fn a_volume_is_refused_unless_its_server_is_held_with_it() {
 }
 
 #[test]
-fn nothing_else_happens_until_the_drafts_are_swapped_in() {
+fn nothing_else_happens_until_the_staging_images_are_swapped_in() {
     let mut scene = stopped();
     assert_eq!(scene.call("admin", &request(true)).status, 200);
     assert_eq!(shown(&mut scene), json!([null, "in-use"]), "a dry run holds nothing");
@@ -140,7 +140,7 @@ fn statuses(scene: &Scene, state: &State) -> (VmState, bool, Status) {
 }
 
 #[test]
-fn a_silent_client_loses_its_hold_and_its_drafts() {
+fn a_silent_client_loses_its_hold_and_its_staging_images() {
     let mut scene = stopped();
     let id = begin(&mut scene);
     let mut state = scene.state().clone();

@@ -40,10 +40,10 @@ fn the_requests_of_administrators_work() {
     expect("admin", of_admin(), |status| status < 400);
 }
 
-/// A new route that needs a body, or a new kind of thing, fails here until `src/fuzz/*.txt` has it.
+/// A new route that needs a body, or a new kind of resource, fails here until `src/fuzz/*.txt` has it.
 #[test]
-fn the_requests_for_all_other_routes_find_their_things() {
-    // (The scene has no such things.)
+fn the_requests_for_all_other_routes_find_their_resources() {
+    // (The scene has no such resources.)
     let lacks = [
         "/info/stores",
         "/info/stores/detail",
@@ -111,7 +111,7 @@ fn a_reader_reads_and_changes_nothing() {
     expect("reader", all().iter().filter(|l| !l.starts_with("GET")), |status| status == 403);
 }
 
-/// Each id in a path or a body becomes that of the other project's thing, one at a time.
+/// Each id in a path or a body becomes that of the other project's resource, one at a time.
 #[test]
 fn no_id_of_another_project_is_taken() {
     let names = Scene::default().names;
@@ -145,7 +145,7 @@ fn a_stranger_is_refused_everything_of_a_project() {
 }
 
 #[test]
-fn no_list_shows_a_thing_of_another_project() {
+fn no_list_shows_a_resource_of_another_project() {
     let mut scene = Scene::default();
     let foreign = scene.names.clone().into_iter().filter(|(name, _)| name.starts_with('^'));
     let foreign: Vec<_> = foreign.collect();

@@ -1,5 +1,5 @@
-//! [`Store`]: Ceph, as far as the records of images and volumes know of it. It carries out their orders:
-//! late, and badly if it shall. An order that fails may have been carried out all the same.
+//! [`Store`]: Ceph, as far as the records of images and volumes know of it. It runs their jobs:
+//! late, and badly if it shall. A job that fails may have been carried out all the same.
 
 use crate::world::World;
 use cloud_core::CloudEvent;
@@ -54,7 +54,7 @@ impl Store {
             match turn {
                 JobTransition::Begin(number, job) => {
                     let same = |r: &Running| r.member == member && target(&r.job) == target(&job);
-                    assert!(!self.running.iter().any(same), "a record has one order at a time: {job:?}");
+                    assert!(!self.running.iter().any(same), "a record has one job at a time: {job:?}");
                     self.running.push(Running { member, number, job, is_ending: false });
                 }
                 JobTransition::End(number) => {
@@ -65,7 +65,7 @@ impl Store {
         }
     }
 
-    /// Ends one order, whichever. False when there is none.
+    /// Ends one job, whichever. False when there is none.
     pub fn step(&mut self, w: &mut World) -> bool {
         self.take_turns(w);
         if self.running.is_empty() {
@@ -198,7 +198,7 @@ fn id(volume: &Location) -> &str {
     volume.image.trim_start_matches("volume-")
 }
 
-/// The record that an order is of.
+/// The record that a job is of.
 fn target(job: &JobSpec) -> String {
     use volume::VolumeJob as O;
 

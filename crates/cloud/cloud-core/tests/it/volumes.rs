@@ -41,7 +41,7 @@ impl Client {
         value
     }
 
-    /// Ids of all things of a kind.
+    /// Ids of all resources of a kind.
     fn ids(&self, w: &mut World, collection: &str) -> Vec<String> {
         let all = self.ok(w, Get, collection, Value::Null);
         all[collection].as_array().unwrap().iter().map(|v| v["id"].as_str().unwrap().to_owned()).collect()
@@ -146,7 +146,7 @@ fn limits_hold_to_the_last_gigabyte_and_others_see_nothing() {
     let foreign = w.call(&d.token, Get, &c.path("volumes"), Value::Null);
     assert_eq!(foreign.status, 403);
 
-    // It goes to another project with the key alone, and its room with it.
+    // It goes to another project with the key alone, and its space with it.
     let t = c.ok(&mut w, Post, "volume-transfers", json!({"transfer": {"volume_id": v}}));
     let accept = format!("volume-transfers/{}/accept", t["transfer"]["id"].as_str().unwrap());
     assert_eq!(d.call(&mut w, Post, &accept, json!({"accept": {"auth_key": "x"}})).0, 400);

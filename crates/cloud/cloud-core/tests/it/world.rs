@@ -28,7 +28,7 @@ pub struct World {
     pub provider_answer: Option<Value>,
     /// The leader's answers to other members are lost.
     pub mute: bool,
-    /// Orders of the records, each with the member that gave it (`store`).
+    /// Jobs of the records, each with the member that gave it (`store`).
     pub turns: Vec<(usize, JobTransition)>,
     /// The members that the leader wants in the log (`+b`), or out of it (`-b`).
     pub log_changes: Vec<String>,

@@ -1,6 +1,6 @@
 //! [`DiskJob`]: work on the disks that go with a server: images of the pool `vms`, with stock's names.
 //!
-//! Each order can be carried out twice. The program `cloud` does it; `tasks.rs` decides when.
+//! Each job can run twice. The program `cloud` does it; `tasks.rs` decides when.
 
 use crate::storage::Location;
 use crate::timestamp::Timestamp;
@@ -15,15 +15,10 @@ crate::string_enum::string_enum! {
     FileSystem {
         /// Linux's swap area.
         Swap = "swap",
-        /// ext2.
         Ext2 = "ext2",
-        /// ext3.
         Ext3 = "ext3",
-        /// ext4.
         Ext4 = "ext4",
-        /// XFS.
         Xfs = "xfs",
-        /// NTFS.
         Ntfs = "ntfs",
     }
 }
@@ -46,9 +41,9 @@ pub struct NewDisk {
     /// The image of the pool `images` whose snapshot `snap` it is a clone of. Without one it is empty.
     pub from: Option<String>,
     /// The format of that image's file, if the disk must be unpacked from it. Records have none: it is looked
-    /// up when the order is given.
+    /// up when the job is issued.
     pub packing: Option<String>,
-    /// The file system of an empty disk, and its label. It, too, is looked up when the order is given.
+    /// The file system of an empty disk, and its label. It, too, is looked up when the job is issued.
     #[serde(skip)]
     pub format: Option<(FileSystem, Option<String>)>,
     /// Its size.
@@ -66,7 +61,7 @@ pub enum DiskJob {
         name: String,
         /// Unused. Programs of format level 1 read no record without it.
         bytes: [u8; 0],
-        /// What is on it. Records have none: it is looked up when the order is given.
+        /// What is on it. Records have none: it is looked up when the job is issued.
         #[serde(skip)]
         content: Option<Box<ConfigDrive>>,
     },
@@ -80,7 +75,7 @@ pub enum DiskJob {
     GoBack {
         name: String,
         /// An older snapshot is of an earlier resize, and is only removed. Records have none: it is looked up
-        /// when the order is given.
+        /// when the job is issued.
         #[serde(skip)]
         not_before: Timestamp,
     },
@@ -88,8 +83,8 @@ pub enum DiskJob {
     Forget { name: String },
     /// These are gone, with their snapshots.
     Remove(Vec<String>),
-    /// All clients that have these images open or locked are shut out of their clusters. Each may be a
-    /// volume. Records have none: they are looked up when the order is given.
+    /// All clients that have these images open or locked are blocklisted in their clusters. Each may be a
+    /// volume. Records have none: they are looked up when the job is issued.
     Fence(Vec<Location>),
     /// Nobody has these images open. Records have neither field. From format level 3 on.
     AwaitClosed {

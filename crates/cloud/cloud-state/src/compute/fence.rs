@@ -121,7 +121,7 @@ pub enum HoldsBy<'a> {
 
 impl IndexKey<Hold> for HoldsBy<'_> {}
 
-/// Work in Ceph for a [`Fence`]. Each order can be carried out twice.
+/// Work in Ceph for a [`Fence`]. Each job can run twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FenceJob {
     /// Succeeds if the addresses can be blocklisted. It fails for good if their machine lives and must be

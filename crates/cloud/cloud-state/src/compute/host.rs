@@ -1,4 +1,4 @@
-//! [`Host`]: a machine that runs servers, with an agent. Its free room is not here: that is summed up by
+//! [`Host`]: a machine that runs servers, with an agent. Its free capacity is not here: that is summed up by
 //! an index of its servers.
 
 use crate::feed::{Generations, Topic};
@@ -20,14 +20,14 @@ pub struct Host {
     pub number: u32,
     /// Keyed hash of the secret that its agent proves itself with.
     pub secret: String,
-    /// As its agent told; none before it came for the first time.
+    /// As its agent reported; none before it came for the first time.
     pub facts: Option<Facts>,
     /// New servers may go there.
     pub enabled: bool,
     pub disabled_reason: Option<String>,
     /// An operator says that it is down, whatever the agent says.
     pub forced_down: bool,
-    /// Its agent has been heard lately. (When, only the leader knows: signs of life are not in the log.)
+    /// Its agent has sent a heartbeat lately. (When, only the leader knows: heartbeats are not in the log.)
     pub up: bool,
     pub since: Timestamp,
     /// Rises with the facts: placement's `generation`.

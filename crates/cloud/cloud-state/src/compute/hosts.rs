@@ -1,7 +1,7 @@
-//! [`Hosts`]: what the leader remembers of hosts and writes nowhere: when each was heard, and what it is
-//! asked.
+//! [`Hosts`]: what the leader remembers of hosts and writes nowhere: the last heartbeat of each, and what it
+//! is asked.
 //!
-//! That a host is down or up again is in its record. When it was heard last is not: thousands of hosts say
+//! That a host is down or up again is in its record. Its last heartbeat is not: thousands of hosts say
 //! every few seconds that they live.
 
 use crate::feed::{Topic, TopicId};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::Utime;
 
-/// A host that has not been heard for so long is down.
+/// A host without a heartbeat for so long is down.
 pub const SILENCE: Duration = Duration::from_secs(60);
 /// A leader whose clock stood still for longer than this was none.
 const GAP: Duration = Duration::from_secs(20);

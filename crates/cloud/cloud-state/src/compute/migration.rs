@@ -30,14 +30,14 @@ crate::string_enum::string_enum! {
         Cancelled = "cancelled",
         /// Live: it has begun, and the server has stayed.
         Failed = "failed",
-        /// Cold, or a resize: under way.
+        /// Cold, or a resize: in progress.
         Migrating = "migrating",
         /// Cold, or a resize: it waits to be confirmed or reverted.
         Finished = "finished",
         Confirmed = "confirmed",
         Reverting = "reverting",
         Reverted = "reverted",
-        /// An evacuation that is under way.
+        /// An evacuation that is in progress.
         PreMigrating = "pre-migrating",
         /// An evacuation that has ended well.
         Done = "done",
@@ -64,13 +64,13 @@ pub struct Migration {
     pub updated: Timestamp,
     /// While it follows its server's task: its status when that ends well.
     pub then: Option<MigrationStatus>,
-    /// While a live migration is under way.
+    /// While a live migration is in progress.
     pub live: Option<LiveMigration>,
     /// Why it has failed, or is being aborted.
     pub fault: Option<String>,
 }
 
-/// What only a live migration has, while it is under way.
+/// What only a live migration has, while it is in progress.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveMigration {
     /// The source proves itself to the target with it.
@@ -133,9 +133,9 @@ pub enum MigrationsBy<'a> {
     Uuid(&'a str),
     Server(&'a str),
     Source(&'a str),
-    /// The one of a server that is under way.
+    /// The one of a server that is in progress.
     Active(&'a str),
-    /// Live migrations that are under way.
+    /// Live migrations that are in progress.
     Live,
     /// Those of them that leave a host. Only the first is not queued.
     Queue(&'a str),

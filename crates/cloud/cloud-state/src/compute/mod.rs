@@ -1,4 +1,4 @@
-//! The compute service's records and orders, and the leader's memory of hosts.
+//! The compute service's records and jobs, and the leader's memory of hosts.
 
 mod cpu;
 mod disks;

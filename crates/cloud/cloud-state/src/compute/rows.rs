@@ -24,7 +24,6 @@ crate::table::tables! {
         aggregates: Aggregate,
         /// Servers that want to be together, or apart.
         groups: Group,
-        /// Hosts.
         hosts: Host,
         /// Their processors.
         host_cpus: super::cpu::HostCpu,

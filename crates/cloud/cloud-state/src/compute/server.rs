@@ -91,7 +91,7 @@ pub struct Size {
     pub specs: BTreeMap<String, String>,
 }
 
-/// Room that servers take.
+/// Capacity that servers take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Used {
     pub vcpus: u32,
@@ -115,7 +115,7 @@ impl From<Totals> for Used {
 /// The state that the host should reach. The API owns it; a newer one takes the place of an older one.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct DesiredState {
-    /// Rises with each change. No host has heard of one with 0.
+    /// Rises with each change. No host has received one with 0.
     pub number: u64,
     pub power: Power,
     /// Rises when the guest must begin anew.
@@ -162,7 +162,7 @@ pub enum Step {
     AwaitRestore,
 }
 
-/// A way from one state to another.
+/// A transition from one state to another.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Task {
     /// The steps that are left, each with Nova's `task_state` for it. The first is being done.
@@ -249,7 +249,6 @@ pub struct Nic {
     pub plug: Plug,
 }
 
-/// A virtual machine.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     pub id: String,
@@ -290,7 +289,7 @@ pub struct Server {
     pub vm_state: VmState,
     /// As the host says.
     pub power: Power,
-    /// The last start that the host told of.
+    /// The last start that the host reported.
     pub started: u64,
     #[serde(rename = "wish")]
     pub desired: DesiredState,
@@ -355,7 +354,7 @@ impl Server {
         Some((task.since.utime() + Duration::from_secs(seconds)).into())
     }
 
-    /// The room that it takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
+    /// The capacity that it takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
     pub fn used(&self) -> Used {
         let new = &self.size;
         let old = self.old_size.as_ref().unwrap_or(&self.size);
@@ -370,7 +369,7 @@ impl Server {
         }
     }
 
-    /// It has the size and hardware from before its resize again, and room on one host.
+    /// It has the size and hardware from before its resize again, and capacity on one host.
     pub fn go_back_to(&mut self, size: Size) {
         (self.size, self.old_size, self.next_host) = (size, None, None);
         self.hardware.revert_resize();
@@ -391,7 +390,7 @@ impl Server {
         format!("instance-{:08x}", self.number)
     }
 
-    /// Hosts that have it, or keep room for it.
+    /// Hosts that have it, or keep capacity for it.
     pub fn hosts(&self) -> impl Iterator<Item = &String> {
         let next = self.next_host.iter().filter(move |n| Some(*n) != self.host.as_ref());
         self.host.iter().chain(next)
@@ -401,7 +400,7 @@ impl Server {
         self.disks.iter().filter_map(Disk::volume)
     }
 
-    /// True when one host has to hear of this change.
+    /// True when one host has to learn of this change.
     pub fn differs_for_host(&self, old: &Server) -> bool {
         let quiet = |s: &Server| Server {
             updated: Timestamp::default(),

@@ -8,7 +8,7 @@ use http_core::Method;
 use std::collections::BTreeSet;
 use types::Utime;
 
-/// Levels of projects, and so the longest way up.
+/// Levels of projects, and so the longest path to the root.
 pub const DEPTH_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ impl Tables {
         all
     }
 
-    /// True when the assignment gives its role at this place.
+    /// True when the assignment gives its role at this scope.
     pub fn counts(&self, a: &Assignment, target: &AssignmentTarget) -> bool {
         match (target, a.inherited) {
             (_, false) => a.target == *target,
@@ -130,7 +130,7 @@ impl Tables {
         all
     }
 
-    /// The roles that a user has at a place.
+    /// The roles that a user has at a scope.
     pub fn roles_at(&self, user: &str, target: &AssignmentTarget) -> BTreeSet<String> {
         // Each request asks this, so it must not read a user's assignments in all other projects.
         let project = if let AssignmentTarget::Project(id) = target { self.projects.get(id) } else { None };

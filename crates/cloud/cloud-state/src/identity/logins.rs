@@ -65,8 +65,8 @@ impl Logins {
         self.right.get(who).is_some_and(|m| m.ct_eq(&self.mark(password, hash)).into())
     }
 
-    /// A password was refused without a hash, for lack of room. The memory would tell a wrong one from the
-    /// right one at no cost from now on, so the right one needs a hash again, too.
+    /// A password was refused without a hash, for lack of capacity. The memory would tell a wrong one from
+    /// the right one at no cost from now on, so the right one needs a hash again, too.
     pub fn forget(&mut self, who: &str) {
         self.right.remove(who);
     }

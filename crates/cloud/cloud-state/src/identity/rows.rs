@@ -19,19 +19,15 @@ crate::table::tables! {
     Tables {
         /// Projects, and domains, which are projects too.
         projects: Project,
-        /// Users.
         users: User,
-        /// Groups.
         groups: Group,
         /// Users in groups.
         members: Membership,
-        /// Roles.
         roles: Role,
         /// Roles that come with others.
         implied: Implied,
         /// Grants.
         assignments: Assignment,
-        /// Regions.
         regions: Region,
         /// Services of the catalogue.
         services: CatalogService,
@@ -412,7 +408,7 @@ pub struct Assignment {
     #[serde(rename = "place")]
     pub target: AssignmentTarget,
     pub role: String,
-    /// It counts in the projects below the place, not in the place itself.
+    /// It counts in the projects below the scope, not in the scope itself.
     pub inherited: bool,
 }
 
@@ -485,7 +481,7 @@ pub struct Endpoint {
     pub service: String,
     pub interface: String,
     pub region: Option<String>,
-    /// With places for the project's id and the like.
+    /// With placeholders for the project's id and the like.
     pub url: String,
     pub enabled: bool,
     pub extra: Extra,

@@ -29,7 +29,7 @@ pub const KEY_SETTLES_US: u64 = 60_000_000;
 /// what began before (`[token] allow_expired_window`, two days).
 pub const GRACE_US: u64 = 2 * 86_400 * 1_000_000;
 
-/// The place that a token is for.
+/// The scope that a token is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// Nothing: its holder can learn what there is, and log in further.
@@ -44,7 +44,7 @@ pub enum Scope {
 pub struct Token {
     /// Whose it is.
     pub user: String,
-    /// The place that it is for.
+    /// The scope that it is for.
     pub scope: Scope,
     /// How its holder logged in.
     pub methods: Vec<String>,

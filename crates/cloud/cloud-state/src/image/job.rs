@@ -5,7 +5,7 @@ use crate::storage::Location;
 /// Work on a file in the pool of images.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImageJob {
-    /// Look whether somebody still sends the file. Done when nobody does.
+    /// Check whether somebody still sends the file. Done when nobody does.
     Watch {
         image: String,
         /// The upload.

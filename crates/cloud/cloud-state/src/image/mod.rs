@@ -1,4 +1,4 @@
-//! The image service's records and orders.
+//! The image service's records and jobs.
 
 mod job;
 mod metadefs;

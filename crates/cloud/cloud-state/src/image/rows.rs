@@ -16,7 +16,6 @@ pub const PREFIX: &str = "/image";
 crate::table::tables! {
     /// The tables of images.
     Tables {
-        /// Images.
         images: Image,
         /// Projects that images are shared with.
         members: Member,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use types::Utime;
 
-/// Fields that nearly every kind of thing has.
+/// Fields that nearly every kind of resource has.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Meta {
     pub description: String,

@@ -22,13 +22,10 @@ use std::collections::BTreeMap;
 crate::table::tables! {
     /// The tables of the network service.
     Tables {
-        /// Networks.
         networks: Network,
-        /// Subnets.
         subnets: Subnet,
         /// Pools that subnets are cut from.
         pools: Pool,
-        /// Address scopes.
         scopes: Scope,
         /// Ports: everything that has an address in a network.
         ports: Port,
@@ -40,11 +37,9 @@ crate::table::tables! {
         rules: GroupRule,
         /// The rules that new groups get.
         default_rules: DefaultRules,
-        /// Trunks.
         trunks: Trunk,
         /// VLAN ids for projects' networks.
         segment_ranges: SegmentRange,
-        /// Routers.
         routers: Router,
         /// Routers and load balancers that no host may take.
         withheld: Withheld,
@@ -198,7 +193,7 @@ pub struct Range {
     pub end: IpAddr,
 }
 
-/// A way that does not lead over the gateway.
+/// A static route, which does not lead over the gateway.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct StaticRoute {
     pub destination: IpNet,
@@ -607,7 +602,7 @@ pub enum RulesBy<'a> {
 
 impl IndexKey<GroupRule> for RulesBy<'_> {}
 
-/// A router's way out.
+/// A router's external gateway.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Gateway {
     pub network: String,

@@ -43,7 +43,7 @@ pub struct Grant {
 pub enum Holder {
     /// A client of the API, with the name of its initiator if it has given one.
     Client(Option<String>),
-    /// The hosts that may run a server now. Each has a secret of its own, so that one can be shut out.
+    /// The hosts that may run a server now. Each has a secret of its own, so that one can be revoked.
     Hosts(BTreeSet<String>),
 }
 

@@ -66,7 +66,7 @@ pub enum CopyPurpose {
     },
 }
 
-/// The orders. Each can be carried out twice.
+/// The jobs. Each can run twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VolumeJob {
     /// Make a volume's image.
@@ -128,13 +128,13 @@ pub enum VolumeJob {
         /// The backup.
         from: Saved,
     },
-    /// Put a whole draft in the place of a disk, and keep the former in the trash.
+    /// Put a whole staging image in the place of a disk, and keep the former in the trash.
     Replace {
         /// A volume, or a server's own disk.
         disk: Location,
-        /// The draft's name, in the same pool.
+        /// The staging image's name, in the same pool.
         staging: String,
-        /// The draft's RBD id.
+        /// The staging image's RBD id.
         staging_id: String,
     },
     /// Remove it with its snapshots. Volumes that were made of it stay whole.

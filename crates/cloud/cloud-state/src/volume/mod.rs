@@ -1,4 +1,4 @@
-//! The volume service's records and orders, and the counters and statuses that follow from them.
+//! The volume service's records and jobs, and the counters and statuses that follow from them.
 
 mod encryption;
 mod exports;

@@ -10,7 +10,7 @@ use host_state::disk_copy;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-/// A move that is under way.
+/// A move that is in progress.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Move {
     pub volume: String,

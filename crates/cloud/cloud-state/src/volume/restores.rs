@@ -1,8 +1,8 @@
 //! [`DiskRestore`]: disks get their content back from a backup in one of the steward's stores.
 //!
-//! The cloud cannot read those stores. So a client fills a new image, the draft, beside each disk, while the
+//! The cloud cannot read those stores. So a client fills a new staging image beside each disk, while the
 //! cloud holds the disks and their servers still. The client never touches a disk itself: the cloud swaps
-//! the drafts in. A client that dies or stalls therefore changes nothing.
+//! the staging images in. A client that dies or stalls therefore changes nothing.
 
 use super::job::VolumeJob;
 use super::rows::Status;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 crate::string_enum::string_enum! {
     /// How far a restore is.
     RestorePhase {
-        /// The client fills the drafts, and renews its lease.
+        /// The client fills the staging images, and renews its lease.
         Filling = "filling",
         /// The cloud swaps them in, with or without the client.
         Swapping = "swapping",
@@ -31,12 +31,12 @@ pub struct RestoredDisk {
     pub location: Location,
     /// The volume's id and its status before the restore. A server's own disk has none.
     pub volume: Option<(String, Status)>,
-    /// The RBD id of the draft, once that is whole.
+    /// The RBD id of the staging image, once that is whole.
     #[serde(rename = "draft_id")]
     pub staging_id: Option<String>,
 }
 
-/// A restore that is under way, or has ended a short while ago.
+/// A restore that is in progress, or has ended a short while ago.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct DiskRestore {
     pub id: String,
@@ -50,7 +50,7 @@ pub struct DiskRestore {
     pub disks: Vec<RestoredDisk>,
     /// How many of the disks are replaced.
     pub swapped: usize,
-    /// How many of the drafts are known to be gone, after its end.
+    /// How many of the staging images are known to be gone, after its end.
     pub discarded: usize,
     /// Why it has failed, or does not go on.
     pub why: Option<String>,
@@ -62,7 +62,7 @@ impl DiskRestore {
         matches!(self.phase, RestorePhase::Filling | RestorePhase::Swapping)
     }
 
-    /// The name of a disk's draft, in the form that `backup_core::swap::draft_name` gives.
+    /// The name of a disk's staging image, in the form that `backup_core::swap::staging_name` gives.
     pub fn staging_name(&self, disk: &RestoredDisk) -> String {
         format!("{}.loligo-restore-{:.8}", disk.location.image, self.id)
     }
@@ -80,7 +80,8 @@ impl DiskRestore {
                     staging_id,
                 })
             }
-            // A draft that was swapped in has lost its name, so this finds only those that are left over.
+            // A staging image that was swapped in has lost its name, so this finds only those that are left
+            // over.
             RestorePhase::Done | RestorePhase::Failed => {
                 let disk = self.disks.get(self.discarded)?;
                 Some(VolumeJob::Delete { volume: disk.location.pool.locate(self.staging_name(disk)) })

@@ -19,7 +19,6 @@ pub type Metadata = BTreeMap<String, String>;
 crate::table::tables! {
     /// The tables of volumes.
     Tables {
-        /// Volumes.
         volumes: Volume,
         /// Their snapshots.
         snapshots: Snapshot,
@@ -29,7 +28,7 @@ crate::table::tables! {
         attachments: Attachment,
         /// Their iSCSI targets.
         exports: Export,
-        /// Volumes on their way to another project.
+        /// Transfers of volumes to another project.
         transfers: Transfer,
         /// Types of volumes.
         types: VolumeType,
@@ -49,13 +48,13 @@ crate::table::tables! {
         quotas: Quota,
         /// Counters of projects.
         usage: Usage,
-        /// Things that were removed from Ceph, and are looked after once more.
+        /// Volumes and backups that were removed from Ceph, and are checked once more.
         gone: Gone,
         /// The state of the RBD features of volumes that are shared, or were.
         sharing: Sharing,
-        /// Volumes on their way to another pool.
+        /// Moves of volumes to another pool.
         moves: Move,
-        /// How the last such way of each has ended.
+        /// How the last move of each has ended.
         move_results: MoveResult,
         /// Images that those have left.
         discards: Discard,
@@ -189,7 +188,7 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// The id of the thing.
+    /// The id of the resource.
     pub fn id(&self) -> Option<&str> {
         match self {
             Origin::Nothing => None,
@@ -265,7 +264,7 @@ pub struct Volume {
 
 impl Volume {
     /// True while it waits for the end of work that a reset of its status has broken off. Its task is then
-    /// to grow to the size that it has: a volume has one order at a time, and this one changes nothing.
+    /// to grow to the size that it has: a volume has one job at a time, and this one changes nothing.
     pub fn is_settling(&self) -> bool {
         self.task == Some(Task::Extend(self.size))
     }
@@ -392,7 +391,7 @@ pub struct Attachment {
     pub created: Timestamp,
 }
 
-/// A volume on its way to another project.
+/// A transfer of a volume to another project.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Transfer {
     pub id: String,

@@ -85,7 +85,7 @@ pub struct Definitions {
 }
 
 impl Definitions {
-    /// Each part's name for the operator, its pool, and the way there.
+    /// Each part's name for the operator, its pool, and the access to it.
     pub fn parts(&mut self) -> Vec<(String, &mut CephPool, &mut Access)> {
         let backends =
             self.backends.iter_mut().map(|(b, access)| (format!("backend {}", b.name), &mut b.pool, access));

@@ -129,7 +129,7 @@ impl Section {
         self.take(key, &format!("{only}, as all is stored in RBD"), is_it).map(drop)
     }
 
-    /// Takes a pool's name and user, and the way there. The keys are those for these three.
+    /// Takes a pool's name and user, and the access to it. The keys are those for these three.
     fn pool(&mut self, pool: &mut CephPool, [name, user, ceph_conf]: [&str; 3]) -> anyhow::Result<Access> {
         pool.name = self.name(name)?.unwrap_or_else(|| pool.name.clone());
         pool.account.user = self.user(user)?.unwrap_or_else(|| pool.account.user.clone());

@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use types::Errno;
 use types::rbd::{feature, snap_ns};
 
-/// Pieces that are on their way at a time.
+/// Pieces that are in flight at a time.
 const AT_ONCE: usize = 8;
 /// Zeros are looked for in parts of a piece.
 const RUN: usize = 64 << 10;
@@ -41,7 +41,7 @@ fn sum(bytes: &[u8]) -> Sum {
     sum
 }
 
-/// The object beside a backup, by its mark: `backup.<id>` and this word.
+/// The object beside a backup, by its mark: `backup.<id>` and this suffix.
 fn beside(mark: &str, suffix: &str) -> String {
     format!("{}.{suffix}", mark.split(".snap.").next().unwrap_or(mark))
 }
@@ -60,7 +60,7 @@ async fn sums<R: Host>(backups: &Pool<R>, mark: &str, pieces: usize) -> Result<V
     Ok(sums)
 }
 
-/// Writes a piece: zeros take no room.
+/// Writes a piece: zeros take no space.
 pub(super) async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Errno> {
     for (start, end, is_zero) in stream::runs(bytes, RUN) {
         let at = offset + start as u64;
@@ -206,7 +206,7 @@ async fn copy<R: Host>(
     Ok(sums.into_inner())
 }
 
-/// Writes a backup into a volume's draft, and compares each piece with its checksum.
+/// Writes a backup into a volume's staging image, and compares each piece with its checksum.
 async fn copy_back(
     base: &Image<Local>,
     mark: &str,

@@ -1,5 +1,5 @@
-//! Bytes on their way into images. All work between the same clusters shares one bound for them, so a
-//! cluster that does not answer takes no room from the others.
+//! Bytes in flight into images. All work between the same clusters shares one bound for them, so a
+//! cluster that does not answer takes no capacity from the others.
 
 use super::{At, Fail};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use types::Fsid;
 
-/// Bytes that may be on their way.
+/// Bytes that may be in flight.
 const BUDGET_BYTES: u32 = 16 << 20;
 /// A piece counts as so many bytes at least, which bounds their number.
 const PIECE_MIN: u64 = 256 << 10;
@@ -37,7 +37,7 @@ impl Budget {
         BUDGETS.with_borrow_mut(|all| all.entry(clusters).or_insert_with(new).clone())
     }
 
-    /// Waits until there is room for so many bytes.
+    /// Waits until the budget allows so many bytes.
     pub async fn acquire(&self, bytes: u64) -> Permit {
         let bytes = bytes.clamp(PIECE_MIN, BUDGET_BYTES.into()) as u32;
         self.0.clone().acquire_many_owned(bytes).await.expect("nobody closes the semaphore")

@@ -8,10 +8,10 @@ use rbd_core::{blocklist_name, header, names, shut_out};
 use std::collections::BTreeSet;
 use types::{EntityName, Errno};
 
-/// Seconds for which a guest is shut out. It would write again after the cluster's usual hour.
+/// Seconds for which a guest is blocklisted. It would write again after the cluster's usual hour.
 const BLOCKLIST_SECONDS: u64 = 365 * 86_400;
 
-/// Shuts all other clients of an image out of the cluster. The image's next writer breaks their lock.
+/// Blocklists all other clients of an image. The image's next writer breaks their lock.
 pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     let Some(id) = id(pool, name).await.at(name)? else { return Ok(()) };
     let what = format!("shutting the guest out of {name}");
@@ -21,7 +21,7 @@ pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     };
     for client in clients {
         shut_out(&pool.rados, &client, BLOCKLIST_SECONDS).await.at(&what)?;
-        tracing::warn!("{client} is shut out of the cluster: it had {name}, and its host does not answer");
+        tracing::warn!("{client} is blocklisted: it had {name}, and its host does not answer");
     }
 
     Ok(())

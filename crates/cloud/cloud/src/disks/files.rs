@@ -1,6 +1,6 @@
 //! Files of images: bytes from somewhere into `<id>@snap` in the pool of images, and out of it.
 //!
-//! Memory is bounded: a few pieces are on their way at a time, and whoever brings bytes waits for them.
+//! Memory is bounded: a few pieces are in flight at a time, and whoever brings bytes waits for them.
 
 use super::budget::Budget;
 use super::intake::{Pieces, fill};
@@ -16,12 +16,12 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use types::Errno;
 
-/// Bytes of one read, and reads that are on their way at a time.
+/// Bytes of one read, and reads that are in flight at a time.
 const READ: u64 = 512 << 10;
 const AT_ONCE: usize = 4;
 /// A client that takes nothing for so long is gone.
 const READER_TIME: Duration = Duration::from_secs(60);
-/// An upload that nobody is seen at is looked for again after this.
+/// An upload without a visible sender is checked again after this.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Fills a new image, and does `then` with the result. The image is open meanwhile, so the trash leaves it
@@ -47,7 +47,7 @@ pub async fn find(images: Pool<Local>, id: String) -> Result<Option<String>, Fai
 }
 
 /// Stores an upload. The image stays open until `committed` has said whether the file may count: whoever
-/// looks sees by that that the upload goes on. A file that surely does not count is removed. Only the file
+/// checks sees by that that the upload goes on. A file that surely does not count is removed. Only the file
 /// `leftover` is replaced.
 pub async fn store(
     images: Pool<Local>,

@@ -22,7 +22,7 @@ const WHAT: &str = "storing the image's file";
 /// Pieces of a file, in order. `None` marks its end. A channel that closes before that has broken off.
 pub type Pieces = Receiver<Option<Bytes>>;
 
-/// A part of the file. Its room is free when it is written and both checksums have it.
+/// A part of the file. Its share of the budget is released when it is written and both checksums have it.
 type Chunk = Arc<(Bytes, Permit)>;
 
 /// A checksum on its thread.
@@ -104,7 +104,7 @@ async fn cut(
 }
 
 /// Writes a file, and seals the image if the file is whole. No write is under way afterwards. The sender of
-/// the pieces waits while too many bytes are on their way.
+/// the pieces waits while too many bytes are in flight.
 pub async fn fill(new_image: ImageBuilder<Local>, budget: &Budget, pieces: Pieces) -> Result<Content, Fail> {
     let new_image = Rc::new(new_image);
     let mut writes = Writes::default();

@@ -39,7 +39,7 @@ use types::{Errno, SnapId};
 pub const GIB: u64 = 1 << 30;
 /// Behind the name of an image that is being made.
 const NEW: &str = ".new";
-/// Behind the name of an image that waits until nobody shares its bytes. Cinder has the same word.
+/// Behind the name of an image that waits until nobody shares its bytes. Cinder has the same suffix.
 const DELETED: &str = ".deleted";
 /// Behind the name of a snapshot that exists for one clone.
 const CLONE_SNAP: &str = ".clone_snap";
@@ -111,9 +111,9 @@ impl Stop {
     }
 }
 
-/// Opens a pool so that no request waits for room: what needs none is done, and the rest fails.
+/// Opens a pool so that no request waits for space: what needs none is done, and the rest fails.
 ///
-/// Work that waited would keep its place among the orders, and its disk from being deleted.
+/// Work that waited would keep its place among the jobs, and its disk from being deleted.
 async fn open_pool<R: Host>(rados: R, name: &str) -> Result<Pool<R>, Errno> {
     Ok(Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(rados, name).await? })
 }
@@ -159,8 +159,8 @@ async fn id<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<String>, Errno
     }
 }
 
-/// The image that [`overwrite`] fills beside a disk. A disk has one order at a time, so one name serves, and
-/// a successor finds the draft by it.
+/// The image that [`overwrite`] fills beside a disk. A disk has one job at a time, so one name serves, and
+/// a successor finds the staging image by it.
 fn draft_name(name: &str) -> String {
     backup_core::swap::staging_name(name, 0)
 }
@@ -185,8 +185,8 @@ pub async fn build<R: Host>(
     directory::rename(pool, &new, name).await.at(name)
 }
 
-/// Puts the whole draft of a restore in the place of an image. The former waits in the trash until its time
-/// is over. A failure that cannot come right has changed nothing.
+/// Puts the whole staging image of a restore in the place of an image. The former waits in the trash until
+/// its time is over. A failure that cannot come right has changed nothing.
 pub async fn replace(
     pool: &Pool<rados::Local>,
     name: &str,

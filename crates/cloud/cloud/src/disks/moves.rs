@@ -11,7 +11,7 @@ use rbd_core::{Image, Open, names, sync};
 use types::Errno;
 use types::rbd::snap_ns;
 
-/// Pieces that are on their way at a time.
+/// Pieces that are in flight at a time.
 const AT_ONCE: usize = 4;
 
 /// Fails while any client has the image open for writing. A dead one's watch ends within a minute.

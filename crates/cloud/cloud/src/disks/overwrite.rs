@@ -1,8 +1,9 @@
 //! New content for a disk that has users' data.
 //!
-//! The content goes into a draft beside the disk, and one write then makes the disk's name open the draft
-//! ([`backup_core::swap`]). So the name opens the old content or the new at every moment, whatever becomes of
-//! this process or of the source. The former image goes to the trash, and from there like a deleted one.
+//! The content goes into a staging image beside the disk, and one write then makes the disk's name open the
+//! staging image ([`backup_core::swap`]). So the name opens the old content or the new at every moment,
+//! whatever becomes of this process or of the source. The former image goes to the trash, and from there like
+//! a deleted one.
 
 use super::volumes::change;
 use super::{At, CLONE_SNAP, DELETED, Fail, discard, draft_name, id, remove_snap};
@@ -19,7 +20,8 @@ fn trash_label(name: &str) -> String {
     format!("{name}{DELETED}")
 }
 
-/// A refusal may pass: a client closes the disk, or the next draft has the snapshot that this one lacks.
+/// A refusal may pass: a client closes the disk, or the next staging image has the snapshot that this one
+/// lacks.
 fn failure(error: replace::Error, name: &str) -> Result<(), Fail> {
     match error {
         replace::Error::Refused(why) => Err(Fail::later(why)),
@@ -28,7 +30,7 @@ fn failure(error: replace::Error, name: &str) -> Result<(), Fail> {
 }
 
 async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
-    // A swap that has begun must end, also in a pool that the draft has filled.
+    // A swap that has begun must end, also in a pool that the staging image has filled.
     let pool = Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
     let new_image = draft_name(name);
     let label = trash_label(name);
@@ -36,8 +38,8 @@ async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fa
     swapped.await.or_else(|e| failure(e, name))
 }
 
-/// Clears what an interrupted order has left, and changes nothing of what the disk's name opens: a swap that
-/// has begun is ended, and any other draft is discarded.
+/// Clears what an interrupted job has left, and changes nothing of what the disk's name opens: a swap that
+/// has begun is ended, and any other staging image is discarded.
 pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     let new_image = draft_name(name);
     if let Some(staging_id) = id(pool, &new_image).await.at(name)? {
@@ -51,7 +53,7 @@ pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     discard(pool, &new_image).await
 }
 
-/// Has `make` make the draft, whose name it gets. Gives the draft's RBD id.
+/// Has `make` make the staging image, whose name it gets. Gives the staging image's RBD id.
 async fn make_draft(
     pool: &Pool<Local>,
     name: &str,
@@ -64,7 +66,8 @@ async fn make_draft(
     directory::id_of(pool, &new_image).await.at(&new_image)
 }
 
-/// Makes an image anew. Nothing of the former one stays, if there is one. `make` gets the draft's name.
+/// Makes an image anew. Nothing of the former one stays, if there is one. `make` gets the staging image's
+/// name.
 pub async fn rebuild(
     pool: &Pool<Local>,
     name: &str,
@@ -75,7 +78,7 @@ pub async fn rebuild(
     swap(pool, name, &staging_id).await
 }
 
-/// Makes a draft with the size, layout, features, metadata and snapshots of a volume.
+/// Makes a staging image with the size, layout, features, metadata and snapshots of a volume.
 async fn imitate(pool: &Pool<Local>, new_image: &str, former: &Former) -> Result<(), Fail> {
     let made = async { StagingImage::like_former(pool, new_image, 0, former).await?.close().await };
     made.await.or_else(|e| match e.downcast_ref::<Errno>() {
@@ -84,8 +87,8 @@ async fn imitate(pool: &Pool<Local>, new_image: &str, former: &Former) -> Result
     })
 }
 
-/// Copies a whole draft into a volume that mirroring or an RBD group knows by its id. A snapshot keeps the
-/// old content until the copy has ended.
+/// Copies a whole staging image into a volume that mirroring or an RBD group knows by its id. A snapshot
+/// keeps the old content until the copy has ended.
 async fn copy_in(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
     let new_image = draft_name(name);
     replace::replace(pool, name, &new_image, staging_id, &trash_label(name))
@@ -97,7 +100,7 @@ async fn copy_in(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(),
     discard(pool, &new_image).await
 }
 
-/// Ends what an earlier attempt at [`refill`] has begun. Only an order that overwrites the volume may do so.
+/// Ends what an earlier attempt at [`refill`] has begun. Only a job that overwrites the volume may do so.
 pub async fn resume(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     if let Some(staging_id) = id(pool, &draft_name(name)).await.at(name)?
         && let Some(former) = Former::find(pool, name).await.at(name)?
@@ -121,7 +124,7 @@ async fn remove_clone_snaps(volume: &Image<Local>) -> Result<(), Fail> {
 
 /// Gives a volume the content that `fill` writes, and keeps its snapshots. Call [`resume`] first.
 ///
-/// `fill` gets the draft, which has zeros or the content of the newest snapshot.
+/// `fill` gets the staging image, which has zeros or the content of the newest snapshot.
 pub async fn refill(
     pool: &Pool<Local>,
     name: &str,
@@ -138,7 +141,7 @@ pub async fn refill(
         imitate(pool, new_image, &former).await?;
         change(pool, new_image, fill).await?;
 
-        // What is in the way shows here, so that the draft is discarded.
+        // What is in the way shows here, so that the staging image is discarded.
         let staging_id = directory::id_of(pool, new_image).await.at(new_image)?;
         former.await_free(pool).await.or_else(|e| failure(e, name))?;
         find().await?.check_snapshots(pool, &staging_id).await.or_else(|e| failure(e, name))

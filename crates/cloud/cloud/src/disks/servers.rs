@@ -22,7 +22,7 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
             Ok(())
         }
         DiskJob::Config { name, content, .. } => {
-            config(&vms, &name, &content.expect("an order for a config drive has its content")).await
+            config(&vms, &name, &content.expect("a job for a config drive has its content")).await
         }
         DiskJob::Grow { name, bytes } => {
             with(open(&vms, &name).await?, async |disk: &Image<Local>| grow(disk, bytes).await).await
@@ -40,7 +40,7 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
             }
         },
         DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } => {
-            unreachable!("its images are in several pools, so `orders` takes them one by one")
+            unreachable!("its images are in several pools, so `job_runner` takes them one by one")
         }
         DiskJob::Remove(names) => {
             for name in &names {

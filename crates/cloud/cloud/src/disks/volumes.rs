@@ -12,7 +12,6 @@ use rbd_core::{Create, Image, directory, sync};
 use types::rbd::{feature, protection};
 use types::{Errno, SnapId};
 
-/// A snapshot's name.
 pub fn snap_name(snapshot: &str) -> String {
     format!("snapshot-{snapshot}")
 }

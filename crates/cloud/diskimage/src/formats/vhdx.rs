@@ -1,7 +1,7 @@
 //! VHDX, version 1 (Microsoft's MS-VHDX).
 //!
 //! Two headers, of which the newer one holds; a list of regions; in one of them what is known of the disk, in
-//! another one a table with the state and place of each block. All numbers are little-endian.
+//! another one a table with the state and position of each block. All numbers are little-endian.
 
 use super::layout::{Layout, Run};
 use crate::pieces::{Pieces, Stop, field};

@@ -1,8 +1,8 @@
 //! VMDK in one file: `monolithicSparse`, and `streamOptimized`, which is compressed.
 //!
 //! A directory has the sectors of tables, whose entries are the sectors of *grains*, the clusters of this
-//! format. All numbers are little-endian. A file that was written as a stream has its directory's place in a
-//! footer, a second header near its end.
+//! format. All numbers are little-endian. A file that was written as a stream has its directory's position in
+//! a footer, a second header near its end.
 
 use super::descriptor;
 use super::layout::{Layout, Run};
@@ -13,7 +13,7 @@ use crate::{Format, Refusal};
 /// QEMU reads so many bytes of a descriptor.
 const QEMU_READS: usize = 10 << 10;
 const SPARSE: &[u8] = b"KDMV";
-/// "The directory's place is in the footer."
+/// "The directory's position is in the footer."
 const AT_END: u64 = u64::MAX;
 /// A marker, the second header, and a marker for the end: a sector each.
 const FOOTER: usize = 3 * 512;
@@ -107,7 +107,7 @@ impl Vmdk {
     }
 }
 
-/// The header near the end, which must not differ from the first one but for the directory's place.
+/// The header near the end, which must not differ from the first one but for the directory's position.
 fn footer(head: &[u8; 512], file: &mut Pieces) -> Result<[u8; 512], Stop> {
     let at = file.length()?.checked_sub(FOOTER as u64).ok_or(Refusal::CutOff)?;
     let footer: [u8; FOOTER] = file.field(at)?;

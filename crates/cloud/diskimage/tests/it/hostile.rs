@@ -3,7 +3,7 @@
 use crate::common::{disk, recorded, upload};
 use diskimage::{Format, Reader, Refusal, Refused, Source, Step};
 
-/// A recorded image with other bytes at these places.
+/// A recorded image with other bytes at these offsets.
 fn changed(name: &str, changes: &[(usize, &[u8])]) -> Vec<u8> {
     let (_, mut file) = recorded(name);
     for (at, bytes) in changes {
@@ -100,7 +100,7 @@ fn a_file_of_two_formats_is_refused_whatever_its_name() {
 // -- features
 
 #[test]
-fn all_reasons_in_a_qcow2_header_are_told() {
+fn all_reasons_in_a_qcow2_header_are_reported() {
     let file = changed("qcow2-3", &[(15, &[1]), (35, &[2]), (72, &[0x80, 0, 0, 0, 0, 0, 0, 4])]);
     let unknown = Refusal::UnknownFeatures(1 << 63);
     let reasons = [Refusal::BackingFile, Refusal::Encrypted, Refusal::DataFile, unknown];
@@ -242,7 +242,7 @@ fn a_file_that_is_cut_off_anywhere_is_refused() {
                     let cut = [Refusal::CutOff, Refusal::Damaged, Refusal::UsedTwice];
                     assert!(cut.contains(&refused.0[0]), "{name} {end}: {refused}");
                 }
-                // Only what no byte of the disk needs was behind that place.
+                // Only what no byte of the disk needs was behind that offset.
                 Ok(disk) => assert!(disk == whole, "{name} {end}"),
             }
         }

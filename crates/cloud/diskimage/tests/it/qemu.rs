@@ -182,7 +182,7 @@ fn converted_disks_come_back_whole() {
     }
 }
 
-/// Makes a streamed VMDK one as VMware writes it: the directory's place is in a footer.
+/// Makes a streamed VMDK one as VMware writes it: the directory's position is in a footer.
 fn with_footer(path: &Path) {
     let mut file = std::fs::read(path).unwrap();
     file.resize(file.len().next_multiple_of(512), 0);
