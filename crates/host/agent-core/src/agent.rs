@@ -1,12 +1,12 @@
-//! [`Agent`]: all servers of a host. It never blocks: the shell brings wishes and reports, and carries out
-//! orders and news.
+//! [`Agent`]: all servers of a host. It never blocks: the shell brings desired states and reports, and
+//! executes commands and sends reports.
 //!
 //! Invariants:
-//! - A domain has one order at a time for itself, and one for a device.
+//! - A domain has one command at a time for itself, and one for a device.
 //! - Only domains that the cloud names are touched. Others on the same host are none of its business.
-//! - An order that fails is given again, more and more seldom, and the cloud is told why.
-//! - An order that has not ended, or has failed, may have worked. Until a look has shown it, the cloud hears
-//!   neither that a wish is true nor that a disk is free.
+//! - A command that fails is given again, with a growing backoff, and the cloud is told why.
+//! - A command that has not ended, or has failed, may have worked. Until a listing of the domains has shown
+//!   it, the cloud hears neither that a desired state is reached nor that a disk is free.
 //! - A guest that a live migration holds, or whose disk may have switched to its copy, is neither started
 //!   nor resumed.
 
@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Behind a failure an order waits so long, and twice as long behind the next one.
+/// After a failure a command waits so long, and twice as long after the next one.
 const WAIT: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// All domains are looked at this often, whatever events say.
@@ -43,25 +43,25 @@ struct Backoff {
 struct ServerState {
     desired: Server,
     known: Known,
-    /// The domain may not be as it is known. It gets no order before the next look.
+    /// The domain may not be as it is known. It gets no command before the next listing.
     is_unsure: bool,
     /// Looks up to this ticket are older than the knowledge.
     known_at: Ticket,
-    /// Orders that are being carried out.
+    /// Commands that are being carried out.
     busy: bool,
     busy_device: bool,
-    /// The guest was asked to shut down. It may do that long after the order has failed.
+    /// The guest was asked to shut down. It may do that long after the command has failed.
     was_stopped: bool,
     backoff: Option<Backoff>,
     /// Devices that did not come or go, until they are tried again.
     device_backoffs: BTreeMap<String, Backoff>,
-    /// The last news of it for the cloud.
+    /// The last report about it to the cloud.
     last_report: Option<ObservedServer>,
     migration: Option<Migration>,
     copies: Copies,
 }
 
-/// The purpose of an order.
+/// The purpose of a command.
 #[derive(Debug)]
 enum Purpose {
     ListDomains,
@@ -74,7 +74,7 @@ enum Purpose {
     Migration(Uuid, String, Lane),
 }
 
-/// The effect of a power order.
+/// The effect of a power action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PowerAction {
     Define,
@@ -96,7 +96,7 @@ pub struct Agent {
     commands: VecDeque<(Ticket, VirtCommand)>,
     peer_requests: VecDeque<(Ticket, wire::Migration, PeerRequest)>,
     peer_responses: VecDeque<(u64, PeerResponse)>,
-    /// The time of the next look.
+    /// The time of the next listing of the domains.
     resync_at: Duration,
     is_listing: bool,
 }
@@ -118,7 +118,7 @@ impl Agent {
         }
     }
 
-    /// The way to the disks has changed. Domains learn it when they start next.
+    /// The storage's connection settings have changed. Domains learn them when they start next.
     pub fn set_storage(&mut self, storage: Storage) {
         self.storage = storage;
     }
@@ -133,7 +133,7 @@ impl Agent {
             match self.servers.get_mut(&uuid) {
                 Some(server) => {
                     if server.desired.revision != s.revision {
-                        // (A new wish is tried at once.)
+                        // (A new desired state is tried at once.)
                         (server.backoff, server.device_backoffs) = (None, BTreeMap::new());
                     }
 
@@ -253,7 +253,7 @@ impl Agent {
                         server.record_done(what, revision);
                     }
                     Err(fault) => {
-                        // (It may have worked all the same: a look tells.)
+                        // (It may have worked all the same: the next listing shows it.)
                         server.backoff = Some(Backoff::after(server.backoff.as_ref(), now, &fault));
                         (server.is_unsure, self.resync_at) = (true, now);
                     }
@@ -263,7 +263,7 @@ impl Agent {
                 let Some(server) = self.servers.get_mut(&uuid) else { return };
                 server.busy_device = false;
 
-                // (The order changes the definition, too.)
+                // (The command changes the definition, too.)
                 server.known.defined = 0;
                 match result {
                     Ok(_) => {
@@ -351,9 +351,8 @@ impl Agent {
         self.commands.push_back((self.last, command));
     }
 
-    /// Time passes.
     pub fn tick(&mut self, now: Duration) {
-        // First, so that no look delays a step within the guest's pause.
+        // First, so that no listing delays a step within the guest's pause.
         self.migrate(now);
         if now >= self.resync_at && !self.is_listing {
             (self.is_listing, self.resync_at) = (true, now + RESYNC_INTERVAL);
@@ -383,7 +382,7 @@ impl Agent {
                 Next::Power(VirtCommand::Start(_) | VirtCommand::Restore(_))
                 | Next::Device(_, _, VirtCommand::Attach(..))
                     if lacks_secrets => {}
-                // (An order for a device would change the new definition, or miss the saved guest.)
+                // (A command for a device would change the new definition, or miss the saved guest.)
                 Next::Power(
                     VirtCommand::Define(_)
                     | VirtCommand::Start(_)
@@ -412,7 +411,7 @@ impl Agent {
                 }
             }
         }
-        // Behind the other orders: a disk must have grown before it is copied.
+        // After the other commands: a disk must have grown before it is copied.
         for (uuid, server) in &mut self.servers {
             let is_idle = !server.is_unsure && !server.busy && !server.busy_device && !lacks_secrets;
             let idle = is_idle.then_some(&server.known);
@@ -423,7 +422,7 @@ impl Agent {
         all.into_iter().for_each(|(purpose, command)| self.enqueue(purpose, command));
     }
 
-    /// An order for the hypervisor.
+    /// A command for the hypervisor.
     pub fn poll_command(&mut self) -> Option<(Ticket, VirtCommand)> {
         self.commands.pop_front()
     }
@@ -439,8 +438,8 @@ impl Agent {
         self.peer_responses.pop_front()
     }
 
-    /// News for the cloud: servers that are not as it was told last. The caller keeps them until the cloud
-    /// has heard them.
+    /// Reports for the cloud: servers that have changed since their last report. The caller keeps them until
+    /// the cloud has received them.
     pub fn poll_reports(&mut self) -> Vec<ObservedServer> {
         let mut reports = Vec::new();
         for server in self.servers.values_mut() {
@@ -463,7 +462,7 @@ impl Agent {
         reports
     }
 
-    /// When [`Agent::tick`] is wanted next, if no report comes before.
+    /// When [`Agent::tick`] is due next, if no report comes before.
     pub fn wake_at(&self, now: Duration) -> Duration {
         let tries = self.servers.values().flat_map(|p| p.backoff.iter().chain(p.device_backoffs.values()));
         let migrations = self.servers.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
@@ -557,7 +556,7 @@ impl ServerState {
         }
     }
 
-    /// An order was carried out that was given for this wish.
+    /// A command was carried out that was given for this revision.
     fn record_done(&mut self, what: PowerAction, revision: u64) {
         let known = &mut self.known;
         match what {

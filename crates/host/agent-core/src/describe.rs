@@ -13,7 +13,8 @@ use uuid::Uuid;
 /// The file in a server's folder that gets the text of its console.
 pub const CONSOLE: &str = "console.log";
 
-/// The way to the disks that name no source: the cloud's own cluster, as the host sees it now.
+/// The connection settings for the disks that name no source: the cloud's own cluster, as the host sees it
+/// now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
     /// The user that opens them, without `client.`.

@@ -10,7 +10,7 @@ use libvirt_core::{CopyState, CopyStep, DiskCopy, Fault, Outcome, State, Stop, V
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Between two looks at a job, and two tries of a step that has failed.
+/// Between two polls of a job, and two tries of a step that has failed.
 const POLL: Duration = Duration::from_secs(1);
 /// After so many failed steps in a row, the copy is cancelled.
 const TRIES: u32 = 10;
@@ -44,7 +44,7 @@ impl Copy {
         self.status.as_ref().is_some_and(|status| *status != Status::Converged)
     }
 
-    /// `idle`: what is known of the domain, if that is sure and it has no order.
+    /// `idle`: what is known of the domain, if that is sure and it has no command.
     fn step(&self, server: &Server, idle: Option<&Known>) -> Option<CopyStep> {
         match self.phase {
             _ if !self.is_desired || self.failure.is_some() => Some(CopyStep::Cancel),
@@ -122,7 +122,7 @@ impl Copies {
         }
     }
 
-    /// False for an order that must wait, because a disk may have switched and the cloud may not know.
+    /// False for a command that must wait, because a disk may have switched and the cloud may not know.
     pub fn allows(&self, command: &VirtCommand, known: &Known) -> bool {
         let mut in_doubt = self.0.values().filter(|copy| copy.phase != Phase::Copy);
         match command {

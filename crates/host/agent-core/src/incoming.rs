@@ -34,7 +34,7 @@ enum Stage {
 #[derive(Debug)]
 pub struct Incoming {
     stage: Stage,
-    /// The stage's order has no result yet.
+    /// The stage's command has no result yet.
     is_pending: bool,
     /// No retry comes before this.
     pub due: Duration,
@@ -63,12 +63,12 @@ impl Incoming {
         }
     }
 
-    /// True while an order is being carried out.
+    /// True while a command is being carried out.
     pub fn is_pending(&self) -> bool {
         self.is_pending
     }
 
-    /// A request of the source. It takes the place of one that still waits.
+    /// A request of the source. It replaces one that still waits.
     pub fn request(&mut self, token: u64, step: PeerStep) {
         self.waiter = Some(token);
         match (&self.stage, step) {
@@ -124,7 +124,7 @@ impl Incoming {
         Some(Action::Command(Lane::Main, VirtCommand::Migrate(id(&view.server.id), step)))
     }
 
-    /// The result of the stage's order.
+    /// The result of the stage's command.
     pub fn done(&mut self, now: Duration, result: Result<Outcome, Fault>) {
         self.is_pending = false;
         self.stage = match (&self.stage, result) {

@@ -1,12 +1,13 @@
 //! The agent of a host of the cloud: what the host should have, beside what its hypervisor says, gives the
-//! next orders.
+//! next commands.
 //!
-//! Ring 2. [`Agent`] takes the cloud's wishes ([`host_state::DesiredHostState`]) and the hypervisor's reports, and
-//! gives orders to the hypervisor and news to the cloud. Crate `agent` is the shell, with the sockets and the
-//! clock. Not here: networks (the plan in `DesiredHostState::network` goes to their own machine).
+//! Ring 2. [`Agent`] takes the cloud's desired state ([`host_state::DesiredHostState`]) and the hypervisor's
+//! reports, and gives orders to the hypervisor and reports to the cloud. Crate `agent` is the shell, with the
+//! sockets and the clock. Not here: networks (the plan in `DesiredHostState::network` goes to their own
+//! machine).
 //!
 //! - `next` compares one server with its domain, and says what comes next. It is a pure function, and
-//!   everything it orders can be ordered again.
+//!   each of its commands can be given again.
 //! - `describe` turns a server into libvirt's description of it. `secrets` gives libvirt its disks' keys.
 //! - `disk_copy` moves a disk to another image while its guest runs.
 //! - `outgoing` and `incoming` are the two sides of a live migration. They talk through the shells.

@@ -7,7 +7,7 @@ use host_state::migration::{self as wire, Report, Role};
 use libvirt_core::{Fault, Outcome};
 use std::time::Duration;
 
-/// It lasts until the cloud has ended it, and its last order has a result.
+/// It lasts until the cloud has ended it, and its last command has a result.
 #[derive(Debug)]
 pub struct Migration {
     pub id: String,
@@ -29,7 +29,7 @@ impl Migration {
         Migration { id: part.id.clone(), side }
     }
 
-    /// True while the guest must get no ordinary order.
+    /// True while the guest must get no ordinary command.
     pub fn holds(&self) -> bool {
         !matches!(&self.side, Side::Source(source) if !source.holds())
     }
@@ -54,7 +54,7 @@ impl Migration {
         }
     }
 
-    /// The result of an order.
+    /// The result of a command.
     pub fn done(&mut self, now: Duration, lane: Lane, result: Result<Outcome, Fault>) {
         match (&mut self.side, lane) {
             (Side::Source(source), Lane::Main) => source.done(now, result),

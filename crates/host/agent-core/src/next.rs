@@ -1,4 +1,4 @@
-//! [`next`]: one server as it should be, beside its domain as it is, gives the next order.
+//! [`next`]: one server as it should be, beside its domain as it is, gives the next command.
 
 use crate::describe::{Storage, disk, domain, id, interface};
 use host_state::source::DiskSource;
@@ -15,11 +15,11 @@ pub struct Known {
     pub state: Option<State>,
     /// The last [`Server::start`] that the running guest began with.
     pub started: u64,
-    /// The wish that its definition was made of.
+    /// The revision that its definition was made of.
     pub defined: u64,
     /// Devices by their ids. One that is not named may be plugged in or not.
     pub devices: BTreeMap<String, Plugged>,
-    /// The guest ended by itself, when this wish counted.
+    /// The guest ended by itself, while this revision was current.
     pub ended_at: Option<u64>,
 }
 
@@ -34,7 +34,7 @@ pub enum Plugged {
     Grown(u64),
 }
 
-/// The next order for a server.
+/// The next command for a server.
 #[derive(Clone, Debug)]
 pub enum Next {
     /// All is as it should be.
@@ -128,7 +128,7 @@ pub fn next(storage: &Storage, server: &Server, known: &Known, skip: &dyn Fn(&st
     }
 }
 
-/// True when the server itself is as it was wished. Its devices may still be on their way.
+/// True when the server itself is in its desired state. Its devices may still be on their way.
 pub fn is_done(s: &Server, k: &Known) -> bool {
     match (s.power, k.state) {
         (Power::Gone, state) => state.is_none(),
@@ -139,7 +139,7 @@ pub fn is_done(s: &Server, k: &Known) -> bool {
     }
 }
 
-/// A state in the words of the cloud.
+/// A state in the cloud's terms.
 pub fn power_state(state: Option<State>) -> Power {
     match state {
         None => Power::Gone,

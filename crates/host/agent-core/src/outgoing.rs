@@ -57,9 +57,9 @@ enum Stage {
 pub struct Outgoing {
     stage: Stage,
     pub status: Option<Status>,
-    /// The stage's order or request has no result yet.
+    /// The stage's command or request has no result yet.
     is_pending: bool,
-    /// The same for an order beside Perform.
+    /// The same for a command beside Perform.
     is_side_pending: bool,
     /// No retry and no poll comes before this.
     pub due: Duration,
@@ -82,7 +82,7 @@ impl Outgoing {
         }
     }
 
-    /// True while the guest must get no ordinary order.
+    /// True while the guest must get no ordinary command.
     pub fn holds(&self) -> bool {
         !matches!(self.stage, Stage::Wait | Stage::Stayed)
     }
@@ -182,7 +182,7 @@ impl Outgoing {
         Some(action)
     }
 
-    /// Orders beside the copy, one at a time.
+    /// Commands beside the copy, one at a time.
     fn poll_side(&mut self, now: Duration, view: &View<'_>) -> Option<Action> {
         let is_copying = matches!(self.stage, Stage::Perform { .. });
         if self.is_side_pending || now < self.due || !is_copying && !matches!(self.stage, Stage::Offer { .. })
@@ -207,7 +207,7 @@ impl Outgoing {
         Some(Action::Command(Lane::Side, command))
     }
 
-    /// The result of an order beside the copy. A failure only costs time.
+    /// The result of a command beside the copy. A failure only costs time.
     pub fn side_done(&mut self, now: Duration, result: Result<Outcome, Fault>) {
         self.is_side_pending = false;
         if !matches!(self.stage, Stage::Perform { .. }) || !self.is_pending {
@@ -225,7 +225,7 @@ impl Outgoing {
         }
     }
 
-    /// The result of the stage's order.
+    /// The result of the stage's command.
     pub fn done(&mut self, now: Duration, result: Result<Outcome, Fault>) {
         let why = |result: Result<Outcome, Fault>| match result {
             Ok(outcome) => format!("libvirt answers {outcome:?}"),

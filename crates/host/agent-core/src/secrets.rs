@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// An order that has failed is given again after so long.
+/// A command that has failed is given again after so long.
 const RETRY: Duration = Duration::from_secs(2);
 
 /// A secret that some disk needs.
@@ -33,7 +33,7 @@ enum Progress {
 pub struct Secrets {
     needed: BTreeMap<Uuid, (Needed, Progress)>,
     obsolete: BTreeSet<Uuid>,
-    /// A secret has one order at a time.
+    /// A secret has one command at a time.
     in_flight: BTreeSet<Uuid>,
 }
 
@@ -56,7 +56,7 @@ impl Secrets {
         self.needed.values_mut().for_each(|(_, progress)| *progress = Progress::Due);
     }
 
-    /// The orders to give now, each with its secret.
+    /// The commands to give now, each with its secret.
     pub fn poll(&mut self, now: Duration) -> Vec<(Uuid, VirtCommand)> {
         let mut commands = Vec::new();
         for (uuid, (needed, progress)) in &mut self.needed {
@@ -77,7 +77,7 @@ impl Secrets {
         commands
     }
 
-    /// An order has ended.
+    /// A command has ended.
     pub fn done(&mut self, now: Duration, uuid: Uuid, is_ok: bool) {
         self.in_flight.remove(&uuid);
         if let Some((_, progress @ Progress::Sent)) = self.needed.get_mut(&uuid) {
@@ -85,7 +85,8 @@ impl Secrets {
         }
     }
 
-    /// True while libvirt has not answered for a secret. After a refusal, the domain's order gets the reason.
+    /// True while libvirt has not answered for a secret. After a refusal, the domain's command gets the
+    /// reason.
     pub fn are_pending(&self) -> bool {
         self.needed.values().any(|(_, progress)| matches!(progress, Progress::Due | Progress::Sent))
     }

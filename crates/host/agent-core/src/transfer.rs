@@ -7,7 +7,7 @@ use host_state::migration::{Migration, PeerResponse, PeerStep};
 use libvirt_core::VirtCommand;
 use std::time::Duration;
 
-/// The pause before an order or a request is tried again.
+/// The pause before a command or a request is tried again.
 pub const RETRY: Duration = Duration::from_secs(1);
 
 /// A server, as a side sees it.
@@ -21,19 +21,19 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
-    /// True when neither the guest nor one of its devices needs an order.
+    /// True when neither the guest nor one of its devices needs a command.
     pub fn is_settled(&self) -> bool {
         self.known
             .is_some_and(|known| matches!(next(self.storage, self.server, known, &|_| false), Next::Nothing))
     }
 }
 
-/// Each has one order at a time.
+/// Each has one command at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     /// The steps of the protocol.
     Main,
-    /// Orders that watch or steer the copy.
+    /// Commands that watch or steer the copy.
     Side,
 }
 

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 /// The cloud repeats an open question at once. So the next poll waits this long for the hypervisor.
 const POLL_DELAY: Duration = Duration::from_millis(250);
 
-/// Takes the result of an order.
+/// Takes the result of a command.
 pub type Waiter = oneshot::Sender<Result<Outcome, Fault>>;
 
 /// The questions that are being answered, and the replies that are not sent yet.
@@ -29,7 +29,7 @@ pub struct Answers {
     thaws: BTreeMap<String, AbortHandle>,
 }
 
-/// The order that answers a question, unless the host's files do.
+/// The command that answers a question, unless the host's files do.
 fn command_for(question: &Question) -> Option<VirtCommand> {
     let server = question.server.parse().ok()?;
     match &question.about {

@@ -30,7 +30,7 @@ const GUEST_CPUS_MAX: usize = 8;
 /// The same for the bytes of balancers' reports. The first is sent in any case.
 const BALANCER_BYTES_MAX: usize = 32 << 10;
 
-/// News that the cloud has not heard. Newer news of a server take the place of older ones.
+/// What the cloud has not received yet. A newer report about a server replaces an older one.
 #[derive(Default)]
 pub struct PendingReport {
     /// By the server's id.
@@ -51,7 +51,7 @@ pub struct PendingReport {
     balancers: BTreeMap<String, BalancerReport>,
 }
 
-/// Adds the reports of balancers to the news.
+/// Adds the reports of balancers to the pending report.
 pub fn balancer_reporter(pending: watch::Sender<PendingReport>) -> Reporter {
     std::rc::Rc::new(move |id, report| {
         pending.send_modify(|pending| drop(pending.balancers.insert(id.to_owned(), report)))
@@ -94,7 +94,7 @@ pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
     }
 }
 
-/// Waits for new states. Networks become as they are wanted, and then servers follow.
+/// Waits for new desired states. Networks are reconciled first, and then servers follow.
 pub async fn listen(
     mut poll: Poll,
     mut networks: HostNetworks,
@@ -157,7 +157,7 @@ pub async fn listen(
     .await;
 }
 
-/// Tells news, and signs of life between them. Facts without an address get the one towards the cloud.
+/// Sends reports, and heartbeats between them. Facts without an address get the one towards the cloud.
 pub async fn report_loop(
     cloud: Cloud,
     mut facts: Facts,
@@ -220,14 +220,14 @@ pub async fn report_loop(
             agent_report.guest_cpus.clear();
         }
 
-        // Before the news of their servers, which are no younger than these.
+        // Before the reports of their servers, which are no younger than these.
         let tpms = pending.borrow().tpms.clone();
         for (server, state) in tpms {
             let report = TpmReport { server, state };
             cloud
                 .post("/tpm", &serde_json::to_value(&report)?)
                 .await
-                .context("a TPM's state was not told")?;
+                .context("a TPM's state was not reported")?;
             pending.send_modify(|pending| {
                 pending.tpms.retain(|id, state| (id, &*state) != (&report.server, &report.state))
             });
@@ -239,7 +239,7 @@ pub async fn report_loop(
         let response = cloud
             .post("/told", &serde_json::to_value(&agent_report)?)
             .await
-            .context("the news were not told")?;
+            .context("the report was not delivered")?;
         isolation.acknowledged(sent);
 
         if !sequence.acknowledge(&response.unwrap_or_default()) {

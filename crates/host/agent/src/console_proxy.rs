@@ -1,4 +1,4 @@
-//! [`ConsoleProxy`]: shows servers' screens to browsers, as Nova's `nova-novncproxy` does.
+//! [`ConsoleProxy`]: shows servers' consoles to browsers, as Nova's `nova-novncproxy` does.
 //!
 //! It serves noVNC's pages, and joins a WebSocket with QEMU's VNC socket or a serial port. The WebSocket's
 //! address has a token, which the cloud gave to the user and to this host.
@@ -35,9 +35,9 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use uuid::Uuid;
 
-/// Connections at a time, open screens included.
+/// Connections at a time, open consoles included.
 const CONNECTIONS: usize = 256;
-/// A connection that shows no screen ends after so long.
+/// A connection that shows no console ends after so long.
 const CONNECTION: Duration = Duration::from_secs(60);
 /// The user may learn a token before this host does. An unknown token is refused after so long.
 const TOKEN_DELAY: Duration = Duration::from_secs(3);
@@ -46,7 +46,7 @@ const BUFFER: usize = 64 << 10;
 /// Bytes of a browser's message. The longest one is a clipboard.
 const MESSAGE_MAX: usize = 1 << 20;
 
-/// Gets the places of a server's consoles. It is dropped when the server has no domain.
+/// Gets the addresses of a server's consoles. It is dropped when the server has no domain.
 pub type Located = oneshot::Sender<Console>;
 type Answer = Result<Response<Full<Bytes>>, StatusCode>;
 
@@ -55,7 +55,7 @@ pub struct ConsoleProxy {
     pub pages: PathBuf,
     /// The folder with the domains' sockets.
     pub libvirt_lib: PathBuf,
-    /// The screens that somebody may look at.
+    /// The consoles that somebody may open.
     pub open: watch::Receiver<Vec<ConsoleAccess>>,
     /// Asks the hypervisor for a server's VNC socket.
     pub locate: mpsc::Sender<(Uuid, Located)>,
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_opens_one_screen_until_its_end() {
+    fn a_token_opens_one_console_until_its_end() {
         let console = |n, token: &str| ConsoleAccess {
             server: Uuid::from_u128(n).to_string(),
             token: token.into(),

@@ -12,7 +12,7 @@ use tls_core::Identity;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Between two looks at the operator's files.
+/// Between two checks of the operator's files.
 const RELOAD: Duration = Duration::from_secs(2);
 
 /// `--console-cert` and `--console-key`.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-/// Nova's patience with guests, in shorter steps: a guest that still boots misses the first requests.
+/// Nova's timeouts for guests, in shorter steps: a guest that still boots misses the first requests.
 pub fn timeouts() -> JobTimeouts {
     JobTimeouts { retry_interval: Duration::from_secs(10), max_attempts: 16, ..JobTimeouts::default() }
 }

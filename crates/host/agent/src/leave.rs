@@ -14,7 +14,7 @@ use std::time::Duration;
 /// A guest has so long to shut down. (Nova's `shutdown_timeout`.)
 const SHUTDOWN: Duration = Duration::from_secs(60);
 
-/// Gives orders side by side, and waits for all of them.
+/// Gives commands side by side, and waits for all of them.
 async fn all(libvirt: &mut Libvirt, commands: impl IntoIterator<Item = VirtCommand>) -> anyhow::Result<()> {
     let mut open = 0;
     for command in commands {

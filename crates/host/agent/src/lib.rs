@@ -1,8 +1,8 @@
 //! `loligo agent`: runs the cloud's servers on one host.
 //!
-//! Ring 4. `agent-core` decides. Here are the loop (`run`), the talks with the cloud (`cloud_sync`), the hypervisor
-//! (`hypervisor`), the host's networks (`networks`), servers' screens for browsers (`screens`), and the path of
-//! live migrations (`peers`).
+//! Ring 4. `agent-core` decides. Here are the loop (`run`), the synchronization with the cloud
+//! (`cloud_sync`), the hypervisor (`hypervisor`), the host's networks (`networks`), servers' consoles for
+//! browsers (`console_proxy`), and the path of live migrations (`peers`).
 
 mod addresses;
 mod answers;

@@ -63,7 +63,7 @@ impl HostNetworks {
         }
     }
 
-    /// Keeps the last known filters in force, without a word from the cloud. It can be repeated.
+    /// Keeps the last known filters in force, without contact to the cloud. It can be repeated.
     pub async fn start(&mut self) -> anyhow::Result<()> {
         if !self.is_fake && self.kernel.is_none() {
             let tag = self.tag.clone();
@@ -73,7 +73,7 @@ impl HostNetworks {
         Ok(())
     }
 
-    /// Makes them as they are wanted.
+    /// Brings them to their desired state.
     pub async fn update(&mut self, desired: &DesiredHostState) -> anyhow::Result<Wiring> {
         self.peers.await_exports().await;
         self.metadata.update(&desired.servers);

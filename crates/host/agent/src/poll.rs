@@ -93,7 +93,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/compute", listener.local_addr().unwrap());
         let responses = [
-            // The look for a CA, then `sync`.
+            // The request for a CA, then `sync`.
             (404, json!({})),
             (404, json!({})),
             (200, json!({"version": "1-a", "servers": []})),

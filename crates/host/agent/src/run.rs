@@ -1,4 +1,5 @@
-//! The agent's life: one loop between the cloud's wishes, the machine that decides, and the hypervisor.
+//! The agent's main loop, between the cloud's desired state, the state machine that decides, and the
+//! hypervisor.
 
 use crate::addresses::CephAddresses;
 use crate::answers::{Answers, Waiter};
@@ -36,14 +37,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-/// The ticket of the order that gives libvirt the key. The machine's tickets count up from zero.
+/// The ticket of the command that gives libvirt the key. The machine's tickets count up from zero.
 const KEY: Ticket = Ticket::MAX;
-/// The ticket of the order that asks for the processor's features.
+/// The ticket of the command that asks for the processor's features.
 const CPU: Ticket = KEY - 1;
-/// The ticket of the order that asks for its models. Those of waiters count down from here.
+/// The ticket of the command that asks for its models. Those of waiters count down from here.
 const CPU_MODELS: Ticket = CPU - 1;
 
-/// The machine, and all that carries out its orders.
+/// The machine, and all that carries out its commands.
 struct Shell {
     began: Instant,
     agent: Agent,
@@ -51,13 +52,13 @@ struct Shell {
     folder: Folder,
     storage: Storage,
     key: Option<Secret>,
-    /// libvirt did not take the key. It is offered again with the next order.
+    /// libvirt did not take the key. It is offered again with the next command.
     is_key_owed: bool,
-    /// Browsers that wait for the place of a screen.
+    /// Browsers that wait for the address of a console.
     locating: BTreeMap<Ticket, Located>,
-    /// Questions of the cloud that wait for an order.
+    /// Questions of the cloud that wait for a command.
     waiters: BTreeMap<Ticket, Waiter>,
-    /// Orders that write or consume a guest's saved memory.
+    /// Commands that write or consume a guest's saved memory.
     saving: BTreeSet<Ticket>,
     /// libvirt's folder of that memory.
     saved_memory: PathBuf,
@@ -76,7 +77,7 @@ impl Shell {
         }
     }
 
-    /// Makes what an order needs on this host. With an outcome, the order has ended.
+    /// Makes what a command needs on this host. With an outcome, the command has ended.
     fn prepare(&mut self, ticket: Ticket, command: &mut VirtCommand) -> anyhow::Result<Option<Outcome>> {
         if let VirtCommand::Define(domain) | VirtCommand::Migrate(_, MigrationStep::Prepare { domain, .. }) =
             command
@@ -161,7 +162,7 @@ impl Shell {
         }
     }
 
-    /// News of a server bring the state of its TPM, since the cloud may then start it elsewhere.
+    /// A report about a server carries the state of its TPM, since the cloud may then start it elsewhere.
     fn report_changes(&mut self) {
         let now = self.began.elapsed();
         let servers = self.agent.poll_reports();
@@ -195,7 +196,8 @@ impl Shell {
             self.agent.set_storage(self.storage.clone());
         }
 
-        // No domain can be defined before the cloud has named the monitors. It sends all wishes again then.
+        // No domain can be defined before the cloud has named the monitors. It sends the whole desired state
+        // again then.
         if self.storage.monitors.is_empty() {
             return;
         }
@@ -260,7 +262,7 @@ impl Shell {
             Report::Lost(why) => tracing::warn!("libvirt does not answer: {why}"),
             Report::Done(ticket, result) => match (self.locating.remove(ticket), result) {
                 (Some(to), Ok(Outcome::Console(console))) => drop(to.send(console.clone())),
-                (_, Err(fault)) => tracing::warn!("an order to the hypervisor failed: {fault}"),
+                (_, Err(fault)) => tracing::warn!("a command to the hypervisor failed: {fault}"),
                 _ => {}
             },
             Report::Event(_) => {}

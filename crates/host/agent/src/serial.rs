@@ -1,4 +1,4 @@
-//! [`connect`]: the way to a guest's serial port.
+//! [`connect`]: opens a guest's serial port.
 
 use crate::vnc::Stream;
 use rustix::fs::{Mode, OFlags};

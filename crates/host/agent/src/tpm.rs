@@ -98,7 +98,7 @@ impl Tpms {
         std::mem::take(&mut self.reports)
     }
 
-    /// When [`Tpms::poll`] is wanted next.
+    /// When [`Tpms::poll`] is due next.
     pub fn due(&self) -> Option<Duration> {
         self.all.values().map(|tpm| tpm.due).min()
     }
@@ -118,7 +118,7 @@ impl Tpms {
         Ok(())
     }
 
-    /// Does what an order needs first.
+    /// Does what a command needs first.
     pub fn before(&mut self, now: Duration, command: &VirtCommand) -> anyhow::Result<()> {
         match command {
             VirtCommand::Start(id)

@@ -15,7 +15,7 @@ fn now() -> u64 {
     runtime::System::now().sec.into()
 }
 
-/// A lost sample is a gap in a graph, so nothing is synced, and no failure is told.
+/// A lost sample is a gap in a graph, so nothing is synced, and no failure is reported.
 async fn sample(folder: &Folder, hypervisor: &mpsc::Sender<(VirtCommand, Waiter)>, id: Uuid) -> Option<()> {
     let (waiter, result) = oneshot::channel();
     hypervisor.send((VirtCommand::Count(id), waiter)).await.ok()?;

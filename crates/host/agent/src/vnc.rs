@@ -1,4 +1,4 @@
-//! [`connect`]: the way to the screen of a guest.
+//! [`connect`]: opens the VNC console of a guest.
 
 use libvirt::core::xml::Vnc;
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
@@ -16,7 +16,7 @@ pub const LIBVIRT_LIB: &str = "/var/lib/libvirt";
 pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
 
-/// Connects to a screen. This process sees [`LIBVIRT_LIB`] as `lib`.
+/// Connects to a VNC console. This process sees [`LIBVIRT_LIB`] as `lib`.
 pub async fn connect(vnc: Vnc, lib: &Path) -> io::Result<Box<dyn Stream>> {
     match vnc {
         // A guest that an older agent has started.

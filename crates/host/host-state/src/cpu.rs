@@ -64,7 +64,7 @@ pub enum BadCpuChoice {
     /// A model with `host-model`.
     #[error("cpu_models needs cpu_mode custom")]
     UnusedModel,
-    /// The key, and the word in its list.
+    /// The key, and the entry in its list.
     #[error("{0} has {1:?}, which is not a name")]
     Name(&'static str, String),
     /// The key of a list.
@@ -238,7 +238,6 @@ pub fn best_common(processors: &[&Processor]) -> Option<CpuChoice> {
 /// The best choice for some hosts of one vendor.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct CpuProposal {
-    /// Their names.
     pub hosts: Vec<String>,
     /// The result of [`best_common`].
     pub choice: CpuChoice,

@@ -48,7 +48,7 @@ struct Directory<'a> {
     entries: BTreeMap<&'a str, Entry>,
 }
 
-/// The place of a file or a directory.
+/// The location of a file or a directory.
 #[derive(Clone, Copy)]
 struct Extent {
     sector: usize,

@@ -241,7 +241,7 @@ pub struct DiskOptions {
     /// It does not count for a shared disk.
     #[serde(skip_serializing_if = "is_default")]
     pub cache: CacheMode,
-    /// The guest's discards free no room.
+    /// The guest's discards free no space.
     #[serde(skip_serializing_if = "is_default")]
     pub ignores_discard: bool,
 }

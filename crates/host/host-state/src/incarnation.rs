@@ -11,12 +11,11 @@ use std::collections::BTreeSet;
 /// The header with an [`Incarnation`]. A cloud sends it from format level 3 on.
 pub const INCARNATION_HEADER: &str = "loligo-incarnation";
 
-/// One life of a cloud: from its first start, a restore or a recovery until the next of these.
+/// One incarnation of a cloud: from its first start, a restore or a recovery until the next of these.
 ///
 /// The ids are random, not counted: two restores of one backup must differ.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Incarnation {
-    /// Its own id.
     pub id: u64,
     /// The ids of those that it has superseded.
     pub former: BTreeSet<u64>,

@@ -1,5 +1,5 @@
-//! The words between the cloud and its hosts: all that a host should have ([`DesiredHostState`]), and what it says that
-//! it has ([`AgentReport`]).
+//! The messages between the cloud and its hosts: all that a host should have ([`DesiredHostState`]), and what
+//! it reports that it has ([`AgentReport`]).
 //!
 //! Ring 2. They travel as JSON. A field of a later release gets a default, so a cloud and a host of
 //! neighbouring releases understand each other. [`sync`] brings a host only what has changed.
@@ -38,7 +38,7 @@ pub struct DesiredHostState {
     pub version: String,
     /// Servers, also those that should go.
     pub servers: Vec<Server>,
-    /// Screens that somebody may look at now.
+    /// Consoles that somebody may open now.
     #[serde(default)]
     #[serde(rename = "screens")]
     pub consoles: Vec<ConsoleAccess>,
@@ -56,7 +56,6 @@ pub struct DesiredHostState {
 /// The cloud's own cluster. It has the disks that name no other.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
-    /// The cluster's FSID.
     pub fsid: String,
     /// Host and port of each monitor, as QEMU wants them.
     pub monitors: Vec<(String, u16)>,
@@ -78,7 +77,7 @@ pub struct Server {
     pub power: Power,
     /// Rises when the guest must begin anew.
     pub start: u64,
-    /// The last [`Server::start`] that the host has told of. A host that forgot it starts nothing twice.
+    /// The last [`Server::start`] that the host has reported. A host that forgot it starts nothing twice.
     pub started: u64,
     /// The guest is not asked first when it has to stop.
     pub hard: bool,
@@ -86,9 +85,7 @@ pub struct Server {
     /// that memory. Every other start discards it. From format level 2 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_suspended: bool,
-    /// Processors.
     pub vcpus: u32,
-    /// Memory in MiB.
     pub memory_mib: u64,
     /// The rest of the machine.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -110,7 +107,6 @@ pub struct Server {
 /// A guest's TPM has changed.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct TpmReport {
-    /// The server's id.
     pub server: String,
     /// swtpm's file of permanent state, in base64.
     pub state: source::Credential,
@@ -173,7 +169,7 @@ pub struct Disk {
     /// Its size, if it can grow while the guest runs.
     #[serde(default)]
     pub bytes: Option<u64>,
-    /// The user's word for it.
+    /// The user's tag for it.
     #[serde(default)]
     pub tag: Option<String>,
 }
@@ -181,21 +177,18 @@ pub struct Disk {
 /// A network card of a server.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Port {
-    /// The port's id.
     pub id: String,
-    /// Its address.
     pub mac: String,
     /// The device of the host that it is plugged into. The host's network makes it.
     pub tap: String,
     /// Largest packet.
     pub mtu: u16,
     pub addresses: Vec<Address>,
-    /// Its network's id.
     pub network: String,
     /// The guest shall let go of it.
     #[serde(default)]
     pub leaves: bool,
-    /// The user's word for it.
+    /// The user's tag for it.
     #[serde(default)]
     pub tag: Option<String>,
 }
@@ -203,11 +196,10 @@ pub struct Port {
 /// An address that a port has, with what a guest needs to use it.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// The address.
     pub ip: String,
     /// Length of the subnet's prefix.
     pub prefix: u8,
-    /// The way out.
+    /// The default gateway.
     pub gateway: Option<String>,
     /// The guest learns it by DHCP.
     pub dhcp: bool,
@@ -281,7 +273,6 @@ pub struct Guest {
 /// An encrypted password that a guest has posted to its host's metadata service.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct PostedPassword {
-    /// The server's id.
     pub server: String,
     /// The body of the guest's request.
     pub password: String,
@@ -293,15 +284,14 @@ pub struct Key {
     pub name: String,
     /// `ssh` or `x509`.
     pub kind: String,
-    /// The key.
     pub public: String,
 }
 
-/// A screen that somebody may look at.
+/// A console that somebody may open.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct ConsoleAccess {
     pub server: String,
-    /// The word that lets somebody look.
+    /// The secret that grants access.
     pub token: String,
     /// Until then (microseconds since 1970).
     pub until: u64,
@@ -310,22 +300,23 @@ pub struct ConsoleAccess {
     pub is_serial: bool,
 }
 
-/// News from a host.
+/// An agent's report about its host.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct AgentReport {
-    /// Absent in a mere sign of life, and from agents of release adac8ea.
+    /// Absent in a mere heartbeat, and from agents of release adac8ea.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<sequence::Sequence>,
     /// The host itself: at first, and when it has changed.
     #[serde(default)]
     pub host: Option<Facts>,
-    /// Servers about which there is news.
+    /// Servers whose observed state has changed.
     #[serde(default)]
     pub servers: Vec<ObservedServer>,
     /// All ports that the host's network has connected: at first, and when that has changed.
     #[serde(default)]
     pub wired: Option<BTreeSet<String>>,
-    /// With [`AgentReport::wired`]: all ports and routers that it could not set up, by their ids, with the reasons.
+    /// With [`AgentReport::wired`]: all ports and routers that it could not set up, by their ids, with the
+    /// reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, String>,
     /// The CPU models that it can run: at first, and when libvirt has started anew.
@@ -334,7 +325,7 @@ pub struct AgentReport {
     /// The CPU features of guests that have started, by their servers' ids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
-    /// The load balancers about which there is news, by their ids.
+    /// The load balancers that have a new report, by their ids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub balancers: BTreeMap<String, BalancerReport>,
 }
@@ -344,11 +335,9 @@ pub struct AgentReport {
 pub struct Facts {
     /// The address that other hosts reach it by.
     pub address: String,
-    /// Processors.
     pub vcpus: u32,
-    /// Memory in MiB.
     pub memory_mib: u64,
-    /// Room for disks in GiB: the cluster's.
+    /// Capacity for disks in GiB: the cluster's.
     pub disk_gib: u64,
     /// `QEMU`.
     pub hypervisor: String,
@@ -360,7 +349,7 @@ pub struct Facts {
     /// Traits, by their names in placement.
     #[serde(default)]
     pub traits: Vec<String>,
-    /// Where browsers find its screens: `http://10.0.0.1:6080`.
+    /// Where browsers find its consoles: `http://10.0.0.1:6080`.
     #[serde(default)]
     #[serde(rename = "screens")]
     pub console_url: Option<String>,
@@ -382,9 +371,9 @@ pub struct ObservedServer {
     /// The last [`Server::revision`] that the host knew when it looked.
     #[serde(rename = "wish")]
     pub revision: u64,
-    /// [`Server::power`] and [`Server::start`] of this wish are true. Devices may still be on their way.
+    /// [`Server::power`] and [`Server::start`] of this revision are reached. Devices may still be on their
+    /// way.
     pub done: bool,
-    /// Its state.
     pub power: Power,
     /// The last start that was carried out.
     pub started: u64,
@@ -410,7 +399,7 @@ pub struct ObservedServer {
 }
 
 impl ObservedServer {
-    /// The report of a simulated host, on which all that is wanted is true at once.
+    /// The report of a simulated host, on which the desired state is reached at once.
     pub fn as_desired(s: &Server) -> ObservedServer {
         let disks = s.disks.iter().filter(|d| !d.leaves).map(|d| &d.id);
         let devices = disks.chain(s.ports.iter().filter(|p| !p.leaves).map(|p| &p.id));
@@ -433,7 +422,6 @@ impl ObservedServer {
 /// A question that only the host can answer.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Its number.
     pub id: u64,
     pub server: String,
     /// Its subject.

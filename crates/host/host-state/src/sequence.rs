@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The place of a report among those of its host. The default is that of an agent without a session.
+/// The position of a report among those of its host. The default is that of an agent without a session.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sequence {
     /// Never 0 in a [`Grant`].

@@ -15,7 +15,7 @@ impl fmt::Debug for Credential {
     }
 }
 
-/// The way to one disk, from format level 2 on. Only the hosts of the disk's server get it.
+/// The connection settings of one disk, from format level 2 on. Only the hosts of the disk's server get it.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskSource {
@@ -30,7 +30,6 @@ pub enum DiskSource {
 pub struct IscsiSource {
     /// A gateway.
     pub portal: SocketAddr,
-    /// The target's name.
     pub target: String,
     /// The CHAP user.
     pub user: String,

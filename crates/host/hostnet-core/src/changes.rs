@@ -32,7 +32,8 @@ pub fn changed_networks<'a>(old: &'a Plan, new: &'a Plan) -> BTreeSet<&'a String
     differing([&old.networks, &new.networks], |n| &n.id, is_same)
 }
 
-/// The changed ports, and one more of each network: some things exist only while a network has any port.
+/// The changed ports, and one more of each network: some kernel objects exist only while a network has any
+/// port.
 fn ports<'a>(old: &'a Plan, new: &'a Plan) -> BTreeSet<&'a String> {
     let mut ids = differing([&old.ports, &new.ports], |p| &p.id, Port::eq);
     ids.extend(differing([&old.multi_queue, &new.multi_queue], |id| id, String::eq));

@@ -20,7 +20,6 @@ const BYTES_MIN: usize = 300;
 pub struct Reply {
     /// To all, when the guest has no address yet that it would listen to.
     pub to: Ipv4Addr,
-    /// The message.
     pub bytes: Vec<u8>,
 }
 
@@ -71,7 +70,7 @@ fn first_address(option: &ExtraOption) -> Option<Ipv4Addr> {
     option.data.first_chunk::<4>().map(|octets| Ipv4Addr::from(*octets))
 }
 
-/// Puts the port's own options in the place of ours.
+/// Replaces our options by the port's own.
 fn add_extra_options(reply: &mut Message, port: &Port) {
     for option in extra_options(port) {
         let Ok(code) = u8::try_from(option.code).map(OptionCode::from) else { continue };

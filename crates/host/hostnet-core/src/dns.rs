@@ -89,7 +89,7 @@ pub fn answer(network: &Network, message: &[u8]) -> Option<Vec<u8>> {
     let records = records(network, &name, kind)?;
     let mut out = message[..end].to_vec();
 
-    // A response with authority, which repeats the wish for recursion and offers it.
+    // A response with authority, which repeats the request for recursion and offers it.
     out[2..HEADER].copy_from_slice(&[0x84 | message[2] & 1, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
     for data in records {
         let question = [0xc0, HEADER as u8];

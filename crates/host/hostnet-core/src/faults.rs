@@ -1,6 +1,6 @@
 //! [`Faults`]: the ports and routers that a host could not set up, each with a reason for its owner.
 //!
-//! A reason has the words of `ip` or `nft`, but no command: commands name hosts' addresses and other
+//! A reason has the message of `ip` or `nft`, but no command: commands name hosts' addresses and other
 //! projects' ports.
 
 use crate::kernel_objects::Line;
@@ -70,7 +70,7 @@ pub fn of_lines(plan: &Plan, tag: &str, undone: &[(Line, Option<String>)]) -> Fa
     faults
 }
 
-/// The reason for rules that `nft` refuses. Its first line has the place and the cause.
+/// The reason for rules that `nft` refuses. Its first line has the location and the cause.
 pub fn of_rules(error: &str) -> String {
     let first = error.lines().next().unwrap_or_default();
     format!(

@@ -42,7 +42,6 @@ pub struct Family {
     is_request: &'static str,
 }
 
-/// IPv4.
 pub const V4: Family = Family {
     version: "4",
     suffix: "",
@@ -52,7 +51,6 @@ pub const V4: Family = Family {
     is_error: "icmp type { destination-unreachable, time-exceeded, parameter-problem }",
     is_request: "icmp type { echo-request, timestamp-request }",
 };
-/// IPv6.
 pub const V6: Family = Family {
     version: "6",
     suffix: "6",
@@ -85,7 +83,8 @@ impl Family {
 
 /// The connections of one port and IP version that were opened from one side.
 struct Sets {
-    /// TCP connections by their SYN. They are apart, so that a flood of SYNs takes no room from the others.
+    /// TCP connections by their SYN. They are apart, so that a flood of SYNs takes no entries from the
+    /// others.
     opening: String,
     /// Established and closing connections.
     known: String,
@@ -118,8 +117,8 @@ fn reply_key(ip: &str, mask: &str) -> String {
     format!("meta l4proto . {ip} daddr . th dport{mask} . {ip} saddr . th sport{mask}")
 }
 
-/// The guest's listening ports for which an incoming connection found no room. What the guest sends from
-/// there is not tracked, or its replies to a flood would fill the sets of its own connections.
+/// The guest's listening ports for which an incoming connection found no free entry. What the guest sends
+/// from there is not tracked, or its replies to a flood would fill the sets of its own connections.
 fn overflow(tap: &str) -> String {
     format!("overflow-{tap}")
 }

@@ -1,5 +1,5 @@
-//! [`KernelObject`]: one object of the kernel, in a form that can be wanted, and seen. The work to do is the
-//! difference of two sets of them: [`difference`].
+//! [`KernelObject`]: one object of the kernel, in a form that serves both desired and observed state. The
+//! work to do is the difference of two sets of them: [`difference`].
 
 use crate::plan::{Network, Plan, RouterInterface, Wire};
 use crate::{mac, names};
@@ -19,11 +19,10 @@ pub const IPV6_MIN_MTU: u32 = 1280;
 /// The port that VXLAN has.
 pub const VXLAN_PORT: u16 = 4789;
 
-/// See the module's documentation. They are in the order in which they can be made. An empty `netns` is the
+/// The variants are in the order in which they can be made. An empty `netns` is the
 /// host itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KernelObject {
-    /// A network namespace.
     Namespace(String),
     Bridge {
         name: String,
@@ -74,7 +73,6 @@ pub enum KernelObject {
         bridge: String,
         /// The longest packet.
         mtu: u32,
-        /// The namespace.
         netns: String,
         /// The other end.
         inner: String,
@@ -83,16 +81,13 @@ pub enum KernelObject {
     },
     /// An address of a device.
     Address {
-        /// Where.
         netns: String,
         device: String,
-        /// Its MAC address.
         mac: String,
         address: IpNet,
     },
     /// A neighbour that nobody has to ask for.
     Neighbour {
-        /// Where.
         netns: String,
         device: String,
         address: IpAddr,
@@ -103,7 +98,6 @@ pub enum KernelObject {
     Station {
         /// The tunnel.
         device: String,
-        /// The MAC address.
         mac: String,
         /// The host that has it.
         host: IpAddr,
@@ -120,9 +114,7 @@ pub enum KernelObject {
         device: String,
     },
     Route {
-        /// Where.
         netns: String,
-        /// Where to.
         to: IpNet,
         /// By whom; without it the destination is a neighbour.
         via: Option<IpAddr>,
@@ -137,7 +129,7 @@ pub struct Line {
     pub netns: String,
     /// For `bridge`, not for `ip`.
     pub is_bridge: bool,
-    /// Its words.
+    /// The command's arguments.
     pub text: String,
 }
 
@@ -245,7 +237,7 @@ impl KernelObject {
         }
     }
 
-    /// Gives a device its settings, or makes any other thing. Each line may be repeated.
+    /// Gives a device its settings, or makes any other object. Each line may be repeated.
     fn configure(&self, tag: &str) -> Vec<Line> {
         let host = |text: String| ip("", text);
 
@@ -543,7 +535,7 @@ fn add_interface(plan: &Plan, l: &RouterInterface, netns: &str, all: &mut BTreeS
     all.insert(KernelObject::Veth { name, bridge: bridge_of(n), mtu: n.mtu, netns, inner, mac });
 }
 
-/// The lines that remove what is not wanted, and those that make what is missing. A thing that goes
+/// The lines that remove what is not desired, and those that make what is missing. An object that goes
 /// with its namespace needs no line of its own. A device changes in place where it can: a guest that holds a
 /// deleted tap is cut off for good.
 pub fn difference(

@@ -1,9 +1,9 @@
 //! One host's part of the cloud's networks, as values, and all that follows from it.
 //!
-//! Ring 2. [`Plan`] is what the cloud computes for a host. Of it come the kernel's objects ([`things`]),
-//! the filters of guests ([`rules`]) and of routers ([`nat`]), and the answers to a guest's DHCP
-//! ([`dhcp`]). Crate `hostnet` makes the kernel equal to that. Not here, on purpose: sockets, programs,
-//! files, and how the plan came about.
+//! Ring 2. [`Plan`] is what the cloud computes for a host. Of it come the kernel's objects
+//! ([`kernel_objects`]), the filters of guests ([`rules`]) and of routers ([`nat`]), and the answers to a
+//! guest's DHCP ([`dhcp`]). Crate `hostnet` makes the kernel equal to that. Not here, on purpose: sockets,
+//! programs, files, and how the plan came about.
 
 pub mod announce;
 pub mod balancer;

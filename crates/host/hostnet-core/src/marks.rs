@@ -15,7 +15,7 @@ pub const HOOKS: [&str; 3] = ["forward", "input", "output"];
 /// The sending or the receiving port of a packet. Each is filtered and tracked on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Side {
-    /// Its word in the names of chains.
+    /// Its label in the names of chains.
     pub name: &'static str,
     /// The expression for its device.
     pub device: &'static str,

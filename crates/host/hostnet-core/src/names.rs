@@ -28,12 +28,12 @@ pub fn tap(port: &str) -> String {
     of("lot", port)
 }
 
-/// The host's end of the way to a network's services.
+/// The host's end of the veth pair to a network's services.
 pub fn services(network: &str) -> String {
     of("los", network)
 }
 
-/// The host's end of a router's leg.
+/// The host's end of a router's interface.
 pub fn router_veth(port: &str) -> String {
     of("lol", port)
 }

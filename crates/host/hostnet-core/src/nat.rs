@@ -13,7 +13,7 @@ fn map(pairs: impl Iterator<Item = (IpAddr, IpAddr)>) -> Option<String> {
     (!pairs.is_empty()).then(|| pairs.join(", "))
 }
 
-/// The text for `nft` in the router's namespace; it takes the place of the table that is there.
+/// The text for `nft` in the router's namespace; it replaces the table that is there.
 pub fn nat(tag: &str, r: &Router) -> String {
     let mut t = String::new();
     let mut line = |text: &str| {

@@ -39,7 +39,7 @@ impl NatBridge {
         format!("chain input {{ type filter hook input priority 0; {rule}; }}")
     }
 
-    /// The text for `nft`; it takes the place of the table that is there.
+    /// The text for `nft`; it replaces the table that is there.
     pub fn rules(&self) -> String {
         let NatBridge { name, network } = self;
         let rule = format!("iifname \"{name}\" oifname != \"{name}\" ip saddr {network} masquerade");

@@ -149,7 +149,7 @@ impl Batch {
         self.count
     }
 
-    /// Adds a request. Those that create things have the multiples of 3 as their kinds.
+    /// Adds a request. Those that create objects have the multiples of 3 as their kinds.
     pub fn add<'a>(&mut self, kind: u8, attributes: impl IntoIterator<Item = (u16, &'a [u8])>) {
         if self.count == 0 {
             self.delimit(BEGIN);

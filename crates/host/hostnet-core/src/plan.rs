@@ -76,7 +76,7 @@ pub enum Wire {
 pub struct Subnet {
     /// Its addresses.
     pub cidr: IpNet,
-    /// The way out.
+    /// The default gateway.
     pub gateway: Option<IpAddr>,
     /// The host answers DHCP.
     pub dhcp: bool,
@@ -84,7 +84,7 @@ pub struct Subnet {
     pub announce: Option<Announce>,
     /// Name servers. Without any it is the host's own.
     pub dns: Vec<IpAddr>,
-    /// Ways that do not lead over the gateway.
+    /// Routes that do not lead over the gateway.
     #[serde(rename = "ways")]
     pub host_routes: Vec<Route>,
 }
@@ -105,18 +105,14 @@ pub struct Announce {
 /// A destination and the next hop.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// Where to.
     pub to: IpNet,
-    /// By whom.
     pub via: IpAddr,
 }
 
 /// A port on another host.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Remote {
-    /// Its MAC address.
     pub mac: String,
-    /// Its addresses.
     pub ips: Vec<IpAddr>,
     /// Where its host gets VXLAN.
     pub host: IpAddr,
@@ -127,17 +123,14 @@ pub struct Remote {
 pub struct Port {
     pub id: String,
     pub network: String,
-    /// Its MAC address.
     pub mac: String,
     /// False: nothing gets through.
     pub up: bool,
-    /// Its addresses.
     pub ips: Vec<IpAddr>,
     /// More that it may send as: MAC address and addresses.
     pub pairs: Vec<(String, IpNet)>,
     /// False: it is not filtered at all.
     pub security: bool,
-    /// Its security groups.
     pub groups: Vec<String>,
     /// They replace the options of the same codes in its guest's answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -187,7 +180,6 @@ pub struct Limit {
     pub burst_kbits: u32,
 }
 
-/// A security group.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     pub id: String,
@@ -220,10 +212,10 @@ pub struct Router {
     /// In subnets of its project.
     #[serde(rename = "legs")]
     pub interfaces: Vec<RouterInterface>,
-    /// Its way out.
+    /// Its external gateway.
     #[serde(rename = "exit")]
     pub gateway: Option<Gateway>,
-    /// More ways.
+    /// Extra routes.
     #[serde(rename = "ways")]
     pub routes: Vec<Route>,
     /// Floating addresses, each with the address that it leads to.
@@ -249,7 +241,6 @@ pub struct RouterInterface {
     pub port: String,
     /// The network that it is in.
     pub network: String,
-    /// Its MAC address.
     pub mac: String,
     /// Its addresses, each with the length of the subnet's prefix.
     pub ips: Vec<IpNet>,

@@ -200,7 +200,7 @@ fn from(p: &Port) -> Vec<String> {
         ));
     }
 
-    // QEMU announces a guest that has migrated by RARP, so that bridges and switches learn its new place.
+    // QEMU announces a guest that has migrated by RARP, so that bridges and switches learn its new location.
     lines.push(format!("ether saddr {} ether daddr ff:ff:ff:ff:ff:ff ether type {RARP} accept", p.mac));
     lines.push("drop".to_owned());
     lines

@@ -62,17 +62,14 @@ pub struct Table {
 }
 
 impl Table {
-    /// An empty one.
     pub fn new(name: &str) -> Table {
         Table { name: name.to_owned(), sets: BTreeMap::new(), chains: BTreeMap::new() }
     }
 
-    /// Adds a set.
     pub fn set(&mut self, name: impl Into<String>, set: Set) {
         self.sets.insert(name.into(), set);
     }
 
-    /// Adds a chain.
     pub fn chain(&mut self, name: impl Into<String>, lines: impl IntoIterator<Item = String>) {
         self.chains.insert(name.into(), lines.into_iter().collect());
     }

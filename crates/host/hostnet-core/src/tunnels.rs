@@ -68,7 +68,7 @@ pub fn senders(table: &mut Table, plan: &Plan) {
     let mut lines = vec![hook("prerouting", -290)];
     for (ip, kind, is_v6) in [("ip", "ipv4_addr", false), ("ip6", "ipv6_addr", true)] {
         table.set(format!("hosts-{ip}"), Set::of(kind).with(hosts(plan, is_v6)));
-        // Balancers are in no plan that comes here, so their legs go by their names.
+        // Balancers are in no plan that comes here, so their veths go by their names.
         let balancers =
             [true, false].map(|is_isolated| format!("\"{}*\"", names::balancer_veth("", is_isolated)));
         for devices in ["@physical".to_owned()].into_iter().chain(balancers) {

@@ -34,7 +34,7 @@ fn netns(v: &Value) -> NamespaceDump {
 }
 
 #[test]
-fn a_kernel_that_is_equal_to_its_plan_is_seen_to_be() {
+fn a_kernel_that_is_equal_to_its_plan_is_observed_to_be() {
     for (v, plan) in recorded() {
         let namespaces: BTreeMap<String, NamespaceDump> =
             v["spaces"].as_object().unwrap().iter().map(|(name, s)| (name.clone(), netns(s))).collect();

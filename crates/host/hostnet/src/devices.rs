@@ -21,7 +21,7 @@ pub static HAS_IPV6: LazyLock<bool> = LazyLock::new(|| {
     !is_absent
 });
 
-/// The things that this kernel can have.
+/// The objects that this kernel can have.
 pub fn supported(mut objects: BTreeSet<KernelObject>) -> BTreeSet<KernelObject> {
     objects.retain(|object| object.ipv6_device().is_none() || *HAS_IPV6);
     objects

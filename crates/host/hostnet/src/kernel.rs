@@ -266,8 +266,8 @@ impl Kernel {
         Ok(self.conclude(plan, faults, &left, &errors))
     }
 
-    /// Goes from the last plan to one with other ports or groups, without a look at the kernel: that would
-    /// cost more with each port. False if more has changed, or a command has failed.
+    /// Goes from the last plan to one with other ports or groups, without reading the kernel's state: that
+    /// would cost more with each port. False if more has changed, or a command has failed.
     fn change_ports(&mut self, last: &Plan, plan: &Plan) -> bool {
         let [old, new] = changes::narrow(last, plan);
         let is_simple = changes::changed_networks(&old, &new).is_empty() && old.routers == new.routers;

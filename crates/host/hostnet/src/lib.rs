@@ -1,5 +1,4 @@
-//! The hands on a host's network: what a [`Plan`] says becomes true in the kernel, and guests get their
-//! answers.
+//! Applies a [`Plan`] to a host's kernel, and answers its guests' requests.
 //!
 //! Ring 3. [`Kernel`] compares the kernel with the plan and changes what differs, by `ip`, `bridge` and
 //! `nft`. It touches only what is its own: devices with its tag as their alias, namespaces and tables with

@@ -1,4 +1,4 @@
-//! [`LinkWatch`]: learns that a device has gone or has left its bridge, without a look at all devices.
+//! [`LinkWatch`]: learns that a device has gone or has left its bridge, without listing all devices.
 
 use crate::netfilter::drain;
 use rustix::net::netlink::SocketAddrNetlink;

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 /// The port of the discard service. It is usually closed, so that the kernel itself answers.
 pub const PORT: u16 = 9;
-/// It leaves room for a second SYN.
+/// It leaves time for a second SYN.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// True if the machine accepts or refuses a TCP connection.

@@ -8,18 +8,12 @@ use std::process::{Command, Stdio};
 pub enum Failure {
     /// A program could not be run at all.
     #[error("{program}: {source}")]
-    Program {
-        /// Its name.
-        program: &'static str,
-        /// Why.
-        source: io::Error,
-    },
+    Program { program: &'static str, source: io::Error },
     /// It says that something is wrong.
     #[error("{program}: {message}")]
     Refused {
-        /// Its name.
         program: &'static str,
-        /// Its own words.
+        /// Its error output.
         message: String,
     },
     /// The plan names something that no command may get.
@@ -31,7 +25,7 @@ pub enum Failure {
 }
 
 /// Runs a program with some input, and gives its output. Of a batch each line is tried, so a failure is not
-/// the whole batch's: the next look at the kernel tells.
+/// the whole batch's: the next read of the kernel's state shows what is missing.
 pub fn run(program: &'static str, args: &[&str], input: &str, is_batch: bool) -> Result<String, Failure> {
     let broken = |source| Failure::Program { program, source };
     let mut child = Command::new(program)

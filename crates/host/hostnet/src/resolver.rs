@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const HEAD_START: Duration = Duration::from_secs(1);
 /// resolv.conf(5) uses no more.
 const SERVERS_MAX: usize = 3;
-/// The life of a connection.
+/// The lifetime of a connection.
 const LONG: Duration = Duration::from_secs(30);
 /// Questions of one network at a time.
 const AT_ONCE: usize = 64;

@@ -31,7 +31,7 @@ const SOLICITATION: u8 = 133;
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(200);
 /// Connections of one network's guests at a time.
 const CONNECTIONS: usize = 64;
-/// Connections that may wait for a place.
+/// Connections that may wait to be accepted.
 const BACKLOG: i32 = 128;
 const BYTES_MAX: usize = 1500;
 

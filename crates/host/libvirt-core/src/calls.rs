@@ -103,7 +103,6 @@ procedures! {
     HypervisorVersion = REMOTE 4 {} -> u64;
     /// libvirt's version, in the same form.
     LibraryVersion = REMOTE 157 {} -> u64;
-    /// The host's name.
     HostName = REMOTE 59 {} -> String;
     /// Processors and memory of the host.
     Node = REMOTE 6 {} -> NodeInfo;

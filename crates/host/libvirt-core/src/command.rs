@@ -1,7 +1,7 @@
 //! [`Hypervisor`]: who runs virtual machines, and the [`VirtCommand`]s that it takes.
 //!
-//! Every order may be given again: it makes something true, and that it is true already is no error. So the
-//! caller repeats its orders after a restart, a [`Fault::Late`] or a [`Fault::Lost`], and needs no undo
+//! Every command may be given again: it makes something true, and that it is true already is no error. So the
+//! caller repeats its commands after a restart, a [`Fault::Late`] or a [`Fault::Lost`], and needs no undo
 //! lists. Only the steps of a migration are different: see [`MigrationStep`].
 
 use crate::block_copy::{CopyState, DiskCopy};
@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 /// The one that runs virtual machines on a host.
 pub trait Hypervisor {
-    /// Gives an order. Its [`Report::Done`] has the same ticket. Orders run side by side.
+    /// Gives a command. Its [`Report::Done`] has the same ticket. Commands run side by side.
     ///
     /// `now` is any clock that never steps back, the same at each call.
     fn submit(&mut self, now: Duration, ticket: Ticket, command: VirtCommand);
@@ -31,7 +31,7 @@ pub trait Hypervisor {
     fn wake_at(&self) -> Option<Duration>;
 }
 
-/// A number by which the answer to an order is known.
+/// A number by which the answer to a command is known.
 pub type Ticket = u64;
 
 /// Something to make true.
@@ -62,14 +62,14 @@ pub enum VirtCommand {
     /// The device is plugged in: now if the domain runs, and whenever it starts.
     Attach(Uuid, Box<Device>),
     /// The device is not plugged in. A guest that runs must let go of it, which takes seconds or forever: it
-    /// is asked again and again, then the order ends with [`Fault::Kept`].
+    /// is asked again and again, then the command ends with [`Fault::Kept`].
     Detach(Uuid, DeviceName),
     /// The guest knows that its disk (by its target) has so many bytes. They are there already: RBD's images
     /// grow without QEMU. A disk is never made smaller.
     Grow(Uuid, String, u64),
     /// Takes a step of the copy of a disk: [`Outcome::Copy`].
     Copy(Uuid, Box<DiskCopy>),
-    /// Says where screen and console are: [`Outcome::Console`].
+    /// Says where the VNC and serial consoles are: [`Outcome::Console`].
     Console(Uuid),
     /// Says what the running guest has used: [`Outcome::Counters`].
     Count(Uuid),
@@ -133,7 +133,7 @@ pub enum SecretKind {
     Luks,
 }
 
-/// The result of an order.
+/// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It is true.
@@ -178,10 +178,10 @@ pub enum Outcome {
     GuestCpu(Uuid, BTreeSet<String>),
 }
 
-/// Screen and console.
+/// The VNC and serial consoles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Console {
-    /// The screen (VNC), while the domain runs.
+    /// The VNC console, while the domain runs.
     pub vnc: Option<Vnc>,
     /// The file with what the guest wrote to its serial port.
     pub log: Option<String>,
@@ -202,7 +202,6 @@ pub struct Observed {
 /// The state of a domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It runs.
     Running,
     /// Its processors stand still (reason 5: a disk failed).
     Paused,
@@ -238,13 +237,13 @@ impl State {
 /// Something that has happened.
 #[derive(Clone, Debug)]
 pub enum Report {
-    /// An order has ended.
+    /// A command has ended.
     Done(Ticket, Result<Outcome, Fault>),
-    /// News of a domain.
+    /// An event of a domain.
     Event(Event),
     /// There is a new connection. Whatever happened without one shows in the list of all domains.
     Connected(Vec<Observed>),
-    /// There is none, and why, in words. Domains go on; orders wait for the next one.
+    /// There is none, and why, in words. Domains go on; commands wait for the next one.
     Lost(String),
 }
 
@@ -269,7 +268,7 @@ pub enum Fault {
     /// libvirt lets us in only after a login that we do not have.
     #[error("libvirt wants a login: run as root, or as the user of the session's libvirt")]
     Login,
-    /// The host lacks something that the order needs, so libvirt was not asked.
+    /// The host lacks something that the command needs, so libvirt was not asked.
     #[error("{0}")]
     Precondition(String),
     /// The domain needs UEFI, and libvirt finds no firmware that fits.

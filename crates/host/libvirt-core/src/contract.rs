@@ -1,7 +1,7 @@
-//! The duties of every [`Hypervisor`](crate::Hypervisor), as one walk through a domain's life.
+//! The duties of every [`Hypervisor`](crate::Hypervisor), as one walk through a domain's lifecycle.
 //!
 //! It runs on [`Fake`](crate::Fake) in this crate's tests, and on a real libvirt in
-//! `tests/clients/v_hypervisor.sh`. Each order is given twice.
+//! `tests/clients/v_hypervisor.sh`. Each command is given twice.
 
 use crate::block_copy::{CopyState, CopyStep, DiskCopy};
 use crate::command::{Console, Fault, Outcome, Secret, State, Stop, VirtCommand};
@@ -24,7 +24,7 @@ pub struct Stage {
     pub secret: Secret,
 }
 
-/// Gives an order and waits for its end.
+/// Gives a command and waits for its end.
 pub type Executor<'a> = &'a mut dyn FnMut(VirtCommand) -> Result<Outcome, Fault>;
 
 fn twice(execute: Executor<'_>, command: &VirtCommand) -> Result<(), String> {
@@ -85,7 +85,7 @@ pub fn check(stage: &Stage, execute: Executor<'_>) -> Result<(), String> {
     match execute(VirtCommand::Console(uuid)) {
         Ok(Outcome::Console(Console { vnc: Some(Vnc::Port(_, port)), log, .. }))
             if port > 0 && log.is_some() => {}
-        other => return Err(format!("screen and console: {other:?}")),
+        other => return Err(format!("VNC and serial consoles: {other:?}")),
     }
 
     live_devices(stage, execute)?;

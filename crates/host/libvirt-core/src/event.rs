@@ -25,7 +25,7 @@ pub enum Event {
     JobDone(DomainRef, Vec<Param>),
 }
 
-/// A step in a domain's life.
+/// A step in a domain's lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifecycle {
     Defined,
@@ -39,7 +39,7 @@ pub enum Lifecycle {
     Shutdown,
     PmSuspended,
     Crashed,
-    /// A word that came after libvirt 9.
+    /// A value that came after libvirt 9.
     Other(i32),
 }
 

@@ -31,7 +31,6 @@ record! {
         program: u32,
         /// The program's version; all have 1.
         version: u32,
-        /// The procedure.
         procedure: u32,
         /// [`CALL`], [`REPLY`], [`MESSAGE`], or something with streams and files, which we have not.
         kind: u32,

@@ -1,4 +1,4 @@
-//! A hostile daemon: bytes on the connection, answers to orders, calls and descriptions.
+//! A hostile daemon: bytes on the connection, answers to commands, calls and descriptions.
 
 use crate::block_copy::{CopyStep, DiskCopy};
 use crate::calls;
@@ -93,7 +93,7 @@ fn connection(data: &[u8]) {
     }
 }
 
-/// Answers to whatever the orders ask, each behind its length.
+/// Answers to whatever the commands ask, each behind its length.
 fn answers(mut data: &[u8]) {
     let mut jobs = busy();
     let mut now = Duration::ZERO;
@@ -139,7 +139,7 @@ fn bytes(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).filter_map(digits).collect()
 }
 
-/// The recorded talk between stock's client and daemon.
+/// The recorded exchange between stock's client and daemon.
 pub fn samples() -> Vec<Vec<u8>> {
     const HEAD: usize = 24;
     let mut out = Vec::new();

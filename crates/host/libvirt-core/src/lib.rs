@@ -1,12 +1,12 @@
-//! Virtual machines by libvirt: its protocol, its XML, and the steps that carry out an [`VirtCommand`].
+//! Virtual machines by libvirt: its protocol, its XML, and the steps that carry out a [`VirtCommand`].
 //!
 //! Ring 2 (cores): no sockets, no clock. Crate `libvirt` is the shell with the socket.
 //!
-//! - [`Link`] is one connection to libvirt's daemon: calls, answers, events, signs of life.
-//! - [`xml::Domain`] describes a virtual machine (libvirt's word for it is *domain*); [`xml::ObservedDomain`] is what
-//!   is read back.
-//! - [`Jobs`] carries out orders over any connection. Each order may be given twice, so each may also begin
-//!   anew after a broken connection.
+//! - [`Link`] is one connection to libvirt's daemon: calls, answers, events, keepalives.
+//! - [`xml::Domain`] describes a virtual machine (libvirt's word for it is *domain*); [`xml::ObservedDomain`]
+//!   is what is read back.
+//! - [`Jobs`] carries out commands over any connection. Each command may be given twice, so each may also
+//!   begin anew after a broken connection.
 //! - [`Hypervisor`] is what the agent of a host works with: the shell's `Libvirt`, or [`Fake`], which keeps
 //!   its machines in memory and draws delays and failures from a seed. [`contract`] checks both.
 //!

@@ -4,7 +4,7 @@
 //! [`Link::poll_transmit`] gives. After [`Broken`] the connection is of no more use.
 //!
 //! Not more than [`CALLS_MAX`] calls are with the daemon at a time: it reads no more than
-//! `max_client_requests` of a client (5, if nobody changed that), and then it does not hear our signs of life
+//! `max_client_requests` of a client (5, if nobody changed that), and then it does not hear our keepalives
 //! either. The others wait here.
 
 use crate::event::Event;
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 const CALLS_MAX: usize = 4;
 /// Events are short, and many may be kept.
 const EVENT_BYTES_MAX: usize = 64 << 10;
-/// After so long without a word we ask whether the daemon lives.
+/// After so long without a message we ask whether the daemon lives.
 const SILENCE: Duration = Duration::from_secs(5);
 /// Questions without an answer after which it does not.
 const PINGS_MAX: u32 = 5;
@@ -205,7 +205,6 @@ impl Link {
         self.done.pop_front()
     }
 
-    /// The next event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
@@ -266,7 +265,7 @@ mod tests {
         };
         assert_eq!((pings, silent_at), (5, Duration::from_secs(30)));
 
-        // One word, and it lives.
+        // One message, and it lives.
         let mut link = Link::new(Duration::ZERO);
         link.tick(SILENCE).expect("only the first question");
         link.receive(SILENCE, &keepalive(PONG)).expect("an answer");

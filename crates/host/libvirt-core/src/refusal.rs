@@ -80,7 +80,7 @@ pub struct Refusal {
     pub number: ErrorNumber,
     /// The part of libvirt that it comes from (`virErrorDomain`; 10 is QEMU's driver).
     pub from: i32,
-    /// The words for people.
+    /// The message for people.
     pub message: String,
 }
 

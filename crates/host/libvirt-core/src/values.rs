@@ -6,7 +6,6 @@ use uuid::Uuid;
 record! {
     /// How calls name a domain. The daemon looks for the UUID.
     DomainRef {
-        /// Its name.
         name: String,
         /// Its UUID: the server's id.
         uuid: Uuid,
@@ -18,7 +17,6 @@ record! {
 record! {
     /// How calls name a secret.
     SecretRef {
-        /// Its UUID.
         uuid: Uuid,
         /// 2 for Ceph.
         usage_type: i32,
@@ -32,7 +30,6 @@ record! {
     Param {
         /// Its name, such as `state.state`.
         field: String,
-        /// Its value.
         value: Value,
     }
 }
@@ -40,7 +37,6 @@ record! {
 record! {
     /// Parameters of one domain.
     Record {
-        /// The domain.
         domain: DomainRef,
         /// Those that were asked for.
         params: Vec<Param>,
@@ -119,7 +115,6 @@ impl Xdr for Value {
 pub struct NodeInfo {
     /// Such as `x86_64`.
     pub model: String,
-    /// Memory in KiB.
     pub memory_kib: u64,
     /// Processors that are in use.
     pub cpus: i32,

@@ -28,10 +28,8 @@ pub enum BadBytes {
 
 /// A value that travels.
 pub trait Xdr: Sized {
-    /// Writes it.
     fn put(&self, out: &mut Writer);
 
-    /// Reads it.
     fn take(from: &mut Reader<'_>) -> Result<Self, BadBytes>;
 }
 

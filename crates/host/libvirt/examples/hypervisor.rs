@@ -1,4 +1,5 @@
-//! Gives orders to a host's libvirt by hand: a line on the input is an order, a line on the output its end.
+//! Gives commands to a host's libvirt by hand: a line on the input is a command, a line on the output its
+//! end.
 //!
 //! `hypervisor URI MONITOR:PORT USER KEYFILE POOL FOLDER`. Domains are known by their names; their root disks
 //! are the pool's images with these names, their consoles are files in the folder.
@@ -140,7 +141,7 @@ impl Host {
             }
             ["console", name] => VirtCommand::Console(id(name)),
             ["observe"] => VirtCommand::Observe,
-            _ => bail!("no such order: {words:?}"),
+            _ => bail!("no such command: {words:?}"),
         })
     }
 }

@@ -1,4 +1,4 @@
-//! [`Address`]: where libvirt's daemon listens, from the same words that `virsh --connect` takes.
+//! [`Address`]: where libvirt's daemon listens, from the same URIs that `virsh --connect` takes.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -13,7 +13,7 @@ pub struct Address {
     pub driver: String,
 }
 
-/// Words that name no daemon that we can reach.
+/// A URI that names no daemon that we can reach.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is none of qemu:///system, qemu:///session, qemu+unix:///system?socket=PATH")]
 pub struct BadAddress(String);

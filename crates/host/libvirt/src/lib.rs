@@ -3,7 +3,7 @@
 //! Ring 3. All that decides is in `libvirt-core`; here are the socket, the clock and a task that holds both.
 //! It connects again whenever the connection breaks. Machines run on without it, and without the daemon.
 //!
-//! [`Client`] makes single calls on the same connection, for what no order does.
+//! [`Client`] makes single calls on the same connection, for what no command does.
 
 mod address;
 mod shell;
@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Orders and calls that the task has not taken yet.
+/// Commands and calls that the task has not taken yet.
 const MESSAGES_MAX: usize = 1024;
 /// Reports that nobody has read.
 const REPORTS_MAX: usize = 1024;
@@ -28,7 +28,7 @@ const REPORTS_MAX: usize = 1024;
 pub struct Libvirt {
     messages: mpsc::Sender<ShellMessage>,
     reports: mpsc::Receiver<Report>,
-    /// Answers to orders that the task could not take.
+    /// Answers to commands that the task could not take.
     refused: VecDeque<Report>,
 }
 

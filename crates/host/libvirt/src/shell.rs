@@ -26,7 +26,7 @@ const READ_BYTES: usize = 64 << 10;
 
 type Answer = oneshot::Sender<Result<Bytes, CallError>>;
 
-/// A wish of one of the handles.
+/// A message from one of the handles.
 #[derive(Debug)]
 pub(crate) enum ShellMessage {
     Command(Ticket, VirtCommand),
@@ -165,7 +165,7 @@ impl Shell {
         [Some(link), self.jobs.wake_at(), calls].into_iter().flatten().min().unwrap_or(link)
     }
 
-    /// Lets time pass and moves calls, answers and news until nothing moves any more; then sends.
+    /// Lets time pass and moves calls, answers and events until nothing moves any more; then sends.
     fn turn(&mut self) {
         let now = self.now();
         self.jobs.tick(now);

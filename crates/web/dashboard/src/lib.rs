@@ -25,7 +25,7 @@ use tokio::time::{Instant, interval, interval_at};
 use web::{Frame, ROOT};
 
 const CONNECTIONS_MAX: usize = 768;
-/// Between two looks for sessions and daemons that have ended.
+/// Between two checks for sessions and daemons that have ended.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The command line.

@@ -1,5 +1,5 @@
-//! [`Ceph`]: the way to a cluster's monitors. They pass the manager's commands on, so no caps for it are
-//! needed.
+//! [`Ceph`]: the connection to a cluster's monitors. They pass the manager's commands on, so no caps for it
+//! are needed.
 
 use bytes::Bytes;
 use rados_core::{Rados, monitors};
@@ -20,7 +20,7 @@ pub enum Error {
     /// The user's caps do not allow this command.
     #[error("The Ceph user has no right to run \"ceph {0}\".")]
     Denied(String),
-    /// The cluster's or the client's own words.
+    /// The cluster's or the client's own message.
     #[error("{0}")]
     Failed(String),
 }

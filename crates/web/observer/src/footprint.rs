@@ -20,7 +20,6 @@ const LAYERS_MAX: usize = 17;
 /// An image, or one of its ancestors.
 #[derive(Clone, Debug)]
 pub struct Layer {
-    /// Its pool's name.
     pub pool: String,
     /// Its name; with `@snapshot` for an ancestor.
     pub image: String,

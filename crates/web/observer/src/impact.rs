@@ -56,7 +56,6 @@ pub trait Servers {
     /// All servers, from a copy of the state.
     fn all(&self) -> Pending<Vec<Server>>;
 
-    /// One of them.
     fn get(&self, id: &str) -> Option<Server>;
 
     /// Reads a disk's image. The work ends when the future is dropped.

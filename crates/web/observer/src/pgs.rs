@@ -79,12 +79,10 @@ impl PgSet {
         self.0.iter().flat_map(|(pool, bits)| bits.seeds().map(|seed| PgId { pool: *pool, seed }))
     }
 
-    /// Their number.
     pub fn len(&self) -> usize {
         self.0.values().flat_map(|bits| &bits.words).map(|word| word.count_ones() as usize).sum()
     }
 
-    /// True without any.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

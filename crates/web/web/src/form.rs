@@ -179,7 +179,7 @@ impl Form {
         }
     }
 
-    /// Asks a question about some things, which it names.
+    /// Asks a question about some items, which it names.
     pub fn confirm(self, question: impl Into<String>, subjects: Vec<Cell>) -> Form {
         Form { question: question.into(), subjects, ..self }
     }
@@ -189,7 +189,7 @@ impl Form {
         Form { class: "danger solid", ..self }
     }
 
-    /// With a way back.
+    /// With a link that cancels.
     pub fn cancel(self, url: impl Into<String>) -> Form {
         Form { cancel: Some(url.into()), ..self }
     }

@@ -123,7 +123,6 @@ pub struct Section {
 }
 
 impl Section {
-    /// An empty one.
     pub fn new(title: impl Into<String>) -> Section {
         Section { title: title.into(), actions: Vec::new(), blocks: Vec::new() }
     }
@@ -161,7 +160,6 @@ pub struct Page {
 }
 
 impl Page {
-    /// An empty one.
     pub fn new(title: impl Into<String>) -> Page {
         Page { title: title.into(), ..Page::default() }
     }

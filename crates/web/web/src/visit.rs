@@ -52,7 +52,6 @@ pub struct Visit {
     pub request: Request,
     /// The value that the site gave at the login. It comes from the browser, so the site must verify it.
     pub session: Option<String>,
-    /// See [`Chrome`].
     pub chrome: Chrome,
     /// The file of an upload.
     pub file: Option<Body>,

@@ -1,4 +1,4 @@
-//! Hosts that fail, one story at a time.
+//! Hosts that fail, one scenario at a time.
 
 use crate::fences::address;
 use crate::migrations::{act, boot, boot_with, copies, host_of, last, migrate, site, until};
@@ -39,7 +39,7 @@ pub fn runs_on(id: &str, host: usize) -> impl Fn(&mut World) -> bool {
 pub fn force_down(w: &mut World, host: usize, is_down: bool) {
     let services = w.ok(Get, &format!("/compute/v2.1/os-services?host=node-{host}"), Value::Null);
     let path = format!("/compute/v2.1/os-services/{}", services["services"][0]["id"].as_str().unwrap());
-    // The word may be taken back before the hosts' next step.
+    // The guarantee may be taken back before the hosts' next step.
     (w.hosts[host].balancers.is_vouched_for, w.hosts[host].balancers.is_excused) = (true, true);
     w.ok(Put, &path, json!({"forced_down": is_down}));
     w.hosts[host].balancers.is_vouched_for = is_down;

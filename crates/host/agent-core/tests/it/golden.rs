@@ -33,7 +33,7 @@ fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
         return;
     }
 
-    // (Keys that are ids or names of things.)
+    // (Keys that are ids or names of resources.)
     let is_map = |o: &serde_json::Map<String, Value>| {
         o.is_empty()
             || [

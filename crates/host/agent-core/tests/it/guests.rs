@@ -1,4 +1,4 @@
-//! Suspension, and images of servers, one story at a time.
+//! Suspension, and images of servers, one scenario at a time.
 
 use crate::evacuations::{runs_on, wait};
 use crate::migrations::{act, boot, copies, site, until};

@@ -91,7 +91,7 @@ fn secrets_of(w: &World, host: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_secret_works_when_it_is_told_and_has_ended_when_its_attachment_has() {
+fn a_secret_works_when_it_is_handed_out_and_has_ended_when_its_attachment_has() {
     let (mut w, _, root) = iscsi_site(1);
     let volume = new_volume(&mut w, &root, None);
     let made = w.ok(Post, &format!("{root}/attachments"), attachment(&volume, "iqn.A"));

@@ -1,6 +1,6 @@
 //! [`Ledger`]: the check that no acknowledged write of a guest is lost unless its owner has asked for that.
 //!
-//! A guest that runs is taken to write always. Writes are numbered, and each order that destroys some needs a
+//! A guest that runs is taken to write always. Writes are numbered, and each job that destroys some needs a
 //! [`Permit`] that reaches back to the first of them.
 
 use crate::world::{START, World};
@@ -132,7 +132,7 @@ impl Ledger {
 }
 
 impl World {
-    /// Enters an order that the storage carries out now.
+    /// Enters a job that the storage carries out now.
     pub fn check_job(&mut self, job: &JobSpec) {
         if self.ledger.is_none() {
             return;

@@ -1,4 +1,4 @@
-//! Servers that move to other hosts, one story at a time.
+//! Servers that move to other hosts, one scenario at a time.
 
 mod cpu_models;
 
@@ -214,7 +214,8 @@ fn a_source_that_dies_after_the_hand_over_leaves_one_copy() {
     assert_eq!((copies(&w, &id), host_of(&mut w, &id)), (vec![(1, State::Running)], json!("node-1")));
 }
 
-/// Launchpad 1949808 and 1960412: the server stayed MIGRATING, and the target kept its port and its room.
+/// Launchpad 1949808 and 1960412: the server stayed MIGRATING, and the target kept its port and its reserved
+/// capacity.
 #[test]
 fn an_aborted_migration_leaves_nothing_behind() {
     let (mut w, network) = site(4, 2);

@@ -1,4 +1,4 @@
-//! Resets of a server's state, and what a resize does to its disks, one story at a time.
+//! Resets of a server's state, and what a resize does to its disks, one scenario at a time.
 
 use crate::ledger::{Ledger, Loss};
 use crate::migrations::{act, boot, copies, host_of, site, until};

@@ -1,4 +1,4 @@
-//! Servers with their hosts, one story at a time.
+//! Servers with their hosts, one scenario at a time.
 
 use crate::world::World;
 use http_core::Method::{Delete, Get, Post};
@@ -96,7 +96,7 @@ pub fn id_of(made: &Value) -> String {
     made.as_object().and_then(|o| o.values().next()).and_then(|o| o["id"].as_str()).unwrap().to_owned()
 }
 
-/// Waits until a field of a thing has this value.
+/// Waits until a field of a resource has this value.
 fn until(w: &mut World, path: &str, field: &str, expected: &str) {
     let mut last = Value::Null;
     for _ in 0..600 {
@@ -259,7 +259,7 @@ fn a_volume_is_not_free_before_its_guest_lets_go_though_the_agent_is_new() {
 }
 
 #[test]
-fn the_guest_of_a_silent_host_is_shut_out_before_its_volume_is_free() {
+fn the_guest_of_a_silent_host_is_blocklisted_before_its_volume_is_free() {
     for (is_silent, wait) in [(false, 0), (true, 0), (true, 400)] {
         let (mut w, id, volume, _) = with_volume();
         if is_silent {
@@ -305,11 +305,11 @@ fn a_guest_learns_that_its_volume_has_grown_while_the_agent_was_away() {
 }
 
 #[test]
-fn an_order_that_fails_for_good_is_not_given_without_a_pause() {
+fn a_job_that_fails_for_good_is_not_given_without_a_pause() {
     let (mut w, ..) = with_volume();
     (w.broken, w.ordered) = (true, 0);
     let id = create(&mut w, "t", "small");
     w.run(600);
     assert_eq!(status(&mut w, &id), "ERROR");
-    assert!(w.ordered < 10, "{} orders in two minutes", w.ordered);
+    assert!(w.ordered < 10, "{} jobs in two minutes", w.ordered);
 }

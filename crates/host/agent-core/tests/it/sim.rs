@@ -7,7 +7,8 @@
 //!
 //! [`interruptions`] breaks long actions off.
 //!
-//! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one with its story.
+//! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one and prints its
+//! scenario.
 
 mod interruptions;
 
@@ -28,7 +29,7 @@ use std::time::Duration;
 
 const SERVERS: &str = "/compute/v2.1/servers";
 const HOSTS: usize = 3;
-/// Much goes wrong, and calls are slow enough for wishes to overtake them.
+/// Much goes wrong, and calls are slow enough for API requests to overtake them.
 const TEMPER: FaultProfile = FaultProfile { call: Duration::from_millis(200), ..FaultProfile::BAD };
 
 /// With fewer faults, more migrations come as far as their hand-over.
@@ -141,7 +142,7 @@ impl Run {
         }
     }
 
-    /// The answer, if the wish was accepted. A thing may be in the wrong state, or a quota used up.
+    /// The answer, if the request was accepted. A resource may be in the wrong state, or a quota used up.
     fn try_request(&mut self, method: Method, path: &str, body: Value) -> Option<Value> {
         let answer = self.w.api_request(method, path, body.clone());
         if self.is_verbose {
@@ -169,7 +170,7 @@ impl Run {
         let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
         let mut s = Server { status: "ERROR", domain: None, cores: 1, old_cores: 1, disks: Vec::new() };
 
-        // (While all hosts are down there is no place for it.)
+        // (While all hosts are down there is no host for it.)
         if !shown["fault"]["message"].as_str().is_some_and(|m| m.ends_with(" 0 up.")) {
             (s.status, s.domain) = ("ACTIVE", Some(State::Running));
             s.disks.extend(has_drive.then(|| format!("{id}_disk.config")));
@@ -524,7 +525,7 @@ impl Run {
         Ok(())
     }
 
-    /// The first thing that is not as it is wanted.
+    /// The first thing that is not in its desired state.
     fn check(&mut self) -> Result<(), String> {
         let Run { w, root, servers, volumes, .. } = self;
         w.members.check()?;
@@ -537,7 +538,7 @@ impl Run {
             let s = state.compute.servers.get(&id).ok_or("a domain has no server")?;
             same(&format!("the host of {id}"), s.host.as_ref(), Some(&w.hosts[n].name))?;
             same(
-                &format!("{id} holds room on {:?}", s.next_host),
+                &format!("{id} holds capacity on {:?}", s.next_host),
                 s.next_host.is_some() && s.old_size.is_none(),
                 false,
             )?;
@@ -722,7 +723,7 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 }
 
 #[test]
-fn whatever_fails_in_the_end_all_is_as_wanted() {
+fn whatever_fails_in_the_end_the_desired_state_is_reached() {
     let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);

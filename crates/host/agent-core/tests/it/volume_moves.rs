@@ -1,4 +1,4 @@
-//! Volumes that move to other backends, one story at a time. `contents.rs` watches their writes.
+//! Volumes that move to other backends, one scenario at a time. `contents.rs` watches their writes.
 
 use crate::evacuations::force_down;
 use crate::migrations::{act, boot, copies, site, until};

@@ -59,12 +59,12 @@ pub struct Host {
     mirror: Option<Mirror>,
     /// The request that waits for another state.
     pub waits: Option<u64>,
-    /// The request with news that has no answer yet, and those news.
+    /// The request that has no response yet, and the report in it.
     report_in_flight: Option<(u64, AgentReport)>,
     sequence: Sequence,
     pub facts: Facts,
     pub facts_reported: bool,
-    /// News that the cloud has not heard, by the server.
+    /// Reports that the cloud has not received, by server.
     news: BTreeMap<String, ObservedServer>,
     pub balancers: Namespaces,
 }
@@ -76,7 +76,7 @@ impl Host {
     }
 }
 
-/// An order for the storage that a member has given.
+/// A storage job that a member has started.
 struct Running {
     ends: Duration,
     member: usize,
@@ -92,13 +92,13 @@ pub struct World {
     pub volumes: BTreeMap<String, u64>,
     /// Those without an exclusive lock.
     pub lockless: std::collections::BTreeSet<String>,
-    /// Images whose clients were shut out, with their pools.
+    /// Images whose clients were blocklisted, with their pools.
     pub fenced: std::collections::BTreeSet<String>,
     /// The storage answers nothing before this time.
     pub stalled: Duration,
-    /// The storage refuses every order for good.
+    /// The storage refuses every job for good.
     pub broken: bool,
-    /// Orders that the storage was given.
+    /// Jobs that the storage was given.
     pub ordered: u64,
 
     pub now: Duration,
@@ -112,7 +112,7 @@ pub struct World {
     pub contents: Contents,
     /// Only for tests that tell it what owners ask for.
     pub ledger: Option<Ledger>,
-    /// How often an agent has given the order to start a guest.
+    /// How often an agent has given the command to start a guest.
     pub boots: u64,
     /// How often the ledger has seen a server's disk go back to its snapshot.
     pub rollbacks: u64,
@@ -124,10 +124,10 @@ pub struct World {
     pub forgets_role: bool,
     /// Images of the pool `vms`, each with its size and whether it has the snapshot of a resize.
     pub disks: BTreeMap<String, (u64, bool)>,
-    /// Of a thousand orders for disks so many fail.
+    /// Of a thousand disk jobs so many fail.
     pub clumsy: u64,
     jobs: Vec<Running>,
-    /// The term of the last leader that has given an order.
+    /// The term of the last leader that has started a job.
     jobs_term: u64,
     /// Requests without an answer, each with its member.
     pending: BTreeMap<u64, usize>,
@@ -232,7 +232,7 @@ impl World {
         w
     }
 
-    /// The first member's process is killed, and starts again. Its orders may have been carried out.
+    /// The first member's process is killed, and starts again. Its jobs may have been carried out.
     pub fn kill_cloud(&mut self) {
         self.members.kill(0, Duration::ZERO);
         self.members.advance(self.now);
@@ -270,7 +270,7 @@ impl World {
         self.pending.retain(|_, m| *m != member);
     }
 
-    /// Ends a member's orders half way: each may have done its work.
+    /// Ends a member's jobs half way: each may have done its work.
     fn break_off_jobs(&mut self, of: impl Fn(usize) -> bool) {
         for n in 0..self.jobs.len() {
             if of(self.jobs[n].member)
@@ -314,7 +314,7 @@ impl World {
                     self.jobs.push(Running { ends, member, number, job, is_fenced });
                     self.ordered += 1;
                 }
-                // (An order that has begun ends in its own time.)
+                // (A job that has begun ends in its own time.)
                 MemberEvent::Effect(
                     _,
                     _,
@@ -545,7 +545,7 @@ impl World {
             let Running { member, number, job, is_fenced, .. } = self.jobs.remove(due);
             let fails = is_fenced || self.broken || self.rng.chance(self.clumsy);
 
-            // (An order that fails may have done its work.)
+            // (A job that fails may have done its work.)
             let done = if !fails || !is_fenced && self.rng.one_in(2) {
                 self.execute(&job)
             } else {
@@ -728,7 +728,7 @@ impl World {
         self.send(Method::Post, &path, &secret, "", report)
     }
 
-    /// Tells news, or gives a sign of life. True if the cloud wants it again, in a new session.
+    /// Sends a report or a heartbeat. True if the cloud wants it again, in a new session.
     fn report(&mut self, n: usize) -> bool {
         let host = &mut self.hosts[n];
         let has_news = !host.news.is_empty() || !host.balancers.news.is_empty() || !host.facts_reported;

@@ -80,7 +80,7 @@ impl Party {
     }
 }
 
-/// An order whose end matters here.
+/// A command whose end matters here.
 enum Pending {
     /// With the signal that it has succeeded.
     Perform(oneshot::Sender<()>),
@@ -192,7 +192,7 @@ impl Peers {
         }
     }
 
-    /// Does this side's share of an order before libvirt gets it. With an outcome, libvirt need not get it.
+    /// Does this side's share of a command before libvirt gets it. With an outcome, libvirt need not get it.
     pub fn before(&self, ticket: Ticket, command: &mut VirtCommand) -> anyhow::Result<Option<Outcome>> {
         let (Some(sockets), VirtCommand::Migrate(server, step)) = (&self.0.sockets, command) else {
             return Ok(None);
@@ -235,7 +235,7 @@ impl Peers {
         Ok(None)
     }
 
-    /// An order has ended, and `agent-core` has not heard of it yet.
+    /// A command has ended, and `agent-core` has not heard of it yet.
     pub fn after(&self, ticket: Ticket, result: &mut Result<Outcome, Fault>) {
         match (self.0.pending.borrow_mut().remove(&ticket), &*result) {
             (Some(Pending::Perform(succeeded)), Ok(_)) => {

@@ -14,7 +14,7 @@ use tokio::net::{UnixListener, UnixStream};
 /// The runtime folder of a libvirt that has a mount namespace of its own.
 const LIBVIRT_RUN: &str = "/run/libvirt";
 
-/// The places of one agent's sockets.
+/// The paths of one agent's sockets.
 #[derive(Debug)]
 pub struct Sockets {
     tag: String,

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// Longer than the target's own limit for an order.
+/// Longer than the target's own limit for a command.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(150);
 const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The memory waits so long for the connections and the console.

@@ -142,7 +142,7 @@ fn only_the_config_drive_has_the_root_password() {
 }
 
 #[test]
-fn tagged_devices_are_told_until_they_leave() {
+fn tagged_devices_are_listed_until_they_leave() {
     let devices = |server: &Server| meta_data(server, &SEED, None)["devices"].take();
     let mut server = server();
     let listed = devices(&server);

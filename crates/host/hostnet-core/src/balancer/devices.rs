@@ -1,7 +1,8 @@
 //! The interfaces and routes of a balancer's namespace, as lines for `ip -force -batch`.
 //!
-//! They are no [`KernelObject`](crate::things::Thing)s: those are compared with the kernel as a whole, at a cost
-//! that grows with the host's namespaces. Here each line may be repeated, and nothing is read.
+//! They are no [`KernelObject`](crate::kernel_objects::KernelObject)s: those are compared with the kernel as
+//! a whole, at a cost that grows with the host's namespaces. Here each line may be repeated, and nothing is
+//! read.
 
 use super::{Balancer, Interface};
 use crate::plan::Plan;
@@ -12,7 +13,7 @@ use std::fmt::Write;
 /// The mark of replies to clients, and the table of routes for them.
 pub(super) const REPLY: u32 = 1;
 
-/// An interface, with its place on the host.
+/// An interface, with its devices on the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     pub interface: Interface,

@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Enums whose values have Octavia's words.
+/// Enums whose values have Octavia's names.
 macro_rules! string_enum {
     ($($name:ident { $($value:ident = $word:literal,)* })*) => {$(
         #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

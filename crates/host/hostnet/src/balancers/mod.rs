@@ -27,10 +27,10 @@ const REPETITION: u64 = 12;
 /// Balancers that change at a time.
 static WORKERS: Semaphore = Semaphore::const_new(4);
 
-/// Takes the news of a balancer, with its id.
+/// Takes the report of a balancer, with its id.
 pub type Reporter = Rc<dyn Fn(&str, Report)>;
 
-/// A balancer with its places on the host.
+/// A balancer with its devices on the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Desired {
     balancer: Balancer,

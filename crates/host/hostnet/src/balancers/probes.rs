@@ -151,7 +151,7 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
 
         let socket = match open(&shared.netns, monitor.kind, probe.to) {
             Ok(socket) => socket,
-            // The host's own trouble says nothing about the member.
+            // The host's own failure says nothing about the member.
             Err(e) => {
                 tracing::debug!("no socket for a probe of member {member}: {e}");
                 continue;

@@ -81,7 +81,7 @@ fn command(line: &str) -> io::Result<String> {
     Ok(answer)
 }
 
-/// Starts a process, which takes the place of the running one. That stays if it fails.
+/// Starts a process, which replaces the running one. That stays if it fails.
 fn start(configuration: &str) -> Result<(), Failure> {
     let old = processes();
     let (draining, surplus) = old.split_at(proxy::draining_count(old.iter().map(worst_case_bytes)));

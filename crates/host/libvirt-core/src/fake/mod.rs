@@ -1,6 +1,6 @@
 //! [`Fake`]: a [`Hypervisor`] that keeps its machines in memory.
 //!
-//! The orders' steps are the real ones ([`Jobs`]). Only libvirt's daemon and the guests are not: delays,
+//! The commands' steps are the real ones ([`Jobs`]). Only libvirt's daemon and the guests are not: delays,
 //! failures, broken connections and deaf guests come from a seed, and time comes from the caller. The same
 //! calls with the same seed bring the same reports.
 
@@ -101,7 +101,7 @@ impl Fake {
         self.dial(now);
     }
 
-    /// The caller's process is killed, and its orders break off. The machines go on.
+    /// The caller's process is killed, and its commands break off. The machines go on.
     pub fn hang_up(&mut self, now: Duration, timeouts: JobTimeouts) {
         self.disconnect();
         self.agenda.retain(|_, due| matches!(due, Due::Guest(_)));

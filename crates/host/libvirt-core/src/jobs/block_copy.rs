@@ -17,7 +17,7 @@ use uuid::Uuid;
 /// A guest is paused for the last bytes, as in a live migration. One that always writes would else never let
 /// the job become ready.
 const CONVERGED_BYTES: u64 = 16 << 20;
-/// Between two looks at a job that is about to end, if no event comes.
+/// Between two polls of a job that is about to end, if no event comes.
 const POLL: Duration = Duration::from_millis(50);
 
 /// The disk in the running domain.

@@ -1,4 +1,5 @@
-//! [`JobContext`]: what the steps of an order have of the world. They make calls, wait for news, and know the time.
+//! [`JobContext`]: what the steps of a command have of the world. They make calls, wait for events, and know
+//! the time.
 //!
 //! The steps are futures that no runtime drives: [`super::Jobs`] polls them when there is something new.
 
@@ -15,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-/// News that nobody has heard yet. Steps look for themselves now and then, so the oldest may go.
+/// Events that no step has taken yet. Steps also poll now and then, so the oldest may go.
 const NEWS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -24,7 +25,7 @@ pub(super) struct JobState {
     pub(super) request: Option<Request>,
     pub(super) answer: Option<Result<Bytes, CallError>>,
     pub(super) events: VecDeque<Event>,
-    /// Until then the steps wait for news.
+    /// Until then the steps wait for events.
     pub(super) wake_at: Option<Duration>,
 }
 
@@ -59,7 +60,7 @@ impl JobContext {
         Ok(xdr::decode(&answer)?)
     }
 
-    /// Waits for news of the order's domain; `None` when the time is over.
+    /// Waits for an event of the command's domain; `None` when the time is over.
     pub(super) async fn next_event(&self, until: Duration) -> Option<Event> {
         poll_fn(|_| {
             let mut state = self.state();

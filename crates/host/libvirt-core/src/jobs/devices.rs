@@ -1,4 +1,4 @@
-//! Devices: plugged in, let go of by the guest, grown; and where screen and console are.
+//! Devices: plugged in, let go of by the guest, grown; and where the consoles are.
 
 use super::context::JobContext;
 use super::power::{find, find_if_exists, state};
@@ -13,7 +13,7 @@ use crate::values::DomainRef;
 use crate::xml::{Device, DeviceName, ObservedDomain};
 use uuid::Uuid;
 
-/// QEMU's and libvirt's words for a device that the guest was asked for already, or that has just gone.
+/// QEMU's and libvirt's messages for a device that the guest was asked for already, or that has just gone.
 const UNPLUG_PENDING_OR_GONE: [ErrorNumber; 4] = [
     ErrorNumber::INTERNAL_ERROR,
     ErrorNumber::OPERATION_FAILED,
@@ -77,7 +77,7 @@ pub(super) async fn detach(
         while let Some(event) = ctx.next_event(again).await {
             match event {
                 Event::DeviceRemoved(_, gone) if gone == alias => return Ok(()),
-                // (It may be an old event: the next round looks.)
+                // (It may be an old event: the next round checks.)
                 Event::Lifecycle(_, Lifecycle::Stopped) => break,
                 _ => {}
             }

@@ -1,4 +1,4 @@
-//! Orders about a running guest that a client waits for: counters, its password, its file systems, an
+//! Commands about a running guest that a client waits for: counters, its password, its file systems, an
 //! interrupt.
 
 use super::context::JobContext;

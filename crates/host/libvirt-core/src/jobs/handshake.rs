@@ -1,4 +1,4 @@
-//! The greeting that begins a connection; the list of all domains; secrets.
+//! The handshake that begins a connection; the list of all domains; secrets.
 
 use super::context::JobContext;
 use crate::calls::{

@@ -1,8 +1,8 @@
-//! [`Jobs`]: carries out orders over any connection.
+//! [`Jobs`]: carries out commands over any connection.
 //!
 //! The connection's owner says when there is one ([`Jobs::connected`]), makes the calls that
-//! [`Jobs::poll_call`] gives, and hands in answers, events and the time. An order whose connection breaks
-//! begins anew on the next one: each of its steps first looks at what is true already. Most steps of a
+//! [`Jobs::poll_call`] gives, and hands in answers, events and the time. A command whose connection breaks
+//! begins anew on the next one: each of its steps first checks what is true already. Most steps of a
 //! migration cannot, and end with [`Fault::Lost`].
 
 mod block_copy;
@@ -36,13 +36,13 @@ const PERFORM_MAX: Duration = Duration::from_secs(30 * 86_400);
 /// The time for writing a guest's memory to the host's disk, or reading it.
 const SAVE_MAX: Duration = Duration::from_secs(3600);
 
-/// A call that an order makes. Its number never comes again.
+/// A call that a command makes. Its number never comes again.
 pub type JobCall = u64;
 
 type Steps = Pin<Box<dyn Future<Output = Result<Outcome, Fault>> + Send>>;
 
 struct Job {
-    /// `None` for the greeting, with which every connection begins.
+    /// `None` for the handshake, with which every connection begins.
     command: Option<(Ticket, VirtCommand)>,
     until: Duration,
     ctx: JobContext,
@@ -103,7 +103,7 @@ impl Jobs {
         self.connection == Connection::None
     }
 
-    /// Takes an order.
+    /// Takes a command.
     pub fn submit(&mut self, now: Duration, ticket: Ticket, command: VirtCommand) {
         if !self.is_open() && !is_repeatable(&command) {
             return self.reports.push_back(Report::Done(ticket, Err(Fault::Lost)));
@@ -156,7 +156,7 @@ impl Jobs {
 
     /// A call was answered.
     pub fn answer(&mut self, now: Duration, call: JobCall, answer: Result<Bytes, CallError>) {
-        // (Nobody waits for the answers of an order that has ended.)
+        // (Nobody waits for the answers of a command that has ended.)
         let Some(number) = self.waiting_jobs.remove(&call) else { return };
         if let Some(job) = self.jobs.get(&number) {
             job.ctx.state().answer = Some(answer);
@@ -164,7 +164,7 @@ impl Jobs {
         }
     }
 
-    /// The daemon told something.
+    /// The daemon sent an event.
     pub fn event(&mut self, now: Duration, event: Event) {
         let about = |job: &Job| job.command.as_ref().and_then(|(_, command)| command.domain());
         let heard = |job: &Job| job.steps.is_some() && about(job) == Some(event.domain());
@@ -221,7 +221,7 @@ impl Jobs {
         self.step(now, number);
     }
 
-    /// Lets an order go as far as it can.
+    /// Lets a command go as far as it can.
     fn step(&mut self, now: Duration, number: u64) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         let Some(steps) = &mut job.steps else { return };
@@ -266,7 +266,7 @@ fn is_repeatable(command: &VirtCommand) -> bool {
     }
 }
 
-/// The steps of each order.
+/// The steps of each command.
 fn steps(command: VirtCommand, ctx: JobContext, timeouts: JobTimeouts) -> Steps {
     Box::pin(async move {
         match command {

@@ -1,11 +1,11 @@
-//! [`JobTimeouts`]: how long orders and guests may take.
+//! [`JobTimeouts`]: how long commands and guests may take.
 
 use std::time::Duration;
 
 /// How patient we are.
 #[derive(Clone, Copy, Debug)]
 pub struct JobTimeouts {
-    /// An order may take so long, besides the time that a guest needs.
+    /// A command may take so long, besides the time that a guest needs.
     pub command: Duration,
     /// A guest that keeps a device, or does not shut down, is asked again after so long.
     pub retry_interval: Duration,
@@ -14,7 +14,7 @@ pub struct JobTimeouts {
 }
 
 impl Default for JobTimeouts {
-    /// Nova's patience with guests.
+    /// Nova's timeouts for guests.
     fn default() -> JobTimeouts {
         JobTimeouts {
             command: Duration::from_secs(120),

@@ -36,7 +36,7 @@ pub enum Source {
     File(String),
 }
 
-/// A LUN of an iSCSI target, and the way to it.
+/// A LUN of an iSCSI target, and how to connect to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Iscsi {
     /// Target and LUN: `iqn.2010-10.org.openstack:volume-.../0`.
@@ -49,7 +49,7 @@ pub struct Iscsi {
     pub secret: Uuid,
 }
 
-/// An image in a Ceph cluster, and the way to it.
+/// An image in a Ceph cluster, and how to connect to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rbd {
     /// Pool and image: `volumes/volume-...`.
@@ -65,7 +65,6 @@ pub struct Rbd {
 /// A network card.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface {
-    /// Its address.
     pub mac: String,
     /// The host's end.
     pub tap: String,

@@ -14,9 +14,7 @@ pub struct Domain {
     pub uuid: Uuid,
     /// By the processor's own means (KVM), or emulated.
     pub accelerated: bool,
-    /// Memory in MiB.
     pub memory_mib: u64,
-    /// Processors.
     pub vcpus: u32,
     /// The rest of the machine.
     pub hardware: Hardware,
@@ -28,7 +26,7 @@ pub struct Domain {
     pub interfaces: Vec<Interface>,
     /// The file that gets what the guest writes to its serial port.
     pub console_log: Option<String>,
-    /// The place at which QEMU shows the screen.
+    /// Where QEMU serves the VNC console.
     pub vnc: Option<Listen>,
     /// A folder that QEMU searches for shared libraries before the system's.
     pub library_path: Option<String>,

@@ -39,7 +39,6 @@ pub struct Element {
 }
 
 impl Element {
-    /// An empty one.
     pub fn new(name: &str) -> Element {
         Element { name: name.to_owned(), ..Element::default() }
     }

@@ -1,5 +1,5 @@
-//! [`NovaMetadata`]: what a domain's description says of the server behind it, in Nova's words. Tools read it
-//! (`virsh dumpxml`, exporters of metrics), libvirt does not.
+//! [`NovaMetadata`]: what a domain's description says of the server behind it, in Nova's format. Tools read
+//! it (`virsh dumpxml`, exporters of metrics), libvirt does not.
 
 use super::Element;
 use uuid::Uuid;
@@ -28,22 +28,18 @@ pub struct NovaMetadata {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flavor {
     pub name: String,
-    /// Memory in MiB.
     pub memory_mib: u64,
     /// Root disk in GiB.
     pub disk_gib: u64,
-    /// Swap in MiB.
     pub swap_mib: u64,
     /// Further disk in GiB.
     pub ephemeral_gib: u64,
-    /// Processors.
     pub vcpus: u32,
 }
 
 /// A port, with its fixed addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Port {
-    /// Its id.
     pub uuid: Uuid,
     pub addresses: Vec<core::net::IpAddr>,
 }

@@ -6,7 +6,7 @@ use super::{BadXml, DeviceName, Element, Vnc};
 pub struct ObservedDomain {
     /// Disks and network cards.
     pub devices: Vec<ObservedDevice>,
-    /// The screen, while the domain runs.
+    /// The VNC console, while the domain runs.
     pub vnc: Option<Vnc>,
     /// The file that gets what the guest writes to its serial port.
     pub console_log: Option<String>,

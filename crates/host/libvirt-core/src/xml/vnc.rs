@@ -1,8 +1,8 @@
-//! The screen of a domain: where QEMU shall show it ([`Listen`]), and where it does ([`Vnc`]).
+//! The VNC console of a domain: where QEMU shall serve it ([`Listen`]), and where it does ([`Vnc`]).
 
 use super::Element;
 
-/// The place at which QEMU shall take VNC clients. It asks them for no password.
+/// Where QEMU shall take VNC clients. It asks them for no password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Listen {
     /// This address of the host, as with Nova. libvirt chooses the port, and every user of the host reaches
@@ -22,10 +22,9 @@ impl Listen {
     }
 }
 
-/// The screen of a domain that runs.
+/// The VNC console of a domain that runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Vnc {
-    /// Host and port.
     Port(String, u16),
     /// A socket's path, as libvirt's daemon sees it.
     Socket(String),

@@ -1,4 +1,4 @@
-//! Orders on [`Fake`]: the contract, and what goes wrong between.
+//! Commands on [`Fake`]: the contract, and what goes wrong between.
 
 use libvirt_core::contract::{self, Stage};
 use libvirt_core::xml::{Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Listen, Rbd, Source};
@@ -17,7 +17,7 @@ struct World {
     fake: Fake,
     now: Duration,
     ticket: u64,
-    /// All reports, as words.
+    /// All reports, as text.
     log: Vec<String>,
 }
 
@@ -27,7 +27,7 @@ impl World {
         World { fake, now: Duration::ZERO, ticket: 0, log: Vec::new() }
     }
 
-    /// Time goes on until the order with this ticket has ended.
+    /// Time goes on until the command with this ticket has ended.
     fn wait(&mut self, ticket: u64) -> Result<Outcome, Fault> {
         loop {
             match self.fake.poll(self.now) {
@@ -39,7 +39,7 @@ impl World {
                         return result;
                     }
                 }
-                None => self.now = self.fake.wake_at().expect("the order waits for something"),
+                None => self.now = self.fake.wake_at().expect("the command waits for something"),
             }
         }
     }
@@ -59,7 +59,7 @@ impl World {
     fn insist(&mut self, command: VirtCommand) -> Result<Outcome, Fault> {
         for _ in 0..100 {
             match self.execute(command.clone()) {
-                // Some orders do not wait for the connection. This one does.
+                // Some commands do not wait for the connection. This one does.
                 Err(Fault::Lost) => drop(self.execute(VirtCommand::Observe)),
                 Err(Fault::Late | Fault::Kept(_)) => {}
                 Err(fault) if fault.is(ErrorNumber::SYSTEM_ERROR) => {}
@@ -192,7 +192,7 @@ fn a_deaf_guest_is_stopped_when_its_time_is_over() {
 }
 
 #[test]
-fn an_order_lives_through_a_power_cut() {
+fn a_command_lives_through_a_power_cut() {
     let mut w = running(FaultProfile::GOOD);
     let detach = w.give(VirtCommand::Detach(ID, DeviceName::Disk("vdb".to_owned())));
     w.fake.power_cut(w.now);

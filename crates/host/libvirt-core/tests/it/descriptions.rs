@@ -244,7 +244,7 @@ fn our_domains_mean_what_stocks_mean() {
 }
 
 #[test]
-fn devices_screen_and_console_are_read_back() {
+fn devices_and_consoles_are_read_back() {
     let observed = ObservedDomain::read(RECORDED[0].0).expect("it was recorded");
     let find =
         |name| observed.device(&name).map(|d| (d.alias.as_deref().unwrap_or_default(), d.source.as_str()));

@@ -1,4 +1,5 @@
-//! Our calls and events against the recorded talk of stock's client and libvirtd 9.0 (`golden/record.py`).
+//! Our calls and events against the recorded exchange of stock's client and libvirtd 9.0
+//! (`golden/record.py`).
 
 use libvirt_core::calls::{self, BlockResize, MigratePerform, Open, SetMemory, SetPassword, SetSecret};
 use libvirt_core::frame::{MESSAGE, Request};

@@ -1,4 +1,4 @@
-//! The hosts' disks, and orders to add, replace and remove one.
+//! The hosts' disks, and jobs to add, replace and remove one.
 
 use super::common::{Ceph, LIVE, Outcome, table};
 use http_core::Fault;
@@ -34,7 +34,7 @@ impl Host {
         format!("{URL}/{}/{page}", escape(&self.name))
     }
 
-    /// An order that the host has not begun.
+    /// A job that the host has not begun.
     fn waiting(&self) -> Option<&DiskJob> {
         self.order.as_ref().filter(|job| self.report.last.as_ref().is_none_or(|last| last.0 != job.id))
     }
@@ -66,7 +66,7 @@ impl Host {
         });
 
         let section = Section::new(&self.name).action(match self.waiting() {
-            Some(_) => Action::post("Cancel the order", self.url("cancel")),
+            Some(_) => Action::post("Cancel the job", self.url("cancel")),
             None => Action::link("Add a disk", self.url("add")),
         });
         let section = self.notice().into_iter().fold(section, Section::with);
@@ -87,7 +87,7 @@ impl Host {
 
     async fn order(&self, ceph: &Ceph, task: Task) -> Result<String, Fault> {
         if self.order.is_some() {
-            return Err(Fault::conflict("The host has not ended its last order."));
+            return Err(Fault::conflict("The host has not ended its last job."));
         }
 
         let keyring =

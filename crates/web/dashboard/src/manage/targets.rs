@@ -1,4 +1,4 @@
-//! Who is told of problems.
+//! Who is notified of problems.
 
 use super::common::{Ceph, Outcome, table};
 use steward_core::{Entry, Settings, Target};

@@ -22,7 +22,6 @@ pub struct Member {
 /// The members, as the one that serves the page sees them.
 #[derive(Clone, Debug, Default)]
 pub struct Members {
-    /// All of them.
     pub all: Vec<Member>,
     /// The address that moves with the leader.
     pub shared_address: Option<SocketAddr>,

@@ -21,7 +21,6 @@ pub trait Backend {
     /// The cloud's clusters, its own first.
     fn clusters(&self) -> Vec<Cluster>;
 
-    /// The cloud's members.
     fn members(&self) -> Members;
 
     /// A server with its disks.
@@ -31,7 +30,6 @@ pub trait Backend {
     fn audit_log(&self, bytes: u64) -> LocalFuture<'static, std::io::Result<String>>;
 }
 
-/// The pages.
 pub struct Operator<B>(pub B);
 
 impl<B: Backend> Operator<B> {

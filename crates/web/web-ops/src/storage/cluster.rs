@@ -32,7 +32,7 @@ impl Cluster {
     }
 }
 
-/// In place of what a cluster has not told.
+/// In place of what a cluster has not reported.
 pub fn unknown(error: &Error) -> Block {
     Block::Notice(if *error == Error::Waiting { Tone::Busy } else { Tone::Bad }, error.to_string())
 }

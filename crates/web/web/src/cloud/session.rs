@@ -21,7 +21,7 @@ pub trait Api {
     fn object_store(&self) -> Option<ObjectStore>;
 }
 
-/// The way to the S3 gateways.
+/// The connection to the S3 gateways.
 pub struct ObjectStore {
     /// The public URL of Swift's accounts, with `$(project_id)s`.
     pub swift: String,

@@ -1,4 +1,4 @@
-//! Hosts with unequal processors, and hosts that keep room for other daemons.
+//! Hosts with unequal processors, and hosts that reserve capacity for other daemons.
 
 use crate::migrations::{act, boot, last, migrate, site, until};
 use crate::servers::{id_of, settle};

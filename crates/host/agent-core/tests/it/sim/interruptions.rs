@@ -2,8 +2,8 @@
 //! other actions follow. No write is lost unless its owner has asked for that (`ledger.rs`). In the end an
 //! operator gets the server running again, and nothing of the broken action is left.
 //!
-//! One test tells each such story on hosts that work. Another draws stories by seed, with the faults of the
-//! whole simulation; it reads the same variables.
+//! One test runs each such scenario on hosts that work. Another draws scenarios by seed, with the faults of
+//! the whole simulation; it reads the same variables.
 
 use super::{HOSTS, Run, SERVERS, same};
 use crate::evacuations::force_down;
@@ -94,7 +94,7 @@ struct Scenario {
 
 fn ledger(w: &mut World) -> &mut Ledger {
     w.check_writers();
-    w.ledger.as_mut().expect("a story has one")
+    w.ledger.as_mut().expect("a scenario has one")
 }
 
 impl Scenario {
@@ -421,7 +421,7 @@ impl Scenario {
     /// True if the action had ended before the interruption.
     fn play(mut self) -> Result<bool, String> {
         let ScenarioSpec { actions, steps, interruption, has_faults, .. } = self.spec;
-        let (last, earlier) = actions.split_last().expect("a plot has an action");
+        let (last, earlier) = actions.split_last().expect("a scenario has an action");
         let first: &[&str] = if *last == "create" { &[] } else { &["create", "volume-attach"] };
         for name in first.iter().chain(earlier).chain([last]) {
             self.rest();
@@ -434,7 +434,7 @@ impl Scenario {
         }
         let had_ended = self.pass(steps);
         let of_volume = last.starts_with("volume-");
-        // An order that is under way ends long after the interruption.
+        // A job that is under way ends long after the interruption.
         self.run.w.stalled = self.run.w.now + Duration::from_secs(4);
         self.fault();
         self.interrupt(interruption, of_volume);
@@ -476,7 +476,7 @@ fn draw(seed: u64) -> ScenarioSpec {
     let steps = rng.below(7);
     let has_root_volume = rng.one_in(3);
 
-    // A deletion ends most of a story.
+    // A deletion ends most of a scenario.
     let interruption = if rng.one_in(2) { Interruption::Reset } else { *rng.pick(&INTERRUPTIONS) };
     ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: true }
 }
@@ -496,7 +496,7 @@ fn no_write_is_lost_when_actions_are_broken_off_among_faults() {
     assert!(findings.is_empty(), "{}", findings.join("\n"));
 }
 
-/// `CLOUD_ACTION=NAME` takes only that action, and prints its stories.
+/// `CLOUD_ACTION=NAME` takes only that action, and prints its scenarios.
 #[test]
 #[ignore = "cargo xtask sim --cloud runs it"]
 fn each_long_action_is_broken_off_at_each_step() {
@@ -525,7 +525,7 @@ fn each_long_action_is_broken_off_at_each_step() {
         }
     }
 
-    println!("{scenarios} stories");
+    println!("{scenarios} scenarios");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
 }
 
@@ -534,7 +534,7 @@ fn each_long_action_is_broken_off_at_each_step() {
 fn a_revert_to_the_snapshot_of_an_earlier_move_is_found() {
     let plant = |ledger: &mut Ledger| (ledger.keeps_snapshots, ledger.trusts_snapshots) = (true, true);
 
-    // Only these stories begin by leaving a snapshot. The seed still chooses all that follows.
+    // Only these scenarios begin by leaving a snapshot. The seed still chooses all that follows.
     let leaves_snapshot = |spec: &ScenarioSpec| {
         matches!(spec.actions, ["resize" | "migrate"])
             && spec.steps > 4
