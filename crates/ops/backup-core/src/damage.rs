@@ -9,7 +9,6 @@ pub enum Damage {
     /// The content is not the one that its id names.
     #[error("its checksum is wrong")]
     Checksum,
-    /// The reason.
     #[error("it is malformed: {0}")]
     Malformed(String),
 }

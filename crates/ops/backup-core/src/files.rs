@@ -103,7 +103,6 @@ pub struct Node {
     #[serde(default)]
     mode: u32,
     mtime: Option<Timestamp>,
-    /// Its bytes.
     #[serde(default)]
     pub size: u64,
     /// Its blobs, in order.

@@ -20,12 +20,11 @@ pub enum BlobKind {
 pub struct Blob {
     /// Of its content.
     pub id: Id,
-    /// What it holds.
     #[serde(rename = "type")]
     pub kind: BlobKind,
     /// Where it begins.
     pub offset: u32,
-    /// Its sealed bytes.
+    /// Its encrypted bytes.
     pub length: u32,
     /// Only a compressed one has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,7 +42,7 @@ pub struct Pack {
 }
 
 impl Pack {
-    /// The length that its file must have: the blobs, the sealed header, and the header's length.
+    /// The length that its file must have: the blobs, the encrypted header, and the header's length.
     pub fn file_bytes(&self) -> u64 {
         const SEAL_BYTES: u64 = 32;
         let entry_bytes = |blob: &Blob| if blob.uncompressed_length.is_some() { 41 } else { 37 };
@@ -111,7 +110,6 @@ impl Index {
         self.packs.contains_key(&id)
     }
 
-    /// All packs.
     pub fn packs(&self) -> impl Iterator<Item = Pack> {
         self.packs.iter().map(|(id, blobs)| Pack { id: *id, blobs: blobs.clone() })
     }

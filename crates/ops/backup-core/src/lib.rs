@@ -1,6 +1,6 @@
 //! The format of backups: restic's repository, version 2 (`docs/design/formats/backups.md`).
 //!
-//! Ring 2. So `restic` itself checks, copies and restores them. [`Key`] seals all bytes, [`pack`] and
+//! Ring 2. So `restic` itself checks, copies and restores them. [`Key`] encrypts all bytes, [`pack`] and
 //! [`Index`] place blobs in files, a [`Snapshot`] names a [`Tree`] of files, and a [`Manifest`] among those
 //! says what they are.
 //!
@@ -31,7 +31,7 @@ pub use manifest::{Disk, Item, Kind, Manifest};
 /// Disks are cut at multiples of this. A disk's data does not shift, so cuts by content would find no more.
 pub const CHUNK_BYTES: u64 = 4 << 20;
 
-/// For fuzzing: reads bytes as each thing that a store holds, before and behind the seal.
+/// For fuzzing: reads bytes as each kind of file that a store holds, encrypted and decrypted.
 pub fn fuzz(bytes: &[u8]) {
     let key = Key::from_random([1; 64]);
     drop(pack::read_header(&key, bytes));

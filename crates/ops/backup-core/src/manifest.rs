@@ -37,11 +37,11 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The thing that a series of backups is of.
+/// The resource that a series of backups is of.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
     pub kind: Kind,
-    /// It stays when the thing is renamed.
+    /// It stays when the resource is renamed.
     pub id: String,
 }
 
@@ -70,7 +70,6 @@ impl fmt::Display for Item {
 pub struct Disk {
     /// The pool, with `/NAMESPACE` if the image is in one.
     pub pool: String,
-    /// The image's name.
     pub image: String,
     /// With the next two, it finds the state that the next backup differs from.
     pub image_id: String,
@@ -99,7 +98,6 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Its name.
     pub const FILE: &str = "manifest.json";
     /// A later one is refused.
     pub const FORMAT: u32 = 1;

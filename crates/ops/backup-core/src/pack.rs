@@ -1,4 +1,4 @@
-//! Packs: sealed blobs, a sealed header that lists them, and that header's length.
+//! Packs: encrypted blobs, an encrypted header that lists them, and that header's length.
 //!
 //! Each of ours has one blob. So no pack is ever partly unused, and pruning copies nothing.
 
@@ -33,7 +33,7 @@ pub fn build(key: &Key, nonces: [Nonce; 2], kind: BlobKind, id: Id, content: &[u
     (Pack { id: Id::of(&file), blobs: vec![blob] }, file)
 }
 
-/// The content of a blob, out of its sealed bytes.
+/// The content of a blob, out of its encrypted bytes.
 pub fn open(key: &Key, blob: &Blob, sealed: &[u8]) -> Result<Vec<u8>, Damage> {
     let mut content = key.open(sealed)?;
     if let Some(length) = blob.uncompressed_length {

@@ -1,13 +1,13 @@
-//! The order of a restore in place: no disk is replaced before the drafts of all its disks are whole.
+//! The order of a restore in place: no disk is replaced before the staging images of all its disks are whole.
 
 /// What a restore does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Make and fill the draft of the disk with this number.
+    /// Make and fill the staging image of the disk with this number.
     Fill(usize),
-    /// Put all drafts in the place of their disks.
+    /// Swap all staging images in for their disks.
     Swap,
-    /// Remove the drafts that are left.
+    /// Remove the staging images that are left.
     Discard,
 }
 
@@ -30,7 +30,7 @@ impl Step {
         match (self, outcome) {
             (Step::Fill(disk), Outcome::Done) if disk + 1 < disks => Some(Step::Fill(disk + 1)),
             (Step::Fill(_), Outcome::Done) => Some(Step::Swap),
-            // A draft may be its disk already. The next restore ends that swap.
+            // A staging image may be its disk already. The next restore ends that swap.
             (Step::Swap, Outcome::BrokenOff) => None,
             (Step::Fill(_) | Step::Swap, _) => Some(Step::Discard),
             (Step::Discard, _) => None,

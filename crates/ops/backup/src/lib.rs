@@ -1,8 +1,8 @@
 //! Backups of RBD images in a folder or an S3 bucket.
 //!
-//! Ring 3, around `backup-core`. A [`Repository`] lies in a [`Store`]. [`disks`] saves images, and [`maintenance`]
-//! prunes and verifies. A restore fills a [`StagingImage`], which [`replace`] puts in an image's place. Not here:
-//! schedules, and what the cloud knows of a disk (`steward`).
+//! Ring 3, around `backup-core`. A [`Repository`] lies in a [`Store`]. [`disks`] saves images, and
+//! [`maintenance`] prunes and verifies. A restore fills a [`StagingImage`], which [`replace`] swaps in for an
+//! image. Not here: schedules, and what the cloud knows of a disk (`steward`).
 //!
 //! Invariant: a file is whole or absent, and is stored after all that it names: packs, then the index, then
 //! the snapshot. Removal goes the other way. So no crash harms a finished backup.

@@ -1,4 +1,4 @@
-//! A whole draft takes the place of an RBD image. The cloud does this for its disks, and `loligo backup` for
+//! A whole staging image replaces an RBD image. The cloud does this for its disks, and `loligo backup` for
 //! other images. [`backup_core::swap`] decides the steps.
 
 use crate::disks::{SNAPSHOT_PREFIX, each_chunk};
@@ -65,7 +65,7 @@ fn users_snapshots(header: &Header) -> impl Iterator<Item = &Snap> {
 pub struct Former {
     /// Its RBD id, which finds it in the trash.
     pub id: String,
-    /// Mirroring or a group knows it by that id. So it stays, and the draft is copied into it.
+    /// Mirroring or a group knows it by that id. So it stays, and the staging image is copied into it.
     pub is_overwritten: bool,
     pub(crate) header: Header,
     name: String,
@@ -82,7 +82,7 @@ impl Former {
         Ok(Some(Former { id, is_overwritten, header, name: name.to_owned() }))
     }
 
-    /// The snapshots that the draft must have, too.
+    /// The snapshots that the staging image must have, too.
     pub fn snapshots(&self) -> impl Iterator<Item = &Snap> {
         users_snapshots(&self.header).filter(|_| !self.is_overwritten)
     }
@@ -119,12 +119,12 @@ impl Former {
         self.check_free(pool).await
     }
 
-    /// True if a copy of this draft into the image has begun.
+    /// True if a copy of this staging image into the image has begun.
     pub fn is_being_overwritten_by(&self, staging_id: &str) -> bool {
         self.header.user_snap(&undo_snapshot(staging_id)).is_ok()
     }
 
-    /// Refuses a draft that lacks one of the image's snapshots.
+    /// Refuses a staging image that lacks one of the image's snapshots.
     pub async fn check_snapshots(&self, pool: &Pool<Local>, staging_id: &str) -> Result<(), Error> {
         let staging = Header::load(pool, staging_id, true).await?;
         match self.snapshots().find(|snap| staging.user_snap(&snap.info.name).is_err()) {
@@ -136,7 +136,7 @@ impl Former {
     }
 }
 
-/// The snapshot that keeps the former content of an image which is overwritten by this draft.
+/// The snapshot that keeps the former content of an image which is overwritten by this staging image.
 pub fn undo_snapshot(staging_id: &str) -> String {
     format!("before-restore-{staging_id}")
 }
@@ -245,8 +245,8 @@ async fn overwrite(pool: &Pool<Local>, former: &Former, staging_id: &str) -> Res
     copied.and(staging.close().await)
 }
 
-/// Makes `name` open the content of a whole draft. The former image is called `label` in the trash. It can
-/// be repeated. Afterwards the caller removes the draft, if there still is one of that name.
+/// Makes `name` open the content of a whole staging image. The former image is called `label` in the trash.
+/// It can be repeated. Afterwards the caller removes the staging image, if there still is one of that name.
 pub async fn replace(
     pool: &Pool<Local>,
     name: &str,
@@ -305,7 +305,7 @@ pub async fn remove_snapshots(pool: &Pool<Local>, id: &str, prefix: &str) -> Res
     removed.and(image.close().await)
 }
 
-/// Removes a draft, if there is one of this name. EBUSY if it is open, or is its disk already.
+/// Removes a staging image, if there is one of this name. EBUSY if it is open, or is its disk already.
 pub async fn discard(pool: &Pool<Local>, staging: &str) -> Result<(), Errno> {
     let Some(id) = look_up(pool, staging).await?.listed else { return Ok(()) };
     let target = look_up(pool, swap::target_of(staging).ok_or(Errno::EINVAL)?).await?;
@@ -314,18 +314,18 @@ pub async fn discard(pool: &Pool<Local>, staging: &str) -> Result<(), Errno> {
         return Err(Errno::EBUSY);
     }
 
-    // It leaves the directory first, so that half a draft is never swapped in.
+    // It leaves the directory first, so that half a staging image is never swapped in.
     directory::trash_move_as(pool, staging, &id, staging, Duration::ZERO).await?;
     purge(pool, &id).await
 }
 
-/// Removes a draft from the trash.
+/// Removes a staging image from the trash.
 pub(crate) async fn purge(pool: &Pool<Local>, id: &str) -> Result<(), Errno> {
     unless_missing(remove_snapshots(pool, id, "").await)?;
     directory::trash_remove(pool, id, true, |_, _| ()).await
 }
 
-/// Ends a swap of this image that was broken off, and gives the names of its other drafts.
+/// Ends a swap of this image that was broken off, and gives the names of its other staging images.
 pub async fn resume(pool: &Pool<Local>, name: &str, label: &str) -> Result<Vec<String>, Error> {
     let mut others = Vec::new();
     for (staging, id) in directory::list(pool).await? {

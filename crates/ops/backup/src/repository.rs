@@ -22,7 +22,7 @@ pub(crate) const INDEX: &str = "index";
 pub(crate) const LOCKS: &str = "locks";
 pub(crate) const SNAPSHOTS: &str = "snapshots";
 
-/// Files or chunks that are on their way at a time. With their copies, that bounds the memory.
+/// Files or chunks that are in flight at a time. With their copies, that bounds the memory.
 pub(crate) const AT_ONCE: usize = 4;
 /// New packs get an index file after so many, so that an interrupted backup is not begun anew.
 const UNINDEXED_MAX: usize = 1024;
@@ -65,7 +65,6 @@ impl Backup {
 /// The content of a backup.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
-    /// What they are.
     pub manifest: Manifest,
     /// All but the manifest, by name.
     pub nodes: BTreeMap<String, Node>,

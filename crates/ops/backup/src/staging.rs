@@ -25,7 +25,7 @@ fn is_zero(bytes: &[u8]) -> bool {
     bytes.chunks(RUN_BYTES).all(|run| run == &[0; RUN_BYTES][..run.len()])
 }
 
-/// A name for a draft of this image that no other restore uses.
+/// A name for a staging image of this image that no other restore uses.
 pub fn new_staging_name(image: &str) -> String {
     swap::staging_name(image, u32::from_le_bytes(random()))
 }
@@ -44,7 +44,7 @@ pub async fn clear_staging_images(pool: &Pool<Local>, image: &str, label: &str) 
         }
     }
 
-    // A removal that was broken off has left its draft in the trash.
+    // A removal that was broken off has left its staging image in the trash.
     for (id, entry) in directory::trash(pool).await? {
         if swap::target_of(&entry.name) == Some(image)
             && let Err(e) = replace::purge(pool, &id).await
@@ -55,7 +55,7 @@ pub async fn clear_staging_images(pool: &Pool<Local>, image: &str, label: &str) 
     Ok(())
 }
 
-/// An open draft. Its watch keeps other restores from removing it.
+/// An open staging image. Its watch keeps other restores from removing it.
 pub struct StagingImage {
     image: LocalImage,
     /// It has only zeros.
@@ -63,7 +63,7 @@ pub struct StagingImage {
 }
 
 impl StagingImage {
-    /// Makes a draft of the shape that a backup has noted.
+    /// Makes a staging image of the shape that a backup has noted.
     pub async fn like_saved(
         pool: &Pool<Local>,
         name: &str,
@@ -85,8 +85,8 @@ impl StagingImage {
         Ok(StagingImage { image: LocalImage::open(pool, name, &Open::default()).await?, is_blank: true })
     }
 
-    /// Makes a draft with the layout, data pool, features, metadata and snapshots of the image that it will
-    /// replace. It has at least that image's size.
+    /// Makes a staging image with the layout, data pool, features, metadata and snapshots of the image that
+    /// it will replace. It has at least that image's size.
     pub async fn like_former(
         pool: &Pool<Local>,
         name: &str,
@@ -192,7 +192,7 @@ impl Repository {
         disks::each_chunk(node.content.len(), write).await
     }
 
-    /// Writes a disk's file into a draft. Each chunk is checked against its hash on the way.
+    /// Writes a disk's file into a staging image. Each chunk is checked against its hash on the way.
     pub async fn fill(&self, node: &Node, staging: &StagingImage) -> anyhow::Result<()> {
         let StagingImage { image, is_blank } = staging;
         self.write_disk(node, image, *is_blank).await?;

@@ -33,7 +33,6 @@ impl Span {
         Span(if seconds == 0 { 1 } else { seconds })
     }
 
-    /// Its seconds.
     pub fn secs(self) -> i64 {
         self.0.into()
     }

@@ -1,7 +1,7 @@
-//! From health checks to messages: each problem is told once, and once when it is over.
+//! From health checks to messages: each problem is reported once, and once when it is over.
 //!
-//! The [`Damper`] is a steward's own memory of how long things have lasted. The [`Ledger`] is stored, so the
-//! next leader tells nothing again.
+//! The [`Damper`] is a steward's own memory of how long problems have lasted. The [`Ledger`] is stored, so
+//! the next leader reports nothing again.
 
 use crate::Damping;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The checks that have a line for each thing. A second such thing is another problem.
+/// The checks that have a line for each subject. A second such subject is another problem.
 const BY_LINE: &[&str] = &[
     "MON_DOWN",
     "OSD_DISK_STALLED",
@@ -31,7 +31,7 @@ const BY_LINE: &[&str] = &[
     "STEWARD_STANDBY_DOWN",
 ];
 const OSD_DOWN: &str = "OSD_DOWN";
-/// What follows from a down OSD. It is not told by itself then, and holds that all-clear back.
+/// What follows from a down OSD. It is not reported by itself then, and holds that all-clear back.
 const AFTER_OSD_DOWN: [&str; 5] =
     ["PG_DEGRADED", "OSD_HOST_DOWN", "OSD_RACK_DOWN", "OSD_ROOT_DOWN", "OBJECT_MISPLACED"];
 /// Of each check.
@@ -105,7 +105,6 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
     all
 }
 
-/// What is sent.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// It stays when the message is sent again.
@@ -116,11 +115,11 @@ pub struct Message {
     pub problems: Vec<Problem>,
     /// What is over.
     pub resolved: Vec<Problem>,
-    /// The number of problems that were told, and go on.
+    /// The number of problems that were reported, and go on.
     pub open: usize,
 }
 
-/// What was told, and what waits for its way.
+/// What was reported, and what waits for delivery.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
     #[serde(rename = "told")]
@@ -155,11 +154,11 @@ struct Presence {
 #[derive(Debug, Default)]
 pub struct Damper(BTreeMap<(String, String), Presence>);
 
-/// One look at the problems.
+/// One observation of the problems.
 pub struct Observation<'a> {
     /// All that there are now.
     pub problems: &'a [Problem],
-    /// The time since the last look.
+    /// The time since the last observation.
     pub elapsed: Duration,
     /// The time, and a new id, for a message.
     pub stamp: (i64, String),
@@ -312,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_thing_and_a_worse_state_are_news() {
+    fn a_second_subject_and_a_worse_state_are_reported() {
         let phases =
             [(20, "A/1"), (80, "A/1 B"), (100, "A/1 A/2 B"), (100, "A/1 A/2 B!"), (10, "A/1 B"), (400, "")];
         assert_eq!(messages(&phases), ["65 +A/1 +B", "165 +A/2", "205 +B!", "600 -A/1 -A/2 -B!"]);

@@ -1,7 +1,8 @@
-//! Work on a host's disks that the web page orders, by the monitors' key store (`docs/design/dashboard.md`).
+//! Jobs for a host's disks that the web page submits, by the monitors' key store
+//! (`docs/design/dashboard.md`).
 //!
-//! A host's own user may only fetch its [`DiskJob`] and leave its [`Report`]. The rights for the work are lent
-//! by whoever orders it, and end with it.
+//! A host's own user may only fetch its [`DiskJob`] and leave its [`Report`]. The rights for the work are
+//! lent by whoever submits it, and end with it.
 
 use crate::standby::Heartbeat;
 use serde::{Deserialize, Serialize};
@@ -61,7 +62,6 @@ impl fmt::Display for Task {
 pub struct DiskJob {
     /// Tells it from earlier ones.
     pub id: u64,
-    /// The work.
     pub task: Task,
     /// The keyring of the [`lent_user`].
     pub keyring: String,
@@ -74,13 +74,12 @@ pub struct DiskJob {
 pub struct Disk {
     /// Such as `/dev/sdb`.
     pub path: String,
-    /// Its size.
     pub bytes: u64,
     /// What it has, in words. Nothing for a free one.
     pub content: Option<String>,
 }
 
-/// How far the last order has come.
+/// How far the last job has come.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     Step(String),
@@ -95,7 +94,7 @@ pub struct Report {
     pub disks: Vec<Disk>,
     /// Its OSDs, each with its devices.
     pub osds: Vec<(u32, String)>,
-    /// The last order since its start.
+    /// The last job since its start.
     pub last: Option<(u64, Task, Progress)>,
     /// Renewed while its service runs, from storage level 4 on.
     #[serde(skip_serializing_if = "Option::is_none")]

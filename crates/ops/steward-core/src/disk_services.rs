@@ -23,7 +23,7 @@ fn down(host: &str) -> Check {
     Check::warning(DISK_SERVICE_DOWN, format!("{host} does not run loligo-disks"))
 }
 
-/// What the leading steward has seen of the hosts.
+/// What the leading steward has observed of the hosts.
 #[derive(Debug, Default)]
 pub struct DiskServiceWatch {
     /// Each host's last heartbeat, and when it was first seen.
@@ -39,8 +39,8 @@ impl DiskServiceWatch {
         DiskServiceWatch { observed: BTreeMap::new(), checks }
     }
 
-    /// Takes one look, at a time of any monotonic clock. A host that has no OSD may have left the cluster,
-    /// so only `osd_hosts` are expected.
+    /// Records one observation, at a time of any monotonic clock. A host that has no OSD may have left the
+    /// cluster, so only `osd_hosts` are expected.
     pub fn observe(&mut self, heartbeats: &BTreeMap<String, Heartbeat>, osd_hosts: &[&str], now: Duration) {
         let seen_before = std::mem::take(&mut self.observed);
         let checks_before = std::mem::take(&mut self.checks);

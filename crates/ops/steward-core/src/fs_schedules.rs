@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct FsPath {
     /// The file system's name.
     pub fs: String,
-    /// The folder.
     pub path: String,
-    /// Its schedules.
     pub repeats: Vec<Repeat>,
     /// For the snapshots of all of them.
     pub keep: Retention,

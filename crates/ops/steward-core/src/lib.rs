@@ -1,4 +1,5 @@
-//! What the steward decides: who leads, which work is due, and who is told what (`docs/design/steward.md`).
+//! What the steward decides: who leads, which work is due, and who is notified of what
+//! (`docs/design/steward.md`).
 //!
 //! Ring 2. The operator's [`Settings`] and the steward's [`State`] lie in the monitors' key store. One
 //! steward holds the [`Lease`], and each of its writes renews that. Not here: probes, jobs and mail
@@ -35,5 +36,5 @@ pub use settings::{
 };
 pub use state::{Check, State};
 
-/// For a request that nobody would carry out.
+/// For a request that nobody would execute.
 pub const NO_STEWARD: &str = "no steward runs: `loligo deploy apply` and `loligo up --steward` start one";

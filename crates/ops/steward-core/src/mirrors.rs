@@ -26,11 +26,12 @@ pub fn running(service_map: &Value) -> BTreeSet<String> {
     ids.map(|id| id.strip_prefix(ID_PREFIX).unwrap_or(id).to_owned()).collect()
 }
 
-/// The memory between two looks. A new manager begins with an empty service map, so one look proves nothing.
+/// The memory between two observations. A new manager begins with an empty service map, so one observation
+/// proves nothing.
 #[derive(Debug, Default)]
 pub struct MirrorWatch {
     missed: BTreeSet<String>,
-    /// A line for each daemon that was missing at the last two looks.
+    /// A line for each daemon that was missing at the last two observations.
     pub checks: Vec<Check>,
 }
 
@@ -42,8 +43,8 @@ impl MirrorWatch {
         MirrorWatch { missed: checks.iter().filter_map(name).collect(), checks }
     }
 
-    /// Takes one look. A user that is not named for a monitor may be left from a former host, so it counts
-    /// only while no mirror daemon runs at all.
+    /// Records one observation. A user that is not named for a monitor may be left from a former host, so it
+    /// counts only while no mirror daemon runs at all.
     pub fn observe(&mut self, users: &BTreeSet<String>, running: &BTreeSet<String>, monitors: &[&str]) {
         let is_expected = |name: &&String| running.is_empty() || monitors.contains(&name.as_str());
         let missing: BTreeSet<String> = users.difference(running).filter(is_expected).cloned().collect();
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_is_down_when_two_looks_miss_it() {
+    fn a_daemon_is_down_when_two_observations_miss_it() {
         let mut watch = MirrorWatch::default();
         assert!(observe(&mut watch, &["other"]).is_empty());
         assert_eq!(observe(&mut watch, &["other"]), ["rbd-mirror.a does not run"]);

@@ -41,11 +41,10 @@ pub trait Entry: Serialize + DeserializeOwned {
     }
 }
 
-/// Who is told: by mail, or by a webhook.
+/// Who is notified: by mail, or by a webhook.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct Target {
-    /// The recipients.
     pub mail: Vec<String>,
     /// `smtps://HOST`, `smtp://HOST` with STARTTLS, or `smtp+plain://HOST`; each may have a port, and
     /// the name for the greeting as its path.
@@ -169,13 +168,11 @@ pub enum Job {
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    /// What it does.
     pub job: Job,
     /// When it does that.
     pub when: Calendar,
     /// Such as `Europe/Berlin`; UTC by default.
     pub timezone: Option<String>,
-    /// The store's name.
     pub store: Option<String>,
     /// What it works on.
     #[serde(default)]
@@ -209,7 +206,6 @@ impl Entry for Schedule {
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
 pub struct Gateway {
-    /// Where.
     pub address: SocketAddr,
     /// It speaks TLS, and its certificates are watched.
     pub tls: bool,
@@ -260,11 +256,11 @@ impl Entry for CloudLink {
     const TABLE: &str = "cloud";
 }
 
-/// How long a change must last before it is told.
+/// How long a change must last before it is reported.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct Damping {
-    /// A problem is told when it has lasted so long in all.
+    /// A problem is reported when it has lasted so long in all.
     pub after: Span,
     /// It is over when it has been gone for so long.
     pub clear_after: Span,

@@ -16,7 +16,7 @@ const MISSED_MAX: u32 = 3;
 /// The value of a key below [`keys::HEARTBEAT`].
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// By its steward's clock. Others only look whether it changes.
+    /// By its steward's clock. Others only check whether it changes.
     pub time: i64,
     /// The seconds until the next one.
     pub period: u32,
@@ -29,7 +29,7 @@ impl Heartbeat {
     }
 }
 
-/// What the leader has seen of the others.
+/// What the leader has observed of the others.
 #[derive(Debug, Default)]
 pub struct StandbyWatch {
     /// Each steward's last heartbeat, and for how long that has not changed.

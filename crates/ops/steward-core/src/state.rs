@@ -38,7 +38,7 @@ pub struct State {
     pub checks: Vec<Check>,
     /// By schedule.
     pub runs: BTreeMap<String, Runs>,
-    /// What was told.
+    /// What was reported.
     pub ledger: Ledger,
     /// When the disks' health was last read.
     pub scraped: i64,

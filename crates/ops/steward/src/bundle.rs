@@ -61,7 +61,7 @@ pub struct Args {
     /// The archive
     #[arg(default_value = "loligo-support.tar.gz")]
     file: PathBuf,
-    /// The folder of `loligo up` [default: the places of the package]
+    /// The folder of `loligo up` [default: the paths of the package]
     #[arg(long)]
     dir: Option<PathBuf>,
     #[command(flatten)]

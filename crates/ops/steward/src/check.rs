@@ -85,7 +85,7 @@ async fn snapshot_names(cluster: &Cluster, disk: &Disk) -> anyhow::Result<BTreeS
     Ok(image.close().await.map(|()| names)?)
 }
 
-/// A pool's images, with their ids. In the middle of a restore's swap, a disk is listed as its draft.
+/// A pool's images, with their ids. In the middle of a restore's swap, a disk is listed as its staging image.
 async fn images_in(cluster: &Cluster, pool_name: &str) -> anyhow::Result<BTreeMap<String, String>> {
     let pool = pool(&cluster.rados, pool_name).await?;
     let mut images = directory::list(&pool).await?;
@@ -196,7 +196,7 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
     Ok(findings)
 }
 
-/// What two looks agree on. The cloud goes on working, so one look alone could catch a thing half made.
+/// What two scans agree on. The cloud goes on working, so one scan alone could catch a resource half made.
 pub async fn findings(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
     Ok(&find_mismatches(cluster, api).await? & &find_mismatches(cluster, api).await?)
 }

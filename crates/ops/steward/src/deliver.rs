@@ -1,4 +1,4 @@
-//! A message's words, and its way by mail or webhook.
+//! A message's text, and its delivery by mail or webhook.
 
 use crate::smtp;
 use anyhow::{Context, ensure};

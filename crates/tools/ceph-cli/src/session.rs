@@ -1,5 +1,5 @@
-//! The client's way to the cluster: a session with a monitor, and from there to the daemon that a command is
-//! for.
+//! The client's connection to the cluster: a session with a monitor, and from there to the daemon that a
+//! command is for.
 
 use super::matcher::Target;
 use bytes::Bytes;
@@ -45,7 +45,7 @@ impl From<ConfError> for OpenError {
 }
 
 pub struct Session {
-    /// The way to the monitors and to each daemon.
+    /// The client for the monitors and for each daemon.
     pub daemons: TellClient,
     /// `rados_mon_op_timeout`: for commands to monitors, managers and MDSs.
     mon_timeout: Option<Duration>,

@@ -1,7 +1,7 @@
 //! Signatures of commands, as a service describes them (`get_command_descriptions`): what each word must look
 //! like, and how a signature is shown to a user.
 //!
-//! Pure but for one look at the file system (`CephFilepath`). Facts are those of stock's `ceph_argparse`:
+//! Pure but for one access to the file system (`CephFilepath`). Facts are those of stock's `ceph_argparse`:
 //! texts, what is accepted, what values become.
 
 use super::values;
@@ -104,7 +104,6 @@ pub enum Kind {
 pub struct Desc {
     /// Key in the command's JSON.
     pub name: String,
-    /// Type.
     pub kind: Kind,
     /// Must be given.
     pub req: bool,

@@ -19,7 +19,6 @@ impl Conf {
         Ok(Conf { text: text.into(), file })
     }
 
-    /// The file's text.
     pub fn text(&self) -> &str {
         &self.text
     }

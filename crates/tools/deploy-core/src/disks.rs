@@ -1,4 +1,4 @@
-//! [`Disks`]: the places that the operator names for OSDs. [`Record`]: those that an OSD has got.
+//! [`Disks`]: the paths that the operator names for OSDs. [`Record`]: those that an OSD has got.
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
@@ -22,7 +22,7 @@ pub struct Disks {
     /// For the index: a disk that gets one more partition, or a partition. `None`: with the data.
     #[serde(default)]
     pub db: Option<String>,
-    /// All places lie behind LUKS.
+    /// All devices lie behind LUKS.
     #[serde(default)]
     pub is_encrypted: bool,
     /// So many OSDs get equal shares of the data's disk.
@@ -174,7 +174,7 @@ pub struct Record {
     pub uuid: String,
     /// Its number, once the monitors gave one.
     pub id: Option<u32>,
-    /// Its store is whole. Until then it has never run, and its places may be written again.
+    /// Its store is whole. Until then it has never run, and its paths may be written again.
     pub is_ready: bool,
     /// The names that the operator gave. They may mean other disks after a boot.
     #[serde(rename = "asked")]
@@ -194,12 +194,12 @@ pub struct Record {
 }
 
 impl Record {
-    /// The lasting names of all its places.
+    /// The lasting names of all its paths.
     pub fn parts(&self) -> impl Iterator<Item = &String> {
         [&self.home].into_iter().chain(self.links().map(|(_, part)| part))
     }
 
-    /// The places outside its home, each with the name of its link there.
+    /// The paths outside its home, each with the name of its link there.
     pub fn links(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let all = LINKS.into_iter().zip([&self.block, &self.journal, &self.db]);
         all.filter_map(|(name, part)| Some((name, part.as_ref()?)))

@@ -44,7 +44,7 @@ impl State {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
-    /// Its short name, by its own word.
+    /// Its short name, as it reports it.
     pub hostname: String,
     /// Its addresses, without loopback.
     pub addresses: Vec<IpAddr>,
@@ -53,7 +53,6 @@ pub struct Host {
     pub memory_mib: u64,
     /// Its processors.
     pub cpus: u32,
-    /// See [`Package`].
     pub package: Package,
     /// The text of `/etc/ceph/ceph.conf`.
     pub conf: Option<String>,
@@ -76,7 +75,7 @@ pub struct Host {
     /// It has a mirror daemon.
     #[serde(default)]
     pub has_mirror: bool,
-    /// It takes the web page's orders for its disks.
+    /// It takes the web page's jobs for its disks.
     #[serde(default)]
     pub serves_disks: bool,
     pub osds: Vec<Record>,
@@ -136,7 +135,6 @@ impl Host {
 /// An OSD in the cluster's map.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Osd {
-    /// Its number.
     pub id: u32,
     pub uuid: String,
     /// Its host in CRUSH.

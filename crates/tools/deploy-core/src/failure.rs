@@ -8,16 +8,15 @@ use serde::{Deserialize, Serialize};
 pub struct Failure {
     /// The host, unless the fault lies in the working folder or the command.
     pub host: Option<String>,
-    /// The reason.
     pub why: String,
-    /// The way on. [`Failure::HOST`] in it stands for the host's name until that is known.
+    /// What to do next. [`Failure::HOST`] in it stands for the host's name until that is known.
     pub next: String,
 }
 
 impl Failure {
     /// See [`Failure::next`].
     pub const HOST: &str = "<host>";
-    /// The way on where no better one is known.
+    /// The advice where none better is known.
     pub const AGAIN: &str = "mend that, and run the same command again";
 
     /// A failure without a host. [`Failure::on`] adds one.

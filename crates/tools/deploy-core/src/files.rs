@@ -21,7 +21,7 @@ pub const CINDER: &str = "ceph.client.cinder.keyring";
 pub const ISCSI: &str = "ceph.client.iscsi.keyring";
 /// The key of the S3 gateways.
 pub const S3: &str = "ceph.client.s3.keyring";
-/// The key that seals S3's secrets. `forgetkeys` keeps it, since it may be the last copy.
+/// The key that encrypts S3's secrets. `forgetkeys` keeps it, since it may be the last copy.
 pub const S3_MASTER_KEY: &str = "s3-master-key";
 /// The certificate of the S3 gateways' CA.
 pub const S3_CA: &str = "s3-ca.pem";
@@ -32,7 +32,7 @@ pub const OPENRC: &str = "openrc";
 /// The same for SDKs.
 pub const CLOUDS: &str = "clouds.yaml";
 
-/// The keyring by which a host takes orders for its disks.
+/// The keyring by which a host takes jobs for its disks.
 pub fn disk_keyring(host: &str) -> String {
     keyring(&steward_core::disk_jobs::host_user(host).0)
 }

@@ -17,7 +17,6 @@ const PRIVATE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 2
 pub struct Initial {
     /// `m1.tiny` to `m1.large`.
     pub flavors: bool,
-    /// See [`FirstNetworks`].
     pub networks: Option<FirstNetworks>,
     /// Files on the deploying machine, by the names of their images.
     pub images: BTreeMap<String, String>,

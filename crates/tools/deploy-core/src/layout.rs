@@ -1,4 +1,4 @@
-//! [`Layout`]: the sizes and places of a new OSD's partitions.
+//! [`Layout`]: the sizes and offsets of a new OSD's partitions.
 
 use crate::conf::Conf;
 use crate::disks::Disks;
@@ -47,7 +47,7 @@ pub struct Layout {
     pub journal: Extent,
     /// The data.
     pub block: Extent,
-    /// The index, if its place is a whole disk.
+    /// The index, if its path is a whole disk.
     pub db: Option<Extent>,
 }
 
@@ -89,7 +89,7 @@ impl Layout {
             return Ok(layout);
         }
 
-        // Each share has a fixed place, so that a successor fits between the OSDs that stay.
+        // Each share has a fixed offset, so that a successor fits between the OSDs that stay.
         layout.home.start_mib = Some(own.start);
         let mut next = own.start + HOME_MIB + header;
         if requested.journal.is_none() {

@@ -1,4 +1,4 @@
-//! The planner of `loligo deploy`: facts about hosts and a wish go in, steps or a refusal come out.
+//! The planner of `loligo deploy`: facts about hosts and a request go in, steps or a refusal come out.
 //!
 //! Ring 2. A [`Planner`] reads a [`World`] and writes a [`Plan`]. It plans only the steps that are missing,
 //! so a command that was cut off is simply run again. ssh, disks and systemd are in the crate `deploy`.

@@ -1,4 +1,4 @@
-//! The findings at a host's paths, and the rules that say whether a place may be written.
+//! The findings at a host's paths, and the rules that say whether a path may be written.
 //!
 //! The planner applies these rules before the first change. The host applies them again just before it
 //! writes.
@@ -16,7 +16,7 @@ const JOURNAL_BYTES_MIN: u64 = 128 << 20;
 /// The OSD's unit hides these folders, or shows them for reading only.
 const CLOSED: [&str; 8] = ["/tmp/", "/var/tmp/", "/home/", "/root/", "/usr/", "/etc/", "/boot/", "/run/"];
 
-/// The kind of thing that a path leads to.
+/// The kind of file or device that a path leads to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PathKind {
     /// Nothing.
@@ -37,7 +37,7 @@ pub enum PathKind {
 pub struct Stray {
     /// Its node.
     pub path: String,
-    /// Its place on the disk.
+    /// Its extent on the disk.
     pub mib: Range<u64>,
     /// It was wiped, and nothing uses it.
     pub is_free: bool,
@@ -50,7 +50,6 @@ pub struct PathInfo {
     pub path: String,
     /// The same without links.
     pub real: String,
-    /// See [`PathKind`].
     pub kind: PathKind,
     /// A device's size, or that of a folder's file system.
     pub bytes: u64,
@@ -65,7 +64,6 @@ pub struct PathInfo {
     /// The OSDs whose homes are here.
     #[serde(default)]
     pub osds: Vec<Record>,
-    /// See [`Stray`].
     #[serde(default)]
     pub strays: Vec<Stray>,
     /// All OSDs with a part here.
@@ -78,7 +76,7 @@ impl PathInfo {
         matches!(self.kind, PathKind::Disk | PathKind::Partition)
     }
 
-    /// The OSD that has its home in one share of this place.
+    /// The OSD that has its home in one share of this device.
     pub fn osd(&self, share: u32) -> Option<&Record> {
         self.osds.iter().find(|r| r.share == share)
     }
@@ -158,7 +156,7 @@ impl PathInfo {
         record.db.as_ref().is_some_and(|db| self.guids.iter().any(|guid| db.rsplit('/').next() == Some(guid)))
     }
 
-    /// Refuses a place that cannot take an OSD's index.
+    /// Refuses a path that cannot take an OSD's index.
     pub fn check_db(&self, is_encrypted: bool) -> Result<(), Failure> {
         match self.kind {
             _ if self.is_for_journals => Ok(()),
@@ -175,14 +173,14 @@ impl PathInfo {
         if self.is_device() { self.check_unused() } else { self.wrong("is no disk and no partition") }
     }
 
-    /// The place as it will be after a zap.
+    /// The path's state as it will be after a zap.
     pub fn zapped(&self) -> PathInfo {
         let PathInfo { path, real, kind, bytes, .. } = self.clone();
         PathInfo { path, real, kind, bytes, ..PathInfo::default() }
     }
 }
 
-/// The way to another number of OSDs on a disk.
+/// How to get another number of OSDs on a disk.
 pub(crate) fn redividing(host: &str, path: &str, ids: impl Iterator<Item = u32>) -> String {
     let ids = ids.map(|id| id.to_string()).collect::<Vec<_>>().join(" ");
     format!("to divide it anew: ceph-deploy osd remove {ids}; ceph-deploy disk zap {host}:{path}")
@@ -200,14 +198,14 @@ pub struct OsdPaths {
 }
 
 impl OsdPaths {
-    /// Looks at each path.
+    /// Inspects each path.
     pub fn of(requested: &Disks, inspect: impl Fn(&str) -> PathInfo) -> OsdPaths {
         let journal = requested.journal.as_deref().map(&inspect);
         let db = requested.db.as_deref().map(&inspect);
         OsdPaths { data: inspect(&requested.data), journal, db }
     }
 
-    /// The journal's place, then the index's.
+    /// The journal's path, then the index's.
     pub fn beside_data(&self) -> impl Iterator<Item = &PathInfo> {
         self.journal.iter().chain(&self.db)
     }
@@ -263,7 +261,7 @@ impl OsdPaths {
         }
     }
 
-    /// Refuses places that cannot be encrypted, or cannot serve several OSDs.
+    /// Refuses paths that cannot be encrypted, or cannot serve several OSDs.
     fn check_kinds(&self, requested: &Disks) -> Result<(), Failure> {
         for path_info in [&self.data].into_iter().chain(self.beside_data()) {
             let is_file = matches!(path_info.kind, PathKind::Folder | PathKind::NewFile);

@@ -29,7 +29,7 @@ pub struct Reservation {
     pub is_explicit: bool,
 }
 
-/// The places in which a daemon's options are set.
+/// The sources of a daemon's options.
 #[derive(Clone, Copy, Debug)]
 pub struct Config<'a> {
     /// `ceph.conf`, which wins.

@@ -62,12 +62,10 @@ pub struct HostSpec {
     pub ssh: Option<String>,
     /// The address of its monitor, its gateways and its cloud services.
     pub address: Option<IpAddr>,
-    /// See [`Role`].
     pub roles: BTreeSet<Role>,
-    /// Its OSDs, by their data's places.
+    /// Its OSDs, by their data's paths.
     #[serde(deserialize_with = "disks")]
     pub osds: Vec<Disks>,
-    /// See [`Hypervisor`].
     pub hypervisor: Hypervisor,
     /// Its guests load the library in [`CLIENT_LIB`] in place of stock's.
     pub client_lib: bool,
@@ -121,12 +119,10 @@ pub struct Spec {
     /// The pools whose images the iSCSI gateways may open.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
-    /// See [`S3`].
     pub s3: Option<S3>,
     /// The pools whose new images keep their data in an erasure coded pool, with its code.
     #[serde(default)]
     pub erasure_codes: BTreeMap<String, ErasureCode>,
-    /// See [`Initial`].
     #[serde(default)]
     pub initial: Initial,
     /// Without this table the cloud's backends stay as they are.

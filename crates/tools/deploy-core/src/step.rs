@@ -57,7 +57,7 @@ pub enum MdsProgram {
     Stock,
 }
 
-/// See the module's documentation. Steps that ask the cluster run on a host in the quorum.
+/// One piece of work on one host. Steps that ask the cluster run on a host in the quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
     /// Installs the deploying program as a package. No daemon restarts.
@@ -92,7 +92,7 @@ pub enum Step {
     RequireHypervisor,
     /// Makes an OSD.
     Prepare {
-        /// Its places.
+        /// Its paths.
         disks: Disks,
         /// Its share of the data's disk.
         #[serde(default)]
@@ -110,7 +110,7 @@ pub enum Step {
     Drain(Vec<u32>),
     /// Waits until the map shows an OSD as down.
     AwaitDown(u32),
-    /// Takes an OSD's key away. Its number and its place in CRUSH stay.
+    /// Takes an OSD's key away. Its number and its location in CRUSH stay.
     Destroy(u32),
     /// Takes an OSD out of the cluster's maps.
     DropOsd(u32),
@@ -145,7 +145,7 @@ pub enum Step {
     StartSteward(String),
     /// Runs the mirror daemon beside this monitor, or stops it.
     SetMirror(String, bool),
-    /// Makes the user by which this host takes the web page's orders for its disks.
+    /// Makes the user by which this host takes the web page's jobs for its disks.
     DiskUser(String),
     /// Starts the service that takes them on this host, or stops it.
     ServeDisks(String, bool),
@@ -327,9 +327,9 @@ impl fmt::Display for Step {
             Step::StartDashboard(_, at) => write!(f, "serve the web page at {at}"),
             Step::StopDashboard(_) => write!(f, "serve no web page"),
             Step::StartSteward(_) => write!(f, "run the steward"),
-            Step::DiskUser(host) => write!(f, "make the user for orders for the disks of {host}"),
-            Step::ServeDisks(_, true) => write!(f, "take the web page's orders for disks"),
-            Step::ServeDisks(_, false) => write!(f, "take no more orders for disks"),
+            Step::DiskUser(host) => write!(f, "make the user for the disk jobs of {host}"),
+            Step::ServeDisks(_, true) => write!(f, "take the web page's disk jobs"),
+            Step::ServeDisks(_, false) => write!(f, "take no more disk jobs"),
             Step::SetSignOn(Some(_)) => write!(f, "set up single sign-on"),
             Step::SetSignOn(None) => write!(f, "end single sign-on"),
             Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),

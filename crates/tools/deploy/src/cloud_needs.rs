@@ -8,7 +8,7 @@ pub const PGS: u32 = 32;
 
 /// Users, with their rights as `auth get-or-create` takes them.
 pub fn users() -> [(&'static str, [String; 4]); 2] {
-    // `profile rbd` lets a client shut out the dead owner of an image's lock. `allow r` does not.
+    // `profile rbd` lets a client blocklist the dead owner of an image's lock. `allow r` does not.
     let caps = |mon: &str, rights| {
         let osd = format!("allow class-read object_prefix rbd_children, {rights}");
         ["mon".into(), format!("profile rbd{mon}"), "osd".into(), osd]

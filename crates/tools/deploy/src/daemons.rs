@@ -27,7 +27,6 @@ const fn with_journal(command: &'static str, unit: &'static str, checks: Checks)
     DaemonKind { command, unit: Some(unit), has_log_file: false, checks }
 }
 
-/// All of them.
 pub const DAEMONS: &[DaemonKind] = &[
     with_log_file("mon", "ceph-mon@", &["MON_DOWN"]),
     with_log_file("osd", "ceph-osd@", &["OSD_DOWN"]),

@@ -1,4 +1,4 @@
-//! [`PlanRequest`]: a command as the hosts to look at, and a call of the planner.
+//! [`PlanRequest`]: a command as the hosts to query, and a call of the planner.
 
 use crate::args::{
     Command, Config, Create, Disk, Host, HostPaths, Hosts, Mds, Mon, MonAt, NewOsds, Osd, OsdFlags,
@@ -30,7 +30,7 @@ pub enum Reach {
 }
 
 pub struct PlanRequest {
-    /// Hosts, each with paths to look at. A host may come more than once.
+    /// Hosts, each with paths to inspect. A host may come more than once.
     pub named: Vec<(Target, Vec<String>)>,
     /// Those of them that it takes for monitors.
     pub mons: BTreeSet<String>,
@@ -73,7 +73,7 @@ fn each(hosts: Hosts, plan: fn(&mut Planner, &str) -> Planned) -> PlanRequest {
     once(hosts.hosts, Reach::Named, move |p, names| names.iter().try_for_each(|name| plan(p, name)))
 }
 
-/// One call for each place.
+/// One call for each path.
 fn at(
     host_paths: Vec<(Target, Disks)>,
     plan: impl Fn(&mut Planner, &str, &Disks) -> Planned + 'static,
@@ -220,7 +220,7 @@ fn osd(command: Osd) -> Result<PlanRequest, String> {
     })
 }
 
-/// The wish of a command. An error is one of its arguments.
+/// The plan request of a command. An error is one of its arguments.
 pub fn of(command: Command) -> Result<PlanRequest, String> {
     Ok(match command {
         Command::Apply { file } => apply(&file)?,
@@ -274,7 +274,7 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
             Ok(())
         }),
         Command::Rgw { .. } => return Err("loligo has no rgw, repo, pkg and calamari".into()),
-        Command::Serve => unreachable!("a host's end has no wish"),
+        Command::Serve => unreachable!("a host's end has no plan request"),
     })
 }
 

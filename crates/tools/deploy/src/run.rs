@@ -1,4 +1,4 @@
-//! One command from its beginning to its end: look, plan, ask, do.
+//! One command from its beginning to its end: gather facts, plan, confirm, execute.
 
 use crate::args::{Args, Command};
 use crate::fleet::Fleet;
@@ -130,7 +130,7 @@ fn plan_and_execute(
     Ok(failures)
 }
 
-/// The hosts that a wish needs, and that were not asked yet.
+/// The hosts that a request needs, and that were not queried yet.
 fn hosts_to_query(plan_request: &PlanRequest, world: &World, known: &[Target]) -> Vec<(Target, Request)> {
     let mut names: Vec<&str> = Vec::new();
     if plan_request.reach >= Reach::Monitors {
@@ -162,7 +162,7 @@ fn print(name: &str, line: &str) -> std::io::Result<()> {
     writeln!(stdout(), "[{name}] {}", harmless(line))
 }
 
-/// Each step of a stage: the place where it runs, and its words.
+/// Each step of a stage: where it runs, and its description.
 fn describe_steps(stage: &Stage) -> Vec<(&str, String)> {
     let description = match stage {
         Stage::Hosts(all) => {

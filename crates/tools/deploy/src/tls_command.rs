@@ -15,7 +15,7 @@ const PATH: &str = "/compute/tls";
 const SPREAD: Duration = Duration::from_secs(10);
 /// A running agent has learned the new CA, and said so, within this time.
 const AGENTS: Duration = Duration::from_secs(45);
-/// Each member looks at its settings several times within this time.
+/// Each member checks its settings several times within this time.
 const SWITCH: Duration = Duration::from_secs(2);
 
 /// The command line.

@@ -32,7 +32,7 @@ enum Command {
         #[arg(long, default_value = "/var/lib/ceph/osd")]
         osds: std::path::PathBuf,
     },
-    /// Report this host's disks to the web page, and do what it orders. A unit calls this
+    /// Report this host's disks to the web page, and run its disk jobs. A unit calls this
     Serve,
     /// Wait for an OSD's disks, unlock them, and mount them. Its unit calls this
     Prestart {

@@ -6,7 +6,7 @@ use cloud_api::import::Kind;
 use serde_json::Value;
 
 const DEFAULT_DOMAIN: &str = "default";
-/// The user and the project of this name take the places of this cloud's own, which stay enabled.
+/// The user and the project of this name replace this cloud's own, which stay enabled.
 const ADMIN: &str = "admin";
 
 fn is_in_domain(record: &Value) -> bool {

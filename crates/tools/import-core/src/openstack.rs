@@ -1,5 +1,5 @@
 //! A source's lists become the cloud's records: without what only serves stock's own machinery, with their
-//! hashes, and with the places of their data.
+//! hashes, and with the locations of their data.
 
 use crate::{Finding, Plan, Pools, default_domain, derived_id, field, hashes};
 use cloud_api::import::Kind;

@@ -1,9 +1,10 @@
 //! `loligo import`: takes another cloud over, and leaves its disks where they are.
 //!
 //! Ring 4. `docs/operate/moving-from-openstack.md` is its manual.
-//! - `source`: a patient session with an OpenStack. `openstack`: all that is read of it.
+//! - `source`: a session with an OpenStack, with retries. `openstack`: all that is read of it.
 //!   `left_behind`: what is only named.
-//! - `proxmox`: finds the places for a guest. `target`: this cloud. `handover`: the steps after the records.
+//! - `proxmox`: finds a guest's resources here. `target`: this cloud. `handover`: the steps after the
+//! records.
 
 mod files;
 mod handover;

@@ -52,7 +52,7 @@ enum Command {
     },
     /// Say who is told of problems, by mail or webhook
     Notify(steward::cli::notify::Args),
-    /// Run backups, snapshots and their upkeep at set times
+    /// Run backups, snapshots and their maintenance at set times
     Schedule(steward::cli::schedule::Args),
     /// Make, verify and restore backups in a folder or an S3 bucket
     Backup(steward::cli::backup::Args),

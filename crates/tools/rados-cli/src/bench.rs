@@ -1,6 +1,6 @@
 //! `bench`: writes, or reads what an earlier run wrote, as fast as it goes.
 //!
-//! The requests are made on the client's thread ([`load`]). This thread looks at the counts once a second.
+//! The requests are made on the client's thread ([`load`]). This thread samples the counts once a second.
 //! Objects, their contents and the notes on a run are as stock's, so one program can read the other's.
 
 use super::cleanup::remove_run;

@@ -16,7 +16,7 @@ use std::pin::Pin;
 /// A request whose answer is looked at later.
 type Request = Pin<Box<dyn Future<Output = Result<Answer, Errno>>>>;
 
-/// Removals on their way, some at once. Objects that are gone already are fine.
+/// Removals in flight, some at once. Objects that are gone already are fine.
 struct Removals {
     ios: usize,
     waiting: VecDeque<Request>,

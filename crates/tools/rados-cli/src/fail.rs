@@ -5,14 +5,13 @@ use rados::Errno;
 use runtime::say::aside;
 use std::io::ErrorKind;
 
-/// See the module's documentation. Each prints as stock does and has its exit code.
+/// The failures of a command. Each prints as stock does and has its exit code.
 #[derive(Debug)]
 pub enum Fail {
     /// The command has other arguments.
     Usage,
     /// All has been said.
     Silent,
-    /// This text.
     Message(String),
     /// This text, and then the number on a line of its own.
     Number(String, Errno),

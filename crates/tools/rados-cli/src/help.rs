@@ -64,7 +64,6 @@ const LINES: &[(&str, &str)] = &[
     ("-v, --version", ""),
 ];
 
-/// The whole text.
 pub fn text() -> String {
     let mut out = String::from("usage: rados [options] [commands]\n");
     for (words, about) in LINES {

@@ -16,7 +16,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use types::{SnapId, Utime};
 
-/// Requests of one transfer that are on their way at once.
+/// Requests of one transfer that are in flight at once.
 const AHEAD: usize = 4;
 /// `put` changes an existing object in one request up to this size. OSDs take 90 MiB by default.
 const ONE_REQUEST_MAX: usize = 64 << 20;

@@ -4,7 +4,7 @@ use command::print::{compact, pretty};
 use serde_json::Value;
 use std::io::{self, Write};
 
-/// JSON, where it is wanted.
+/// JSON, where it is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     Compact,

@@ -194,17 +194,17 @@ impl Args {
         self.options.get(name).map(|(_, number)| *number)
     }
 
-    /// The word at a place behind the command; an empty one counts as none.
+    /// The positional argument at an index behind the command; an empty one counts as none.
     pub fn positional(&self, at: usize) -> Option<&str> {
         self.positionals.get(at).map(String::as_str).filter(|w| !w.is_empty())
     }
 
-    /// All words from a place on.
+    /// All positional arguments from an index on.
     pub fn positionals_from(&self, at: usize) -> &[String] {
         self.positionals.get(at..).unwrap_or_default()
     }
 
-    /// The word at a place, or stock's complaint.
+    /// The positional argument at an index, or stock's complaint.
     pub fn need(&self, at: usize, what: &str) -> Result<&str, Fail> {
         self.positional(at).ok_or_else(|| Fail::wrong(format!("{what} was not specified")))
     }

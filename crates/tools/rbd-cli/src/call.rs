@@ -1,4 +1,4 @@
-//! [`Call`]: one run of `rbd`, with its command line and its way to the cluster.
+//! [`Call`]: one run of `rbd`, with its command line and its connection to the cluster.
 
 use super::args::{self, Args};
 use super::fail::{Done, Fail, Tried, errno_text};
@@ -26,7 +26,6 @@ const FREES_SPACE: &[&str] = &[
 ];
 
 pub struct Call {
-    /// The command line.
     pub args: Args,
     /// The user and the options of ceph.conf.
     pub conf: Conf,

@@ -38,7 +38,7 @@ fn read(path: &str) -> Result<Passphrase, Fail> {
         |e: std::io::Error| Fail::at(&format!("rbd: unable to open passphrase file {path}"), io_errno(&e));
     let file = std::fs::File::open(runtime::escaped::to_path(path)).map_err(failed)?;
 
-    // (Room that grew would leave copies behind.)
+    // (A buffer that grew would leave copies behind.)
     let size = file.metadata().map_or(0, |m| m.len()).clamp(4096, PASSPHRASE_MAX);
     let mut passphrase = Passphrase::new(Vec::with_capacity(size as usize + 1));
     file.take(PASSPHRASE_MAX).read_to_end(&mut passphrase).map_err(failed)?;

@@ -19,7 +19,7 @@ use types::{Errno, SnapId};
 /// Requests under way (`rbd_concurrent_management_ops`).
 const AHEAD: usize = 10;
 
-/// The file behind `--path`, or at a place of the command line.
+/// The file behind `--path`, or at a position of the command line.
 pub fn path(args: &Args, arg_index: &mut usize) -> Result<String, Fail> {
     if let Some(path) = args.text("path").filter(|p| !p.is_empty()) {
         return Ok(path.to_owned());

@@ -28,7 +28,6 @@ pub fn say(line: &str) -> Done {
 pub enum Node {
     Text(String),
     Number(u64),
-    /// True or false.
     Bool(bool),
     /// Fields in order.
     Object(Vec<(String, Node)>),
@@ -157,7 +156,7 @@ fn escaped(text: &str) -> String {
     out
 }
 
-/// The wanted form of a command's output.
+/// The requested form of a command's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// For people.

@@ -26,21 +26,20 @@ pub enum Snap {
     Needed,
 }
 
-/// See the module's documentation. A name that is not given is empty.
+/// A name that is not given is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
     pub pool: String,
     pub namespace: String,
     /// Image, or group.
     pub image: String,
-    /// Snapshot.
     pub snap: String,
 }
 
 /// Which options give the names.
 #[derive(Clone, Copy, Debug)]
 pub struct Keys {
-    /// The kind of thing, for errors.
+    /// The kind of resource, for errors.
     pub what: &'static str,
     /// `destination ` or nothing.
     prefix: &'static str,

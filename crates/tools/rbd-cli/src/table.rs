@@ -16,13 +16,12 @@ pub enum Kind {
     Fraction,
     /// log2 of an object's size.
     Order,
-    /// One of these words; its place is its number.
+    /// One of these words; its index is its number.
     Word(&'static [&'static str]),
     /// Names of image features, with commas between.
     Features,
 }
 
-/// An option.
 #[derive(Debug)]
 pub struct Opt {
     /// Its name behind `--`.
@@ -267,7 +266,7 @@ pub const COMMANDS: &[Command] = &[
         "du",
         "<image[@snap]>",
         &[SNAP, "from-snap exact merge-snapshots", FORMAT],
-        "show how much room images use",
+        "show how much space images use",
     ),
     cmd(
         "encryption format",
@@ -368,7 +367,7 @@ pub const COMMANDS: &[Command] = &[
         "lock rm",
         "<image> <lock-id> <client>",
         &[IMAGE],
-        "take a lock away, and shut its holder out",
+        "take a lock away, and blocklist its holder",
     ),
     cmd("merge-diff", "", "<first-file> <second-file> <file>", &["path no-progress"], "make one diff of two"),
     cmd("migration abort", "", "<image>", &[IMAGE, "no-progress"], "take a migration back"),
@@ -537,7 +536,7 @@ pub const COMMANDS: &[Command] = &[
         "bring an image back to a snapshot",
     ),
     cmd("snap unprotect", "", "<image@snap>", &[SNAP, "image-id"], "end a snapshot's protection"),
-    cmd("sparsify", "", "<image>", &[IMAGE, "no-progress sparse-size"], "give back the room of zeros"),
+    cmd("sparsify", "", "<image>", &[IMAGE, "no-progress sparse-size"], "give back the space of zeros"),
     cmd("status", "", "<image>", &[IMAGE, FORMAT], "show who has an image open"),
     cmd(
         "trash list",

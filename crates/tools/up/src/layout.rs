@@ -143,7 +143,7 @@ impl Layout {
         }
     }
 
-    /// Makes the place where release 0.4 keeps the pid file of a stopped S3 gateway or steward a link into
+    /// Makes the path where release 0.4 keeps the pid file of a stopped S3 gateway or steward a link into
     /// `run`. So that release still finds the daemon.
     pub fn link_former_pid_file(&self, daemon: &str) -> anyhow::Result<()> {
         let former = self.home(daemon).join("pid");

@@ -122,7 +122,7 @@ impl UpArgs {
         }
 
         if let Some(n) = self.requested_osds() {
-            ensure!(n >= osds, "{n} OSDs are wanted: the cluster has {osds}, and `up` takes none away");
+            ensure!(n >= osds, "{n} OSDs are requested: the cluster has {osds}, and `up` takes none away");
         }
 
         if let Some(p) = self.port {

@@ -42,9 +42,9 @@ enum Bug {
     TrustParent,
     /// A restore writes into the disk itself.
     OverwriteBeforeWhole,
-    /// A restore swaps its drafts in although one could not be filled.
+    /// A restore swaps its staging images in although one could not be filled.
     SwapAfterFailure,
-    /// A draft whose swap was broken off is taken for garbage.
+    /// A staging image whose swap was broken off is taken for garbage.
     DiscardLiveStaging,
 }
 
@@ -345,14 +345,17 @@ impl World {
             let content = self.pool.open(name).map(|image| image.content);
             if is_restored {
                 self.require(content == Some(disk.content), "a restore has succeeded with other bytes");
-                self.require(self.pool.staging_images_of(name).is_empty(), "a restore has left a draft");
+                self.require(
+                    self.pool.staging_images_of(name).is_empty(),
+                    "a restore has left a staging image",
+                );
             }
             self.allowed.insert(name.clone(), Vec::from_iter(content));
         }
     }
 }
 
-/// The first promise that a seed's run breaks.
+/// The first invariant that a seed's run breaks.
 fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
     let mut world = World::new(seed, bug);
     for time in 0..ROUNDS {

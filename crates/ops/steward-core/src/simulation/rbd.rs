@@ -59,7 +59,7 @@ impl Pool {
             && (self.is_trashed(id) || self.directory.values().any(|listed| listed == id))
     }
 
-    /// The names and ids of an image's drafts.
+    /// The names and ids of an image's staging images.
     pub fn staging_images_of(&self, name: &str) -> Vec<(String, String)> {
         let staging_images =
             self.directory.iter().filter(|(staging, _)| swap::target_of(staging) == Some(name));

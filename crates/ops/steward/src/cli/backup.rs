@@ -31,7 +31,7 @@ struct StoreArgs {
     /// A store that the cluster knows [default: its only one beside `local`]
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "url")]
     store: Option<String>,
-    /// A store by its place: an absolute path, or s3:https://HOST/BUCKET[/PREFIX]
+    /// A store by its location: an absolute path, or s3:https://HOST/BUCKET[/PREFIX]
     #[arg(long, global = true, requires = "key_file")]
     url: Option<String>,
     /// The file with that store's key; `store add` makes it if it is missing
@@ -200,7 +200,7 @@ pub(super) async fn open(settings: &StoreSettings) -> anyhow::Result<Repository>
 
 /// Makes a store's repository unless it has one. The steward makes its local one itself.
 ///
-/// A place that the cluster has in its `present` settings gets none. It has had one, and a new one in an
+/// A location that the cluster has in its `present` settings gets none. It has had one, and a new one in an
 /// empty mount point would hide that the backups are out of reach.
 pub(super) async fn prepare(settings: &StoreSettings, present: &Settings) -> anyhow::Result<()> {
     if settings.url == LOCAL_STORE {
@@ -249,7 +249,7 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
                 ));
             }
 
-            let store = args.given()?.context("name its place by --url and --key-file")?;
+            let store = args.given()?.context("name its location by --url and --key-file")?;
             prepare(&store, &settings).await?;
             cluster.set(&name, &store).await
         }

@@ -35,9 +35,9 @@ enum Command {
         /// The target's name
         name: Option<String>,
     },
-    /// Set how long a change must last before it is told
+    /// Set how long a change must last before it is reported
     Damping {
-        /// A problem is told when it has lasted so long in all
+        /// A problem is reported when it has lasted so long in all
         #[arg(long, default_value_t = Damping::default().after)]
         after: Span,
         /// It is over when it has been gone for so long

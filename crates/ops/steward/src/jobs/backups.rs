@@ -31,8 +31,8 @@ pub fn records_item() -> Item {
     Item { kind: Kind::Records, id: "cluster".into() }
 }
 
-/// What a restore needs to make the thing anew. A backup holds the cloud's responses with all their fields,
-/// so their microversions are part of its format.
+/// What a restore needs to make the resource anew. A backup holds the cloud's responses with all their
+/// fields, so their microversions are part of its format.
 async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Result<Value> {
     const SERVER_MINOR: u16 = 67;
 

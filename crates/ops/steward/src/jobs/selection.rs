@@ -1,4 +1,4 @@
-//! From a schedule's selectors to the things that exist now.
+//! From a schedule's selectors to the resources that exist now.
 
 use super::{Run, RunSummary};
 use crate::Cluster;

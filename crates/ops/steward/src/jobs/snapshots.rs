@@ -66,10 +66,10 @@ struct Listed<T> {
     handle: T,
 }
 
-/// The snapshots that a schedule may keep of a folder which has `others` besides. One place stays free, for
-/// the next run or for a user. Others never take more than half of the schedule's room.
+/// The snapshots that a schedule may keep of a folder which has `others` besides. One slot stays free, for
+/// the next run or for a user. Others never take more than half of the schedule's allowance.
 fn snapshot_limit(limit: usize, others: usize) -> usize {
-    // No removal could make room, as with a limit of 0. So only the retention decides.
+    // No removal could free a slot, as with a limit of 0. So only the retention decides.
     if others >= limit {
         return usize::MAX;
     }

@@ -1,5 +1,5 @@
 //! [`Hold`]: a restore as the cloud knows it. The cloud keeps servers and volumes still while we fill the
-//! drafts, and then swaps those in by itself.
+//! staging images, and then swaps those in by itself.
 
 use super::plan::Target;
 use anyhow::{Context, anyhow};
@@ -64,7 +64,7 @@ impl<'a> Hold<'a> {
         Ok(hold)
     }
 
-    /// The name of each target's draft.
+    /// The name of each target's staging image.
     pub fn staging_images(&self) -> Vec<String> {
         self.restore.disks.iter().map(|disk| disk.draft.clone()).collect()
     }
@@ -85,7 +85,7 @@ impl<'a> Hold<'a> {
         }
     }
 
-    /// Has the cloud swap the drafts in, and waits for that. The errors are as of [`send`].
+    /// Has the cloud swap the staging images in, and waits for that. The errors are as of [`send`].
     pub async fn swap(&self, staging_ids: &[String]) -> anyhow::Result<anyhow::Result<()>> {
         let began = Instant::now();
         let mut heard = began;
@@ -121,7 +121,7 @@ impl<'a> Hold<'a> {
         }
     }
 
-    /// Ends the restore unless it has ended. The cloud removes the drafts.
+    /// Ends the restore unless it has ended. The cloud removes the staging images.
     pub async fn cancel(&self) -> anyhow::Result<()> {
         send(self.api.cancel_restore(&self.id())).await.map(drop)
     }

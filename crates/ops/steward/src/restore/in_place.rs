@@ -1,4 +1,4 @@
-//! A restore in place: a draft is filled beside each disk, and all are swapped in when all are whole.
+//! A restore in place: a staging image is filled beside each disk, and all are swapped in when all are whole.
 //!
 //! The cloud swaps its own disks, under a [`Hold`]. Below its format level 4 it offers none. Then the checks
 //! are made again just before the swap, and this process swaps, as it does for all other images.

@@ -258,7 +258,7 @@ impl<'a> Request<'a> {
         Ok(true)
     }
 
-    /// Checks all that needs no look into the images.
+    /// Checks all that can be checked without reading the images.
     pub async fn plan(&self, api: Option<&'a Api>) -> anyhow::Result<Plan<'a>> {
         let mut targets = self.selected()?;
         let Some(api) = api else { return Ok(Plan { api: None, targets }) };

@@ -1,7 +1,7 @@
 //! `loligo backup undo-restore`: an image that a restore has put into RBD's trash becomes the disk again.
 //!
-//! It leaves the trash under a name of its own, and is then swapped in as a draft is. That name is no
-//! draft's, since whoever cleans up after a restore deletes drafts.
+//! It leaves the trash under a name of its own, and is then swapped in as a staging image is. That name is no
+//! staging image's, since whoever cleans up after a restore deletes staging images.
 
 use super::plan::check_replaceable;
 use crate::check::owner_id;
@@ -16,7 +16,7 @@ use runtime::say;
 /// Behind the name that the image had in the trash, until it is swapped in.
 const RETURNING: &str = ".returning";
 
-/// Says how to get back the image with this id, which has made room for another at `image_spec`.
+/// Says how to get back the image with this id, which has been replaced by another at `image_spec`.
 pub fn advice(image_spec: &str, id: &str) -> String {
     format!(
         "  The former disk is safe in RBD's trash for {FORMER_KEPT_DAYS} days. To get it back, stop its users and run:\n    \

@@ -106,7 +106,7 @@ impl<'w> Planner<'w> {
         if computes.is_empty() {
             return Ok(());
         }
-        // Before a new host's agent runs, so that no server takes the room.
+        // Before a new host's agent runs, so that no server takes the reserved resources.
         self.reserve(spec, first)?;
         self.agents(spec, &urls.join(","), has_tls)?;
         let choice = spec.cpu().map_err(|e| Failure::new(e.to_string(), "correct the file"))?;

@@ -189,7 +189,7 @@ impl Planner<'_> {
     pub(super) fn join_mon(&mut self, name: &str, address: IpAddr) -> Result<(), Failure> {
         let mon = Daemon::Mon(name.into());
         if self.mon_address(name).is_none() {
-            // A store that the map does not know is from an earlier life.
+            // A store that the map does not know is from an earlier incarnation.
             if self.world.host(name)?.state(&mon).is_some() {
                 self.alone(name, Step::Retire(mon))?;
             }

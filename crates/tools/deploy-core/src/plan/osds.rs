@@ -14,7 +14,7 @@ fn no_such_osd(id: u32) -> Failure {
 }
 
 impl Planner<'_> {
-    /// A place as the steps so far leave it.
+    /// A path's state as the steps so far leave it.
     fn path_info(&self, host: &str, path: &str) -> Result<PathInfo, Failure> {
         let path_info = self.world.host(host)?.path_info(path);
         Ok(if self.zapped.contains(&(host.into(), path_info.real.clone())) {

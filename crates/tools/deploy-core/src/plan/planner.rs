@@ -34,15 +34,14 @@ pub enum Stage {
 /// The work of one command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// See [`Stage`].
     pub stages: Vec<Stage>,
-    /// Things that the operator should know: a host, and a sentence.
+    /// What the operator should know: a host, and a sentence.
     pub warnings: Vec<(String, String)>,
-    /// Things that go for good. The operator is asked first.
+    /// What is deleted for good. The operator is asked first.
     pub losses: Vec<String>,
 }
 
-/// See the module's documentation. After an error the plan is worth nothing.
+/// Builds a [`Plan`]. After an error the plan is worth nothing.
 pub struct Planner<'w> {
     pub(super) world: &'w World,
     pub(super) plan: Plan,
@@ -60,7 +59,8 @@ pub struct Planner<'w> {
     pub(super) quorum: Vec<String>,
     /// Hosts that are checked for LUKS.
     pub(super) encrypting: BTreeSet<String>,
-    /// Places that new OSDs take, by host and path. The value says whether more partitions fit there.
+    /// Devices and folders that new OSDs take, by host and path. The value says whether more partitions fit
+    /// there.
     pub(super) taken: BTreeMap<(String, String), bool>,
     /// OSDs that go.
     pub(super) removed: BTreeSet<u32>,
@@ -85,7 +85,6 @@ impl Plan {
 }
 
 impl<'w> Planner<'w> {
-    /// An empty plan.
     pub fn new(world: &'w World) -> Planner<'w> {
         Planner {
             world,
@@ -105,7 +104,6 @@ impl<'w> Planner<'w> {
         }
     }
 
-    /// The plan.
     pub fn finish(mut self) -> Plan {
         self.barrier();
         self.plan

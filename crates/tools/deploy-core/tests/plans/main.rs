@@ -140,11 +140,8 @@ fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_i
     assert!(off.contains("c: serve no web page") && !off.contains("8443"), "{off}");
     assert!(apply(&running(), &format!("dashboard_port = 9443\n{SPEC}")).contains("10.0.0.2:9443"));
 
-    has_in_order(
-        &apply(&bare(), SPEC),
-        &["user for orders for the disks of b", "b: take the web page's orders"],
-    );
-    assert!(off.contains("b: take no more orders"), "{off}");
+    has_in_order(&apply(&bare(), SPEC), &["user for the disk jobs of b", "b: take the web page's disk jobs"]);
+    assert!(off.contains("b: take no more disk jobs"), "{off}");
 
     let with_cloud = SPEC.replacen("'mon'", "'mon', 'cloud'", 1);
     assert!(!apply(&running(), &with_cloud).contains("web page"));
@@ -247,7 +244,7 @@ fn no_new_cluster_is_made_over_an_old_one() {
 }
 
 #[test]
-fn nothing_but_a_blank_and_idle_place_is_written() {
+fn nothing_but_a_blank_and_idle_path_is_written() {
     let sdc = || blank("/dev/sdc");
     let owners = host(&mut running(), "a").osds.clone();
     for (path_info, why, may_be_zapped) in [
@@ -803,7 +800,7 @@ hosts.b = { roles = ['mon', 'mds', 'compute'], osds = ['sdb'] }
 hosts.c = { roles = ['mon'], osds = ['sdb'] }";
 
 #[test]
-fn a_compute_host_keeps_room_for_its_daemons() {
+fn a_compute_host_reserves_resources_for_its_daemons() {
     let mut world = running();
     let both = "reserve 10240 MiB and 3 processors of a, 11264 MiB and 3 processors of b";
     has_in_order(&apply(&world, CONVERGED), &["let b into the cloud", both, "run the cloud's agent"]);
@@ -833,7 +830,7 @@ fn a_compute_host_keeps_room_for_its_daemons() {
 }
 
 #[test]
-fn the_file_overrides_a_reservation_and_a_small_host_keeps_room_for_servers() {
+fn the_file_overrides_a_reservation_and_a_small_host_keeps_capacity_for_servers() {
     let mut world = running();
     (host(&mut world, "a").memory_mib, host(&mut world, "a").cpus) = (8192, 2);
     let capped =

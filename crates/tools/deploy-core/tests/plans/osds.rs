@@ -130,7 +130,7 @@ fn nothing_stays_plain_unnoticed_that_is_asked_to_be_encrypted() {
 }
 
 #[test]
-fn each_part_needs_a_place_of_the_right_kind() {
+fn each_part_needs_a_path_of_the_right_kind() {
     for (kind, item, why) in [
         (PathKind::Folder, "{ data = 'sdd', dmcrypt = true }", "cannot be encrypted"),
         (PathKind::NewFile, "{ data = 'sdc:sdd', dmcrypt = true }", "cannot be encrypted"),

@@ -32,7 +32,7 @@ fn read_share(home: &str) -> anyhow::Result<(u32, u32)> {
     both.filter(|(share, count)| share < count).with_context(|| format!("its file {SHARE} is damaged"))
 }
 
-/// Writes the records of the OSDs at a place. One that is damaged does not hold up the others of its disk.
+/// Writes the records of the OSDs at a path. One that is damaged does not hold up the others of its disk.
 pub fn adopt(path_info: &PathInfo) -> anyhow::Result<Vec<Record>> {
     let mut found = Vec::new();
     if path_info.kind == PathKind::Folder {

@@ -22,7 +22,7 @@ pub fn make_pools(user: &str, pools: &[String]) -> anyhow::Result<Files> {
     Ok([(files::keyring(user), keyring)].into())
 }
 
-/// The keys pass through a folder that reaches no disk. The cloud keeps them sealed.
+/// The keys pass through a folder that reaches no disk. The cloud keeps them encrypted.
 pub fn apply(backends: &Backends, files: &Files) -> anyhow::Result<()> {
     let dir = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in("/run")?;
     for (name, text) in files {

@@ -33,7 +33,7 @@ pub struct Entry {
     pub guid: String,
 }
 
-/// A partition to make: its purpose, its lasting name, and its place.
+/// A partition to make: its purpose, its lasting name, and its extent.
 pub type NewPartition<'a> = (Purpose, &'a str, Extent);
 
 pub struct Device {
@@ -102,7 +102,7 @@ impl Device {
         Ok(read_trimmed(self.sys.join("size"))?.parse::<u64>()? * 512)
     }
 
-    /// A partition's place on its disk.
+    /// A partition's extent on its disk.
     pub fn mib(&self) -> anyhow::Result<Range<u64>> {
         let start = read_trimmed(self.sys.join("start"))?.parse::<u64>()? * 512;
         Ok(start / MIB..(start + self.bytes()?).div_ceil(MIB))

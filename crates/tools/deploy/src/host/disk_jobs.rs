@@ -1,6 +1,6 @@
-//! `loligo volume serve`: reports this host's disks, and carries out what the web page orders for them.
+//! `loligo volume serve`: reports this host's disks, and runs the web page's jobs for them.
 //!
-//! An order becomes the plan of the `deploy` command that means the same, with this host as its only one. So
+//! A job becomes the plan of the `deploy` command that means the same, with this host as its only one. So
 //! it has the same guards, and is repeated after a crash.
 
 use super::cluster::Ceph;
@@ -23,7 +23,7 @@ use steward_core::standby::Heartbeat;
 pub const HOME: &str = "/var/lib/loligo/disks";
 const NOTE: &str = "/var/lib/loligo/disks/layout";
 const POLL: Duration = Duration::from_secs(3);
-/// Between two looks at the disks, unless a device has come or gone.
+/// Between two scans of the disks, unless a device has come or gone.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(300);
 const HEARTBEAT_SECONDS: u32 = 60;
 
@@ -67,12 +67,12 @@ fn disks(host: &Host) -> Vec<Disk> {
         .collect()
 }
 
-/// The task that was begun and not finished, with its places.
+/// The task that was begun and not finished, with its paths.
 fn noted() -> Option<(Task, Disks)> {
     serde_json::from_str(&read_trimmed(NOTE).ok()?).ok()
 }
 
-/// The places of a task's new OSD. They are noted, since the old OSD's record goes before the new one comes.
+/// The paths of a task's new OSD. They are noted, since the old OSD's record goes before the new one comes.
 fn layout(task: &Task) -> anyhow::Result<Option<Disks>> {
     let (device, like) = match (task, noted()) {
         (Task::Remove { .. }, _) => return Ok(None),
@@ -151,7 +151,7 @@ fn execute(ceph: &Ceph, job: &DiskJob, mut report_step: impl FnMut(&Step)) -> an
     Ok(())
 }
 
-/// This host's login and its stored report. Heartbeats have a thread of their own, since an order can take
+/// This host's login and its stored report. Heartbeats have a thread of their own, since a job can take
 /// hours.
 struct Outbox {
     host: String,
@@ -256,7 +256,7 @@ impl Server<'_> {
         let end = done.map_or_else(|e| Progress::Failed(wire::failure(e).why), |()| Progress::Done);
         (self.report.last, self.last_scan) = (Some((job.id, job.task.clone(), end)), None);
 
-        // The order goes last, so that the next one's user is not the one that is removed here.
+        // The job goes last, so that the next one's user is not the one that is removed here.
         system::wait(system::TIMEOUT / 8, || lent.query(&["auth", "rm", &user]).map(drop)).or_else(|e| {
             say(Level::Warning, &format!("{user} may be left: {e:#}"));
             Ok(())
@@ -269,7 +269,7 @@ impl Server<'_> {
             match serde_json::from_str::<DiskJob>(&text) {
                 Ok(job) if self.report.last.as_ref().is_some_and(|last| last.0 == job.id) => {}
                 Ok(job) => self.work(&job)?,
-                Err(_) => say(Level::Warning, &format!("{key} is no order")),
+                Err(_) => say(Level::Warning, &format!("{key} is no disk job")),
             }
             self.rescan()?;
             self.outbox.ceph.query(&["config-key", "rm", &key])?;

@@ -23,7 +23,7 @@ fn memory_mib() -> anyhow::Result<u64> {
     Ok(total.context("/proc/meminfo has no MemTotal")?.parse::<u64>()? / 1024)
 }
 
-/// Looks at this host, and at some paths. `None` means all disks and partitions.
+/// Gathers facts about this host, and about some paths. `None` means all disks and partitions.
 pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
     let is_supported = exists("/run/systemd/system") && exists("/var/lib/dpkg");
     ensure!(is_supported, "Platform is not supported: a host needs systemd and dpkg");

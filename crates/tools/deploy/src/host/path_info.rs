@@ -8,7 +8,7 @@ use deploy_core::path_info::{PathInfo, PathKind, Stray};
 use std::path::Path;
 use uuid::Uuid;
 
-/// A place that cannot be read counts as used. So a broken disk stops only the commands that would write it.
+/// A path that cannot be read counts as used. So a broken disk stops only the commands that would write it.
 pub fn inspect(path: &str, records: &[Record]) -> PathInfo {
     let mut path_info = PathInfo { path: path.into(), real: path.into(), ..PathInfo::default() };
     let result = match Device::at(path) {
@@ -88,7 +88,7 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
         let Some(guid) = part.strip_prefix(BY_GUID) else { return false };
         let mark = sign(if record.requested.is_encrypted { "LABEL" } else { "UUID" });
         if !record.is_ready && sign("TYPE").is_some() && mark != Some(&record.uuid) {
-            // Somebody has used this place since the attempt.
+            // Somebody has used this path since the attempt.
             return false;
         }
 

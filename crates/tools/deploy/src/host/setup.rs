@@ -22,7 +22,7 @@ const WORK: &str = "/var/cache/loligo-deploy";
 const STOCK_DAEMONS: [&str; 7] =
     ["ceph-mds", "ceph", "ceph-mgr", "ceph-mgr-modules-core", "ceph-mon", "ceph-osd", "ceph-base"];
 
-/// dpkg's word for a package: `installed`, `half-configured`, `config-files`; empty if it knows none.
+/// dpkg's status of a package: `installed`, `half-configured`, `config-files`; empty if it knows none.
 fn status(package: &str) -> String {
     let output = read_output(&["dpkg-query", "-W", "-f=${db:Status-Status}", package]).unwrap_or_default();
     match output.as_str() {

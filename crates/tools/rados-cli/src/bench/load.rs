@@ -20,7 +20,7 @@ pub enum Kind {
     Random,
 }
 
-/// The orders for a run.
+/// The parameters of a run.
 pub struct Plan {
     pub kind: Kind,
     /// Requests at once.

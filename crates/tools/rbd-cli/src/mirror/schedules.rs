@@ -1,4 +1,4 @@
-//! `rbd mirror snapshot schedule …`, which the manager carries out.
+//! `rbd mirror snapshot schedule …`, which the manager executes.
 
 use crate::call::Call;
 use crate::fail::{Done, Fail};

@@ -120,7 +120,6 @@ impl Keys {
         self.all.get(&AuthName::new(EntityType::MON, "")).map(|(a, _)| a)
     }
 
-    /// All of them.
     pub fn list(&self) -> Vec<(AuthName, EntityAuth)> {
         self.all.iter().map(|(n, (a, _))| (n.clone(), a.clone())).collect()
     }
