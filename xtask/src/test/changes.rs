@@ -88,7 +88,7 @@ impl Changes {
         inputs.iter().any(|input| self.everything.is_some() || self.touch_input(input))
     }
 
-    /// Whether they mend a job's own subject, or what it is made of: its scripts, or the crates that it tests.
+    /// Whether they mend a job's own subject, its scripts, or the crates that it tests.
     pub fn mend(&self, subject: &str, inputs: &[Input]) -> bool {
         let folder = format!("crates/{subject}");
         let is_of_subject =

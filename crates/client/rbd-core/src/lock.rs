@@ -145,8 +145,8 @@ impl<R: Host> Image<R> {
         Ok(())
     }
 
-    /// Asks for the lock, and waits until another try makes sense. Without `may_request`, only a dead owner lets
-    /// it go.
+    /// Asks for the lock, and waits until another try makes sense. Without `may_request`, only a dead owner
+    /// lets it go.
     async fn request_lock(&self, may_request: bool) -> Result<(), Errno> {
         let oid = self.header_name();
         let owner = &self.0.owner;

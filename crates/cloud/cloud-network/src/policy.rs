@@ -1,4 +1,4 @@
-//! The rules of the network service. A list shows its caller what is his, or is shared with him (`visibility`).
+//! The rules of the network service. A list shows what its caller owns, or may share (`visibility`).
 
 use cloud_state::Ctx;
 use cloud_state::rights::Grant::{self, Admin, InProject, SystemReader, Token};

@@ -1,8 +1,9 @@
 //! `loligo deploy`, also called `ceph-deploy`: a cluster on several hosts, over ssh.
 //!
-//! Ring 4. `deploy-core` plans. Here are the command line (`args`, `plan_request`), the working folder (`folder`),
-//! one ssh session a host (`link`, `fleet`), and the other end of that session (`host`). That end is this
-//! same program, so a host needs no Python and no repository. It also makes itself a package (`package`).
+//! Ring 4. `deploy-core` plans. Here are the command line (`args`, `plan_request`), the working folder
+//! (`folder`), one ssh session a host (`link`, `fleet`), and the other end of that session (`host`). That end
+//! is this same program, so a host needs no Python and no repository. It also makes itself a package
+//! (`package`).
 
 mod args;
 pub mod client_lib;
