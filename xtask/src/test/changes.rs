@@ -329,9 +329,9 @@ mod tests {
 
     #[test]
     fn a_task_touches_the_jobs_that_run_it() {
-        check("xtask/src/bench/s3.rs", &["bench/s3", "unit/xtask", "clippy"], &["bench/fs", "r_rados"]);
+        check("xtask/src/bench/s3.rs", &["bench/s3", "unit/xtask", "clippy"], &["soak", "r_rados"]);
         check("tests/bench/load.sh", &["bench/stock", "bench/last-release"], &["r_rados"]);
-        check("xtask/src/bench/cloud.rs", &["bench/cloud", "scale-cloud"], &["bench/stock"]);
+        check("xtask/src/bench/cloud.rs", &["bench/cloud", "scale-cloud"], &["scale"]);
         check("xtask/src/check/manual.rs", &["lint", "clippy"], &["advisories", "sim"]);
         check("xtask/src/test/jobs/long.rs", &["deploy/power", "m_mixed"], &["r_rados", "soak"]);
     }

@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 
 /// What a job needs of the machine.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Needs {
     /// How long it usually takes. Only the order depends on it.
     pub seconds: u32,
@@ -71,7 +71,7 @@ impl Schedule {
         self.jobs.iter().filter(|(.., state)| *state == State::Running).map(|(_, needs, _)| needs)
     }
 
-    /// A job that asks for more than the machine has runs when it has no rival.
+    /// A job that needs more than the machine has runs when it has no rival.
     fn fits(&self, job: &Needs) -> bool {
         let cores: f64 =
             self.running().filter(|r| r.is_background == job.is_background).map(|r| r.cores).sum();
@@ -92,7 +92,7 @@ impl Schedule {
             (needs.is_alone, Reverse((is_awaited(name), needs.seconds)))
         });
 
-        // Shorter jobs do not overtake one that waits for room: it would be left for the end.
+        // Shorter jobs do not overtake one that waits for cores or memory: it would be left for the end.
         let mut is_full = [false; 2];
         for index in waiting {
             let job = &self.jobs[index].1;
@@ -134,15 +134,7 @@ mod tests {
     use super::*;
 
     fn job(seconds: u32, cores: f64) -> Needs {
-        Needs {
-            seconds,
-            cores,
-            memory_mib: 100,
-            is_background: false,
-            is_alone: false,
-            exclusive: None,
-            after: Vec::new(),
-        }
+        Needs { seconds, cores, memory_mib: 100, ..Needs::default() }
     }
 
     /// The jobs are called a, b, c ...

@@ -62,16 +62,6 @@ pub(super) const PROGRAM: &str = "cloud host fs gateway web ops tools";
 
 impl Job {
     pub(super) fn new(name: &str, subject: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-        let needs = Needs {
-            seconds,
-            cores,
-            memory_mib: 600,
-            is_background: false,
-            is_alone: false,
-            exclusive: None,
-            after: vec![],
-        };
-
         let command = line.split(' ').map(str::to_owned).collect();
         let limit = Duration::from_secs(900 + 5 * u64::from(seconds));
         Job {
@@ -81,10 +71,22 @@ impl Job {
             is_on_request: false,
             command,
             env: Vec::new(),
-            needs,
+            needs: Needs { seconds, cores, memory_mib: 600, ..Needs::default() },
             is_isolated: false,
             limit,
         }
+    }
+
+    /// A job that runs a cluster and these subjects. It is about the first of them.
+    pub(super) fn on_cluster(
+        name: &str,
+        subjects: &'static str,
+        line: &str,
+        seconds: u32,
+        cores: f64,
+    ) -> Job {
+        let subject = subjects.split(' ').next().unwrap_or_default();
+        Job::new(name, subject, line, seconds, cores).running(subjects)
     }
 
     /// Whether it only installs or builds for others.
@@ -229,10 +231,8 @@ pub fn scripts_of(tier: Tier) -> anyhow::Result<Vec<Script>> {
 /// A script's job, or one for each release that it runs.
 pub(super) fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> anyhow::Result<Vec<Job>> {
     let script = Script::named(name)?;
-    let subject = subjects.split(' ').next().unwrap_or_default();
     let job = |job_name: &str| {
-        let mut job = Job::new(job_name, subject, &format!("xtask clients {name}"), seconds, cores)
-            .running(subjects)
+        let mut job = Job::on_cluster(job_name, subjects, &format!("xtask clients {name}"), seconds, cores)
             .reading(&format!("tests/clients/{name}.sh"))
             .sharing(tier == Tier::Short || !script.has_directive("runs-alone"));
         if script.has_directive("needs-stock-daemons") {
@@ -295,9 +295,7 @@ pub(super) fn seeds(name: &str, subject: &'static str, folder: &str, line: &str,
 }
 
 pub(super) fn torture(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-    let subject = subjects.split(' ').next().unwrap_or_default();
-    Job::new(name, subject, line, seconds, cores)
-        .running(subjects)
+    Job::on_cluster(name, subjects, line, seconds, cores)
         .reading("tests/torture")
         .reading("xtask/src/torture.rs")
         .isolated()

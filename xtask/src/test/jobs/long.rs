@@ -19,9 +19,7 @@ fn scenario(&(name, seconds): &(&str, u32)) -> Job {
 }
 
 fn scale(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-    let subject = subjects.split(' ').next().unwrap_or_default();
-    Job::new(name, subject, line, seconds, cores)
-        .running(subjects)
+    Job::on_cluster(name, subjects, line, seconds, cores)
         .of_crates("crates/testing/crowd")
         .reading("xtask/src/scale.rs")
         .reading("xtask/src/scale")
