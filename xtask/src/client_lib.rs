@@ -62,7 +62,7 @@ fn link(from: &Path, to: &Path) -> anyhow::Result<()> {
     )
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
+pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     let profile = match args.join(" ").as_str() {
         "" => Profile::Dev,
         "--release" => Profile::Release,

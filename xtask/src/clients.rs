@@ -290,8 +290,7 @@ fn reason(output: &str) -> String {
         .collect()
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     let short = util::take_flag(&mut args, "--ci");
 

@@ -26,6 +26,16 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Both kinds, or the one that `--only` names.
+    pub fn take_only(args: &mut Vec<String>) -> anyhow::Result<Vec<Kind>> {
+        match util::take_value(args, "--only")?.as_deref() {
+            None => Ok(vec![Kind::Stock, Kind::Loligo]),
+            Some("stock") => Ok(vec![Kind::Stock]),
+            Some("loligo") => Ok(vec![Kind::Loligo]),
+            Some(other) => bail!("--only {other}: not stock or loligo"),
+        }
+    }
+
     /// `loligo` or `stock`.
     pub fn name(self) -> &'static str {
         match self {

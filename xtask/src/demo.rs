@@ -6,7 +6,7 @@
 
 use crate::build::{self, Profile};
 use crate::{packages, util};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use std::fs;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
@@ -144,15 +144,10 @@ fn prepare(binary: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     })
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let keep = util::take_flag(&mut args, "--keep");
-    let mut path = |flag: &'static str| -> anyhow::Result<Option<PathBuf>> {
-        util::take_value(&mut args, flag)?.map(|p| Path::new(&p).canonicalize().context(flag)).transpose()
-    };
-    let binary = path("--binary")?;
-
-    let client_lib = path("--client-lib")?;
+    let binary = util::take_path(&mut args, "--binary")?;
+    let client_lib = util::take_path(&mut args, "--client-lib")?;
     ensure!(
         args.is_empty(),
         "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {args:?})"

@@ -26,8 +26,7 @@ pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> 
 }
 
 /// Builds `target/package/loligo_VERSION_ARCH.deb` of the program and the library, and its repository.
-pub fn package(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     let program = util::take_value(&mut args, "--loligo")?;
     let library = util::take_value(&mut args, "--client-lib")?;
     let key = util::take_value(&mut args, "--sign-key")?;
@@ -46,32 +45,25 @@ pub fn package(args: &[String]) -> anyhow::Result<()> {
 }
 
 /// Runs `tests/deploy/run.py`, which has the usage.
-pub fn test(args: &[String]) -> anyhow::Result<()> {
+pub fn test(args: Vec<String>) -> anyhow::Result<()> {
     util::run_limited(&mut lab(args)?, LIMIT)
 }
 
 /// Runs the story `soak`.
-pub fn soak(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
-    let mut number = |flag: &'static str, default: u64| {
-        util::take_value(&mut args, flag)?.map_or(Ok(default), |text| text.parse().context(flag))
-    };
-    let seed = number("--seed", 1)?;
-    let minutes = number("--minutes", 60)?;
+pub fn soak(mut args: Vec<String>) -> anyhow::Result<()> {
+    let seed: u64 = util::take_number(&mut args, "--seed")?.unwrap_or(1);
+    let minutes: u64 = util::take_number(&mut args, "--minutes")?.unwrap_or(60);
     anyhow::ensure!(args.is_empty(), "usage: cargo xtask soak [--seed N] [--minutes N]");
 
-    let mut script = lab(&["soak".to_owned()])?;
+    let mut script = lab(vec!["soak".to_owned()])?;
     script.env("SOAK_SEED", seed.to_string()).env("SOAK_MINUTES", minutes.to_string());
     util::run_limited(&mut script, LIMIT + Duration::from_secs(minutes * 60))
 }
 
 /// Prepares what the named stories need, and answers the command that runs them.
-fn lab(args: &[String]) -> anyhow::Result<Command> {
-    let mut args = args.to_vec();
+fn lab(mut args: Vec<String>) -> anyhow::Result<Command> {
     let given = util::take_value(&mut args, "--loligo")?;
-    packages::ensure(packages::CLIENTS)?;
-    packages::ensure(packages::OPENSTACK)?;
-    packages::ensure(packages::LAB)?;
+    packages::ensure(&[packages::CLIENTS, packages::OPENSTACK, packages::LAB].concat())?;
 
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
     let mut script = Command::new("/usr/bin/python3");

@@ -45,13 +45,11 @@ fn run_one(
     Ok((output, result.is_ok()))
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let short = util::take_flag(&mut args, "--short");
     let list = util::take_flag(&mut args, "--list");
-    let seed = util::take_value(&mut args, "--seed")?.map(|s| s.parse::<u64>()).transpose().context(USAGE)?;
-    let jobs =
-        util::take_value(&mut args, "--jobs")?.map(|s| s.parse::<usize>()).transpose().context(USAGE)?;
+    let seed = util::take_number(&mut args, "--seed")?;
+    let jobs: usize = util::take_number(&mut args, "--jobs")?.unwrap_or(2);
     let replay = util::take_value(&mut args, "--replay")?;
     ensure!(args.len() <= 2, USAGE);
     Profile::Dev.build(&["fuzz"])?;
@@ -87,7 +85,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let queue = Mutex::new(targets.iter());
     let failed = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for _ in 0..jobs.unwrap_or(2).max(1) {
+        for _ in 0..jobs.max(1) {
             scope.spawn(|| {
                 loop {
                     let Some(target) = queue.lock().ok().and_then(|mut q| q.next()) else { return };

@@ -39,7 +39,7 @@ pub fn build(folder: &str) -> anyhow::Result<PathBuf> {
     Ok(work.with_file_name("guest.raw"))
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
+pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask guest");
     packages::ensure(packages::CLIENTS)?;
     build("guest")?;

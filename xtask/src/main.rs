@@ -120,7 +120,7 @@ fn run() -> anyhow::Result<()> {
     }
 
     match TASKS.iter().find(|t| t.name == name) {
-        Some(task) => (task.run)(&rest),
+        Some(task) => (task.run)(rest),
         None => {
             println!("usage: cargo xtask <task> [args]\n");
             for t in TASKS {

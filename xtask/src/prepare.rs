@@ -28,8 +28,8 @@ fn install_for(tier: Tier) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    match args {
+pub fn task(args: Vec<String>) -> anyhow::Result<()> {
+    match &args[..] {
         [] => {
             let profile = Profile::Dev.unless_chosen()?;
             let tools = if profile == Profile::Dev { TOOLS } else { &[] };

@@ -55,7 +55,7 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
     release.append()
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
+pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     let flag = args.join(" ");
     ensure!(matches!(flag.as_str(), "" | "--dry-run" | "--save"), USAGE);
     let (holding, open) = review()?;
@@ -85,7 +85,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let release = Release { number: number(env!("CARGO_PKG_VERSION")).to_owned(), commit: git::head()? };
     let is_new = releases::find(&release.number)?.is_none();
     ensure!(is_new, "{} is released: raise the version in Cargo.toml", release.number);
-    check::check(&[])?;
+    check::check(Vec::new())?;
 
     if flag == "--dry-run" {
         println!(

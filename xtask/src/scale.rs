@@ -384,18 +384,14 @@ fn tables(f: &Found) -> (String, Vec<String>) {
     (t, missed)
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--cloud") {
         return cloud::task(args);
     }
 
-    let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
-        util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
-    };
-    let osds = value("--osds", FULL.0)?;
-    let pgs = value("--pgs", FULL.1)?;
-    let seconds = value("--seconds", 30)? as u64;
+    let osds = util::take_number(&mut args, "--osds")?.unwrap_or(FULL.0);
+    let pgs = util::take_number(&mut args, "--pgs")?.unwrap_or(FULL.1);
+    let seconds = util::take_number(&mut args, "--seconds")?.unwrap_or(30);
 
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     ensure!(args.is_empty() && osds >= 10 && pgs > 0 && seconds > 0, USAGE);

@@ -18,8 +18,7 @@ const MANY_SEEDS: u64 = 200;
 const LIMIT: Duration = Duration::from_secs(3600);
 
 /// Builds and runs it.
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
         return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
     }

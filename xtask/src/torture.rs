@@ -15,8 +15,7 @@
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::packages;
-use crate::util;
+use crate::{packages, util};
 use anyhow::{Context, bail, ensure};
 use rng::Rng;
 use std::fs;
@@ -267,8 +266,7 @@ fn cloud(c: &Cluster, kills: u64, seed: u64, is_real: bool) -> anyhow::Result<()
     util::run_limited(&mut script, Duration::from_secs(300 + 10 * kills))
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     let is_short = util::take_flag(&mut args, "--short");
     let is_cloud = kind == Kind::Loligo && util::take_flag(&mut args, "--cloud");
@@ -280,12 +278,11 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         Form { rolling: Duration::from_secs(120), blackouts: 3, load: Duration::from_secs(8) }
     };
 
-    let seed = util::take_value(&mut args, "--seed")?;
+    let seed = util::take_number(&mut args, "--seed")?.unwrap_or(1);
     let loligo = util::take_value(&mut args, "--loligo")?;
     const USAGE: &str = "[--short] [--seed N] [--loligo BINARY] [--stock | --cloud [--real-hypervisor]]";
 
     ensure!(args.is_empty(), "usage: cargo xtask torture {USAGE}   (got {args:?})");
-    let seed: u64 = seed.map_or(Ok(1), |s| s.parse()).context("--seed wants a number")?;
     packages::ensure(packages::CLIENTS)?;
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;

@@ -6,9 +6,13 @@ use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::str::FromStr;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
+
+/// Runs a task with its arguments.
+pub type TaskFn = fn(Vec<String>) -> anyhow::Result<()>;
 
 /// One task of the runner.
 pub struct Task {
@@ -16,8 +20,7 @@ pub struct Task {
     pub name: &'static str,
     /// One line for the help.
     pub about: &'static str,
-    /// What it does.
-    pub run: fn(&[String]) -> anyhow::Result<()>,
+    pub run: TaskFn,
 }
 
 /// The workspace's root folder.
@@ -162,6 +165,17 @@ pub fn take_value(args: &mut Vec<String>, flag: &str) -> anyhow::Result<Option<S
     args.remove(at);
     anyhow::ensure!(at < args.len(), "{flag} wants a value");
     Ok(Some(args.remove(at)))
+}
+
+/// The same for a number.
+pub fn take_number<T: FromStr>(args: &mut Vec<String>, flag: &str) -> anyhow::Result<Option<T>> {
+    let parse = |text: String| text.parse().ok().with_context(|| format!("{flag} {text:?} is no number"));
+    take_value(args, flag)?.map(parse).transpose()
+}
+
+/// The same for a path that exists, which is made absolute.
+pub fn take_path(args: &mut Vec<String>, flag: &str) -> anyhow::Result<Option<PathBuf>> {
+    take_value(args, flag)?.map(|path| std::fs::canonicalize(&path).context(path)).transpose()
 }
 
 /// Answers whether `--flag` was given, and removes it from `args`.

@@ -181,11 +181,8 @@ fn checks(stock: &Figures, ours: &Figures) -> Vec<Check> {
 
 /// The task. Without stock's script it measures our cloud alone, and writes no page.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let mut path = |flag| -> anyhow::Result<Option<PathBuf>> {
-        util::take_value(&mut args, flag)?.map(|p| fs::canonicalize(&p).context(p)).transpose()
-    };
-    let script = path("--stock-script")?;
-    let loligo = path("--loligo")?;
+    let script = util::take_path(&mut args, "--stock-script")?;
+    let loligo = util::take_path(&mut args, "--loligo")?;
     ensure!(args.is_empty(), USAGE);
 
     let loligo = loligo.map_or_else(|| Profile::Dist.loligo(), Ok)?;

@@ -25,7 +25,7 @@ const MOUNTS: u64 = 4;
 const LIMIT: Duration = Duration::from_secs(1800);
 /// So large that neither MDS drops an inode.
 const CACHE_BYTES: u64 = 16 << 30;
-/// The OSD's room for each file of a tree.
+/// The OSD's space for each file of a tree.
 const OSD_BYTES_PER_INODE: u64 = 5 << 10;
 
 #[derive(Clone, Copy, Debug)]
@@ -324,7 +324,7 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut count = |flag, default, step: u64| -> anyhow::Result<u64> {
-        let count = util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)?;
+        let count = util::take_number(&mut args, flag)?.unwrap_or(default);
         ensure!(count > 0 && count % step == 0, "{flag} must be a multiple of {step}");
         Ok(count)
     };
@@ -332,10 +332,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let files = count("--files", 6000, MOUNTS)?;
     let rounds = count("--rounds", ROUNDS as u64, 1)?;
     let sizes = Sizes { files, rounds, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
-    let only = util::take_value(&mut args, "--only")?;
-    let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
-    let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
-    ensure!(args.is_empty() && !kinds.is_empty(), USAGE);
+    let kinds = Kind::take_only(&mut args)?;
+    ensure!(args.is_empty(), USAGE);
     packages::ensure(&[packages::CLIENTS, packages::FILE_SYSTEM, packages::FILE_SYSTEM_LOAD].concat())?;
     let profile = Profile::Dist.unless_chosen()?;
 

@@ -30,8 +30,7 @@ fn figures(output: &str, change: &str) -> anyhow::Result<[f64; 2]> {
 }
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let rounds: u32 =
-        util::take_value(&mut args, "--rounds")?.map_or(Ok(21), |n| n.parse()).context(USAGE)?;
+    let rounds: u32 = util::take_number(&mut args, "--rounds")?.unwrap_or(21);
     ensure!(args.is_empty() && rounds > 0, USAGE);
     let profile = Profile::Dist.unless_chosen()?;
     let mut script = Command::new("unshare");

@@ -70,11 +70,8 @@ fn report(jobs: &[Job]) -> String {
 }
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let mut number = |flag, default| -> anyhow::Result<u64> {
-        util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)
-    };
-    let seconds = number("--seconds", 2)?;
-    let rounds = number("--rounds", ROUNDS as u64)?;
+    let seconds: u64 = util::take_number(&mut args, "--seconds")?.unwrap_or(2);
+    let rounds = util::take_number(&mut args, "--rounds")?.unwrap_or(ROUNDS);
     ensure!(args.is_empty() && seconds > 0 && rounds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::ISCSI_LOAD].concat())?;
 
@@ -88,7 +85,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         util::free_ports(2)?.to_string(),
     ];
 
-    let limit = Duration::from_secs(180 + 24 * rounds * (seconds + 5));
+    let limit = Duration::from_secs(180 + 24 * rounds as u64 * (seconds + 5));
     let printed = run_script(&mut cluster, "iscsi.sh", &words.each_ref().map(String::as_str), None, limit)?;
     print!("{printed}");
 
@@ -100,7 +97,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         profile.name()
     );
     println!("\n{text}");
-    write_page("bench --iscsi", &text, rounds as usize)
+    write_page("bench --iscsi", &text, rounds)
 }
 
 #[cfg(test)]

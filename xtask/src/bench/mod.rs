@@ -36,6 +36,20 @@ use verdict::{Bound, Check};
 const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,hdd,hdd-ssd,erasure,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM|RELEASE]";
 
+/// The benchmarks that a flag selects. Each has options of its own.
+const TASKS: &[(&str, util::TaskFn)] = &[
+    ("--cloud", cloud::task),
+    ("--filters", filters::task),
+    ("--balancers", |args| scripted::task("balancers", &["wrk"], args)),
+    ("--backups", |args| scripted::task("backups", &["restic", "ceph-common"], args)),
+    ("--import", |args| scripted::task("import", &["python3-bcrypt", "python3-rados"], args)),
+    ("--fs", file_system::task),
+    ("--s3", s3::task),
+    ("--iscsi", iscsi::task),
+    ("--recovery", recovery::task),
+    ("--short-tier", short_tier::task),
+];
+
 /// Measures one part.
 type Measure = fn(&Run) -> anyhow::Result<Report>;
 const PARTS: &[(&str, Measure)] = &[
@@ -364,43 +378,14 @@ fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
-    if util::take_flag(&mut args, "--cloud") {
-        return cloud::task(args);
-    }
-    if util::take_flag(&mut args, "--filters") {
-        return filters::task(args);
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
+    if let Some((_, task)) = TASKS.iter().find(|(flag, _)| util::take_flag(&mut args, flag)) {
+        return task(args);
     }
 
-    if let Some(one) =
-        scripted::ALL.into_iter().find(|(name, _)| util::take_flag(&mut args, &format!("--{name}")))
-    {
-        return scripted::task(one, args);
-    }
-    if util::take_flag(&mut args, "--fs") {
-        return file_system::task(args);
-    }
-
-    if util::take_flag(&mut args, "--s3") {
-        return s3::task(args);
-    }
-    if util::take_flag(&mut args, "--iscsi") {
-        return iscsi::task(args);
-    }
-
-    if util::take_flag(&mut args, "--recovery") {
-        return recovery::task(args);
-    }
-    if util::take_flag(&mut args, "--short-tier") {
-        return short_tier::task(&args);
-    }
-
-    let seconds: u64 =
-        util::take_value(&mut args, "--seconds")?.map_or(Ok(4), |s| s.parse()).context(USAGE)?;
-    let rounds: usize =
-        util::take_value(&mut args, "--rounds")?.map_or(Ok(ROUNDS), |s| s.parse()).context(USAGE)?;
-    let only = util::take_value(&mut args, "--only")?;
+    let seconds = util::take_number(&mut args, "--seconds")?.unwrap_or(4);
+    let rounds = util::take_number(&mut args, "--rounds")?.unwrap_or(ROUNDS);
+    let kinds = Kind::take_only(&mut args)?;
     let baseline = util::take_value(&mut args, "--baseline")?;
 
     let mut parts: Vec<_> = match util::take_value(&mut args, "--parts")? {
@@ -417,23 +402,22 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         parts.push(("paired", paired::measure));
     }
 
-    let runs = |role: Role| only.as_deref().is_none_or(|only| only == role.name());
-    ensure!(args.is_empty() && rounds > 0 && seconds > 0 && (runs(Role::Stock) || runs(Role::Loligo)), USAGE);
+    ensure!(args.is_empty() && rounds > 0 && seconds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
 
     let profile = Profile::Dist.unless_chosen()?;
-    let program_of = |word: String| match releases::find(&word)? {
+    let program_of = |name: String| match releases::find(&name)? {
         Some(release) => build::released(&release.commit, profile),
-        None => fs::canonicalize(&word).context(word),
+        None => fs::canonicalize(&name).context(name),
     };
     let baseline = baseline.map(program_of).transpose()?;
 
     let mut subjects = Vec::new();
-    if runs(Role::Stock) {
+    if kinds.contains(&Kind::Stock) {
         subjects.push(Subject { role: Role::Stock, kind: Kind::Stock, program: PathBuf::new() });
     }
 
-    if runs(Role::Loligo) {
+    if kinds.contains(&Kind::Loligo) {
         subjects.push(Subject { role: Role::Loligo, kind: Kind::Loligo, program: profile.loligo()? });
     }
 

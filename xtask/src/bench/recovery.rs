@@ -82,15 +82,12 @@ fn tables(stock: &[Figures], ours: &[Figures]) -> String {
 }
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let mib: u32 = util::take_value(&mut args, "--mib")?.map_or(Ok(1024), |n| n.parse()).context(USAGE)?;
-    let only = util::take_value(&mut args, "--only")?;
-    let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
-    let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
+    let mib = util::take_number(&mut args, "--mib")?.unwrap_or(1024);
+    let kinds = Kind::take_only(&mut args)?;
 
     // Every PG must miss an object.
-    ensure!(args.is_empty() && mib >= 256 && !kinds.is_empty(), "{USAGE}; N is at least 256");
-    packages::ensure(packages::CLIENTS)?;
-    packages::ensure(packages::STOCK)?;
+    ensure!(args.is_empty() && mib >= 256, "{USAGE}; N is at least 256");
+    packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
 
     let mut all = Vec::new();
     for kind in kinds {

@@ -6,7 +6,7 @@ use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, machine, write_page};
 use crate::{packages, util};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use std::time::Duration;
 
 const USAGE: &str = "usage: cargo xtask bench --s3 [--rounds N]";
@@ -38,8 +38,7 @@ fn report(lines: &Lines) -> String {
 }
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let rounds: usize =
-        util::take_value(&mut args, "--rounds")?.map_or(Ok(ROUNDS), |n| n.parse()).context(USAGE)?;
+    let rounds = util::take_number(&mut args, "--rounds")?.unwrap_or(ROUNDS);
     ensure!(args.is_empty() && rounds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::STOCK, packages::RADOSGW].concat())?;
 

@@ -6,16 +6,9 @@ use super::verdict::{self, Check};
 use crate::build::Profile;
 use crate::page::{DOC, into_page, machine};
 use crate::{packages, util};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use std::fs;
 use std::process::{Command, Stdio};
-
-/// Each name, with the packages of its load and its peer.
-pub const ALL: [(&str, &[&str]); 3] = [
-    ("balancers", &["wrk"]),
-    ("backups", &["restic", "ceph-common"]),
-    ("import", &["python3-bcrypt", "python3-rados"]),
-];
 
 /// A benchmark, a figure that its script prints, and the aim.
 const AIMS: &[(&str, &str, Bound)] = &[
@@ -32,10 +25,10 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
 
-/// The task. With `--loligo` it measures that program, and writes no page.
-pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Result<()> {
-    let named =
-        util::take_value(&mut args, "--loligo")?.map(|p| fs::canonicalize(&p).context(p)).transpose()?;
+/// `tools` are the packages of its load and its peer. With `--loligo` it measures that program, and writes
+/// no page.
+pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result<()> {
+    let named = util::take_path(&mut args, "--loligo")?;
     ensure!(args.is_empty(), "usage: cargo xtask bench --{name} [--loligo BINARY]");
     let script = format!("tests/bench/{name}.py");
     packages::ensure(&[packages::TOOLS, tools].concat())?;

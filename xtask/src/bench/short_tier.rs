@@ -53,7 +53,7 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
     Ok(figures)
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
+pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask bench --short-tier");
     let last = releases::find("last")?.context("there is no release")?;
     let ours = measure(&git::head()?)?;

@@ -45,8 +45,8 @@ fn clippy(words: &[String]) -> anyhow::Result<()> {
 }
 
 /// Formatting, tidy rules, the manual, lints of scripts, clippy, and a check without test features.
-pub fn check(args: &[String]) -> anyhow::Result<()> {
-    match args {
+pub fn check(args: Vec<String>) -> anyhow::Result<()> {
+    match &args[..] {
         [] => tidy_rules().and_then(|()| clippy(&[])),
         [flag] if flag == "--no-clippy" => tidy_rules(),
         [flag] if flag == "--advisories" => advisories::check(),
@@ -56,6 +56,6 @@ pub fn check(args: &[String]) -> anyhow::Result<()> {
 }
 
 /// Formats the tree.
-pub fn fix(_args: &[String]) -> anyhow::Result<()> {
+pub fn fix(_args: Vec<String>) -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all"])
 }

@@ -136,13 +136,10 @@ fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(Strin
 }
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
-        util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
-    };
-    let hosts = value("--hosts", FULL.0)?;
-    let servers = value("--servers", FULL.1)?;
+    let hosts = util::take_number(&mut args, "--hosts")?.unwrap_or(FULL.0);
+    let servers = util::take_number(&mut args, "--servers")?.unwrap_or(FULL.1);
     ensure!(args.is_empty() && servers >= 400 && servers.is_multiple_of(SERVERS_PER_PROJECT), USAGE);
-    ensure!(hosts.saturating_mul(256) >= servers, "a simulated host has room for 256 servers");
+    ensure!(hosts.saturating_mul(256) >= servers, "a simulated host holds at most 256 servers");
 
     let is_full = (hosts, servers) == FULL;
     let profile = if is_full { Profile::Release } else { Profile::Dev }.unless_chosen()?;

@@ -136,7 +136,7 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
     report::report(outcomes, start.elapsed())
 }
 
-pub fn task(args: &[String]) -> anyhow::Result<()> {
+pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     let mut parts = args.splitn(2, |word| word == "--");
     let mut args = parts.next().unwrap_or_default().to_vec();
     let filters = parts.next().unwrap_or_default();
