@@ -17,6 +17,7 @@ mod guest;
 mod packages;
 mod page;
 mod prepare;
+mod procfs;
 mod release;
 mod releases;
 mod repository;

@@ -1,6 +1,7 @@
 //! Pages that tasks write figures into, between two marks; what stands around them is written by hand and
 //! stays.
 
+use crate::procfs;
 use std::fs;
 use std::process::Command;
 
@@ -26,12 +27,8 @@ pub fn machine() -> String {
         .trim_start_matches(['\t', ':', ' ']);
 
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let kib: u64 = memory
-        .lines()
-        .find_map(|l| l.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.trim().parse().ok())
-        .unwrap_or(0);
-    format!("{cores} cores ({model}), {} GiB, Linux {}", kib >> 20, output_of("uname", &["-r"]))
+    let gib = procfs::bytes("meminfo", "MemTotal").unwrap_or(0) >> 30;
+    format!("{cores} cores ({model}), {gib} GiB, Linux {}", output_of("uname", &["-r"]))
 }
 
 /// Puts `text` between the marks of `task` in the page; a page without them gets them at its end.

@@ -12,7 +12,7 @@ mod cloud;
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine};
-use crate::{packages, util};
+use crate::{packages, procfs, util};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use std::fs;
@@ -81,17 +81,9 @@ struct Usage {
 
 impl Usage {
     fn of(pid: u32) -> anyhow::Result<Usage> {
-        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let field = |name: &str| {
-            let line = status.lines().find_map(|l| l.strip_prefix(name)).unwrap_or_default();
-            line.trim().trim_end_matches(" kB").parse::<u64>().unwrap_or(0) * 1024
-        };
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-
-        // Behind the program's name, which may hold anything: fields 14 and 15, in hundredths of a second.
-        let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, r)| r).split_whitespace().collect();
-        let ticks = |n: usize| fields.get(n).and_then(|f| f.parse::<u64>().ok()).unwrap_or(0);
-        Ok(Usage { rss: field("VmRSS:"), peak: field("VmHWM:"), cpu_ms: (ticks(11) + ticks(12)) * 10 })
+        let (ticks, _) = procfs::process_ticks(pid)?;
+        let peak = procfs::bytes(&format!("{pid}/status"), "VmHWM")?;
+        Ok(Usage { rss: procfs::rss_bytes(pid)?, peak, cpu_ms: ticks * 1000 / procfs::TICKS_PER_SECOND })
     }
 }
 

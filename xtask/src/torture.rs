@@ -15,7 +15,7 @@
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::{packages, util};
+use crate::{packages, procfs, util};
 use anyhow::{Context, bail, ensure};
 use rng::Rng;
 use std::fs;
@@ -57,7 +57,7 @@ fn idle(c: &Cluster) -> anyhow::Result<()> {
     let bound = RSS_MAX_BYTES + (Profile::Dev.unless_chosen()?.unoptimized_code_mib() << 20);
     let mut over = Vec::new();
     for daemon in c.daemons() {
-        let bytes = util::rss_bytes(c.pid(&daemon)?).context("no VmRSS")?;
+        let bytes = procfs::rss_bytes(c.pid(&daemon)?)?;
         println!("idle: {daemon:<6} {:6.1} MiB", bytes as f64 / f64::from(1 << 20));
         if bytes >= bound {
             over.push(daemon);

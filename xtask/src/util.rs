@@ -139,13 +139,6 @@ pub fn free_ports(count: u16) -> anyhow::Result<u16> {
         .context("no free ports from 20000 on")
 }
 
-/// Resident memory of a process in bytes.
-pub fn rss_bytes(pid: u32) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"))?;
-    Some(line.trim().trim_end_matches("kB").trim().parse::<u64>().ok()? * 1024)
-}
-
 /// The last `lines` of a file, indented.
 pub fn tail(path: &Path, lines: usize) -> String {
     tail_behind(path, 0, lines)

@@ -9,7 +9,7 @@ use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, machine, write_page};
-use crate::{packages, util};
+use crate::{packages, procfs, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::PathBuf;
@@ -155,7 +155,7 @@ impl<'a> Mds<'a> {
     }
 
     fn resident_bytes(&self) -> anyhow::Result<f64> {
-        Ok(util::rss_bytes(self.process.id()).context("the MDS has ended")? as f64)
+        Ok(procfs::rss_bytes(self.process.id()).context("the MDS has ended")? as f64)
     }
 
     /// Lets it do the work that it has deferred: directories, backtraces and purges.

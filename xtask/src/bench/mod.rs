@@ -24,7 +24,7 @@ mod verdict;
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, machine, output_of, write_page};
-use crate::{client_lib, packages, releases, util};
+use crate::{client_lib, packages, procfs, releases, util};
 use anyhow::{Context, ensure};
 use part::{Report, Role, Run, Subject};
 use runs::{median, run_script};
@@ -156,7 +156,7 @@ fn osd_pids(cluster: &Cluster) -> anyhow::Result<Vec<u32>> {
 fn one_round(subject: &Subject, seconds: u64, client_lib: Option<&Path>) -> anyhow::Result<Round> {
     let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
     let jobs = warm_jobs(&mut cluster, subject.role, seconds, None, client_lib)?;
-    Ok((jobs, osd_pids(&cluster)?.into_iter().filter_map(util::rss_bytes).max().unwrap_or(0)))
+    Ok((jobs, osd_pids(&cluster)?.into_iter().flat_map(procfs::rss_bytes).max().unwrap_or(0)))
 }
 
 /// Runs all warm jobs, or only one, and prints their figures.

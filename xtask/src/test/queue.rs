@@ -3,7 +3,7 @@
 use super::jobs::Job;
 use super::schedule::{Capacity, Schedule, Step};
 use super::supervise;
-use crate::util;
+use crate::{procfs, util};
 use anyhow::Context;
 use std::collections::BTreeMap;
 use std::fs;
@@ -66,11 +66,8 @@ pub fn log(job: &str) -> PathBuf {
 }
 
 fn capacity() -> anyhow::Result<Capacity> {
-    let memory = fs::read_to_string("/proc/meminfo")?;
-    let available =
-        |l: &str| l.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok();
-    let kib = memory.lines().find_map(available).context("/proc/meminfo has no MemAvailable")?;
-    Ok(Capacity { cores: std::thread::available_parallelism()?.get() as f64, memory_mib: kib >> 10 })
+    let memory_mib = procfs::bytes("meminfo", "MemAvailable")? >> 20;
+    Ok(Capacity { cores: std::thread::available_parallelism()?.get() as f64, memory_mib })
 }
 
 fn spawn(xtask: &Path, job: &Job) -> anyhow::Result<Child> {

@@ -6,6 +6,7 @@
 //! end stops the job: at its time limit, or because the queue was killed. Its standard output is the CPU
 //! time.
 
+use crate::procfs;
 use anyhow::{Context, bail, ensure};
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use std::fs;
@@ -32,14 +33,6 @@ fn signal_descendants(of: Pid, signal: Signal) {
         signal_descendants(child, signal);
         let _ = process::kill_process(child, signal);
     }
-}
-
-/// User and system time of all processes that this one has waited for, and that those have.
-fn cpu_seconds() -> anyhow::Result<f64> {
-    let stat = fs::read_to_string("/proc/self/stat")?;
-    // Fields 16 and 17, counted behind the program's name, in hundredths of a second.
-    let fields = stat.rsplit_once(')').context("/proc/self/stat")?.1.split_whitespace();
-    Ok(fields.skip(13).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()? / 100.0)
 }
 
 /// `supervise background|foreground PROGRAM ARG...`
@@ -79,7 +72,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         }
     }
 
-    println!("{}", cpu_seconds()?);
+    let (_, job_ticks) = procfs::process_ticks(std::process::id())?;
+    println!("{}", job_ticks as f64 / procfs::TICKS_PER_SECOND as f64);
     ensure!(code == Some(0), "the job {}", code.map_or("was killed".into(), |c| format!("exited with {c}")));
     Ok(())
 }

@@ -1,0 +1,30 @@
+//! Memory and CPU time of this machine and its processes, from `/proc`.
+
+use anyhow::Context;
+use std::fs;
+
+/// The unit of CPU times.
+pub const TICKS_PER_SECOND: u64 = 100;
+
+/// A line such as `MemTotal: 16 kB` of a file below `/proc`, in bytes.
+pub fn bytes(file: &str, field: &str) -> anyhow::Result<u64> {
+    let text = fs::read_to_string(format!("/proc/{file}")).with_context(|| format!("/proc/{file}"))?;
+    let value = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let kib = value.with_context(|| format!("/proc/{file} has no {field}"))?;
+    Ok(kib.trim().trim_end_matches(" kB").parse::<u64>()? * 1024)
+}
+
+/// Resident memory of a process.
+pub fn rss_bytes(pid: u32) -> anyhow::Result<u64> {
+    bytes(&format!("{pid}/status"), "VmRSS")
+}
+
+/// User and system time in ticks: of a process, and of the children that it has waited for.
+pub fn process_ticks(pid: u32) -> anyhow::Result<(u64, u64)> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+
+    // Fields 14 to 17. They are counted behind the program's name, which may hold anything.
+    let fields = stat.rsplit_once(')').context("a process has no name")?.1.split_whitespace();
+    let ticks: Vec<u64> = fields.skip(11).take(4).map(str::parse).collect::<Result<_, _>>()?;
+    Ok((ticks[0] + ticks[1], ticks[2] + ticks[3]))
+}
