@@ -101,7 +101,7 @@ impl Cluster {
         Ok(c)
     }
 
-    /// Tests and benchmarks choose their numbers of PGs, so the autoscaler is off unless one asks for it.
+    /// Tests and benchmarks choose their numbers of PGs, so the autoscaler is off unless one turns it on.
     fn keep_pg_counts(&self) -> anyhow::Result<()> {
         let args = ["ceph", "config", "set", "global", "osd_pool_default_pg_autoscale_mode", "off"];
         match self.kind {
@@ -127,6 +127,17 @@ impl Cluster {
         util::run_logged(command, &self.dir.join(file), limit)
     }
 
+    /// What a command prints; the error carries the end of its standard error.
+    pub fn output(&self, mut command: Command, limit: Duration) -> anyhow::Result<String> {
+        let out = self.dir.join("load.out");
+        let err = self.dir.join("load.err");
+        command.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
+
+        util::run_limited(&mut command, limit)
+            .map_err(|e| anyhow::anyhow!("{e:#}\n{}", util::tail(&err, 10)))?;
+        Ok(fs::read_to_string(&out)?)
+    }
+
     /// The harness's own log stands beside the folder: `loligo up` makes a cluster in an empty one only.
     fn harness_log(&self) -> PathBuf {
         self.dir.with_extension("harness.log")
@@ -144,7 +155,7 @@ impl Cluster {
         c
     }
 
-    /// Runs a stock program quietly; fails with what it said.
+    /// Runs a stock program quietly; fails with its output.
     pub fn quiet(&self, program: &str, args: &[&str]) -> anyhow::Result<()> {
         let mut command = self.command(program);
         command.args(args);
@@ -209,6 +220,19 @@ impl Cluster {
         match self.kind {
             Kind::Loligo => self.loligo(&["up", "--no-wait"]),
             Kind::Stock => self.stock(&["start"], &[]),
+        }
+    }
+
+    /// The same as a command line, for scripts.
+    pub fn start_command(&self) -> Vec<String> {
+        let dir = self.dir.display().to_string();
+        match self.kind {
+            Kind::Loligo => {
+                [&self.loligo.to_string_lossy(), "up", "--no-wait", "--dir", &dir].map(String::from).into()
+            }
+            Kind::Stock => {
+                vec![format!("{}/tests/bench/stock.sh", util::root().display()), "start".into(), dir]
+            }
         }
     }
 

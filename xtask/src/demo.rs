@@ -6,7 +6,7 @@
 
 use crate::build::{self, Profile};
 use crate::{packages, util};
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
@@ -54,9 +54,8 @@ impl Shell {
     /// Shows and runs a command, and gives its output.
     fn read(&self, line: &str) -> anyhow::Result<String> {
         println!("$ {line}");
-        let out = util::with_heartbeat("running", || self.command(line).stderr(Stdio::inherit()).output())?;
-        ensure!(out.status.success(), "`{line}` failed: {}", out.status);
-        let text = String::from_utf8(out.stdout)?;
+        let text = util::with_heartbeat("running", || util::stdout(&mut self.command(line)));
+        let text = text.with_context(|| format!("`{line}`"))?;
         print!("{text}");
         Ok(text.trim().to_owned())
     }

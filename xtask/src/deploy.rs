@@ -3,7 +3,7 @@
 use crate::{build, client_lib, guest, packages, releases, repository, util};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -20,9 +20,8 @@ pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> 
     const OUT: &str = "target/package";
     stripped(&library.join(client_lib::FILE), &format!("{OUT}/{}", client_lib::FILE))?;
     let mut pack = Command::new(stripped(program, &format!("{OUT}/loligo"))?);
-    let out = pack.args(["package", "--client-lib", OUT, "--out", OUT]).stderr(Stdio::inherit()).output()?;
-    anyhow::ensure!(out.status.success(), "loligo package failed: {}", out.status);
-    Ok(util::root().join(String::from_utf8(out.stdout)?.trim()))
+    let path = util::stdout(pack.args(["package", "--client-lib", OUT, "--out", OUT]))?;
+    Ok(util::root().join(path.trim()))
 }
 
 /// Builds `target/package/loligo_VERSION_ARCH.deb` of the program and the library, and its repository.

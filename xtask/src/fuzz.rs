@@ -9,7 +9,7 @@ use crate::util;
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
@@ -55,9 +55,9 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     Profile::Dev.build(&["fuzz"])?;
 
     let binary = Profile::Dev.dir().join("fuzz");
-    let out = Command::new(&binary).arg("list").stderr(Stdio::inherit()).output()?;
-    let all: Vec<String> = String::from_utf8_lossy(&out.stdout).lines().map(str::to_owned).collect();
-    ensure!(out.status.success() && !all.is_empty(), "the fuzz runner lists no targets");
+    let listed = util::stdout(Command::new(&binary).arg("list"))?;
+    let all: Vec<String> = listed.lines().map(str::to_owned).collect();
+    ensure!(!all.is_empty(), "the fuzz runner lists no targets");
     if list {
         all.iter().for_each(|t| println!("{t}"));
         return Ok(());

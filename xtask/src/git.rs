@@ -16,6 +16,13 @@ pub fn head() -> anyhow::Result<String> {
     Ok(output(&["rev-parse", "--short=12", "HEAD"])?.trim().to_owned())
 }
 
+/// The files that match one of these patterns, or else all. Those that are not committed yet count, too.
+pub fn files(patterns: &[&str]) -> anyhow::Result<Vec<String>> {
+    let listed =
+        output(&[&["ls-files", "-z", "--cached", "--others", "--exclude-standard"], patterns].concat())?;
+    Ok(listed.split('\0').filter(|path| util::root().join(path).is_file()).map(str::to_owned).collect())
+}
+
 /// The files that differ between a commit and the work tree, untracked ones too. A moved file counts at both
 /// places.
 pub fn changed_since(revision: &str) -> anyhow::Result<Vec<String>> {

@@ -12,13 +12,14 @@ mod cloud;
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine};
+use crate::util::KillOnDrop;
 use crate::{packages, procfs, util};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The full size: OSDs and PGs.
@@ -35,7 +36,7 @@ const USAGE: &str = "usage: cargo xtask scale [--osds N] [--pgs N] [--seconds N]
 
 /// The process of the simulated OSDs or hosts.
 struct Crowd {
-    child: Child,
+    _process: KillOnDrop,
     commands: ChildStdin,
     answers: BufReader<ChildStdout>,
 }
@@ -52,7 +53,7 @@ impl Crowd {
 
         let commands = child.stdin.take().context("stdin")?;
         let answers = BufReader::new(child.stdout.take().context("stdout")?);
-        Ok(Crowd { child, commands, answers })
+        Ok(Crowd { _process: KillOnDrop(child), commands, answers })
     }
 
     fn send(&mut self, command: &Value) -> anyhow::Result<Value> {
@@ -61,13 +62,6 @@ impl Crowd {
         self.answers.read_line(&mut line)?;
         ensure!(!line.is_empty(), "the crowd ended at {command}");
         Ok(serde_json::from_str(&line)?)
-    }
-}
-
-impl Drop for Crowd {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -20,7 +20,7 @@ use anyhow::{Context, bail, ensure};
 use rng::Rng;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 const OSDS: usize = 3;
@@ -165,39 +165,38 @@ fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
     c.quiet("rbd", &["rm", &format!("{POOL}/rolling")])
 }
 
+/// The script that writes objects and logs each acknowledgement, or checks them by that log.
+fn writer_script(c: &Cluster, verb: &str) -> Command {
+    let mut script = c.command("/usr/bin/python3");
+    script.args(["tests/torture/writer.py", verb]).arg(c.dir.join("writes.log")).env("POOL", POOL);
+    script
+}
+
 /// The writer's child process; killed when it is dropped.
-struct Writer(Child);
+struct Writer(util::KillOnDrop);
 
 impl Writer {
     fn start(c: &Cluster) -> anyhow::Result<Writer> {
-        let mut command = c.command("/usr/bin/python3");
-        command
-            .arg(util::root().join("tests/torture/writer.py"))
-            .arg("write")
-            .arg(c.dir.join("writes.log"))
-            .env("POOL", POOL)
-            .stdout(Stdio::piped())
-            .stderr(fs::File::create(c.dir.join("writer.err"))?);
+        let errors = c.dir.join("writer.err");
+        let mut command = writer_script(c, "write");
+        command.stdout(Stdio::piped()).stderr(fs::File::create(&errors)?);
 
         let mut child = command.spawn()?;
         let mut line = String::new();
         BufReader::new(child.stdout.take().context("no stdout")?).read_line(&mut line)?;
 
-        let writer = Writer(child);
-        ensure!(
-            line.trim() == "writing",
-            "the writer does not start:\n{}",
-            util::tail(&c.dir.join("writer.err"), 10)
-        );
+        let writer = Writer(util::KillOnDrop(child));
+        ensure!(line.trim() == "writing", "the writer does not start:\n{}", util::tail(&errors, 10));
         Ok(writer)
     }
 
     /// Lets it finish what is in flight.
     fn finish(mut self, c: &Cluster, limit: Duration) -> anyhow::Result<()> {
-        util::terminate(self.0.id());
+        let util::KillOnDrop(child) = &mut self.0;
+        util::terminate(child.id());
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
-            if let Some(status) = self.0.try_wait()? {
+            if let Some(status) = child.try_wait()? {
                 ensure!(
                     status.success(),
                     "the writer failed:\n{}",
@@ -209,13 +208,6 @@ impl Writer {
         }
 
         bail!("a write in flight got no answer within {} s after the restart", limit.as_secs())
-    }
-}
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -242,14 +234,7 @@ fn blackout(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
             w.finish(c, Duration::from_secs(60))?;
         }
 
-        let mut check = c.command("/usr/bin/python3");
-        check
-            .arg(util::root().join("tests/torture/writer.py"))
-            .arg("check")
-            .arg(c.dir.join("writes.log"))
-            .env("POOL", POOL);
-
-        c.logged(check, "check.log", Duration::from_secs(120))
+        c.logged(writer_script(c, "check"), "check.log", Duration::from_secs(120))
             .with_context(|| format!("blackout {round}"))?;
         let output = util::tail(&c.dir.join("check.log"), 1);
         println!("blackout {round}: clean after {:.1} s; {}", took.as_secs_f64(), output.trim());

@@ -85,7 +85,8 @@ pub fn run_limited(command: &mut Command, limit: Duration) -> anyhow::Result<()>
             return Ok(());
         }
         if Instant::now() > deadline {
-            end_group(&mut child);
+            let _ = rustix::process::kill_process_group(Pid::from_child(&child), Signal::KILL);
+            let _ = child.wait();
             bail!("{name} did not end within {} s", limit.as_secs());
         }
         std::thread::sleep(Duration::from_millis(20));
@@ -93,7 +94,7 @@ pub fn run_limited(command: &mut Command, limit: Duration) -> anyhow::Result<()>
 }
 
 /// Runs a command with its output behind the content of a file. The error ends with the command's own last
-/// words, and has none of earlier commands.
+/// lines, and has none of earlier commands.
 pub fn run_logged(mut command: Command, path: &Path, limit: Duration) -> anyhow::Result<()> {
     let out = std::fs::OpenOptions::new().create(true).append(true).open(path)?;
     let before = usize::try_from(out.metadata()?.len())?;
@@ -101,10 +102,22 @@ pub fn run_logged(mut command: Command, path: &Path, limit: Duration) -> anyhow:
     run_limited(&mut command, limit).map_err(|e| anyhow::anyhow!("{e:#}\n{}", tail_behind(path, before, 15)))
 }
 
-/// Kills a child that leads a process group, with all of the group.
-pub fn end_group(child: &mut Child) {
-    let _ = rustix::process::kill_process_group(Pid::from_child(child), Signal::KILL);
-    let _ = child.wait();
+/// What a command prints. Its errors go to ours.
+pub fn stdout(command: &mut Command) -> anyhow::Result<String> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    let out = command.stderr(Stdio::inherit()).output().with_context(|| format!("cannot run {name}"))?;
+    anyhow::ensure!(out.status.success(), "{name} failed: {}", out.status);
+    Ok(String::from_utf8_lossy(&out.stdout).into_owned())
+}
+
+/// A child process that is killed when this is dropped.
+pub struct KillOnDrop(pub Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 /// Sends SIGKILL to processes, all at once.
@@ -199,8 +212,8 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_command_is_told_in_its_own_words() {
-        let path = std::env::temp_dir().join(format!("xtask-words-{}", std::process::id()));
+    fn a_failing_command_is_reported_with_its_own_output() {
+        let path = std::env::temp_dir().join(format!("xtask-output-{}", std::process::id()));
         std::fs::write(&path, "an earlier command\n").unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", r"printf '1 of 2\r2 of 2\nno image\n' >&2; exit 2"]);

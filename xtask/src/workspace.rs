@@ -5,7 +5,7 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 /// The crate without code that unifies features.
 pub const HACK: &str = "workspace-hack";
@@ -58,15 +58,10 @@ impl Package {
 
 /// All members.
 pub fn packages() -> anyhow::Result<Vec<Package>> {
-    let out = Command::new("cargo")
-        .args(["metadata", "--no-deps", "--format-version", "1"])
-        .current_dir(util::root())
-        .stderr(Stdio::inherit())
-        .output()
-        .context("cannot run cargo")?;
-    ensure!(out.status.success(), "cargo metadata failed: {}", out.status);
+    let mut cargo = Command::new("cargo");
+    cargo.args(["metadata", "--no-deps", "--format-version", "1"]).current_dir(util::root());
 
-    let metadata: Value = serde_json::from_slice(&out.stdout)?;
+    let metadata: Value = serde_json::from_str(&util::stdout(&mut cargo)?)?;
     let root = Path::new(metadata["workspace_root"].as_str().unwrap_or_default());
     let packages = metadata["packages"].as_array().into_iter().flatten();
     packages.map(|p| Package::parse(p, root).context("cargo metadata has an unknown form")).collect()

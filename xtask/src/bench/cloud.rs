@@ -12,7 +12,7 @@ use crate::util;
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 const SCRIPT: &str = "tests/bench/cloud.py";
@@ -33,12 +33,12 @@ pub struct Cloud {
 }
 
 impl Cloud {
-    /// Clears the folder `target/<name>`. The word `DIR` among the arguments stands for it.
+    /// Clears the folder `target/<name>`. `DIR` among the arguments stands for it.
     pub fn new(name: &str, program: &Path, up: &[&str], down: &[&str]) -> anyhow::Result<Cloud> {
         let dir = util::root().join("target").join(name);
-        let word = |w: &&str| if *w == "DIR" { dir.display().to_string() } else { (*w).to_owned() };
-        let up = up.iter().map(word).collect();
-        let down = down.iter().map(word).collect();
+        let expand = |arg: &&str| if *arg == "DIR" { dir.display().to_string() } else { (*arg).to_owned() };
+        let up = up.iter().map(expand).collect();
+        let down = down.iter().map(expand).collect();
         let cloud = Cloud { dir, program: program.to_owned(), up, down };
         if cloud.dir.exists() {
             // (The last run may have ended before there was a cloud.)
@@ -56,7 +56,7 @@ impl Cloud {
         util::run_logged(command, &self.dir.with_extension("log"), LIMIT)
     }
 
-    /// Starts it for the first time, while a client asks for a token.
+    /// Starts it for the first time, while a client requests a token.
     fn start(&self) -> anyhow::Result<Figures> {
         let mut client = Command::new(SCRIPT).arg("wait").arg(self.dir.join("openrc")).spawn()?;
         let pid = client.id();
@@ -92,15 +92,14 @@ impl Cloud {
     fn figures(&self, kind: &str, argument: &str) -> anyhow::Result<Figures> {
         let mut command = Command::new(SCRIPT);
         command.arg(kind).arg(self.dir.join("openrc")).arg(argument);
-        let out = command.stderr(Stdio::inherit()).output()?;
-        ensure!(out.status.success(), "{SCRIPT} failed; logs are in {}", self.dir.display());
+        let output =
+            util::stdout(&mut command).with_context(|| format!("logs are in {}", self.dir.display()))?;
 
         let figure = |line: &str| {
             let (name, value) = line.split_once('\t')?;
             Some((name.to_owned(), value.parse().ok()?))
         };
-        let output = String::from_utf8_lossy(&out.stdout);
-        output.lines().map(|l| figure(l).with_context(|| format!("{SCRIPT} said {l:?}"))).collect()
+        output.lines().map(|l| figure(l).with_context(|| format!("{SCRIPT} printed {l:?}"))).collect()
     }
 }
 

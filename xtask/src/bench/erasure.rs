@@ -4,7 +4,7 @@
 use super::part::{Report, Role, Run, Subject};
 use super::runs::{Lines, run_script};
 use super::verdict::{Bound, Check};
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::Cluster;
 use crate::page::output_of;
 use crate::{packages, util};
 use anyhow::ensure;
@@ -23,16 +23,8 @@ const PRINTED: [&str; 3] = ["randwrite-4k-q1", "degraded-randread-4k-q32", "degr
 
 fn one_round(subject: &Subject, (k, m): (usize, usize), seconds: u64) -> anyhow::Result<String> {
     let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", k + m)?;
-    let program = subject.program.to_string_lossy();
-    let stock = util::root().join("tests/bench/stock.sh");
-    let start: &[&str] = match subject.kind {
-        Kind::Loligo => &[&program, "up", "--no-wait", "--dir"],
-        Kind::Stock => &[&stock.to_string_lossy(), "start"],
-    };
-
-    let numbers = [k as u64, m as u64, seconds].map(|n| n.to_string());
-    let dir = cluster.dir.display().to_string();
-    let args = [&numbers.each_ref().map(String::as_str), start, &[&dir]].concat();
+    let mut args = vec![k.to_string(), m.to_string(), seconds.to_string()];
+    args.extend(cluster.start_command());
     run_script(&mut cluster, "erasure.sh", &args, None, Duration::from_secs(600 + 24 * seconds))
 }
 
@@ -67,8 +59,8 @@ fn compare(code: &str, stock: &Lines, ours: &Lines, report: &mut Report) {
 /// The GB/s of both programs' lines, each under a name such as `4+2/65536`.
 fn speeds(text: &str) -> String {
     let rows = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let rows = rows.filter(|words| words.len() == 4 && words[0].contains('+'));
-    rows.map(|words| format!("{}/{}\n", words[0], words[1..].join(" "))).collect()
+    let rows = rows.filter(|fields| fields.len() == 4 && fields[0].contains('+'));
+    rows.map(|fields| format!("{}/{}\n", fields[0], fields[1..].join(" "))).collect()
 }
 
 fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {

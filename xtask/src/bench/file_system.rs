@@ -13,7 +13,7 @@ use crate::{packages, procfs, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -75,7 +75,7 @@ struct Mds<'a> {
     cluster: &'a Cluster,
     /// Of the daemon, and of its file system.
     name: &'static str,
-    process: Child,
+    process: util::KillOnDrop,
 }
 
 fn ceph(cluster: &Cluster, line: &str) -> anyhow::Result<()> {
@@ -133,10 +133,10 @@ impl<'a> Mds<'a> {
         let errors = mds_file(cluster, name, "err");
         command.stdout(Stdio::null()).stderr(fs::File::create(&errors)?);
 
-        let mut mds = Mds { cluster, name, process: command.spawn()? };
+        let mut mds = Mds { cluster, name, process: util::KillOnDrop(command.spawn()?) };
         let deadline = Instant::now() + LIMIT;
         while !cluster.query(&["fs", "get", name])?.to_string().contains("\"up:active\"") {
-            let is_starting = mds.process.try_wait()?.is_none() && Instant::now() < deadline;
+            let is_starting = mds.process.0.try_wait()?.is_none() && Instant::now() < deadline;
             ensure!(is_starting, "the MDS is not active:\n{}", util::tail(&errors, 10));
         }
 
@@ -147,7 +147,7 @@ impl<'a> Mds<'a> {
     /// CPU time of all its threads.
     fn cpu(&self) -> anyhow::Result<Duration> {
         let mut nanos = 0;
-        for thread in fs::read_dir(format!("/proc/{}/task", self.process.id()))? {
+        for thread in fs::read_dir(format!("/proc/{}/task", self.process.0.id()))? {
             let text = fs::read_to_string(thread?.path().join("schedstat"))?;
             nanos += text.split(' ').next().unwrap_or_default().parse::<u64>()?;
         }
@@ -155,7 +155,7 @@ impl<'a> Mds<'a> {
     }
 
     fn resident_bytes(&self) -> anyhow::Result<f64> {
-        Ok(procfs::rss_bytes(self.process.id()).context("the MDS has ended")? as f64)
+        Ok(procfs::rss_bytes(self.process.0.id()).context("the MDS has ended")? as f64)
     }
 
     /// Lets it do the work that it has deferred: directories, backtraces and purges.
@@ -178,14 +178,10 @@ impl<'a> Mds<'a> {
 
     /// Runs the load, and returns its operations and seconds.
     fn load(&self, operation: &str, dir: &str, sharing: &str, files: u64) -> anyhow::Result<(f64, f64)> {
-        let out = self.cluster.dir.join("load.out");
-        let err = self.cluster.dir.join("load.err");
         let mut load = self.cluster.command(&self.cluster.dir.join("fs_load").to_string_lossy());
         load.args([self.name, operation, dir, sharing, &files.to_string(), &MOUNTS.to_string()]);
-        load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
-        util::run_limited(&mut load, LIMIT).with_context(|| util::tail(&err, 10))?;
 
-        let text = fs::read_to_string(&out)?;
+        let text = self.cluster.output(load, LIMIT)?;
         let (operations, seconds) = text.trim().split_once(' ').context("the load printed no figures")?;
         Ok((operations.parse()?, seconds.parse()?))
     }
@@ -205,13 +201,6 @@ impl<'a> Mds<'a> {
         self.settle()?;
         let cpu_us_per_op = self.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / operations;
         Ok(Sample { per_second: operations / seconds, cpu_us_per_op })
-    }
-}
-
-impl Drop for Mds<'_> {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

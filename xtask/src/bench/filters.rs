@@ -7,9 +7,9 @@ use crate::page::{DOC, into_page, machine};
 use crate::util;
 use anyhow::{Context, ensure};
 use std::fs;
-use std::process::{Command, Stdio};
 
 const USAGE: &str = "usage: cargo xtask bench --filters [--rounds N]";
+const SCRIPT: &str = "tests/bench/filters.py";
 const PORTS: [&str; 2] = ["10", "500"];
 /// The script's names of the changes, and ours.
 const CHANGES: [(&str, &str); 4] = [
@@ -33,20 +33,9 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let rounds: u32 = util::take_number(&mut args, "--rounds")?.unwrap_or(21);
     ensure!(args.is_empty() && rounds > 0, USAGE);
     let profile = Profile::Dist.unless_chosen()?;
-    let mut script = Command::new("unshare");
-    script.args([
-        "--net",
-        "--pid",
-        "--kill-child",
-        "--mount-proc",
-        "python3",
-        "-B",
-        "tests/bench/filters.py",
-    ]);
-    script.arg(profile.loligo()?).arg(rounds.to_string()).args(PORTS).stderr(Stdio::inherit());
-    let output = script.output()?;
-    ensure!(output.status.success(), "tests/bench/filters.py has failed");
-    let output = String::from_utf8(output.stdout)?;
+    let mut script = super::scripted::isolated(SCRIPT);
+    script.arg(profile.loligo()?).arg(rounds.to_string()).args(PORTS);
+    let output = util::stdout(&mut script).context(SCRIPT)?;
 
     let machine = machine();
     let build = profile.name();

@@ -78,7 +78,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let profile = Profile::Dist.unless_chosen()?;
     let loligo = profile.loligo()?;
     let mut cluster = Cluster::fresh_of(Kind::Loligo, loligo.clone(), "bench", 3)?;
-    let words = [
+    let args = [
         loligo.display().to_string(),
         seconds.to_string(),
         rounds.to_string(),
@@ -86,7 +86,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     ];
 
     let limit = Duration::from_secs(180 + 24 * rounds as u64 * (seconds + 5));
-    let printed = run_script(&mut cluster, "iscsi.sh", &words.each_ref().map(String::as_str), None, limit)?;
+    let printed = run_script(&mut cluster, "iscsi.sh", &args, None, limit)?;
     print!("{printed}");
 
     let tables = report(&parse(&printed)?);

@@ -224,7 +224,7 @@ fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
 
     // (Field 48 of fio's terse form is the written KiB/s.)
     let kib = output.split(';').nth(47).and_then(|field| field.parse::<f64>().ok());
-    Ok(kib.with_context(|| format!("fio said {output:?}"))? / 1024.0)
+    Ok(kib.with_context(|| format!("fio printed {output:?}"))? / 1024.0)
 }
 
 /// loligo's cluster beside another.

@@ -1,6 +1,7 @@
 //! `cargo xtask bench --recovery`: what recovery and backfill cost a client, and how long they take, on stock
 //! Ceph and on loligo in turn.
 
+use super::runs::run_script;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
@@ -34,23 +35,11 @@ fn parse(text: &str) -> anyhow::Result<Vec<Figures>> {
 
 fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
     let loligo = if kind == Kind::Loligo { Profile::Dist.unless_chosen()?.loligo()? } else { PathBuf::new() };
-    let mut c = Cluster::fresh_of(kind, loligo, "bench", 3)?;
-    let mut load = c.command("tests/bench/recovery.py");
-    load.arg(mib.to_string()).arg(c.dir.join("run/osd.2.pid"));
-    match kind {
-        Kind::Loligo => load.arg(&c.loligo).args(["up", "--no-wait", "--dir"]).arg(&c.dir),
-        Kind::Stock => load.args(["tests/bench/stock.sh", "start"]).arg(&c.dir),
-    };
+    let mut cluster = Cluster::fresh_of(kind, loligo, "bench", 3)?;
 
-    let out = c.dir.join("load.out");
-    let err = c.dir.join("load.err");
-    load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
-
-    let figures = util::run_limited(&mut load, LIMIT).and_then(|()| parse(&fs::read_to_string(&out)?));
-    figures.with_context(|| {
-        c.keep();
-        format!("the load on {}:\n{}{}", kind.name(), util::tail(&err, 10), c.log_tails(10))
-    })
+    let mut args = vec![mib.to_string(), cluster.dir.join("run/osd.2.pid").display().to_string()];
+    args.extend(cluster.start_command());
+    parse(&run_script(&mut cluster, "recovery.py", &args, None, LIMIT)?)
 }
 
 fn row(kind: Kind, f: &Figures) -> String {

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::util;
 use anyhow::Context;
-use std::fs;
+use std::ffi::OsStr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,25 +11,18 @@ use std::time::Duration;
 pub fn run_script(
     cluster: &mut Cluster,
     script: &str,
-    args: &[&str],
+    args: &[impl AsRef<OsStr>],
     client_lib: Option<&Path>,
     limit: Duration,
 ) -> anyhow::Result<String> {
-    let out = cluster.dir.join("load.out");
-    let err = cluster.dir.join("load.err");
     let mut load = cluster.command(if script.ends_with(".py") { "/usr/bin/python3" } else { "bash" });
     load.arg(util::root().join("tests/bench").join(script)).args(args).current_dir(&cluster.dir);
     load.env("CLIENT_LIB", client_lib.unwrap_or(Path::new("")));
-    load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
 
-    if let Err(e) = util::run_limited(&mut load, limit) {
+    cluster.output(load, limit).map_err(|e| {
         cluster.keep();
-        let name = cluster.kind.name();
-        let output = util::tail(&err, 10);
-        anyhow::bail!("{script} on {name}: {e:#}\n{output}{}", cluster.log_tails(15));
-    }
-
-    Ok(fs::read_to_string(&out)?)
+        anyhow::anyhow!("{script} on {}: {e:#}{}", cluster.kind.name(), cluster.log_tails(15))
+    })
 }
 
 /// A script's lines, of all rounds: a name and numbers.

@@ -68,8 +68,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         [loligo, profile.dir().join("examples/s3_load"), stock.conf()].map(|path| path.display().to_string());
 
     let numbers = [rounds.to_string(), util::free_ports(2)?.to_string()];
-    let words: Vec<&str> = paths.iter().chain(&numbers).map(String::as_str).collect();
-    let printed = run_script(&mut ours, "s3.sh", &words, None, LIMIT)?;
+    let printed = run_script(&mut ours, "s3.sh", &[&paths[..], &numbers].concat(), None, LIMIT)?;
     let mut lines = Lines::default();
     print!("{printed}");
     lines.add(&printed)?;

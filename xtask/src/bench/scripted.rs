@@ -6,9 +6,9 @@ use super::verdict::{self, Check};
 use crate::build::Profile;
 use crate::page::{DOC, into_page, machine};
 use crate::{packages, util};
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use std::fs;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 /// A benchmark, a figure that its script prints, and the aim.
 const AIMS: &[(&str, &str, Bound)] = &[
@@ -24,6 +24,13 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("backups", "memory for 4 GiB, times that for 512 MiB", AtMost(1.25)),
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
+
+/// A Python script in a network of its own. None of its processes outlives it.
+pub fn isolated(script: &str) -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--pid", "--kill-child", "--mount-proc", "/usr/bin/python3", "-B", script]);
+    command
+}
 
 /// `tools` are the packages of its load and its peer. With `--loligo` it measures that program, and writes
 /// no page.
@@ -41,15 +48,12 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     }
 
     fs::create_dir_all(&dir)?;
-    let mut command = Command::new("unshare");
-    command
-        .args(["--net", "--pid", "--kill-child", "--mount-proc", "/usr/bin/python3", "-B", &script])
-        .arg(&dir);
+    let mut command = isolated(&script);
+    command.arg(&dir);
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
 
-    let output = command.stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "{script} failed; logs are in {}", dir.display());
-    let text = String::from_utf8_lossy(&output.stdout);
+    let text =
+        util::stdout(&mut command).with_context(|| format!("{script}; logs are in {}", dir.display()))?;
     let figures: Vec<(&str, f64)> = text
         .lines()
         .filter_map(|line| line.split_once('\t'))

@@ -1,10 +1,9 @@
 //! Lints of scripts: shellcheck and ruff for all but those of `old-scripts.txt`, and mypy for those of them
 //! that are no tests.
 
-use crate::{packages, util};
+use crate::{git, packages, util};
 use anyhow::ensure;
 use std::path::Path;
-use std::process::Command;
 
 /// Debian 12 has no ruff. Its makers publish it on PyPI.
 const RUFF_VERSION: &str = "0.17.8";
@@ -17,10 +16,8 @@ fn old_scripts() -> impl Iterator<Item = &'static str> {
 
 /// Scripts with this ending that are linted, also those that are not committed yet.
 fn new_scripts(pattern: &str) -> anyhow::Result<Vec<String>> {
-    let out = Command::new("git").args(["ls-files", "-z", "-co", "--exclude-standard", pattern]).output()?;
-    ensure!(out.status.success(), "git lists no scripts: {}", String::from_utf8_lossy(&out.stderr));
-    let is_new = |path: &&str| Path::new(path).is_file() && !old_scripts().any(|old| old == *path);
-    Ok(String::from_utf8(out.stdout)?.split('\0').filter(is_new).map(str::to_owned).collect())
+    let is_new = |path: &String| !old_scripts().any(|old| old == path);
+    Ok(git::files(&[pattern])?.into_iter().filter(is_new).collect())
 }
 
 fn is_test(path: &str) -> bool {

@@ -1,9 +1,8 @@
 //! Checks of the manual: links and their anchors, the index, and the pages that code names.
 
+use crate::{git, util};
 use anyhow::Context;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-use std::process::Command;
 
 const INDEX: &str = "docs/README.md";
 
@@ -15,7 +14,7 @@ type Tree = BTreeMap<String, String>;
 
 /// Prints what is wrong with the manual, and fails if anything is.
 pub fn check() -> anyhow::Result<()> {
-    let problems = problems(&read_tree(&crate::util::root())?);
+    let problems = problems(&read_tree()?);
     for problem in &problems {
         eprintln!("manual: {problem}");
     }
@@ -23,18 +22,11 @@ pub fn check() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn read_tree(root: &Path) -> anyhow::Result<Tree> {
-    let listed = Command::new("git")
-        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root)
-        .output()
-        .context("cannot run git")?;
-    anyhow::ensure!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
-
+fn read_tree() -> anyhow::Result<Tree> {
     let mut tree = Tree::new();
-    for path in String::from_utf8(listed.stdout)?.split('\0').filter(|path| root.join(path).is_file()) {
-        let bytes = std::fs::read(root.join(path)).with_context(|| format!("cannot read {path}"))?;
-        tree.insert(path.to_owned(), String::from_utf8(bytes).unwrap_or_default());
+    for path in git::files(&[])? {
+        let bytes = std::fs::read(util::root().join(&path)).with_context(|| format!("cannot read {path}"))?;
+        tree.insert(path, String::from_utf8(bytes).unwrap_or_default());
     }
 
     Ok(tree)
@@ -212,6 +204,6 @@ mod tests {
 
     #[test]
     fn the_manual_has_no_problems() {
-        assert_eq!(problems(&read_tree(&crate::util::root()).unwrap()), Vec::<String>::new());
+        assert_eq!(problems(&read_tree().unwrap()), Vec::<String>::new());
     }
 }

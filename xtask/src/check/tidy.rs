@@ -4,6 +4,7 @@
 //! The rules are those of `docs/design/architecture.md`; a rule changes there and here together.
 
 use super::cycles;
+use crate::page;
 use crate::util::root;
 use crate::workspace::{self, Package, sources};
 use std::collections::{BTreeMap, BTreeSet};
@@ -350,19 +351,16 @@ fn licence_allowed(expr: &str) -> bool {
     flat.split(" OR ").any(|alt| alt.split(" AND ").all(|l| LICENCES.contains(&l.trim())))
 }
 
+/// The lines of `cargo tree` in a format. Nothing if cargo fails.
+fn cargo_tree(format: &str, edges: &str, selection: &[&str]) -> BTreeSet<String> {
+    let args = [&["tree", "--prefix", "none", "--format", format, "--edges", edges], selection].concat();
+    page::output_of("cargo", &args).lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
 /// Dependencies with a licence outside the list, from cargo's own metadata (works offline once fetched).
 fn check_licences(problems: &mut Vec<String>) {
-    let out = std::process::Command::new("cargo")
-        .args(["tree", "--workspace", "--prefix", "none", "--format", "{p}|{l}", "--edges", "normal,build"])
-        .output();
-    let Ok(out) = out else {
-        problems.push("cargo tree does not run".to_owned());
-        return;
-    };
-
-    let text = String::from_utf8_lossy(&out.stdout);
-    let seen: BTreeMap<&str, &str> =
-        text.lines().filter_map(|l| l.trim_end_matches(" (*)").split_once('|')).collect();
+    let lines = cargo_tree("{p}|{l}", "normal,build", &["--workspace"]);
+    let seen: BTreeMap<&str, &str> = lines.iter().filter_map(|line| line.split_once('|')).collect();
     if seen.is_empty() {
         problems.push("cargo tree printed nothing".to_owned());
     }
@@ -374,16 +372,10 @@ fn check_licences(problems: &mut Vec<String>) {
     }
 }
 
-/// Each package of a selection with its features, as cargo chooses them for tests.
-fn features(selection: &[&str]) -> BTreeSet<String> {
-    let mut tree = std::process::Command::new("cargo");
-    tree.args(["tree", "--prefix", "none", "--format", "{p}|{f}", "--edges", "normal,build,dev"]);
-    let out = tree.args(selection).output().map(|out| out.stdout).unwrap_or_default();
-    String::from_utf8_lossy(&out).lines().map(|l| l.trim_end_matches(" (*)").to_owned()).collect()
-}
-
 /// Features that `workspace-hack` lacks: the edit loop would build those crates, and all above them, again.
 fn check_features(problems: &mut Vec<String>) {
+    // Each package with its features, as cargo chooses them for tests.
+    let features = |selection| cargo_tree("{p}|{f}", "normal,build,dev", selection);
     let all = features(&["--workspace"]);
     let ours = features(&["--package", "workspace-hack"]);
     if all.is_empty() {

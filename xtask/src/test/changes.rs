@@ -168,15 +168,14 @@ impl Dependencies {
             }
         }
 
-        let script = |path: &str| {
+        let script = |path: &String| {
             let text = fs::read_to_string(root.join(path)).unwrap_or_default();
             let code: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
             Script::new(path, code.join("\n"))
         };
 
-        let listed =
-            git::output(&["ls-files", "-z", "-co", "--exclude-standard", "tests/*.sh", "tests/*.py"])?;
-        Ok(Dependencies { packages, scripts: listed.split_terminator('\0').map(script).collect(), reads })
+        let scripts = git::files(&["tests/*.sh", "tests/*.py"])?.iter().map(script).collect();
+        Ok(Dependencies { packages, scripts, reads })
     }
 
     /// What differs between a commit and the work tree.
