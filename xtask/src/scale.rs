@@ -12,7 +12,7 @@ mod cloud;
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine};
-use crate::util::KillOnDrop;
+use crate::util::{KillOnDrop, median};
 use crate::{packages, procfs, util};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
@@ -148,11 +148,6 @@ fn pools(pgs: usize) -> Vec<usize> {
 
 fn number(v: &Value) -> f64 {
     v.as_f64().unwrap_or(0.0)
-}
-
-fn median(mut v: Vec<f64>) -> f64 {
-    v.sort_by(f64::total_cmp);
-    v.get(v.len() / 2).copied().unwrap_or(0.0)
 }
 
 fn millis(d: Duration) -> f64 {

@@ -152,6 +152,15 @@ pub fn free_ports(count: u16) -> anyhow::Result<u16> {
         .context("no free ports from 20000 on")
 }
 
+pub fn median(mut v: Vec<f64>) -> f64 {
+    v.sort_by(f64::total_cmp);
+    match v.len() {
+        0 => 0.0,
+        n if n % 2 == 1 => v[n / 2],
+        n => f64::midpoint(v[n / 2 - 1], v[n / 2]),
+    }
+}
+
 /// The last `lines` of a file, indented.
 pub fn tail(path: &Path, lines: usize) -> String {
     tail_behind(path, 0, lines)

@@ -47,10 +47,9 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
 }
 
 fn checks(name: &str, other: &Lines, ours: &Lines, aim: fn(f64) -> Bound) -> Vec<Check> {
-    let check = |&(job, beside_stock): &(&str, f64)| Check {
-        name: format!("cold, {job}: IOPS, times {name}'s"),
-        measured: Some(ours.iops(job) / other.iops(job)),
-        aim: aim(beside_stock),
+    let check = |&(job, beside_stock): &(&str, f64)| {
+        let name = format!("cold, {job}: IOPS, times {name}'s");
+        Check::new(name, ours.iops(job) / other.iops(job), aim(beside_stock))
     };
     JOBS.iter().map(check).collect()
 }
@@ -75,11 +74,8 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     if !ours.is_empty() && !stock.is_empty() {
         report.tables = table("stock", stock, ours);
         report.checks = checks("stock", stock, ours, Bound::AtLeast);
-        report.checks.push(Check {
-            name: format!("cold, {RANDOM}: IOPS, share of the bare device's"),
-            measured: Some(ours.iops(RANDOM) / ours.iops(DEVICE)),
-            aim: Bound::AtLeast(0.8),
-        });
+        let name = format!("cold, {RANDOM}: IOPS, share of the bare device's");
+        report.checks.push(Check::new(name, ours.iops(RANDOM) / ours.iops(DEVICE), Bound::AtLeast(0.8)));
     }
 
     Ok(report)

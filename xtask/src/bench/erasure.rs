@@ -49,10 +49,9 @@ fn compare(code: &str, stock: &Lines, ours: &Lines, report: &mut Report) {
         );
     }
 
-    report.checks.extend(JUDGED.map(|(job, aim, _)| Check {
-        name: format!("{code}, {job}: IOPS, times stock's"),
-        measured: Some(ours.iops(job) / stock.iops(job)),
-        aim: Bound::AtLeast(aim),
+    report.checks.extend(JUDGED.map(|(job, aim, _)| {
+        let name = format!("{code}, {job}: IOPS, times stock's");
+        Check::new(name, ours.iops(job) / stock.iops(job), Bound::AtLeast(aim))
     }));
 }
 
@@ -84,11 +83,8 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
             &format!("| {code} | {isal_encodes:.1} | {encodes:.1} | {isal_decodes:.1} | {decodes:.1} |\n");
     }
 
-    report.checks.push(Check {
-        name: "4+2: encoding, times ISA-L's".to_owned(),
-        measured: Some(ours.of::<1>("4+2/65536")[0] / isal.of::<1>("4+2/65536")[0]),
-        aim: Bound::AtLeast(1.0),
-    });
+    let times = ours.of::<1>("4+2/65536")[0] / isal.of::<1>("4+2/65536")[0];
+    report.checks.push(Check::new("4+2: encoding, times ISA-L's", times, Bound::AtLeast(1.0)));
     Ok(())
 }
 
@@ -128,10 +124,9 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     report.tables += &recovery;
     let [_, ours] = &all[0];
     let beside_copies = JUDGED.into_iter().filter_map(|(job, _, aim)| Some((job, aim?)));
-    report.checks.extend(beside_copies.map(|(job, aim)| Check {
-        name: format!("2+1, {job}: IOPS, times our three copies"),
-        measured: Some(ours.iops(job) / replicated.iops(job)),
-        aim: Bound::AtLeast(aim),
+    report.checks.extend(beside_copies.map(|(job, aim)| {
+        let name = format!("2+1, {job}: IOPS, times our three copies");
+        Check::new(name, ours.iops(job) / replicated.iops(job), Bound::AtLeast(aim))
     }));
 
     measure_coding(run.rounds, &mut report)?;

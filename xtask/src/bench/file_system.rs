@@ -4,11 +4,12 @@
 //! A shared machine drifts within a minute. So each job runs on the two in turn, and a figure is the median
 //! of the ratios of neighbouring runs.
 
-use super::median;
+use super::runs::Lines;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, machine, write_page};
+use crate::util::median;
 use crate::{packages, procfs, util};
 use anyhow::{Context, ensure};
 use std::fs;
@@ -38,34 +39,15 @@ struct Sizes {
     rounds: u64,
 }
 
-/// One run of a job.
-#[derive(Clone, Copy, Debug)]
-struct Sample {
-    per_second: f64,
-    cpu_us_per_op: f64,
-}
-
-#[derive(Debug)]
-struct Job {
-    name: String,
-    samples: Vec<Sample>,
-}
-
-impl Job {
-    fn median(&self, of: fn(&Sample) -> f64) -> f64 {
-        median(self.samples.iter().map(of).collect())
-    }
-
-    /// The median of the ratios of its runs to those of `other`.
-    fn ratio(&self, other: &Job, of: fn(&Sample) -> f64) -> f64 {
-        median(self.samples.iter().zip(&other.samples).map(|(own, other)| of(own) / of(other)).collect())
-    }
-}
+/// One run of a job: operations a second, and the MDS's microseconds of CPU for each.
+type Sample = [f64; 2];
+const RATE: usize = 0;
+const CPU: usize = 1;
 
 /// What was measured of one MDS.
 #[derive(Debug, Default)]
 struct Figures {
-    jobs: Vec<Job>,
+    jobs: Lines,
     /// A number of cached inodes, and the resident bytes for each.
     memory: Vec<(u64, f64)>,
 }
@@ -200,7 +182,7 @@ impl<'a> Mds<'a> {
         let (operations, seconds) = self.load(operation, &dir, sharing, files)?;
         self.settle()?;
         let cpu_us_per_op = self.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / operations;
-        Ok(Sample { per_second: operations / seconds, cpu_us_per_op })
+        Ok([operations / seconds, cpu_us_per_op])
     }
 }
 
@@ -215,12 +197,9 @@ fn measure_jobs(sides: &mut [Side<'_>], sizes: Sizes, cached: u64) -> anyhow::Re
             for turn in 0..sides.len() {
                 let (mds, Figures { jobs, .. }) = &mut sides[(round + turn) % sides.len()];
                 let sample = mds.sample(operation, sharing, sizes)?;
-                let Sample { per_second, cpu_us_per_op } = sample;
+                let [per_second, cpu_us_per_op] = sample;
                 println!("{:<8} {name:<27} {per_second:>8.0} a second, {cpu_us_per_op:>7.1} us", mds.name);
-                match jobs.iter_mut().find(|job| job.name == name) {
-                    Some(job) => job.samples.push(sample),
-                    None => jobs.push(Job { name: name.clone(), samples: vec![sample] }),
-                }
+                jobs.0.push((name.clone(), sample.into()));
             }
         }
     }
@@ -272,42 +251,30 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
          |---|---|---|---|---|---|---|\n",
     );
 
-    let rate = |sample: &Sample| sample.per_second;
-    let cpu = |sample: &Sample| sample.cpu_us_per_op;
-    let jobs = || stock.jobs.iter().zip(&ours.jobs);
-    for (s, o) in jobs() {
-        text += &format!(
-            "| {} | {:.0} | {:.0} | {:.2} | {:.1} | {:.1} | {:.1} |\n",
-            s.name,
-            s.median(rate),
-            o.median(rate),
-            o.ratio(s, rate),
-            s.median(cpu),
-            o.median(cpu),
-            s.ratio(o, cpu)
-        );
+    let times_faster = |job| median(ours.jobs.ratios(&stock.jobs, job, RATE));
+    let times_cheaper = |job| median(stock.jobs.ratios(&ours.jobs, job, CPU));
+    for job in stock.jobs.names() {
+        let [stock_rate, stock_cpu] = stock.jobs.of(job);
+        let [rate, cpu] = ours.jobs.of(job);
+        text += &format!("| {job} | {stock_rate:.0} | {rate:.0} | {:.2} |", times_faster(job));
+        text += &format!(" {stock_cpu:.1} | {cpu:.1} | {:.1} |\n", times_cheaper(job));
     }
 
-    let rate = jobs().map(|(s, o)| o.ratio(s, rate)).min_by(f64::total_cmp);
-    let cpu = jobs().map(|(s, o)| s.ratio(o, cpu)).min_by(f64::total_cmp);
-    let check = |name: &str, measured, aim| Check { name: name.to_owned(), measured, aim };
+    let rate = stock.jobs.names().map(times_faster).min_by(f64::total_cmp);
+    let cpu = stock.jobs.names().map(times_cheaper).min_by(f64::total_cmp);
     let mut checks = vec![
-        check("the worst job's rate, times stock's", rate, Bound::AtLeast(1.0)),
-        check("the worst job's CPU, times less", cpu, Bound::AtLeast(10.0)),
+        Check::new("the worst job's rate, times stock's", rate, Bound::AtLeast(1.0)),
+        Check::new("the worst job's CPU, times less", cpu, Bound::AtLeast(10.0)),
     ];
     text += "\n| cached inodes | stock, bytes for each | loligo |\n|---|---|---|\n";
 
     for ((inodes, s), (_, o)) in stock.memory.iter().zip(&ours.memory) {
         text += &format!("| {inodes} | {s:.0} | {o:.0} |\n");
-        checks.push(check(
-            &format!("memory at {inodes} inodes, times less"),
-            Some(s / o),
-            Bound::AtLeast(2.0),
-        ));
+        checks.push(Check::new(format!("memory at {inodes} inodes, times less"), s / o, Bound::AtLeast(2.0)));
     }
 
     let bytes = ours.memory.last().map(|(_, bytes)| *bytes);
-    checks.push(check("bytes for a cached inode", bytes, Bound::AtMost(500.0)));
+    checks.push(Check::new("bytes for a cached inode", bytes, Bound::AtMost(500.0)));
     text + &verdict::table(&checks)
 }
 
@@ -344,26 +311,21 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    fn job(samples: &[(f64, f64)]) -> Job {
-        let samples = samples.iter().map(|&(per_second, cpu_us_per_op)| Sample { per_second, cpu_us_per_op });
-        Job { name: "stat".to_owned(), samples: samples.collect() }
-    }
-
-    fn figures(jobs: [(f64, f64); 2], bytes: f64) -> Figures {
-        Figures { jobs: jobs.map(|sample| job(&[sample])).into(), memory: vec![(1000, bytes)] }
+    fn figures(jobs: &str, bytes: f64) -> Figures {
+        Figures { jobs: Lines::parse(jobs, 2).unwrap(), memory: vec![(1000, bytes)] }
     }
 
     #[test]
     fn a_run_is_compared_with_its_neighbour() {
-        let stock = job(&[(1.0, 100.0), (1.0, 200.0), (1.0, 400.0)]);
-        let ours = job(&[(1.0, 25.0), (1.0, 200.0), (1.0, 100.0)]);
-        assert_eq!(stock.ratio(&ours, |sample| sample.cpu_us_per_op), 4.0);
+        let stock = Lines::parse("stat 1 100\nstat 1 200\nstat 1 400", 2).unwrap();
+        let ours = Lines::parse("stat 1 25\nstat 1 200\nstat 1 100", 2).unwrap();
+        assert_eq!(median(stock.ratios(&ours, "stat", CPU)), 4.0);
     }
 
     #[test]
     fn the_worst_job_decides() {
-        let stock = figures([(100.0, 300.0), (100.0, 300.0)], 3000.0);
-        let text = compare(&stock, &figures([(400.0, 20.0), (99.0, 150.0)], 1500.0));
+        let stock = figures("create 100 300\nstat 100 300", 3000.0);
+        let text = compare(&stock, &figures("create 400 20\nstat 99 150", 1500.0));
 
         assert!(
             text.contains("| the worst job's rate, times stock's | 1 | 0.99 | aim not reached |"),

@@ -46,11 +46,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     for (change, name) in CHANGES {
         let [few, many] = figures(&output, change)?;
         text += &format!("| {name} | {few:.1} | {many:.1} |\n");
-        checks.push(Check {
-            name: format!("{name}: many ports against few"),
-            measured: Some(many / few),
-            aim: Bound::AtMost(if change == "add_port" { 3.0 } else { 2.0 }),
-        });
+        let aim = Bound::AtMost(if change == "add_port" { 3.0 } else { 2.0 });
+        checks.push(Check::new(format!("{name}: many ports against few"), many / few, aim));
     }
     let [few, many] = figures(&output, "start")?;
     text += &format!("| all ports at once | {few:.0} | {many:.0} |\n{}", verdict::table(&checks));

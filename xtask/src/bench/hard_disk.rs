@@ -56,12 +56,8 @@ fn table(stock: &Lines, ours: &Lines) -> String {
 
 fn checks(stock: &Lines, ours: &Lines) -> Vec<Check> {
     let check = |job: &&str| {
-        let is_small_write = job.starts_with("randwrite-4k");
-        Check {
-            name: format!("{job}: IOPS, times stock's"),
-            measured: Some(ours.iops(job) / stock.iops(job)),
-            aim: Bound::AtLeast(if is_small_write { 3.0 } else { 1.0 }),
-        }
+        let aim = Bound::AtLeast(if job.starts_with("randwrite-4k") { 3.0 } else { 1.0 });
+        Check::new(format!("{job}: IOPS, times stock's"), ours.iops(job) / stock.iops(job), aim)
     };
     JOBS.iter().map(check).collect()
 }

@@ -27,7 +27,7 @@ use crate::page::{ROUNDS, machine, output_of, write_page};
 use crate::{client_lib, packages, procfs, releases, util};
 use anyhow::{Context, ensure};
 use part::{Report, Role, Run, Subject};
-use runs::{median, run_script};
+use runs::{Lines, run_script};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -62,18 +62,16 @@ const PARTS: &[(&str, Measure)] = &[
     ("paired", paired::measure),
 ];
 
-/// One job's figures.
-#[derive(Debug, Clone, Copy, PartialEq)]
-struct Figures {
-    iops: f64,
-    mib_per_s: f64,
-    p50_us: f64,
-    p99_us: f64,
-    /// Of the OSDs.
-    cpu_us_per_op: f64,
-    /// Of fio with its library.
-    client_us_per_op: f64,
-}
+/// One job's figures, in the columns of `tests/bench/load.sh`.
+type Figures = [f64; COLUMNS];
+const COLUMNS: usize = 6;
+const IOPS: usize = 0;
+const MIB_PER_S: usize = 1;
+const P50_US: usize = 2;
+const P99_US: usize = 3;
+const OSD_US_PER_OP: usize = 4;
+/// Of fio with its library.
+const CLIENT_US_PER_OP: usize = 5;
 
 /// The names of jobs that compare the libraries end with one of these.
 const OURS: &str = "+ours";
@@ -93,9 +91,6 @@ const LIBRARY_TARGETS: &[Target] = &[
     ("seqwrite-4m-q4", Of::Iops, 0.75),
     ("seqread-4m-q4", Of::Iops, 0.75),
 ];
-
-/// What one cluster did in one round: jobs in order, and the OSDs' memory in bytes after it.
-type Round = (Vec<(String, Figures)>, u64);
 
 /// Which figure an aim is about; every ratio is so that more is better for us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,33 +125,38 @@ const CLUSTER_TARGETS: &[Target] = &[
 
 fn ratio(of: Of, ours: Figures, stock: Figures) -> f64 {
     match of {
-        Of::Iops => ours.iops / stock.iops,
-        Of::CpuPerOp => stock.cpu_us_per_op / ours.cpu_us_per_op.max(0.1),
-        Of::ClientCpu => stock.client_us_per_op / ours.client_us_per_op.max(0.1),
-        Of::Latency => stock.p50_us / ours.p50_us.max(0.1),
+        Of::Iops => ours[IOPS] / stock[IOPS],
+        Of::CpuPerOp => stock[OSD_US_PER_OP] / ours[OSD_US_PER_OP].max(0.1),
+        Of::ClientCpu => stock[CLIENT_US_PER_OP] / ours[CLIENT_US_PER_OP].max(0.1),
+        Of::Latency => stock[P50_US] / ours[P50_US].max(0.1),
     }
-}
-
-fn parse(text: &str) -> anyhow::Result<Vec<(String, Figures)>> {
-    let line = |l: &str| -> Option<(String, Figures)> {
-        let (name, rest) = l.split_once(' ')?;
-        let v: Vec<f64> = rest.split(' ').map(|x| x.parse().ok()).collect::<Option<_>>()?;
-        let [iops, mib_per_s, p50_us, p99_us, cpu_us_per_op, client_us_per_op] = v[..] else { return None };
-        let f = Figures { iops, mib_per_s, p50_us, p99_us, cpu_us_per_op, client_us_per_op };
-        Some((name.to_owned(), f))
-    };
-    text.lines().map(|l| line(l).with_context(|| format!("the load printed {l:?}"))).collect()
 }
 
 fn osd_pids(cluster: &Cluster) -> anyhow::Result<Vec<u32>> {
     cluster.osds().iter().map(|osd| cluster.pid(osd)).collect()
 }
 
-/// The warm jobs on a fresh cluster. With `client_lib` they compare the libraries.
-fn one_round(subject: &Subject, seconds: u64, client_lib: Option<&Path>) -> anyhow::Result<Round> {
-    let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
-    let jobs = warm_jobs(&mut cluster, subject.role, seconds, None, client_lib)?;
-    Ok((jobs, osd_pids(&cluster)?.into_iter().flat_map(procfs::rss_bytes).max().unwrap_or(0)))
+/// What one kind of cluster did in all rounds.
+#[derive(Default)]
+struct Rounds {
+    jobs: Lines,
+    /// The memory of its largest OSD after a round.
+    rss_bytes: u64,
+}
+
+/// The warm jobs on fresh clusters of stock and ours. With `client_lib` they compare the libraries.
+fn warm_rounds(run: &Run, client_lib: Option<&Path>) -> anyhow::Result<[Rounds; 2]> {
+    let mut all: [Rounds; 2] = Default::default();
+    for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
+        let rounds = &mut all[subject.role as usize];
+        let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
+        rounds.jobs.0.extend(warm_jobs(&mut cluster, subject.role, run.seconds, None, client_lib)?.0);
+
+        let memory = osd_pids(&cluster)?.into_iter().flat_map(procfs::rss_bytes);
+        rounds.rss_bytes = memory.fold(rounds.rss_bytes, u64::max);
+    }
+
+    Ok(all)
 }
 
 /// Runs all warm jobs, or only one, and prints their figures.
@@ -166,51 +166,42 @@ fn warm_jobs(
     seconds: u64,
     only: Option<&str>,
     client_lib: Option<&Path>,
-) -> anyhow::Result<Vec<(String, Figures)>> {
+) -> anyhow::Result<Lines> {
     let pids = osd_pids(cluster)?.iter().map(u32::to_string).collect::<Vec<_>>().join(" ");
     let limit = Duration::from_secs(120 + 24 * (seconds + 20));
     let args = [&pids, &seconds.to_string(), only.unwrap_or_default()];
-    let jobs = parse(&run_script(cluster, "load.sh", &args, client_lib, limit)?)?;
-    for (name, f) in &jobs {
+    let jobs = Lines::parse(&run_script(cluster, "load.sh", &args, client_lib, limit)?, COLUMNS)?;
+    for (name, f) in &jobs.0 {
         println!(
             "{:<8} {name:<22} {:>8.0} IOPS {:>7.1} MiB/s  p50 {:>7.0} us  p99 {:>8.0} us  CPU of OSDs {:>6.0}, of the client {:>5.0} us/op",
             role.name(),
-            f.iops,
-            f.mib_per_s,
-            f.p50_us,
-            f.p99_us,
-            f.cpu_us_per_op,
-            f.client_us_per_op
+            f[IOPS],
+            f[MIB_PER_S],
+            f[P50_US],
+            f[P99_US],
+            f[OSD_US_PER_OP],
+            f[CLIENT_US_PER_OP]
         );
     }
 
     Ok(jobs)
 }
 
-/// Per job the median of each figure over all its runs.
-fn medians(rounds: &[Round]) -> Vec<(String, Figures)> {
-    let runs = || rounds.iter().flat_map(|(jobs, _)| jobs);
-    let mut seen = std::collections::BTreeSet::new();
-    let of_job = |(name, _): &(String, Figures)| {
-        let over =
-            |f: fn(&Figures) -> f64| median(runs().filter(|r| r.0 == *name).map(|r| f(&r.1)).collect());
-        let f = Figures {
-            iops: over(|f| f.iops),
-            mib_per_s: over(|f| f.mib_per_s),
-            p50_us: over(|f| f.p50_us),
-            p99_us: over(|f| f.p99_us),
-            cpu_us_per_op: over(|f| f.cpu_us_per_op),
-            client_us_per_op: over(|f| f.client_us_per_op),
-        };
-        (name.clone(), f)
-    };
-    runs().filter(|(name, _)| seen.insert(name)).map(of_job).collect()
+/// The medians of a job's runs, if it has run.
+fn figures(jobs: &Lines, job: &str) -> Option<Figures> {
+    jobs.names().any(|name| name == job).then(|| jobs.of(job))
 }
 
 /// A job's figures with stock's library, and with ours.
-fn of_libraries(jobs: &[(String, Figures)], job: &str) -> Option<(Figures, Figures)> {
-    let find = |end| jobs.iter().find(|(n, _)| n.strip_suffix(end) == Some(job)).map(|(_, f)| *f);
-    find(STOCKS).zip(find(OURS))
+fn of_libraries(jobs: &Lines, job: &str) -> Option<(Figures, Figures)> {
+    figures(jobs, &format!("{job}{STOCKS}")).zip(figures(jobs, &format!("{job}{OURS}")))
+}
+
+/// A row of a table: the IOPS of both sides with their ratio, then these columns of both.
+fn cells(job: &str, theirs: Figures, ours: Figures, columns: &[usize]) -> String {
+    let pair = |column: &usize| format!(" {:.0} | {:.0} |", theirs[*column], ours[*column]);
+    let rest: String = columns.iter().map(pair).collect();
+    format!("| {job} |{} {:.2} |{rest}", pair(&IOPS), ours[IOPS] / theirs[IOPS])
 }
 
 /// MiB/s that the clusters' disk takes from three plain writers. Each syncs after four writes of 4 MiB, as
@@ -228,48 +219,29 @@ fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
 }
 
 /// loligo's cluster beside another.
-fn clusters(other: &str, theirs: &[(String, Figures)], ours: &[(String, Figures)]) -> String {
+fn clusters(other: &str, theirs: &Lines, ours: &Lines) -> String {
     let mut t = format!(
         "| job | IOPS {other} | IOPS loligo | times | p50 us {other} | p50 us loligo | p99 us {other} | p99 us loligo | OSD CPU us/op {other} | OSD CPU us/op loligo |\n|---|---|---|---|---|---|---|---|---|---|\n",
     );
 
-    for ((name, s), (_, o)) in theirs.iter().zip(ours) {
-        t += &format!(
-            "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
-            s.iops,
-            o.iops,
-            o.iops / s.iops,
-            s.p50_us,
-            o.p50_us,
-            s.p99_us,
-            o.p99_us,
-            s.cpu_us_per_op,
-            o.cpu_us_per_op
-        );
+    for job in theirs.names() {
+        t += &cells(job, theirs.of(job), ours.of(job), &[P50_US, P99_US, OSD_US_PER_OP]);
+        t += "\n";
     }
 
     t
 }
 
 /// Our library beside stock's, on one cluster.
-fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
+fn libraries(cluster: &str, jobs: &Lines) -> String {
     let mut t = format!(
         "| job on {cluster} | IOPS librbd | IOPS ours | times | p50 us librbd | p50 us ours | client CPU us/op librbd | client CPU us/op ours | OSD CPU us/op with ours |\n|---|---|---|---|---|---|---|---|---|\n"
     );
 
-    for name in jobs.iter().filter_map(|(name, _)| name.strip_suffix(OURS)) {
-        let Some((s, o)) = of_libraries(jobs, name) else { continue };
-        t += &format!(
-            "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
-            s.iops,
-            o.iops,
-            o.iops / s.iops,
-            s.p50_us,
-            o.p50_us,
-            s.client_us_per_op,
-            o.client_us_per_op,
-            o.cpu_us_per_op
-        );
+    for job in jobs.names().filter_map(|name| name.strip_suffix(OURS)) {
+        let Some((stock, ours)) = of_libraries(jobs, job) else { continue };
+        t += &cells(job, stock, ours, &[P50_US, CLIENT_US_PER_OP]);
+        t += &format!(" {:.0} |\n", ours[OSD_US_PER_OP]);
     }
 
     t
@@ -277,61 +249,48 @@ fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
 
 /// A target's check, from the figures of stock and ours.
 fn check(subject: &str, &(job, of, aim): &Target, pair: Option<(Figures, Figures)>) -> Check {
-    Check {
-        name: format!("{subject}, {job}: {}", of.text()),
-        measured: pair.map(|(stock, ours)| ratio(of, ours, stock)),
-        aim: Bound::AtLeast(aim),
-    }
+    let measured = pair.map(|(stock, ours)| ratio(of, ours, stock));
+    Check::new(format!("{subject}, {job}: {}", of.text()), measured, Bound::AtLeast(aim))
 }
 
 /// The aims of the part `clusters`, from the jobs on stock's cluster and on ours.
-fn cluster_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
-    let find = |jobs: &[(String, Figures)], job| jobs.iter().find(|(name, _)| name == job).map(|(_, f)| *f);
-    let mut all: Vec<Check> =
-        CLUSTER_TARGETS.iter().map(|t| check("cluster", t, find(stock, t.0).zip(find(ours, t.0)))).collect();
-    all.push(Check {
-        name: "cluster, randread-4k-q32: OSD CPU per operation, us".to_owned(),
-        measured: find(ours, "randread-4k-q32").map(|f| f.cpu_us_per_op),
-        aim: Bound::AtMost(20.0),
-    });
+fn cluster_checks(stock: &Lines, ours: &Lines) -> Vec<Check> {
+    let pair = |job| figures(stock, job).zip(figures(ours, job));
+    let mut all: Vec<Check> = CLUSTER_TARGETS.iter().map(|t| check("cluster", t, pair(t.0))).collect();
+
+    let cpu = figures(ours, "randread-4k-q32").map(|f| f[OSD_US_PER_OP]);
+    all.push(Check::new("cluster, randread-4k-q32: OSD CPU per operation, us", cpu, Bound::AtMost(20.0)));
 
     all
 }
 
 /// The aims of the part `libraries`.
-fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
+fn library_checks(stock: &Lines, ours: &Lines) -> Vec<Check> {
     let mut all: Vec<Check> =
         LIBRARY_TARGETS.iter().map(|t| check("library", t, of_libraries(ours, t.0))).collect();
-    let on_stock = stock.iter().filter_map(|(name, _)| of_libraries(stock, name.strip_suffix(OURS)?));
-    all.push(Check {
-        name: format!("library on stock Ceph, its worst job: {}", Of::Iops.text()),
-        measured: on_stock.map(|(stock, ours)| ratio(Of::Iops, ours, stock)).min_by(f64::total_cmp),
-        aim: Bound::AtLeast(1.0),
-    });
+
+    let on_stock = stock.names().filter_map(|name| of_libraries(stock, name.strip_suffix(OURS)?));
+    let worst = on_stock.map(|(stock, ours)| ratio(Of::Iops, ours, stock)).min_by(f64::total_cmp);
+    let name = format!("library on stock Ceph, its worst job: {}", Of::Iops.text());
+    all.push(Check::new(name, worst, Bound::AtLeast(1.0)));
 
     all
 }
 
 fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
-    let mut all: [Vec<Round>; 2] = Default::default();
-    for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
-        all[subject.role as usize].push(one_round(subject, run.seconds, None)?);
-    }
-
-    let [stock, ours] = all.each_ref().map(|rounds| medians(rounds));
+    let [stock, ours] = warm_rounds(run, None)?;
     let mut report = Report::default();
-    if !ours.is_empty() && !stock.is_empty() {
+    if !ours.jobs.is_empty() && !stock.jobs.is_empty() {
         let disk = disk_alone(run.seconds)?;
-        let rss = |role: Role| all[role as usize].iter().map(|(_, bytes)| *bytes).max().unwrap_or(0) >> 20;
         report.tables = format!(
             "{}\nWithout a cluster, three writers that sync put {disk:.0} MiB/s on the disk: three copies of {:.0} writes of 4 MiB a second.\n\
              Memory of the largest OSD after the run: stock {} MiB, loligo {} MiB.\n",
-            clusters("stock", &stock, &ours),
+            clusters("stock", &stock.jobs, &ours.jobs),
             disk / 12.0,
-            rss(Role::Stock),
-            rss(Role::Loligo)
+            stock.rss_bytes >> 20,
+            ours.rss_bytes >> 20
         );
-        report.checks = cluster_checks(&stock, &ours);
+        report.checks = cluster_checks(&stock.jobs, &ours.jobs);
     }
 
     Ok(report)
@@ -339,12 +298,7 @@ fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
 
 fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
     let library = client_lib::build(run.profile)?;
-    let mut all: [Vec<Round>; 2] = Default::default();
-    for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
-        all[subject.role as usize].push(one_round(subject, run.seconds, Some(&library))?);
-    }
-
-    let [stock, ours] = all.map(|rounds| medians(&rounds));
+    let [stock, ours] = warm_rounds(run, Some(&library))?.map(|rounds| rounds.jobs);
     let mut report = Report::default();
     if !ours.is_empty() && !stock.is_empty() {
         report.tables = format!("{}\n{}", libraries("loligo", &ours), libraries("stock Ceph", &stock));
@@ -438,22 +392,21 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    fn figures(iops: f64, p50_us: f64, cpu_us_per_op: f64) -> Figures {
-        Figures { iops, mib_per_s: 1.0, p50_us, p99_us: 1.0, cpu_us_per_op, client_us_per_op: 1.0 }
+    fn parse(text: &str) -> anyhow::Result<Lines> {
+        Lines::parse(text, COLUMNS)
     }
 
     #[test]
     fn the_loads_lines_are_read() {
         let jobs = parse("randwrite-4k-q1 458.0 1.8 2056.0 9000.0 2279.0 60.5\n").unwrap();
-        assert_eq!(jobs[0].0, "randwrite-4k-q1");
-        assert_eq!(jobs[0].1.cpu_us_per_op, 2279.0);
+        assert_eq!(figures(&jobs, "randwrite-4k-q1").unwrap()[OSD_US_PER_OP], 2279.0);
         assert!(parse("randwrite-4k-q1 nothing\n").is_err());
     }
 
     #[test]
     fn ratios_say_how_many_times_better_we_are() {
-        let stock = figures(100.0, 50.0, 600.0);
-        let ours = figures(400.0, 25.0, 100.0);
+        let stock = [100.0, 1.0, 50.0, 1.0, 600.0, 1.0];
+        let ours = [400.0, 1.0, 25.0, 1.0, 100.0, 1.0];
         assert_eq!(ratio(Of::Iops, ours, stock), 4.0);
         assert_eq!(ratio(Of::CpuPerOp, ours, stock), 6.0);
         assert_eq!(ratio(Of::Latency, ours, stock), 2.0);
@@ -461,10 +414,7 @@ mod tests {
 
     #[test]
     fn libraries_are_compared_job_by_job() {
-        let jobs = [
-            ("a+stock".to_owned(), figures(100.0, 9.0, 1.0)),
-            ("a+ours".to_owned(), figures(250.0, 5.0, 1.0)),
-        ];
+        let jobs = parse("a+stock 100 1 9 1 1 1\na+ours 250 1 5 1 1 1").unwrap();
         assert!(libraries("x", &jobs).ends_with("| a | 100 | 250 | 2.50 | 9 | 5 | 1 | 1 | 1 |\n"));
     }
 
@@ -519,10 +469,11 @@ randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
 
     #[test]
     fn the_median_is_the_middle() {
-        assert_eq!(median(vec![3.0, 1.0, 2.0]), 2.0);
-        assert_eq!(median(vec![4.0, 1.0]), 2.5);
-        let run = |name: &str, iops| (name.to_owned(), figures(iops, 1.0, 1.0));
-        let rounds = [(vec![run("b", 1.0), run("a", 7.0), run("b", 9.0)], 0), (vec![run("b", 2.0)], 0)];
-        assert_eq!(medians(&rounds), [run("b", 2.0), run("a", 7.0)]);
+        assert_eq!(util::median(vec![3.0, 1.0, 2.0]), 2.0);
+        assert_eq!(util::median(vec![4.0, 1.0]), 2.5);
+
+        let jobs = Lines::parse("b 1\na 7\nb 9\nb 2", 1).unwrap();
+        let medians: Vec<_> = jobs.names().map(|job| (job, jobs.iops(job))).collect();
+        assert_eq!(medians, [("b", 2.0), ("a", 7.0)]);
     }
 }

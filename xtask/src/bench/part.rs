@@ -27,7 +27,7 @@ pub struct Subject {
     pub program: PathBuf,
 }
 
-/// What the command line asks for.
+/// What the command line selects.
 pub struct Run {
     pub subjects: Vec<Subject>,
     pub profile: Profile,

@@ -1,13 +1,13 @@
 //! `cargo xtask bench --recovery`: what recovery and backfill cost a client, and how long they take, on stock
 //! Ceph and on loligo in turn.
 
-use super::runs::run_script;
+use super::runs::{Lines, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine};
 use crate::{packages, util};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,25 +15,12 @@ use std::time::Duration;
 const USAGE: &str = "usage: cargo xtask bench --recovery [--mib N] [--only stock|loligo]";
 const LIMIT: Duration = Duration::from_secs(300);
 
-#[derive(Debug, Clone, PartialEq)]
-struct Figures {
-    job: String,
-    p99_before_ms: f64,
-    p99_during_ms: f64,
-    seconds: f64,
+/// Each job has the clients' p99 in ms before and during it, and the seconds until all is clean.
+fn parse(text: &str) -> anyhow::Result<Lines> {
+    Lines::parse(text, 3)
 }
 
-fn parse(text: &str) -> anyhow::Result<Vec<Figures>> {
-    let line = |l: &str| {
-        let (job, rest) = l.split_once(' ')?;
-        let numbers: Vec<f64> = rest.split(' ').map(|n| n.parse().ok()).collect::<Option<_>>()?;
-        let [p99_before_ms, p99_during_ms, seconds] = numbers[..] else { return None };
-        Some(Figures { job: job.to_owned(), p99_before_ms, p99_during_ms, seconds })
-    };
-    text.lines().map(|l| line(l).with_context(|| format!("the load printed {l:?}"))).collect()
-}
-
-fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
+fn measure(kind: Kind, mib: u32) -> anyhow::Result<Lines> {
     let loligo = if kind == Kind::Loligo { Profile::Dist.unless_chosen()?.loligo()? } else { PathBuf::new() };
     let mut cluster = Cluster::fresh_of(kind, loligo, "bench", 3)?;
 
@@ -42,29 +29,25 @@ fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
     parse(&run_script(&mut cluster, "recovery.py", &args, None, LIMIT)?)
 }
 
-fn row(kind: Kind, f: &Figures) -> String {
-    let before = f.p99_before_ms;
-    let during = f.p99_during_ms;
-    let job = &f.job;
-    let name = kind.name();
+fn row(kind: Kind, lines: &Lines, job: &str) -> String {
+    let [before, during, seconds] = lines.of(job);
     let times = during / before;
-    format!("| {job} | {name} | {before:.1} | {during:.1} | {times:.1} | {:.1} |\n", f.seconds)
+    format!("| {job} | {} | {before:.1} | {during:.1} | {times:.1} | {seconds:.1} |\n", kind.name())
 }
 
-fn tables(stock: &[Figures], ours: &[Figures]) -> String {
+fn tables(stock: &Lines, ours: &Lines) -> String {
     let mut text = String::from(
         "| job | cluster | p99 before, ms | p99 during, ms | times | to clean, s |\n|---|---|---|---|---|---|\n",
     );
     let mut checks = Vec::new();
-    for (stock, ours) in stock.iter().zip(ours) {
-        text += &(row(Kind::Stock, stock) + &row(Kind::Loligo, ours));
-        let aim = |what: &str, measured: f64, aim: f64| Check {
-            name: format!("{}: {what}", ours.job),
-            measured: Some(measured),
-            aim: Bound::AtMost(aim),
-        };
-        checks.push(aim("clients' p99, times that before", ours.p99_during_ms / ours.p99_before_ms, 2.0));
-        checks.push(aim("time to clean, times stock's", ours.seconds / stock.seconds, 1.0));
+    for job in ours.names() {
+        text += &(row(Kind::Stock, stock, job) + &row(Kind::Loligo, ours, job));
+
+        let [before, during, seconds] = ours.of(job);
+        let [_, _, stock_seconds] = stock.of(job);
+        let check = |what, measured, aim| Check::new(format!("{job}: {what}"), measured, Bound::AtMost(aim));
+        checks.push(check("clients' p99, times that before", during / before, 2.0));
+        checks.push(check("time to clean, times stock's", seconds / stock_seconds, 1.0));
     }
 
     text + &verdict::table(&checks)
@@ -81,7 +64,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut all = Vec::new();
     for kind in kinds {
         let figures = measure(kind, mib)?;
-        figures.iter().for_each(|f| print!("{}", row(kind, f)));
+        figures.names().for_each(|job| print!("{}", row(kind, &figures, job)));
         all.push(figures);
     }
 

@@ -18,22 +18,21 @@ const LIMIT: Duration = Duration::from_secs(1800);
 fn report(lines: &Lines) -> String {
     let mut text = String::from("| requests a second | radosgw | loligo |\n|---|---|---|\n");
     let mut checks = Vec::new();
-    let mut check = |name: String, measured, aim| checks.push(Check { name, measured: Some(measured), aim });
 
     for (job, aim) in JOBS {
         let [stock, ours] = ["stock", "loligo"].map(|kind| lines.iops(&format!("{job}+{kind}")));
         text += &format!("| {job} | {stock:.1} | {ours:.1} |\n");
-        check(format!("{job}, times radosgw's"), ours / stock, Bound::AtLeast(aim));
+        checks.push(Check::new(format!("{job}, times radosgw's"), ours / stock, Bound::AtLeast(aim)));
     }
 
     for job in ["put-4k", "list"] {
         let [fewer, more] = ["100000", "1000000"].map(|objects| lines.iops(&format!("{job}+{objects}")));
         text += &format!("| {job} at 100,000 and at a million objects | | {fewer:.1}, {more:.1} |\n");
         let name = format!("{job}: cost at a million objects, times that at 100,000");
-        check(name, fewer / more, Bound::AtMost(1.5));
+        checks.push(Check::new(name, fewer / more, Bound::AtMost(1.5)));
     }
 
-    check("MiB during an upload of 5 GiB".to_owned(), lines.iops("memory"), Bound::AtMost(256.0));
+    checks.push(Check::new("MiB during an upload of 5 GiB", lines.iops("memory"), Bound::AtMost(256.0)));
     format!("{text}\n{}", verdict::table(&checks))
 }
 

@@ -63,11 +63,8 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
         text += &format!("| {name} | {wall:.1} | {cpu:.1} |\n");
     }
 
-    let checks = [Check {
-        name: format!("CPU time, times {}'s", last.number),
-        measured: Some(ours[1] / theirs[1]),
-        aim: Bound::AtMost(1.0),
-    }];
+    let name = format!("CPU time, times {}'s", last.number);
+    let checks = [Check::new(name, ours[1] / theirs[1], Bound::AtMost(1.0))];
 
     text += &verdict::table(&checks);
     println!("{text}");

@@ -35,6 +35,10 @@ pub struct Check {
 }
 
 impl Check {
+    pub fn new(name: impl Into<String>, measured: impl Into<Option<f64>>, aim: Bound) -> Check {
+        Check { name: name.into(), measured: measured.into(), aim }
+    }
+
     /// A figure that was not measured reaches no aim.
     pub fn holds(&self) -> bool {
         self.measured.is_some_and(|figure| match self.aim {
