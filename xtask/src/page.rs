@@ -1,12 +1,13 @@
 //! Pages that tasks write figures into, between two marks; what stands around them is written by hand and
 //! stays.
 
+use crate::build::Profile;
 use crate::procfs;
 use std::fs;
 use std::process::Command;
 
 /// The page with all figures.
-pub const DOC: &str = "docs/reference/performance.md";
+const DOC: &str = "docs/reference/performance.md";
 
 /// Rounds of a benchmark. Fewer give no median worth the name, so their figures do not go into the page.
 pub const ROUNDS: usize = 3;
@@ -32,7 +33,7 @@ pub fn machine() -> String {
 }
 
 /// Puts `text` between the marks of `task` in the page; a page without them gets them at its end.
-pub fn into_page(page: &str, task: &str, text: &str) -> String {
+fn into_page(page: &str, task: &str, text: &str) -> String {
     let begin = format!("<!-- {task}:begin (written by `cargo xtask {task}`) -->");
     let end = format!("<!-- {task}:end -->");
     let block = format!("{begin}\n{text}{end}");
@@ -42,13 +43,25 @@ pub fn into_page(page: &str, task: &str, text: &str) -> String {
     }
 }
 
-/// Puts a task's figures into the page, if they are of enough rounds.
-pub fn write_page(task: &str, text: &str, rounds: usize) -> anyhow::Result<()> {
+/// The first paragraph of a benchmark's figures. `peer` is empty, or a sentence about the other program.
+pub fn conditions(peer: &str, profile: Profile, flags: &str) -> String {
+    let machine = format!("Measured on {}. {peer}", machine());
+    format!("{} loligo's `{}` build, `{flags}`.\n\n", machine.trim_end(), profile.name())
+}
+
+/// Puts a task's figures into the page.
+pub fn write(task: &str, text: &str) -> anyhow::Result<()> {
+    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, task, text))?)
+}
+
+/// Prints a task's figures, and puts them into the page if they are of enough rounds.
+pub fn publish(task: &str, text: &str, rounds: usize) -> anyhow::Result<()> {
+    println!("\n{text}");
     if rounds < ROUNDS {
         println!("{DOC} stays as it is: its figures need {ROUNDS} rounds.");
         return Ok(());
     }
-    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, task, text))?)
+    write(task, text)
 }
 
 #[cfg(test)]

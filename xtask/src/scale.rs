@@ -11,9 +11,9 @@ mod cloud;
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine};
+use crate::page::machine;
 use crate::util::{KillOnDrop, median};
-use crate::{packages, procfs, util};
+use crate::{packages, page, procfs, util};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use std::fs;
@@ -401,8 +401,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 
     if kind == Kind::Loligo {
         if (osds, pgs) == FULL {
-            let page = fs::read_to_string(DOC).unwrap_or_else(|_| "# Performance\n".to_owned());
-            fs::write(DOC, into_page(&page, "scale", &text))?;
+            page::write("scale", &text)?;
         }
         ensure!(missed.is_empty(), "{}", missed.join("; "));
     }

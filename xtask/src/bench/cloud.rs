@@ -7,8 +7,8 @@
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine, output_of};
-use crate::util;
+use crate::page::{machine, output_of};
+use crate::{page, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -202,8 +202,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     );
 
     println!("\n{text}");
-    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?;
-    Ok(())
+    page::write("bench --cloud", &text)
 }
 
 #[cfg(test)]

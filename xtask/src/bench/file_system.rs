@@ -8,9 +8,9 @@ use super::runs::Lines;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{ROUNDS, machine, write_page};
+use crate::page::ROUNDS;
 use crate::util::median;
-use crate::{packages, procfs, util};
+use crate::{packages, page, procfs, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::path::PathBuf;
@@ -297,14 +297,9 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut cluster = Cluster::fresh_of(Kind::Loligo, profile.loligo()?, "bench", 1)?;
     let all = measure(&cluster, &kinds, sizes).inspect_err(|_| cluster.keep())?;
     let [stock, ours] = &all[..] else { return Ok(()) };
-    let tables = compare(stock, ours);
 
-    let machine = machine();
-    let build = profile.name();
-    let flags = format!("--files {files} --rounds {rounds}");
-    let text = format!("Measured on {machine}. loligo's `{build}` build, `{flags}`.\n\n{tables}");
-    println!("\n{text}");
-    write_page("bench --fs", &text, rounds as usize)
+    let conditions = page::conditions("", profile, &format!("--files {files} --rounds {rounds}"));
+    page::publish("bench --fs", &(conditions + &compare(stock, ours)), rounds as usize)
 }
 
 #[cfg(test)]

@@ -3,10 +3,8 @@
 
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
-use crate::page::{DOC, into_page, machine};
-use crate::util;
+use crate::{page, util};
 use anyhow::{Context, ensure};
-use std::fs;
 
 const USAGE: &str = "usage: cargo xtask bench --filters [--rounds N]";
 const SCRIPT: &str = "tests/bench/filters.py";
@@ -37,10 +35,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     script.arg(profile.loligo()?).arg(rounds.to_string()).args(PORTS);
     let output = util::stdout(&mut script).context(SCRIPT)?;
 
-    let machine = machine();
-    let build = profile.name();
     let [few, many] = PORTS;
-    let mut text = format!("Measured on {machine}. loligo's `{build}` build, `--rounds {rounds}`.\n\n");
+    let mut text = page::conditions("", profile, &format!("--rounds {rounds}"));
     text += &format!("| ms | {few} ports | {many} ports |\n|---|---|---|\n");
     let mut checks = Vec::new();
     for (change, name) in CHANGES {
@@ -52,6 +48,5 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let [few, many] = figures(&output, "start")?;
     text += &format!("| all ports at once | {few:.0} | {many:.0} |\n{}", verdict::table(&checks));
     println!("{text}");
-    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --filters", &text))?;
-    Ok(())
+    page::write("bench --filters", &text)
 }

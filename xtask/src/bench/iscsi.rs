@@ -4,8 +4,8 @@ use super::runs::{Lines, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{ROUNDS, machine, output_of, write_page};
-use crate::{packages, util};
+use crate::page::{ROUNDS, output_of};
+use crate::{packages, page, util};
 use anyhow::ensure;
 use std::time::Duration;
 
@@ -63,14 +63,9 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     print!("{printed}");
 
     let tables = report(&Lines::parse(&printed, COLUMNS)?);
-    let text = format!(
-        "Measured on {}. tgt {}. loligo's `{}` build, `--seconds {seconds} --rounds {rounds}`.\n\n{tables}",
-        machine(),
-        output_of("tgtd", &["--version"]),
-        profile.name()
-    );
-    println!("\n{text}");
-    write_page("bench --iscsi", &text, rounds)
+    let peer = format!("tgt {}.", output_of("tgtd", &["--version"]));
+    let conditions = page::conditions(&peer, profile, &format!("--seconds {seconds} --rounds {rounds}"));
+    page::publish("bench --iscsi", &(conditions + &tables), rounds)
 }
 
 #[cfg(test)]

@@ -23,8 +23,8 @@ mod verdict;
 
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
-use crate::page::{ROUNDS, machine, output_of, write_page};
-use crate::{client_lib, packages, procfs, releases, util};
+use crate::page::{ROUNDS, output_of};
+use crate::{client_lib, packages, page, procfs, releases, util};
 use anyhow::{Context, ensure};
 use part::{Report, Role, Run, Subject};
 use runs::{Lines, run_script};
@@ -311,18 +311,11 @@ fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
 /// Prints a part's report, and writes its comparison with stock into the page.
 fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
     if !report.tables.is_empty() {
-        let text = format!(
-            "Measured on {}. Stock: {}. loligo's `{}` build, `--seconds {} --rounds {}`.\n\n{}{}",
-            machine(),
-            output_of("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" "),
-            run.profile.name(),
-            run.seconds,
-            run.rounds,
-            report.tables,
-            verdict::table(&report.checks)
-        );
-        println!("\n{text}");
-        write_page(&format!("bench --parts {part}"), &text, run.rounds)?;
+        let version = output_of("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" ");
+        let flags = format!("--seconds {} --rounds {}", run.seconds, run.rounds);
+        let conditions = page::conditions(&format!("Stock: {version}."), run.profile, &flags);
+        let text = conditions + &report.tables + &verdict::table(&report.checks);
+        page::publish(&format!("bench --parts {part}"), &text, run.rounds)?;
     }
 
     if !report.baseline.is_empty() {

@@ -5,10 +5,9 @@ use super::runs::{Lines, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine};
-use crate::{packages, util};
+use crate::page::machine;
+use crate::{packages, page, util};
 use anyhow::ensure;
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -71,8 +70,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let [stock, ours] = &all[..] else { return Ok(()) };
     let text = format!("Measured on {}, with {mib} MiB.\n\n{}", machine(), tables(stock, ours));
     println!("\n{text}");
-    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --recovery", &text))?;
-    Ok(())
+    page::write("bench --recovery", &text)
 }
 
 #[cfg(test)]

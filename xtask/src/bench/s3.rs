@@ -4,8 +4,8 @@ use super::runs::{Lines, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{ROUNDS, machine, write_page};
-use crate::{packages, util};
+use crate::page::ROUNDS;
+use crate::{packages, page, util};
 use anyhow::ensure;
 use std::time::Duration;
 
@@ -72,12 +72,6 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     print!("{printed}");
     lines.add(&printed)?;
 
-    let tables = report(&lines);
-    let text = format!(
-        "Measured on {}. loligo's `{}` build, `--rounds {rounds}`.\n\n{tables}",
-        machine(),
-        profile.name()
-    );
-    println!("\n{text}");
-    write_page("bench --s3", &text, rounds)
+    let text = page::conditions("", profile, &format!("--rounds {rounds}")) + &report(&lines);
+    page::publish("bench --s3", &text, rounds)
 }

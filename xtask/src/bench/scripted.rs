@@ -4,8 +4,8 @@
 use super::verdict::Bound::{self, AtLeast, AtMost};
 use super::verdict::{self, Check};
 use crate::build::Profile;
-use crate::page::{DOC, into_page, machine};
-use crate::{packages, util};
+use crate::page::machine;
+use crate::{packages, page, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::process::Command;
@@ -79,7 +79,7 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     text += &verdict::table(&checks);
     println!("{text}");
     if named.is_none() {
-        fs::write(DOC, into_page(&fs::read_to_string(DOC)?, &format!("bench --{name}"), &text))?;
+        page::write(&format!("bench --{name}"), &text)?;
     }
 
     Ok(())

@@ -3,8 +3,8 @@
 //! It counts the whole machine's time, so that daemons which leave their parents count, too.
 
 use super::verdict::{self, Bound, Check};
-use crate::page::{DOC, into_page, machine};
-use crate::{git, releases, util};
+use crate::page::machine;
+use crate::{git, page, releases, util};
 use anyhow::{Context, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -68,8 +68,7 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
 
     text += &verdict::table(&checks);
     println!("{text}");
-    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --short-tier", &text))?;
-    Ok(())
+    page::write("bench --short-tier", &text)
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@
 use super::{Crowd, Usage, number};
 use crate::bench::cloud::Cloud;
 use crate::build::Profile;
-use crate::page::{DOC, into_page, machine};
-use crate::util;
+use crate::page::machine;
+use crate::{page, util};
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use std::fs;
@@ -164,7 +164,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         found.with_context(|| format!("{}logs are in {}", util::tail(&log, 10), cloud.dir.display()))?;
     println!("{text}");
     if is_full {
-        fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "scale --cloud", &text))?;
+        page::write("scale --cloud", &text)?;
         ensure!(missed.is_empty(), "{}", missed.join("; "));
     }
 
