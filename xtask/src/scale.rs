@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::page::machine;
 use crate::util::{KillOnDrop, median};
 use crate::{packages, page, procfs, util};
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -28,6 +28,7 @@ const FULL: (usize, usize) = (1000, 30_000);
 const REACHED_MS_MAX: f64 = 2000.0;
 /// The monitor's memory at its highest.
 const RSS_MAX: u64 = 256 << 20;
+const MIB: f64 = 1_048_576.0;
 /// Largest pool.
 const POOL_PGS_MAX: usize = 4096;
 /// Until all PGs are active and clean.
@@ -98,42 +99,6 @@ fn logged(c: &Cluster) -> anyhow::Result<(u64, u64)> {
     n("avgcount").zip(n("sum")).with_context(|| format!("no paxos begin_bytes: {dump}"))
 }
 
-/// One change of the map.
-struct Change {
-    what: String,
-    answered_ms: f64,
-    reached_ms: f64,
-    messages: u64,
-    bytes: u64,
-    /// Until the OSDs have settled: one that boots again is another change.
-    logged: (u64, u64),
-    cpu_ms: u64,
-}
-
-/// Everything that one run found.
-struct Found {
-    osds: usize,
-    pgs: usize,
-    create_ms: f64,
-    boot_ms: f64,
-    boot_cpu_ms: u64,
-    boot_map_bytes: u64,
-    clean_ms: f64,
-    clean_cpu_ms: u64,
-    restart_ms: f64,
-    idle_cpu_percent: f64,
-    idle_in: f64,
-    idle_out: f64,
-    reports: f64,
-    pgs_reported: f64,
-    changes: Vec<Change>,
-    status_ms: f64,
-    request_ms: f64,
-    rss: u64,
-    peak: u64,
-    peak_again: u64,
-}
-
 fn pools(pgs: usize) -> Vec<usize> {
     let mut sizes = Vec::new();
     let mut left = pgs;
@@ -150,219 +115,207 @@ fn number(v: &Value) -> f64 {
     v.as_f64().unwrap_or(0.0)
 }
 
-fn millis(d: Duration) -> f64 {
-    d.as_secs_f64() * 1000.0
+fn seconds(ms: u64) -> String {
+    format!("{:.1} s", ms as f64 / 1000.0)
 }
 
-/// Waits until all are up again and every PG serves.
-fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
-    let start = Instant::now();
-    let mut calm = 0;
-
-    // (A change that moves PGs shows a moment later.)
-    while calm < 5 {
-        let s = crowd.send(&json!({ "do": "state" }))?;
-        let all = number(&s["active"]) == osds as f64 && number(&s["pgs_active"]) == pgs as f64;
-        calm = if all { calm + 1 } else { 0 };
-        ensure!(start.elapsed() < CLEAN_LIMIT, "not all serve: {s}");
-        std::thread::sleep(Duration::from_millis(300));
-    }
-
-    Ok(())
+fn mib(bytes: u64) -> String {
+    format!("{:.0} MiB", bytes as f64 / MIB)
 }
 
-fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -> anyhow::Result<Found> {
-    let mut crowd = Crowd::start(program, &[&c.conf()], &c.dir.join("crowd.log"))?;
-    util::progress(&format!("{osds} OSDs get their keys"));
-    let create_ms = number(&crowd.send(&json!({ "do": "create", "osds": osds }))?["ms"]);
-    c.quiet("ceph", &["osd", "crush", "rule", "create-replicated", "hosts", "default", "host"])?;
-    util::progress("all boot");
+/// One run. Its steps each answer their rows of a table.
+struct Run<'a> {
+    cluster: &'a Cluster,
+    crowd: Crowd,
+    osds: usize,
+    pgs: usize,
+    /// The bounds that do not hold.
+    missed: Vec<String>,
+}
 
-    let before = usage(c)?;
-    let boot_ms = number(&crowd.send(&json!({ "do": "boot" }))?["ms"]);
-    c.wait_clean(osds, CLEAN_LIMIT)?;
-
-    let booted = usage(c)?;
-    let boot_map_bytes = number(&crowd.send(&json!({ "do": "state" }))?["map_bytes"]) as u64;
-    util::progress(&format!("up after {boot_ms:.0} ms; pools with {pgs} PGs"));
-
-    let start = Instant::now();
-    for (n, size) in pools(pgs).into_iter().enumerate() {
-        let name = format!("p{n}");
-        let size = size.to_string();
-        c.quiet("ceph", &["osd", "pool", "create", &name, &size, &size, "replicated", "hosts"])?;
-        c.quiet("ceph", &["osd", "pool", "application", "enable", &name, "rbd"])?;
+impl Run<'_> {
+    fn state(&mut self) -> anyhow::Result<Value> {
+        self.crowd.send(&json!({ "do": "state" }))
     }
 
-    c.wait_clean(osds, CLEAN_LIMIT)?;
-    let clean_ms = millis(start.elapsed());
-    let clean = usage(c)?;
-    util::progress(&format!("active+clean after {clean_ms:.0} ms; {seconds} s of nothing but reports"));
-    std::thread::sleep(Duration::from_secs(10.min(seconds)));
-
-    let idle =
-        |crowd: &mut Crowd| anyhow::Ok((usage(c)?, crowd.send(&json!({ "do": "state" }))?, Instant::now()));
-    let (u0, s0, t0) = idle(&mut crowd)?;
-    std::thread::sleep(Duration::from_secs(seconds));
-
-    let (u1, s1, t1) = idle(&mut crowd)?;
-    let secs = (t1 - t0).as_secs_f64();
-    let rate = |name: &str| (number(&s1[name]) - number(&s0[name])) / secs;
-    let mut status_ms = Vec::new();
-    let mut request_ms = Vec::new();
-    for _ in 0..11 {
+    /// Waits until all are up again and every PG serves.
+    fn settle(&mut self) -> anyhow::Result<()> {
         let start = Instant::now();
-        c.query(&["status"])?;
-        status_ms.push(millis(start.elapsed()));
-        let status = json!({ "do": "ask", "command": { "prefix": "status", "format": "json" } });
-        request_ms.push(number(&crowd.send(&status)?["ms"]));
-    }
+        let mut calm = 0;
 
-    let mut changes = Vec::new();
-    let last = osds as i64 - 1;
-    for (what, command) in [
-        ("`osd set noout`", json!({ "prefix": "osd set", "key": "noout" })),
-        ("`osd out 5`", json!({ "prefix": "osd out", "ids": ["5"] })),
-        ("`osd in 5`", json!({ "prefix": "osd in", "ids": ["5"] })),
-        ("`osd down 7` (it boots again)", json!({ "prefix": "osd down", "ids": ["7"] })),
-        (
-            "`osd crush reweight` of one OSD",
-            json!({ "prefix": "osd crush reweight", "name": format!("osd.{last}"), "weight": 7.5 }),
-        ),
-        ("`osd unset noout`", json!({ "prefix": "osd unset", "key": "noout" })),
-    ] {
-        let before = usage(c)?;
-        let log = logged(c)?;
-        let a = crowd.send(&json!({ "do": "change", "command": command }))?;
-        let cpu_ms = usage(c)?.cpu_ms - before.cpu_ms;
-        settle(&mut crowd, osds, pgs)?;
-
-        let log_now = logged(c)?;
-        changes.push(Change {
-            what: what.to_owned(),
-            answered_ms: number(&a["answered_ms"]),
-            reached_ms: number(&a["reached_ms"]),
-            messages: number(&a["map_messages"]) as u64,
-            bytes: number(&a["map_bytes"]) as u64,
-            logged: (log_now.0 - log.0, log_now.1 - log.1),
-            cpu_ms,
-        });
-    }
-
-    let state = crowd.send(&json!({ "do": "state" }))?;
-    for broken in ["mon_breaks", "mgr_breaks", "bad_maps"] {
-        ensure!(number(&state[broken]) == 0.0, "{broken}: {state}");
-    }
-
-    let held = usage(c)?;
-    util::progress("the monitor is killed and started again");
-    let start = Instant::now();
-    c.kill(&c.daemons())?;
-    c.start_dead()?;
-    c.wait_clean(osds, CLEAN_LIMIT)?;
-
-    let restart_ms = millis(start.elapsed());
-    Ok(Found {
-        osds,
-        pgs,
-        create_ms,
-        boot_ms,
-        boot_cpu_ms: booted.cpu_ms - before.cpu_ms,
-        boot_map_bytes,
-        clean_ms,
-        clean_cpu_ms: clean.cpu_ms - booted.cpu_ms,
-        restart_ms,
-        idle_cpu_percent: (u1.cpu_ms - u0.cpu_ms) as f64 / secs / 10.0,
-        idle_in: rate("bytes_out"),
-        idle_out: rate("bytes_in"),
-        reports: rate("reports"),
-        pgs_reported: rate("pgs_reported"),
-        changes,
-        status_ms: median(status_ms),
-        request_ms: median(request_ms),
-        rss: held.rss,
-        peak: held.peak,
-        peak_again: usage(c)?.peak,
-    })
-}
-
-/// The tables, and what does not hold.
-fn tables(f: &Found) -> (String, Vec<String>) {
-    let mib = |b: u64| format!("{:.0} MiB", b as f64 / f64::from(1 << 20));
-    let mut t = String::from("| what | figure |\n|---|---|\n");
-    let mut row = |what: &str, figure: String| t += &format!("| {what} | {figure} |\n");
-    row(
-        &format!("{} OSDs created (`osd new`, each with a key)", f.osds),
-        format!("{:.1} s", f.create_ms / 1000.0),
-    );
-
-    row(
-        "all log in, claim their place, boot and are up",
-        format!(
-            "{:.1} s; monitor's CPU {:.1} s; maps sent {}",
-            f.boot_ms / 1000.0,
-            f.boot_cpu_ms as f64 / 1000.0,
-            mib(f.boot_map_bytes)
-        ),
-    );
-
-    row(
-        &format!("pools with {} PGs created by `ceph`, until all are active+clean in `ceph -s`", f.pgs),
-        format!("{:.1} s; monitor's CPU {:.1} s", f.clean_ms / 1000.0, f.clean_cpu_ms as f64 / 1000.0),
-    );
-
-    row(
-        "reports flowing, nothing else",
-        format!(
-            "{:.0} reports/s with {:.0} PGs/s; monitor's CPU {:.1} % of one core; {:.1} MiB/s in, {:.2} MiB/s out",
-            f.reports,
-            f.pgs_reported,
-            f.idle_cpu_percent,
-            f.idle_in / 1_048_576.0,
-            f.idle_out / 1_048_576.0
-        ),
-    );
-
-    row("`ceph -s`, p50", format!("{:.0} ms; the command alone {:.1} ms", f.status_ms, f.request_ms));
-    row(
-        "the monitor is killed and started, until all is active+clean",
-        format!("{:.1} s", f.restart_ms / 1000.0),
-    );
-
-    let peak = f.peak.max(f.peak_again);
-    row(
-        "the monitor's memory",
-        format!("{}; at its highest {}, after the restart {}", mib(f.rss), mib(f.peak), mib(f.peak_again)),
-    );
-    t += "\n| change of the map | answered | reached the last OSD | maps sent | log | monitor's CPU |\n|---|---|---|---|---|---|\n";
-
-    let mut missed = Vec::new();
-    for c in &f.changes {
-        t += &format!(
-            "| {} | {:.0} ms | {:.0} ms | {} messages, {:.1} KiB each | {} entries, {:.1} KiB | {} ms |\n",
-            c.what,
-            c.answered_ms,
-            c.reached_ms,
-            c.messages,
-            c.bytes as f64 / 1024.0 / c.messages.max(1) as f64,
-            c.logged.0,
-            c.logged.1 as f64 / 1024.0,
-            c.cpu_ms
-        );
-
-        if c.reached_ms > REACHED_MS_MAX {
-            missed.push(format!(
-                "{} took {:.0} ms to reach the last OSD (at most {REACHED_MS_MAX})",
-                c.what, c.reached_ms
-            ));
+        // (A change that moves PGs shows a moment later.)
+        while calm < 5 {
+            let s = self.state()?;
+            let all = number(&s["active"]) == self.osds as f64 && number(&s["pgs_active"]) == self.pgs as f64;
+            calm = if all { calm + 1 } else { 0 };
+            ensure!(start.elapsed() < CLEAN_LIMIT, "not all serve: {s}");
+            std::thread::sleep(Duration::from_millis(300));
         }
+
+        Ok(())
     }
 
-    if peak > RSS_MAX {
-        missed.push(format!("the monitor held {} (at most {})", mib(peak), mib(RSS_MAX)));
+    fn boot(&mut self) -> anyhow::Result<String> {
+        let Run { cluster, osds, .. } = *self;
+        util::progress(&format!("{osds} OSDs get their keys"));
+        let create_s = number(&self.crowd.send(&json!({ "do": "create", "osds": osds }))?["ms"]) / 1000.0;
+        cluster.quiet("ceph", &["osd", "crush", "rule", "create-replicated", "hosts", "default", "host"])?;
+
+        util::progress("all boot");
+        let before = usage(cluster)?;
+        let boot_s = number(&self.crowd.send(&json!({ "do": "boot" }))?["ms"]) / 1000.0;
+        cluster.wait_clean(osds, CLEAN_LIMIT)?;
+
+        let cpu = seconds(usage(cluster)?.cpu_ms - before.cpu_ms);
+        let maps = mib(number(&self.state()?["map_bytes"]) as u64);
+        Ok(format!(
+            "| {osds} OSDs created (`osd new`, each with a key) | {create_s:.1} s |\n\
+             | all log in, claim their place, boot and are up \
+             | {boot_s:.1} s; monitor's CPU {cpu}; maps sent {maps} |\n"
+        ))
     }
 
-    (t, missed)
+    fn create_pools(&self) -> anyhow::Result<String> {
+        let Run { cluster, osds, pgs, .. } = *self;
+        util::progress(&format!("pools with {pgs} PGs"));
+        let before = usage(cluster)?;
+        let start = Instant::now();
+        for (n, size) in pools(pgs).into_iter().enumerate() {
+            let name = format!("p{n}");
+            let size = size.to_string();
+            cluster.quiet("ceph", &["osd", "pool", "create", &name, &size, &size, "replicated", "hosts"])?;
+            cluster.quiet("ceph", &["osd", "pool", "application", "enable", &name, "rbd"])?;
+        }
+        cluster.wait_clean(osds, CLEAN_LIMIT)?;
+
+        let clean_s = start.elapsed().as_secs_f64();
+        let cpu = seconds(usage(cluster)?.cpu_ms - before.cpu_ms);
+        Ok(format!(
+            "| pools with {pgs} PGs created by `ceph`, until all are active+clean in `ceph -s` \
+             | {clean_s:.1} s; monitor's CPU {cpu} |\n"
+        ))
+    }
+
+    fn idle(&mut self, seconds: u64) -> anyhow::Result<String> {
+        util::progress(&format!("{seconds} s of nothing but reports"));
+        std::thread::sleep(Duration::from_secs(10.min(seconds)));
+
+        let mut sample = || anyhow::Ok((usage(self.cluster)?.cpu_ms, self.state()?, Instant::now()));
+        let (cpu_before, before, start) = sample()?;
+        std::thread::sleep(Duration::from_secs(seconds));
+        let (cpu_after, after, end) = sample()?;
+
+        // The counters are the crowd's: what it sends, the monitor receives.
+        let elapsed = (end - start).as_secs_f64();
+        let rate = |name: &str| (number(&after[name]) - number(&before[name])) / elapsed;
+        Ok(format!(
+            "| reports flowing, nothing else | {:.0} reports/s with {:.0} PGs/s; \
+             monitor's CPU {:.1} % of one core; {:.1} MiB/s in, {:.2} MiB/s out |\n",
+            rate("reports"),
+            rate("pgs_reported"),
+            (cpu_after - cpu_before) as f64 / elapsed / 10.0,
+            rate("bytes_out") / MIB,
+            rate("bytes_in") / MIB
+        ))
+    }
+
+    fn status(&mut self) -> anyhow::Result<String> {
+        let request = json!({ "do": "ask", "command": { "prefix": "status", "format": "json" } });
+        let mut status_ms = Vec::new();
+        let mut request_ms = Vec::new();
+        for _ in 0..11 {
+            let start = Instant::now();
+            self.cluster.query(&["status"])?;
+            status_ms.push(start.elapsed().as_secs_f64() * 1000.0);
+            request_ms.push(number(&self.crowd.send(&request)?["ms"]));
+        }
+
+        let [status, request] = [status_ms, request_ms].map(median);
+        Ok(format!("| `ceph -s`, p50 | {status:.0} ms; the command alone {request:.1} ms |\n"))
+    }
+
+    fn change_map(&mut self, what: &str, command: Value) -> anyhow::Result<String> {
+        let before = usage(self.cluster)?;
+        let (entries_before, bytes_before) = logged(self.cluster)?;
+        let answer = self.crowd.send(&json!({ "do": "change", "command": command }))?;
+        let cpu_ms = usage(self.cluster)?.cpu_ms - before.cpu_ms;
+
+        // The log counts until the OSDs have settled: one that boots again is another change.
+        self.settle()?;
+        let (entries, bytes) = logged(self.cluster)?;
+
+        let reached_ms = number(&answer["reached_ms"]);
+        if reached_ms > REACHED_MS_MAX {
+            let bound = format!("(at most {REACHED_MS_MAX})");
+            self.missed.push(format!("{what} took {reached_ms:.0} ms to reach the last OSD {bound}"));
+        }
+
+        let messages = number(&answer["map_messages"]);
+        Ok(format!(
+            "| {what} | {:.0} ms | {reached_ms:.0} ms | {messages} messages, {:.1} KiB each \
+             | {} entries, {:.1} KiB | {cpu_ms} ms |\n",
+            number(&answer["answered_ms"]),
+            number(&answer["map_bytes"]) / 1024.0 / messages.max(1.0),
+            entries - entries_before,
+            (bytes - bytes_before) as f64 / 1024.0
+        ))
+    }
+
+    fn restart(&mut self) -> anyhow::Result<String> {
+        let held = usage(self.cluster)?;
+        util::progress("the monitor is killed and started again");
+        let start = Instant::now();
+        self.cluster.kill(&self.cluster.daemons())?;
+        self.cluster.start_dead()?;
+        self.cluster.wait_clean(self.osds, CLEAN_LIMIT)?;
+
+        let restart_s = start.elapsed().as_secs_f64();
+        let peak_again = usage(self.cluster)?.peak;
+        let peak = held.peak.max(peak_again);
+        if peak > RSS_MAX {
+            self.missed.push(format!("the monitor held {} (at most {})", mib(peak), mib(RSS_MAX)));
+        }
+
+        let [rss, peak, peak_again] = [held.rss, held.peak, peak_again].map(mib);
+        Ok(format!(
+            "| the monitor is killed and started, until all is active+clean | {restart_s:.1} s |\n\
+             | the monitor's memory | {rss}; at its highest {peak}, after the restart {peak_again} |\n"
+        ))
+    }
+
+    /// The tables, and what does not hold.
+    fn measure(mut self, seconds: u64) -> anyhow::Result<(String, Vec<String>)> {
+        let mut table = String::from("| what | figure |\n|---|---|\n");
+        table += &self.boot()?;
+        table += &self.create_pools()?;
+        table += &self.idle(seconds)?;
+        table += &self.status()?;
+
+        let last = format!("osd.{}", self.osds - 1);
+        let reweight = json!({ "prefix": "osd crush reweight", "name": last, "weight": 7.5 });
+        let mut changes = String::from(
+            "| change of the map | answered | reached the last OSD | maps sent | log | monitor's CPU |\n\
+             |---|---|---|---|---|---|\n",
+        );
+        for (what, command) in [
+            ("`osd set noout`", json!({ "prefix": "osd set", "key": "noout" })),
+            ("`osd out 5`", json!({ "prefix": "osd out", "ids": ["5"] })),
+            ("`osd in 5`", json!({ "prefix": "osd in", "ids": ["5"] })),
+            ("`osd down 7` (it boots again)", json!({ "prefix": "osd down", "ids": ["7"] })),
+            ("`osd crush reweight` of one OSD", reweight),
+            ("`osd unset noout`", json!({ "prefix": "osd unset", "key": "noout" })),
+        ] {
+            changes += &self.change_map(what, command)?;
+        }
+
+        let state = self.state()?;
+        for broken in ["mon_breaks", "mgr_breaks", "bad_maps"] {
+            ensure!(number(&state[broken]) == 0.0, "{broken}: {state}");
+        }
+
+        table += &self.restart()?;
+        Ok((format!("{table}\n{changes}"), self.missed))
+    }
 }
 
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
@@ -386,16 +339,14 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     profile.build(&["loligo", "crowd"])?;
 
     let mut c = Cluster::fresh_of(kind, profile.dir().join("loligo"), "scale", 0)?;
-    let found = match measure(&c, &profile.dir().join("loligo-crowd"), osds, pgs, seconds) {
-        Ok(f) => f,
-        Err(e) => {
-            c.keep();
-            let output = util::tail(&c.dir.join("crowd.log"), 10);
-            bail!("{e:#}\n{output}{}", c.log_tails(15));
-        }
-    };
+    let log = c.dir.join("crowd.log");
+    let crowd = Crowd::start(&profile.dir().join("loligo-crowd"), &[&c.conf()], &log)?;
+    let found = Run { cluster: &c, crowd, osds, pgs, missed: Vec::new() }.measure(seconds);
+    let (table, missed) = found.map_err(|e| {
+        c.keep();
+        anyhow::anyhow!("{e:#}\n{}{}", util::tail(&log, 10), c.log_tails(15))
+    })?;
 
-    let (table, missed) = tables(&found);
     let text = format!("Measured on {}.\n\n{table}", machine(),);
     println!("{text}");
 
