@@ -123,8 +123,8 @@ const CLOUD: &[&str] = &[
 const BANNED: &[(&str, &str)] = &[
     ("Instant::now", "a core gets `now` from outside"),
     ("SystemTime::now", "a core gets `now` from outside"),
-    ("thread_rng", "a core gets its dice from outside"),
-    ("getrandom", "a core gets its dice from outside"),
+    ("thread_rng", "a core gets its random numbers from outside"),
+    ("getrandom", "a core gets its random numbers from outside"),
     ("tokio", "runtimes live in ring 3"),
     ("std::net::", "sockets live in ring 3"),
     ("std::fs", "files live in ring 3"),
@@ -142,9 +142,6 @@ const WHOLE: &[(&str, &str, &[&str])] = &[(
     "MonCore",
     &["lib.rs", "core.rs", "machine.rs", "testing.rs", "dispatch/"],
 )];
-
-/// Files over the limit, each with the reason why it may stay so.
-const LONG_FILES: &[(&str, &str)] = &[];
 
 const LINES_MAX: usize = 1000;
 
@@ -234,7 +231,7 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
         }
 
         let lines = text.lines().count();
-        if lines > LINES_MAX && !LONG_FILES.iter().any(|(f, _)| *f == rel) {
+        if lines > LINES_MAX {
             problems.push(format!("{rel}: {lines} lines; split it (limit {LINES_MAX})"));
         }
 
@@ -417,13 +414,18 @@ pub fn problems() -> Vec<String> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn an_outward_arrow_is_seen() {
+    fn problems_with_dependency(name: &str, dependency: &str) -> Vec<String> {
         let mut packages = workspace::packages().unwrap();
-        packages.iter_mut().find(|p| p.name == "pg").unwrap().dependencies.push("net".into());
+        packages.iter_mut().find(|p| p.name == name).unwrap().dependencies.push(dependency.into());
+
         let mut problems = Vec::new();
         check_manifests(&packages, &mut problems);
-        assert_eq!(problems, ["pg (ring 2) depends outward on net (ring 3)"]);
+        problems
+    }
+
+    #[test]
+    fn an_outward_arrow_is_seen() {
+        assert_eq!(problems_with_dependency("pg", "net"), ["pg (ring 2) depends outward on net (ring 3)"]);
     }
 
     #[test]
@@ -441,18 +443,8 @@ mod tests {
 
     #[test]
     fn a_call_to_a_later_service_is_seen() {
-        let mut packages = workspace::packages().unwrap();
-        packages
-            .iter_mut()
-            .find(|p| p.name == "cloud-image")
-            .unwrap()
-            .dependencies
-            .push("cloud-network".into());
-
-        let mut problems = Vec::new();
-        check_manifests(&packages, &mut problems);
         assert_eq!(
-            problems,
+            problems_with_dependency("cloud-image", "cloud-network"),
             ["cloud-image depends on cloud-network, which comes later among the cloud's crates"]
         );
     }
