@@ -6,7 +6,7 @@
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::releases::{self, Release};
-use crate::{client_lib, deploy, packages, util};
+use crate::{client_lib, deploy, packages, util, workspace};
 use anyhow::{Context, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -71,17 +71,9 @@ impl Script {
     /// All scripts, by name. A `lib.sh` is none.
     pub fn all() -> anyhow::Result<Vec<Script>> {
         let top = util::root().join("tests/clients");
-        let mut folders = vec![top.clone()];
         let mut names = Vec::new();
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder)? {
-                let path = entry?.path();
-                if path.is_dir() {
-                    folders.push(path);
-                } else if path.extension().is_some_and(|e| e == "sh") && !path.ends_with("lib.sh") {
-                    names.push(path.strip_prefix(&top)?.with_extension("").to_string_lossy().into_owned());
-                }
-            }
+        for path in workspace::files_below(&top, "sh").iter().filter(|path| !path.ends_with("lib.sh")) {
+            names.push(path.strip_prefix(&top)?.with_extension("").to_string_lossy().into_owned());
         }
 
         names.sort();

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal};
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -159,6 +160,18 @@ pub fn median(mut v: Vec<f64>) -> f64 {
         n if n % 2 == 1 => v[n / 2],
         n => f64::midpoint(v[n / 2 - 1], v[n / 2]),
     }
+}
+
+/// All that can be reached from `start` by `next`, with `start` itself.
+pub fn reachable<T: Ord + Clone>(start: Vec<T>, next: impl Fn(&T) -> Vec<T>) -> BTreeSet<T> {
+    let mut found = BTreeSet::new();
+    let mut waiting = start;
+    while let Some(item) = waiting.pop() {
+        if found.insert(item.clone()) {
+            waiting.extend(next(&item));
+        }
+    }
+    found
 }
 
 /// The last `lines` of a file, indented.

@@ -91,20 +91,23 @@ pub fn select_all<'a>(all: &'a [Package], words: &[String]) -> anyhow::Result<Ve
 }
 
 /// All Rust files below a folder, in order.
-pub fn sources(dir: &Path, out: &mut Vec<PathBuf>) {
-    let Ok(entries) = fs::read_dir(dir) else { return };
-    let mut paths: Vec<_> = entries.flatten().map(|e| e.path()).collect();
-    paths.sort();
+pub fn sources(dir: &Path) -> Vec<PathBuf> {
+    files_below(dir, "rs")
+}
 
-    for p in paths {
-        if p.is_dir() {
-            if p.file_name().is_some_and(|n| n != "target" && n != "golden") {
-                sources(&p, out);
-            }
-        } else if p.extension().is_some_and(|e| e == "rs") {
-            out.push(p);
+/// All files with an extension below a folder, in order. Builds and recordings do not count.
+pub fn files_below(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if path.is_dir() && !path.ends_with("target") && !path.ends_with("golden") {
+            found.extend(files_below(&path, extension));
+        } else if path.extension().is_some_and(|e| e == extension) {
+            found.push(path);
         }
     }
+
+    found.sort();
+    found
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! not see methods, macros and what `#[cfg(test)]` guards at the end of a file.
 
 use super::tidy::code_lines;
+use crate::util;
 use crate::workspace::sources;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -231,12 +232,8 @@ impl Crate {
 }
 
 fn reached<'a>(graph: &Graph<'a>, from: &'a str) -> BTreeSet<&'a str> {
-    let mut seen = BTreeSet::new();
-    let mut next = vec![from];
-    while let Some(module) = next.pop() {
-        next.extend(graph.get(module).into_iter().flat_map(|i| i.keys()).filter(|m| seen.insert(**m)));
-    }
-    seen
+    let imports = |module: &&str| graph.get(*module).into_iter().flat_map(|i| i.keys().copied()).collect();
+    util::reachable(imports(&from), imports)
 }
 
 /// All modules that `module` needs and that need it.
@@ -261,10 +258,7 @@ fn cuts<'g, 'a>(graph: &'g Graph<'a>, mut left: BTreeSet<&'a str>) -> Vec<(&'a s
 /// Looks at every crate's `src` folder.
 pub fn check(root: &Path, problems: &mut Vec<String>) {
     let mut crates: BTreeMap<String, Crate> = BTreeMap::new();
-    let mut files = Vec::new();
-    sources(root, &mut files);
-
-    for path in files {
+    for path in sources(root) {
         let rel = path.strip_prefix(root).unwrap_or(&path).display().to_string();
         let Some((krate, inside)) = rel.split_once("/src/") else { continue };
         // A `main.rs` beside a `lib.rs` is a crate of its own.

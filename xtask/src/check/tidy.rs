@@ -218,12 +218,7 @@ pub fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) {
-    let mut files = Vec::new();
-    sources(&root.join("crates"), &mut files);
-    sources(&root.join("fuzz"), &mut files);
-    sources(&root.join("xtask"), &mut files);
-
-    for path in files {
+    for path in ["crates", "fuzz", "xtask"].iter().flat_map(|folder| sources(&root.join(folder))) {
         let Ok(text) = fs::read_to_string(&path) else { continue };
         let rel = path.strip_prefix(root).unwrap_or(&path).display().to_string();
         if !text.starts_with("//!") {
@@ -286,8 +281,7 @@ fn names_the_whole(rel: &str, text: &str) -> Option<(usize, &'static str)> {
 /// Files beside a test program's `main.rs` that it does not name: their tests would never run, and nobody
 /// would see it.
 fn check_tests(root: &Path, problems: &mut Vec<String>) {
-    let mut files = Vec::new();
-    sources(&root.join("crates"), &mut files);
+    let files = sources(&root.join("crates"));
     let of_tests = |p: &PathBuf| p.ends_with("main.rs") && p.components().any(|c| c.as_os_str() == "tests");
     for main in files.iter().filter(|p| of_tests(p)) {
         let text = fs::read_to_string(main).unwrap_or_default();
@@ -302,14 +296,12 @@ fn check_tests(root: &Path, problems: &mut Vec<String>) {
 
 /// Tests in the source of a crate that says `test = false`: they would never run either.
 fn check_unit_tests(root: &Path, packages: &[Package], problems: &mut Vec<String>) {
-    let mut files = Vec::new();
-    for package in packages.iter().filter(|p| !p.runs_unit_tests) {
-        sources(&root.join(&package.dir).join("src"), &mut files);
-    }
+    let untested = packages.iter().filter(|p| !p.runs_unit_tests);
+    let files = untested.flat_map(|package| sources(&root.join(&package.dir).join("src")));
 
     let has_test =
         |text: String| ["#[test]", "::test]", "::test(", "cfg(test)"].iter().any(|w| text.contains(w));
-    for file in files.iter().filter(|file| fs::read_to_string(file).is_ok_and(has_test)) {
+    for file in files.filter(|file| fs::read_to_string(file).is_ok_and(has_test)) {
         problems.push(format!("{}: has tests, but its Cargo.toml says `test = false`", file.display()));
     }
 }
@@ -326,8 +318,7 @@ fn check_options(root: &Path, problems: &mut Vec<String>) {
     // Other options' defaults read it, as `$run_dir`.
     unread.retain(|name| *name != "run_dir");
 
-    let mut files = Vec::new();
-    sources(&root.join("crates"), &mut files);
+    let files = sources(&root.join("crates"));
     let is_reader = |p: &&PathBuf| !p.ends_with(DEFAULTS) && p.components().any(|c| c.as_os_str() == "src");
     for path in files.iter().filter(is_reader) {
         let Ok(text) = fs::read_to_string(path) else { continue };

@@ -161,8 +161,7 @@ impl Dependencies {
         let packages = workspace::packages()?;
         let mut reads = Vec::new();
         for package in packages.iter().filter(|p| p.name != "xtask") {
-            let mut files = Vec::new();
-            workspace::sources(&root.join(&package.dir), &mut files);
+            let files = workspace::sources(&root.join(&package.dir));
             for text in files.iter().filter_map(|file| fs::read_to_string(file).ok()) {
                 reads.extend(outside_paths(&text).map(|path| (package.folder(), path.to_owned())));
             }
@@ -184,40 +183,24 @@ impl Dependencies {
     }
 
     /// A file, the scripts that name it, and those that name them.
-    fn users(&self, file: &str) -> Vec<String> {
-        let mut found = vec![file.to_owned()];
-        let mut next = 0;
-        while let Some(file) = found.get(next).cloned() {
-            let name = Path::new(&file).file_name();
+    fn users(&self, file: &str) -> BTreeSet<String> {
+        util::reachable(vec![file.to_owned()], |file| {
+            let name = Path::new(file).file_name();
             let is_ambiguous =
-                self.scripts.iter().any(|s| s.path != file && Path::new(&s.path).file_name() == name);
-            for script in &self.scripts {
-                if !found.contains(&script.path) && script.names(&file, is_ambiguous) {
-                    found.push(script.path.clone());
-                }
-            }
-            next += 1;
-        }
-
-        found
+                self.scripts.iter().any(|s| s.path != *file && Path::new(&s.path).file_name() == name);
+            self.scripts.iter().filter(|s| s.names(file, is_ambiguous)).map(|s| s.path.clone()).collect()
+        })
     }
 
     /// The crates whose tests are built from one of these.
     fn dependents(&self, sources: &BTreeSet<String>) -> impl Iterator<Item = String> {
-        let mut built: Vec<&Package> =
-            self.packages.iter().filter(|p| sources.contains(&p.folder())).collect();
-        let mut next = 0;
-        while let Some(name) = built.get(next).map(|package| &package.name) {
-            for package in self.packages.iter().filter(|p| p.dependencies.contains(name)) {
-                if !built.iter().any(|b| b.name == package.name) {
-                    built.push(package);
-                }
-            }
-            next += 1;
-        }
+        let changed = self.packages.iter().filter(|p| sources.contains(&p.folder()));
+        let built = util::reachable(changed.map(|p| &p.name).collect(), |name| {
+            self.packages.iter().filter(|p| p.dependencies.contains(name)).map(|p| &p.name).collect()
+        });
 
         let is_touched = move |p: &&Package| {
-            built.iter().any(|b| b.name == p.name || p.dev_dependencies.contains(&b.name))
+            built.contains(&p.name) || p.dev_dependencies.iter().any(|d| built.contains(d))
         };
         self.packages.iter().filter(is_touched).map(Package::folder)
     }

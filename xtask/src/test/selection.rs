@@ -3,22 +3,19 @@
 use super::changes::{Changes, Input};
 use super::jobs::Job;
 use crate::build::SAME_FEATURES;
+use crate::util;
 use crate::workspace::{HACK, Package};
 use anyhow::{Context, ensure};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The wanted jobs, and all that they come after.
 pub fn with_prerequisites(all: Vec<Job>, is_wanted: impl Fn(&Job) -> bool) -> Vec<Job> {
-    let mut names: BTreeSet<String> = all.iter().filter(|j| is_wanted(j)).map(|j| j.name.clone()).collect();
-
-    // A job stands behind those that it comes after.
-    for job in all.iter().rev() {
-        if names.contains(&job.name) {
-            names.extend(job.needs.after.iter().map(|name| name.to_string()));
-        }
-    }
+    let wanted = all.iter().filter(|job| is_wanted(job)).map(|job| job.name.clone());
+    let names = util::reachable(wanted.collect(), |name| {
+        let job = all.iter().filter(|job| job.name == *name);
+        job.flat_map(|job| &job.needs.after).map(|name| name.to_string()).collect()
+    });
 
     all.into_iter().filter(|job| names.contains(&job.name)).collect()
 }

@@ -10,8 +10,7 @@ use std::process::Command;
 /// Whether a crate's source has a block of code in a comment. rustdoc needs a second to find that it has
 /// none.
 fn may_have_doctests(package: &Package) -> bool {
-    let mut files = Vec::new();
-    workspace::sources(&util::root().join(&package.dir).join("src"), &mut files);
+    let files = workspace::sources(&util::root().join(&package.dir).join("src"));
     let is_fence = |line: &str| line.trim_start().starts_with("//") && line.contains("```");
     files.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_fence)))
 }
