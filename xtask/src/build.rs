@@ -60,6 +60,11 @@ impl Profile {
         if self == Profile::Dev { "debug" } else { self.name() }
     }
 
+    /// Cargo's arguments for a build in this profile.
+    pub fn cargo_args(self) -> Vec<&'static str> {
+        vec!["build", "--locked", "--profile", self.name()]
+    }
+
     /// Builds these packages' libraries and programs, and in the dev profile their examples.
     pub fn build(self, packages: &[&str]) -> anyhow::Result<()> {
         self.build_with(packages, None)
@@ -70,9 +75,9 @@ impl Profile {
             return Ok(());
         }
 
-        let mut args = vec!["build", "--locked", "--profile", self.name()];
+        let mut args = self.cargo_args();
         if self == Profile::Dev {
-            // Only with examples or tests does cargo count the features that `workspace-hack` asks for.
+            // Only with examples or tests does cargo count the features that `workspace-hack` enables.
             args.extend(SAME_FEATURES.iter().chain(&["--lib", "--bins", "--examples"]));
         } else if !packages.contains(&"loligo") {
             // So that libraries get the features that they have for the program, and are built once.
@@ -135,16 +140,7 @@ pub fn released(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     )?;
 
     let mut cargo = Command::new("cargo");
-    cargo.args([
-        "build",
-        "--locked",
-        "--bin",
-        "loligo",
-        "--target-dir",
-        "../build",
-        "--profile",
-        profile.name(),
-    ]);
+    cargo.args(profile.cargo_args()).args(["--bin", "loligo", "--target-dir", "../build"]);
 
     // Up to release 0.2 the program is no default member. Later, the workspace has the features of the tests.
     cargo.args((profile == Profile::Dev).then_some("--workspace"));

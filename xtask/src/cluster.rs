@@ -4,7 +4,7 @@
 //! places, so every harness runs against either: against stock to check the harness, against ours to check
 //! ours.
 
-use crate::{build, util};
+use crate::{build, packages, util};
 use anyhow::{Context, bail, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,6 +26,12 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Installs stock's clients, and its daemons if they are to run.
+    pub fn install(self) -> anyhow::Result<()> {
+        let daemons = if self == Kind::Stock { packages::STOCK } else { &[] };
+        packages::ensure(&[packages::CLIENTS, daemons].concat())
+    }
+
     /// Both kinds, or the one that `--only` names.
     pub fn take_only(args: &mut Vec<String>) -> anyhow::Result<Vec<Kind>> {
         match util::take_value(args, "--only")?.as_deref() {
@@ -92,7 +98,9 @@ impl Cluster {
         };
 
         c.up_time = start.elapsed();
-        let result = result.and_then(|()| c.keep_pg_counts());
+
+        // Tests and benchmarks choose their numbers of PGs, so the autoscaler is off unless one turns it on.
+        let result = result.and_then(|()| c.ceph("config set global osd_pool_default_pg_autoscale_mode off"));
         if let Err(e) = result {
             c.keep_files = true;
             bail!("the {} cluster did not come up: {e:#}\n{}", kind.name(), c.log_tails(20));
@@ -101,12 +109,12 @@ impl Cluster {
         Ok(c)
     }
 
-    /// Tests and benchmarks choose their numbers of PGs, so the autoscaler is off unless one turns it on.
-    fn keep_pg_counts(&self) -> anyhow::Result<()> {
-        let args = ["ceph", "config", "set", "global", "osd_pool_default_pg_autoscale_mode", "off"];
+    /// Runs a command of `ceph`, with the program of the cluster's own kind.
+    pub fn ceph(&self, line: &str) -> anyhow::Result<()> {
+        let args: Vec<&str> = line.split(' ').collect();
         match self.kind {
-            Kind::Loligo => self.quiet(&self.loligo.to_string_lossy(), &args),
-            Kind::Stock => self.quiet(args[0], &args[1..]),
+            Kind::Loligo => self.quiet(&self.loligo.to_string_lossy(), &[&["ceph"], &args[..]].concat()),
+            Kind::Stock => self.quiet("ceph", &args),
         }
     }
 
@@ -205,7 +213,7 @@ impl Cluster {
     /// kill -9 of daemons that must run.
     pub fn kill(&self, daemons: &[String]) -> anyhow::Result<()> {
         let pids: Vec<u32> = daemons.iter().map(|d| self.pid(d)).collect::<anyhow::Result<_>>()?;
-        util::kill9(&pids);
+        util::signal(&pids, util::Signal::KILL);
         let deadline = Instant::now() + Duration::from_secs(10);
         while daemons.iter().any(|d| self.pid(d).is_ok()) {
             ensure!(Instant::now() < deadline, "{} survived kill -9", daemons.join(" "));
@@ -249,42 +257,40 @@ impl Cluster {
         // twice.
         let mut clean_at = None;
         loop {
-            let last;
-            match self.query(&["status"]) {
-                Ok(status) => {
-                    let number = |v: &serde_json::Value| v.as_u64().unwrap_or(0);
-                    let map = &status["osdmap"];
-                    let pgs = number(&status["pgmap"]["num_pgs"]);
-                    let states: Vec<(String, u64)> = status["pgmap"]["pgs_by_state"]
-                        .as_array()
-                        .into_iter()
-                        .flatten()
-                        .map(|s| (s["state_name"].as_str().unwrap_or("?").to_owned(), number(&s["count"])))
-                        .collect();
-
-                    let clean: u64 = states.iter().filter(|(s, _)| is_clean(s)).map(|(_, n)| n).sum();
-                    let up = number(&map["num_up_osds"]);
-                    if clean == pgs && up == osds as u64 && number(&map["num_in_osds"]) == osds as u64 {
-                        let epoch = number(&map["epoch"]);
-                        if clean_at == Some(epoch) {
-                            return Ok(start.elapsed());
-                        }
-                        clean_at = Some(epoch);
-                    } else {
-                        clean_at = None;
-                    }
-
-                    last = format!("{up} of {osds} OSDs up, {pgs} PGs: {states:?}");
-                }
-                Err(e) => last = format!("{e:#}"),
+            let epoch = self.clean_epoch(osds);
+            if epoch.as_ref().is_ok_and(|epoch| clean_at == Some(*epoch)) {
+                return Ok(start.elapsed());
             }
+            clean_at = epoch.as_ref().ok().copied();
 
             if let Some(dead) = self.dead().first() {
                 bail!("{dead} died by itself");
             }
-            ensure!(start.elapsed() < limit, "not active+clean after {} s: {last}", limit.as_secs());
+            let why = epoch.map_or_else(|e| format!("{e:#}"), |_| "the map still changes".to_owned());
+            ensure!(start.elapsed() < limit, "not active+clean after {} s: {why}", limit.as_secs());
             std::thread::sleep(Duration::from_millis(300));
         }
+    }
+
+    /// The map's epoch if the cluster is clean now. Else the error describes its state.
+    fn clean_epoch(&self, osds: usize) -> anyhow::Result<u64> {
+        let status = self.query(&["status"])?;
+        let number = |v: &serde_json::Value| v.as_u64().unwrap_or(0);
+        let map = &status["osdmap"];
+        let up = number(&map["num_up_osds"]);
+        let are_up_and_in = up == osds as u64 && number(&map["num_in_osds"]) == osds as u64;
+
+        let pgs = number(&status["pgmap"]["num_pgs"]);
+        let states = &status["pgmap"]["pgs_by_state"];
+        let clean = states
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|s| s["state_name"].as_str().is_some_and(is_clean));
+        let are_clean = clean.map(|s| number(&s["count"])).sum::<u64>() == pgs;
+
+        ensure!(are_up_and_in && are_clean, "{up} of {osds} OSDs up, {pgs} PGs: {states}");
+        Ok(number(&map["epoch"]))
     }
 
     /// The ends of the daemons' logs, for a failure's report.
@@ -320,7 +326,8 @@ impl Cluster {
         if let Err(e) = result {
             eprintln!("the {} cluster could not be stopped: {e:#}", self.kind.name());
             // Nothing that this harness started may outlive it.
-            util::kill9(&self.daemons().iter().filter_map(|d| self.pid(d).ok()).collect::<Vec<_>>());
+            let pids: Vec<u32> = self.daemons().iter().filter_map(|d| self.pid(d).ok()).collect();
+            util::signal(&pids, util::Signal::KILL);
         }
     }
 }

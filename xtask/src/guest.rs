@@ -54,7 +54,7 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
         line.contains(BOOTED)
     });
 
-    util::terminate(qemu.id());
+    util::signal(&[qemu.id()], util::Signal::TERM);
     qemu.wait()?;
     ensure!(has_booted, "the guest did not boot");
     Ok(())

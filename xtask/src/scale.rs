@@ -13,7 +13,7 @@ use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::machine;
 use crate::util::{KillOnDrop, median};
-use crate::{packages, page, procfs, util};
+use crate::{page, procfs, util};
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use std::fs;
@@ -329,10 +329,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     ensure!(args.is_empty() && osds >= 10 && pgs > 0 && seconds > 0, USAGE);
-    packages::ensure(packages::CLIENTS)?;
-    if kind == Kind::Stock {
-        packages::ensure(packages::STOCK)?;
-    }
+    kind.install()?;
 
     // The figures of the full size are published, so they are those of an optimized build.
     let profile = if (osds, pgs) == FULL { Profile::Release } else { Profile::Dev }.unless_chosen()?;

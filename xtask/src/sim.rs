@@ -5,13 +5,12 @@
 
 use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
-use anyhow::Context;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 /// Seeds of a simulation that is a test, when none are given.
-const SEEDS: &str = "1000";
+const SEEDS: u64 = 1000;
 /// From so many seeds on, an optimized build pays.
 const MANY_SEEDS: u64 = 200;
 /// The time limit of a simulation that is a test.
@@ -20,14 +19,14 @@ const LIMIT: Duration = Duration::from_secs(3600);
 /// Builds and runs it.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
-        return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
+        return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], args);
     }
 
     if util::take_flag(&mut args, "--cloud") {
         let with_planted_bugs = ["--", "--include-ignored", "--nocapture"];
         let test = ["--package", "agent-core", "--test", "it", "sim::"];
         let test = [&SAME_FEATURES[..], &test, &with_planted_bugs].concat();
-        return as_test("cloud", &test, &args);
+        return as_test("cloud", &test, args);
     }
 
     let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim")]
@@ -61,17 +60,13 @@ fn build_optimized() -> anyhow::Result<PathBuf> {
 }
 
 /// Runs a simulation that is a test. It reads the number of its seeds from `<NAME>_SEEDS`.
-fn as_test(name: &str, test: &[&str], args: &[String]) -> anyhow::Result<()> {
-    let seeds = match args {
-        [] => SEEDS,
-        [flag, n] if flag == "--seeds" => n,
-        _ => anyhow::bail!("usage: cargo xtask sim --{name} [--seeds N]"),
-    };
-    seeds.parse::<u64>().with_context(|| format!("--seeds {seeds:?} is no number"))?;
+fn as_test(name: &str, test: &[&str], mut args: Vec<String>) -> anyhow::Result<()> {
+    let seeds = util::take_number(&mut args, "--seeds")?.unwrap_or(SEEDS);
+    anyhow::ensure!(args.is_empty(), "usage: cargo xtask sim --{name} [--seeds N]");
 
     let mut c = Command::new("cargo");
     c.args(["test", "--locked", "--quiet"]).args(test);
-    util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds), LIMIT)?;
+    util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds.to_string()), LIMIT)?;
     println!("{name}: {seeds} seeds without a finding");
     Ok(())
 }

@@ -15,7 +15,7 @@
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::{packages, procfs, util};
+use crate::{procfs, util};
 use anyhow::{Context, bail, ensure};
 use rng::Rng;
 use std::fs;
@@ -193,7 +193,7 @@ impl Writer {
     /// Lets it finish what is in flight.
     fn finish(mut self, c: &Cluster, limit: Duration) -> anyhow::Result<()> {
         let util::KillOnDrop(child) = &mut self.0;
-        util::terminate(child.id());
+        util::signal(&[child.id()], util::Signal::TERM);
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
             if let Some(status) = child.try_wait()? {
@@ -268,10 +268,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     const USAGE: &str = "[--short] [--seed N] [--loligo BINARY] [--stock | --cloud [--real-hypervisor]]";
 
     ensure!(args.is_empty(), "usage: cargo xtask torture {USAGE}   (got {args:?})");
-    packages::ensure(packages::CLIENTS)?;
-    if kind == Kind::Stock {
-        packages::ensure(packages::STOCK)?;
-    }
+    kind.install()?;
 
     let dir_name = if is_cloud { "torture-cloud" } else { "torture" };
     let mut c = match loligo {

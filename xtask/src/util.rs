@@ -1,7 +1,8 @@
 //! What the tasks share: the workspace's root, running commands visibly and within a time, free ports.
 
 use anyhow::{Context, bail};
-use rustix::process::{Pid, Signal};
+use rustix::process::Pid;
+pub use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
@@ -121,19 +122,10 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Sends SIGKILL to processes, all at once.
-pub fn kill9(pids: &[u32]) {
-    for pid in pids {
-        if let Some(pid) = i32::try_from(*pid).ok().and_then(Pid::from_raw) {
-            let _ = rustix::process::kill_process(pid, Signal::KILL);
-        }
-    }
-}
-
-/// Sends SIGTERM to a process.
-pub fn terminate(pid: u32) {
-    if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
-        let _ = rustix::process::kill_process(pid, Signal::TERM);
+/// Sends a signal to processes, all at once.
+pub fn signal(pids: &[u32], signal: Signal) {
+    for pid in pids.iter().filter_map(|pid| Pid::from_raw(i32::try_from(*pid).ok()?)) {
+        let _ = rustix::process::kill_process(pid, signal);
     }
 }
 

@@ -66,7 +66,7 @@ impl Cloud {
         let all = start.elapsed();
 
         if up.is_err() && !token.is_finished() {
-            util::terminate(pid);
+            util::signal(&[pid], util::Signal::TERM);
         }
 
         up?;

@@ -87,9 +87,7 @@ mod tests {
     use crate::bench::verdict;
 
     fn lines(text: &str) -> Lines {
-        let mut lines = Lines::default();
-        lines.add(text).unwrap();
-        lines
+        Lines::read(text).unwrap()
     }
 
     #[test]

@@ -60,11 +60,6 @@ struct Mds<'a> {
     process: util::KillOnDrop,
 }
 
-fn ceph(cluster: &Cluster, line: &str) -> anyhow::Result<()> {
-    let args: Vec<&str> = std::iter::once("ceph").chain(line.split(' ')).collect();
-    cluster.quiet(&cluster.loligo.to_string_lossy(), &args)
-}
-
 fn build_load(cluster: &Cluster) -> anyhow::Result<()> {
     let program = cluster.dir.join("fs_load").to_string_lossy().into_owned();
     let source = "tests/bench/fs_load.c";
@@ -74,10 +69,10 @@ fn build_load(cluster: &Cluster) -> anyhow::Result<()> {
 /// Makes a file system with the tree, and leaves it without an MDS. Ours writes each tree, being faster.
 fn make_file_system(cluster: &Cluster, name: &'static str, inodes: u64) -> anyhow::Result<()> {
     for pool in ["meta", "data"] {
-        ceph(cluster, &format!("osd pool create {name}-{pool} 16"))?;
+        cluster.ceph(&format!("osd pool create {name}-{pool} 16"))?;
     }
 
-    ceph(cluster, &format!("fs new {name} {name}-meta {name}-data"))?;
+    cluster.ceph(&format!("fs new {name} {name}-meta {name}-data"))?;
     let mut key = cluster.command(&cluster.loligo.to_string_lossy());
     key.args(["ceph", "auth", "get-or-create", &format!("mds.{name}")]);
     key.args(["mon", "profile mds", "mgr", "profile mds", "osd", "allow rwx", "mds", "allow *"]);
@@ -91,7 +86,7 @@ fn make_file_system(cluster: &Cluster, name: &'static str, inodes: u64) -> anyho
 
     mds.settle()?;
     drop(mds);
-    ceph(cluster, &format!("mds fail {name}"))
+    cluster.ceph(&format!("mds fail {name}"))
 }
 
 fn mds_file(cluster: &Cluster, name: &str, extension: &str) -> PathBuf {

@@ -24,7 +24,7 @@ mod verdict;
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, output_of};
-use crate::{client_lib, packages, page, procfs, releases, util};
+use crate::{client_lib, page, procfs, releases, util};
 use anyhow::{Context, ensure};
 use part::{Report, Role, Run, Subject};
 use runs::{Lines, run_script};
@@ -102,12 +102,10 @@ enum Of {
 }
 
 impl Of {
-    fn name(self) -> &'static str {
-        ["IOPS", "OSD CPU per operation", "client CPU per operation", "p50 latency"][self as usize]
-    }
-
     fn text(self) -> String {
-        format!("{}, times {}", self.name(), if self == Of::Iops { "stock's" } else { "less" })
+        let name =
+            ["IOPS", "OSD CPU per operation", "client CPU per operation", "p50 latency"][self as usize];
+        format!("{name}, times {}", if self == Of::Iops { "stock's" } else { "less" })
     }
 }
 
@@ -350,7 +348,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     }
 
     ensure!(args.is_empty() && rounds > 0 && seconds > 0, USAGE);
-    packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
+    Kind::Stock.install()?;
 
     let profile = Profile::Dist.unless_chosen()?;
     let program_of = |name: String| match releases::find(&name)? {

@@ -6,7 +6,7 @@ use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::machine;
-use crate::{packages, page, util};
+use crate::{page, util};
 use anyhow::ensure;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -58,7 +58,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 
     // Every PG must miss an object.
     ensure!(args.is_empty() && mib >= 256, "{USAGE}; N is at least 256");
-    packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
+    Kind::Stock.install()?;
 
     let mut all = Vec::new();
     for kind in kinds {

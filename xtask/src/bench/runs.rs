@@ -31,10 +31,15 @@ pub fn run_script(
 pub struct Lines(pub Vec<(String, Vec<f64>)>);
 
 impl Lines {
-    /// Reads lines that must each have so many numbers.
-    pub fn parse(text: &str, columns: usize) -> anyhow::Result<Lines> {
+    pub fn read(text: &str) -> anyhow::Result<Lines> {
         let mut lines = Lines::default();
         lines.add(text)?;
+        Ok(lines)
+    }
+
+    /// Reads lines that must each have so many numbers.
+    pub fn parse(text: &str, columns: usize) -> anyhow::Result<Lines> {
+        let lines = Lines::read(text)?;
         ensure!(lines.0.iter().all(|row| row.1.len() == columns), "the load printed {text:?}");
         Ok(lines)
     }

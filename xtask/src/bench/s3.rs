@@ -44,21 +44,9 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let profile = Profile::Dist.unless_chosen()?;
     let loligo = profile.loligo()?;
     if !crate::build::is_built() || !profile.dir().join("examples/s3_load").exists() {
-        util::run(
-            "cargo",
-            &[
-                "build",
-                "--locked",
-                "--profile",
-                profile.name(),
-                "-p",
-                "loligo",
-                "-p",
-                "s3",
-                "--example",
-                "s3_load",
-            ],
-        )?;
+        let mut args = profile.cargo_args();
+        args.extend(["-p", "loligo", "-p", "s3", "--example", "s3_load"]);
+        util::run("cargo", &args)?;
     }
 
     let stock = Cluster::fresh(Kind::Stock, "bench-stock", 3)?;
@@ -68,9 +56,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 
     let numbers = [rounds.to_string(), util::free_ports(2)?.to_string()];
     let printed = run_script(&mut ours, "s3.sh", &[&paths[..], &numbers].concat(), None, LIMIT)?;
-    let mut lines = Lines::default();
     print!("{printed}");
-    lines.add(&printed)?;
+    let lines = Lines::read(&printed)?;
 
     let text = page::conditions("", profile, &format!("--rounds {rounds}")) + &report(&lines);
     page::publish("bench --s3", &text, rounds)
