@@ -15,6 +15,19 @@ use std::time::{Duration, Instant};
 
 const LIMIT_SECONDS: u64 = 240;
 
+/// Makes something that scripts need, and answers where it is.
+type Fetch = fn() -> anyhow::Result<PathBuf>;
+
+/// A line of a script's head, and a variable that it gets for that.
+const FETCHED: &[(&str, &str, Fetch)] = &[
+    ("needs-kernel", "GUEST_KERNEL", packages::guest_kernel),
+    ("needs-debian-13", "DEBIAN_13", packages::debian_13),
+    ("needs-debian-13", "XTASK", || Ok(std::env::current_exe()?)),
+    ("needs-guest-disk", "GUEST_DISK", || crate::guest::build("guest")),
+    ("needs-browser", "BROWSER_PYTHON", packages::browser_python),
+    ("needs-python-tools", "PYTHON_TOOLS", packages::python_tools),
+];
+
 /// Short and long forms: what the scripts read from the environment, unless the caller has set it.
 fn environment(short: bool) -> [(&'static str, &'static str); 3] {
     if short {
@@ -150,24 +163,8 @@ impl Script {
             variables.push(("CLIENT_LIB", client_lib::build(profile)?));
         }
 
-        if self.has_directive("needs-kernel") {
-            variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
-        }
-
-        if self.has_directive("needs-debian-13") {
-            variables.extend([("DEBIAN_13", packages::debian_13()?), ("XTASK", std::env::current_exe()?)]);
-        }
-
-        if self.has_directive("needs-guest-disk") {
-            variables.push(("GUEST_DISK", crate::guest::build("guest")?));
-        }
-
-        if self.has_directive("needs-browser") {
-            variables.push(("BROWSER_PYTHON", packages::browser_python()?));
-        }
-
-        if self.has_directive("needs-python-tools") {
-            variables.push(("PYTHON_TOOLS", packages::python_tools()?));
+        for (_, name, fetch) in FETCHED.iter().filter(|(directive, ..)| self.has_directive(directive)) {
+            variables.push((name, fetch()?));
         }
 
         let examples = self.values("needs-example");

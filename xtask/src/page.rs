@@ -20,13 +20,7 @@ pub fn output_of(program: &str, args: &[&str]) -> String {
 
 /// This machine in one line.
 pub fn machine() -> String {
-    let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = cpu
-        .lines()
-        .find_map(|l| l.strip_prefix("model name"))
-        .unwrap_or("")
-        .trim_start_matches(['\t', ':', ' ']);
-
+    let model = procfs::field("cpuinfo", "model name").unwrap_or_default();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let gib = procfs::bytes("meminfo", "MemTotal").unwrap_or(0) >> 30;
     format!("{cores} cores ({model}), {gib} GiB, Linux {}", output_of("uname", &["-r"]))

@@ -6,12 +6,16 @@ use std::fs;
 /// The unit of CPU times.
 pub const TICKS_PER_SECOND: u64 = 100;
 
-/// A line such as `MemTotal: 16 kB` of a file below `/proc`, in bytes.
-pub fn bytes(file: &str, field: &str) -> anyhow::Result<u64> {
+/// The value of a line such as `MemTotal: 16 kB`, in a file below `/proc`.
+pub fn field(file: &str, name: &str) -> anyhow::Result<String> {
     let text = fs::read_to_string(format!("/proc/{file}")).with_context(|| format!("/proc/{file}"))?;
-    let value = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-    let kib = value.with_context(|| format!("/proc/{file} has no {field}"))?;
-    Ok(kib.trim().trim_end_matches(" kB").parse::<u64>()? * 1024)
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim_start().strip_prefix(':'));
+    Ok(value.with_context(|| format!("/proc/{file} has no {name}"))?.trim().to_owned())
+}
+
+/// The same for a size.
+pub fn bytes(file: &str, name: &str) -> anyhow::Result<u64> {
+    Ok(field(file, name)?.trim_end_matches(" kB").parse::<u64>()? * 1024)
 }
 
 /// Resident memory of a process.

@@ -12,17 +12,7 @@ const FOREIGN: &[&str] = &["docs/interop/"];
 /// The files of the repository with their text, by path. A binary file has no text.
 type Tree = BTreeMap<String, String>;
 
-/// Prints what is wrong with the manual, and fails if anything is.
-pub fn check() -> anyhow::Result<()> {
-    let problems = problems(&read_tree()?);
-    for problem in &problems {
-        eprintln!("manual: {problem}");
-    }
-    anyhow::ensure!(problems.is_empty(), "{} problems in the manual", problems.len());
-    Ok(())
-}
-
-fn read_tree() -> anyhow::Result<Tree> {
+pub fn read_tree() -> anyhow::Result<Tree> {
     let mut tree = Tree::new();
     for path in git::files(&[])? {
         let bytes = std::fs::read(util::root().join(&path)).with_context(|| format!("cannot read {path}"))?;
@@ -32,7 +22,8 @@ fn read_tree() -> anyhow::Result<Tree> {
     Ok(tree)
 }
 
-fn problems(tree: &Tree) -> Vec<String> {
+/// What is wrong with the manual, one line each.
+pub fn problems(tree: &Tree) -> Vec<String> {
     let mut problems = Vec::new();
     check_links(tree, &mut problems);
     check_index(tree, &mut problems);

@@ -17,13 +17,13 @@ const WITH_TEST_FEATURES: [&str; 4] = ["mds-core", "osd-ops", "pg", "store-core"
 
 fn tidy_rules() -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all", "--check"])?;
-    let problems = tidy::problems();
-    for p in &problems {
-        eprintln!("tidy: {p}");
-    }
 
+    let problems = [tidy::problems(), manual::problems(&manual::read_tree()?)].concat();
+    for problem in &problems {
+        eprintln!("tidy: {problem}");
+    }
     anyhow::ensure!(problems.is_empty(), "{} tidy problems", problems.len());
-    manual::check()?;
+
     lint::scripts()
 }
 

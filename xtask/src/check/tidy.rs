@@ -133,15 +133,10 @@ const BANNED: &[(&str, &str)] = &[
     ("HashSet", "its order is random: use BTreeSet"),
 ];
 
-/// Types that hold the whole of a core: the folder, the type, and the only files in it that may name it.
-///
-/// The monitor's services and their commands get what they may read or change, not everything
-/// (`mon-core/src/run.rs`).
-const WHOLE: &[(&str, &str, &[&str])] = &[(
-    "crates/mon/mon-core/src/",
-    "MonCore",
-    &["lib.rs", "core.rs", "machine.rs", "testing.rs", "dispatch/"],
-)];
+/// The monitor's services and their commands get what they may read or change, not the whole `MonCore`
+/// (`mon-core/src/run.rs`). Only these files of its folder may name it.
+const MON_CORE_USERS: &[&str] = &["lib.rs", "core.rs", "machine.rs", "testing.rs", "dispatch/"];
+const MON_CORE_FOLDER: &str = "crates/mon/mon-core/src/";
 
 const LINES_MAX: usize = 1000;
 
@@ -245,8 +240,8 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
             problems.push(format!("{rel}:{n}: give each of these bindings its own statement"));
         }
 
-        if let Some((n, name)) = names_the_whole(&rel, &text) {
-            problems.push(format!("{rel}:{n}: names the whole core ({name}); take what it needs of it"));
+        if let Some(n) = names_mon_core(&rel, &text) {
+            problems.push(format!("{rel}:{n}: names the whole core (MonCore); take what it needs of it"));
         }
 
         if !is_pure(packages, &rel) {
@@ -265,17 +260,16 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
     }
 }
 
-/// The first line where a file names a whole core though it may not.
-fn names_the_whole(rel: &str, text: &str) -> Option<(usize, &'static str)> {
-    WHOLE.iter().find_map(|(folder, name, may)| {
-        let file = rel.strip_prefix(folder)?;
-        if may.iter().any(|m| file.starts_with(m)) {
-            return None;
-        }
-        let word = |c: char| c.is_alphanumeric() || c == '_';
-        let named = |l: &str| l.split(|c| !word(c)).any(|w| w == *name);
-        code_lines(text).find(|(_, l)| named(l)).map(|(n, _)| (n + 1, *name))
-    })
+/// The first line where a file names `MonCore` though it may not.
+fn names_mon_core(rel: &str, text: &str) -> Option<usize> {
+    let file = rel.strip_prefix(MON_CORE_FOLDER)?;
+    if MON_CORE_USERS.iter().any(|user| file.starts_with(user)) {
+        return None;
+    }
+
+    let names_it =
+        |line: &str| line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|name| name == "MonCore");
+    code_lines(text).find(|(_, line)| names_it(line)).map(|(n, _)| n + 1)
 }
 
 /// Files beside a test program's `main.rs` that it does not name: their tests would never run, and nobody
@@ -388,8 +382,8 @@ pub fn problems() -> Vec<String> {
     check_manifests(&packages, &mut problems);
     check_sources(&root, &packages, &mut problems);
 
-    for (folder, ..) in WHOLE.iter().filter(|(folder, ..)| !root.join(folder).is_dir()) {
-        problems.push(format!("{folder} is not there (xtask/src/check/tidy.rs)"));
+    if !root.join(MON_CORE_FOLDER).is_dir() {
+        problems.push(format!("{MON_CORE_FOLDER} is not there (xtask/src/check/tidy.rs)"));
     }
 
     check_options(&root, &mut problems);
@@ -453,12 +447,9 @@ mod tests {
     #[test]
     fn a_handler_that_takes_the_whole_core_is_seen() {
         let code = "//! Commands.\n\nfn pool_rm(core: &mut MonCore, a: &Ask) {}\n";
-        assert_eq!(
-            names_the_whole("crates/mon/mon-core/src/osd/commands/pool.rs", code),
-            Some((3, "MonCore"))
-        );
-        assert_eq!(names_the_whole("crates/mon/mon-core/src/dispatch/term.rs", code), None);
-        assert_eq!(names_the_whole("crates/mon/mon-core/src/osd/mod.rs", "//! Not [`MonCore`].\n"), None);
+        assert_eq!(names_mon_core("crates/mon/mon-core/src/osd/commands/pool.rs", code), Some(3));
+        assert_eq!(names_mon_core("crates/mon/mon-core/src/dispatch/term.rs", code), None);
+        assert_eq!(names_mon_core("crates/mon/mon-core/src/osd/mod.rs", "//! Not [`MonCore`].\n"), None);
     }
 
     #[test]
