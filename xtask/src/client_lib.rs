@@ -4,8 +4,7 @@
 //! a static library, and the linker makes the shared one of it. Both names lead to the same file: the loader
 //! then maps it once, and images use the connections that programs made.
 
-use crate::build;
-pub use crate::build::Profile;
+use crate::build::{self, Profile};
 use crate::util::{root, run};
 use anyhow::{Context, bail};
 use std::fs;

@@ -35,7 +35,7 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     );
 
     // (The library first: its build links the program side by side with it.)
-    let library = library.map_or_else(|| client_lib::build(client_lib::Profile::Dist), |at| Ok(at.into()))?;
+    let library = library.map_or_else(|| client_lib::build(build::Profile::Dist), |at| Ok(at.into()))?;
     let program = program.map_or_else(|| build::Profile::Dist.loligo(), |path| Ok(path.into()))?;
     let package = build_package(&program, &library)?;
     eprintln!("the apt repository is {}", repository::build(&package, key.as_deref())?.display());
@@ -67,7 +67,7 @@ fn lab(mut args: Vec<String>) -> anyhow::Result<Command> {
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
     let mut script = Command::new("/usr/bin/python3");
     if !args.iter().any(|arg| arg == "--short") {
-        let library = client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?;
+        let library = client_lib::build(build::Profile::Dev.unless_chosen()?)?;
         script.env("CLIENT_LIB", &library);
         script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);

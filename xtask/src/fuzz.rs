@@ -83,24 +83,19 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     fs::create_dir_all(&dir)?;
 
     let queue = Mutex::new(targets.iter());
-    let failed = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
-            scope.spawn(|| {
-                loop {
-                    let Some(target) = queue.lock().ok().and_then(|mut q| q.next()) else { return };
-                    let (output, good) = run_one(&binary, target, seconds, seed, &dir)
-                        .unwrap_or_else(|e| (format!("{target}: {e:#}\n"), false));
-                    print!("{output}");
-                    if !good && let Ok(mut f) = failed.lock() {
-                        f.push(target.clone());
-                    }
-                }
-            });
-        }
-    });
+    let next_target = || queue.lock().ok()?.next();
+    let fails = |target: &&String| {
+        let (output, good) = run_one(&binary, target, seconds, seed, &dir)
+            .unwrap_or_else(|e| (format!("{target}: {e:#}\n"), false));
+        print!("{output}");
+        !good
+    };
 
-    let failed = failed.into_inner().unwrap_or_default();
+    let worker = || std::iter::from_fn(next_target).filter(fails).cloned().collect::<Vec<String>>();
+    let failed: Vec<String> = std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..jobs.max(1)).map(|_| scope.spawn(worker)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("a worker panicked")).collect()
+    });
     ensure!(failed.is_empty(), "{} of {} targets failed: {}", failed.len(), targets.len(), failed.join(" "));
     Ok(())
 }

@@ -32,3 +32,11 @@ pub fn process_ticks(pid: u32) -> anyhow::Result<(u64, u64)> {
     let ticks: Vec<u64> = fields.skip(11).take(4).map(str::parse).collect::<Result<_, _>>()?;
     Ok((ticks[0] + ticks[1], ticks[2] + ticks[3]))
 }
+
+/// The ticks of all processors in the text of `/proc/stat`: user, nice, system, idle, iowait, irq, softirq
+/// and steal.
+pub fn machine_ticks(stat: &str) -> anyhow::Result<[f64; 8]> {
+    let ticks: Vec<f64> =
+        stat.split_whitespace().skip(1).take(8).map(str::parse).collect::<Result<_, _>>()?;
+    ticks.try_into().ok().context("/proc/stat has too few fields")
+}

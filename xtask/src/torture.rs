@@ -194,14 +194,11 @@ impl Writer {
     fn finish(mut self, c: &Cluster, limit: Duration) -> anyhow::Result<()> {
         let util::KillOnDrop(child) = &mut self.0;
         util::signal(&[child.id()], util::Signal::TERM);
+        let errors = c.dir.join("writer.err");
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
             if let Some(status) = child.try_wait()? {
-                ensure!(
-                    status.success(),
-                    "the writer failed:\n{}",
-                    util::tail(&c.dir.join("writer.err"), 10)
-                );
+                ensure!(status.success(), "the writer failed:\n{}", util::tail(&errors, 10));
                 return Ok(());
             }
             std::thread::sleep(Duration::from_millis(20));

@@ -35,10 +35,7 @@ pub fn run(program: &str, args: &[&str]) -> anyhow::Result<()> {
     eprintln!("$ {program} {}", args.join(" "));
     let status =
         Command::new(program).args(args).status().with_context(|| format!("cannot run {program}"))?;
-    if !status.success() {
-        bail!("{program} {} failed: {status}", args.join(" "));
-    }
-
+    anyhow::ensure!(status.success(), "{program} {} failed: {status}", args.join(" "));
     Ok(())
 }
 

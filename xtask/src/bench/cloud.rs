@@ -169,11 +169,11 @@ fn checks(stock: &Figures, ours: &Figures) -> Vec<Check> {
 
     let mut checks = Vec::new();
     for (name, limit) in LIMITS {
-        checks.push(Check { name: name.to_owned(), measured: find(ours, name), aim: Bound::AtMost(limit) });
+        checks.push(Check::new(name, find(ours, name), Bound::AtMost(limit)));
     }
     for (name, aim) in AIMS {
         let measured = find(stock, name).zip(find(ours, name)).map(|(stock, ours)| stock / ours);
-        checks.push(Check { name: format!("{name}, times better"), measured, aim: Bound::AtLeast(aim) });
+        checks.push(Check::new(format!("{name}, times better"), measured, Bound::AtLeast(aim)));
     }
     checks
 }

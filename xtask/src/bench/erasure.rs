@@ -141,9 +141,8 @@ mod tests {
     #[test]
     fn small_requests_have_the_higher_aims() {
         let [stock, ours] = [100, 140].map(|iops| {
-            let mut lines = Lines::default();
-            JUDGED.iter().for_each(|(job, ..)| lines.add(&format!("{job} {iops} 1 1 1 1 1")).unwrap());
-            lines
+            let rows = JUDGED.map(|(job, ..)| format!("{job} {iops} 1 1 1 1 1"));
+            Lines::read(&rows.join("\n")).unwrap()
         });
 
         let mut report = Report::default();

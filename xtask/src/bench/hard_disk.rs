@@ -88,10 +88,8 @@ mod tests {
     #[test]
     fn small_writes_have_the_higher_aim_and_the_worn_image_has_none() {
         let [stock, ours] = [(100, 100), (100, 10)].map(|(iops, worn)| {
-            let mut lines = Lines::default();
-            JOBS.iter().for_each(|job| lines.add(&format!("{job} {iops} 1 1 1")).unwrap());
-            lines.add(&format!("{WORN} {worn} 1 1 1")).unwrap();
-            lines
+            let judged = JOBS.iter().map(|job| format!("{job} {iops} 1 1 1\n")).collect::<String>();
+            Lines::read(&format!("{judged}{WORN} {worn} 1 1 1")).unwrap()
         });
         let missed = ["q1", "q32"].map(|depth| format!("randwrite-4k-{depth}: IOPS, times stock's"));
         assert_eq!(verdict::missed(&checks(&stock, &ours)), missed);

@@ -61,11 +61,11 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let limit = Duration::from_secs(180 + 24 * rounds as u64 * (seconds + 5));
     let printed = run_script(&mut cluster, "iscsi.sh", &args, None, limit)?;
     print!("{printed}");
+    let lines = Lines::parse(&printed, COLUMNS)?;
 
-    let tables = report(&Lines::parse(&printed, COLUMNS)?);
     let peer = format!("tgt {}.", output_of("tgtd", &["--version"]));
     let conditions = page::conditions(&peer, profile, &format!("--seconds {seconds} --rounds {rounds}"));
-    page::publish("bench --iscsi", &(conditions + &tables), rounds)
+    page::publish("bench --iscsi", &(conditions + &report(&lines)), rounds)
 }
 
 #[cfg(test)]

@@ -62,11 +62,10 @@ const PARTS: &[(&str, Measure)] = &[
     ("paired", paired::measure),
 ];
 
-/// One job's figures, in the columns of `tests/bench/load.sh`.
+/// One job's figures, in the columns of `tests/bench/load.sh`. The second is MiB/s.
 type Figures = [f64; COLUMNS];
 const COLUMNS: usize = 6;
 const IOPS: usize = 0;
-const MIB_PER_S: usize = 1;
 const P50_US: usize = 2;
 const P99_US: usize = 3;
 const OSD_US_PER_OP: usize = 4;
@@ -169,17 +168,11 @@ fn warm_jobs(
     let limit = Duration::from_secs(120 + 24 * (seconds + 20));
     let args = [&pids, &seconds.to_string(), only.unwrap_or_default()];
     let jobs = Lines::parse(&run_script(cluster, "load.sh", &args, client_lib, limit)?, COLUMNS)?;
-    for (name, f) in &jobs.0 {
-        println!(
-            "{:<8} {name:<22} {:>8.0} IOPS {:>7.1} MiB/s  p50 {:>7.0} us  p99 {:>8.0} us  CPU of OSDs {:>6.0}, of the client {:>5.0} us/op",
-            role.name(),
-            f[IOPS],
-            f[MIB_PER_S],
-            f[P50_US],
-            f[P99_US],
-            f[OSD_US_PER_OP],
-            f[CLIENT_US_PER_OP]
-        );
+    for (name, figures) in &jobs.0 {
+        let [iops, mib, p50, p99, osds, client] = Figures::try_from(&figures[..])?;
+        print!("{:<8} {name:<22} {iops:>8.0} IOPS {mib:>7.1} MiB/s  ", role.name());
+        print!("p50 {p50:>7.0} us  p99 {p99:>8.0} us  ");
+        println!("CPU of OSDs {osds:>6.0}, of the client {client:>5.0} us/op");
     }
 
     Ok(jobs)

@@ -7,6 +7,7 @@
 use super::verdict::{self, Bound, Check, SAME_COST, SAME_SPEED};
 use super::{IOPS, Lines, OSD_US_PER_OP, P99_US, Report, Role, Run, clusters, warm_jobs};
 use crate::cluster::Cluster;
+use crate::procfs;
 use crate::util::median;
 use anyhow::Context;
 
@@ -52,10 +53,8 @@ fn tails(baseline: &Lines, ours: &Lines) -> Vec<Check> {
 
 /// Clock ticks of all processors since the boot, and those that a hypervisor gave to others.
 fn processor_ticks() -> anyhow::Result<(f64, f64)> {
-    let stat = std::fs::read_to_string("/proc/stat")?;
-    let ticks: Vec<f64> =
-        stat.split_whitespace().skip(1).take(8).map(str::parse).collect::<Result<_, _>>()?;
-    Ok((ticks.iter().sum(), *ticks.get(7).context("/proc/stat has no steal time")?))
+    let ticks @ [.., steal] = procfs::machine_ticks(&std::fs::read_to_string("/proc/stat")?)?;
+    Ok((ticks.iter().sum(), steal))
 }
 
 /// The runs of the baseline and ours, on a fresh cluster of each.

@@ -62,7 +62,7 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
 
     let check = |&(_, name, aim): &(&str, &str, Bound)| {
         let measured = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
-        Check { name: name.to_owned(), measured, aim }
+        Check::new(name, measured, aim)
     };
     let checks: Vec<Check> = AIMS.iter().filter(|row| row.0 == name).map(check).collect();
 

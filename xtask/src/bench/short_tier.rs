@@ -4,7 +4,7 @@
 
 use super::verdict::{self, Bound, Check};
 use crate::page::machine;
-use crate::{git, page, releases, util};
+use crate::{git, page, procfs, releases, util};
 use anyhow::{Context, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -19,12 +19,8 @@ const NOT_INHERITED: [&str; 4] = ["LOLIGO_", "PATIENCE", "CARGO_INCREMENTAL", "C
 
 /// The minutes in which any processor worked, by the first line of `/proc/stat`.
 fn busy_minutes(stat: &str) -> anyhow::Result<f64> {
-    let fields = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
-    let ticks = fields.map(str::parse).collect::<Result<Vec<f64>, _>>()?;
-    let [user, nice, system, _idle, _iowait, irq, softirq, ..] = ticks[..] else {
-        anyhow::bail!("/proc/stat has too few fields")
-    };
-    Ok((user + nice + system + irq + softirq) / 100.0 / 60.0)
+    let [user, nice, system, _idle, _iowait, irq, softirq, _steal] = procfs::machine_ticks(stat)?;
+    Ok((user + nice + system + irq + softirq) / procfs::TICKS_PER_SECOND as f64 / 60.0)
 }
 
 /// The minutes and the CPU minutes of a commit's tier, which must pass.

@@ -18,7 +18,7 @@ const WITH_TEST_FEATURES: [&str; 4] = ["mds-core", "osd-ops", "pg", "store-core"
 fn tidy_rules() -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all", "--check"])?;
 
-    let problems = [tidy::problems(), manual::problems(&manual::read_tree()?)].concat();
+    let problems = [tidy::problems()?, manual::problems(&manual::read_tree()?)].concat();
     for problem in &problems {
         eprintln!("tidy: {problem}");
     }

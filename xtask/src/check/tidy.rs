@@ -372,13 +372,10 @@ fn check_features(problems: &mut Vec<String>) {
 }
 
 /// Everything that breaks a rule, one line each.
-pub fn problems() -> Vec<String> {
+pub fn problems() -> anyhow::Result<Vec<String>> {
     let root = root();
     let mut problems = Vec::new();
-    let packages = match workspace::packages() {
-        Ok(packages) => packages,
-        Err(e) => return vec![format!("{e:#}")],
-    };
+    let packages = workspace::packages()?;
     check_manifests(&packages, &mut problems);
     check_sources(&root, &packages, &mut problems);
 
@@ -392,7 +389,7 @@ pub fn problems() -> Vec<String> {
     check_unit_tests(&root, &packages, &mut problems);
     check_licences(&mut problems);
     check_features(&mut problems);
-    problems
+    Ok(problems)
 }
 
 #[cfg(test)]

@@ -243,12 +243,10 @@ pub(super) fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> 
             job = job.after(&["build"]);
         }
 
-        if script.has_directive("needs-python-tools") {
-            job = job.after(&["python-tools"]);
-        }
-
-        if script.has_directive("needs-horizon") {
-            job = job.after(&["horizon"]);
+        for preparation in ["python-tools", "horizon"] {
+            if script.has_directive(&format!("needs-{preparation}")) {
+                job = job.after(&[preparation]);
+            }
         }
 
         if script.has_directive("downloads") {
