@@ -75,7 +75,6 @@ impl Script {
         util::root().join(format!("tests/clients/{name}.sh"))
     }
 
-    /// The script of this name.
     pub fn named(name: &str) -> anyhow::Result<Script> {
         let text = fs::read_to_string(Script::path(name)).with_context(|| format!("the script {name}"))?;
         Ok(Script { name: name.to_owned(), text })
@@ -93,9 +92,9 @@ impl Script {
         names.iter().map(|name| Script::named(name)).collect()
     }
 
-    /// Whether its head has the line `# WORD`.
-    pub fn has_directive(&self, word: &str) -> bool {
-        self.text.lines().any(|line| line.strip_prefix("# ") == Some(word))
+    /// Whether its head has the line `# DIRECTIVE`.
+    pub fn has_directive(&self, name: &str) -> bool {
+        self.text.lines().any(|line| line.strip_prefix("# ") == Some(name))
     }
 
     /// What stands behind each `# KEY: `.
@@ -116,7 +115,7 @@ impl Script {
 
     /// The releases whose programs it runs, one in each run.
     pub fn releases(&self) -> anyhow::Result<Vec<Release>> {
-        self.values("needs-release").first().map_or(Ok(Vec::new()), |words| releases::select(words))
+        self.values("needs-release").first().map_or(Ok(Vec::new()), |range| releases::select(range))
     }
 
     fn limit(&self) -> anyhow::Result<Duration> {
@@ -124,7 +123,6 @@ impl Script {
         Ok(Duration::from_secs(seconds.with_context(|| format!("{}: limit-seconds", self.name))?))
     }
 
-    /// The packages that it needs.
     pub fn packages(&self, kind: Kind) -> Vec<&str> {
         let needed = [
             (true, packages::CLIENTS),
@@ -241,20 +239,21 @@ fn read_lossy(path: &Path) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
 }
 
-/// The scripts that these words name: one by its name, or else all whose names start so. No word names all.
-fn select(all: Vec<Script>, words: &[String]) -> anyhow::Result<Vec<Script>> {
-    let exact: Vec<&String> = words.iter().filter(|w| all.iter().any(|s| s.name == **w)).collect();
+/// The scripts that these arguments name: one by its name, or else all whose names start so. Without
+/// arguments, all.
+fn select(all: Vec<Script>, args: &[String]) -> anyhow::Result<Vec<Script>> {
+    let exact: Vec<&String> = args.iter().filter(|w| all.iter().any(|s| s.name == **w)).collect();
     let names =
         |w: &String, s: &Script| if exact.contains(&w) { s.name == *w } else { s.name.starts_with(w) };
-    for word in words {
-        ensure!(all.iter().any(|s| names(word, s)), "no script named {word:?} in tests/clients");
+    for name in args {
+        ensure!(all.iter().any(|s| names(name, s)), "no script named {name:?} in tests/clients");
     }
 
-    Ok(all.into_iter().filter(|s| words.is_empty() || words.iter().any(|w| names(w, s))).collect())
+    Ok(all.into_iter().filter(|s| args.is_empty() || args.iter().any(|w| names(w, s))).collect())
 }
 
-/// Why a script failed, in one line, from what it wrote: the step that it was at, and what it said of the
-/// failure. The daemons' logs that follow in its output would push it out of a short report.
+/// Why a script failed, in one line, from what it wrote: the step that it was at, and its message. The
+/// daemons' logs that follow in its output would push it out of a short report.
 fn reason(output: &str) -> String {
     const CHARS_MAX: usize = 800;
     let lines = || output.lines();
@@ -283,7 +282,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     let short = util::take_flag(&mut args, "--ci");
 
-    let only = util::take_value(&mut args, "--release")?.map(|word| releases::select(&word)).transpose()?;
+    let only = util::take_value(&mut args, "--release")?.map(|name| releases::select(&name)).transpose()?;
     let scripts = select(Script::all()?, &args)?;
     let mut failed = Vec::new();
     for script in &scripts {

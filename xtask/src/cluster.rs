@@ -42,7 +42,6 @@ impl Kind {
         }
     }
 
-    /// `loligo` or `stock`.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Loligo => "loligo",
@@ -53,9 +52,7 @@ impl Kind {
 
 /// A running cluster; dropping it stops its daemons and, unless a failure was noted, removes its folder.
 pub struct Cluster {
-    /// Whose daemons run.
     pub kind: Kind,
-    /// Its folder.
     pub dir: PathBuf,
     /// How long it took to come up.
     pub up_time: Duration,
@@ -151,7 +148,6 @@ impl Cluster {
         self.dir.with_extension("harness.log")
     }
 
-    /// The cluster's configuration file.
     pub fn conf(&self) -> PathBuf {
         self.dir.join("ceph.conf")
     }

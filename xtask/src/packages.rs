@@ -140,7 +140,7 @@ fn is_installed(known: &str, spec: &str) -> bool {
     known.lines().any(|line| line.starts_with(&start))
 }
 
-/// Installs what is missing of `packages`. Does nothing, and asks for no rights, when all are there.
+/// Installs what is missing of `packages`. Does nothing, and needs no rights, when all are there.
 pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     let query =
         Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"]).output();

@@ -37,11 +37,11 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
             client_lib::build(profile)?;
             println!("{}", profile.dir().join("loligo").display());
         }
-        [flag, word, rest @ ..] if flag == "--released" && (rest.is_empty() || rest == ["--dist"]) => {
+        [flag, name, rest @ ..] if flag == "--released" && (rest.is_empty() || rest == ["--dist"]) => {
             let profile = if rest.is_empty() { Profile::Dev } else { Profile::Dist };
-            let commits = match releases::find(word.trim_end_matches(".."))? {
-                Some(_) => releases::select(word)?.into_iter().map(|release| release.commit).collect(),
-                None => vec![word.clone()],
+            let commits = match releases::find(name.trim_end_matches(".."))? {
+                Some(_) => releases::select(name)?.into_iter().map(|release| release.commit).collect(),
+                None => vec![name.clone()],
             };
             for commit in commits {
                 println!("{}", released(&commit, profile)?.display());

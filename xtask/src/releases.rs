@@ -42,16 +42,16 @@ pub fn all() -> anyhow::Result<Vec<Release>> {
     text.lines().filter(|line| !line.starts_with('#')).map(release).collect()
 }
 
-/// The release that a word names: its number, its commit, or `last`.
-pub fn find(word: &str) -> anyhow::Result<Option<Release>> {
-    let is_named = |r: &Release| word == "last" || r.number == word || word.starts_with(&r.commit);
+/// The release that an argument names: its number, its commit, or `last`.
+pub fn find(name: &str) -> anyhow::Result<Option<Release>> {
+    let is_named = |r: &Release| name == "last" || r.number == name || name.starts_with(&r.commit);
     Ok(all()?.into_iter().rfind(is_named))
 }
 
 /// The releases that a test wants: the one that [`find`] finds, or with `0.2..` that one and all later ones.
-pub fn select(words: &str) -> anyhow::Result<Vec<Release>> {
-    let first = find(words.trim_end_matches(".."))?.with_context(|| format!("{LIST} lacks {words:?}"))?;
-    if !words.ends_with("..") {
+pub fn select(range: &str) -> anyhow::Result<Vec<Release>> {
+    let first = find(range.trim_end_matches(".."))?.with_context(|| format!("{LIST} lacks {range:?}"))?;
+    if !range.ends_with("..") {
         return Ok(vec![first]);
     }
     Ok(all()?.into_iter().skip_while(|release| *release != first).collect())

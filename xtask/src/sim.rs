@@ -16,7 +16,6 @@ const MANY_SEEDS: u64 = 200;
 /// The time limit of a simulation that is a test.
 const LIMIT: Duration = Duration::from_secs(3600);
 
-/// Builds and runs it.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--quorum") {
         return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], args);

@@ -72,20 +72,20 @@ pub fn bare(folder: &str) -> &str {
     folder.trim_start_matches("./").trim_start_matches("crates/").trim_end_matches('/')
 }
 
-/// The crates that a word names. A folder goes before a crate of the same name: that is `mon/mon`.
-pub fn select<'a>(all: &'a [Package], word: &str) -> anyhow::Result<Vec<&'a Package>> {
-    let folder = Path::new("crates").join(bare(word));
+/// The crates that an argument names. A folder goes before a crate of the same name: that is `mon/mon`.
+pub fn select<'a>(all: &'a [Package], arg: &str) -> anyhow::Result<Vec<&'a Package>> {
+    let folder = Path::new("crates").join(bare(arg));
     let mut found: Vec<&Package> = all.iter().filter(|p| p.dir.starts_with(&folder)).collect();
     if found.is_empty() {
-        found.extend(all.iter().find(|p| p.name == bare(word)));
+        found.extend(all.iter().find(|p| p.name == bare(arg)));
     }
-    ensure!(!found.is_empty(), "no folder of crates/ and no crate is called {word:?}");
+    ensure!(!found.is_empty(), "no folder of crates/ and no crate is called {arg:?}");
     Ok(found)
 }
 
-/// The crates that some words name.
-pub fn select_all<'a>(all: &'a [Package], words: &[String]) -> anyhow::Result<Vec<&'a Package>> {
-    let selected: Vec<Vec<&Package>> = words.iter().map(|w| select(all, w)).collect::<anyhow::Result<_>>()?;
+/// The crates that some arguments name.
+pub fn select_all<'a>(all: &'a [Package], args: &[String]) -> anyhow::Result<Vec<&'a Package>> {
+    let selected: Vec<Vec<&Package>> = args.iter().map(|w| select(all, w)).collect::<anyhow::Result<_>>()?;
     // It is among them anyway, and its dependencies would be built for a test of nothing.
     Ok(selected.into_iter().flatten().filter(|p| p.name != HACK).collect())
 }
@@ -115,9 +115,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_names_a_folder_before_a_crate() {
+    fn an_argument_names_a_folder_before_a_crate() {
         let all = packages().unwrap();
-        let names = |word| select(&all, word).unwrap().iter().map(|p| p.name.clone()).collect::<Vec<_>>();
+        let names = |arg| select(&all, arg).unwrap().iter().map(|p| p.name.clone()).collect::<Vec<_>>();
         assert!(names("mon").contains(&"mgr-core".to_owned()));
         assert_eq!(names("./crates/mon/"), names("mon"));
         assert_eq!([names("mon/mon"), names("pg"), names("xtask")], [["mon"], ["pg"], ["xtask"]]);

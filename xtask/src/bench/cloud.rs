@@ -49,7 +49,6 @@ impl Cloud {
         Ok(cloud)
     }
 
-    /// Runs its program.
     pub fn run(&self, args: &[String]) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
         command.args(args);

@@ -54,7 +54,6 @@ fn checks(name: &str, other: &Lines, ours: &Lines, aim: fn(f64) -> Bound) -> Vec
     JOBS.iter().map(check).collect()
 }
 
-/// Runs the part.
 pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     packages::ensure(packages::SLOW_DISK)?;
     let mut all: [Lines; 3] = Default::default();

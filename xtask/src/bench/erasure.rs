@@ -88,7 +88,6 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the part.
 pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     packages::ensure(&[packages::TOOLS, packages::ISA_L].concat())?;
     let (mut all, mut replicated): ([[Lines; 2]; 2], Lines) = Default::default();

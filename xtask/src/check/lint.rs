@@ -40,7 +40,6 @@ fn ruff() -> anyhow::Result<String> {
     Ok(program)
 }
 
-/// Lints the scripts.
 pub fn scripts() -> anyhow::Result<()> {
     let gone: Vec<&str> = old_scripts().filter(|old| !Path::new(old).exists()).collect();
     ensure!(gone.is_empty(), "xtask/old-scripts.txt names scripts that are gone: {}", gone.join(" "));

@@ -27,10 +27,10 @@ fn tidy_rules() -> anyhow::Result<()> {
     lint::scripts()
 }
 
-/// Of the crates that the words name, or else of all.
-fn clippy(words: &[String]) -> anyhow::Result<()> {
+/// Of these crates, or else of all.
+fn clippy(crates: &[String]) -> anyhow::Result<()> {
     let all = workspace::packages()?;
-    let named = workspace::select_all(&all, words)?;
+    let named = workspace::select_all(&all, crates)?;
 
     // Not `--all-targets`: for benches, which we have none of, it would check crates without tests twice.
     let mut args = vec!["clippy", "--lib", "--bins", "--tests", "--examples", "--locked"];
@@ -55,7 +55,6 @@ pub fn check(args: Vec<String>) -> anyhow::Result<()> {
     }
 }
 
-/// Formats the tree.
 pub fn fix(_args: Vec<String>) -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all"])
 }

@@ -137,17 +137,17 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
 }
 
 pub fn task(args: Vec<String>) -> anyhow::Result<()> {
-    let mut parts = args.splitn(2, |word| word == "--");
+    let mut parts = args.splitn(2, |arg| arg == "--");
     let mut args = parts.next().unwrap_or_default().to_vec();
     let filters = parts.next().unwrap_or_default();
 
-    // Without a terminal the output is what this flag asks for.
+    // Without a terminal the output is what this flag selects.
     util::take_flag(&mut args, "--ci");
 
     let mut named = [Tier::Long, Tier::Gate].into_iter();
     let tier = named.find(|tier| util::take_flag(&mut args, &format!("--{}", tier.name())));
     let flags = Flags::take(&mut args)?;
-    ensure!(args.iter().all(|word| !word.starts_with('-')), USAGE);
+    ensure!(args.iter().all(|arg| !arg.starts_with('-')), USAGE);
     if tier.is_none() && !args.is_empty() {
         ensure!(flags == Flags::default(), USAGE);
         return unit::run(&args, filters);

@@ -18,9 +18,7 @@ const ISOLATE: &str = r#"ip link set lo up; mkdir -p /run/netns; mount -t tmpfs 
 /// How a job has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// Well.
     Passed,
-    /// With an error.
     Failed,
     /// It was stopped at its time limit.
     TimedOut,
@@ -30,9 +28,7 @@ pub enum Ending {
 
 /// A job that has ended.
 pub struct Outcome {
-    /// The job's name.
     pub name: String,
-    /// How.
     pub ending: Ending,
     /// When it started, from the queue's start.
     pub start: Duration,

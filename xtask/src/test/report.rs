@@ -8,8 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// What a reader with little room needs of a failed job's log: each line that says FAILED (or a panic) with
-/// the lines after it, then the end.
+/// The gist of a failed job's log: each line with FAILED (or a panic) and the lines after it, then the end.
 fn failure_excerpt(path: &Path) -> String {
     const AFTER: usize = 16;
     const LINES_MAX: usize = 80;

@@ -53,7 +53,7 @@ pub fn narrow(job: &mut Job, changes: &Changes, packages: &[Package]) -> bool {
         |p: &&Package| p.dir.starts_with(Path::new(folder)) && changes.crates.contains(&p.folder());
     let crates = packages.iter().filter(is_wanted).filter(|p| p.name != HACK);
     if job.name == "build-tests" {
-        job.command.retain(|word| word != "--workspace");
+        job.command.retain(|arg| arg != "--workspace");
         job.command.extend(SAME_FEATURES.map(str::to_owned));
         job.command.extend(crates.flat_map(|p| ["--package".to_owned(), p.id.clone()]));
     } else {

@@ -16,9 +16,9 @@ fn may_have_doctests(package: &Package) -> bool {
 }
 
 /// Runs the tests of these crates, with the profile and the features of every other build.
-pub fn run(words: &[String], filters: &[String]) -> anyhow::Result<()> {
+pub fn run(names: &[String], filters: &[String]) -> anyhow::Result<()> {
     let all = workspace::packages()?;
-    let selected = workspace::select_all(&all, words)?;
+    let selected = workspace::select_all(&all, names)?;
     if selected.iter().any(|p| p.has_integration_tests) {
         // Stock's tools are their oracles.
         packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
@@ -36,7 +36,7 @@ pub fn run(words: &[String], filters: &[String]) -> anyhow::Result<()> {
     let documented: Vec<&Package> = selected.iter().copied().filter(|p| may_have_doctests(p)).collect();
     let has_passed =
         passes("--tests", &selected)? && (documented.is_empty() || passes("--doc", &documented)?);
-    ensure!(has_passed, "tests of {} failed", words.join(" "));
+    ensure!(has_passed, "tests of {} failed", names.join(" "));
     Ok(())
 }
 
