@@ -44,6 +44,12 @@ fn size(r: Record<'_>, name: &str, ephemeral: &str) -> Result<Size, Fault> {
 pub fn flavor(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let Size { flavor: id, name, vcpus, ram_mib, disk_gib, ephemeral_gib, swap_mib, specs } =
         size(r, "name", "OS-FLV-EXT-DATA:ephemeral")?;
+    let rxtx_factor: f64 = r.optional("rxtx_factor")?.unwrap_or(1.0);
+    // JSON has no such numbers, so the stored flavor could never be read again.
+    if !rxtx_factor.is_finite() {
+        return Err(Fault::bad_request(format!("Its rxtx_factor {rxtx_factor} is not a finite number.")));
+    }
+
     let flavors = &import.state.compute.flavors;
     let own =
         flavors.get(&id).into_iter().chain(flavors.by(FlavorsBy::Name(&name)).filter(|own| own.id != id));
@@ -69,7 +75,7 @@ pub fn flavor(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         disk_gib,
         ephemeral_gib,
         swap_mib,
-        rxtx_factor: r.optional("rxtx_factor")?.unwrap_or(1.0),
+        rxtx_factor,
         is_public,
         specs,
         projects,

@@ -131,6 +131,8 @@ fn each_known_loss_is_named() {
         ("application-credential", scrypt, "refused", "scrypt cost"),
         ("credential", delegated, "refused", "app_cred_id"),
         ("flavor", json!({"OS-FLV-DISABLED:disabled": true}), "note", "comes private"),
+        ("flavor", json!({"rxtx_factor": "NaN"}), "refused", "rxtx_factor NaN"),
+        ("flavor", json!({"rxtx_factor": "1e999"}), "refused", "rxtx_factor inf"),
         ("image", json!({"hw_machine_type": "pc-q35-rhel9.0.0"}), "note", "pc-q35-rhel9.0.0"),
         ("network", json!({"mtu": 8942}), "note", "MTU is 8942"),
         ("rbac-policy", json!({"action": "access_as_readonly"}), "refused", "access_as_readonly"),
