@@ -107,7 +107,17 @@ impl Former {
     }
 
     async fn is_open(&self, pool: &Pool<Local>) -> Result<bool, Errno> {
-        Ok(!pool.watchers(names::header(&self.id)).await?.is_empty())
+        let watchers = pool.watchers(names::header(&self.id)).await?;
+        if watchers.is_empty() {
+            return Ok(false);
+        }
+
+        // Mirror daemons only read a primary image. They are known by their watch of the pool's mirroring.
+        let daemons = match pool.watchers(names::MIRRORING).await {
+            Err(Errno::ENOENT | Errno::EPERM) => Vec::new(),
+            daemons => daemons?,
+        };
+        Ok(watchers.iter().any(|watcher| daemons.iter().all(|daemon| daemon.name != watcher.name)))
     }
 
     /// As [`Former::check_free`], but a backup that takes its snapshot just now does not fail a restore.

@@ -8,8 +8,9 @@ use backup_core::chunks::length as chunk_length;
 use backup_core::{BlobKind, CHUNK_BYTES, Disk, Id, Node, swap};
 use bytes::Bytes;
 use rados::{Errno, Local, Pool};
-use rbd::{Create, LocalImage, Open, directory, names};
+use rbd::{Create, Header, LocalImage, Open, directory, names};
 use runtime::say;
+use types::SnapId;
 use types::rbd::{feature, snap_ns};
 
 /// Zeros are left out of a restored disk in runs of this length.
@@ -51,6 +52,18 @@ pub async fn clear_staging_images(pool: &Pool<Local>, image: &str, label: &str) 
         {
             say::aside(&format!("cannot remove {} from the trash: {e}", entry.name));
         }
+    }
+    Ok(())
+}
+
+/// Fails if a snapshot up to `newest` has been removed. A deep copy has then read wrong data without an
+/// error, and has built the later snapshots on it.
+async fn check_snapshots_remain(pool: &Pool<Local>, former: &Former, newest: SnapId) -> anyhow::Result<()> {
+    let present = Header::load(pool, &former.id, true).await?;
+    let copied = former.header.snaps.values().map(|snap| &snap.info);
+    for info in copied.filter(|info| info.id <= newest && info.namespace.kind == snap_ns::USER) {
+        let remains = present.snap(info.id).is_ok_and(|snap| snap.info.namespace.kind == snap_ns::USER);
+        ensure!(remains, "the snapshot {} was removed while it was copied: try again", info.name);
     }
     Ok(())
 }
@@ -116,6 +129,9 @@ impl StagingImage {
         };
         let created = create.await;
         source.close().await?;
+        if let Some(newest) = newest {
+            check_snapshots_remain(pool, former, newest).await?;
+        }
         let snap_limit = created.with_context(|| format!("cannot create {name}"))?;
 
         let image = LocalImage::open(pool, name, &Open::default()).await?;
