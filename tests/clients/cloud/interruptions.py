@@ -331,8 +331,29 @@ def killed_with_snapshots_and_a_clone(work):
     work.expect("available", NEW)
 
 
-def killed_while_it_copies_into_a_member_of_a_group(work):
-    """A group knows an image by its id, as mirroring does. So the whole draft is copied into the image."""
+def a_snapshot_is_removed_while_it_is_copied(work):
+    with rbd.Image(work.disk.pool, work.disk.name) as image:
+        image.create_snap("removed")
+        image.create_snap("kept")
+
+    def is_copying():
+        return any(any(work.disk.marks(draft)) for name, draft in work.disk.listed().items() if name != work.disk.name)
+
+    with lockstep() as steps:
+        work.walk("the first snapshot is being copied", is_copying, steps)
+        with rbd.Image(work.disk.pool, work.disk.name) as image:
+            image.remove_snap("removed")
+    work.expect("available", NEW)
+    same(work.disk.snapshots(), ["kept"])
+    assert work.disk.has(OLD, "kept")
+
+
+@contextmanager
+def half_copied_in_a_group(work, is_reset=False):
+    """A group knows an image by its id, as mirroring does. So the whole draft is copied into the image.
+
+    This kills the cloud during that copy, and gives the snapshot with the old content.
+    """
     rbd.RBD().group_create(work.disk.pool, work.id)
     group = rbd.Group(work.disk.pool, work.id)
     group.add_image(work.disk.pool, work.disk.name)
@@ -342,16 +363,56 @@ def killed_while_it_copies_into_a_member_of_a_group(work):
         with steps.turn():
             work.begin()
         steps.until("the copy has begun", lambda: work.disk.marks(former) != OLD_MARKS)
+        if is_reset:
+            with steps.turn():
+                work.reset()
         kill(steps.client)
     [undo] = work.disk.snapshots()
     assert work.disk.has(OLD, undo)
 
-    work.source.remove()
-    start_cloud()
-    work.expect(work.failed, NEW)
+    yield undo
     same(work.disk.opens(), former)
-    same(work.disk.snapshots(), [])
     group.remove_image(work.disk.pool, work.disk.name)
+
+
+def killed_while_it_copies_into_a_member_of_a_group(work):
+    with half_copied_in_a_group(work):
+        work.source.remove()
+        start_cloud()
+        work.expect(work.failed, NEW)
+        same(work.disk.snapshots(), [])
+
+
+def reset_while_it_copies_into_a_member_of_a_group(work):
+    with half_copied_in_a_group(work, is_reset=True):
+        assert not work.disk.has(NEW)
+        start_cloud()
+        work.expect("available", OLD)
+        same(work.disk.snapshots(), [])
+
+
+def its_draft_is_older_than_the_volumes_data(work):
+    """The volume has been rolled back and used since its copy was broken off."""
+    live = random_content()
+    with half_copied_in_a_group(work) as undo:
+        with rbd.Image(work.disk.pool, work.disk.name) as image:
+            image.rollback_to_snap(undo)
+        work.disk.write(live)
+        work.source.remove()
+        start_cloud()
+        work.expect(work.failed, live)
+        assert work.disk.has(OLD, undo)
+
+
+def its_draft_is_of_another_source(work):
+    with half_copied_in_a_group(work):
+        [draft] = set(work.disk.listed()) - {work.disk.name}
+        with rbd.Image(work.disk.pool, draft) as image:
+            image.metadata_set("loligo.restore_source", "another")
+
+        work.source.remove()
+        start_cloud()
+        work.expect(work.failed, OLD)
 
 
 def revert():
@@ -531,6 +592,8 @@ def with_action(case, action):
 
 FOR_ALL = [killed_and_its_source_is_deleted, killed_and_its_source_is_lost, its_source_is_lost, killed_in_each_step_of_its_swap]
 FOR_VOLUMES = [killed_and_its_status_is_reset, killed_with_snapshots_and_a_clone, killed_while_it_copies_into_a_member_of_a_group]
+FOR_VOLUMES += [reset_while_it_copies_into_a_member_of_a_group, its_draft_is_older_than_the_volumes_data]
+FOR_REIMAGE = [its_draft_is_of_another_source, a_snapshot_is_removed_while_it_is_copied]
 OTHERS = [
     revert,
     revert_of_a_resize,
@@ -543,6 +606,7 @@ OTHERS = [
 CASES = dict(
     [with_action(case, action) for case in FOR_ALL for action in (Restore, Reimage, Rebuild)]
     + [with_action(case, action) for case in FOR_VOLUMES for action in (Restore, Reimage)]
+    + [with_action(case, Reimage) for case in FOR_REIMAGE]
     + [(case.__name__, case) for case in OTHERS]
 )
 

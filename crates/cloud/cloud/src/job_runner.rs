@@ -323,7 +323,7 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
             let reimage = async move |pools: [_; 2]| {
                 let bytes = image_bytes(size, key.is_some());
                 let key = key.as_ref();
-                overwrite::resume(&pools[0], &image).await?;
+                overwrite::resume(&pools[0], &image, &file).await?;
                 volumes::create(&pools, &image, bytes, &Content::Empty, None, layout, &stop).await?;
                 volumes::reimage(&pools, [&image, &file], packing.as_deref(), key, &stop).await
             };

@@ -11,6 +11,7 @@ pub mod disks;
 mod folder;
 mod lock;
 pub mod maintenance;
+pub mod partial_copy;
 mod progress;
 pub mod replace;
 mod repository;

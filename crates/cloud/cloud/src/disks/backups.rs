@@ -263,14 +263,14 @@ pub async fn restore(
     stop: &Stop,
 ) -> Result<(), Fail> {
     let [of_volumes, backups] = &pools;
-    resume(of_volumes, volume).await?;
+    resume(of_volumes, volume, &from.backup).await?;
 
     let bytes = image_bytes(size, from.is_encrypted);
     volumes::create(&pools, volume, bytes, &Content::Empty, None, layout, stop).await?;
 
     with(open_at(backups, &from.base, &from.mark).await?, async |base: &Image<Local>| {
         let fill = async |new_image: &Image<Local>| copy_back(base, &from.mark, new_image, stop).await;
-        refill(of_volumes, volume, fill).await
+        refill(of_volumes, volume, &from.backup, fill).await
     })
     .await
 }

@@ -8,13 +8,17 @@
 use super::volumes::change;
 use super::{At, CLONE_SNAP, DELETED, Fail, discard, draft_name, id, remove_snap};
 use backup::StagingImage;
+use backup::partial_copy::{self, Content};
 use backup::replace::{self, Former};
 use messages::OsdFlags;
 use rados::Local;
 use rados_core::Pool;
-use rbd_core::{Image, directory};
+use rbd_core::{Image, directory, metadata, names};
 use std::time::Duration;
 use types::Errno;
+
+/// The key of the metadata in which a staging image names the backup or image that it was filled from.
+const SOURCE_KEY: &str = "loligo.restore_source";
 
 fn trash_label(name: &str) -> String {
     format!("{name}{DELETED}")
@@ -38,14 +42,37 @@ async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fa
     swapped.await.or_else(|e| failure(e, name))
 }
 
-/// Clears what an interrupted job has left, and changes nothing of what the disk's name opens: a swap that
-/// has begun is ended, and any other staging image is discarded.
+/// Rolls back a volume that [`copy_in`] has left half written. One that has been written to since stays as it
+/// is, and keeps the snapshot.
+async fn abort_copy(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
+    let former = Former::find(pool, name).await.at(name)?;
+    let Some(former) = former.filter(|former| former.is_being_overwritten_by(staging_id)) else {
+        return Ok(());
+    };
+
+    let undo = replace::undo_snapshot(staging_id);
+    match partial_copy::inspect(pool, &former, staging_id).await.at(name)? {
+        Content::Diverged => return Ok(()),
+        Content::Copied => {}
+        Content::Partial => {
+            former.check_free(pool).await.or_else(|e| failure(e, name))?;
+            let roll_back =
+                async |volume: &Image<Local>| volume.snap_rollback(&undo, |_, _| ()).await.at(name);
+            change(pool, name, roll_back).await?;
+        }
+    }
+    change(pool, name, async |volume: &Image<Local>| remove_snap(volume, &undo).await).await
+}
+
+/// Clears what an interrupted job has left, so that the disk has its old content or its new: a swap that has
+/// begun is ended, half a copy is rolled back, and any other staging image is discarded.
 pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
     let new_image = draft_name(name);
     if let Some(staging_id) = id(pool, &new_image).await.at(name)? {
         match directory::id_of(pool, name).await {
             Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id).await,
-            Ok(_) | Err(Errno::ENOENT) => {}
+            Ok(_) => abort_copy(pool, name, &staging_id).await?,
+            Err(Errno::ENOENT) => {}
             Err(e) => return Err(e).at(name),
         }
     }
@@ -100,11 +127,21 @@ async fn copy_in(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(),
     discard(pool, &new_image).await
 }
 
-/// Ends what an earlier attempt at [`refill`] has begun. Only a job that overwrites the volume may do so.
-pub async fn resume(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
+async fn is_filled_from(pool: &Pool<Local>, staging_id: &str, source: &str) -> Result<bool, Errno> {
+    match metadata::get(pool, &names::header(staging_id), SOURCE_KEY).await {
+        Err(Errno::ENOENT) => Ok(false),
+        noted => Ok(noted? == source.as_bytes()),
+    }
+}
+
+/// Ends what an earlier attempt at [`refill`] from this source has begun, and settles what other tasks have
+/// left. Only a job that overwrites the volume may do so.
+pub async fn resume(pool: &Pool<Local>, name: &str, source: &str) -> Result<(), Fail> {
     if let Some(staging_id) = id(pool, &draft_name(name)).await.at(name)?
         && let Some(former) = Former::find(pool, name).await.at(name)?
         && former.is_being_overwritten_by(&staging_id)
+        && is_filled_from(pool, &staging_id, source).await.at(name)?
+        && partial_copy::inspect(pool, &former, &staging_id).await.at(name)? != Content::Diverged
     {
         return copy_in(pool, name, &staging_id).await;
     }
@@ -124,10 +161,12 @@ async fn remove_clone_snaps(volume: &Image<Local>) -> Result<(), Fail> {
 
 /// Gives a volume the content that `fill` writes, and keeps its snapshots. Call [`resume`] first.
 ///
-/// `fill` gets the staging image, which has zeros or the content of the newest snapshot.
+/// `fill` gets the staging image, which has zeros or the content of the newest snapshot. `source` is the id
+/// of the backup or image that it reads.
 pub async fn refill(
     pool: &Pool<Local>,
     name: &str,
+    source: &str,
     fill: impl AsyncFnOnce(&Image<Local>) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
     let find = async || {
@@ -141,8 +180,13 @@ pub async fn refill(
         imitate(pool, new_image, &former).await?;
         change(pool, new_image, fill).await?;
 
-        // What is in the way shows here, so that the staging image is discarded.
         let staging_id = directory::id_of(pool, new_image).await.at(new_image)?;
+        if former.is_overwritten {
+            let header = names::header(&staging_id);
+            metadata::set(pool, &header, SOURCE_KEY, source.as_bytes()).await.at(new_image)?;
+        }
+
+        // What is in the way shows here, so that the staging image is discarded.
         former.await_free(pool).await.or_else(|e| failure(e, name))?;
         find().await?.check_snapshots(pool, &staging_id).await.or_else(|e| failure(e, name))
     };

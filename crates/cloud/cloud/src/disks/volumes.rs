@@ -209,7 +209,7 @@ pub async fn reimage(
     const AT_ONCE: usize = 8;
 
     with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<Local>| {
-        refill(pool, name, async |new_image: &Image<Local>| {
+        refill(pool, name, image, async |new_image: &Image<Local>| {
             let erase = async |piece: u64| {
                 stop.check()?;
                 new_image.write_zeroes(piece * PIECE, PIECE.min(new_image.size() - piece * PIECE)).await
