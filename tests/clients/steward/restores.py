@@ -135,8 +135,8 @@ def act(server, action, status):
     settle(f"{SERVERS}/{server}", status)
 
 
-def new_volume(name):
-    volume = ok("POST", f"{CINDER}/volumes", {"volume": {"size": 1, "name": name}})["volume"]["id"]
+def new_volume(name, **fields):
+    volume = ok("POST", f"{CINDER}/volumes", {"volume": {"size": 1, "name": name, **fields}})["volume"]["id"]
     settle(f"{CINDER}/volumes/{volume}", "available")
     return volume
 
@@ -309,14 +309,45 @@ def histories():
 
     def check_in_the_middle_of_a_swap():
         disk = f"volume-{new_volume('swapped')}"
-        draft = f"{disk}.loligo-restore-0000beef"
-        rbd("rename", f"volumes/{disk}", f"volumes/{draft}")
-        loligo("rados", "-p", "volumes", "cp", f"rbd_id.{draft}", f"rbd_id.{disk}")
-        assert disk not in loligo("backup", "check")
-        loligo("rados", "-p", "volumes", "rm", f"rbd_id.{disk}")
-        rbd("rename", f"volumes/{draft}", f"volumes/{disk}")
+        for draft in f"{disk}.loligo-restore-0000beef", f"{disk}.deleted.returning":
+            rbd("rename", f"volumes/{disk}", f"volumes/{draft}")
+            loligo("rados", "-p", "volumes", "cp", f"rbd_id.{draft}", f"rbd_id.{disk}")
+            assert disk not in loligo("backup", "check")
+            loligo("rados", "-p", "volumes", "rm", f"rbd_id.{disk}")
+            rbd("rename", f"volumes/{draft}", f"volumes/{disk}")
 
-    for case in snapshots_after_a_rollback, clone_of_a_deleted_snapshot, snapshot_limit_in_a_group, check_in_the_middle_of_a_swap:
+    def watch_of_a_mirror_daemon():
+        rbd("create", "-s", "32M", "h/watched")
+        saved = scribble("h/watched")
+        backup = save("rbd:h/watched")
+        scribble("h/watched")
+        with cluster.open_ioctx("h") as io, Image(io, "watched"):
+            assert "is in use" in restore(backup, code=1)
+            io.write_full("rbd_mirroring", b"")
+            with io.watch("rbd_mirroring", lambda *_: None):
+                restore(backup)
+        assert content("h/watched") == saved
+
+    def undo_after_a_change_of_the_key():
+        luks = ok("POST", f"{CINDER}/types", {"volume_type": {"name": "luks"}})["volume_type"]["id"]
+        ok("POST", f"{CINDER}/types/{luks}/encryption", {"encryption": {"provider": "luks", "control_location": "front-end"}})
+        volume = new_volume("encrypted", volume_type=luks)
+        image = f"volumes/volume-{volume}"
+        undo = restore(save(f"volume:{volume}")).split()[-4:]
+        for _ in range(2):
+            undo = loligo(*undo).split()[-4:]
+
+        other = new_volume("other key", volume_type=luks)
+        backup = ok("POST", f"{CINDER}/backups", {"backup": {"volume_id": other}})["backup"]["id"]
+        settle(f"{CINDER}/backups/{backup}", "available")
+        ok("POST", f"{CINDER}/backups/{backup}/restore", {"restore": {"volume_id": volume}})
+        settle(f"{CINDER}/volumes/{volume}", "available")
+        newer = scribble(image)
+        assert "encryption key" in loligo(*undo, code=1)
+        assert content(image) == newer
+
+    cases = [snapshots_after_a_rollback, clone_of_a_deleted_snapshot, snapshot_limit_in_a_group, check_in_the_middle_of_a_swap]
+    for case in [*cases, watch_of_a_mirror_daemon, undo_after_a_change_of_the_key]:
         say(case.__name__.replace("_", " "))
         case()
 

@@ -3,6 +3,7 @@
 use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use crate::jobs::backups::with_images;
+use crate::restore::undo;
 use backup::disks::pool;
 use cloud_api::compute::actions::ResetTarget;
 use cloud_api::volume::views::Snapshot;
@@ -85,13 +86,13 @@ async fn snapshot_names(cluster: &Cluster, disk: &Disk) -> anyhow::Result<BTreeS
     Ok(image.close().await.map(|()| names)?)
 }
 
-/// A pool's images, with their ids. In the middle of a restore's swap, a disk is listed as its staging image.
+/// A pool's images, with their ids. In the middle of a swap, a disk is listed under its new image's name.
 async fn images_in(cluster: &Cluster, pool_name: &str) -> anyhow::Result<BTreeMap<String, String>> {
     let pool = pool(&cluster.rados, pool_name).await?;
     let mut images = directory::list(&pool).await?;
 
     for (staging, id) in images.clone() {
-        if let Some(disk) = backup_core::swap::target_of(&staging)
+        if let Some(disk) = backup_core::swap::target_of(&staging).or_else(|| undo::target_of(&staging))
             && directory::id_of(&pool, disk).await.as_ref() == Ok(&id)
         {
             images.insert(disk.to_owned(), id);

@@ -113,6 +113,9 @@ impl InPlace<'_> {
         for disk in disks {
             if let Some(former) = &disk.former {
                 former.await_free(&disk.pool).await?;
+                if let Some(key_id) = disk.target.key_id.as_ref().filter(|_| !former.is_overwritten) {
+                    super::undo::note_key(&disk.pool, &former.id, key_id).await?;
+                }
             }
         }
 

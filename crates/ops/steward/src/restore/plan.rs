@@ -26,6 +26,8 @@ pub struct Target<'a> {
     /// What it is, in the operator's words.
     pub description: String,
     pub volume: Option<String>,
+    /// The id of its volume's encryption key.
+    pub key_id: Option<String>,
     pub servers: Vec<String>,
 }
 
@@ -96,8 +98,9 @@ fn has_image(resource: &Resource, pool: &str, image: &str) -> bool {
     resource.disks.iter().any(|disk| disk.cluster.is_none() && disk.pool == pool && disk.image == image)
 }
 
-/// Refuses an image of the cloud whose volume is busy, or whose server is not stopped.
-pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Result<()> {
+/// Refuses an image of the cloud whose volume is busy, or whose server is not stopped. Gives the id of its
+/// volume's encryption key.
+pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Result<Option<String>> {
     let inventory = api.inventory().await?;
     let mut claim = Claim::default();
 
@@ -107,7 +110,8 @@ pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Re
     for server in inventory.servers.iter().filter(|server| has_image(server, pool, image)) {
         claim.holders.push(holder(api, server).await?);
     }
-    Ok(claim.check().map_err(|refusal| Refused { disk: format!("{pool}/{image}"), refusal })?)
+    claim.check().map_err(|refusal| Refused { disk: format!("{pool}/{image}"), refusal })?;
+    Ok(claim.present.and_then(|volume| volume.key_id))
 }
 
 impl<'a> Request<'a> {
@@ -149,6 +153,7 @@ impl<'a> Request<'a> {
             bytes: node.size,
             description: "an RBD image".into(),
             volume: None,
+            key_id: None,
             servers: Vec::new(),
         };
         let targets =
@@ -195,6 +200,7 @@ impl<'a> Request<'a> {
 
         let present = cloud::volume(api, &volume.id.as_str().into()).await?;
         claim.present = Some(volume_facts(&present));
+        target.key_id.clone_from(&present.encryption_key_id);
 
         let saved = &self.files.manifest.settings["volumes"][&target.node.name];
         if self.new_volume.is_none() && saved.is_object() {

@@ -10,11 +10,44 @@ use anyhow::{Context, bail, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::replace::{self, FORMER_KEPT_DAYS, Former};
 use rados::{Errno, Local, Pool};
-use rbd::{Header, LocalImage, Open, directory};
+use rbd::{Header, LocalImage, Open, directory, metadata, names};
 use runtime::say;
 
 /// Behind the name that the image had in the trash, until it is swapped in.
 const RETURNING: &str = ".returning";
+/// The key of the metadata in which a former image names the encryption key that opens it.
+const KEY_NOTE: &str = "loligo.encryption_key_id";
+
+/// The disk that the image `name` is returning to.
+pub fn target_of(name: &str) -> Option<&str> {
+    let label = name.strip_suffix(RETURNING)?;
+    Some(label.strip_suffix(".deleted").unwrap_or(label))
+}
+
+/// Copies of an image inherit its metadata, so the note also names the image that it is true of.
+fn key_note(id: &str, key_id: &str) -> String {
+    format!("{id}:{key_id}")
+}
+
+/// Notes its volume's key on the image with this id, before that is replaced.
+pub(super) async fn note_key(pool: &Pool<Local>, id: &str, key_id: &str) -> anyhow::Result<()> {
+    let noted = metadata::set(pool, &names::header(id), KEY_NOTE, key_note(id, key_id).as_bytes()).await;
+    noted.with_context(|| format!("cannot note the encryption key's id on {id}"))
+}
+
+/// Refuses a former image that is not known to open with the key that its volume has now.
+async fn check_key(pool: &Pool<Local>, id: &str, key_id: &str) -> anyhow::Result<()> {
+    let is_same = match metadata::get(pool, &names::header(id), KEY_NOTE).await {
+        Ok(note) => note == key_note(id, key_id),
+        Err(Errno::ENOENT) => false,
+        Err(e) => return Err(e).with_context(|| format!("cannot read {id}")),
+    };
+    ensure!(
+        is_same,
+        "{id} was not replaced under the volume's present encryption key, and may be unreadable"
+    );
+    Ok(())
+}
 
 /// Says how to get back the image with this id, which has been replaced by another at `image_spec`.
 pub fn advice(image_spec: &str, id: &str) -> String {
@@ -79,10 +112,16 @@ pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str) -> anyhow::Resu
     // The name opens the former disk already if an earlier command was interrupted in its swap.
     let has_begun = present.id == id;
     if !has_begun {
+        let mut key_id = None;
         if is_clouds && let Some(link) = cluster.settings().await?.0.cloud {
-            check_replaceable(&cloud::log_in(Some(&link)).await?, pool_name, image).await?;
+            key_id = check_replaceable(&cloud::log_in(Some(&link)).await?, pool_name, image).await?;
         }
         check_swap(&pool, image, &present, id).await?;
+
+        if let Some(key_id) = key_id {
+            check_key(&pool, id, &key_id).await?;
+            note_key(&pool, &present.id, &key_id).await?;
+        }
     }
 
     let swap = async {
