@@ -51,6 +51,7 @@ impl OsdCore {
             let extra = msg.pg_extra.get(&pgid);
             let pgid = self.shard_for(pgid.pg);
             if let Some(slot) = self.pgs.get(&pgid) {
+                let has_activated = slot.pg.info().history.last_epoch_started > Epoch(0);
                 if slot.pg.info().history.epoch_created < created {
                     let text = format!(
                         "pg {pgid} is not created anew, since osd.{} has a copy: if that is of no use, remove \
@@ -60,8 +61,11 @@ impl OsdCore {
                     self.cluster_log(LogLevel::Warn, text);
                 }
 
-                // The monitor has not heard: say it again.
-                self.send_mon(&messages::MOsdPgCreated { pgid: pgid.pg, ..Default::default() });
+                // The monitors forget a PG that is reported, so every member must have it durably. If that is
+                // not known yet, the activation reports it.
+                if has_activated {
+                    self.send_mon(&messages::MOsdPgCreated { pgid: pgid.pg, ..Default::default() });
+                }
                 continue;
             }
             if MapView(self.map.clone()).placement(pgid.pg).acting_primary != Some(self.cfg.whoami) {
@@ -112,7 +116,8 @@ impl OsdCore {
         self.create_pg(pgid, history, past, epoch, store);
     }
 
-    /// The monitors answer a new subscription with all open requests, as of their newest map.
+    /// The monitors answer a new subscription with all open requests, as of their newest map. Those of 0.4
+    /// do so only in a new session.
     fn request_creates_again(&mut self) {
         let what = [("osd_pg_creates".to_owned(), SubItem { start: 0, flags: 0 })].into();
         self.send_mon(&MMonSubscribe { what, ..Default::default() });

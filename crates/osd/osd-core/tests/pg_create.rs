@@ -1,7 +1,7 @@
 //! A request to create a PG reaches an OSD that no longer has the PG's first maps.
 
 use denc::Features;
-use messages::{MMonSubscribe, MOsdMap, MOsdPgCreate2, Message, Payload, PgCreateExtra};
+use messages::{MMonSubscribe, MOsdMap, MOsdPgCreate2, MOsdPgCreated, Message, Payload, PgCreateExtra};
 use objstore::{CommitToken, ObjectStore};
 use osd_core::{OsdConfig, OsdCore, OsdEffect, OsdEvent, Superblock};
 use osd_ops::testing::MemStore;
@@ -44,10 +44,14 @@ struct Osd {
 
 impl Osd {
     fn new() -> Osd {
+        Osd::with_map(&map())
+    }
+
+    fn with_map(map: &OsdMap) -> Osd {
         let mut store = MemStore::default();
         store.queue(Superblock::mkfs(FSID, OSD_FSID, OsdId(0)), CommitToken(0)).unwrap();
         let config = OsdConfig::new(OsdId(0));
-        let maps = [(NOW, map().to_bytes(FEATURES))].into();
+        let maps = [(NOW, map.to_bytes(FEATURES))].into();
         let core = OsdCore::load(config, (Utime::ZERO, Duration::ZERO), Box::new(|| 7), &mut store).unwrap();
         let mut osd = Osd { core, store };
 
@@ -114,4 +118,22 @@ fn a_create_request_that_is_older_than_all_maps_is_requested_again() {
         _ => false,
     };
     assert!(effects.iter().any(subscribes));
+}
+
+#[test]
+fn a_repeated_request_is_answered_only_after_the_first_activation() {
+    let reports = |effects: Vec<OsdEffect>| {
+        effects.iter().any(|e| matches!(e, OsdEffect::SendMon(msg) if msg.header.kind == MOsdPgCreated::KIND))
+    };
+    let mut map = map();
+    Arc::make_mut(&mut map.osd_info)[0].up_thru = NOW;
+    let mut osd = Osd::with_map(&map);
+
+    assert!(!reports(osd.request(NOW, false)));
+    assert!(!reports(osd.request(NOW, false)), "the PG is not durable");
+    assert_eq!(osd.state_after_creation(), PgState::Activating);
+    assert!(!reports(osd.request(NOW, false)), "the activation is not durable");
+
+    assert!(reports(osd.event(OsdEvent::Committed(vec![CommitToken(4)]))));
+    assert!(reports(osd.request(NOW, false)), "the first report may be lost");
 }

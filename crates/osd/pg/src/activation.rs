@@ -13,7 +13,7 @@ use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::Target;
 use objstore::Transaction;
-use types::{Epoch, HObject};
+use types::HObject;
 
 impl Pg {
     /// False while too few shards act to serve. They recover, but a later interval may choose a shorter log,
@@ -111,7 +111,7 @@ impl Pg {
             return;
         }
         if ack.lacks_space {
-            return self.backfill_member(ctx, from);
+            return self.backfill_member(ctx, from, ack.info.last_update);
         }
 
         self.activation_acked(ctx, from.osd, ack.lease_ms);
@@ -135,9 +135,9 @@ impl Pg {
 
         // All members have the log durably: from now on this interval is the one whose log counts.
         self.state = PgState::Active;
-        let mut is_first_activation = false;
+        let mut reports_creation = false;
         if self.decides_log() {
-            is_first_activation = self.info.history.last_epoch_started == Epoch(0);
+            reports_creation = std::mem::take(&mut self.creation_unreported);
             self.info.history.last_epoch_started = self.info.last_epoch_started;
             self.info.history.last_interval_started = self.interval();
         }
@@ -145,7 +145,7 @@ impl Pg {
         self.share_history(ctx, false);
 
         self.stamps.last_became_active = ctx.now;
-        if is_first_activation {
+        if reports_creation {
             ctx.out.push(PgEffect::Created(self.pgid.pg));
         }
 

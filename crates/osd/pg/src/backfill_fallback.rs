@@ -7,6 +7,8 @@
 //! The next interval must come to the same conclusion, or its primary would take the copy back into the
 //! acting set. So either the copy stores that it is incomplete, or its info alone gives it away. No object is
 //! removed here: backfill compares them all.
+//!
+//! A shard that the PG cannot spare is not backfilled. The step that lacked space is repeated instead.
 
 use crate::api::{PgCtx, PgEffect};
 use crate::map::Member;
@@ -14,10 +16,14 @@ use crate::persist::MetaDelta;
 use crate::pg::{Pg, PgState};
 use crate::primary_state::Target;
 use objstore::Transaction;
+use std::time::Duration;
 use types::{EVersion, HObject};
 
 pub(crate) const DIVERGENT_TAIL: &str = "has trimmed divergent log entries";
 pub(crate) const NO_SPACE_FOR_MISSING: &str = "has no space for the list of its missing objects";
+
+/// An activation carries much of the log, so it is not sent with each tick.
+const ACTIVATION_RETRY: Duration = Duration::from_secs(10);
 
 impl Pg {
     /// Counts each copy as incomplete whose log begins with a divergent entry. Only a primary that has the
@@ -56,23 +62,50 @@ impl Pg {
         self.get_log(ctx);
     }
 
-    /// A member has refused its activation for lack of space. It is activated again, as a backfill target.
-    pub(crate) fn backfill_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
+    /// Peers again if only our own space was lacking, and is there now. No member has been activated yet.
+    pub(crate) fn resume_peering_with_space(&mut self, ctx: &mut PgCtx<'_>) {
+        if self.primary.awaits_space_for.is_some_and(|count| self.has_space_for_missing_objects(ctx, count)) {
+            self.begin_get_info(ctx);
+        }
+    }
+
+    /// A member whose log ends at `head` has refused its activation for lack of space. It is activated again:
+    /// as a backfill target, or later in the same way if too few shards would be left.
+    pub(crate) fn backfill_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member, head: EVersion) {
         if self.state != PgState::Activating || !self.primary.waiting_activation.contains(&peer) {
             return;
         }
         let stays = |member: &Member| *member != peer && !self.primary.backfill_targets.contains(member);
         let has_enough_others = self.acting().filter(stays).count() >= self.backend.copies_to_read();
-        self.log_fallback(ctx, peer, NO_SPACE_FOR_MISSING, has_enough_others);
+        if !self.primary.activation_retries.contains_key(&peer) {
+            self.log_fallback(ctx, peer, NO_SPACE_FOR_MISSING, has_enough_others);
+        }
+
+        let peer_info = self.primary.peer_info.get_mut(&peer).expect("members were heard");
         if !has_enough_others {
+            // It has taken none of our entries. A shard's divergent ones were rewound before its activation.
+            peer_info.last_update = head;
+            self.primary.activation_retries.insert(peer, Some(ctx.mono + ACTIVATION_RETRY));
             return;
         }
 
-        self.primary.peer_info.get_mut(&peer).expect("members were heard").last_backfill = HObject::MIN;
+        peer_info.last_backfill = HObject::MIN;
         self.primary.backfill_targets.insert(peer);
         self.primary.backfills.insert(peer, Target::new(HObject::MIN));
         let remaining = self.find_older(ctx);
         self.activate_member(ctx, peer, remaining);
+    }
+
+    /// Repeats the refused activations that are due. Our log has not changed since. To peer again would not
+    /// do: the other members are active in this interval, and would not rewind to another log.
+    pub(crate) fn retry_activations(&mut self, ctx: &mut PgCtx<'_>) {
+        for (peer, due) in self.primary.activation_retries.clone() {
+            if due.is_some_and(|due| due <= ctx.mono) {
+                self.primary.activation_retries.insert(peer, None);
+                let remaining = self.find_older(ctx);
+                self.activate_member(ctx, peer, remaining);
+            }
+        }
     }
 
     fn log_fallback(&self, ctx: &mut PgCtx<'_>, copy: Member, cause: &str, is_backfilled: bool) {

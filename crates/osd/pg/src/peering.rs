@@ -101,6 +101,7 @@ impl Pg {
     pub(crate) fn begin_get_info(&mut self, ctx: &mut PgCtx<'_>) {
         assert!(self.is_primary());
         self.primary.peering_round += 1;
+        self.primary.awaits_space_for = None;
         self.state = PgState::GetInfo;
 
         // The infos of OSDs that are still up stay valid. What they miss depends on the log that we choose.
@@ -497,6 +498,7 @@ impl Pg {
         };
 
         if !self.has_space_for_missing(ctx, &old_missing) {
+            self.primary.awaits_space_for = Some(self.missing.len() - old_missing.len());
             self.log = old_log;
             self.missing = old_missing;
             return self.backfill_primary(ctx, from, NO_SPACE_FOR_MISSING);

@@ -129,6 +129,9 @@ pub struct Pg {
     /// A new interval has begun and `ActMap` has not acted on it.
     pub(crate) reset_due: bool,
     pub(crate) past_dirty: bool,
+    /// We began to lead before we knew of any activation. Ours is reported to the monitors, even if peering
+    /// finds an earlier one: its primary may have been replaced before its report arrived.
+    pub(crate) creation_unreported: bool,
     pub(crate) pending: VecDeque<Pending>,
     /// Peer messages from newer maps than ours.
     pub(crate) held: VecDeque<(Member, Epoch, PgMsg)>,
@@ -245,6 +248,7 @@ impl Pg {
             state: PgState::Initial,
             reset_due: true,
             past_dirty: false,
+            creation_unreported: false,
             pending: VecDeque::new(),
             held: VecDeque::new(),
             stalled: VecDeque::new(),
@@ -694,6 +698,7 @@ impl Pg {
         // In either role, peering waits until our log is durable. The primary goes on in `committed`.
         if self.is_primary() {
             self.state = PgState::Flushing;
+            self.creation_unreported |= self.info.history.last_epoch_started == Epoch(0);
             if planted!(self.cfg, NoFlush) {
                 self.begin_get_info(ctx);
             }

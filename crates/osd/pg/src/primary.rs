@@ -391,6 +391,8 @@ impl Pg {
         match self.state {
             PgState::WaitActingChange => self.request_pg_temp(ctx),
             PgState::WaitUpThru => ctx.out.push(PgEffect::RequestUpThru(self.interval())),
+            PgState::Incomplete => self.resume_peering_with_space(ctx),
+            PgState::Activating => self.retry_activations(ctx),
             PgState::Active => {
                 self.yield_primary(ctx);
                 self.request_pg_temp(ctx);

@@ -63,6 +63,11 @@ pub(crate) struct Primary {
     pub wanted_acting: Option<Vec<Member>>,
     pub activation_epoch: Epoch,
     pub waiting_activation: BTreeSet<Member>,
+    /// Shards that have refused their activation and cannot be spared, and when it is sent again. `None`
+    /// while it is on its way.
+    pub activation_retries: BTreeMap<Member, Option<Duration>>,
+    /// Peering has stopped until we have space for the records of so many more missing objects.
+    pub awaits_space_for: Option<usize>,
     pub clean: bool,
     pub clean_recorded: bool,
 

@@ -1,5 +1,6 @@
 //! Scrubs of one PG on three OSDs, step by step, with damage put straight into their stores.
 
+mod creation;
 mod full;
 mod gaps;
 
@@ -13,7 +14,7 @@ use pg::*;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use types::{EntityName, Epoch, HObject, OsdId, PgId, PoolId, ReqId, SnapId, SpgId, Utime};
+use types::{EntityName, Epoch, HObject, OsdId, PgId, PoolId, ReqId, ShardId, SnapId, SpgId, Utime};
 
 const PGID: SpgId = SpgId::replicated(PgId::new(1, 0));
 const COLL: CollId = CollId::Pg(PGID);
@@ -39,6 +40,8 @@ struct Cluster {
     replies: Vec<ClientReply>,
     /// The `pg_temp` that a primary has asked for.
     wanted_temp: Option<Vec<OsdId>>,
+    /// The OSDs that have reported the PG as created.
+    creation_reports: Vec<usize>,
     tid: u64,
     /// Who sends the next request, and with which snapshots.
     client: u64,
@@ -60,6 +63,11 @@ fn init(n: usize) -> PgInit {
 
 impl Cluster {
     fn new() -> Cluster {
+        Cluster::unpeered(None).with_objects()
+    }
+
+    /// Each OSD has just created its copy.
+    fn unpeered(erasure: Option<ErasurePool>) -> Cluster {
         let osd = || Osd { up: true, up_from: Epoch(1), up_thru: Epoch(99), lost_at: Epoch(0) };
         let map = Map {
             epoch: Epoch(1),
@@ -68,7 +76,7 @@ impl Cluster {
             temp: Vec::new(),
             size: 3,
             min_size: 2,
-            erasure: None,
+            erasure,
             removed: Default::default(),
             flags: Default::default(),
         };
@@ -84,6 +92,7 @@ impl Cluster {
             log: Vec::new(),
             replies: Vec::new(),
             wanted_temp: None,
+            creation_reports: Vec::new(),
             tid: 0,
             client: 1,
             snapc: Default::default(),
@@ -99,14 +108,24 @@ impl Cluster {
                 same_primary_since: first,
                 ..PgHistory::default()
             };
-            c.with(n, |pg, ctx| *pg = Some(Pg::create(init(n), map, history, Vec::new(), ctx)));
+            let init = PgInit { pgid: SpgId { shard: c.member(n).shard, ..PGID }, ..init(n) };
+            c.with(n, |pg, ctx| *pg = Some(Pg::create(init, map, history, Vec::new(), ctx)));
             c.event(n, PgEvent::ActMap);
         }
 
-        c.settle();
-        (0..OBJECTS).for_each(|n| c.submit(object(n), op_flags::WRITE, OsdOp::write_full(contents())));
-        c.settle();
         c
+    }
+
+    fn with_objects(mut self) -> Cluster {
+        self.settle();
+        (0..OBJECTS).for_each(|n| self.submit(object(n), op_flags::WRITE, OsdOp::write_full(contents())));
+        self.settle();
+        self
+    }
+
+    fn member(&self, n: usize) -> Member {
+        let shard = self.map.erasure.map_or(PGID.shard, |_| ShardId(n as i8));
+        Member { osd: OsdId(n as i32), shard }
     }
 
     fn with(&mut self, n: usize, f: impl FnOnce(&mut Option<Pg>, &mut PgCtx<'_>)) {
@@ -141,6 +160,7 @@ impl Cluster {
                         }
                         PgEffect::ReplyClient(reply) => self.replies.push(reply),
                         PgEffect::RequestPgTemp { osds, .. } => self.wanted_temp = Some(osds),
+                        PgEffect::Created(_) => self.creation_reports.push(n),
                         PgEffect::StoreFailed(why) => panic!("{why}"),
                         _ => {}
                     }
@@ -153,8 +173,8 @@ impl Cluster {
                 continue;
             }
 
-            let message =
-                || PgEvent::Message { from: Member::replica(OsdId(n as i32)), epoch, msg: msg.clone() };
+            let from = self.member(n);
+            let message = || PgEvent::Message { from, epoch, msg: msg.clone() };
             self.net.extend(peers.iter().map(|peer| (peer.osd.0 as usize, message())));
         }
     }

@@ -214,3 +214,62 @@ fn a_full_osd_is_backfilled_if_its_missing_list_does_not_fit() {
         assert!((1..OBJECTS + 200).all(|n| c.is_whole(n)), "osd.{full}");
     }
 }
+
+/// In a 2+1 pool, OSD `full` returns without space for its missing list, and OSD 1 is lost.
+fn check_last_shard_waits_for_space(full: usize, waiting_state: PgState) {
+    let profile = ec::Profile { k: 2, m: 1, matrix: ec::Matrix::JerasureVandermonde };
+    let pool = ErasurePool { profile, chunk_bytes: 4096, overwrites: true };
+    let mut c = Cluster::unpeered(Some(pool)).with_objects();
+    c.map.osds[full].up = false;
+    c.peer();
+    c.write(OBJECTS..OBJECTS + 200, &contents());
+    c.settle();
+
+    c.nodes[full].store.space = Some(FULL);
+    c.map.osds[full].up = true;
+    c.map.osds[1].up = false;
+    c.map.osds[1].lost_at = c.map.epoch.next();
+    c.peer();
+    c.replies.clear();
+    c.submit(object(0), op_flags::READ, OsdOp::read(0, 0));
+
+    let a_minute_passes = |c: &mut Cluster| {
+        c.clock += Duration::from_secs(60);
+        c.event(0, PgEvent::Tick);
+        c.settle();
+    };
+    for _ in 0..3 {
+        a_minute_passes(&mut c);
+        assert_eq!(c.pg(0).state(), waiting_state);
+    }
+    assert!(c.replies.is_empty());
+    assert_eq!(c.log.iter().filter(|line| line.contains("has no space")).count(), 1, "{:?}", c.log);
+
+    c.nodes[full].store.space = None;
+    a_minute_passes(&mut c);
+    assert_eq!(c.pg(0).state(), PgState::Active);
+    assert_eq!(c.pg(full).missing().len(), 200);
+    assert_eq!(c.replies.pop().unwrap().outputs[0].1, contents());
+
+    // The newer objects need the lost shard. Afterwards the two others have them all.
+    c.map.osds[1].up = true;
+    c.peer();
+    assert_eq!(c.state(0), "active+clean");
+    c.map.osds[1].up = false;
+    c.peer();
+    for n in 0..OBJECTS + 200 {
+        c.submit(object(n), op_flags::READ, OsdOp::read(0, 0));
+        c.settle();
+        assert_eq!(c.replies.pop().unwrap().outputs[0].1, contents(), "object {n}");
+    }
+}
+
+#[test]
+fn a_full_primary_shard_that_cannot_be_spared_peers_when_space_is_freed() {
+    check_last_shard_waits_for_space(0, PgState::Incomplete);
+}
+
+#[test]
+fn a_full_replica_shard_that_cannot_be_spared_activates_when_space_is_freed() {
+    check_last_shard_waits_for_space(2, PgState::Activating);
+}
