@@ -387,6 +387,9 @@ def reset_while_it_copies_into_a_member_of_a_group(work):
     with half_copied_in_a_group(work, is_reset=True):
         assert not work.disk.has(NEW)
         start_cloud()
+
+        # The status is the administrator's at once, but nobody can attach the volume until its draft has gone.
+        work.disk.await_no_leftovers()
         work.expect("available", OLD)
         same(work.disk.snapshots(), [])
 
@@ -396,6 +399,8 @@ def its_draft_is_older_than_the_volumes_data(work):
     live = random_content()
     with half_copied_in_a_group(work) as undo:
         with rbd.Image(work.disk.pool, work.disk.name) as image:
+            for dead in list(image.lock_get_owners()):
+                image.lock_break(dead["mode"], dead["owner"])
             image.rollback_to_snap(undo)
         work.disk.write(live)
         work.source.remove()
