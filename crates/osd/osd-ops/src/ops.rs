@@ -19,6 +19,8 @@ const CMPEXT_BASE: u32 = 4095;
 /// `CEPH_OSD_COPY_FROM_FLAG_TRUNCATE_SEQ` and all flags that stock knows.
 const COPY_FROM_TRUNCATE_SEQ: u8 = 32;
 const COPY_FROM_FLAGS: u8 = 63;
+/// A copy's omap and xattrs reach the replicas in the front of one message, which may have 64 MiB.
+const COPY_FROM_METADATA_MAX: usize = 63 << 20;
 
 pub(crate) enum OpAnswer {
     /// Return value (0, a positive count, or a class's error) and output.
@@ -703,6 +705,11 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
     x.check_range(0, copy.size)?;
     if copy.data.len() as u64 != copy.size {
         return Err(Errno::EIO);
+    }
+
+    let xattr_bytes: usize = copy.attrs.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if xattr_bytes + copy.omap_header.len() + copy.omap_data.len() > COPY_FROM_METADATA_MAX {
+        return Err(Errno::EFBIG);
     }
 
     let pairs: BTreeMap<Bytes, Bytes> = if copy.omap_data.is_empty() {

@@ -7,7 +7,7 @@
 use super::fail::{Fail, errno, why};
 use super::objects::present;
 use super::pools::{Objects, cannot_list};
-use super::staging::Staging;
+use super::staging::{Staging, warn_in_place};
 use super::work::Work;
 use bytes::Bytes;
 use denc::{Decoder, DencError, Encoder, Features};
@@ -34,6 +34,8 @@ const PAIRS: u64 = 512;
 /// An imported object with more bytes or operations than these takes several requests, and is staged.
 const REQUEST_BYTES: usize = 16 << 20;
 const REQUEST_OPS: usize = 512;
+/// Bytes of omap and xattrs that a staged object may have. OSDs copy none with more than 63 MiB.
+const STAGED_METADATA_MAX: usize = 48 << 20;
 /// OSDs keep their own objects there.
 const INTERNAL: &[u8] = b".ceph-internal";
 
@@ -353,6 +355,7 @@ impl Import<'_> {
     async fn content(&mut self, writer: &mut ObjectWriter) -> Result<(), Errno> {
         let mut request = Op::write();
         let mut request_bytes = 0;
+        let mut metadata_bytes = 0;
         loop {
             let (kind, bytes) = self.sections.next().inspect_err(|e| {
                 aside(&format!("Error reading section: {}", e.negated()));
@@ -362,7 +365,7 @@ impl Import<'_> {
             if is_end || request_bytes > REQUEST_BYTES || request.ops.len() > REQUEST_OPS {
                 let full = std::mem::replace(&mut request, Op::write());
                 request_bytes = 0;
-                match writer.send(full, is_end).await {
+                match writer.send(full, is_end, metadata_bytes).await {
                     Ok(()) => {}
                     // Somebody has made it meanwhile.
                     Err(Errno::EEXIST) if self.keeps => writer.state = State::Skipped,
@@ -379,12 +382,15 @@ impl Import<'_> {
                 kind => request = with_section(request, kind, &bytes)?,
             }
             request_bytes += bytes.len();
+            if matches!(kind, section::ATTRS | section::OMAP_HEADER | section::OMAP) {
+                metadata_bytes += bytes.len();
+            }
         }
     }
 }
 
 /// Writes one imported object. The former one goes in the request that brings all of the new one, so a
-/// damaged stream leaves it whole.
+/// damaged stream leaves it whole. The exception is an object with more than [`STAGED_METADATA_MAX`].
 struct ObjectWriter {
     pool: Pool<Cluster>,
     name: Bytes,
@@ -402,11 +408,19 @@ enum State {
 }
 
 impl ObjectWriter {
-    async fn send(&mut self, content: Op, is_last: bool) -> Result<(), Errno> {
+    /// `metadata_bytes` counts the object's omap and xattrs up to the end of `content`.
+    async fn send(&mut self, content: Op, is_last: bool, metadata_bytes: usize) -> Result<(), Errno> {
+        let can_stage = metadata_bytes <= STAGED_METADATA_MAX;
+        if !can_stage && matches!(self.state, State::Unsent | State::Staged(_)) {
+            warn_in_place(&self.name, "its omap is too large");
+            self.commit_staged().await?;
+        }
+
         match &mut self.state {
             State::Skipped => {}
             State::Unsent => {
                 if !is_last
+                    && can_stage
                     && let Some(staging) =
                         Staging::begin(&self.pool, &self.name, creation(content.clone(), false)).await?
                 {
@@ -423,11 +437,21 @@ impl ObjectWriter {
             }
         }
 
-        if is_last && let State::Staged(staging) = std::mem::replace(&mut self.state, State::Skipped) {
-            let guard = if self.keeps { Op::write().create(true) } else { Op::write() };
-            staging.commit(guard).await?;
+        if is_last { self.commit_staged().await } else { Ok(()) }
+    }
+
+    /// Replaces the target by what is staged, if anything is. Later requests then go to the target.
+    async fn commit_staged(&mut self) -> Result<(), Errno> {
+        match std::mem::replace(&mut self.state, State::InPlace) {
+            State::Staged(staging) => {
+                let guard = if self.keeps { Op::write().create(true) } else { Op::write() };
+                staging.commit(guard).await
+            }
+            other => {
+                self.state = other;
+                Ok(())
+            }
         }
-        Ok(())
     }
 }
 

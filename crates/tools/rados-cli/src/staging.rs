@@ -28,7 +28,7 @@ pub struct Staging {
 impl Staging {
     /// Creates the staged object by `first`, which must replace whatever is there. `None`, after a warning,
     /// where the target can only be written in place: the user may not read, the name is too long for a
-    /// suffix, or `first` copies a damaged object.
+    /// suffix, or `first` copies an object that is damaged or has too large an omap.
     pub async fn begin(
         target_pool: &Pool<Cluster>,
         target: &Bytes,
@@ -47,12 +47,8 @@ impl Staging {
         };
         let version = match created {
             Ok(answer) => answer.user_version,
-            Err(e @ (Errno::EPERM | Errno::EACCES | Errno::ENAMETOOLONG | Errno::EIO)) => {
-                aside(&format!(
-                    "warning: cannot stage {}, so it is written in place: {}",
-                    shown(target),
-                    why(e)
-                ));
+            Err(e @ (Errno::EPERM | Errno::EACCES | Errno::ENAMETOOLONG | Errno::EIO | Errno::EFBIG)) => {
+                warn_in_place(target, &why(e));
                 return Ok(None);
             }
             Err(e) => return Err(e),
@@ -96,6 +92,11 @@ impl Staging {
         aside(&format!("another client has changed {} meanwhile; nothing was written", shown(&self.target)));
         Errno::EBUSY
     }
+}
+
+/// Tells the user that an interruption would leave a part of this object.
+pub fn warn_in_place(target: &Bytes, reason: &str) {
+    aside(&format!("warning: cannot stage {}, so it is written in place: {reason}", shown(target)));
 }
 
 /// The errors of an assertion about a version.
