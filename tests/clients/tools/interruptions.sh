@@ -130,6 +130,27 @@ our rados -p p import --no-overwrite "$T/export" >/dev/null
 holds p object "$T/new"
 same "$(objects p)" object
 
+say "an omap that is too large for one message to a replica is written in place"
+our ceph osd pool create pair 1 --size 2 --autoscale-mode off 2>/dev/null
+/usr/bin/python3 - <<'PYTHON'
+import rados
+
+with rados.Rados(conffile="") as cluster, cluster.open_ioctx("pair") as pool:
+    for batch in range(22):
+        with rados.WriteOpCtx() as op:
+            pool.set_omap(op, tuple(f"{batch}.{n}" for n in range(100)), (b"v" * 32768,) * 100)
+            pool.operate_write_op(op, "index")
+PYTHON
+our rados -p pair export "$T/export"
+our rados -p pair setomapval index later value
+expect_fail 0 "written in place" our rados -p pair import "$T/export"
+our rados -p pair export - | cmp - "$T/export"
+expect_fail 1 "File too large" our rados -p pair cp index copy
+expect_fail 0 "written in place" our rados -p pair put index "$T/large"
+holds pair index "$T/large"
+same "$(our rados -p pair listomapkeys index | wc -l)" 2200
+same "$(objects pair)" index
+
 shows() { our rbd export --no-progress "p/$1" - | cmp - "$2"; }
 snapshots() { our rbd snap ls "p/$1" --format json | jq -r '.[].name' | xargs; }
 import_diff() { our rbd import-diff --no-progress "$@"; }
@@ -184,6 +205,60 @@ shows "image@$left" "$T/former"
 expect_fail 0 "interrupted import-diff" import_diff "$T/diff" p/image
 shows image@end "$T/new"
 same "$(snapshots image)" "$left end"
+
+say "a rollback undoes no write of another client"
+our rbd import --no-progress --image-feature layering "$T/former" p/shared
+mkfifo "$T/keyboard"
+watchers() { our rbd status p/shared --format json | jq '.watchers | length'; }
+is_watched() { [ "$(watchers)" -gt "$1" ]; }
+open_elsewhere() {
+  local before
+  before=$(watchers)
+  "$LOLIGO" rbd watch p/shared <"$T/keyboard" >/dev/null 3>&- &
+  watcher=$!
+  exec 4>"$T/keyboard"
+  soon "nobody watches" is_watched "$before"
+}
+close_elsewhere() {
+  echo >&4
+  wait "$watcher"
+  exec 4>&-
+}
+cut_and_check() {
+  exec 3>&-
+  ! wait "$command" || die "the import has succeeded"
+  left=$(snapshots shared)
+  grep -q "snapshot '$left' has its former state" "$T/fed" || die "the import said: $(cat "$T/fed")"
+  our rbd snap rm --no-progress "p/shared@$left"
+}
+open_elsewhere
+feed "$T/diff" 6M rbd import-diff --no-progress - p/shared
+close_elsewhere
+cut_and_check
+feed "$T/diff" 6M rbd import-diff --no-progress - p/shared
+open_elsewhere
+cut_and_check
+close_elsewhere
+
+say "a diff that would shrink a migrating image is refused before anything is written"
+our rbd import --no-progress "$T/medium" p/moving
+our rbd migration prepare p/moving
+printf 'rbd diff v1\ns\0\0\20\0\0\0\0\0w\0\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0datae' >"$T/tiny"
+expect_fail 16 "being migrated" import_diff "$T/tiny" p/moving
+expect_fail 16 "being migrated" import_diff - p/moving <"$T/tiny"
+shows moving "$T/medium"
+same "$(snapshots moving)" ""
+
+say "the snapshot stays when a cached write fails, or the shrinking"
+our ceph auth get-or-create client.headers mon 'allow *' osd 'allow rx, allow rwx object_prefix rbd_header.' >"$T/keyring"
+without_data_rights() { import_diff --id headers --keyring "$T/keyring" "$@"; }
+our rbd import --no-progress --image-feature layering "$T/old" p/cached
+expect_fail 1 "cannot roll back" without_data_rights --rbd-cache-writethrough-until-flush false "$T/tiny" p/cached
+shows "cached@$(snapshots cached)" "$T/old"
+our rbd import --no-progress --image-feature layering "$T/old" p/unshrunk
+printf 'rbd diff v1\ns\0\0\0\0\0\0\0\0e' >"$T/emptying"
+expect_fail 1 "has its former state" without_data_rights "$T/emptying" p/unshrunk
+shows "unshrunk@$(snapshots unshrunk)" "$T/old"
 
 say "an image whose removal was interrupted does not open, and either program finishes that"
 single_copy_pool far 1

@@ -468,8 +468,10 @@ async fn withdraw<R: Rados>(pool: &Pool<R>, name: Option<&str>, id: &str) -> Res
     }
 
     let entry = trash_entry(pool, id).await?;
-    if entry.state == state::MOVING {
-        finish_unlisting(pool, id).await?;
+    match entry.state {
+        state::RESTORING => return Err(Errno::EBUSY),
+        state::MOVING => finish_unlisting(pool, id).await?,
+        _ => {}
     }
     set_trash_state(pool, id, state::REMOVING, entry.state).await?;
     Ok(true)
@@ -753,6 +755,11 @@ pub async fn trash_entry<R: Rados>(pool: &Pool<R>, id: &str) -> Result<TrashImag
     decoded(&pool.call(names::TRASH, "rbd", "trash_get", &input(|e| e.put(id))).await?)
 }
 
+/// Whether the restore of an image from the trash has begun and not ended.
+pub async fn is_being_restored<R: Rados>(pool: &Pool<R>, id: &str) -> bool {
+    trash_entry(pool, id).await.is_ok_and(|entry| entry.state == state::RESTORING)
+}
+
 /// Notes that an image in the trash will not come back.
 pub(crate) async fn begin_removal<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
     set_trash_state(pool, id, state::REMOVING, state::NORMAL).await
@@ -771,7 +778,8 @@ async fn leave_trash<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
     ignore(Errno::ENOENT, pool.operate(names::TRASH, op).await.map(drop))
 }
 
-/// Removes an image from the trash for good. EPERM before its time, unless by force.
+/// Removes an image from the trash for good. EPERM before its time, unless by force. EBUSY when its restore
+/// has begun and not ended.
 pub async fn trash_remove<R: Host, P: GoOn>(
     pool: &Pool<R>,
     id: &str,
@@ -781,6 +789,10 @@ pub async fn trash_remove<R: Host, P: GoOn>(
     let entry = trash_entry(pool, id).await?;
     if entry.deferment_end_time > pool.rados.now() && !force {
         return Err(Errno::EPERM);
+    }
+    // `withdraw` checks this again, but only after the image has lost its mirroring.
+    if entry.state == state::RESTORING {
+        return Err(Errno::EBUSY);
     }
     remove_from(pool, None, id, progress).await
 }

@@ -379,7 +379,8 @@ pub async fn import_diff(call: &Call) -> Done {
     .await
 }
 
-/// Applies a diff to an image that holds data. After an error the image is as it was.
+/// Applies a diff to an image that holds data. After an error the image is as it was, or a snapshot has that
+/// state.
 async fn apply(
     image: &LocalImage,
     path: &str,
@@ -395,7 +396,8 @@ async fn apply(
     let undo = Undo::begin(image).await?;
     let mut writes = Writes::new(image, piece);
     let read = read_diff(image, source, Version::One, Some(&mut writes), progress).await;
-    let written = writes.finish().await;
+    // A write that the cache has answered reports its error only to a flush.
+    let written = writes.finish().await.and(image.flush().await);
     let end = match read.and_then(|end| written.map(|()| end)) {
         Ok(end) => end,
         Err(e) => {
@@ -409,7 +411,13 @@ async fn apply(
         }
     };
 
-    end.shrink(image).await?;
+    if let Err(e) = end.shrink(image).await {
+        if let Some(undo) = undo {
+            undo.keep();
+        }
+        return Err(e);
+    }
+
     // It goes before the diff's own snapshot comes: the image's limit may allow only one more.
     if let Some(undo) = undo {
         undo.discard().await?;
@@ -468,6 +476,11 @@ async fn read_diff(
             }
             Record::Protected(is) => end.is_protected = is,
             Record::Size(size) => {
+                if size < image.size() {
+                    let refusal = "the diff shrinks an image that is being migrated, aborting";
+                    image.check_not_migrating().inspect_err(|_| aside(refusal))?;
+                }
+
                 end.size = size;
                 if let Some(writes) = writes.as_mut().filter(|_| size > image.size()) {
                     writes.grow(size).await?;

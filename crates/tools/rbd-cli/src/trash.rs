@@ -121,7 +121,11 @@ pub async fn remove(call: &Call) -> Done {
     let progress = Progress::new(&call.args, "Removing image");
     let force = call.args.is("force");
     let removed = directory::trash_remove(&pool, &id, force, |done, all| progress.step(done, all)).await;
+    let is_restoring = removed == Err(Errno::EBUSY) && directory::is_being_restored(&pool, &id).await;
     let failed = removed.map_err(|e| match e {
+        _ if is_restoring => {
+            Fail::new(e, "rbd: error: image is pending restoration; `rbd trash restore` finishes that")
+        }
         Errno::EPERM => {
             let text =
                 "Deferment time has not expired, please use --force if you really want to remove the image";

@@ -15,6 +15,8 @@ const PREFIX: &str = "loligo-import-diff.";
 pub struct Undo {
     image: LocalImage,
     snapshot: String,
+    /// Another client may have had the image open when the snapshot was taken.
+    was_shared: bool,
 }
 
 impl Undo {
@@ -27,10 +29,11 @@ impl Undo {
             ));
         }
 
+        let was_shared = may_be_shared(image).await;
         let now = image.pool().rados.now();
         let snapshot = format!("{PREFIX}{}.{:09}", now.sec, now.nsec);
         match image.snap_create(&snapshot).await {
-            Ok(()) => Ok(Some(Undo { image: image.clone(), snapshot })),
+            Ok(()) => Ok(Some(Undo { image: image.clone(), snapshot, was_shared })),
             Err(e @ (Errno::EDQUOT | Errno::EPERM | Errno::EACCES | Errno::EINVAL)) => {
                 aside(&format!("rbd: warning: no snapshot keeps the former state: {}", errno_text(e)));
                 Ok(None)
@@ -45,8 +48,22 @@ impl Undo {
         self.image.snap_remove(id).await
     }
 
-    /// Brings the former state back. If that fails, the snapshot stays.
+    /// Leaves the snapshot to the user.
+    pub fn keep(self) {
+        aside(&format!(
+            "rbd: the image is partly changed; snapshot '{}' has its former state",
+            self.snapshot
+        ));
+    }
+
+    /// Brings the former state back. The snapshot stays if that fails, or could undo other clients' writes.
     pub async fn roll_back(self) -> Result<(), Errno> {
+        if self.was_shared || may_be_shared(&self.image).await {
+            aside("rbd: not rolling back, since another client may have written to the image");
+            self.keep();
+            return Err(Errno::EBUSY);
+        }
+
         if let Err(e) = self.image.snap_rollback(&self.snapshot, |_, _| ()).await {
             aside(&format!("rbd: cannot roll back to snapshot '{}': {}", self.snapshot, errno_text(e)));
             return Err(e);
@@ -54,4 +71,9 @@ impl Undo {
         aside("rbd: the image was rolled back to its former state");
         self.discard().await
     }
+}
+
+/// False only if it is certain that no other client has the image open.
+async fn may_be_shared(image: &LocalImage) -> bool {
+    image.is_open_elsewhere().await != Ok(false)
 }

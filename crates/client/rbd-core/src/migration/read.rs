@@ -26,8 +26,8 @@ impl<R: Host> Image<R> {
         self.migration_source().filter(|source| object < source.objects)
     }
 
-    /// EBUSY for a target that needs its source.
-    pub(crate) fn check_not_migrating(&self) -> Result<(), Errno> {
+    /// EBUSY for a migration's target that needs its source. It can neither shrink nor be rolled back.
+    pub fn check_not_migrating(&self) -> Result<(), Errno> {
         if self.migration_source().is_some() { Err(Errno::EBUSY) } else { Ok(()) }
     }
 

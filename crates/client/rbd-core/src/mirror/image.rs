@@ -345,6 +345,19 @@ impl<R: Host> Image<R> {
         self.remove_user_snaps(|id| id > base.id).await
     }
 
+    /// Whether another client has the image open. Mirror daemons do not count.
+    pub async fn is_open_elsewhere(&self) -> Result<bool, Errno> {
+        let me = self.rados().global_id();
+        let mut watchers = self.pool().watchers(self.header_name()).await?;
+        watchers.retain(|watcher| watcher.name.num as u64 != me);
+        if watchers.is_empty() {
+            return Ok(false);
+        }
+
+        let daemons = pool::daemons(self.pool()).await?;
+        Ok(watchers.iter().any(|watcher| !daemons.contains(&watcher.name)))
+    }
+
     /// Waits until no daemon has the image open, and blocklists those that stay.
     async fn await_daemons(&self) -> Result<(), Errno> {
         for second in 0..=DAEMON_SECONDS {

@@ -222,6 +222,32 @@ fn an_image_on_its_way_into_or_out_of_the_trash_comes_back_whole() {
 }
 
 #[test]
+fn an_image_that_is_being_restored_is_not_removed_from_the_trash() {
+    let (start, id) = cluster(16, &[]);
+    start.run(directory::trash_move(&start.pool(), NAME, Duration::ZERO)).unwrap();
+    let restore = async |pool: &Pool<FakeCluster>| directory::trash_restore(pool, &id, NAME).await;
+    let refusals = std::cell::Cell::new(0);
+
+    kill_at_each_step(&start, restore, async |fake: &FakeCluster| {
+        let pool = fake.pool();
+        if !directory::is_being_restored(&pool, &id).await {
+            return;
+        }
+        let entry = directory::trash_entry(&pool, &id).await.unwrap();
+        assert_eq!(directory::trash_remove(&pool, &id, true, |_, _| ()).await, Err(Errno::EBUSY));
+        assert_eq!(
+            directory::trash_purge(&pool, entry.deferment_end_time, |_, _| ()).await,
+            Err(Errno::EBUSY)
+        );
+        refusals.set(refusals.get() + 1);
+
+        assert_eq!(restore(&pool).await, Ok(()));
+        assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)));
+    });
+    assert!(refusals.get() > 0);
+}
+
+#[test]
 fn an_image_that_is_half_removed_from_the_trash_cannot_be_restored() {
     let (start, id) = cluster(3, &[]);
     start.run(directory::trash_move(&start.pool(), NAME, Duration::ZERO)).unwrap();
