@@ -62,5 +62,40 @@ ceph fs fail third 2>/dev/null
 ceph fs rm third --yes-i-really-mean-it
 expect_fail 2 "doesn't exist" ceph fs volume rm third --yes-i-really-mean-it
 same "$(ceph osd pool ls | xargs)" "meta data cephfs.third.meta cephfs.third.data"
+
+say "and those that were put to use again after an interrupted volume rm"
+pools=(cephfs.third.meta cephfs.third.data)
+# mark POOL...: does what `fs volume rm third` does before it removes the file system.
+mark() {
+  local pool
+  for pool; do
+    ceph osd pool application set "$pool" cephfs removed_with_volume third 2>/dev/null
+  done
+}
+remove_and_check() {
+  ceph fs fail recovered 2>/dev/null
+  ceph fs rm recovered --yes-i-really-mean-it
+  expect_fail 2 "doesn't exist" ceph fs volume rm third --yes-i-really-mean-it
+}
+recover() { ceph fs new recovered "${pools[@]}" --force --recover 2>/dev/null; }
+mark "${pools[@]}"
+recover
+remove_and_check
+
+for revival in "set recovered joinable true" "reset recovered --yes-i-really-mean-it"; do
+  recover
+  mark "${pools[@]}"
+  # shellcheck disable=SC2086
+  ceph fs $revival 2>/dev/null
+  remove_and_check
+done
+
+recover
+ceph osd pool create extra 1 2>/dev/null
+ceph fs add_data_pool recovered extra 2>/dev/null
+mark extra
+ceph fs rm_data_pool recovered extra 2>/dev/null
+remove_and_check
+same "$(ceph osd pool ls | xargs)" "meta data ${pools[*]} extra"
 step check_neighbour
 say ok

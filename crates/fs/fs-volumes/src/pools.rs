@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use types::Errno;
 
 /// A key of the application `cephfs` on the pools of a volume that is being removed. Its value is the name.
+/// The monitors, which have the same constant, take it off a pool that is put to use again or spared.
 const REMOVAL_MARK: &str = "removed_with_volume";
 
 /// The output of a command, if that is JSON.

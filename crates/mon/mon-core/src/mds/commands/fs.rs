@@ -41,6 +41,8 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 
 /// The application of file systems' pools.
 const CEPHFS: &str = "cephfs";
+/// The key by which `fs volume rm` marks the pools that its repetition is to delete (`fs_volumes::pools`).
+const REMOVAL_MARK: &str = "removed_with_volume";
 
 type Fail = (Errno, String);
 
@@ -128,8 +130,27 @@ fn check_pool(osd: &osd::Pending<'_>, id: PoolId, used_as: PoolUse, force: bool)
     }
 }
 
+/// Withdraws a pool from an interrupted `fs volume rm`.
+fn clear_removal_mark(osd: &mut osd::Pending<'_>, id: PoolId) {
+    // `pool_mut` makes a new epoch, even if nothing changes.
+    let tags = osd.peek().pool(id).and_then(|p| p.application_metadata.get(CEPHFS));
+    if tags.is_some_and(|tags| tags.contains_key(REMOVAL_MARK))
+        && let Some(tags) = osd.pool_mut(id).and_then(|p| p.application_metadata.get_mut(CEPHFS))
+    {
+        tags.remove(REMOVAL_MARK);
+    }
+}
+
+/// The same for all pools of a file system that returns to service.
+pub(crate) fn clear_removal_marks(osd: &mut osd::Pending<'_>, map: &MdsMap) {
+    for id in map.data_pools.iter().chain([&map.metadata_pool]) {
+        clear_removal_mark(osd, PoolId(*id));
+    }
+}
+
 /// Marks a pool as a file system's.
 fn take_pool(osd: &mut osd::Pending<'_>, id: PoolId, used_as: PoolUse, fs: &str) {
+    clear_removal_mark(osd, id);
     let Some(p) = osd.pool_mut(id) else { return };
     let key = if used_as == PoolUse::Metadata { "metadata" } else { "data" };
     p.application_metadata.entry(CEPHFS.to_owned()).or_default().insert(key.to_owned(), fs.to_owned());
@@ -374,6 +395,7 @@ fn reset(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandReque
     }
 
     fail_followers(v, &mut d.osd, &mut d.mds, f.fscid);
+    clear_removal_marks(&mut d.osd, &f.mds_map);
     let now = v.now;
     let m = d.mds.next();
     let old = f.mds_map;
@@ -510,6 +532,7 @@ fn rm_data_pool(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comma
     if let Some(f) = d.mds.next().filesystems.get_mut(&fscid) {
         f.mds_map.data_pools.retain(|p| *p != id.0);
     }
+    clear_removal_mark(&mut d.osd, id);
 
     done(format!("removed data pool {id} from fsmap"))
 }

@@ -2,7 +2,7 @@
 
 use super::json;
 use crate::mds;
-use crate::mds::commands::fs::{fail_followers, fs_arg, parse_bool};
+use crate::mds::commands::fs::{clear_removal_marks, fail_followers, fs_arg, parse_bool};
 use crate::state::{PendingState, View};
 use crate::volatile::VolatileState;
 use command::{Answer, CommandRequest, done, fail, need, text_outs};
@@ -81,6 +81,10 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
     {
         let text = format!("mds.{} serves {name}, and loligo's MDS does not support {what}", ours.name);
         return fail(Errno::EOPNOTSUPP, text);
+    }
+
+    if matches!(var.as_str(), "joinable" | "cluster_down") && m.flags & flag::NOT_JOINABLE == 0 {
+        clear_removal_marks(&mut d.osd, &m);
     }
 
     if m != old
