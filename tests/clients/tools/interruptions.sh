@@ -242,7 +242,7 @@ close_elsewhere
 
 say "a diff that would shrink a migrating image is refused before anything is written"
 our rbd import --no-progress "$T/medium" p/moving
-our rbd migration prepare p/moving
+our rbd migration prepare p/moving p/moving
 printf 'rbd diff v1\ns\0\0\20\0\0\0\0\0w\0\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0datae' >"$T/tiny"
 expect_fail 16 "being migrated" import_diff "$T/tiny" p/moving
 expect_fail 16 "being migrated" import_diff - p/moving <"$T/tiny"
