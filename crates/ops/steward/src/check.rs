@@ -3,7 +3,6 @@
 use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use crate::jobs::backups::with_images;
-use crate::restore::undo;
 use backup::disks::pool;
 use cloud_api::compute::actions::ResetTarget;
 use cloud_api::volume::views::Snapshot;
@@ -70,6 +69,15 @@ impl fmt::Display for Finding {
     }
 }
 
+/// `undo-restore` puts this behind the name that an image had in the trash, until it is swapped in.
+pub const RETURNING: &str = ".returning";
+
+/// The disk that the image `name` is returning to.
+fn returning_to(name: &str) -> Option<&str> {
+    let label = name.strip_suffix(RETURNING)?;
+    Some(label.strip_suffix(".deleted").unwrap_or(label))
+}
+
 /// The id in the name of an image that the cloud has made. Others' images are not its business.
 pub fn owner_id(image: &str) -> Option<&str> {
     let name = image.strip_prefix("volume-").unwrap_or(image);
@@ -92,7 +100,7 @@ async fn images_in(cluster: &Cluster, pool_name: &str) -> anyhow::Result<BTreeMa
     let mut images = directory::list(&pool).await?;
 
     for (staging, id) in images.clone() {
-        if let Some(disk) = backup_core::swap::target_of(&staging).or_else(|| undo::target_of(&staging))
+        if let Some(disk) = backup_core::swap::target_of(&staging).or_else(|| returning_to(&staging))
             && directory::id_of(&pool, disk).await.as_ref() == Ok(&id)
         {
             images.insert(disk.to_owned(), id);

@@ -4,7 +4,7 @@
 //! staging image's, since whoever cleans up after a restore deletes staging images.
 
 use super::plan::check_replaceable;
-use crate::check::owner_id;
+use crate::check::{RETURNING, owner_id};
 use crate::{Cluster, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
@@ -13,16 +13,8 @@ use rados::{Errno, Local, Pool};
 use rbd::{Header, LocalImage, Open, directory, metadata, names};
 use runtime::say;
 
-/// Behind the name that the image had in the trash, until it is swapped in.
-const RETURNING: &str = ".returning";
 /// The key of the metadata in which a former image names the encryption key that opens it.
 const KEY_NOTE: &str = "loligo.encryption_key_id";
-
-/// The disk that the image `name` is returning to.
-pub fn target_of(name: &str) -> Option<&str> {
-    let label = name.strip_suffix(RETURNING)?;
-    Some(label.strip_suffix(".deleted").unwrap_or(label))
-}
 
 /// Copies of an image inherit its metadata, so the note also names the image that it is true of.
 fn key_note(id: &str, key_id: &str) -> String {
