@@ -97,6 +97,9 @@ def arrives(sender, to, receiver, payload=b"marker"):
 
 
 public = network("203.0.113.0/24", "public", **{"router:external": True})
+# Addresses are drawn at random, and 203.0.113.66 must stay free for the one that the host refuses.
+pools = [{"start": "203.0.113.100", "end": "203.0.113.254"}]
+lab.cloud.ok("PUT", f"/network/v2.0/subnets/{public['subnet']}", {"subnet": {"allocation_pools": pools}})
 private = network("10.0.0.0/24")
 lab.make("subnet", network_id=private["id"], cidr="fd00::/64", ip_version=6)
 router = new_router("router", private)
