@@ -4,7 +4,7 @@
 //! - `source`: a session with an OpenStack, with retries. `openstack`: all that is read of it.
 //!   `left_behind`: what is only named.
 //! - `proxmox`: finds a guest's resources here. `target`: this cloud. `handover`: the steps after the
-//! records.
+//!   records.
 
 mod files;
 mod handover;
