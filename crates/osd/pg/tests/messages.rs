@@ -226,7 +226,9 @@ fn the_messages_of_each_level_have_their_saved_bytes() {
             let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
             let wire = m.at_level(*level);
             assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
-            let name = m.body.name();
+
+            // Only a message's number is sent. The saved files label one with the name that 0.4 had for it.
+            let name = m.body.name().replace("NoSpace", "NoRoom");
             let h = &wire.header;
             text += &format!("{name} {}/{} {}:{}\n", h.version, h.compat, hex(&wire.front), hex(&wire.data));
         }
