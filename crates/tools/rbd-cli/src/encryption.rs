@@ -13,10 +13,12 @@ const PASSPHRASE_MAX: u64 = 8 << 20;
 pub async fn format(call: &Call) -> Done {
     let mut arg_index = 0;
     let names = Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
-    let (Some(kind), file) = (call.args.positional(arg_index), call.args.positional(arg_index + 1)) else {
+    let Some(kind) = call.args.positional(arg_index) else {
         return Err(Fail::wrong("must specify format."));
     };
-    let Some(file) = file else { return Err(Fail::wrong("must specify passphrase-file.")) };
+    let Some(file) = call.args.positional(arg_index + 1) else {
+        return Err(Fail::wrong("must specify passphrase-file."));
+    };
 
     let version = match kind {
         "luks1" => Version::One,
