@@ -9,6 +9,7 @@
 
 pub mod disks;
 mod folder;
+pub mod guest_files;
 mod lock;
 pub mod maintenance;
 pub mod partial_copy;

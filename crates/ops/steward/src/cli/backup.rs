@@ -95,6 +95,9 @@ enum Command {
         /// The file
         file: Option<String>,
     },
+    /// List and fetch single files and folders of a guest, out of a backup of its disks
+    #[command(subcommand)]
+    Files(super::guest_files::Command),
     /// List what the cloud's records and pools disagree on
     Check {
         /// Mend it; no data is destroyed
@@ -444,6 +447,11 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         Command::Dump { backup, file } => {
             ensure!(file.is_none() || !stdout().is_terminal(), "send its bytes to a file or a pipe");
             dump(&open().await?, &backup, file.as_deref(), &mut stdout()).await
+        }
+        Command::Files(command) => {
+            let repository = open().await?;
+            let backup = find(&repository, &repository.backups().await?, command.backup()).await?;
+            command.run(repository, &backup).await
         }
         Command::Check { mend } => check(&cluster, mend).await,
         Command::Verify => {

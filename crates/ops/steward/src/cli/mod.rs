@@ -1,6 +1,7 @@
 //! The commands. Each has the flags of [`ClusterArgs`](crate::ClusterArgs).
 
 pub mod backup;
+mod guest_files;
 pub mod notify;
 pub mod schedule;
 pub mod steward;

@@ -1,0 +1,273 @@
+//! `loligo backup files`.
+
+use super::table;
+use anyhow::{Context, bail, ensure};
+use backup::guest_files::{Download, Entry, EntryKind, FileSystem, GuestFiles};
+use backup::{Backup, Progress, Repository, size};
+use futures_util::TryStreamExt;
+use jiff::Timestamp;
+use runtime::say;
+use serde::Serialize;
+use std::ffi::OsStr;
+use std::io::{IsTerminal, Write, stderr, stdout};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+const MIB: u64 = 1 << 20;
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// List a folder, or without a path the backup's file systems
+    List {
+        #[command(flatten)]
+        source: Source,
+        /// The folder, from its file system's root
+        path: Option<PathBuf>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Fetch a file, or a folder as a tar archive
+    Get {
+        #[command(flatten)]
+        source: Source,
+        /// The file or folder, from its file system's root
+        path: PathBuf,
+        /// A new file, or - for stdout [default: the path's last name, in the working folder]
+        #[arg(short, long, value_name = "FILE")]
+        output: Option<PathBuf>,
+        /// Replace that file if it exists
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+#[derive(clap::Args)]
+pub struct Source {
+    /// The backup's id
+    backup: String,
+    /// Such as vda2, or GROUP/VOLUME [default: the only one, or the one with the operating system]
+    #[arg(long, value_name = "DEVICE")]
+    file_system: Option<String>,
+}
+
+#[derive(Serialize)]
+struct ListedEntry {
+    name: String,
+    /// Only of a name that is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name_bytes: Option<Vec<u8>>,
+    kind: EntryKind,
+    size: u64,
+    mtime: Timestamp,
+}
+
+fn mtime(entry: &Entry) -> Timestamp {
+    Timestamp::from_second(entry.mtime).unwrap_or_default()
+}
+
+/// A name for a terminal. Other bytes than those of plain text are written as in bash's `$'...'`.
+fn printable(name: &OsStr) -> String {
+    match name.to_str() {
+        Some(text) if !text.contains(char::is_control) => text.to_owned(),
+        _ => format!("$'{}'", name.as_bytes().escape_ascii()),
+    }
+}
+
+fn print_json(value: &impl Serialize) -> anyhow::Result<()> {
+    Ok(say::line(&serde_json::to_string_pretty(value)?)?)
+}
+
+fn list_file_systems(file_systems: &[FileSystem], as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        return print_json(&file_systems);
+    }
+
+    let row = |found: &FileSystem| {
+        [found.device.clone(), found.kind.clone(), size(found.size), found.label.clone()]
+    };
+    table(["FILE SYSTEM", "TYPE", "SIZE", "LABEL"], file_systems.iter().map(row))
+}
+
+fn list_entries(entries: &[Entry], as_json: bool) -> anyhow::Result<()> {
+    if as_json {
+        let describe = |entry: &Entry| ListedEntry {
+            name: entry.name.to_string_lossy().into_owned(),
+            name_bytes: entry.name.to_str().is_none().then(|| entry.name.as_bytes().to_vec()),
+            kind: entry.kind,
+            size: entry.size,
+            mtime: mtime(entry),
+        };
+        return print_json(&Vec::from_iter(entries.iter().map(describe)));
+    }
+
+    let row = |entry: &Entry| {
+        let (kind, size) = match entry.kind {
+            EntryKind::File => ("file", size(entry.size)),
+            EntryKind::Folder => ("folder", String::new()),
+            EntryKind::Link => ("link", String::new()),
+            EntryKind::Other => ("other", String::new()),
+        };
+        [kind.into(), size, mtime(entry).to_string(), printable(&entry.name)]
+    };
+    table(["KIND", "SIZE", "MODIFIED", "NAME"], entries.iter().map(row))
+}
+
+impl Source {
+    async fn device(&self, files: &GuestFiles) -> anyhow::Result<String> {
+        let all = Vec::from_iter(files.file_systems().iter().map(|found| found.device.as_str()));
+        let choice = all.join(", ");
+        if let Some(named) = &self.file_system {
+            ensure!(all.contains(&named.as_str()), "the backup has no file system {named:?}, but: {choice}");
+            return Ok(named.clone());
+        }
+
+        match (files.obvious_file_system().await?, &all[..]) {
+            (_, []) => bail!("the backup's disks have no file system that libguestfs knows"),
+            (_, [only]) => Ok((*only).to_owned()),
+            (Some(obvious), _) => {
+                say::aside(&format!("reading {}; --file-system chooses among {choice}", obvious.device));
+                Ok(obvious.device.clone())
+            }
+            (None, _) => bail!("choose a file system by --file-system: {choice}"),
+        }
+    }
+}
+
+async fn list(files: &GuestFiles, source: &Source, path: Option<&Path>, as_json: bool) -> anyhow::Result<()> {
+    if path.is_none() && source.file_system.is_none() {
+        return list_file_systems(files.file_systems(), as_json);
+    }
+
+    let path = path.unwrap_or("/".as_ref());
+    let device = source.device(files).await?;
+    let entry = files.stat(&device, path).await?;
+    if entry.kind != EntryKind::Folder {
+        return list_entries(&[entry], as_json);
+    }
+
+    let listing = files.list(&device, path).await?;
+    list_entries(&listing.entries, as_json)?;
+    ensure!(
+        listing.entries.len() == listing.total,
+        "these are the first {} of {} entries. `loligo backup files get` fetches all",
+        listing.entries.len(),
+        listing.total
+    );
+    Ok(())
+}
+
+/// Returns the bytes that it wrote.
+async fn copy(mut download: Download, entry: &Entry, to: &mut dyn Write) -> anyhow::Result<u64> {
+    // An archive's length is not known before its end.
+    let is_archive = entry.kind == EntryKind::Folder;
+    let progress = Progress::new("fetching", (entry.size / MIB) as usize);
+    let shows_count = is_archive && stderr().is_terminal();
+
+    let mut written = 0;
+    while let Some(piece) = download.try_next().await? {
+        to.write_all(&piece)?;
+
+        let before = written;
+        written += piece.len() as u64;
+        for _ in before / MIB..written / MIB {
+            if shows_count {
+                let _ = write!(stderr(), "\r\x1b[Kfetching: {}", size(written));
+            } else {
+                progress.step();
+            }
+        }
+    }
+
+    to.flush()?;
+    Ok(written)
+}
+
+fn check_is_free(output: &Path) -> anyhow::Result<()> {
+    let is_free = output.symlink_metadata().is_err();
+    ensure!(is_free, "{output:?} exists: name another file by --output, or replace it by --force");
+    Ok(())
+}
+
+async fn get(
+    files: &GuestFiles,
+    source: &Source,
+    path: &Path,
+    output: Option<&Path>,
+    replaces: bool,
+) -> anyhow::Result<()> {
+    let device = source.device(files).await?;
+    let entry = files.stat(&device, path).await?;
+    let mut name = path.file_name().unwrap_or("root".as_ref()).to_owned();
+    let download = if entry.kind == EntryKind::Folder {
+        name.push(".tar");
+        files.archive(&device, path)
+    } else {
+        files.read(&device, path)
+    };
+
+    if output.is_some_and(is_stdout) {
+        return copy(download.await?, &entry, &mut stdout()).await.map(drop);
+    }
+
+    let output = output.unwrap_or(name.as_ref());
+    if !replaces {
+        check_is_free(output)?;
+    }
+
+    // The file gets its name when it is whole. Only its owner may read it, whatever the guest has allowed.
+    let folder = output.parent().filter(|folder| *folder != Path::new("")).unwrap_or(".".as_ref());
+    let partial = tempfile::Builder::new().prefix(".loligo-partial.").tempfile_in(folder);
+    let mut partial = partial.with_context(|| format!("cannot write into {folder:?}"))?;
+    let written = copy(download.await?, &entry, &mut partial).await?;
+    partial.as_file().sync_all()?;
+
+    let named = if replaces { partial.persist(output) } else { partial.persist_noclobber(output) };
+    named.map_err(|failure| failure.error).with_context(|| format!("cannot write {output:?}"))?;
+    std::fs::File::open(folder)?.sync_all()?;
+    Ok(say::line(&format!("{} is written: {}", printable(output.as_os_str()), size(written)))?)
+}
+
+fn is_stdout(output: &Path) -> bool {
+    output == Path::new("-")
+}
+
+impl Command {
+    /// The backup's id, as it was typed.
+    pub fn backup(&self) -> &str {
+        let (Command::List { source, .. } | Command::Get { source, .. }) = self;
+        &source.backup
+    }
+
+    pub async fn run(&self, repository: Repository, backup: &Backup) -> anyhow::Result<()> {
+        // The appliance takes long to start, so what can be refused without it is refused first.
+        if let Command::Get { output: Some(output), force, .. } = self {
+            if is_stdout(output) {
+                ensure!(!stdout().is_terminal(), "send its bytes to a file or a pipe");
+            } else if *force {
+                let is_replaceable = output.metadata().ok().is_none_or(|found| found.is_file());
+                ensure!(is_replaceable, "{output:?} is no regular file");
+            } else {
+                check_is_free(output)?;
+            }
+        }
+
+        say::Progress::start().step("starting libguestfs");
+        let files = GuestFiles::open(repository, backup).await?;
+        let work = async {
+            match self {
+                Command::List { source, path, json } => list(&files, source, path.as_deref(), *json).await,
+                Command::Get { source, path, output, force } => {
+                    get(&files, source, path, output.as_deref(), *force).await
+                }
+            }
+        };
+
+        // An interrupt must leave neither a partial file nor the store's lock.
+        let result = tokio::select! {
+            result = work => result,
+            _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
+        };
+        result.and(files.close().await)
+    }
+}
