@@ -3,15 +3,15 @@
 //! As with the web page, systemd starts, restarts and stops it with the monitor.
 
 use super::cluster::Ceph;
-use super::system::{self, TIMEOUT, exists, give, in_memory, put, read_output, run, wait};
-use super::units;
+use super::system::{self, TIMEOUT, exists, give, in_memory, put, read_output, run, say, wait};
+use super::{setup, units};
 use crate::package::THIS_PROGRAM;
-use crate::wire::Files;
+use crate::wire::{Files, Level};
 use anyhow::Context;
 use deploy_core::Daemon;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
-use steward_core::{Described, Settings, keys};
+use steward_core::{CloudLink, Described, Entry, Settings, keys};
 use tempfile::NamedTempFile;
 
 const HOME: &str = "/var/lib/loligo/steward";
@@ -56,9 +56,24 @@ pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
     Ok(fs::remove_dir_all(MIRROR_HOME)?)
 }
 
+/// Installs libguestfs, with which the steward shows a cloud's members the files in their backups. A container
+/// has no kernel for its appliance. A host without a mirror goes on.
+fn install_libguestfs(ceph: &Ceph) {
+    let has_cloud = || ceph.query(&["config-key", "exists", &CloudLink::key(CloudLink::NAME)]).is_ok();
+    let has_kernel = system::entries("/boot").iter().any(|file| file.to_string_lossy().contains("vmlinuz"));
+    if has_kernel
+        && has_cloud()
+        && let Err(e) = setup::apt_install(&["guestfish"])
+    {
+        say(Level::Warning, &format!("the web page cannot show the files in backups: {e:#}"));
+    }
+}
+
 pub fn start(monitor: &str) -> anyhow::Result<()> {
     let unit = format!("loligo-steward@{monitor}.service");
     let ceph = Ceph::admin()?;
+    install_libguestfs(&ceph);
+
     let caps = ["mon", "allow *", "osd", "allow *", "mds", "allow *", "mgr", "allow *"];
     run_beside(&unit, HOME, &ceph.keyring("client.steward", &caps)?)?;
     let leads = || ceph.query(&["config-key", "exists", keys::LEASE]).context("no steward leads yet");
