@@ -19,3 +19,13 @@ own_cluster_down() {
   "$LOLIGO" down --dir "$OWN" >/dev/null 2>&1 || :
   rm -rf "$T" "$OWN"
 }
+
+# use_libguestfs: its appliance is emulated, and has the kernel of `needs-kernel`. This machine may have none.
+use_libguestfs() {
+  local version
+  version=$(ls "$GUEST_KERNEL/lib/modules")
+  export SUPERMIN_KERNEL=$GUEST_KERNEL/boot/vmlinuz-$version SUPERMIN_MODULES=$GUEST_KERNEL/lib/modules/$version
+  export LIBGUESTFS_BACKEND_SETTINGS=force_tcg LIBGUESTFS_CACHEDIR=/var/tmp
+  # supermin copies the attributes of this folder.
+  mkdir -p /lib/modules
+}

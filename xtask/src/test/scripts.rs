@@ -190,6 +190,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/backups", "ops client", Short, 25, 0.8),
     ("steward/clock", "ops", Long, 60, 0.3),
     ("steward/cloud", "ops cloud host", Short, 20, 0.5),
+    ("steward/guest_files", "ops", Long, 120, 1.0),
     ("steward/interruptions", "ops cloud host client", Long, 90, 0.6),
     ("steward/kills", "ops", Long, 60, 0.9),
     ("steward/leftovers", "ops cloud host", Long, 25, 0.5),
