@@ -200,6 +200,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/restores_unfinalized", "ops cloud", Long, 30, 0.5),
     ("steward/retention", "ops fs client", Long, 30, 0.4),
     ("steward/rules", "ops mon cloud host", Long, 20, 0.5),
+    ("steward/whole", "ops cloud fs gateway", Both, 40, 0.6),
     ("t_takeover", "mon", Long, 20, 0.6),
     ("t_tasks", "mon", Long, 65, 0.2),
     ("tools/daemons", "tools ops cloud host fs gateway web client", Both, 45, 0.3),

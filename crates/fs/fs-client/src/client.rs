@@ -229,6 +229,12 @@ impl<M: Mount> Client<M> {
         }
     }
 
+    /// Gives an inode another name.
+    pub async fn link(&self, node: &Node, dir: &Node, name: &[u8]) -> Result<(), Errno> {
+        let path2 = node.path.clone();
+        self.send(MClientRequest { path2, ..request(Op::Link, dir.child(name)?) }).await.map(drop)
+    }
+
     /// Removes a name that is no directory's.
     pub async fn unlink(&self, dir: &Node, name: &[u8]) -> Result<(), Errno> {
         self.send(request(Op::Unlink, dir.child(name)?)).await.map(drop)
@@ -252,11 +258,22 @@ impl<M: Mount> Client<M> {
 
     /// Sets an xattr, also a virtual one.
     pub async fn setxattr(&self, node: &Node, name: &'static str, value: String) -> Result<(), Errno> {
+        self.setxattr_bytes(node, name.into(), value.into()).await
+    }
+
+    /// The same for any name and value.
+    pub async fn setxattr_bytes(&self, node: &Node, name: Bytes, data: Bytes) -> Result<(), Errno> {
         let op =
             Op::Setxattr(SetxattrArgs { osdmap_epoch: self.0.rados().map().epoch, ..Default::default() });
         let path2 = FilePath::new(Ino::NONE, name);
-        let data = value.into();
         self.send(MClientRequest { path2, data, ..request(op, node.path.clone()) }).await.map(drop)
+    }
+
+    /// Reads a virtual xattr that an inode's attributes do not show.
+    pub async fn getvxattr(&self, node: &Node, name: &'static str) -> Result<Bytes, Errno> {
+        let path2 = FilePath::new(Ino::NONE, name);
+        let reply = self.send(MClientRequest { path2, ..request(Op::Getvxattr, node.path.clone()) }).await?;
+        Ok(reply.vxattr)
     }
 
     /// A directory as one of its snapshots has it.

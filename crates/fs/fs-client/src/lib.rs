@@ -1,4 +1,5 @@
-//! A small CephFS client, for the manager's commands about volumes. It works with our MDS and with stock's.
+//! A small CephFS client, for backups and the manager's commands about volumes. It works with our MDS and
+//! with stock's.
 //!
 //! Ring 2. [`Session`] is a pure machine that keeps a session with rank 0 through failovers. [`Client`] is
 //! written over the trait [`Mount`], which a shell implements with a `Session`.

@@ -8,7 +8,7 @@ use denc::{DencError, Features};
 use fs_types::client::{
     CapOp, CapRelease, ClientMetadata, InodeStat, LeaseAction, Listing, MClientCapRelease, MClientCaps,
     MClientLease, MClientReconnect, MClientReply, MClientRequest, MClientSession, Op, SessionFlags,
-    SessionOp, feature,
+    SessionOp, VxattrValue, feature,
 };
 use messages::{MCommand, MCommandReply, Message, Payload, kinds};
 use std::collections::BTreeMap;
@@ -34,6 +34,8 @@ pub struct Reply {
     pub snap_trace: Bytes,
     /// The names that a readdir or lssnap found.
     pub listing: Listing,
+    /// The value that a getvxattr found.
+    pub vxattr: Bytes,
 }
 
 /// What the shell must do.
@@ -336,7 +338,10 @@ impl Session {
         };
         self.release(stats.filter_map(release).collect());
 
-        let reply = Reply { target: trace.target, snap_trace: m.snap_trace.clone(), listing };
+        let has_vxattr = m.op == Op::Getvxattr.code() && m.result == 0;
+        let vxattr = if has_vxattr { denc::from_bytes::<VxattrValue>(&m.extra)?.value } else { Bytes::new() };
+
+        let reply = Reply { target: trace.target, snap_trace: m.snap_trace.clone(), listing, vxattr };
         if m.safe {
             self.finish(tid, m.result, reply);
         } else if let Some(pending) = self.calls.get_mut(&tid) {

@@ -63,6 +63,16 @@ impl Vault {
         Some(self.key.open_in_place(nonce, Aad::from(purpose), &mut rest.to_vec()).ok()?.to_vec())
     }
 
+    /// An object's key as [`Encryption::sealed_key`].
+    pub fn seal_data_key(&self, io: &dyn Io, key: &[u8]) -> Bytes {
+        self.seal_bytes(io, "data", key).into()
+    }
+
+    /// The reverse. `None` if another vault has sealed it.
+    pub fn open_data_key(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        self.open_bytes("data", sealed)
+    }
+
     /// A secret as text that opens only for the same purpose.
     pub fn seal(&self, io: &dyn Io, purpose: &str, secret: &str) -> String {
         STANDARD.encode(self.seal_bytes(io, purpose, secret.as_bytes()))
@@ -125,7 +135,7 @@ impl DataKey {
 
         let key = random(io, 32);
         let is_customers = customers.is_some();
-        let sealed_key = customers.as_ref().unwrap_or(master).seal_bytes(io, "data", &key).into();
+        let sealed_key = customers.as_ref().unwrap_or(master).seal_data_key(io, &key);
         Ok(Some((Encryption { is_customers, sealed_key }, DataKey { key, is_customers })))
     }
 
@@ -144,7 +154,7 @@ impl DataKey {
         }
 
         let Some(encryption) = encryption else { return Ok(None) };
-        match customers.as_ref().unwrap_or(master).open_bytes("data", &encryption.sealed_key) {
+        match customers.as_ref().unwrap_or(master).open_data_key(&encryption.sealed_key) {
             Some(key) => Ok(Some(DataKey { key, is_customers })),
             None if is_customers => Err(Error::invalid("The key of SSE-C is not the object's.")),
             None => Err(s3_store::Error::Damaged("An object's key").into()),

@@ -38,6 +38,7 @@ pub use error::{Code, Error, Result};
 pub use gateway::{Gateway, Settings, Shared};
 pub use keystone::{CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SignedText, Transport};
 pub use operations::{Level, OPERATIONS, Operation};
+pub use ops::buckets::check_name as check_bucket_name;
 pub use request::{Body, Request, encode_path};
 pub use response::Response;
 pub use signature::sign;

@@ -10,6 +10,7 @@ mod check;
 mod error;
 pub mod fuzz;
 mod garbage;
+mod import;
 mod index;
 mod io;
 mod lease;
@@ -32,6 +33,7 @@ mod writer;
 
 pub use check::Report;
 pub use error::{Error, Result};
+pub use import::ImportedData;
 pub use io::{Io, LocalFuture};
 pub use lifecycle::{DAY_MS, expiration};
 pub use listing::{Entry, Listing, Marker, Query};

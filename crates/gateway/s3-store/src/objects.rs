@@ -160,6 +160,22 @@ impl History {
         Ok(())
     }
 
+    /// Adds the changes that give a version the place which its sequence has among the others. False if the
+    /// name has this version. The history must have been read for its id.
+    pub fn insert(&self, transaction: &mut Transaction<'_>, version: &Version, row: Row) -> Result<bool> {
+        if self.named.is_some() {
+            return Ok(false);
+        }
+
+        if self.latest().is_some_and(|latest| latest.sequence > version.sequence) {
+            let key = index_version(transaction, version);
+            add_at(transaction, key, version, row);
+        } else {
+            self.install(transaction, &mut version.clone(), row, version.modified)?;
+        }
+        Ok(true)
+    }
+
     pub fn put(
         &self,
         transaction: &mut Transaction<'_>,
@@ -184,6 +200,12 @@ fn index_version(transaction: &mut Transaction<'_>, version: &Version) -> Bytes 
 }
 
 fn add(transaction: &mut Transaction<'_>, version: &Version, content: Row) {
+    let key =
+        if version.is_marker { index_version(transaction, version) } else { transaction.key(CURRENT, &[]) };
+    add_at(transaction, key, version, content);
+}
+
+fn add_at(transaction: &mut Transaction<'_>, key: Bytes, version: &Version, content: Row) {
     let Attributes { retention, legal_hold, .. } = &version.attributes;
     let row = Row {
         id: version.id,
@@ -195,8 +217,6 @@ fn add(transaction: &mut Transaction<'_>, version: &Version, content: Row) {
         ..content
     };
 
-    let key =
-        if version.is_marker { index_version(transaction, version) } else { transaction.key(CURRENT, &[]) };
     transaction.push(Change::Put(key, row));
     transaction.commit.adds = true;
 }

@@ -56,6 +56,11 @@ async fn store_key(rados: &Local, key: &[u8]) -> anyhow::Result<Vault> {
     Ok(vault)
 }
 
+fn new_ca() -> anyhow::Result<String> {
+    let ca = tls::authority::create(tls::now())?;
+    Ok(json!({"chain": ca.api.chain, "key": ca.api.key, "fingerprint": ca.fingerprint}).to_string())
+}
+
 impl Cluster {
     /// As the administrator of the cluster with this configuration.
     pub fn of(conf: &Path) -> Cluster {
@@ -101,88 +106,81 @@ impl Cluster {
         Box::pin(async move {
             let rados = Local::connect(&self.conf()?).await?;
             let saved_key = saved_key.map(parse_key).transpose()?;
-            let status =
-                command(&rados, json!({"prefix": "format-level status", "format": "json"}), "").await;
-            let status: Status =
-                serde_json::from_str(&status.context("S3 needs loligo's monitors and OSDs")?)?;
-            let needed = StorageLevel::V3.number();
-            ensure!(
-                status.in_use >= needed,
-                "S3 needs format level {needed}, and {status}: finalize the upgrade first"
-            );
-
-            let map = rados.map();
-            let is_coded = map
-                .pool_by_name(&self.index_pool)
-                .and_then(|id| map.pool(id))
-                .is_some_and(|pool| pool.is_erasure());
-            ensure!(
-                !is_coded,
-                "the pool {} is erasure coded, and the index needs a replicated one",
-                self.index_pool
-            );
-
-            claim_pool(&rados, &self.index_pool, &self.index_pool, true).await?;
-            let store = open_store(&rados, &self.index_pool).await?;
-            let create = async |update: &mut Update<'_>| {
-                if let Some(config) = update.get::<Config>(key::CONFIG).await? {
-                    return anyhow::Ok(config);
-                }
-
-                let name = data_pool.map_or_else(|| format!("{}.data", self.index_pool), str::to_owned);
-                let classes = [(
-                    STANDARD.to_owned(),
-                    claim_pool(&rados, &name, &self.index_pool, data_pool.is_none()).await?,
-                )]
-                .into();
-                let mut new_key = vec![0; KEY_BYTES];
-                runtime::System::random(&mut new_key);
-
-                let master = store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?;
-                let ca = tls::authority::create(tls::now())?;
-                let ca = json!({"chain": ca.api.chain, "key": ca.api.key, "fingerprint": ca.fingerprint})
-                    .to_string();
-                let secrets = [(CA_SECRET.to_owned(), master.seal(&rados, CA_SECRET, &ca))].into();
-                let config = Config { format: FORMAT, master_key: master.fingerprint, classes, secrets };
-                update.put(key::CONFIG, &config);
-                Ok(config)
-            };
-
-            let config = store.registry.update(create).await?;
-            if let Some(name) = data_pool {
-                let is_standard = rados
-                    .map()
-                    .pool_by_name(name)
-                    .is_some_and(|id| config.classes.get(STANDARD) == Some(&id.0));
-                ensure!(
-                    is_standard,
-                    "S3 has another data pool already: `loligo s3 add-class CLASS {name}` adds this one"
-                );
-            }
-
-            if let Some(key) = &saved_key {
-                ensure!(
-                    Vault::new(key).fingerprint == config.master_key,
-                    "this is not the master key {}",
-                    config.master_key
-                );
-                store_key(&rados, key).await?;
-            }
-
-            let mon = format!(r#"allow r, allow command "config-key get" with key prefix "{KEY_PREFIX}""#);
-            let caps = ["mon", &mon, "osd", &format!("allow rwx tag {APPLICATION} *=*")];
-            command(
-                &rados,
-                json!({"prefix": "auth get-or-create", "entity": GATEWAY_USER, "caps": caps}),
-                "",
-            )
-            .await?;
-            Session::open(rados, &self.index_pool).await
+            Session::prepare(rados, &self.index_pool, data_pool, saved_key, None).await
         })
     }
 }
 
 impl Session {
+    /// The work of [`Cluster::init`]. A store that is made here gets the saved key and CA.
+    pub(crate) async fn prepare(
+        rados: Local,
+        index_pool: &str,
+        data_pool: Option<&str>,
+        saved_key: Option<Vec<u8>>,
+        saved_ca: Option<&str>,
+    ) -> anyhow::Result<Session> {
+        let status = command(&rados, json!({"prefix": "format-level status", "format": "json"}), "").await;
+        let status: Status = serde_json::from_str(&status.context("S3 needs loligo's monitors and OSDs")?)?;
+        let needed = StorageLevel::V3.number();
+        ensure!(
+            status.in_use >= needed,
+            "S3 needs format level {needed}, and {status}: finalize the upgrade first"
+        );
+
+        let map = rados.map();
+        let is_coded =
+            map.pool_by_name(index_pool).and_then(|id| map.pool(id)).is_some_and(|pool| pool.is_erasure());
+        ensure!(!is_coded, "the pool {} is erasure coded, and the index needs a replicated one", index_pool);
+
+        claim_pool(&rados, index_pool, index_pool, true).await?;
+        let store = open_store(&rados, index_pool).await?;
+        let create = async |update: &mut Update<'_>| {
+            if let Some(config) = update.get::<Config>(key::CONFIG).await? {
+                return anyhow::Ok(config);
+            }
+
+            let name = data_pool.map_or_else(|| format!("{}.data", index_pool), str::to_owned);
+            let classes =
+                [(STANDARD.to_owned(), claim_pool(&rados, &name, index_pool, data_pool.is_none()).await?)]
+                    .into();
+            let mut new_key = vec![0; KEY_BYTES];
+            runtime::System::random(&mut new_key);
+
+            let master = store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?;
+            let ca = saved_ca.map_or_else(new_ca, |ca| Ok(ca.to_owned()))?;
+            let secrets = [(CA_SECRET.to_owned(), master.seal(&rados, CA_SECRET, &ca))].into();
+            let config = Config { format: FORMAT, master_key: master.fingerprint, classes, secrets };
+            update.put(key::CONFIG, &config);
+            Ok(config)
+        };
+
+        let config = store.registry.update(create).await?;
+        if let Some(name) = data_pool {
+            let is_standard =
+                rados.map().pool_by_name(name).is_some_and(|id| config.classes.get(STANDARD) == Some(&id.0));
+            ensure!(
+                is_standard,
+                "S3 has another data pool already: `loligo s3 add-class CLASS {name}` adds this one"
+            );
+        }
+
+        if let Some(key) = &saved_key {
+            ensure!(
+                Vault::new(key).fingerprint == config.master_key,
+                "this is not the master key {}",
+                config.master_key
+            );
+            store_key(&rados, key).await?;
+        }
+
+        let mon = format!(r#"allow r, allow command "config-key get" with key prefix "{KEY_PREFIX}""#);
+        let caps = ["mon", &mon, "osd", &format!("allow rwx tag {APPLICATION} *=*")];
+        command(&rados, json!({"prefix": "auth get-or-create", "entity": GATEWAY_USER, "caps": caps}), "")
+            .await?;
+        Session::open(rados, index_pool).await
+    }
+
     pub(crate) async fn add_class(&self, class: &str, pool: &str) -> anyhow::Result<()> {
         let is_name = (1..=64).contains(&class.len())
             && class.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));

@@ -9,6 +9,7 @@ mod cloud;
 mod cluster;
 mod commands;
 mod radosgw_admin;
+mod saved;
 mod serve;
 mod session;
 
@@ -17,4 +18,5 @@ pub use args::{Args, Cluster};
 pub use cluster::GATEWAY_USER;
 pub use commands::main;
 pub use radosgw_admin::radosgw_admin;
+pub use saved::SavedStore;
 pub use session::{DEFAULT_POOL, Session};

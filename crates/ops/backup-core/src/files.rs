@@ -1,4 +1,4 @@
-//! The JSON documents of a repository, but for its index.
+//! The JSON documents of a repository, but for its index and its trees.
 
 use crate::{Damage, Id, Key, Nonce};
 use jiff::Timestamp;
@@ -83,42 +83,6 @@ impl Snapshot {
     /// The value of a tag.
     pub fn tag(&self, key: &str) -> Option<&str> {
         self.tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='))
-    }
-}
-
-/// A folder.
-#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tree {
-    /// Sorted by name.
-    #[serde(default, deserialize_with = "or_empty")]
-    pub nodes: Vec<Node>,
-}
-
-/// A file, or in restic's own backups also a folder.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Node {
-    pub name: String,
-    #[serde(rename = "type")]
-    kind: String,
-    #[serde(default)]
-    mode: u32,
-    mtime: Option<Timestamp>,
-    #[serde(default)]
-    pub size: u64,
-    /// Its blobs, in order.
-    #[serde(default, deserialize_with = "or_empty")]
-    pub content: Vec<Id>,
-    /// A folder's tree.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subtree: Option<Id>,
-}
-
-impl Node {
-    /// A file that only its owner reads.
-    pub fn file(name: &str, time: Timestamp, size: u64, content: Vec<Id>) -> Node {
-        let name = name.to_owned();
-        let kind = "file".to_owned();
-        Node { name, kind, mode: 0o600, mtime: Some(time), size, content, subtree: None }
     }
 }
 

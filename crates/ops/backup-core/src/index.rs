@@ -36,7 +36,7 @@ pub struct Blob {
 pub struct Pack {
     /// Of the file.
     pub id: Id,
-    /// Ours have one.
+    /// In the order of the file.
     #[serde(default, deserialize_with = "or_empty")]
     pub blobs: Vec<Blob>,
 }
@@ -108,6 +108,11 @@ impl Index {
     /// True if it lists this pack.
     pub fn has_pack(&self, id: Id) -> bool {
         self.packs.contains_key(&id)
+    }
+
+    /// True if this pack has several blobs.
+    pub fn is_shared(&self, id: Id) -> bool {
+        self.packs.get(&id).is_some_and(|blobs| blobs.len() > 1)
     }
 
     pub fn packs(&self) -> impl Iterator<Item = Pack> {

@@ -20,13 +20,15 @@ pub mod pack;
 pub mod prune;
 pub mod restore;
 pub mod swap;
+pub mod tree;
 
 pub use crypto::{Key, KeyFile, Nonce, is_generated};
 pub use damage::Damage;
-pub use files::{Config, Lock, Node, Snapshot, Tree, decode_file, encode_file};
+pub use files::{Config, Lock, Snapshot, decode_file, encode_file};
 pub use id::Id;
 pub use index::{Blob, BlobKind, Index, IndexFile, Pack};
 pub use manifest::{Disk, Item, Kind, Manifest};
+pub use tree::{Node, Tree};
 
 /// Disks are cut at multiples of this. A disk's data does not shift, so cuts by content would find no more.
 pub const CHUNK_BYTES: u64 = 4 << 20;

@@ -19,15 +19,22 @@ pub enum Kind {
     Image,
     /// An RBD image, named `POOL/IMAGE`.
     Rbd,
+    /// A bucket of S3, named `[TENANT/]NAME`.
+    Bucket,
+    /// A folder of CephFS with all below it, named `FILE_SYSTEM:/PATH`.
+    #[serde(rename = "fs")]
+    FileSystem,
 }
 
 impl Kind {
-    const NAMES: [(Kind, &str); 5] = [
+    const NAMES: [(Kind, &str); 7] = [
         (Kind::Records, "records"),
         (Kind::Server, "server"),
         (Kind::Volume, "volume"),
         (Kind::Image, "image"),
         (Kind::Rbd, "rbd"),
+        (Kind::Bucket, "bucket"),
+        (Kind::FileSystem, "fs"),
     ];
 }
 
@@ -91,7 +98,7 @@ pub struct Manifest {
     pub format: u32,
     /// By the files' names.
     pub disks: BTreeMap<String, Disk>,
-    /// What the cloud's API said of a server or a volume.
+    /// What the cloud's API said of a server or a volume, or the settings of a bucket or a file system.
     pub settings: Value,
     /// Of records: all that their run was to save.
     pub items: Vec<Item>,

@@ -1,6 +1,6 @@
 //! Packs: encrypted blobs, an encrypted header that lists them, and that header's length.
 //!
-//! Each of ours has one blob. So no pack is ever partly unused, and pruning copies nothing.
+//! A chunk of a disk has a pack of its own. The small blobs of file systems and buckets share theirs.
 
 use crate::{Blob, BlobKind, Damage, Id, Key, Nonce, Pack};
 
@@ -13,24 +13,60 @@ pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
     zstd::bulk::compress(bytes, ZSTD_LEVEL).expect("it has room for the worst case")
 }
 
+fn length(bytes: &[u8]) -> u32 {
+    u32::try_from(bytes.len()).expect("a pack is under 4 GiB")
+}
+
+/// A pack that takes blobs.
+#[derive(Default)]
+pub struct Builder {
+    file: Vec<u8>,
+    header: Vec<u8>,
+    blobs: Vec<Blob>,
+}
+
+impl Builder {
+    /// Adds the blob with this id. restic wants all blobs of a pack to be of one kind.
+    pub fn add(&mut self, key: &Key, nonce: Nonce, kind: BlobKind, id: Id, content: &[u8]) {
+        let packed = Some(compress(content)).filter(|packed| packed.len() < content.len());
+        let uncompressed_length = packed.is_some().then(|| length(content));
+        let sealed = key.seal(nonce, packed.unwrap_or_else(|| content.to_vec()));
+        let blob =
+            Blob { id, kind, offset: length(&self.file), length: length(&sealed), uncompressed_length };
+
+        let flag = |bit: u8, is_set: bool| if is_set { bit } else { 0 };
+        let flags =
+            flag(IS_TREE, kind == BlobKind::Tree) | flag(IS_COMPRESSED, uncompressed_length.is_some());
+        self.header.push(flags);
+        self.header.extend(blob.length.to_le_bytes());
+        self.header.extend(uncompressed_length.into_iter().flat_map(u32::to_le_bytes));
+        self.header.extend(id.0);
+        self.blobs.push(blob);
+
+        if self.file.is_empty() {
+            self.file = sealed;
+        } else {
+            self.file.extend_from_slice(&sealed);
+        }
+    }
+
+    /// The pack, and its file.
+    pub fn finish(self, key: &Key, nonce: Nonce) -> (Pack, Vec<u8>) {
+        let Builder { mut file, header, blobs } = self;
+        let header = key.seal(nonce, header);
+
+        file.reserve_exact(header.len() + 4);
+        file.extend_from_slice(&header);
+        file.extend(length(&header).to_le_bytes());
+        (Pack { id: Id::of(&file), blobs }, file)
+    }
+}
+
 /// The pack for one blob with this id, and its file.
 pub fn build(key: &Key, nonces: [Nonce; 2], kind: BlobKind, id: Id, content: &[u8]) -> (Pack, Vec<u8>) {
-    let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("a blob is under 4 GiB");
-    let packed = Some(compress(content)).filter(|packed| packed.len() < content.len());
-    let uncompressed_length = packed.is_some().then(|| length(content));
-    let mut file = key.seal(nonces[0], packed.unwrap_or_else(|| content.to_vec()));
-    let blob = Blob { id, kind, offset: 0, length: length(&file), uncompressed_length };
-
-    let flag = |bit: u8, is_set: bool| if is_set { bit } else { 0 };
-    let mut entry =
-        vec![flag(IS_TREE, kind == BlobKind::Tree) | flag(IS_COMPRESSED, uncompressed_length.is_some())];
-    entry.extend([Some(blob.length), uncompressed_length].into_iter().flatten().flat_map(u32::to_le_bytes));
-    entry.extend(id.0);
-    let header = key.seal(nonces[1], entry);
-    file.reserve_exact(header.len() + 4);
-    file.extend_from_slice(&header);
-    file.extend(length(&header).to_le_bytes());
-    (Pack { id: Id::of(&file), blobs: vec![blob] }, file)
+    let mut builder = Builder::default();
+    builder.add(key, nonces[0], kind, id, content);
+    builder.finish(key, nonces[1])
 }
 
 /// The content of a blob, out of its encrypted bytes.

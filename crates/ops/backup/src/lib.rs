@@ -1,4 +1,4 @@
-//! Backups of RBD images in a folder or an S3 bucket.
+//! Backups of RBD images, file systems and buckets, in a folder or an S3 bucket.
 //!
 //! Ring 3, around `backup-core`. A [`Repository`] lies in a [`Store`]. [`disks`] saves images, and
 //! [`maintenance`] prunes and verifies. A restore fills a [`StagingImage`], which [`replace`] swaps in for an
@@ -7,11 +7,14 @@
 //! Invariant: a file is whole or absent, and is stored after all that it names: packs, then the index, then
 //! the snapshot. Removal goes the other way. So no crash harms a finished backup.
 
+pub mod bucket;
 pub mod disks;
+pub mod file_system;
 mod folder;
 pub mod guest_files;
 mod lock;
 pub mod maintenance;
+mod packer;
 pub mod partial_copy;
 mod progress;
 pub mod replace;
@@ -21,6 +24,7 @@ mod staging;
 mod store;
 #[cfg(test)]
 mod tests;
+mod window_cache;
 
 pub use progress::{Progress, size};
 pub use repository::{Backup, Files, Repository, new_password};

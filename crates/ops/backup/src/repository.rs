@@ -1,6 +1,7 @@
 //! [`Repository`]: the files, blobs and backups in a store.
 
 use crate::lock::Held;
+use crate::window_cache::WindowCache;
 use crate::{Store, now, random, timestamp};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup_core::{
@@ -83,6 +84,7 @@ pub struct Repository {
     pub(crate) lost: RefCell<Vec<Id>>,
     unindexed: RefCell<Vec<Pack>>,
     written: Cell<u64>,
+    pub(crate) windows: WindowCache,
 }
 
 pub(crate) fn path(folder: &str, id: Id) -> String {
@@ -144,8 +146,19 @@ impl Repository {
                 Config::VERSION
             );
 
-            let (held, index, index_files, lost, unindexed, written) = Default::default();
-            return Ok(Repository { store, key, id, held, index, index_files, lost, unindexed, written });
+            let (held, index, index_files, lost, unindexed, written, windows) = Default::default();
+            return Ok(Repository {
+                store,
+                key,
+                id,
+                held,
+                index,
+                index_files,
+                lost,
+                unindexed,
+                written,
+                windows,
+            });
         }
 
         Err(failure)
@@ -222,6 +235,7 @@ impl Repository {
         self.index.replace(index);
         self.index_files.replace(files);
         self.unindexed.take();
+        self.windows.clear();
         Ok(())
     }
 
@@ -271,10 +285,15 @@ impl Repository {
             return Ok(id);
         }
 
-        // Each blob gets a pack of its own. So no pack is ever partly unused, and pruning copies nothing.
+        // The blob gets a pack of its own, which is never partly unused.
         let key = self.key.clone();
         let (pack, file) =
             spawn_blocking(move || pack::build(&key, [random(), random()], kind, id, &content)).await?;
+        self.put_pack(pack, file).await?;
+        Ok(id)
+    }
+
+    pub(crate) async fn put_pack(&self, pack: Pack, file: Vec<u8>) -> anyhow::Result<()> {
         self.written.set(self.written.get() + file.len() as u64);
         self.store.put(&path(DATA, pack.id), file.into()).await?;
 
@@ -284,11 +303,11 @@ impl Repository {
         if self.unindexed.borrow().len().is_multiple_of(UNINDEXED_MAX) {
             self.flush_index().await?;
         }
-        Ok(id)
+        Ok(())
     }
 
     /// The packs stay unindexed until their file is stored, so a flush that fails or is dropped loses none.
-    async fn flush_index(&self) -> anyhow::Result<()> {
+    pub(crate) async fn flush_index(&self) -> anyhow::Result<()> {
         let packs = self.unindexed.borrow().clone();
         let Some(last_id) = packs.last().map(|pack| pack.id) else { return Ok(()) };
 
@@ -310,8 +329,7 @@ impl Repository {
         };
 
         let path = path(DATA, pack);
-        let start = u64::from(blob.offset);
-        let Some(sealed) = self.store.get(&path, start..start + u64::from(blob.length)).await? else {
+        let Some(sealed) = self.sealed_blob(pack, &blob).await? else {
             return Ok(Err(format!("{path} is missing")));
         };
 

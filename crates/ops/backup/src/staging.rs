@@ -14,7 +14,7 @@ use types::SnapId;
 use types::rbd::{feature, snap_ns};
 
 /// Zeros are left out of a restored disk in runs of this length.
-const RUN_BYTES: usize = 64 << 10;
+pub(crate) const RUN_BYTES: usize = 64 << 10;
 /// The others belong to a cluster.
 const PORTABLE_FEATURES: u64 = feature::LAYERING
     | feature::EXCLUSIVE_LOCK
@@ -22,7 +22,7 @@ const PORTABLE_FEATURES: u64 = feature::LAYERING
     | feature::FAST_DIFF
     | feature::DEEP_FLATTEN;
 
-fn is_zero(bytes: &[u8]) -> bool {
+pub(crate) fn is_zero(bytes: &[u8]) -> bool {
     bytes.chunks(RUN_BYTES).all(|run| run == &[0; RUN_BYTES][..run.len()])
 }
 

@@ -6,6 +6,8 @@ pub const PREFIX: &str = "steward/";
 pub const LEASE: &str = "steward/lease";
 /// The [`State`](crate::State).
 pub const STATE: &str = "steward/state";
+/// The keys that `cluster.toml` has set. Only a cluster of `deploy apply` has it.
+pub const DEPLOYED: &str = "steward/deployed";
 /// With a schedule's name: it shall run now. The value tells the requests apart.
 pub const RUN: &str = "steward/run/";
 /// With a steward's name: its [`Heartbeat`](crate::standby::Heartbeat). Written from storage level 4 on.

@@ -8,11 +8,11 @@ use std::str::FromStr;
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(try_from = "String", into = "String")]
 pub enum Selector {
-    /// The records, and all servers, volumes and images.
+    /// The records, and all servers, volumes, images, buckets and file systems.
     Cloud,
     /// The records of monitors and cloud.
     Records,
-    /// The servers, volumes and images of the project with this id.
+    /// The servers, volumes, images and buckets of the project with this id.
     Project(String),
     /// The servers with this tag.
     Tag(String),
@@ -26,12 +26,16 @@ pub enum Selector {
     Rbd(String, String),
     /// A file system's name, and a folder in it.
     Fs(String, String),
+    /// A bucket of S3, as `[TENANT/]NAME`.
+    Bucket(String),
 }
 
 impl Selector {
     /// True if only the cloud's API resolves it.
     pub fn needs_cloud(&self) -> bool {
-        !matches!(self, Selector::Records | Selector::Pool(_) | Selector::Rbd(..) | Selector::Fs(..))
+        use Selector::{Bucket, Fs, Pool, Rbd, Records};
+
+        !matches!(self, Records | Pool(_) | Rbd(..) | Fs(..) | Bucket(_))
     }
 }
 
@@ -49,6 +53,7 @@ impl FromStr for Selector {
             Some(("server", id)) => Some(Selector::Server(id.into())),
             Some(("volume", id)) => Some(Selector::Volume(id.into())),
             Some(("pool", pool)) => Some(Selector::Pool(pool.into())),
+            Some(("bucket", name)) => Some(Selector::Bucket(name.into())),
             Some(("rbd", spec)) => {
                 spec.rsplit_once('/').and_then(pair).map(|(pool, name)| Selector::Rbd(pool, name))
             }
@@ -61,7 +66,7 @@ impl FromStr for Selector {
         selector.ok_or_else(|| {
             format!(
                 "{text:?} selects nothing: write cloud, records, project:ID, tag:TAG, server:ID, volume:ID, \
-                 pool:POOL, rbd:POOL/IMAGE or fs:NAME:/PATH"
+                 pool:POOL, rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME"
             )
         })
     }
@@ -79,6 +84,7 @@ impl fmt::Display for Selector {
             Selector::Pool(pool) => write!(f, "pool:{pool}"),
             Selector::Rbd(pool, image) => write!(f, "rbd:{pool}/{image}"),
             Selector::Fs(name, path) => write!(f, "fs:{name}:{path}"),
+            Selector::Bucket(name) => write!(f, "bucket:{name}"),
         }
     }
 }

@@ -182,6 +182,14 @@ pub struct Schedule {
     pub keep: Retention,
 }
 
+impl Schedule {
+    /// True if it saves a bucket or a folder by name, which release 0.4 would refuse.
+    pub fn names_trees(&self) -> bool {
+        let is_tree = |selector: &Selector| matches!(selector, Selector::Bucket(_) | Selector::Fs(..));
+        self.job == Job::Backup && self.select.iter().any(is_tree)
+    }
+}
+
 impl Entry for Schedule {
     const TABLE: &str = "schedules";
 
@@ -191,7 +199,10 @@ impl Entry for Schedule {
             Job::Snapshot if self.store.is_some() => "snapshots take no store",
             Job::Snapshot if has(|s| *s == Selector::Records) => "records have no snapshots",
             Job::Backup | Job::Verify | Job::Prune if self.store.is_none() => "its job needs a store",
-            Job::Backup if has(|s| matches!(s, Selector::Fs(..))) => "file systems have only snapshots",
+            Job::Snapshot if has(|s| matches!(s, Selector::Bucket(_))) => "buckets have no snapshots",
+            Job::Backup if has(|s| matches!(s, Selector::Fs(_, path) if !path.starts_with('/'))) => {
+                "a folder's path begins with a slash: write fs:NAME:/PATH"
+            }
             Job::Backup | Job::Snapshot if self.select.is_empty() => "it selects nothing",
             Job::Verify | Job::Prune if !self.select.is_empty() || self.keep != Retention::default() => {
                 "its job is for the whole store, and takes neither select nor keep"

@@ -11,6 +11,7 @@ mod cluster;
 mod daemon;
 mod deliver;
 mod disk_health;
+mod file_systems;
 mod jobs;
 mod notifier;
 mod probes;

@@ -7,11 +7,13 @@ use crate::restore::{Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
+use backup_core::Kind;
 use futures_util::TryStreamExt;
 use runtime::say;
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Write, stdout};
 use std::path::PathBuf;
+use steward_core::restorable::DeployedEntries;
 use steward_core::{Entry, Job, LOCAL_STORE, MANUAL, Schedule, Selector, Settings, StoreSettings};
 
 /// The command line.
@@ -58,7 +60,8 @@ enum Command {
     Store(StoreCommand),
     /// Make backups now, from this machine; they stay until they are forgotten
     Create {
-        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL or rbd:POOL/IMAGE
+        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
+        /// fs:NAME:/PATH or bucket:NAME
         #[arg(required = true)]
         select: Vec<Selector>,
     },
@@ -70,7 +73,7 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Restore a backup's disks
+    /// Restore a backup's disks, bucket or folder
     Restore(Restore),
     /// Bring back the disk that a restore in place has put into RBD's trash
     UndoRestore {
@@ -80,11 +83,11 @@ enum Command {
         /// The former disk's id in the trash, as the restore has printed it
         id: String,
     },
-    /// Restore each disk of a cloud that the pools lack, and name the backup of its records
+    /// Restore each disk, bucket, file system and setting that this cluster lacks of a saved cloud
     RestoreAll {
         /// The backup of the records [default: the newest of a whole cloud]
         backup: Option<String>,
-        /// Only list the disks that would be restored
+        /// Only list what would be restored
         #[arg(long)]
         dry_run: bool,
     },
@@ -130,8 +133,8 @@ struct Restore {
     /// Make a new volume or server, in the project of this login
     #[arg(long, group = "how", value_name = "OPENRC")]
     new: Option<PathBuf>,
-    /// Make a new RBD image
-    #[arg(long, group = "how", value_name = "POOL/IMAGE")]
+    /// Make a new RBD image (POOL/IMAGE), bucket (bucket:NAME) or folder (fs:NAME:/PATH)
+    #[arg(long, group = "how", value_name = "NEW")]
     to: Option<String>,
     /// One of a server's disks, such as vda; with --in-place it can be repeated
     #[arg(long, conflicts_with = "new")]
@@ -348,6 +351,7 @@ pub(super) async fn dump(
         };
 
         let node = files.nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
+        ensure!(node.subtree.is_none(), "{file} is a folder: restore it with --to, or read it with restic");
         let mut chunks = std::pin::pin!(repository.read(node));
         let progress = backup::Progress::new(file, node.content.len());
         while let Some(chunk) = chunks.try_next().await? {
@@ -365,6 +369,11 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
     let cluster = cluster.connect().await?;
     let restorer = Restorer { repository, cluster: &cluster, is_dry_run: args.dry_run };
     let work = async {
+        if matches!(backup.item.kind, Kind::Bucket | Kind::FileSystem) {
+            ensure!(args.disk.is_empty(), "{} has no disks", backup.item);
+            return restorer.as_copy(&backup, args.to.as_deref()).await;
+        }
+
         match (&args.new, &args.to) {
             (Some(openrc), _) => {
                 restorer.as_new(&backup, &cloud_client::Openrc::read(openrc)?.open().await?).await
@@ -386,12 +395,22 @@ pub(super) async fn restore_all(
     backup: Option<&str>,
     is_dry_run: bool,
 ) -> anyhow::Result<Backup> {
+    restore_all_with(repository, cluster, backup, is_dry_run, DeployedEntries::Restore).await
+}
+
+pub(super) async fn restore_all_with(
+    repository: &Repository,
+    cluster: &ClusterArgs,
+    backup: Option<&str>,
+    is_dry_run: bool,
+    deployed: DeployedEntries,
+) -> anyhow::Result<Backup> {
     let all = repository.backups().await?;
     let cluster = cluster.connect().await?;
     let named = find(repository, &all, backup.unwrap_or("cloud")).await?;
     let records = whole_cloud(&all, Some(&named))?;
     repository
-        .reading(Restorer { repository, cluster: &cluster, is_dry_run }.all_disks(&all, records))
+        .reading(Restorer { repository, cluster: &cluster, is_dry_run }.whole(&all, records, deployed))
         .await?;
     Ok(records.clone())
 }

@@ -37,8 +37,8 @@ enum Command {
         /// backup, snapshot, verify or prune
         #[arg(value_parser = job)]
         job: Job,
-        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE or
-        /// fs:NAME:/PATH
+        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
+        /// fs:NAME:/PATH or bucket:NAME
         select: Vec<Selector>,
         /// hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"
         #[arg(long)]
@@ -190,6 +190,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             }
 
             jobs::zone(&schedule)?;
+            jobs::trees::check_level(&cluster, &schedule).await?;
             cluster.set(&name, &schedule).await?;
             warn_without_steward(&cluster).await
         }

@@ -7,6 +7,7 @@ use anyhow::Context;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use steward_core::restorable::DeployedEntries;
 use steward_core::{Described, Entry, Gateway, Schedule, Settings, StoreSettings, keys};
 
 /// The command line.
@@ -70,6 +71,9 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
     let stored = cluster.keys(keys::PREFIX).await?;
     let changes = Described::changes(&stored, entries);
     desired.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
+    for schedule in desired.schedules.values() {
+        jobs::trees::check_level(&cluster, schedule).await?;
+    }
 
     for (name, store) in
         desired.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
@@ -114,7 +118,10 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let repository = backup::open(&store).await?;
             let backup = backup.as_deref();
             let Some(records) = records else {
-                return backup::restore_all(&repository, &cluster, backup, false).await.map(drop);
+                let deployed = DeployedEntries::Leave;
+                return backup::restore_all_with(&repository, &cluster, backup, false, deployed)
+                    .await
+                    .map(drop);
             };
 
             backup::dump(

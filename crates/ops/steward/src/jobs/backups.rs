@@ -113,7 +113,7 @@ pub async fn with_images<T>(
 }
 
 /// The part of a snapshot's name that says which store and schedule it is for.
-fn snapshot_prefix(repository: &Repository, schedule: &str) -> String {
+pub(super) fn snapshot_prefix(repository: &Repository, schedule: &str) -> String {
     format!("{SNAPSHOT_PREFIX}{}.{schedule}.", repository.id().short())
 }
 
@@ -166,13 +166,19 @@ impl Saver<'_> {
 
     async fn save_records(&self) -> anyhow::Result<()> {
         let mut files = Files::default();
-        files.manifest.items = self.selection.items.keys().cloned().collect();
-        for (name, bytes) in records::fetch(self.cluster, self.run.settings.cloud.as_ref()).await? {
+        files.manifest.items =
+            self.selection.items.keys().chain(self.selection.trees.items()).cloned().collect();
+        let mut fetched = records::fetch(self.cluster, self.run.settings.cloud.as_ref()).await?;
+        let s3 = records::of_s3(self.cluster)
+            .await
+            .map(|file| fetched.extend(file.map(|b| (records::S3_FILE, b))));
+        for (name, bytes) in fetched {
             files.nodes.insert(name.into(), self.repository.put_bytes(name, self.run.at, bytes).await?);
         }
 
         let is_whole = self.run.schedule().select.contains(&Selector::Cloud);
-        self.commit(&records_item(), if is_whole { WHOLE_CLOUD } else { "" }, files).await
+        self.commit(&records_item(), if is_whole { WHOLE_CLOUD } else { "" }, files).await?;
+        s3.context("they are saved without S3's users")
     }
 
     /// Stores the RBD snapshot `snapshot` of each disk, and commits them as one backup.
@@ -324,8 +330,9 @@ async fn save_and_expire(
     }
 
     let selectors = &run.schedule().select;
-    let selection = Selection::of(run, cluster, summary).await?;
+    let mut selection = Selection::of(run, cluster, summary).await?;
     let earlier = own_backups(cluster, repository, &run.name).await?;
+    selection.trees.assume_unlisted(&earlier);
     // The list has the oldest first, so each item's newest backup stays in the map.
     let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
     let mut saver = Saver { run, cluster, repository, selection: &selection, read: 0 };
@@ -353,6 +360,7 @@ async fn save_and_expire(
         }
     }
     selection.report(failures, summary).await;
+    saver.read += selection.trees.save(run, cluster, repository, &newest, summary).await;
 
     // A run that has saved nothing deletes nothing.
     if summary.made == 0 {
@@ -367,6 +375,7 @@ async fn save_and_expire(
     let is_selected = |item: &Item| {
         selection.items.contains_key(item)
             || selection.unsettled.contains(item)
+            || selection.trees.contains(item)
             || (saves_records && item.kind == Kind::Records)
     };
     let backups = own_backups(cluster, repository, &run.name).await?;

@@ -6,6 +6,7 @@ pub mod records;
 mod run;
 mod selection;
 mod snapshots;
+pub mod trees;
 
 pub use run::{Run, RunSummary, store, zone};
 

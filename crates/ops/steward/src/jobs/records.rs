@@ -1,19 +1,24 @@
-//! The records of monitors and cloud, as files of a backup.
+//! The records of monitors, cloud and S3, as files of a backup.
 
 use crate::{Cluster, cloud};
 use anyhow::Context;
 use backup_core::Key;
 use bytes::Bytes;
 use serde_json::json;
+use std::time::Duration;
 use steward_core::CloudLink;
 
 /// What `loligo cloud restore` reads.
 pub const CLOUD_FILE: &str = "cloud.backup";
+/// S3's users and settings, if the cluster has S3.
+pub const S3_FILE: &str = "s3.json";
+pub const CONFIG_KEY_FILE: &str = "config-key.json";
+pub const KEYRING_FILE: &str = "keyring";
 /// Each file with its command. A JSON file has the command's JSON.
 const OF_MONITORS: [(&str, &str); 7] = [
-    ("keyring", "auth export"),
+    (KEYRING_FILE, "auth export"),
     ("config.json", "config dump"),
-    ("config-key.json", "config-key dump"),
+    (CONFIG_KEY_FILE, "config-key dump"),
     ("crushmap", "osd getcrushmap"),
     ("osdmap.json", "osd dump"),
     ("fsmap.json", "fs dump"),
@@ -27,7 +32,16 @@ async fn of_cloud(link: &CloudLink) -> anyhow::Result<Bytes> {
     Ok(opened.context("the steward's key does not open the cloud's records: join the cloud again")?.into())
 }
 
-/// Each file's name and bytes.
+/// The bytes of [`S3_FILE`]. It is the only one that needs OSDs, and the others must not wait for those.
+pub async fn of_s3(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
+    const TIMEOUT: Duration = Duration::from_secs(120);
+
+    let read = tokio::time::timeout(TIMEOUT, s3::SavedStore::read(&cluster.rados)).await;
+    let store = read.context("S3's pool does not answer")??;
+    Ok(store.map(|store| serde_json::to_vec_pretty(&store)).transpose()?.map(Bytes::from))
+}
+
+/// The name and bytes of each other file.
 pub async fn fetch(
     cluster: &Cluster,
     link: Option<&CloudLink>,

@@ -1,5 +1,6 @@
 //! From a schedule's selectors to the resources that exist now.
 
+use super::trees::Trees;
 use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
@@ -18,6 +19,8 @@ pub struct Selection {
     pub items: BTreeMap<Item, Resource>,
     /// Those that are selected, but cannot be read now, such as a volume in `error`.
     pub unsettled: BTreeSet<Item>,
+    /// Buckets and file systems, which have no disks.
+    pub trees: Trees,
 }
 
 fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
@@ -60,6 +63,7 @@ impl Selection {
     /// A server or volume that is named, and missing, is a failure in `summary`.
     pub async fn of(run: &Run, cluster: &Cluster, summary: &mut RunSummary) -> anyhow::Result<Selection> {
         let selectors = &run.schedule().select;
+        let trees = Trees::select(run.schedule(), cluster, summary).await;
         let mut items = BTreeMap::new();
         let mut api = None;
         let mut unsettled = BTreeSet::new();
@@ -94,7 +98,10 @@ impl Selection {
                 .iter()
                 .filter(|s| matches!(s, Selector::Server(_) | Selector::Volume(_) | Selector::Project(_)))
             {
-                if !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource)) {
+                let has_buckets = matches!(selector, Selector::Project(id) if trees.has_project(id));
+                if !has_buckets
+                    && !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource))
+                {
                     summary.fail(selector, &anyhow!("the cloud has nothing with this id"));
                 }
             }
@@ -118,7 +125,7 @@ impl Selection {
             }
         }
 
-        Ok(Selection { api, items, unsettled })
+        Ok(Selection { api, items, unsettled, trees })
     }
 
     /// Notes the failures of a run's items, but for those that were deleted meanwhile.

@@ -1,9 +1,13 @@
 //! Restores: into the disks that were saved, as a new image, volume or server, and all of a cloud.
 
+mod buckets;
+mod file_systems;
 mod hold;
 mod in_place;
 mod plan;
+mod settings;
 pub mod undo;
+mod whole;
 
 use crate::Cluster;
 use crate::cloud::{await_status, items, text};
@@ -11,7 +15,7 @@ use crate::jobs::backups::{IMAGE_SNAPSHOT, WHOLE_CLOUD, with_images};
 use anyhow::{Context, bail, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository, size};
-use backup_core::{Disk, Item, Kind, Node};
+use backup_core::{Disk, Kind, Node};
 use cloud_api::IdOf;
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::network::ports::Port;
@@ -320,48 +324,6 @@ impl Restorer<'_> {
             };
             with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], protect).await?;
         }
-        Ok(())
-    }
-
-    /// Restores each disk of a run that the pools lack, under its own name. It can be repeated. An item that
-    /// the run did not save comes from its newest backup before; one that has none is named, and left to
-    /// `loligo backup check`.
-    pub async fn all_disks(&self, all: &[Backup], records: &Backup) -> anyhow::Result<()> {
-        let is_usable =
-            |b: &&Backup| b.snapshot.hostname == records.snapshot.hostname && b.time() <= records.time();
-        let newest: BTreeMap<&Item, &Backup> =
-            all.iter().filter(is_usable).map(|backup| (&backup.item, backup)).collect();
-        let mut failed = 0;
-        let mut items = self.repository.files(records).await?.manifest.items;
-
-        // A volume may also be in an older backup of its former server.
-        items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
-        for item in items {
-            let Some(backup) = newest.get(&item) else {
-                say::aside(&format!("{item} has no backup"));
-                continue;
-            };
-            if backup.time() != records.time() {
-                say::aside(&format!("{item} is from {}", backup.snapshot.time));
-            }
-
-            let restore = async {
-                for (node, disk) in disks(&self.repository.files(backup).await?) {
-                    self.missing_disk(item.kind, node, disk).await?;
-                }
-                anyhow::Ok(())
-            };
-
-            if let Err(e) = restore.await {
-                say::aside(&format!("{item}: {e:#}"));
-                failed += 1;
-            }
-        }
-
-        ensure!(
-            failed == 0,
-            "{failed} items are not restored: mend the causes above, and repeat the command"
-        );
         Ok(())
     }
 }

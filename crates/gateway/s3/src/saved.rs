@@ -1,0 +1,124 @@
+//! [`SavedStore`]: what a backup of the records keeps of S3 beside its buckets, and its way into a cluster.
+
+use crate::session::{CA_SECRET, DEFAULT_POOL, KEY_PREFIX, Session, command, open_store, parse_key};
+use anyhow::{Context, ensure};
+use rados::{Local, Rados};
+use s3_core::Vault;
+use s3_store::records::{Config, STANDARD, User};
+use s3_store::registry::key;
+use s3_store::{Error, LocalFuture, Store};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// The store in [`DEFAULT_POOL`]. Its secrets are sealed by its master key.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct SavedStore {
+    config: Config,
+    /// The name of each storage class's pool.
+    pools: BTreeMap<String, String>,
+    pub users: Vec<User>,
+}
+
+async fn ensure_pool(rados: &Local, pool: &str) -> anyhow::Result<()> {
+    if rados.map().pool_by_name(pool).is_none() {
+        command(rados, json!({"prefix": "osd pool create", "pool": pool}), "").await?;
+    }
+    Ok(())
+}
+
+impl Session {
+    /// The store in [`DEFAULT_POOL`], without its master key. `None` if the cluster is not prepared for S3.
+    pub fn find_store(rados: &Local) -> LocalFuture<'_, anyhow::Result<Option<Store>>> {
+        Box::pin(async move {
+            rados.await_map(None).await;
+            if rados.map().pool_by_name(DEFAULT_POOL).is_none() {
+                return Ok(None);
+            }
+
+            let store = open_store(rados, DEFAULT_POOL).await?;
+            match store.config().await {
+                Ok(_) => Ok(Some(store)),
+                Err(Error::Unprepared) => Ok(None),
+                Err(error) => Err(error.into()),
+            }
+        })
+    }
+}
+
+impl SavedStore {
+    /// `None` if the cluster is not prepared for S3.
+    pub fn read(rados: &Local) -> LocalFuture<'_, anyhow::Result<Option<SavedStore>>> {
+        Box::pin(async move {
+            let Some(store) = Session::find_store(rados).await? else { return Ok(None) };
+            let config = Config::clone(&*store.config().await?);
+            let users = store.registry.list::<User>(&key::user(""), "", usize::MAX).await?;
+
+            let map = rados.map();
+            let pool_name = |id: i64| map.pool_names.iter().find(|(pool, _)| pool.0 == id);
+            let named = |(class, id): (&String, &i64)| Some((class.clone(), pool_name(*id)?.1.to_string()));
+            let pools = config.classes.iter().filter_map(named).collect();
+
+            Ok(Some(SavedStore { config, pools, users: users.into_iter().map(|(_, user)| user).collect() }))
+        })
+    }
+
+    /// The config-key of the monitors that has the master key.
+    pub fn master_key_name(&self) -> String {
+        format!("{KEY_PREFIX}{}", self.config.master_key)
+    }
+
+    fn vault(&self, master_key: &str) -> anyhow::Result<Vault> {
+        let vault = Vault::new(&parse_key(master_key)?);
+        ensure!(vault.fingerprint == self.config.master_key, "the backup has another master key than S3 had");
+        Ok(vault)
+    }
+
+    /// Prepares a cluster for S3 with the former pools, master key and CA. One that is prepared keeps its key
+    /// and CA, since its gateways use them, and gets only the storage classes that it lacks.
+    pub fn prepare<'a>(
+        &'a self,
+        rados: &'a Local,
+        master_key: &'a str,
+    ) -> LocalFuture<'a, anyhow::Result<Session>> {
+        Box::pin(async move {
+            let former = self.vault(master_key)?;
+            let ca = self.config.secrets.get(CA_SECRET).map(|ca| former.open(CA_SECRET, ca)).transpose()?;
+
+            let mut data_pool = None;
+            let mut key = Some(parse_key(master_key)?);
+            if let Some(store) = Session::find_store(rados).await? {
+                if store.config().await?.master_key != former.fingerprint {
+                    key = None;
+                }
+            } else if let Some(pool) = self.pools.get(STANDARD) {
+                ensure_pool(rados, pool).await?;
+                data_pool = Some(pool.as_str());
+            }
+            let session =
+                Session::prepare(rados.clone(), DEFAULT_POOL, data_pool, key, ca.as_deref()).await?;
+
+            let present = session.store.config().await?;
+            for (class, pool) in self.pools.iter().filter(|(class, _)| !present.classes.contains_key(*class))
+            {
+                ensure_pool(rados, pool).await?;
+                session.add_class(class, pool).await?;
+            }
+
+            session.store.registry.refresh().await?;
+            Ok(session)
+        })
+    }
+
+    /// One of its users, with the secrets of its keys sealed for another store.
+    pub fn user_for(&self, user: &User, master_key: &str, session: &Session) -> anyhow::Result<User> {
+        let former = self.vault(master_key)?;
+        let mut user = user.clone();
+
+        for (access, sealed) in &mut user.keys {
+            let secret = former.open(access, sealed).with_context(|| format!("the key {access}"))?;
+            *sealed = session.master.seal(&session.rados, access, &secret);
+        }
+        Ok(user)
+    }
+}

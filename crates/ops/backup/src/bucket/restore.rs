@@ -1,0 +1,83 @@
+//! Restoring a bucket. Users see it only when it is whole: see `s3_store`'s staging buckets.
+
+use super::{CHUNKS_AT_ONCE, SavedBucket, SavedVersion, VERSIONS_AT_ONCE, take_turn};
+use crate::repository::AT_ONCE;
+use crate::{Progress, Repository};
+use anyhow::Context;
+use backup_core::{BlobKind, Node};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use s3_core::Vault;
+use s3_store::records::Bucket;
+use s3_store::{Error, Store, UncommittedContent};
+use std::rc::Rc;
+use tokio::sync::Semaphore;
+
+struct Restorer<'a> {
+    repository: &'a Repository,
+    store: &'a Store,
+    master: &'a Vault,
+    staging: Rc<Bucket>,
+    chunks: Semaphore,
+}
+
+impl Restorer<'_> {
+    async fn restore(&self, saved: SavedVersion) -> anyhow::Result<()> {
+        let SavedVersion { key, mut version, parts, length, content } = saved;
+        let reads = stream::iter(content).map(|id| self.repository.get_blob(BlobKind::Data, id));
+        let mut chunks = reads.buffered(AT_ONCE);
+
+        let content = if let Some(parts) = parts {
+            // An interrupted restore may have got this far.
+            match self.store.get(&self.staging, &key, Some(version.version_id())).await {
+                Err(Error::NoSuchVersion) => {}
+                found => return Ok(found.map(drop)?),
+            }
+
+            let _turn = take_turn(&self.chunks, length).await?;
+            let mut data =
+                self.store.import_data(&self.staging, &key, &version.attributes.class, parts).await?;
+            while let Some(chunk) = chunks.try_next().await? {
+                data.write(chunk.into()).await?;
+            }
+            data.finish().await?
+        } else {
+            UncommittedContent::inline(chunks.try_concat().await?.into())
+        };
+
+        if let Some(encryption) = version.attributes.encryption.as_mut().filter(|e| !e.is_customers) {
+            encryption.sealed_key = self.master.seal_data_key(&*self.store.io, &encryption.sealed_key);
+        }
+        Ok(self.store.import_version(&self.staging, &key, &version, content).await?)
+    }
+}
+
+impl Repository {
+    /// Makes a new bucket with these settings and the versions of a backup. After an error or a kill, the
+    /// same call goes on where this one has ended.
+    pub async fn restore_bucket(
+        &self,
+        store: &Store,
+        master: &Vault,
+        saved: &SavedBucket,
+        settings: &Bucket,
+    ) -> anyhow::Result<()> {
+        let staging = store.staging_bucket(&settings.name, &saved.backup.short()).await?;
+        let restorer =
+            Restorer { repository: self, store, master, staging, chunks: Semaphore::new(CHUNKS_AT_ONCE) };
+        let progress = Progress::new(format!("restoring {}", settings.name), saved.settings.versions);
+
+        let restore = async |node: Node| {
+            let version = SavedVersion::of_node(node)?;
+            let key = version.key.clone();
+            restorer.restore(version).await.with_context(|| format!("the object {key:?}"))?;
+            progress.step();
+            anyhow::Ok(())
+        };
+
+        for page in self.entries(&saved.top).await? {
+            let restores = stream::iter(self.entries(&page).await?).map(&restore);
+            restores.buffer_unordered(VERSIONS_AT_ONCE).try_collect::<()>().await?;
+        }
+        Ok(store.publish_bucket(&restorer.staging, settings).await?)
+    }
+}

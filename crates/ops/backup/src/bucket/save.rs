@@ -1,0 +1,227 @@
+//! Saving a bucket. It has no snapshots, so each version is saved as it is when its turn comes.
+
+use super::{BucketSettings, CHUNKS_AT_ONCE, SavedBucket, SavedVersion, TOP, VERSIONS_AT_ONCE, take_turn};
+use crate::packer::Packer;
+use crate::repository::AT_ONCE;
+use crate::{Files, Progress, Repository};
+use anyhow::{Context, bail};
+use backup_core::{BlobKind, Id, Node};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use s3_core::Vault;
+use s3_store::records::{Bucket, User};
+use s3_store::{Blob, Content, Entry, Error, Object, Part, Query, Reader, Store, Version};
+use std::cell::Cell;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use tokio::sync::Semaphore;
+
+const LISTED_AT_ONCE: usize = 1000;
+/// A page ends behind each version whose random id is a multiple of this. So a new or deleted version changes
+/// one page, and the others are not stored again.
+const PAGE_VERSIONS: u64 = 1024;
+const PAGE_VERSIONS_MAX: usize = 4096;
+/// How often a version is read again if it is replaced while it is read.
+const ATTEMPTS: usize = 5;
+
+/// The order of a listing: by key, and then newest first.
+type Position = (String, Reverse<u64>);
+
+fn position(key: &str, version: &Version) -> Position {
+    (key.to_owned(), Reverse(version.sequence))
+}
+
+/// The earlier backup, which is read alongside the listing.
+struct Earlier {
+    pages: std::vec::IntoIter<Node>,
+    /// Those that were read, and that the listing has not passed.
+    versions: BTreeMap<Position, SavedVersion>,
+}
+
+impl Earlier {
+    /// Takes the version at a position out, and forgets those before it. A page that cannot be read only
+    /// makes this backup take longer.
+    async fn take(&mut self, repository: &Repository, wanted: &Position) -> Option<SavedVersion> {
+        while self.versions.last_key_value().is_none_or(|(last, _)| last < wanted) {
+            let page = repository.entries(&self.pages.next()?).await.unwrap_or_default();
+            let intact = page.into_iter().filter(|node| repository.has_content(node));
+            let versions = intact.filter_map(|node| SavedVersion::of_node(node).ok());
+            self.versions = versions.map(|saved| (position(&saved.key, &saved.version), saved)).collect();
+        }
+        self.versions.remove(wanted)
+    }
+}
+
+struct Saver<'a> {
+    store: &'a Store,
+    master: &'a Vault,
+    bucket: &'a Rc<Bucket>,
+    packer: Packer<'a>,
+    chunks: Semaphore,
+    bytes_read: Cell<u64>,
+}
+
+impl Saver<'_> {
+    fn unsealed(&self, mut version: Version) -> anyhow::Result<Version> {
+        if let Some(encryption) = version.attributes.encryption.as_mut().filter(|e| !e.is_customers) {
+            let key = self.master.open_data_key(&encryption.sealed_key);
+            encryption.sealed_key = key.context("the master key does not open its key")?.into();
+        }
+        Ok(version)
+    }
+
+    async fn save_parts(&self, key: &str, version: &Version, parts: &[Part]) -> anyhow::Result<Vec<Id>> {
+        let spans = parts.iter().map(|part| (part.blob.clone(), 0..part.blob.length)).collect();
+        let reader = self.store.reader(self.bucket, key, version, spans);
+
+        let next =
+            |mut reader: Reader| async move { anyhow::Ok(reader.next().await?.map(|chunk| (chunk, reader))) };
+        let puts = stream::try_unfold(reader, next).map_ok(|chunk| self.packer.put(BlobKind::Data, chunk));
+        puts.try_buffered(AT_ONCE).try_collect().await
+    }
+
+    /// Reads the version that has this id now.
+    async fn read(&self, key: &str, listed: &Version) -> anyhow::Result<SavedVersion> {
+        // Its data stays for only some seconds after a deletion, so the wait comes before the look-up.
+        let _turn = take_turn(&self.chunks, listed.size).await?;
+        let Object { version, content } = self.store.get(self.bucket, key, Some(listed.version_id())).await?;
+
+        let (parts, length, content) = match content {
+            Content::Inline(bytes) if bytes.is_empty() => (None, 0, Vec::new()),
+            Content::Inline(bytes) => {
+                (None, bytes.len() as u64, vec![self.packer.put(BlobKind::Data, bytes).await?])
+            }
+            Content::Parts(mut parts) => {
+                let content = self.save_parts(key, &version, &parts).await?;
+                for part in &mut parts {
+                    part.blob = Blob { length: part.blob.length, chunk: part.blob.chunk, ..Blob::default() };
+                    part.holder = 0;
+                }
+
+                let length = parts.iter().map(|part| part.blob.length).sum();
+                (Some(parts), length, content)
+            }
+        };
+
+        self.bytes_read.set(self.bytes_read.get() + length);
+        Ok(SavedVersion { key: key.to_owned(), version: self.unsealed(version)?, parts, length, content })
+    }
+
+    /// `None` if the version was deleted after it was listed.
+    async fn save(
+        &self,
+        key: &str,
+        listed: &Version,
+        earlier: Option<SavedVersion>,
+    ) -> anyhow::Result<Option<SavedVersion>> {
+        // The bytes of a version never change. Its tags, ACL and lock do, and the listing has those.
+        if let Some(earlier) = earlier.filter(|earlier| earlier.version.position() == listed.position()) {
+            return Ok(Some(SavedVersion { version: self.unsealed(listed.clone())?, ..earlier }));
+        }
+
+        for _ in 0..ATTEMPTS {
+            match self.read(key, listed).await {
+                Err(error) if error.downcast_ref() == Some(&Error::NoSuchVersion) => return Ok(None),
+                Err(error) if error.downcast_ref() == Some(&Error::DataGone) => {}
+                saved => return saved.map(Some),
+            }
+        }
+        bail!("its data is missing, or it is replaced faster than it can be read: see `loligo s3 check`")
+    }
+}
+
+/// The pages of the new backup.
+#[derive(Default)]
+struct Pages {
+    stored: Vec<Node>,
+    open: Vec<Node>,
+    versions: usize,
+    bytes: u64,
+}
+
+impl Pages {
+    async fn push(&mut self, packer: &Packer<'_>, saved: SavedVersion) -> anyhow::Result<()> {
+        let ends_page = saved.version.id.is_multiple_of(PAGE_VERSIONS);
+        self.versions += 1;
+        self.bytes += saved.length;
+        self.open.push(saved.into_node(self.open.len()));
+
+        if ends_page || self.open.len() == PAGE_VERSIONS_MAX { self.close(packer).await } else { Ok(()) }
+    }
+
+    async fn close(&mut self, packer: &Packer<'_>) -> anyhow::Result<()> {
+        if !self.open.is_empty() {
+            let tree = packer.put_tree(std::mem::take(&mut self.open)).await?;
+            self.stored.push(Node::dir(&format!("{:08}", self.stored.len()), tree));
+        }
+        Ok(())
+    }
+}
+
+impl Repository {
+    /// Stores a bucket's settings, versions and delete markers. Those that an earlier backup of it has are
+    /// not read. Gives the backup's files, and the bytes that it read.
+    pub async fn save_bucket(
+        &self,
+        store: &Store,
+        master: &Vault,
+        bucket: &Rc<Bucket>,
+        earlier: Option<SavedBucket>,
+    ) -> anyhow::Result<(Files, u64)> {
+        let earlier_pages = match earlier {
+            Some(earlier) => self.entries(&earlier.top).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let mut earlier = Earlier { pages: earlier_pages.into_iter(), versions: BTreeMap::new() };
+
+        let chunks = Semaphore::new(CHUNKS_AT_ONCE);
+        let saver =
+            Saver { store, master, bucket, packer: Packer::new(self), chunks, bytes_read: Cell::new(0) };
+        let expected = store.usage(bucket).await?.objects;
+        let progress = Progress::new(format!("saving {}", bucket.name), expected as usize);
+
+        let mut pages = Pages::default();
+        let mut marker = (String::new(), None);
+        loop {
+            let query = Query { marker: (&marker.0, marker.1), max: LISTED_AT_ONCE, ..Query::default() };
+            let listing = store.list_versions(bucket, query).await?;
+
+            let mut listed = Vec::new();
+            for Entry { name, item, .. } in listing.entries {
+                let Some(version) = item else { continue };
+                let earlier = earlier.take(self, &position(&name, &version)).await;
+                marker = (name.clone(), Some(version.position()));
+                listed.push((name, version, earlier));
+            }
+
+            let save = async |(key, version, earlier): (String, Version, Option<SavedVersion>)| {
+                let saved = saver.save(&key, &version, earlier).await;
+                progress.step();
+                saved.with_context(|| format!("the object {key:?}"))
+            };
+            let saved: Vec<_> =
+                stream::iter(listed).map(save).buffered(VERSIONS_AT_ONCE).try_collect().await?;
+            for version in saved.into_iter().flatten() {
+                pages.push(&saver.packer, version).await?;
+            }
+
+            if !listing.is_truncated {
+                break;
+            }
+        }
+
+        pages.close(&saver.packer).await?;
+        let tree = saver.packer.put_tree(pages.stored).await?;
+        saver.packer.finish().await?;
+
+        let bucket = Bucket::clone(&*store.reload(bucket).await?);
+        let owner = User::clone(&*store.user(&bucket.owner).await?);
+        let owner = User { keys: BTreeMap::new(), caps: BTreeMap::new(), ..owner };
+
+        let mut files = Files::default();
+        files.manifest.settings =
+            serde_json::to_value(BucketSettings { bucket, owner, versions: pages.versions })?;
+        files.nodes.insert(TOP.to_owned(), Node { size: pages.bytes, ..Node::dir(TOP, tree) });
+        Ok((files, saver.bytes_read.get()))
+    }
+}

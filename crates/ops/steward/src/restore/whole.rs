@@ -1,0 +1,105 @@
+//! `restore-all`, and the restore of one bucket or folder.
+
+use super::{Restorer, disks};
+use crate::file_systems::split_id;
+use anyhow::{Context, bail, ensure};
+use backup::Backup;
+use backup_core::{Item, Kind};
+use futures_util::TryStreamExt;
+use runtime::say;
+use std::collections::BTreeMap;
+use steward_core::Selector;
+use steward_core::restorable::DeployedEntries;
+
+impl Restorer<'_> {
+    /// A bucket or folder, under the name that `--to` gives.
+    pub async fn as_copy(&self, backup: &Backup, to: Option<&str>) -> anyhow::Result<()> {
+        match (backup.item.kind, to.and_then(|to| to.parse().ok())) {
+            (Kind::Bucket, Some(Selector::Bucket(name))) => self.as_bucket(backup, &name).await,
+            (Kind::Bucket, _) => bail!("a bucket is restored as a new one: write --to bucket:NAME"),
+            (_, Some(Selector::Fs(name, path))) => self.as_folder(backup, &name, &path).await,
+            _ => bail!("a folder is restored as a new one: write --to fs:NAME:/PATH"),
+        }
+    }
+
+    async fn missing_disks(&self, backup: &Backup) -> anyhow::Result<()> {
+        for (node, disk) in disks(&self.repository.files(backup).await?) {
+            self.missing_disk(backup.item.kind, node, disk).await?;
+        }
+        Ok(())
+    }
+
+    /// Restores each item of a run that the cluster lacks, under its own name, and then the steward's
+    /// settings. It can be repeated. An item that the run did not save comes from its newest backup before;
+    /// one that has none is named, and left to `loligo backup check`.
+    pub async fn whole(
+        &self,
+        all: &[Backup],
+        records: &Backup,
+        deployed: DeployedEntries,
+    ) -> anyhow::Result<()> {
+        let cluster = &records.snapshot.hostname;
+        if all.iter().any(|backup| backup.item.kind == Kind::Records && backup.snapshot.hostname != *cluster)
+        {
+            let time = records.snapshot.time;
+            say::aside(&format!(
+                "the store has backups of several clusters; this is {cluster}, as of {time}"
+            ));
+        }
+
+        let is_usable = |b: &&Backup| b.snapshot.hostname == *cluster && b.time() <= records.time();
+        let newest: BTreeMap<&Item, &Backup> =
+            all.iter().filter(is_usable).map(|backup| (&backup.item, backup)).collect();
+
+        let files = self.repository.files(records).await?;
+        let mut records_files = BTreeMap::new();
+        for name in super::settings::FILES {
+            if let Some(node) = files.nodes.get(name) {
+                records_files.insert(name, self.repository.read(node).try_concat().await?);
+            }
+        }
+        let saved =
+            super::settings::SavedSettings::parse(&records_files).context("the records are malformed")?;
+
+        // A folder comes back with its file system.
+        let mut items = files.manifest.items;
+        items.retain(|item| item.kind != Kind::FileSystem || split_id(&item.id).1 == "/");
+        // A volume may also be in an older backup of its former server.
+        items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
+
+        let mut failed = 0;
+        let mut note = |what: &dyn std::fmt::Display, result: anyhow::Result<()>| {
+            if let Err(error) = result {
+                say::aside(&format!("{what}: {error:#}"));
+                failed += 1;
+            }
+        };
+
+        note(&"S3's users", self.missing_s3_users(&saved).await);
+        for item in items {
+            let Some(backup) = newest.get(&item) else {
+                say::aside(&format!("{item} has no backup"));
+                continue;
+            };
+            if backup.time() != records.time() {
+                say::aside(&format!("{item} is from {}", backup.snapshot.time));
+            }
+
+            let restored = match item.kind {
+                Kind::Bucket => self.missing_bucket(backup).await,
+                Kind::FileSystem => self.missing_file_system(backup, records).await,
+                _ => self.missing_disks(backup).await,
+            };
+            note(&item, restored);
+        }
+        note(&"the users of file systems", self.missing_file_system_users(&saved).await);
+
+        // A schedule would save half a cloud, and that backup would be the newest.
+        ensure!(
+            failed == 0,
+            "{failed} items are not restored, and the schedules wait for them: mend the causes above, and \
+             repeat the command"
+        );
+        self.missing_settings(&saved, deployed).await
+    }
+}
