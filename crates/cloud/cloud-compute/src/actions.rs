@@ -9,7 +9,7 @@ use crate::tasks::Steps;
 use crate::view::{self, View};
 use crate::{
     consoles, create, diagnostics, evacuate, guest, hardware, hypervisors, moves, password, reset, resize,
-    snapshots,
+    snapshot_disks, snapshots,
 };
 use cloud_api::compute::actions::{
     Lock, NoArguments, Reboot, RebootType, Rebuild, RebuildResponse, RebuiltServer, Rescue, RescueResponse,
@@ -366,6 +366,10 @@ fn rebuild(
 
     let writes = write_root(ctx, state, &s, &id, &image)?;
     let is_written = !writes.is_empty();
+    if is_written {
+        snapshot_disks::check_rebuild(state, &s)?;
+    }
+
     let was_off = s.vm_state == VmState::Stopped;
     if let Some(metadata) = args.metadata {
         create::check_metadata(ctx, state, metadata.len())?;

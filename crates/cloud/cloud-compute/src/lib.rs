@@ -9,6 +9,8 @@
 //!   broken off.
 //! - `snapshots`: images and backups of a server. `image_volumes`: volumes from those. `diagnostics`:
 //!   counters.
+//! - `server_snapshots`: snapshots of all disks of a server, with rollback. `snapshot_steps`: how their tasks
+//!   go on. `snapshot_disks`: the disks in them.
 //! - `restores`: disks get their content back from a backup of the steward.
 //! - `moves`: how a move to another host begins. `live_migration`: the phases of a live one. `migrations`:
 //!   their records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
@@ -73,7 +75,10 @@ mod resize;
 mod restores;
 mod routes;
 mod scheduler;
+mod server_snapshots;
 mod servers;
+mod snapshot_disks;
+mod snapshot_steps;
 mod snapshots;
 mod steward;
 mod tasks;
@@ -83,6 +88,7 @@ mod usage;
 mod versions;
 mod view;
 
+pub use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskJob, FenceJob, FileSystem, NewDisk};
 pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
 pub use drain::{DrainProgress, DrainReport, drain, enable, is_back_from_drain};
@@ -94,6 +100,7 @@ pub use logins::follow as follow_logins;
 pub use metrics::GAUGES;
 pub use operator::images;
 pub use scheduler::{VCPU_RATIO, used};
+pub use snapshot_steps::follow_guests;
 pub use versions::Alias;
 
 use cloud_state::feed::Changes;
@@ -110,6 +117,7 @@ fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
 
 fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     tasks::finished(state, now, job, outcome);
+    snapshot_steps::finished(state, now.into(), job, outcome);
     fence::finished(state, now.into(), job, outcome);
     restores::finished(state, now.into(), job, outcome);
 }

@@ -10,7 +10,7 @@ use cloud_network as network;
 use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, ServersBy, Source};
 use cloud_state::jobs::{Job, JobSpec};
 use cloud_state::storage::Location;
-use cloud_state::volume::Reimage;
+use cloud_state::volume::{Reimage, Snapshot};
 use cloud_state::{Ctx, Halt, State, Timestamp};
 use cloud_volume as volume;
 use host_state::source::{Credential, DiskSource};
@@ -110,6 +110,13 @@ pub fn new_image(
         properties: properties.properties.into_iter().map(|(k, v)| (k, v.into())).collect(),
     };
     Ok(image::begin_copy(ctx, state, copied)?.id)
+}
+
+/// Begins a snapshot of a volume of a server.
+pub fn snapshot_volume(ctx: &Ctx<'_>, state: &mut State, id: &str, name: String) -> Result<Snapshot, Fault> {
+    // Nova's status for a quota.
+    let as_nova = |fault: Fault| if fault.status == 413 { Fault::forbidden(fault.message) } else { fault };
+    volume::snapshot_for(ctx, state, id, name).map_err(as_nova)
 }
 
 /// Deletes all but the newest backups, with their snapshots. Protected ones stay.

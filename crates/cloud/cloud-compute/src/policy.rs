@@ -88,6 +88,9 @@ rules! {
     SERVERS = "servers", ANY;
     SERVERS_CREATE = "servers:create", ANY;
     SERVERS_ACTION = "servers:action", ANY;
+    SNAPSHOTS_CREATE = "servers:snapshots:create", ANY;
+    SNAPSHOTS_DELETE = "servers:snapshots:delete", ANY;
+    SNAPSHOTS_ROLLBACK = "servers:snapshots:rollback", ANY;
     MIGRATIONS_INDEX = "os-migrations:index", ADMIN;
     SERVERS_MIGRATIONS_INDEX = "servers:migrations:index", ADMIN;
     SERVERS_MIGRATIONS_SHOW = "servers:migrations:show", ADMIN;

@@ -4,6 +4,7 @@
 //! of it goes on as a cleanup task ([`Task::is_cleanup`]). Clients do not see that task, and it refuses no
 //! action: its steps become the first of the next one.
 
+use crate::snapshot_steps::{self, Interruption};
 use crate::{history, local_disks, migrations, other_services, resize, tasks};
 use cloud_api::Accepted;
 use cloud_api::compute::actions::{ResetState, ResetTarget};
@@ -30,6 +31,8 @@ pub fn reset_state(
 
     crate::restores::check_not_restoring(&s)?;
     let now = Timestamp::from(ctx.now);
+    snapshot_steps::interrupt(state, now, &s, Interruption::Reset)?;
+
     let mut cleanup = Vec::new();
     if let Some(task) = s.task.take() {
         migrations::task_failed(state, &s.id, now, REASON, true);

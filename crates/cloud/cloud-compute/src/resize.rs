@@ -6,7 +6,7 @@ use crate::action_steps::{begin, check, root};
 use crate::other_services::ImageInfo;
 use crate::scheduler::{RequestSpec, select_host};
 use crate::tasks::Steps;
-use crate::{create, guest, hardware, local_disks, migrations, moves, quotas};
+use crate::{create, guest, hardware, local_disks, migrations, moves, quotas, snapshot_disks};
 use cloud_api::compute::actions::{Migrate, NoArguments, Resize};
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::{Accepted, NoContent};
@@ -46,6 +46,7 @@ fn move_to(
     }
 
     let blanks = local_disks::fit_blank_disks(state, &mut s, &old, &new)?;
+    snapshot_disks::forget_blank_disks(state, &s, &blanks);
     s.old_size = Some(old);
 
     // `Grow` may run twice, so it keeps a snapshot that it finds. That must not be an earlier move's.

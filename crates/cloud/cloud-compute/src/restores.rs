@@ -31,7 +31,7 @@ pub fn check_not_restoring(server: &Server) -> Result<(), Fault> {
 }
 
 /// Until an import is committed, its source may need the images back.
-fn check_not_imported(state: &State, kind: &str, id: &str) -> Result<(), Fault> {
+pub fn check_not_imported(state: &State, kind: &str, id: &str) -> Result<(), Fault> {
     if state.compute.imported.get(&Imported::key_of(kind, id)).is_some() {
         return Err(Fault::conflict(format!("The import of {kind} {id} is not committed.")));
     }
@@ -39,7 +39,7 @@ fn check_not_imported(state: &State, kind: &str, id: &str) -> Result<(), Fault> 
 }
 
 /// Why a guest may have the disks open, or has memory that fits only their present content.
-fn obstacle(server: &Server) -> Option<String> {
+pub fn obstacle(server: &Server) -> Option<String> {
     let is_off = |power: Power| matches!(power, Power::Off | Power::Gone);
 
     if server.task.is_some() {

@@ -4,8 +4,8 @@ use crate::input::refusal;
 use crate::policy as rule;
 use crate::{
     actions, agents, aggregates, attach, consoles, create, desired, diagnostics, events, fence, flavors,
-    groups, history, hypervisors, keys, level, lists, migration_api, password, quotas, servers, tls, usage,
-    versions,
+    groups, history, hypervisors, keys, level, lists, migration_api, password, quotas, server_snapshots,
+    servers, tls, usage, versions,
 };
 use cloud_proxies::{addresses, images, networks, security_groups, volumes};
 use cloud_route::{route, under};
@@ -86,6 +86,22 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, crate::operator::drain),
     route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, crate::operator::remove_member),
     route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, diagnostics::usage),
+    // Snapshots of servers.
+    route!(Get, "/servers/{server_id}/snapshots", rule::SERVERS, server_snapshots::list),
+    route!(Post, "/servers/{server_id}/snapshots", rule::SNAPSHOTS_CREATE, server_snapshots::create),
+    route!(Get, "/servers/{server_id}/snapshots/{snapshot_id}", rule::SERVERS, server_snapshots::show),
+    route!(
+        Delete,
+        "/servers/{server_id}/snapshots/{snapshot_id}",
+        rule::SNAPSHOTS_DELETE,
+        server_snapshots::delete
+    ),
+    route!(
+        Post,
+        "/servers/{server_id}/snapshots/{snapshot_id}/rollback",
+        rule::SNAPSHOTS_ROLLBACK,
+        server_snapshots::roll_back
+    ),
     // TLS.
     get("/tls", rule::TLS_SHOW, tls::show),
     put("/tls", rule::TLS_UPDATE, tls::update),

@@ -1,6 +1,7 @@
 //! A server that is there: shown, changed, deleted; its metadata, tags and addresses.
 
 use crate::common::{self, find};
+use crate::snapshot_steps::{self, Interruption};
 use crate::tasks::{self, Steps, own_disks};
 use crate::view::{self, View};
 use crate::{create, history, input, live_migration, migrations, other_services};
@@ -50,6 +51,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let s = find(ctx, state)?.clone();
     common::check_lock(ctx, &s)?;
     crate::restores::check_not_restoring(&s)?;
+    snapshot_steps::interrupt(state, ctx.now.into(), &s, Interruption::Deletion)?;
 
     if !s.is_going() {
         let action = history::begin(ctx, state, &s, "delete");

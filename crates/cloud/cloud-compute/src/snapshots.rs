@@ -11,7 +11,6 @@ use cloud_image::{Writer, of_servers};
 use cloud_state::compute::{GuestRecord, ImageProperties, Plug, Server, Source, Step, TaskState, VmState};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, State};
-use http_core::Fault;
 use levels::CloudLevel;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -33,10 +32,8 @@ fn snapshot_volumes(
     let mut boot_indexes = 0..;
     for (n, d) in s.disks.iter().enumerate().filter(|(_, d)| !matches!(d.plug, Plug::Leaving(_))) {
         let Source::Volume { volume, dies, .. } = &d.source else { continue };
-        let snapshot = cloud_volume::snapshot_for(ctx, state, volume, format!("snapshot for {name:.240}"));
-
-        // Nova's status for a quota.
-        let snapshot = snapshot.map_err(|f| if f.status == 413 { Fault::forbidden(f.message) } else { f })?;
+        let snapshot =
+            other_services::snapshot_volume(ctx, state, volume, format!("snapshot for {name:.240}"))?;
         let drive = hardware::drive(s, d);
         mappings.push(json!({
             "source_type": "snapshot", "destination_type": "volume", "snapshot_id": snapshot.id,

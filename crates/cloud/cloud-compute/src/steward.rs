@@ -63,7 +63,8 @@ fn item(
     InventoryItem { id, name, project, status, is_settled: true, can_freeze: false, tags: Vec::new(), disks }
 }
 
-fn can_freeze(s: &Server) -> bool {
+/// True if a server runs, and has a channel to a guest agent.
+pub fn can_freeze(s: &Server) -> bool {
     s.power == Power::Running && s.hardware.profile.machine.guest_agent
 }
 

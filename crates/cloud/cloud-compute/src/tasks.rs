@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::{agents, formats, guest, hardware, history, migrations, other_services};
+use crate::{agents, formats, guest, hardware, history, migrations, other_services, snapshot_disks};
 use cloud_state::compute::{
     ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Server, ServerFault,
     ServersBy, Source, Step, Task, TaskState, VmState,
@@ -26,7 +26,7 @@ use types::Utime;
 pub type Steps = Vec<(TaskState, Step)>;
 
 /// Stands before a server's id in the key of its job.
-const JOB_PREFIX: &str = "server/";
+pub const JOB_PREFIX: &str = "server/";
 
 /// After so many tries in vain the host's last error is shown as an error.
 pub const TRIES: u32 = 5;
@@ -143,7 +143,12 @@ fn enter(state: &mut State, mut server: Server, now: Timestamp) {
             }
 
             // Others find these in the stored server, and end them.
-            Step::Disks(_) | Step::Volumes | Step::Image(_) | Step::Migration | Step::AwaitRestore => break,
+            Step::Disks(_)
+            | Step::Volumes
+            | Step::Image(_)
+            | Step::Migration
+            | Step::AwaitRestore
+            | Step::Snapshot { .. } => break,
 
             // The rest is done within this change.
             Step::Move => {
@@ -269,6 +274,7 @@ fn finish(state: &mut State, mut server: Server, now: Timestamp) {
 
 /// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
 fn bury(state: &mut State, mut s: Server, now: Timestamp) {
+    snapshot_disks::delete_all(state, now, &s);
     other_services::release(state, now, &s);
     other_services::delete_shelved_image(state, now, &s);
     (s.ended, s.vm_state, s.power) = (Some(now), VmState::Deleted, Power::Gone);
@@ -407,6 +413,7 @@ fn disk_job(state: &State, s: &Server) -> Option<DiskJob> {
             Some(DiskJob::AwaitClosed { images: unshared_disks(state, s), is_reported })
         }
         Step::Disks(job) => Some(job.clone()),
+        Step::Snapshot { .. } => snapshot_disks::job(state, s),
         // (The server shows the error already.)
         Step::Volumes if s.task.as_ref()?.late && ready(state, s).is_err() => None,
         // (There is nothing to do any more: the step ends, or fails.)
@@ -451,8 +458,8 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) 
     let Some(id) = job.key.strip_prefix(JOB_PREFIX) else { return };
     let Some(server) = state.compute.servers.get(id).cloned() else { return };
 
-    // The server may have got another task while the job ran.
-    if disk_job(state, &server).as_ref() != Some(done) {
+    // The server may have got another task while the job ran. `snapshot_steps` ends the steps of its own.
+    if disk_job(state, &server).as_ref() != Some(done) || matches!(done, DiskJob::Snapshot(_)) {
         return;
     }
 

@@ -960,6 +960,10 @@ impl Machine for Cloud {
             self.follow_members(&mut out);
         }
 
+        if self.quorum.leads && self.can_serve() {
+            compute::follow_guests(&mut self.next, &self.local.hosts, now);
+        }
+
         self.flush(&mut out);
         self.schedule_jobs(now, &mut out);
         self.resume_later(&mut out);

@@ -31,6 +31,9 @@ impl JobSpec {
             JobSpec::Disks(
                 compute::DiskJob::Fence(images) | compute::DiskJob::AwaitClosed { images, .. },
             ) => images.iter().map(|at| &at.pool).collect(),
+            JobSpec::Disks(compute::DiskJob::Snapshot(job)) => {
+                job.images.iter().map(|(at, _)| &at.pool).collect()
+            }
             JobSpec::Image(image::ImageJob::Copy { volume, .. }) => vec![&volume.pool],
             JobSpec::Volume(job) => job.pools(),
             JobSpec::Fence(job) => return job.cluster().into_iter().cloned().collect(),

@@ -12,6 +12,7 @@
 //! - `groups`, with their types and snapshots. `encryption`: encrypted types, and keys. `default_types`.
 //! - `reimage`: an image replaces what a volume holds. `records`: export and import of backups.
 //! - [`restores`]: a volume is held while a backup of the steward replaces it.
+//!   [`rollbacks`]: and while its server goes back to a snapshot.
 //! - `find`: resources by their ids.
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the jobs of the records, and their ends ([`cloud_state::jobs`]).
@@ -50,6 +51,7 @@ mod reimage;
 mod reset;
 pub mod restores;
 mod retype;
+pub mod rollbacks;
 pub mod routes;
 pub mod scheduler;
 mod server_snapshots;
@@ -70,14 +72,14 @@ pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{
     Content, CopyPurpose, FoundImage, Login, RestoreKeys, Saved, VolumeJob, is_internal_snapshot, target_name,
 };
-pub use cloud_state::volume::{HEADER_BYTES, VolumeKey, image_bytes};
+pub use cloud_state::volume::{HEADER_BYTES, SnapshotJob, SnapshotStage, VolumeKey, image_bytes};
 pub use encryption::passphrase;
 pub use groups::progress::follow_groups;
 pub use manage::{directory, inventory};
 pub use metrics::GAUGES;
 pub use reimage::{begin_reimage, check_reimage};
 pub use routes::with_project;
-pub use server_snapshots::{delete_snapshot_of, snapshot_for};
+pub use server_snapshots::{delete_snapshot_of, end_snapshot, snapshot_for};
 pub use servers::{
     Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,
     readiness, reserve, set_device,

@@ -1,4 +1,5 @@
-//! The snapshots that an image of a server stands for. Each function is a part of a change of compute.
+//! The volumes' snapshots that an image or a snapshot of a server stands for. Each function is a part of a
+//! change of compute.
 
 use crate::{find, quotas, snapshots};
 use cloud_state::volume::{CopyStatus, Snapshot};
@@ -15,11 +16,22 @@ pub fn snapshot_for(ctx: &Ctx<'_>, state: &mut State, volume: &str, name: String
     Ok(s)
 }
 
+/// Ends the creation of a snapshot that was taken together with the other disks of a server.
+pub fn end_snapshot(state: &mut State, now: Timestamp, id: &str, failure: Option<&str>) {
+    let found = state.volume.snapshots.get(id).filter(|s| s.is_busy && s.status == CopyStatus::Creating);
+    let Some(snapshot) = found.cloned() else { return };
+
+    let ended = Snapshot { is_busy: false, updated: Some(now), ..snapshot };
+    state.volume.save(match failure {
+        Some(why) => Snapshot { status: CopyStatus::Error, why: Some(why.to_owned()), ..ended },
+        None => Snapshot { status: CopyStatus::Available, progress: "100%".into(), ..ended },
+    });
+}
+
 /// Begins to delete a snapshot, if it is this project's and its owner could do so now.
 pub fn delete_snapshot_of(state: &mut State, now: Timestamp, project: &str, id: &str) {
-    let s =
-        state.volume.snapshots.get(id).filter(|s| s.project == project && s.status == CopyStatus::Available);
-    let s = s.filter(|s| s.group_snapshot.is_none());
+    let s = state.volume.snapshots.get(id).filter(|s| s.project == project && s.group_snapshot.is_none());
+    let s = s.filter(|s| matches!(s.status, CopyStatus::Available | CopyStatus::Error));
     if let Some(s) = s.cloned() {
         let status = CopyStatus::Deleting;
         state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });

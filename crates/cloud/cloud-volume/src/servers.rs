@@ -12,7 +12,10 @@ use crate::volumes::{self, VolumeSpec};
 use crate::{exports, find, moves};
 use cloud_state::storage::Health;
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Metadata, Status, Task, Volume};
+use cloud_state::volume::{
+    Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, Metadata, Snapshot, SnapshotsBy, Status, Task,
+    Volume,
+};
 use cloud_state::{Ctx, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -222,6 +225,8 @@ pub fn detach(state: &mut State, now: Timestamp, attachment: &str, delete: bool)
         volume.filter(|v| state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_none())
     {
         // (One with snapshots stays, like one in a group: its owner wanted to keep it.)
-        let _ = volumes::begin_delete(now, state, &v, false, true);
+        let is_going = |s: &Snapshot| s.is_busy && s.status == CopyStatus::Deleting;
+        let cascade = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).all(is_going);
+        let _ = volumes::begin_delete(now, state, &v, cascade, true);
     }
 }

@@ -10,7 +10,8 @@ use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
 use cloud_state::volume::status::{free, is_source_in_use, settle};
 use cloud_state::volume::{
     AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Gone, Origin, Placement, RestoreKeys, Saved,
-    Snapshot, SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob, VolumesBy,
+    ServerSnapshotsBy, Snapshot, SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob,
+    VolumesBy,
 };
 use cloud_state::{State, Timestamp};
 use levels::CloudLevel;
@@ -102,6 +103,8 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
         // A deletion waits for the image that the volume ends up in.
         _ if is_going || !s.is_busy || move_status::is_moving(all, &s.volume) => None,
         _ if move_status::is_restoring(all, &s.volume) => None,
+        // Its server's task takes it, together with those of the other disks.
+        _ if all.server_snapshots.totals(ServerSnapshotsBy::Taking(&s.id)).count > 0 => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
             Some(found_as) => VolumeJob::ManageSnapshot { volume, found_as, snapshot },
             None => VolumeJob::Snapshot { volume, snapshot },

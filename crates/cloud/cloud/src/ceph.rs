@@ -312,16 +312,34 @@ impl Ceph {
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
+        self.run_in_all(&clients, &pools, |opened| work(std::array::from_fn(|n| opened[n].clone()))).await
+    }
+
+    /// The same for any number of pools but none.
+    pub async fn run_in_all<T, F>(
+        &self,
+        clients: &[&Client],
+        pools: &[&CephPool],
+        work: impl FnOnce(Vec<Pool<Local>>) -> F + Send + 'static,
+    ) -> Result<T, Fail>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Fail>> + 'static,
+    {
         let images = self.storage(|storage| storage.images.pool.clone());
-        let pools = pools.map(|pool| (pool.clone(), *pool == images || !pool.is_same(&images)));
+        let is_written = |pool: &CephPool| *pool == images || !pool.is_same(&images);
+        let pools: Vec<(CephPool, bool)> =
+            pools.iter().map(|&pool| (pool.clone(), is_written(pool))).collect();
         let uses = pools.clone();
-        let result = rados_thread::run(clients.map(|client| &client.connection), async move |locals| {
+        let connections: Vec<_> = clients.iter().map(|client| &client.connection).collect();
+
+        let result = rados_thread::run(&connections, async move |locals| {
             let mut opened = Vec::new();
             for (local, (pool, _)) in locals.iter().zip(&pools) {
                 opened.push(disks::pool(local, &pool.name).await?);
             }
 
-            match work(std::array::from_fn(|n| opened[n].clone())).await {
+            match work(opened.clone()).await {
                 Err(fail) if fail.is_denied => {
                     let uses = opened.iter().zip(&pools).map(|(open, (pool, writes))| (open, pool, *writes));
                     Err(Fail { why: format!("{}: {}", fail.why, rights::explain(uses).await), ..fail })
@@ -332,7 +350,7 @@ impl Ceph {
         .await;
 
         if result.as_ref().is_err_and(|fail| fail.is_denied) {
-            for (client, (pool, writes)) in clients.into_iter().zip(&uses) {
+            for (client, (pool, writes)) in clients.iter().zip(&uses) {
                 self.check_rights(client, pool, *writes).await;
             }
         }

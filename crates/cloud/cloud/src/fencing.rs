@@ -142,10 +142,25 @@ impl Leadership {
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
+        self.run_in_all(&pools, |opened| work(std::array::from_fn(|n| opened[n].clone()))).await
+    }
+
+    /// The same for any number of pools but none.
+    pub async fn run_in_all<T, F>(
+        &self,
+        pools: &[&CephPool],
+        work: impl FnOnce(Vec<Pool<Local>>) -> F + Send + 'static,
+    ) -> Result<T, Fail>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Fail>> + 'static,
+    {
         let mut clients = Vec::new();
         for pool in pools {
             clients.push(self.client(&pool.account).await?);
         }
-        self.ceph().run_in(std::array::from_fn(|n| &*clients[n]), pools, work).await
+
+        let clients: Vec<&Client> = clients.iter().map(Rc::as_ref).collect();
+        self.ceph().run_in_all(&clients, pools, work).await
     }
 }

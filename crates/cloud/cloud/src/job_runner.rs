@@ -3,8 +3,8 @@
 use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
 use crate::disks::{
-    Fail, Stop, backups, exports, files, hosts, manage, moves, overwrite, remove, replace, rights, servers,
-    volumes,
+    Fail, Stop, backups, exports, files, hosts, manage, moves, overwrite, remove, replace, rights,
+    server_snapshots, servers, volumes,
 };
 use crate::downloads::{Downloads, download};
 use crate::fencing::{Fencing, Leadership};
@@ -235,6 +235,11 @@ async fn for_disks(leader: &Leadership, job: DiskJob, stop: Stop) -> Result<(), 
                 leader.run([pool], async move |[pool]| check_closed(&pool, &image).await).await?;
             }
             return Ok(());
+        }
+        DiskJob::Snapshot(job) => {
+            let pools: Vec<&CephPool> = job.images.iter().map(|(at, _)| &at.pool).collect();
+            let job = job.clone();
+            return leader.run_in_all(&pools, |pools| server_snapshots::execute(pools, job)).await;
         }
         DiskJob::Make(disks) if disks.iter().any(|disk| disk.from.is_some()) => {
             images_for(leader, &vms).await?

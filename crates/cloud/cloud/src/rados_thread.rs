@@ -79,18 +79,19 @@ impl RadosThread {
 }
 
 /// Does some work with several clients. It goes on to its end, also if this future is dropped.
-pub async fn run<const N: usize, T, F>(
-    connections: [&Connection; N],
-    work: impl FnOnce([Local; N]) -> F + Send + 'static,
+pub async fn run<T, F>(
+    connections: &[&Connection],
+    work: impl FnOnce(Vec<Local>) -> F + Send + 'static,
 ) -> Result<T, Fail>
 where
     T: Send + 'static,
     F: Future<Output = Result<T, Fail>> + 'static,
 {
-    let numbers = connections.map(|c| c.number);
+    let numbers: Vec<_> = connections.iter().map(|c| c.number).collect();
     let (to, result) = oneshot::channel();
     let job = move || {
-        let work = work(CLIENTS.with_borrow(|all| numbers.map(|number| all[&number].clone())));
+        let work =
+            work(CLIENTS.with_borrow(|all| numbers.iter().map(|number| all[number].clone()).collect()));
         spawn_local(async move { drop(to.send(work.await)) });
     };
     connections[0].jobs.send(Box::new(job)).map_err(|_| ended())?;
@@ -104,7 +105,7 @@ impl Connection {
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
-        run([self], |[local]| work(local)).await
+        run(&[self], |mut locals| work(locals.remove(0))).await
     }
 
     /// The same for a question: the work ends with this future.

@@ -15,6 +15,7 @@ pub mod proxies;
 pub mod quotas;
 pub mod servers;
 pub mod service;
+pub mod snapshots;
 
 #[cfg(test)]
 mod tests;

@@ -97,6 +97,8 @@ pub struct Scene {
     pub names: BTreeMap<String, String>,
     /// The host reaches each desired state at once.
     pub has_agent: bool,
+    /// Each job ends at once. Otherwise it goes on for ever.
+    pub runs_jobs: bool,
     /// The jobs for servers' disks that were run.
     pub disk_jobs: Vec<DiskJob>,
     /// What the inspector says of each upload.
@@ -119,6 +121,7 @@ impl Default for Scene {
             keys: None,
             names: FURNISHED.1.clone(),
             has_agent: true,
+            runs_jobs: true,
             disk_jobs: Vec::new(),
             refusal: None,
             count: FURNISHED.2,
@@ -162,6 +165,7 @@ impl Scene {
             keys: Some(keys),
             names: BTreeMap::new(),
             has_agent: false,
+            runs_jobs: true,
             disk_jobs: Vec::new(),
             refusal: None,
             count: 0,
@@ -402,7 +406,7 @@ impl Scene {
                         };
                         events.push_back(Event::Own(CloudEvent::Done(number, done)));
                     }
-                    Effect::Own(CloudEffect::Job(JobTransition::Begin(number, spec))) => {
+                    Effect::Own(CloudEffect::Job(JobTransition::Begin(number, spec))) if self.runs_jobs => {
                         let outcome = match spec {
                             JobSpec::Volume(volume::VolumeJob::Sweep) => continue,
                             JobSpec::Image(image::ImageJob::Disk { needs_checksums: false, .. }) => {

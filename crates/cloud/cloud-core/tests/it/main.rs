@@ -47,6 +47,7 @@ mod restores;
 mod routes;
 mod scoped_roles;
 mod server_requests;
+mod server_snapshots;
 mod settling;
 mod sign_on;
 mod store;

@@ -53,6 +53,8 @@ fn the_requests_for_all_other_routes_find_their_resources() {
         "/operator/restores/k",
         "/operator/restores/k/renew",
         "/operator/restores/k/swap",
+        "$servers/snapshots/$snapshots",
+        "$servers/snapshots/$snapshots/rollback",
         "/tls/cas",
         "/port_forwardings/k",
         "/os-console-auth-tokens/k",

@@ -4,6 +4,7 @@
 
 use crate::storage::Location;
 use crate::timestamp::Timestamp;
+use crate::volume::SnapshotJob;
 use host_state::metadata::ConfigDrive;
 use serde::{Deserialize, Serialize};
 
@@ -94,4 +95,7 @@ pub enum DiskJob {
         #[serde(skip)]
         is_reported: bool,
     },
+    /// No record has it: it is derived from a step of its own.
+    #[serde(skip)]
+    Snapshot(SnapshotJob),
 }

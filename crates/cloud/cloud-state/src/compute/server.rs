@@ -8,7 +8,7 @@ use super::hardware::ServerHardware;
 use crate::index::{Amounts, Entries, IndexKey, Totals};
 use crate::table::{Migration, Row};
 use crate::timestamp::Timestamp;
-use crate::volume::Reimage;
+use crate::volume::{Reimage, SnapshotStage};
 use host_state::hardware::is_default;
 use host_state::{Key, Power};
 use levels::CloudLevel;
@@ -72,8 +72,11 @@ crate::string_enum::string_enum! {
         ImageUploading = "image_uploading",
         ImageSnapshot = "image_snapshot",
         ImageBackup = "image_backup",
-        /// From format level 4 on. Nova has no such task.
+        /// This and the next three are from format level 4 on. Nova has no such tasks.
         RestoringBackup = "restoring_backup",
+        Snapshotting = "snapshotting",
+        RollingBack = "rolling_back",
+        DeletingSnapshot = "deleting_snapshot",
         Deleting = "deleting",
     }
 }
@@ -160,6 +163,8 @@ pub enum Step {
     Rotate { project: String, backup_type: String, keep: u64 },
     /// The restore that holds its disks ends. From format level 4 on.
     AwaitRestore,
+    /// Work on one of its snapshots. From format level 4 on.
+    Snapshot { id: String, stage: SnapshotStage },
 }
 
 /// A transition from one state to another.
@@ -346,7 +351,7 @@ impl Server {
             Step::Save | Step::Restore => 240 + self.size.ram_mib / 20,
             Step::Volumes | Step::Image(_) => 6 * 3600,
             // It has timeouts of its own.
-            Step::Migration | Step::AwaitRestore => return None,
+            Step::Migration | Step::AwaitRestore | Step::Snapshot { .. } => return None,
             // It waits for the operator.
             Step::Disks(DiskJob::AwaitClosed { .. }) => return None,
             _ => 600,
@@ -469,9 +474,15 @@ impl Row for Server {
             }
         }
 
-        if matches!(self.step(), Some(Step::Disks(_) | Step::Volumes | Step::Image(_))) {
-            entries.add(ServersBy::Work);
-        }
+        entries.extend(match self.step() {
+            Some(Step::Snapshot { stage: SnapshotStage::Freeze | SnapshotStage::Thaw, .. }) => {
+                Some(ServersBy::GuestAgent)
+            }
+            Some(Step::Disks(_) | Step::Volumes | Step::Image(_) | Step::Snapshot { .. }) => {
+                Some(ServersBy::Work)
+            }
+            _ => None,
+        });
 
         for (n, (_, step)) in self.task.iter().flat_map(|t| &t.steps).enumerate() {
             if let Step::Image(image) = step {
@@ -511,6 +522,8 @@ pub enum ServersBy<'a> {
     LaterImage(&'a str),
     /// Those whose present step is work on disks, volumes or an image.
     Work,
+    /// Those whose present step waits for the guest's agent.
+    GuestAgent,
     /// Ranked by [`Server::deadline`].
     Deadline,
     /// Ranked by creation.

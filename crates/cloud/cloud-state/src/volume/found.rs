@@ -13,10 +13,11 @@ pub struct FoundImage {
     pub problem: Option<String>,
 }
 
-/// True for a snapshot that the cloud, the steward or Cinder has made for a clone, a backup or an image.
+/// True for a snapshot that the cloud, the steward or Cinder has made for its own work.
 pub fn is_internal_snapshot(name: &str) -> bool {
     name.ends_with(".clone_snap")
         || name.starts_with("backup.") && name.contains(".snap.")
         || name.starts_with("image-of-")
         || name.starts_with("loligo-backup.")
+        || name.starts_with("loligo-server.")
 }

@@ -9,6 +9,7 @@ mod listed;
 mod moves;
 mod restores;
 mod rows;
+mod server_snapshots;
 pub mod status;
 mod usage;
 
@@ -20,4 +21,5 @@ pub use job::*;
 pub use moves::*;
 pub use restores::*;
 pub use rows::*;
+pub use server_snapshots::*;
 pub use usage::*;

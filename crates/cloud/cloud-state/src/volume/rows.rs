@@ -62,6 +62,8 @@ crate::table::tables! {
         swaps: Swap,
         /// Restores from the steward's stores, also of servers' own disks.
         restores: super::restores::DiskRestore,
+        /// Snapshots of all disks of a server.
+        server_snapshots: super::server_snapshots::ServerSnapshot,
         /// One or none: see [`Tables::storage`].
         settings: Storage,
     }

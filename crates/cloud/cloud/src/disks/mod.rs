@@ -20,6 +20,7 @@ mod mkfs;
 pub mod moves;
 pub mod overwrite;
 pub mod rights;
+pub mod server_snapshots;
 pub mod servers;
 pub mod trash;
 mod unpack;

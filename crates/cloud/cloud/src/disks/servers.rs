@@ -39,8 +39,8 @@ pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) 
                     .await
             }
         },
-        DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } => {
-            unreachable!("its images are in several pools, so `job_runner` takes them one by one")
+        DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } | DiskJob::Snapshot(_) => {
+            unreachable!("its images are in several pools, so `job_runner` opens them")
         }
         DiskJob::Remove(names) => {
             for name in &names {

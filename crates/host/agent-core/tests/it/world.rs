@@ -635,6 +635,7 @@ impl World {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk")).1 = false;
             }
             DiskJob::AwaitClosed { .. } => {}
+            DiskJob::Snapshot(_) => panic!("no server here takes snapshots: {job:?}"),
             DiskJob::Fence(images) => {
                 let images: Vec<String> = images.iter().map(ToString::to_string).collect();
                 self.fenced.extend(images.clone());

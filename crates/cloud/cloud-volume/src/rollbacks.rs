@@ -1,0 +1,60 @@
+//! A volume's part in the rollback of a server to one of its snapshots. The compute service leads it.
+
+use crate::common::lost;
+use crate::{exports, move_status};
+use cloud_state::compute::Server;
+use cloud_state::volume::status::is_source_in_use;
+use cloud_state::volume::{AttachmentsBy, CopyStatus, SnapshotsBy, Status, Volume};
+use cloud_state::{State, Timestamp};
+use http_core::Fault;
+
+/// Why a volume cannot go back to its snapshot with this server, until somebody changes that.
+pub fn obstacle(state: &State, server: &Server, volume: &str, snapshot: &str) -> Option<&'static str> {
+    let all = &state.volume;
+    let Some(volume) = all.volumes.get(volume).filter(|volume| volume.status != Status::Deleting) else {
+        return Some("it was deleted");
+    };
+    let has_snapshot = all.snapshots.get(snapshot).is_some_and(|s| s.status == CopyStatus::Available);
+    let is_exported = all.exports.get(&volume.id).is_some_and(|export| !export.logins().is_empty());
+
+    Some(if volume.project != server.project {
+        "it belongs to another project now"
+    } else if !has_snapshot {
+        "its volume snapshot was deleted, or is not available"
+    } else if server.volumes().all(|id| id != volume.id) {
+        "it is no longer attached to this server"
+    } else if all.attachments.totals(AttachmentsBy::Volume(&volume.id)).count > 1 {
+        "it is also attached elsewhere"
+    } else if volume.is_read_only() {
+        "it is read-only"
+    } else if is_exported || exports::is_pending(all, &volume.id) {
+        "it is attached by iSCSI"
+    } else {
+        return None;
+    })
+}
+
+/// Keeps all other work away from a volume, and gives its former status.
+/// [`release`](crate::restores::release) ends that.
+pub fn hold(state: &mut State, now: Timestamp, id: &str) -> Result<Status, Fault> {
+    use Status::{Error, ErrorRestoring, InUse, Reserved};
+
+    let all = &state.volume;
+    let volume = all.volumes.get(id).cloned().ok_or_else(|| lost("Volume", id))?;
+    let busy = |why: &str| Fault::conflict(format!("Volume {id} cannot be rolled back while it is {why}."));
+
+    move_status::check_idle(state, id).map_err(|fault| Fault::conflict(fault.message))?;
+    if !matches!(volume.status, InUse | Reserved | Error | ErrorRestoring) || volume.task.is_some() {
+        return Err(busy(volume.status.word()));
+    }
+
+    // The deletion of a snapshot waits for the rollback's end.
+    let gets_snapshot = all.snapshots.by(SnapshotsBy::Volume(id)).any(|s| s.status == CopyStatus::Creating);
+    if gets_snapshot || is_source_in_use(all, id) {
+        return Err(busy("being copied"));
+    }
+
+    let before = volume.status;
+    state.volume.save(Volume { status: Status::Reverting, updated: Some(now), ..volume });
+    Ok(before)
+}
