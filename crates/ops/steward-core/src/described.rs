@@ -136,6 +136,12 @@ impl Described {
         self.entries(&|_| Some("https://localhost".into())).map(drop)
     }
 
+    /// True if the last file has set this key, so that its next `apply` undoes a change of it.
+    pub fn has_set(stored: &BTreeMap<String, String>, key: &str) -> bool {
+        let owned = stored.get(OWNED).and_then(|list| serde_json::from_str::<Vec<String>>(list).ok());
+        owned.is_some_and(|owned| owned.iter().any(|own| own == key))
+    }
+
     /// The changes that make `stored` have these entries. What an earlier file has set goes; what a command
     /// has set stays.
     pub fn changes(

@@ -18,6 +18,7 @@ pub mod keys;
 mod lease;
 pub mod mirrors;
 pub mod ownership;
+pub mod requests;
 pub mod restorable;
 mod runs;
 mod selector;

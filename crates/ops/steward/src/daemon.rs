@@ -7,6 +7,7 @@ use crate::jobs::{self, Run, Running};
 use crate::notifier::{Notifier, stamp};
 use crate::probes::Probes;
 use crate::quorum::QuorumWatch;
+use crate::requests::Requests;
 use anyhow::Context;
 use levels::{Level, StorageLevel};
 use runtime::{Service, System, spawn_local};
@@ -76,6 +77,7 @@ struct Leadership {
     disk_services: DiskServiceWatch,
     next_daemon_look: Duration,
     standbys: StandbyWatch,
+    requests: Requests,
     renewed: Duration,
 }
 
@@ -316,6 +318,7 @@ impl Steward {
             let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
             leader.jobs.insert(name, Running::start(self.cluster_args.clone(), run)?);
         }
+        leader.requests.serve(cluster, stored, settings, &leader.state, &self.args.dir).await;
         if scrapes {
             leader.scraping = Some(spawn_local(disk_health::scrape(cluster.clone(), is_requested)));
         }

@@ -16,6 +16,7 @@ mod jobs;
 mod notifier;
 mod probes;
 mod quorum;
+mod requests;
 mod restore;
 mod smtp;
 
@@ -31,6 +32,8 @@ pub fn is_renewed_key(key: &str) -> bool {
     [keys::LEASE, keys::STATE, keys::SCRAPE].contains(&key)
         || key.starts_with(keys::HEARTBEAT)
         || key.starts_with(keys::RUN)
+        || key.starts_with(steward_core::requests::REQUEST_PREFIX)
+        || key.starts_with(steward_core::requests::REPLY_PREFIX)
         || key == CloudLink::key(CloudLink::NAME)
 }
 

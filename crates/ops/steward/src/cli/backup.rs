@@ -208,7 +208,7 @@ pub(super) async fn open(settings: &StoreSettings) -> anyhow::Result<Repository>
 ///
 /// A location that the cluster has in its `present` settings gets none. It has had one, and a new one in an
 /// empty mount point would hide that the backups are out of reach.
-pub(super) async fn prepare(settings: &StoreSettings, present: &Settings) -> anyhow::Result<()> {
+pub(crate) async fn prepare(settings: &StoreSettings, present: &Settings) -> anyhow::Result<()> {
     if settings.url == LOCAL_STORE {
         return Ok(());
     }

@@ -77,6 +77,18 @@ struct Add {
     ca_file: Option<PathBuf>,
 }
 
+/// Sends a test message from this machine. It fails unless all recipients are reached.
+pub(crate) async fn send_test(cluster: &crate::Cluster, target: Target) -> anyhow::Result<()> {
+    let text = format!("this is a test from {}", runtime::short_host());
+    let (time, id) = stamp();
+    let problem = Problem { code: deliver::TEST.into(), subject: String::new(), is_error: false, text };
+    let message = Message { id, time, problems: vec![problem], resolved: Vec::new(), open: 0 };
+
+    let refused = deliver::send(target, cluster.fsid(), message).await?;
+    ensure!(refused.is_empty(), "sent, but not to {}", refused.join("; "));
+    Ok(())
+}
+
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
@@ -108,17 +120,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             ensure!(!targets.is_empty(), "there is no such target: see `loligo notify add`");
 
             for (name, target) in targets {
-                let text = format!("this is a test from {}", runtime::short_host());
-                let (time, id) = stamp();
-                let problem =
-                    Problem { code: deliver::TEST.into(), subject: String::new(), is_error: false, text };
-                let message = Message { id, time, problems: vec![problem], resolved: Vec::new(), open: 0 };
-                let failure = match deliver::send(target, cluster.fsid(), message).await {
-                    Ok(refused) if refused.is_empty() => None,
-                    Ok(refused) => Some(format!("sent, but not to {}", refused.join("; "))),
-                    Err(e) => Some(format!("{e:#}")),
-                };
-
+                let failure = send_test(&cluster, target).await.err().map(|e| format!("{e:#}"));
                 failed += usize::from(failure.is_some());
                 say::line(&format!("{name}: {}", failure.as_deref().unwrap_or("sent")))?;
             }

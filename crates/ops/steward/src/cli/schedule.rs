@@ -111,7 +111,7 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
 }
 
 /// The disks keep snapshots for a next backup that will not come.
-async fn release_disks(cluster: &Cluster, run: &Run) -> anyhow::Result<()> {
+pub(crate) async fn release_disks(cluster: &Cluster, run: &Run) -> anyhow::Result<()> {
     let repository = run.repository().await?;
     let work = async {
         let own = own_backups(cluster, &repository, &run.name).await?;
