@@ -17,6 +17,8 @@ pub const GATHERED: [&str; 6] =
 pub const GLANCE: &str = "ceph.client.glance.keyring";
 /// The cloud's key for volumes, disks and backups.
 pub const CINDER: &str = "ceph.client.cinder.keyring";
+/// The key by which the cloud's web page changes the cluster. It is deleted after its use.
+pub const OPERATOR: &str = "ceph.client.cloud-operator.keyring";
 /// The key of the iSCSI gateways.
 pub const ISCSI: &str = "ceph.client.iscsi.keyring";
 /// The key of the S3 gateways.
@@ -97,5 +99,5 @@ pub fn is_key(name: &str) -> bool {
         || is_join
         || is_backends
         || GATHERED.contains(&name)
-        || [GLANCE, CINDER, ISCSI, S3, RECORDS_KEY].contains(&name)
+        || [GLANCE, CINDER, OPERATOR, ISCSI, S3, RECORDS_KEY].contains(&name)
 }

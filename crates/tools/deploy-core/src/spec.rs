@@ -116,6 +116,8 @@ pub struct Spec {
     pub dashboard: Option<bool>,
     /// Its port, if not 8443.
     pub dashboard_port: Option<std::num::NonZeroU16>,
+    /// The cloud's nodes get a Ceph key by which their web page changes the cluster. By default they do.
+    pub manage_from_cloud: Option<bool>,
     /// The pools whose images the iSCSI gateways may open.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
@@ -223,6 +225,9 @@ impl Spec {
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.openid.is_some() => Err("openid needs a host with the role \"cloud\"".into()),
+            [_, 0, _] if spec.manage_from_cloud.is_some() => {
+                Err("manage_from_cloud needs a host with the role \"cloud\"".into())
+            }
             [_, 0, _] if spec.backends.is_some() => {
                 Err("backends need a host with the role \"cloud\"".into())
             }
@@ -270,6 +275,11 @@ impl Spec {
         }
 
         Ok(())
+    }
+
+    /// True if there is a cloud whose web page may change the cluster.
+    pub fn is_managed_from_cloud(&self) -> bool {
+        self.with(Role::Cloud).next().is_some() && self.manage_from_cloud != Some(false)
     }
 
     /// All hosts.

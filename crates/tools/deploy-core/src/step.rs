@@ -161,6 +161,10 @@ pub enum Step {
     RestoreCloud(Described, String),
     /// Makes the cloud's pools and users.
     CloudPools,
+    /// Makes the user by which the cloud's web page changes the cluster, or removes it.
+    OperatorUser(bool),
+    /// Gives this node of the cloud that user's key, or takes it away.
+    OperatorKey(bool),
     /// Starts the cloud's services at an address, with `tls` of the file.
     StartCloud(SocketAddr, Option<bool>),
     /// Removes all members of the cloud but those with these names.
@@ -243,6 +247,7 @@ impl Step {
             Step::SetSignOn(Some(openid)) => openid.files(),
             Step::JoinS3(_) => vec![files::OPENRC.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
+            Step::OperatorKey(true) => vec![files::OPERATOR.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
             Step::ApplyBackends(backends) => backends.files(),
             Step::ConfigureSteward(all) | Step::RestoreDisks(all, _) | Step::RestoreCloud(all, _) => {
@@ -271,6 +276,7 @@ impl Step {
             Step::IscsiUser(_) => vec![files::ISCSI.into()],
             Step::PrepareS3(_) => [files::S3, files::S3_MASTER_KEY, files::S3_CA].map(String::from).into(),
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
+            Step::OperatorUser(true) => vec![files::OPERATOR.into()],
             Step::AddMember(host, _) => vec![files::join(host)],
             Step::BackendPools(user, _) => vec![files::keyring(user)],
             Step::DiskUser(host) => vec![files::disk_keyring(host)],
@@ -344,6 +350,10 @@ impl fmt::Display for Step {
             Step::ReleaseOsds(ids) => write!(f, "end the maintenance of the OSDs {ids:?}"),
             Step::Reboot => write!(f, "reboot"),
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
+            Step::OperatorUser(true) => write!(f, "make the Operator tab's user"),
+            Step::OperatorUser(false) => write!(f, "remove the Operator tab's user"),
+            Step::OperatorKey(true) => write!(f, "write the Operator tab's key"),
+            Step::OperatorKey(false) => write!(f, "remove the Operator tab's key"),
             Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
             Step::KeepMembers(names) => write!(f, "remove the cloud's members but {}", names.join(", ")),
             Step::AddMember(host, at) => write!(f, "add {host} to the cloud's members at {at}"),

@@ -15,6 +15,7 @@ mod folder;
 pub mod host;
 pub mod initial;
 mod link;
+pub mod operator_user;
 pub mod package;
 pub mod plan_request;
 mod report;

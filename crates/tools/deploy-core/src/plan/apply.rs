@@ -92,7 +92,9 @@ impl Planner<'_> {
         spec.vlan_ranges.iter().for_each(|ranges| self.local(Stage::SetVlanRanges(ranges.clone())));
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
 
+        self.operator_tab(spec)?;
         let dashboards = self.dashboards(spec)?;
+        self.disk_services(spec)?;
         self.stewards(spec, dashboards)?;
         self.at_monitor(Step::Health)
     }
@@ -116,6 +118,19 @@ impl Planner<'_> {
             }
         }
 
+        Ok(serving)
+    }
+
+    /// Hosts take disk jobs if one of the web pages can give them some.
+    fn disk_services(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let has_cloud = spec.with(Role::Cloud).next().is_some();
+        let is_desired = spec.is_managed_from_cloud() || spec.dashboard.unwrap_or(!has_cloud);
+
+        // The page of a cluster that has got its cloud later runs on, and still gives jobs.
+        if !is_desired && spec.dashboard.is_none() {
+            return Ok(());
+        }
+
         for (name, desired) in &spec.hosts {
             let host = self.world.host(name)?;
             if !is_desired && host.serves_disks {
@@ -131,7 +146,7 @@ impl Planner<'_> {
             }
         }
 
-        Ok(serving)
+        Ok(())
     }
 
     fn grow(&mut self, name: &str, desired: &HostSpec) -> Result<(), Failure> {

@@ -5,6 +5,7 @@ mod cloud;
 mod hosts;
 mod line;
 mod monitors;
+mod operator_tab;
 mod osds;
 mod planner;
 mod reboot;

@@ -149,6 +149,24 @@ fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_i
 }
 
 #[test]
+fn only_the_clouds_nodes_get_the_operator_tabs_key_and_the_file_can_withhold_it() {
+    let with_cloud = SPEC.replacen("'mon'", "'mon', 'cloud'", 1);
+    let granted = apply(&running(), &with_cloud);
+    let steps =
+        ["make the Operator tab's user", "a: write the Operator tab's key", "Delete(\"ceph.client.cloud-op"];
+    has_in_order(&granted, &steps);
+    assert_eq!(granted.matches("the Operator tab's key").count(), 1, "{granted}");
+    has_in_order(&apply(&bare(), &with_cloud), &["b: take the web page's disk jobs"]);
+
+    let withheld = format!("manage_from_cloud = false\n{with_cloud}");
+    let steps = ["remove the Operator tab's user", "a: remove the Operator tab's key"];
+    has_in_order(&apply(&running(), &withheld), &steps);
+    assert!(!apply(&bare(), &withheld).contains("disk jobs"));
+
+    assert!(Spec::parse(&format!("manage_from_cloud = false\n{SPEC}")).is_err());
+}
+
+#[test]
 fn the_steward_watches_each_web_page() {
     let watched = |spec: &str| {
         let world = running();

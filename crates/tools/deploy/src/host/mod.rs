@@ -15,6 +15,7 @@ mod luks;
 mod mds;
 mod members;
 mod mon;
+mod operator_tab;
 mod osd;
 pub mod passphrases;
 mod path_info;
@@ -117,6 +118,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::ReleaseOsds(ids) => reboot::release_osds(ids)?,
         Step::Reboot => reboot::begin()?,
         Step::CloudPools => given = cloud::make_pools()?,
+        Step::OperatorUser(is_granted) => given = operator_tab::set_user(*is_granted)?,
+        Step::OperatorKey(_) => operator_tab::set_key(files.get(files::OPERATOR))?,
         Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
         Step::KeepMembers(names) => members::keep(names)?,
         Step::AddMember(host, at) => given = members::add(host, *at)?,
@@ -145,6 +148,9 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::Restart(daemon) => units::restart(daemon)?,
         Step::Retire(Daemon::Osd(id)) => osd::retire(*id)?,
         Step::Retire(Daemon::Agent) => cloud::retire_agent()?,
+        Step::Retire(Daemon::Cloud) => {
+            operator_tab::set_key(None).and_then(|()| units::retire(&Daemon::Cloud))?
+        }
         Step::Retire(daemon) => units::retire(daemon)?,
         Step::AwaitClean => Ceph::admin()?.await_clean()?,
         Step::Health => Ceph::admin()?.report_health()?,

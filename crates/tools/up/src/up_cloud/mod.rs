@@ -198,6 +198,11 @@ async fn start(
         pools::check_code(layout, code).await?;
     }
 
+    let cluster = settings.ceph_conf.clone().unwrap_or_else(|| layout.conf());
+    if let Err(e) = pools::make_operator_user(layout, &cluster).await {
+        say::aside(&format!("the web page cannot change the cluster: {e:#}"));
+    }
+
     let agents_flags = |s: &Settings| (s.client_lib.clone(), s.fake_vcpus, s.fake_memory_mib);
     if let Some(saved) = Settings::load(layout)? {
         let is_changed = agents_flags(&saved) != agents_flags(settings);

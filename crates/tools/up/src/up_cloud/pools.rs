@@ -6,6 +6,7 @@ use crate::process;
 use anyhow::ensure;
 use deploy::cloud_needs::{PGS, POOLS, users};
 use deploy::data_pools::{self, ErasureCode, data_pool};
+use deploy::operator_user;
 use monc::Commander;
 use runtime::write_secret;
 use serde_json::json;
@@ -74,4 +75,22 @@ pub async fn make(
     let hosts = monitors::config(cluster)?.str("mon_host");
     let text = format!("[global]\nmon host = {hosts}\nkeyring = {}/ceph.$name.keyring\n", home.display());
     write_secret(&conf(layout), &text)
+}
+
+/// Gives the cloud the key by which its web page changes the cluster, unless it has that file. So an empty
+/// file withholds the key.
+pub async fn make_operator_user(layout: &Layout, cluster: &Path) -> anyhow::Result<()> {
+    let user = operator_user::NAME;
+    let path = layout.home("cloud").join(format!("ceph.{user}.keyring"));
+    if path.exists() {
+        return Ok(());
+    }
+
+    let mon = monitors::connect(layout, cluster).await?;
+    let get = json!({"prefix": "auth get", "entity": user});
+    if mon_command(&mon, get.clone()).await.is_err() {
+        let caps = operator_user::caps();
+        mon_command(&mon, json!({"prefix": "auth get-or-create", "entity": user, "caps": caps})).await?;
+    }
+    write_secret(&path, &mon_command(&mon, get).await?)
 }
