@@ -16,10 +16,11 @@ with chromium() as browser:
 
     print("-- a viewer changes nothing")
     log_in("viewer", loligo("ceph", "auth", "get-or-create-key", "client.viewer", "mon", "allow r"))
-    browser.go("New pool")
+    browser.go("Pools")
+    browser.click("Create pool")
     browser.submit({"Name": "disks"})
     expect(main).to_contain_text("has no right")
-    for name in "Disks", "Schedules", "Notifications":
+    for name in "Disks", "Stores", "Schedules", "Alerts":
         browser.go(name)
         expect(main).to_contain_text("has no right")
     browser.errors[:] = [error for error in browser.errors if "403" not in error]
@@ -27,13 +28,15 @@ with chromium() as browser:
     print("-- pools, a file system and an export")
     log_in("admin", loligo("ceph", "auth", "get-key", "client.admin"))
     for name in "disks", "iscsi", "disks":
-        browser.go("New pool")
+        browser.go("Pools")
+        browser.click("Create pool")
         browser.submit({"Name": name, "Copies": "2"})
     expect(main).to_contain_text("A pool has this name")
     check(browser, "new-pool")
     assert ceph("osd", "pool", "get", "disks", "size")["size"] == 2
     assert list(ceph("osd", "pool", "application", "get", "disks")) == ["rbd"]
-    browser.go("New file system")
+    browser.go("File systems")
+    browser.click("Create file system")
     browser.submit({"Name": "files"})
     browser.sees("tbody", "files")
     loligo("rbd", "create", "-s", "8M", "disks/one")
@@ -50,15 +53,16 @@ with chromium() as browser:
 
     print("-- a schedule and a target")
     browser.go("Schedules")
-    browser.click("Add a schedule")
-    browser.submit({"Name": "nightly", "Job": "snapshot", "Select": "rbd:disks/one", "Time zone": "Mars/Base"})
-    expect(main).to_contain_text("no such timezone")
-    browser.submit({"Time zone": "", "Keep": "daily=7"})
+    browser.click("Schedule snapshots")
+    page.get_by_label("disks/one").check()
+    browser.submit({"Name": "nightly", "Another selector": "disks"})
+    expect(main).to_contain_text("selects nothing")
+    browser.submit({"Another selector": ""})
     browser.click("Run now")
     browser.sees("tbody", "1 made")
     check(browser, "schedules")
     assert "scheduled-nightly" in loligo("rbd", "snap", "ls", "disks/one")
-    browser.go("Notifications")
+    browser.go("Alerts")
     browser.click("Add a webhook")
     browser.submit({"Name": "chat", "URL": "http://127.0.0.1:1/hidden-path"})
     assert "chat" in loligo("notify", "list") and "hidden-path" not in page.content()
@@ -67,6 +71,6 @@ with chromium() as browser:
     assert "chat" not in loligo("notify", "list")
 
 audit = loligo("ceph", "log", "last", "1000", "debug", "*")
-for words in "osd pool create", "fs volume create", "steward/notify/chat", f"removes the export {IQN}":
+for words in "osd pool create", "fs volume create", '"client.admin" adds the alert target "chat"', f'removes the iSCSI export "{IQN}"':
     assert words in audit, words
 assert "hidden-path" not in audit

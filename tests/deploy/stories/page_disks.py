@@ -49,5 +49,5 @@ def story(lab):
     check_data(ceph1)
 
     audit = ceph1("ceph log last 10000 debug '*'")
-    assert f"ordered for ceph2: Removing osd.{osd}" in audit and "key = " not in audit
+    assert "orders the disk job" in audit and f"ceph2: Removing osd.{osd}" in audit and "key = " not in audit
     assert "disk-order" not in ceph1("ceph auth ls")

@@ -47,6 +47,11 @@ impl Api {
         self.prepare(Method::Get, "/compute/operator").returning_nothing()
     }
 
+    /// Refused unless the session may change the cluster in those pages. It changes nothing.
+    pub fn check_cluster_change(&self) -> Call<'_, ()> {
+        self.prepare(Method::Post, "/compute/operator/cluster").body(json!({})).returning_nothing()
+    }
+
     /// What is wrong with members, hosts and backends.
     pub fn health(&self) -> Call<'_, Health> {
         self.prepare(Method::Get, "/compute/operator/health").returning::<Health>()

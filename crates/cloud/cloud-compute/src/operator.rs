@@ -9,6 +9,7 @@ use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::Answer;
 
 /// `GET /operator`: its rule says who may see the clusters and the log of changes. The shell reads those.
+/// `POST /operator/cluster`: its rule says who may change the cluster, which the shell does, too.
 pub fn admit(_: &Ctx<'_>, _: &State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
 }

@@ -36,6 +36,7 @@ rules! {
     OPERATOR_BACKUP = "operator:backup", ADMIN;
     OPERATOR_RESTORE = "operator:restore", ADMIN;
     OPERATOR_SHOW = "operator:show", ADMIN;
+    OPERATOR_CHANGE_CLUSTER = "operator:change-cluster", ADMIN;
     OPERATOR_REMOVE_MEMBER = "operator:remove-member", ADMIN;
     HOSTS_DRAIN = "hosts:drain", ADMIN;
     TLS_SHOW = "tls:show", ADMIN;

@@ -68,6 +68,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/metrics", rule::METRICS_SHOW, crate::metrics::admit),
     // The operator's web pages.
     route!(Get, "/operator", rule::OPERATOR_SHOW, crate::operator::admit),
+    route!(Post as Read, "/operator/cluster", rule::OPERATOR_CHANGE_CLUSTER, crate::operator::admit),
     route!(Get as Leader, "/operator/health", rule::OPERATOR_SHOW, crate::steward::health),
     route!(Get, "/operator/disks", rule::OPERATOR_BACKUP, crate::steward::inventory),
     route!(Get, "/operator/records", rule::OPERATOR_BACKUP, crate::operator::admit_backup),

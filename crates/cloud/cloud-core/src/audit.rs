@@ -17,6 +17,8 @@ use types::Utime;
 
 /// Characters of a text that a client has chosen.
 const TEXT_MAX: usize = 512;
+/// The web page asks here whether its user may change the cluster.
+const CLUSTER_CHANGE_PATH: &str = "/compute/operator/cluster";
 
 #[derive(Serialize, Debug)]
 struct Named {
@@ -167,6 +169,11 @@ impl AuditEntry {
         Some(entry)
     }
 
+    /// Makes it the line of a change of the cluster, which the web page makes without the API.
+    pub fn of_cluster_change(self, action: &str, name: &str, status: Option<u16>) -> AuditEntry {
+        AuditEntry { action: Some(cut(action)), name: Some(cut(name)), status, ..self }
+    }
+
     /// Before the change, which may delete the user; or after it, if this member lagged behind the login.
     fn identify(&mut self, now: Utime, state: &State) {
         let all = &state.identity;
@@ -207,6 +214,11 @@ impl AuditEntry {
     pub fn line(&self) -> Option<String> {
         let is_password = self.path.trim_end_matches('/').ends_with("/password");
         if self.user.is_none() && !(is_password && self.status.is_none_or(|status| status < 300)) {
+            return None;
+        }
+
+        // Only a refusal is worth a line. The change that follows an admission gets its own.
+        if self.path == CLUSTER_CHANGE_PATH && self.status == Some(204) {
             return None;
         }
 

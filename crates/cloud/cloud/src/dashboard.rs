@@ -1,15 +1,20 @@
 //! The web page at `/dashboard/`. Its requests to the API take the same path as any client's.
 
 use crate::admin::role;
+use crate::operator_login::OperatorLogin;
 use crate::shell::Shell;
+use cloud_core::audit::AuditEntry;
 use http::{Body, Handler};
-use http_core::{Answer, Request};
+use http_core::{Answer, Fault, Request};
 use observer::Server;
+use rados::Local;
+use runtime::System;
 use std::cell::OnceCell;
 use std::io;
 use std::rc::{Rc, Weak};
 use web::cloud::{Api, Dashboard, ObjectStore};
 use web::{Frame, LocalFuture};
+use web_ops::manage::OpenS3;
 use web_ops::storage::Cluster;
 use web_ops::{Backend, Member, Members, Operator};
 
@@ -17,6 +22,7 @@ use web_ops::{Backend, Member, Members, Operator};
 struct InProcess {
     handler: Handler,
     shell: Rc<OnceCell<Weak<Shell>>>,
+    login: Rc<OperatorLogin>,
 }
 
 impl InProcess {
@@ -80,12 +86,28 @@ impl Backend for InProcess {
         let tail = self.shell().map(|shell| shell.audit.tail(bytes));
         Box::pin(async { tail.ok_or_else(|| io::Error::other("the member stops"))?.await })
     }
+
+    fn operator_client(&self) -> LocalFuture<'_, Result<Option<Local>, Fault>> {
+        Box::pin(async move {
+            let shell = self.shell().ok_or_else(|| Fault::busy("The cloud is starting or stopping."))?;
+            self.login.client(&shell.ceph()).await
+        })
+    }
+
+    fn audit(&self, request: &Request, action: &str, name: &str, status: Option<u16>) {
+        let Some(shell) = self.shell() else { return };
+        let entry = AuditEntry::begin(System::now(), request, shell.requests.raft_group.machine().state());
+        if let Some(line) = entry.and_then(|entry| entry.of_cluster_change(action, name, status).line()) {
+            shell.audit.write(&line);
+        }
+    }
 }
 
 /// The page on top of the API's handler.
-pub fn new(handler: Handler, shell: Rc<OnceCell<Weak<Shell>>>) -> Rc<Frame<Dashboard>> {
-    let member = InProcess { handler, shell };
-    Frame::new(Dashboard::new(Rc::new(member.clone()), Rc::new(Operator(member))), "loligo")
+pub fn new(handler: Handler, shell: Rc<OnceCell<Weak<Shell>>>, open_s3: OpenS3) -> Rc<Frame<Dashboard>> {
+    let member = InProcess { handler, shell, login: Rc::default() };
+    let operator = Operator { backend: member.clone(), open_s3 };
+    Frame::new(Dashboard::new(Rc::new(member), Rc::new(operator)), "loligo")
 }
 
 /// A handler for both the page and the API.

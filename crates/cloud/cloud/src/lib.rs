@@ -37,6 +37,7 @@ pub mod join_file;
 pub mod keystone_hashes;
 mod large_bodies;
 mod openid;
+mod operator_login;
 mod ownership;
 mod passwords;
 mod peers;
@@ -124,8 +125,9 @@ fn split(args: Vec<String>) -> anyhow::Result<(CloudFlags, Vec<String>)> {
     Ok((CloudFlags { dir, listen, ceph_conf, tls }, rest))
 }
 
-/// Runs `loligo cloud` with the arguments behind its name.
-pub fn main(args: Vec<String>) -> anyhow::Result<()> {
+/// Runs `loligo cloud` with the arguments behind its name. The program brings the way to S3's store, so
+/// that this crate need not wait for the gateway's to compile.
+pub fn main(args: Vec<String>, open_s3: web_ops::manage::OpenS3) -> anyhow::Result<()> {
     if args.first().is_some_and(|word| cli::NAMES.contains(&word.as_str())) {
         return cli::run(args);
     }
@@ -160,7 +162,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
 
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
     runtime::daemon::abort_on_panic();
-    start.run(|daemon| run::serve(own, member, daemon))
+    start.run(|daemon| run::serve(own, member, daemon, open_s3))
 }
 
 #[cfg(test)]

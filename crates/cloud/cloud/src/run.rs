@@ -31,6 +31,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use types::{AddrVec, Fsid};
+use web_ops::manage::OpenS3;
 
 const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5000);
 
@@ -47,7 +48,12 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves until it is told to stop. An error is a failed start or a failed store.
-pub async fn serve(own: CloudFlags, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
+pub async fn serve(
+    own: CloudFlags,
+    member: MemberFile,
+    mut daemon: Daemon,
+    open_s3: OpenS3,
+) -> anyhow::Result<()> {
     store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
     folder::check_not_superseded(&own.dir)?;
     let rejoin = "add it anew, with an empty folder (docs/cloud/high-availability.md)";
@@ -73,7 +79,7 @@ pub async fn serve(own: CloudFlags, member: MemberFile, mut daemon: Daemon) -> a
             })
         })
     };
-    let page = dashboard::new(handler.clone(), shell.clone());
+    let page = dashboard::new(handler.clone(), shell.clone(), open_s3);
     let handler = dashboard::beside(page.clone(), handler);
     let refusal = cloud_core::service::refusal;
     let more_headers = web::browser_headers;

@@ -95,6 +95,13 @@ impl Credentials {
         Ok(Credentials { user: user.to_owned(), secret: secret.to_owned() })
     }
 
+    /// A new secret: 16 characters, the most that Windows takes, with 96 bits. They are safe in an
+    /// `iscsi://` URL.
+    pub fn new_secret(random: [u8; 16]) -> String {
+        const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
+        random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 64)])).collect()
+    }
+
     /// The user's name.
     pub fn user(&self) -> &str {
         &self.user

@@ -14,7 +14,6 @@ use rbd as _;
 
 pub use args::Args;
 use args::Command;
-pub use secrets::generate as new_secret;
 
 /// Runs `loligo iscsi`.
 pub fn main(args: Args) -> anyhow::Result<()> {

@@ -22,10 +22,8 @@ pub fn read(path: &Path) -> anyhow::Result<String> {
     Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
 }
 
-/// 16 characters, the most that Windows takes, with 96 bits. They are safe in an `iscsi://` URL.
 pub fn generate() -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
-    let mut bytes = [0; 16];
-    System::random(&mut bytes);
-    bytes.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 64)])).collect()
+    let mut random = [0; 16];
+    System::random(&mut random);
+    iscsi_core::Credentials::new_secret(random)
 }

@@ -221,7 +221,7 @@ fn run() -> anyhow::Result<()> {
         Command::Mds { args } => mds_main(args),
         Command::Cloud { args } => {
             heap::stay_small();
-            cloud::main(args)
+            cloud::main(args, dashboard::open_s3)
         }
         Command::Agent { args } => agent::main(args),
         Command::Hostnet { args } => hostnet::run(&args).map_err(anyhow::Error::from_boxed),

@@ -5,9 +5,10 @@
 
 mod certificate;
 mod logins;
-mod manage;
 mod object_store;
 mod site;
+
+pub use object_store::open_s3;
 
 use anyhow::{Context, ensure};
 use http::{Handler, Limits, Server};

@@ -1,7 +1,7 @@
 //! [`StorageSite`]: the storage's pages behind a login. Sessions are random numbers in this process's memory.
 
 use crate::logins::{Logins, User};
-use crate::{manage, object_store};
+use crate::object_store::open_s3;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_core::Fault;
@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use web::{Field, Form, LOGIN, Page, Response, Site, Visit};
+use web_ops::manage::{self, Manager};
 use web_ops::storage::{self, Cluster};
 
 const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
@@ -92,20 +93,23 @@ impl Site for Shared {
         let key = digest(visit.session.as_deref().ok_or_else(Fault::unauthorized)?);
         let user = site.sessions.borrow().get(&key).ok_or_else(Fault::unauthorized)?.1.clone();
         (visit.chrome.user, visit.chrome.user_id) = (user.name.clone(), user.name.clone());
-        visit.chrome.nav =
-            [storage::nav(), manage::nav()].into_iter().chain(object_store::nav(&user.rados())).collect();
+        visit.chrome.nav = [manage::home_nav()].into_iter().chain(manage::nav()).collect();
 
-        match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
+        let path = Vec::from_iter(path.iter().map(String::as_str));
+        match path.as_slice() {
             [] => Ok(Response::Redirect(storage::ROOT.into())),
             ["logout"] if visit.is_post() => {
                 site.sessions.borrow_mut().remove(&key);
                 Ok(Response::Logout)
             }
-            ["manage", rest @ ..] => Box::pin(manage::route(user.rados(), visit, rest)).await,
-            ["s3", rest @ ..] => Box::pin(object_store::route(user.rados(), visit, rest)).await,
+            ["manage" | "s3", ..] => {
+                let manager = Manager { rados: user.rados(), user: &user.name, cloud: None, open_s3 };
+                manage::route(&manager, visit, &path).await
+            }
             ["storage", rest @ ..] => {
                 let cluster = Cluster { fsid: None, observer: user.observer.clone(), impact: None };
-                Ok(storage::page(&[cluster], Vec::new(), visit, rest).await?.into())
+                let page = storage::page(&[cluster], Vec::new(), visit, rest).await?;
+                Ok(manage::with_buttons(page, rest).into())
             }
             _ => Err(Fault::not_found("There is no such page.")),
         }

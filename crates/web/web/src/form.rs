@@ -11,6 +11,7 @@ enum Input {
     Text,
     Password,
     Number(i64),
+    Time,
     Area,
     Select,
     Checks,
@@ -47,6 +48,11 @@ impl Field {
     /// A whole number of at least `min`.
     pub fn number(name: &'static str, label: &'static str, min: i64) -> Field {
         Field { input: Input::Number(min), ..Field::text(name, label) }
+    }
+
+    /// A time of day, as `02:30`.
+    pub fn time(name: &'static str, label: &'static str) -> Field {
+        Field { input: Input::Time, ..Field::text(name, label) }
     }
 
     /// Several lines.

@@ -1,6 +1,7 @@
 //! Compute hosts with their maintenance, and a server as its operator sees it.
 
 use super::common::{Outcome, below};
+use super::servers::URL as SERVERS_URL;
 use crate::storage::cluster::usage;
 use crate::storage::servers::{host_link, server_link, storage_of};
 use crate::storage::{self, Cluster};
@@ -13,7 +14,6 @@ use web::format;
 use web::{Action, Block, Cell, Column, Field, Form, Live, Page, Response, Row, Section, Table, Tone, Visit};
 
 pub const URL: &str = "/dashboard/admin/hosts";
-const SERVERS_URL: &str = "/dashboard/admin/servers";
 const MIGRATIONS_MAX: usize = 10;
 
 /// All hypervisors, or those with a pattern in their names.
@@ -200,8 +200,10 @@ pub async fn server(session: &Session, server: Option<observer::Server>, cluster
         ("ID", Cell::code(&server.id)),
     ];
 
-    let mut page =
-        Page::new(&server.name).under("Hosts", URL).state(server_status(&found)).live(storage::LIVE);
+    let mut page = Page::new(&server.name)
+        .under("All servers", SERVERS_URL)
+        .state(server_status(&found))
+        .live(storage::LIVE);
     page = page.action(Action::link("Console and actions", below("/dashboard/servers", &server.id)));
     page = page
         .action(Action::link("Migrate", below(SERVERS_URL, &server.id) + "/migrate"))

@@ -1,19 +1,23 @@
-//! [`Operator`]: the cloud's pages below `/dashboard/admin/` and `/dashboard/storage/`.
+//! [`Operator`]: the cloud's Operator tab. Its own pages are below `/dashboard/admin/`.
 
 mod changes;
 mod common;
+mod flavors;
 mod hosts;
 mod members;
 mod projects;
 mod sentence;
+mod servers;
 mod users;
 
 pub use members::{Member, Members};
 pub use sentence::Sentence;
 
+use crate::manage::{self, Cloud, Manager, OpenS3};
 use crate::storage::{self, Cluster};
-use http_core::Fault;
+use http_core::{CLIENT_HEADER, Fault, Request};
 use observer::Server;
+use rados::Local;
 use web::cloud::{Extension, Session, no_page};
 use web::{LocalFuture, NavGroup, Response, Visit};
 
@@ -29,30 +33,76 @@ pub trait Backend {
 
     /// The whole lines in the last bytes of this member's audit log.
     fn audit_log(&self, bytes: u64) -> LocalFuture<'static, std::io::Result<String>>;
+
+    /// The client of [`manage::CLOUD_USER`] in the cloud's own cluster. `None` without a valid key.
+    fn operator_client(&self) -> LocalFuture<'_, Result<Option<Local>, Fault>>;
+
+    /// Writes a change of the cluster into the audit log. `request` has the user's token.
+    fn audit(&self, request: &Request, action: &str, name: &str, status: Option<u16>);
 }
 
-pub struct Operator<B>(pub B);
+pub struct Operator<B> {
+    pub backend: B,
+    pub open_s3: OpenS3,
+}
+
+/// A browser's request as the audit log needs it: with the session's token, and without the form's secrets.
+fn for_audit(browser: &Request, session: &Session) -> Request {
+    let mut request = Request::new(browser.method, &browser.path);
+    request.id.clone_from(&browser.id);
+    request.headers.extend(browser.headers.iter().filter(|(name, _)| name == CLIENT_HEADER).cloned());
+    request.headers.push(("x-auth-token".into(), session.api.token()));
+    request
+}
 
 impl<B: Backend> Operator<B> {
-    async fn route(&self, session: &Session, visit: &Visit) -> Result<Response, Fault> {
+    async fn manage(&self, session: &Session, visit: &mut Visit, path: &[&str]) -> Result<Response, Fault> {
+        // These pages act with the node's own key, so only this rule stands between a user and the cluster.
+        if visit.is_post() {
+            session.api.check_cluster_change().await?;
+        }
+        session.api.check_operator().await?;
+
+        let Some(rados) = self.backend.operator_client().await? else {
+            return Ok(manage::without_key().into());
+        };
+        let request = for_audit(&visit.request, session);
+        let audit = |action: &str, name: &str, status: Option<u16>| {
+            self.backend.audit(&request, action, name, status)
+        };
+        let cloud = Some(Cloud { session, audit: &audit });
+        let manager = Manager { rados, user: &session.user, cloud, open_s3: self.open_s3 };
+        manage::route(&manager, visit, path).await
+    }
+
+    async fn route(&self, session: &Session, visit: &mut Visit) -> Result<Response, Fault> {
+        let path = visit.path();
+        let path = Vec::from_iter(path.iter().map(String::as_str));
+        if let ["manage" | "s3", ..] = path[..] {
+            return self.manage(session, visit, &path).await;
+        }
+
         // Nothing of the backend is read before the API's rule has allowed it.
         session.api.check_operator().await?;
-        let path = visit.path();
-        match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
+        let backend = &self.backend;
+        match path.as_slice() {
             ["storage", rest @ ..] => {
-                let checks = Vec::from_iter(self.0.members().check());
-                Ok(storage::page(&self.0.clusters(), checks, visit, rest).await?.into())
+                let checks = Vec::from_iter(backend.members().check());
+                let page = storage::page(&backend.clusters(), checks, visit, rest).await?;
+                Ok(manage::with_buttons(page, rest).into())
             }
-            ["admin", "members"] => Ok(self.0.members().page().into()),
+            ["admin", "members"] => Ok(backend.members().page().into()),
             ["admin", "members", name, "remove"] => members::remove(session, visit, name).await,
             ["admin", "hosts"] => hosts::list(session, visit).await,
             ["admin", "hosts", name] => hosts::show(session, visit, name).await,
             ["admin", "hosts", name, action] => hosts::act(session, visit, name, action).await,
-            ["admin", "servers", id] => hosts::server(session, self.0.server(id), &self.0.clusters()).await,
+            ["admin", "servers"] => servers::list(session, visit).await,
+            ["admin", "servers", id] => hosts::server(session, backend.server(id), &backend.clusters()).await,
             ["admin", "servers", id, "migrate"] => hosts::migrate(session, visit, id).await,
+            ["admin", "flavors", rest @ ..] => flavors::route(session, visit, rest).await,
             ["admin", "users", rest @ ..] => users::route(session, visit, rest).await,
             ["admin", "projects", rest @ ..] => projects::route(session, visit, rest).await,
-            ["admin", "changes"] => changes::list(visit, self.0.audit_log(changes::TAIL_BYTES).await),
+            ["admin", "changes"] => changes::list(visit, backend.audit_log(changes::TAIL_BYTES).await),
             _ => Err(no_page()),
         }
     }
@@ -65,19 +115,21 @@ impl<B: Backend> Extension for Operator<B> {
 
     fn nav(&self) -> Vec<NavGroup> {
         let links = vec![
-            ("Members", members::URL),
+            ("All servers", servers::URL),
             ("Hosts", hosts::URL),
-            ("Users", users::URL),
+            ("Flavors", flavors::URL),
             ("Projects", projects::URL),
+            ("Users", users::URL),
+            ("Members", members::URL),
             ("Changes", "/dashboard/admin/changes"),
         ];
-        vec![storage::nav(), NavGroup { title: "Cloud", links }]
+        [manage::home_nav(), NavGroup { title: "Cloud", links }].into_iter().chain(manage::nav()).collect()
     }
 
     fn handle<'a>(
         &'a self,
         session: &'a Session,
-        visit: &'a Visit,
+        visit: &'a mut Visit,
     ) -> LocalFuture<'a, Result<Response, Fault>> {
         Box::pin(self.route(session, visit))
     }

@@ -51,6 +51,19 @@ const ACTIONS: &[(&str, Verb)] = &[
     ("drain", ("drain", "drained")),
 ];
 
+/// The verbs of the changes that the web page makes in the cluster. Their action is a verb and a noun.
+const CLUSTER_VERBS: [Verb; 9] = [
+    CREATE,
+    CHANGE,
+    DELETE,
+    ("add", "added"),
+    ("remove", "removed"),
+    ("run", "ran"),
+    ("test", "tested"),
+    ("order", "ordered"),
+    ("cancel", "cancelled"),
+];
+
 /// What somebody did.
 #[derive(Debug)]
 pub struct Sentence {
@@ -117,6 +130,12 @@ impl Sentence {
         let method = line.text("method");
         let (verb, object, id) = match path[..] {
             [] => (CHANGE, "the cloud".to_owned(), ""),
+            ["dashboard", ..] => {
+                let (verb, noun) = line.text("action").split_once(' ').unwrap_or_default();
+                let verb = CLUSTER_VERBS.into_iter().find(|known| known.0 == verb);
+                (verb.unwrap_or(CHANGE), noun.to_owned(), "")
+            }
+            ["operator", "cluster"] => (CHANGE, "the cluster".to_owned(), ""),
             ["tls"] => (CHANGE, "the settings of TLS".to_owned(), ""),
             ["format-level", "finalize"] => (("finalize", "finalized"), "the upgrade".to_owned(), ""),
             [collection] if method == "POST" => (CREATE, singular(collection), line.text("id")),

@@ -74,8 +74,7 @@ pub async fn pools(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
         Row::new("", cells)
     });
 
-    let table = Table::new("pools", &COLUMNS, rows)
-        .empty("There is no pool yet. \"ceph osd pool create\" makes one.");
+    let table = Table::new("pools", &COLUMNS, rows).empty("There is no pool yet.");
     Ok(Page::new("Pools").with(table.paged(visit)))
 }
 
@@ -144,8 +143,7 @@ pub async fn file_systems(cluster: &Cluster) -> Result<Page, Error> {
 
     let columns = ["Name", "Data", "Metadata pool", "Data pools"].map(|name| Column(name, ""));
     let table = Table::new("file systems", &columns, rows);
-    let page = Page::new("File systems")
-        .with(table.empty("There is none yet. \"ceph fs volume create\" makes one."));
+    let page = Page::new("File systems").with(table.empty("There is none yet."));
     if all.is_empty() {
         return Ok(page);
     }

@@ -14,26 +14,23 @@ pub use overview::Check;
 use http_core::Fault;
 use std::time::Duration;
 use types::OsdId;
-use web::{Action, Live, LocalFuture, NavGroup, Page, Visit};
+use web::{Action, Live, LocalFuture, Page, Visit};
 
 /// The first page.
 pub const ROOT: &str = "/dashboard/storage/";
 /// Clusters announce no changes, so pages follow the clock.
 pub(crate) const LIVE: Live = Live::Every(Duration::from_secs(2));
 
-/// The side bar's links.
-pub fn nav() -> NavGroup {
-    let links = vec![
-        ("Health", ROOT),
-        ("OSDs", "/dashboard/storage/osds"),
-        ("Monitors", "/dashboard/storage/monitors"),
-        ("Pools", "/dashboard/storage/pools"),
-        ("PGs", "/dashboard/storage/pgs"),
-        ("File systems", "/dashboard/storage/filesystems"),
-        ("Cluster log", "/dashboard/storage/log"),
-    ];
-    NavGroup { title: "Storage", links }
-}
+/// Each page's title, and its path below [`ROOT`].
+const PAGES: [(&str, &str); 7] = [
+    ("Health", ""),
+    ("OSDs", "osds"),
+    ("Monitors", "monitors"),
+    ("Pools", "pools"),
+    ("PGs", "pgs"),
+    ("File systems", "filesystems"),
+    ("Cluster log", "log"),
+];
 
 /// The page at a path below [`ROOT`]. The caller has checked who may see it.
 ///
@@ -74,8 +71,7 @@ pub fn page<'a>(
         let Some(fsid) = fsid else { return Ok(page) };
 
         // The side bar leads to the cloud's own cluster.
-        let links =
-            nav().links.into_iter().map(|(label, url)| Action::link(label, cluster.url(&url[ROOT.len()..])));
+        let links = PAGES.map(|(title, path)| Action::link(title, cluster.url(path)));
         Ok(page.under(format!("Cluster {fsid}"), cluster.url("")).menu(links))
     })
 }

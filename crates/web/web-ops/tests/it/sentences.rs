@@ -36,6 +36,19 @@ fn a_request_reads_as_a_sentence() {
 }
 
 #[test]
+fn a_change_of_the_cluster_reads_as_its_action() {
+    let read = |action: &str, status: u16| {
+        let path = "/dashboard/manage/stores/new-s3";
+        Sentence::of_request(&json!({"method": "POST", "path": path, "action": action, "status": status}))
+            .text
+    };
+
+    assert_eq!(read("add store", 200), "added store");
+    assert_eq!(read("run schedule", 200), "ran schedule");
+    assert_eq!(read("test alert target", 502), "tried to test alert target");
+}
+
+#[test]
 fn a_change_without_success_was_only_tried_and_an_id_stands_for_a_missing_name() {
     let networks = "POST /network/v2.0/networks";
     assert_eq!(read(networks, json!({"status": 201, "id": "1"})), "created network 1");

@@ -30,7 +30,8 @@ use crate::{Chrome, LocalFuture, NavGroup, Response, Site, Visit};
 use http_core::Fault;
 use std::rc::Rc;
 
-/// The operator's pages, below `admin/` and `storage/`. Only users with the role `admin` reach them.
+/// The operator's pages, below `admin/`, `storage/`, `manage/` and `s3/`. Only users with the role `admin`
+/// reach them.
 pub trait Extension {
     /// The URL of its first page.
     fn home(&self) -> &'static str;
@@ -42,7 +43,7 @@ pub trait Extension {
     fn handle<'a>(
         &'a self,
         session: &'a Session,
-        visit: &'a Visit,
+        visit: &'a mut Visit,
     ) -> LocalFuture<'a, Result<Response, Fault>>;
 }
 
@@ -96,7 +97,8 @@ impl Site for Dashboard {
         let session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
         let extension = session.is_admin.then_some(&self.extension);
         let s = &session;
-        let operator = extension.filter(|_| matches!(path.first(), Some(&"admin" | &"storage")));
+        let is_operators = matches!(path.first(), Some(&"admin" | &"storage" | &"manage" | &"s3"));
+        let operator = extension.filter(|_| is_operators);
         let areas = |e: &Rc<dyn Extension>| {
             vec![("Project", crate::ROOT, operator.is_none()), ("Operator", e.home(), operator.is_some())]
         };
@@ -131,8 +133,8 @@ impl Site for Dashboard {
             (Some((&"buckets" | &"s3-keys", _)), _) => {
                 Box::pin(object_store::route(s, store.ok_or_else(no_page)?, visit, &path))
             }
-            (Some((&"admin" | &"storage", _)), Some(extension)) => extension.handle(s, visit),
-            (Some((&"admin" | &"storage", _)), None) => {
+            (_, Some(extension)) if is_operators => extension.handle(s, visit),
+            (_, None) if is_operators => {
                 return Err(Fault::forbidden("This page is for administrators."));
             }
             _ => return Err(resource::no_page()),

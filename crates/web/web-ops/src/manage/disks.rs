@@ -1,6 +1,6 @@
 //! The hosts' disks, and jobs to add, replace and remove one.
 
-use super::common::{Ceph, LIVE, Outcome, table};
+use super::manager::{LIVE, Manager, Outcome, table};
 use http_core::Fault;
 use serde_json::json;
 use steward_core::disk_jobs::{self as keys, DiskJob, Progress, Report, Task};
@@ -17,8 +17,8 @@ struct Host {
     order: Option<DiskJob>,
 }
 
-async fn hosts(ceph: &Ceph) -> Result<Vec<Host>, Fault> {
-    let all = ceph.keys(keys::PREFIX).await?;
+async fn hosts(manager: &Manager<'_>) -> Result<Vec<Host>, Fault> {
+    let all = manager.keys(keys::PREFIX).await?;
     let host = |(key, text): (&String, &String)| {
         let name = key.strip_prefix(keys::PREFIX)?.strip_suffix("/report")?;
         // It goes into caps.
@@ -85,15 +85,21 @@ impl Host {
         format!("client.{}", keys::lent_user(&self.name).0)
     }
 
-    async fn order(&self, ceph: &Ceph, task: Task) -> Result<String, Fault> {
+    async fn order(&self, manager: &Manager<'_>, task: Task) -> Result<String, Fault> {
         if self.order.is_some() {
             return Err(Fault::conflict("The host has not ended its last job."));
         }
 
-        let keyring =
-            async |command| Ok::<_, Fault>(String::from_utf8_lossy(&ceph.run(command).await?).into_owned());
+        let name = format!("{}: {task}", self.name);
+        manager.change("order", "disk job", &name, self.leave_job(manager, task)).await?;
+        Ok(URL.to_owned())
+    }
+
+    async fn leave_job(&self, manager: &Manager<'_>, task: Task) -> Result<(), Fault> {
+        let keyring = async |command| {
+            Ok::<_, Fault>(String::from_utf8_lossy(&manager.run(command).await?).into_owned())
+        };
         let bootstrap = keyring(json!({"prefix": "auth get", "entity": "client.bootstrap-osd"})).await?;
-        ceph.note(format!("ordered for {}: {task}", self.name)).await?;
 
         let (_, caps) = keys::lent_user(&self.name);
         let caps = ["mon", &caps, "mgr", &caps];
@@ -101,21 +107,24 @@ impl Host {
             keyring(json!({"prefix": "auth get-or-create", "entity": self.lent_user(), "caps": caps}))
                 .await?;
         let job = DiskJob { id: runtime::System::random_u64(), task, keyring, bootstrap };
-        ceph.set(&keys::job_key(&self.name), &job).await.map(|()| URL.to_owned())
+        manager.set_key(&keys::job_key(&self.name), &job).await
     }
 
     /// A host that begins at this moment has lost its rights, and fails at its first step.
-    async fn cancel(&self, ceph: &Ceph) -> Outcome {
-        if self.waiting().is_some() {
-            ceph.run(json!({"prefix": "auth rm", "entity": self.lent_user()})).await?;
-            ceph.run(json!({"prefix": "config-key rm", "key": keys::job_key(&self.name)})).await?;
+    async fn cancel(&self, manager: &Manager<'_>) -> Outcome {
+        if let Some(job) = self.waiting() {
+            let work = async {
+                manager.run(json!({"prefix": "auth rm", "entity": self.lent_user()})).await?;
+                manager.remove_key(&keys::job_key(&self.name)).await
+            };
+            manager.change("cancel", "disk job", &format!("{}: {}", self.name, job.task), work).await?;
         }
         Ok(web::Response::Redirect(URL.to_owned()))
     }
 }
 
-pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
-    let hosts = hosts(ceph).await?;
+pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outcome {
+    let hosts = hosts(manager).await?;
     let Some((name, path)) = path.split_first() else {
         let none = "No host reports its disks. \"loligo deploy apply\" sets that up.";
         let page = Page::new("Disks").live(LIVE);
@@ -129,14 +138,14 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
     let subject =
         |(osd, devices): &(u32, String)| vec![Cell::text(format!("osd.{osd} on {name}: {devices}"))];
     match path {
-        ["cancel"] if visit.is_post() => host.cancel(ceph).await,
+        ["cancel"] if visit.is_post() => host.cancel(manager).await,
         ["add"] => {
             let options = Field::checks("options", "Options", [("dmcrypt", "Encrypt it")]);
             let form = Form::new(visit, "Add", [host.free_disks(), options]).cancel(URL);
             submit(page(format!("Add a disk to {name}")), form, async |form| {
                 let device = form.get("device").into();
                 let is_encrypted = form.given("options").is_some();
-                host.order(ceph, Task::Add { device, is_encrypted }).await
+                host.order(manager, Task::Add { device, is_encrypted }).await
             })
             .await
         }
@@ -146,7 +155,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
                             journal and index are wiped and used again.";
             let form = Form::new(visit, "Replace", [host.free_disks()]).confirm(question, subject(old));
             submit(page(format!("Replace osd.{id}")), form.danger().cancel(URL), async |form| {
-                host.order(ceph, Task::Replace { osd: old.0, device: form.get("device").into() }).await
+                host.order(manager, Task::Replace { osd: old.0, device: form.get("device").into() }).await
             })
             .await
         }
@@ -155,7 +164,7 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
             let question = "Remove this OSD? If it runs, its data moves away first. Its disk is not wiped.";
             let form = Form::new(visit, "Remove", []).confirm(question, subject(old)).danger().cancel(URL);
             submit(page(format!("Remove osd.{id}")), form, async |_| {
-                host.order(ceph, Task::Remove { osd: old.0 }).await
+                host.order(manager, Task::Remove { osd: old.0 }).await
             })
             .await
         }
