@@ -61,8 +61,10 @@ class Program:
 
     def clap_commands(self, command: str) -> Iterator[tuple[str, set[str]]]:
         text = self.says(*command.split(), "-h")
-        section = text.partition("\nCommands:\n")[2].partition("\n\n")[0]
-        below = set(re.findall(r"^  (\S+)", section, re.MULTILINE)) - {"help"}
+        # The program's own help has a heading for each group of commands.
+        section = text if command == "loligo" else text.partition("\nCommands:\n")[2].partition("\n\n")[0]
+        below = set(re.findall(r"^  ([a-z]\S*)", section, re.MULTILINE)) - {"help"}
+        below.update(re.findall(r"[\w-]+", " ".join(re.findall(r"\[alias(?:es)?: (.*)\]$", section, re.MULTILINE))))
         yield command, flags_of(text) | below
         for name in sorted(below):
             if f"{command} {name}" not in HAND_PARSED:
@@ -92,10 +94,10 @@ class Program:
         """All that the program tells of itself."""
         found = [*self.clap_commands("loligo"), *self.clap_commands("loligo mon rebuild")]
         found += [*self.client_commands(), *self.service_commands()]
-        usage = self.says("loligo", "cloud", "--help").partition("\ncommands")[2]
-        for name in sorted(set(re.findall(r"^  (\w+)", usage, re.MULTILINE))):
+        usage = self.says("loligo", "cloud", "--help").lower().partition("\ncommands")[2].partition("\n\n")[0]
+        for name in sorted(set(re.findall(r"^  ([\w-]+)", usage, re.MULTILINE)) - {"help"}):
             found += self.clap_commands(f"loligo cloud {name}")
-        # Its parser has one answer for all errors, and its flags change the host's network. So its usage must do.
+        # Its flags change the host's network, so none is tried, and its usage must do.
         found.append(("loligo hostnet", flags_of(self.says("loligo", "hostnet", *STOP))))
         commands: Commands = {}
         for command, words in found:

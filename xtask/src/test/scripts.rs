@@ -203,6 +203,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/whole", "ops cloud fs gateway", Both, 40, 0.6),
     ("t_takeover", "mon", Long, 20, 0.6),
     ("t_tasks", "mon", Long, 65, 0.2),
+    ("tools/command_line", "tools ops cloud host gateway", Short, 10, 0.7),
     ("tools/daemons", "tools ops cloud host fs gateway web client", Both, 45, 0.3),
     ("tools/interruptions", "tools", Long, 50, 0.8),
     ("tools/overwrites", "tools", Short, 10, 0.6),

@@ -2,60 +2,45 @@
 
 use crate::admin::{Operation, call};
 use crate::backends::{Definitions, Summary, ini};
-use crate::folder::dir_parser;
+use crate::folder::find_member;
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use cloud_core::storage::Owner;
+use cmdline::{ClusterDir, Output};
 use runtime::say;
+use serde::Serialize;
 use serde::de::IgnoredAny;
 use std::path::{Path, PathBuf};
 
 #[derive(Subcommand)]
 pub enum BackendCommand {
-    /// Show the backends, with their state and capacity
-    List {
-        /// All that is known of each, as JSON
-        #[arg(long)]
-        json: bool,
-        /// The folder of a member on this machine, or of `loligo up`
-        #[arg(long, value_parser = dir_parser())]
-        dir: PathBuf,
-    },
+    /// List the backends, with their state and capacity
+    List(Output),
     /// Add a backend, or replace its settings
     Add(Add),
     /// Remove a backend that has no volumes
     Remove {
-        /// Its name
+        /// The backend's name
         name: String,
-        /// The folder of a member on this machine, or of `loligo up`
-        #[arg(long, value_parser = dir_parser())]
-        dir: PathBuf,
     },
-    /// Take the sections about storage of cinder.conf, glance-api.conf or nova.conf
+    /// Import the storage settings of cinder.conf, glance-api.conf or nova.conf
     Apply {
         /// One of these files, or one with sections of several
         file: PathBuf,
-        /// Only print what the file says
+        /// Only print what the file says, as JSON
         #[arg(long)]
         dry_run: bool,
         /// The file has all backends of `loligo deploy`
         #[arg(long, hide = true)]
         deployed: bool,
-        /// The folder of a member on this machine, or of `loligo up`
-        #[arg(long, required_unless_present = "dry_run", value_parser = dir_parser())]
-        dir: Option<PathBuf>,
     },
     /// Try each pool as its user, and name the rights that are missing
-    Check {
-        /// The folder of a member on this machine, or of `loligo up`
-        #[arg(long, value_parser = dir_parser())]
-        dir: PathBuf,
-    },
+    Check(Output),
 }
 
 #[derive(Args)]
 pub struct Add {
-    /// Its name. Types choose it by volume_backend_name=NAME
+    /// The backend's name. Volume types choose it by volume_backend_name=NAME
     name: String,
     /// The Ceph pool
     #[arg(long)]
@@ -72,24 +57,22 @@ pub struct Add {
     /// One of Cinder's options, such as rbd_max_clone_depth=3; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// The folder of a member on this machine, or of `loligo up`
-    #[arg(long, value_parser = dir_parser())]
-    dir: PathBuf,
 }
 
 impl BackendCommand {
-    pub fn run(self) -> anyhow::Result<()> {
+    pub fn run(self, dir: &ClusterDir) -> anyhow::Result<()> {
         match self {
-            BackendCommand::List { json, dir } => list(&dir, json),
-            BackendCommand::Add(args) => add(args),
-            BackendCommand::Remove { name, dir } => {
-                call::<IgnoredAny>(&dir, &Operation::RemoveBackend(name.clone()))?;
+            BackendCommand::List(output) => list(&find_member(dir)?, output),
+            BackendCommand::Add(args) => add(&find_member(dir)?, args),
+            BackendCommand::Remove { name } => {
+                call::<IgnoredAny>(&find_member(dir)?, &Operation::RemoveBackend(name.clone()))?;
                 Ok(say::line(&format!("{name} is no backend any more"))?)
             }
-            BackendCommand::Apply { file, dry_run, deployed, dir } => {
-                apply(&file, dir.as_deref().filter(|_| !dry_run), deployed)
+            BackendCommand::Apply { file, dry_run: true, deployed } => apply(&file, None, deployed),
+            BackendCommand::Apply { file, deployed, .. } => {
+                apply(&file, Some(find_member(dir)?.as_path()), deployed)
             }
-            BackendCommand::Check { dir } => check(&dir),
+            BackendCommand::Check(output) => check(&find_member(dir)?, output),
         }
     }
 }
@@ -98,10 +81,10 @@ fn warn(warnings: impl IntoIterator<Item = String>) {
     warnings.into_iter().for_each(|warning| eprintln!("warning: {warning}"));
 }
 
-fn list(dir: &Path, as_json: bool) -> anyhow::Result<()> {
+fn list(dir: &Path, output: Output) -> anyhow::Result<()> {
     let all: Vec<Summary> = call(dir, &Operation::ListBackends)?;
-    if as_json {
-        return Ok(say::line(&serde_json::to_string_pretty(&all)?)?);
+    if output.json {
+        return output.document(&all);
     }
 
     let row = |b: &Summary| {
@@ -136,7 +119,7 @@ fn define(dir: &Path, mut definitions: Definitions) -> anyhow::Result<()> {
     Ok(names.iter().try_for_each(|name| say::line(&format!("{name}: configured")))?)
 }
 
-fn add(Add { name, pool, user, ceph_conf, keyring, set, dir }: Add) -> anyhow::Result<()> {
+fn add(dir: &Path, Add { name, pool, user, ceph_conf, keyring, set }: Add) -> anyhow::Result<()> {
     let mut values = ini::Values::new();
     for pair in &set {
         let (key, value) =
@@ -151,7 +134,7 @@ fn add(Add { name, pool, user, ceph_conf, keyring, set, dir }: Add) -> anyhow::R
         ("rbd_keyring_conf", keyring),
     ];
     values.extend(flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
-    define(&dir, ini::one_backend(&name, values)?)
+    define(dir, ini::one_backend(&name, values)?)
 }
 
 /// Without a folder it only prints.
@@ -176,11 +159,20 @@ fn apply(file: &Path, dir: Option<&Path>, is_deployed: bool) -> anyhow::Result<(
     }
 }
 
-fn check(dir: &Path) -> anyhow::Result<()> {
+#[derive(Serialize)]
+struct Finding {
+    is_error: bool,
+    text: String,
+}
+
+fn check(dir: &Path, output: Output) -> anyhow::Result<()> {
     let findings: Vec<(bool, String)> = call(dir, &Operation::CheckStorage)?;
-    for (is_fatal, text) in &findings {
-        say::line(&format!("{}: {text}", if *is_fatal { "error" } else { "warning" }))?;
+    let findings = Vec::from_iter(findings.into_iter().map(|(is_error, text)| Finding { is_error, text }));
+    for Finding { is_error, text } in &findings {
+        output.line(&format!("{}: {text}", if *is_error { "error" } else { "warning" }))?;
     }
-    ensure!(!findings.iter().any(|(is_fatal, _)| *is_fatal), "some pools cannot be used");
-    Ok(say::line("all pools can be used")?)
+
+    output.document(&findings)?;
+    ensure!(!findings.iter().any(|finding| finding.is_error), "some pools cannot be used");
+    output.line("all pools can be used")
 }

@@ -9,12 +9,14 @@ use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::JoinFile;
 use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
-use clap::{Args, Parser, Subcommand};
+use clap::Subcommand;
 use cloud_core::members::{self, Member};
 use cloud_core::{Cloud, Options};
+use cmdline::{ClusterDir, Output};
 use raft_group::store::{self, Held};
 use replica::{Machine, Stored};
 use runtime::{System, say, write_secret};
+use serde::Serialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
@@ -23,45 +25,40 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The first words of the subcommands. Any other word belongs to the daemon.
-pub const NAMES: [&str; 12] = [
-    "member",
-    "join",
-    "address",
-    "host",
-    "cpu",
-    "backend",
-    "finalize",
-    "backup",
-    "records-key",
-    "replace-secret",
-    "restore",
-    "recover",
-];
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Args)]
-struct Folder {
-    /// The folder of a member on this machine, or of `loligo up`
+/// The command line, except for the daemon's.
+#[derive(clap::Args)]
+#[command(after_help = crate::PROGRAM.usage)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    dir: ClusterDir,
+}
+
+/// No variable stands in for this flag: the folder is not that of a cluster yet.
+#[derive(clap::Args)]
+struct NewFolder {
+    /// The folder to make. A folder of `loligo up` stands for its subfolder `cloud`
     #[arg(long, value_parser = folder::dir_parser())]
     dir: PathBuf,
 }
 
-#[derive(Parser)]
-#[command(name = "loligo cloud")]
-enum Cli {
-    /// Show, add or remove members
+#[derive(Subcommand)]
+enum Command {
+    /// List, add or remove the members (cloud nodes), which serve the API and keep its records
     #[command(subcommand)]
     Member(MemberCommand),
     /// Make the folder of a new member from its join file
     Join {
-        /// The file of `member add`
+        /// The file that `member add` has written
         file: PathBuf,
         #[command(flatten)]
-        folder: Folder,
+        folder: NewFolder,
     },
-    /// Set or remove the address that moves with the leader
+    /// Set or remove the virtual IP address, which moves to the member that leads
     #[command(subcommand)]
     Address(AddressCommand),
     /// Empty a compute host for maintenance, bring it back, or reserve capacity on it
@@ -70,42 +67,38 @@ enum Cli {
     /// Show or choose the CPU model of guests
     #[command(subcommand)]
     Cpu(CpuCommand),
-    /// Show, add or remove the pools and clusters that keep volumes
+    /// List, add or remove the pools and clusters that keep volumes
     #[command(subcommand)]
     Backend(BackendCommand),
     /// End an upgrade: new formats are written, and it cannot be rolled back
-    Finalize(Folder),
-    /// Write the state and the secret of a running cloud into one file
+    Finalize,
+    /// Write the records and the secret of a running cloud into one file; disks are not in it
     Backup {
         /// The file; an older one is replaced when the new one is whole
         file: PathBuf,
         #[command(flatten)]
-        folder: Folder,
+        output: Output,
     },
-    /// Print the key with which the steward fetches backups; it is as secret as they are
-    RecordsKey(Folder),
+    /// Print the key with which the steward fetches backups of the records; it is as secret as they are
+    RecordsKey,
     /// Give the running cloud a new secret, and seal its records with it; all members must be up
     ReplaceSecret {
         /// End all tokens now. Otherwise their keys hold until the last one has expired
         #[arg(long)]
         end_sessions: bool,
-        #[command(flatten)]
-        folder: Folder,
     },
-    /// Make the folder of a cloud with one member from a backup
+    /// Make the folder of a cloud with one member from a backup of its records
     Restore {
-        /// The file of `backup`
+        /// The file that `cloud backup` has written
         file: PathBuf,
         /// Give the user admin a new password, and write it into DIR/openrc
         #[arg(long)]
         new_password: bool,
         #[command(flatten)]
-        folder: Folder,
+        folder: NewFolder,
     },
     /// After the loss of a majority: make this stopped member the only one
     Recover {
-        #[command(flatten)]
-        folder: Folder,
         /// Also if another member answers, or a cloud has gone on without this one
         #[arg(long)]
         force: bool,
@@ -114,30 +107,28 @@ enum Cli {
 
 #[derive(Subcommand)]
 enum MemberCommand {
-    /// Show the members and their roles; fails without a majority
-    List(Folder),
+    /// List the members and their roles; fails without a majority
+    List(Output),
     /// Let a new member join, and write its join file
     Add(Add),
     /// Remove a member, whether it runs or not
     Remove {
-        /// Its name
+        /// The member's name
         name: String,
-        #[command(flatten)]
-        folder: Folder,
     },
 }
 
-#[derive(Args)]
+#[derive(clap::Args)]
 struct Add {
-    /// Its name
+    /// The new member's name
     name: String,
     /// IP:PORT at which clients and agents will reach it
     address: SocketAddr,
     /// IP:PORT at which other members will reach it [default: the next port]
     #[arg(long)]
     peer: Option<SocketAddr>,
-    /// The join file. It holds the cloud's secret
-    #[arg(long)]
+    /// The join file to write. It holds the cloud's secret
+    #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// While this member is the only one: its own address for clients [default: that of --listen]
     #[arg(long)]
@@ -145,31 +136,32 @@ struct Add {
     /// While this member is the only one: its own address for members [default: the next port]
     #[arg(long)]
     own_peer: Option<SocketAddr>,
-    #[command(flatten)]
-    folder: Folder,
 }
 
 #[derive(Subcommand)]
 enum AddressCommand {
-    /// The leader listens at this address, too
+    /// Let the leader listen at this address, too
     Set {
         /// IP:PORT; a free IPv4 address in the members' subnet
         address: SocketAddr,
-        #[command(flatten)]
-        folder: Folder,
     },
-    /// Each member listens at its own address only
-    Remove(Folder),
+    /// Let each member listen at its own address only
+    Remove,
 }
 
 #[derive(Subcommand)]
 enum HostCommand {
-    /// Disable a host, and move its servers away: running ones live. Fails if one stays
-    Drain(NamedHost),
+    /// Disable a host, and move its servers away, running ones by live migration. Fails if one stays
+    Drain {
+        /// The compute host
+        name: String,
+        #[command(flatten)]
+        output: Output,
+    },
     /// Let a host take servers again
     Enable {
-        #[command(flatten)]
-        host: NamedHost,
+        /// The compute host
+        name: String,
         /// Only if a drain has disabled it; fail while it is down
         #[arg(long)]
         drained: bool,
@@ -178,64 +170,73 @@ enum HostCommand {
     Reserve(Reserve),
 }
 
-#[derive(Args)]
-struct NamedHost {
-    /// The compute host
-    name: String,
-    #[command(flatten)]
-    folder: Folder,
-}
-
 /// Runs a subcommand.
-pub fn run(args: Vec<String>) -> anyhow::Result<()> {
-    let share = |folder: Folder, address| {
-        call::<IgnoredAny>(&folder.dir, &Operation::ShareAddress(address)).map(drop)
-    };
-    match Cli::parse_from(std::iter::once("loligo cloud".to_owned()).chain(args)) {
-        Cli::Member(MemberCommand::List(folder)) => list(&folder.dir),
-        Cli::Member(MemberCommand::Add(args)) => add(args),
-        Cli::Member(MemberCommand::Remove { name, folder }) => remove(&folder.dir, name),
-        Cli::Join { file, folder } => join(&folder.dir, &file),
-        Cli::Address(AddressCommand::Set { address, folder }) => share(folder, Some(address)),
-        Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
-        Cli::Host(HostCommand::Drain(host)) => hosts::drain(&host.folder.dir, &host.name),
-        Cli::Host(HostCommand::Enable { host, drained }) => {
-            hosts::enable(&host.folder.dir, &host.name, drained)
+pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
+    let member = || folder::find_member(&dir);
+    let order = |operation| call::<IgnoredAny>(&member()?, &operation).map(drop);
+    match command {
+        Command::Member(MemberCommand::List(output)) => list(&member()?, output),
+        Command::Member(MemberCommand::Add(args)) => add(&member()?, args),
+        Command::Member(MemberCommand::Remove { name }) => remove(&member()?, name),
+        Command::Join { file, folder } => join(&folder.dir, &file),
+        Command::Address(AddressCommand::Set { address }) => order(Operation::ShareAddress(Some(address))),
+        Command::Address(AddressCommand::Remove) => order(Operation::ShareAddress(None)),
+        Command::Host(HostCommand::Drain { name, output }) => hosts::drain(&member()?, &name, output),
+        Command::Host(HostCommand::Enable { name, drained }) => hosts::enable(&member()?, &name, drained),
+        Command::Host(HostCommand::Reserve(command)) => command.run(&member()?),
+        Command::Cpu(command) => command.run(&member()?),
+        Command::Backend(command) => command.run(&dir),
+        Command::Finalize => order(Operation::Finalize),
+        Command::Backup { file, output } => back_up(&member()?, &file, output),
+        Command::RecordsKey => {
+            Ok(say::line(&members::records_key(CommonFiles::read(&member()?)?.secret()?.current()))?)
         }
-        Cli::Host(HostCommand::Reserve(command)) => command.run(),
-        Cli::Cpu(command) => command.run(),
-        Cli::Backend(command) => command.run(),
-        Cli::Finalize(folder) => call::<IgnoredAny>(&folder.dir, &Operation::Finalize).map(drop),
-        Cli::Backup { file, folder } => back_up(&folder.dir, &file),
-        Cli::RecordsKey(folder) => {
-            Ok(say::line(&members::records_key(CommonFiles::read(&folder.dir)?.secret()?.current()))?)
-        }
-        Cli::ReplaceSecret { end_sessions, folder } => replace_secret(&folder.dir, end_sessions),
-        Cli::Restore { file, new_password, folder } => restore(&folder.dir, &file, new_password),
-        Cli::Recover { folder, force } => recover(&folder.dir, force),
+        Command::ReplaceSecret { end_sessions } => replace_secret(&member()?, end_sessions),
+        Command::Restore { file, new_password, folder } => restore(&folder.dir, &file, new_password),
+        Command::Recover { force } => recover(&member()?, force),
     }
 }
 
-fn list(dir: &Path) -> anyhow::Result<()> {
-    let status: Status = call(dir, &Operation::Status)?;
-    let width = status.members.iter().map(|(name, ..)| name.len()).fold(4, usize::max);
-    say::line(&format!("{:width$}  {:8}  {:21}  PEER", "NAME", "ROLE", "ADDRESS"))?;
-    for (name, role, api, peer) in status.members {
+#[derive(Serialize)]
+struct MemberList {
+    members: Vec<MemberRow>,
+    shared_address: Option<SocketAddr>,
+    has_majority: bool,
+}
+
+#[derive(Serialize)]
+struct MemberRow {
+    name: String,
+    role: String,
+    address: SocketAddr,
+    peer: Option<SocketAddr>,
+}
+
+fn list(dir: &Path, output: Output) -> anyhow::Result<()> {
+    let Status { members, shared_address, has_majority } = call(dir, &Operation::Status)?;
+    let row = |(name, role, address, peer)| MemberRow { name, role, address, peer };
+    let members: Vec<MemberRow> = members.into_iter().map(row).collect();
+
+    let width = members.iter().map(|member| member.name.len()).fold(4, usize::max);
+    output.line(&format!("{:width$}  {:8}  {:21}  PEER", "NAME", "ROLE", "ADDRESS"))?;
+    for MemberRow { name, role, address, peer } in &members {
         let peer = peer.map_or("-".to_owned(), |peer| peer.to_string());
-        say::line(&format!("{name:width$}  {role:8}  {api:21}  {peer}"))?;
+        output.line(&format!("{name:width$}  {role:8}  {address:21}  {peer}"))?;
     }
 
-    if let Some(address) = status.shared_address {
-        say::line(&format!("shared address: {address}"))?;
+    if let Some(address) = shared_address {
+        output.line(&format!("shared address: {address}"))?;
     }
-    ensure!(status.has_majority, "this member reaches no majority");
+
+    output.document(&MemberList { members, shared_address, has_majority })?;
+    ensure!(has_majority, "this member reaches no majority");
     Ok(())
 }
 
-fn add(Add { name, address, peer, out, own_address, own_peer, folder }: Add) -> anyhow::Result<()> {
-    let files = CommonFiles::read(&folder.dir)?;
+fn add(dir: &Path, Add { name, address, peer, out, own_address, own_peer }: Add) -> anyhow::Result<()> {
+    let files = CommonFiles::read(dir)?;
     let member = Member::new(&name, address, peer.map_or_else(|| default_peer(address), Ok)?);
-    let members = call(&folder.dir, &Operation::Add { member, own_api: own_address, own_peer })?;
+    let members = call(dir, &Operation::Add { member, own_api: own_address, own_peer })?;
     write_secret(
         &out,
         &serde_json::to_string_pretty(&JoinFile { member: MemberFile { name, members }, files })?,
@@ -270,7 +271,7 @@ fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
 }
 
 /// The daemon may write only in its folder, so the file is copied from there.
-fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
+fn back_up(dir: &Path, file: &Path, output: Output) -> anyhow::Result<()> {
     let cannot = || format!("cannot write {}", file.display());
     ensure!(!file.exists() || file.is_file(), "{} is no regular file", file.display());
 
@@ -288,7 +289,10 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
     let keys = copied.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
     fs::rename(&unfinished, file).with_context(cannot)?;
     File::open(std::path::absolute(file)?.with_file_name("."))?.sync_all()?;
-    Ok(say::line(&format!("{} holds {keys} records and the cloud's secret", file.display()))?)
+
+    let file = file.display().to_string();
+    output.line(&format!("{file} holds {keys} records and the cloud's secret"))?;
+    output.document(&serde_json::json!({"file": file, "records": keys}))
 }
 
 /// The members go on if it is interrupted.

@@ -5,6 +5,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use cloud_core::Cloud;
 use cloud_core::members::ownership::Superseded;
 use cloud_core::members::{Member, MemberId, Secrets};
+use cmdline::ClusterDir;
 use quorum::NodeId;
 use raft_group::store;
 use replica::{Machine, Stored};
@@ -17,6 +18,8 @@ use std::path::{Path, PathBuf};
 
 pub const SECRET: &str = "secret";
 pub const OPTIONS: &str = "cloud.conf";
+/// The folder of a member of the Debian package.
+const PACKAGE_FOLDER: &str = "/var/lib/loligo/cloud";
 const MEMBER: &str = "member.json";
 /// Keeps a superseded member from starting, also while it cannot reach the storage. It holds the reason.
 const SUPERSEDED: &str = "superseded";
@@ -25,6 +28,22 @@ const SUPERSEDED: &str = "superseded";
 pub fn member_folder(dir: PathBuf) -> PathBuf {
     let is_of_up = dir.join("cloud.json").is_file() && !dir.join(SECRET).exists();
     if is_of_up { dir.join("cloud") } else { dir }
+}
+
+/// The member that a command talks to: that of `--dir` or its variable, else the package's on this host.
+pub fn find_member(dir: &ClusterDir) -> anyhow::Result<PathBuf> {
+    if dir.path().is_none() && Path::new(PACKAGE_FOLDER).is_dir() {
+        return Ok(PACKAGE_FOLDER.into());
+    }
+
+    let member = member_folder(dir.require()?);
+    ensure!(
+        member.join(SECRET).exists() || !member.join("ceph.conf").exists(),
+        "no member of a cloud lives in {}. For a cluster of `loligo deploy`, run this as root on a host with \
+         the role \"cloud\", with --dir {PACKAGE_FOLDER}",
+        member.display()
+    );
+    Ok(member)
 }
 
 /// Parses `--dir` into a [`member_folder`].

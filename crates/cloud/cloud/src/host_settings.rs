@@ -3,13 +3,14 @@
 
 use crate::admin::{Operation, call};
 use crate::backends::ini::OLD_MODELS_KEY;
-use crate::folder::dir_parser;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use cloud_core::compute::{HostSettings, HostsReport};
+use cmdline::Output;
 use host_state::cpu::{BadCpuChoice, CPU_KEYS, CpuChoice, CpuReport};
 use runtime::say;
-use std::path::{Path, PathBuf};
+use serde_json::json;
+use std::path::Path;
 use types::conf::ConfFile;
 
 /// The choice in a file's `[libvirt]`, if it has one. The case of sections and keys does not count.
@@ -29,14 +30,7 @@ pub fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {
 #[derive(Subcommand)]
 pub enum CpuCommand {
     /// Show the model of each host, and the best one that the hosts have in common
-    Show {
-        /// As JSON
-        #[arg(long)]
-        json: bool,
-        /// The folder of a member on this machine, or of `loligo up`
-        #[arg(long, value_parser = dir_parser())]
-        dir: PathBuf,
-    },
+    Show(Output),
     /// Choose the model for all hosts whose aggregates name none. A guest gets it at its next start
     Set {
         /// host-model or custom
@@ -48,9 +42,8 @@ pub enum CpuCommand {
         /// Features to turn on or off, such as +pcid,-mpx
         #[arg(long, allow_hyphen_values = true)]
         cpu_model_extra_flags: Option<String>,
-        /// The folder of a member on this machine, or of `loligo up`
-        #[arg(long, value_parser = dir_parser())]
-        dir: PathBuf,
+        #[command(flatten)]
+        output: Output,
     },
 }
 
@@ -79,17 +72,21 @@ fn print(report: &CpuReport) -> anyhow::Result<()> {
 }
 
 impl CpuCommand {
-    pub fn run(self) -> anyhow::Result<()> {
-        match self {
-            CpuCommand::Show { json: false, dir } => print(&cpu_report(&dir, HostSettings::ShowCpu)?),
-            CpuCommand::Show { json: true, dir } => {
-                Ok(say::line(&serde_json::to_string(&cpu_report(&dir, HostSettings::ShowCpu)?)?)?)
-            }
-            CpuCommand::Set { cpu_mode, cpu_models, cpu_model_extra_flags, dir } => {
+    pub fn run(self, dir: &Path) -> anyhow::Result<()> {
+        let (command, output) = match self {
+            CpuCommand::Show(output) => (HostSettings::ShowCpu, output),
+            CpuCommand::Set { cpu_mode, cpu_models, cpu_model_extra_flags, output } => {
                 let values = [&cpu_mode, &cpu_models, &cpu_model_extra_flags];
                 let choice = CpuChoice::parse(values.map(|value| value.as_deref().unwrap_or_default()))?;
-                print(&cpu_report(&dir, HostSettings::ChooseCpu(choice))?)
+                (HostSettings::ChooseCpu(choice), output)
             }
+        };
+
+        let report = cpu_report(dir, command)?;
+        match output.json {
+            // On one line, which is how scripts have always got it.
+            true => Ok(say::line(&serde_json::to_string(&report)?)?),
+            false => print(&report),
         }
     }
 }
@@ -104,25 +101,24 @@ pub struct Reserve {
     /// Processors that no server gets (Nova's reserved_host_cpus); none at first
     #[arg(long)]
     cpus: Option<u32>,
-    /// The folder of a member on this machine, or of `loligo up`
-    #[arg(long, value_parser = dir_parser())]
-    dir: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
 impl Reserve {
-    pub fn run(self) -> anyhow::Result<()> {
-        let Reserve { name, memory_mb, cpus, dir } = self;
+    pub fn run(self, dir: &Path) -> anyhow::Result<()> {
+        let Reserve { name, memory_mb, cpus, output } = self;
         let command = HostSettings::Reserve { host: name.clone(), memory_mib: memory_mb, cpus };
-        let report = call(&dir, &Operation::Hosts(command))?;
+        let report = call(dir, &Operation::Hosts(command))?;
         let HostsReport::Reserved { reserved, is_overcommitted } = report else {
             bail!("the member answers {report:?}");
         };
 
-        say::line(&format!("{name} keeps {} MiB and {} processors", reserved.memory_mib, reserved.cpus))?;
+        output.line(&format!("{name} keeps {} MiB and {} processors", reserved.memory_mib, reserved.cpus))?;
         if is_overcommitted {
-            say::line(&format!("warning: the servers of {name} take more than is left: move some away"))?;
+            output.line(&format!("warning: the servers of {name} take more than is left: move some away"))?;
         }
 
-        Ok(())
+        output.document(&json!({"host": name, "reserved": reserved, "is_overcommitted": is_overcommitted}))
     }
 }

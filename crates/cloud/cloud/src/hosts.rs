@@ -3,14 +3,49 @@
 use crate::admin::{Operation, call};
 use anyhow::{Context, ensure};
 use cloud_core::compute::{DrainProgress, DrainReport};
+use cmdline::Output;
 use runtime::say;
+use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The end of a drain.
+#[derive(Serialize)]
+struct Drained<'a> {
+    servers: Vec<DrainedServer<'a>>,
+    routers_left: usize,
+    balancers_left: usize,
+}
+
+#[derive(Serialize)]
+struct DrainedServer<'a> {
+    id: &'a str,
+    name: &'a str,
+    moved_to: Option<&'a str>,
+    /// Why it stays.
+    reason: Option<&'a str>,
+}
+
+impl<'a> Drained<'a> {
+    fn of(report: &'a DrainReport) -> Drained<'a> {
+        let mut servers = Vec::new();
+        for (id, (name, progress)) in &report.servers {
+            let (moved_to, reason) = match progress {
+                DrainProgress::Moved(target) => (Some(target.as_str()), None),
+                DrainProgress::Pending(why) | DrainProgress::Stuck(why) => (None, Some(why.as_str())),
+            };
+            servers.push(DrainedServer { id, name, moved_to, reason });
+        }
+
+        let [_, balancers_left] = report.balancers;
+        Drained { servers, routers_left: report.routers, balancers_left }
+    }
+}
+
 /// Moves all servers and balancers away, and prints each change. It fails if one stays.
-pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
+pub fn drain(dir: &Path, host: &str, output: Output) -> anyhow::Result<()> {
     let mut last: Option<DrainReport> = None;
     let report = loop {
         let since = last.as_ref().map(|report| report.since);
@@ -28,13 +63,13 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
                     DrainProgress::Stuck(why) => format!("CANNOT MOVE. {why}"),
                 };
                 // A tenant chooses the name, and must not reach the operator's terminal with it.
-                say::line(&format!("{id} ({}): {progress}", server.0.escape_debug()))?;
+                output.line(&format!("{id} ({}): {progress}", server.0.escape_debug()))?;
             }
         }
 
         let [leaving, _] = report.balancers;
         if leaving > 0 && last.is_none() {
-            say::line(&format!("load balancers that move away: {leaving}"))?;
+            output.line(&format!("load balancers that move away: {leaving}"))?;
         }
 
         if leaving == 0
@@ -47,17 +82,19 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
     };
 
     if report.routers > 0 {
-        say::line(&format!("routers that stay on {host} until it is down: {}", report.routers))?;
+        output.line(&format!("routers that stay on {host} until it is down: {}", report.routers))?;
     }
 
-    let stuck =
-        report.servers.iter().filter(|(_, (_, progress))| matches!(progress, DrainProgress::Stuck(_)));
-    let stuck: Vec<&str> = stuck.map(|(id, _)| id.as_str()).collect();
+    let drained = Drained::of(&report);
+    output.document(&drained)?;
+
+    let stuck = drained.servers.iter().filter(|server| server.moved_to.is_none());
+    let stuck: Vec<&str> = stuck.map(|server| server.id).collect();
     ensure!(stuck.is_empty(), "{host} is disabled, but these servers could not move: {}", stuck.join(", "));
 
-    let [_, staying] = report.balancers;
+    let staying = drained.balancers_left;
     ensure!(staying == 0, "{host} is disabled, but no other host can take {staying} of its load balancers");
-    Ok(say::line(&format!("{host} is disabled, and has no servers"))?)
+    output.line(&format!("{host} is disabled, and has no servers"))
 }
 
 /// Lets a host take servers again.

@@ -51,6 +51,7 @@ mod sweeper;
 mod transfers;
 
 use anyhow::{Context, bail, ensure};
+pub use cli::{Args, main};
 pub use cloud_core::service::routes;
 use runtime::Program;
 use std::net::SocketAddr;
@@ -58,30 +59,15 @@ use std::path::PathBuf;
 
 const PROGRAM: Program = Program {
     kind: "cloud",
-    usage: "usage: loligo cloud --dir DIR [--listen ADDRESS:PORT] [--tls] [-f|-d]
+    usage: "Without a command, it runs a member of the cloud as a daemon:
+usage: loligo cloud --dir DIR [--listen ADDRESS:PORT] [--tls] [-f|-d]
   --dir DIR          folder of the cloud. The first start makes a new cloud in it, and writes
                      DIR/openrc and DIR/clouds.yaml, with which clients log in as its administrator
   --listen ADDR      where its services are reached (a member's recorded address, else 127.0.0.1:5000)
   --tls              a new cloud speaks only TLS, with a CA of its own; `loligo tls` switches an old one
   --ceph-conf FILE   the Ceph cluster that keeps images, volumes and disks; loligo's or stock's
   -f                 stay in the foreground, -d also log to stderr
-  DIR/cloud.conf     may have options with stock's names: Keystone's, Glance's, Cinder's and Nova's
-
-commands, each with --dir DIR (or the folder of `loligo up`) and its own --help:
-  member list|add|remove   the cloud's members
-  join FILE                make the folder of a new member
-  address set|remove       the address that moves with the leader
-  host drain|enable NAME   empty a compute host for maintenance, or bring it back
-  host reserve NAME        the memory and processors that a compute host keeps from its servers
-  cpu show|set             the CPU model of guests
-  backend list|add|remove  the pools and clusters that keep volumes
-  backend apply FILE|check take Cinder's, Glance's and Nova's settings; look for missing rights
-  finalize                 end an upgrade
-  backup FILE              write the state and the secret of a running cloud into one file
-  records-key              print the key with which the steward fetches backups
-  replace-secret           give the running cloud a new secret
-  restore FILE             make a cloud with one member from a backup
-  recover                  after the loss of a majority: make this member the only one",
+  DIR/cloud.conf     may have options with stock's names: Keystone's, Glance's, Cinder's and Nova's",
 };
 
 /// The cloud's own flags.
@@ -125,12 +111,25 @@ fn split(args: Vec<String>) -> anyhow::Result<(CloudFlags, Vec<String>)> {
     Ok((CloudFlags { dir, listen, ceph_conf, tls }, rest))
 }
 
-/// Runs `loligo cloud` with the arguments behind its name. The program brings the way to S3's store, so
-/// that this crate need not wait for the gateway's to compile.
-pub fn main(args: Vec<String>, open_s3: web_ops::manage::OpenS3) -> anyhow::Result<()> {
-    if args.first().is_some_and(|word| cli::NAMES.contains(&word.as_str())) {
-        return cli::run(args);
+/// True if these arguments of `loligo cloud` start the daemon, which has a parser of its own. Only `--dir`
+/// and a request for help may stand before a subcommand.
+pub fn is_daemon(args: &[String]) -> bool {
+    let rest = match args {
+        [flag, _, rest @ ..] if flag == "--dir" => rest,
+        [flag, rest @ ..] if flag.starts_with("--dir=") => rest,
+        _ => args,
+    };
+
+    match rest.first().map(String::as_str) {
+        None => !args.is_empty(),
+        Some("-h" | "--help") => false,
+        Some(word) => word.starts_with('-'),
     }
+}
+
+/// Runs the daemon, with the arguments behind `loligo cloud`. The program brings the way to S3's store, so
+/// that this crate need not wait for the gateway's to compile.
+pub fn serve(args: Vec<String>, open_s3: web_ops::manage::OpenS3) -> anyhow::Result<()> {
     if args.iter().any(|a| a == "-h" || a == "--help") {
         println!("{}", PROGRAM.usage);
         return Ok(());
@@ -177,5 +176,16 @@ mod tests {
         assert_eq!(rest, ["-f", "--debug-cloud", "5"]);
         assert!(split(args("-f")).is_err() && split(args("--dir")).is_err());
         assert!(split(args("--dir /d --listen here")).is_err());
+    }
+
+    #[test]
+    fn flags_without_a_subcommand_start_the_daemon() {
+        let is = |line: &str| is_daemon(&Vec::from_iter(line.split_whitespace().map(str::to_owned)));
+        for line in ["--dir /d", "--dir=/d", "--dir member", "-f --dir /d", "--dir /d --debug-cloud 5"] {
+            assert!(is(line), "{line}");
+        }
+        for line in ["", "frob", "--help", "--dir /d -h", "--dir /d member list", "member list --dir /d"] {
+            assert!(!is(line), "{line}");
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! The command line of `loligo iscsi`.
 
 use clap::Subcommand;
+use cmdline::{CephArgs, Output};
 use iscsi_core::Iqn;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -18,15 +19,8 @@ pub struct Args {
 
 #[derive(clap::Args)]
 pub struct Cluster {
-    /// The cluster's configuration file [default: $CEPH_CONF, or /etc/ceph/ceph.conf]
-    #[arg(short, long, global = true, value_name = "FILE")]
-    pub conf: Option<String>,
-    /// The cluster's user
-    #[arg(short, long, global = true, default_value = "client.admin")]
-    pub name: String,
-    /// The user's keyring [default: as configured]
-    #[arg(short, long, global = true, value_name = "FILE")]
-    pub keyring: Option<String>,
+    #[command(flatten)]
+    pub ceph: CephArgs,
     /// The pool that holds exports and secrets; keep it apart from the images' pools
     #[arg(long, global = true, value_name = "POOL", default_value = iscsi_core::DEFAULT_POOL)]
     pub exports_pool: String,
@@ -77,16 +71,12 @@ pub enum Export {
         serial: Option<String>,
     },
     /// Remove a target with its logins, sessions and reservations; the image stays
-    Rm {
+    Remove {
         /// The target's name
         iqn: Iqn,
     },
     /// List the targets with their images, owners and logins, without secrets
-    Ls {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    List(Output),
 }
 
 #[derive(Subcommand)]
@@ -94,7 +84,7 @@ pub enum Login {
     /// Add a login; secrets that are not given are made and printed
     Add(AddLogin),
     /// Remove a login, and end its sessions
-    Rm {
+    Remove {
         /// The target's name
         iqn: Iqn,
         /// The CHAP user
@@ -120,21 +110,19 @@ pub struct AddLogin {
     /// Admit only the initiator of this name
     #[arg(long, value_name = "IQN")]
     pub initiator: Option<String>,
-    /// Let it change nothing
+    /// Let this login only read
     #[arg(long)]
     pub read_only: bool,
+    #[command(flatten)]
+    pub output: Output,
 }
 
 #[derive(Subcommand)]
 pub enum Gateway {
     /// List the portals, and whether each one's gateway answers
-    Ls {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    List(Output),
     /// Fence a dead gateway, and take its portal off the list
-    Rm {
+    Remove {
         /// Its portal
         #[arg(value_name = "ADDRESS[:PORT]", value_parser = address)]
         portal: SocketAddr,

@@ -6,16 +6,8 @@ use rados::{Conf, Errno, Local, Pool};
 
 impl Cluster {
     pub fn conf(&self) -> anyhow::Result<Conf> {
-        let conf = Conf::new(&self.name, "ceph")?;
-        for useless in conf.read_optional_file(self.conf.as_deref())? {
-            runtime::say::aside(&useless);
-        }
-
-        conf.read_env()?;
-        if let Some(keyring) = &self.keyring {
-            conf.set("keyring", keyring)?;
-        }
-
+        let (conf, warnings) = self.ceph.load()?;
+        warnings.iter().for_each(|warning| runtime::say::aside(warning));
         Ok(conf)
     }
 

@@ -3,11 +3,12 @@
 use crate::args::{self, AddLogin, Cluster};
 use crate::secrets;
 use anyhow::{Context, bail, ensure};
+use cmdline::Output;
 use iscsi_core::{Credentials, Export, Exports, Instance, Iqn, Login};
 use rados::{Local, Pool, Rados};
 use runtime::System;
+use serde::Serialize;
 use serde_json::{Value, json};
-use std::io::Write;
 use std::path::Path;
 
 async fn connect(cluster: &Cluster) -> anyhow::Result<(Local, Exports<Local>)> {
@@ -15,16 +16,10 @@ async fn connect(cluster: &Cluster) -> anyhow::Result<(Local, Exports<Local>)> {
     Ok((pool.rados.clone(), Exports::new(pool)))
 }
 
-fn print(text: &str) -> anyhow::Result<()> {
-    match std::io::stdout().write_all(text.as_bytes()) {
-        Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context("cannot print"),
-        _ => Ok(()),
-    }
-}
-
 /// Prints JSON, or the lines that `text` makes of each item.
-fn print_list(items: Vec<Value>, as_json: bool, text: impl Fn(&Value) -> String) -> anyhow::Result<()> {
-    print(&if as_json { format!("{:#}\n", Value::from(items)) } else { items.iter().map(text).collect() })
+fn print_list(items: Vec<Value>, output: Output, text: impl Fn(&Value) -> String) -> anyhow::Result<()> {
+    output.document(&items)?;
+    items.iter().try_for_each(|item| output.line(text(item).trim_end()))
 }
 
 fn text_of(value: &Value) -> &str {
@@ -35,16 +30,16 @@ pub async fn export(cluster: &Cluster, command: args::Export) -> anyhow::Result<
     let (rados, exports) = connect(cluster).await?;
     match command {
         args::Export::Add { iqn, image, serial } => add_export(rados, &exports, &iqn, &image, serial).await,
-        args::Export::Rm { iqn } => {
+        args::Export::Remove { iqn } => {
             ensure!(exports.remove(&iqn).await?, "there is no export {iqn}");
             Ok(())
         }
-        args::Export::Ls { json } => {
+        args::Export::List(output) => {
             let mut items = Vec::new();
             for export in exports.list().await? {
                 items.push(describe(&rados, &export, exports.owner(&export.iqn).await?));
             }
-            print_list(items, json, export_lines)
+            print_list(items, output, export_lines)
         }
     }
 }
@@ -110,7 +105,7 @@ fn export_lines(export: &Value) -> String {
 pub async fn login(cluster: &Cluster, command: args::Login) -> anyhow::Result<()> {
     match command {
         args::Login::Add(add) => add_login(cluster, add).await,
-        args::Login::Rm { iqn, user } => {
+        args::Login::Remove { iqn, user } => {
             let (_, exports) = connect(cluster).await?;
             ensure!(exports.remove_login(&iqn, &user).await?, "{iqn} has no login of user {user}");
             Ok(())
@@ -118,40 +113,49 @@ pub async fn login(cluster: &Cluster, command: args::Login) -> anyhow::Result<()
     }
 }
 
-async fn add_login(cluster: &Cluster, add: AddLogin) -> anyhow::Result<()> {
-    let mut made = String::new();
-    let mut credentials = |label: &str, user: &str, file: Option<&Path>| -> anyhow::Result<Credentials> {
-        let secret = file.map_or_else(|| Ok(secrets::generate()), secrets::read)?;
-        if file.is_none() {
-            made += &format!("{label}: {secret}\n");
-        }
-        Ok(Credentials::new(user, &secret)?)
-    };
+/// The secrets that `login add` has made. Those from files are not repeated.
+#[derive(Serialize)]
+struct MadeSecrets {
+    secret: Option<String>,
+    mutual_secret: Option<String>,
+}
 
-    let chap = credentials("secret", &add.user, add.secret_file.as_deref())?;
-    let mutual =
-        add.mutual_user.map(|user| credentials("mutual secret", &user, add.mutual_secret_file.as_deref()));
-    let login =
-        Login { chap, mutual: mutual.transpose()?, initiator: add.initiator, read_only: add.read_only };
+/// Credentials with the file's secret, or else with a new one, which is returned, too.
+fn credentials(user: &str, file: Option<&Path>) -> anyhow::Result<(Credentials, Option<String>)> {
+    let secret = file.map_or_else(|| Ok(secrets::generate()), secrets::read)?;
+    Ok((Credentials::new(user, &secret)?, file.is_none().then_some(secret)))
+}
+
+async fn add_login(cluster: &Cluster, add: AddLogin) -> anyhow::Result<()> {
+    let (chap, secret) = credentials(&add.user, add.secret_file.as_deref())?;
+    let mutual = add.mutual_user.map(|user| credentials(&user, add.mutual_secret_file.as_deref()));
+    let (mutual, mutual_secret) = mutual.transpose()?.unzip();
+
+    let login = Login { chap, mutual, initiator: add.initiator, read_only: add.read_only };
     connect(cluster).await?.1.add_login(&add.iqn, &login).await?;
-    print(&made)
+
+    let made = MadeSecrets { secret, mutual_secret: mutual_secret.flatten() };
+    for (label, secret) in [("secret", &made.secret), ("mutual secret", &made.mutual_secret)] {
+        secret.iter().try_for_each(|secret| add.output.line(&format!("{label}: {secret}")))?;
+    }
+    add.output.document(&made)
 }
 
 pub async fn gateway(cluster: &Cluster, command: args::Gateway) -> anyhow::Result<()> {
     let (_, exports) = connect(cluster).await?;
     match command {
-        args::Gateway::Ls { json } => {
+        args::Gateway::List(output) => {
             let mut items = Vec::new();
             for gateway in exports.gateways().await? {
                 let state = if exports.is_alive(&gateway).await? { "up" } else { "down" };
                 let client = format!("client.{}", gateway.client);
                 items.push(json!({"portal": gateway.portal.to_string(), "state": state, "client": client}));
             }
-            print_list(items, json, |g| {
-                ["portal", "state", "client"].map(|key| text_of(&g[key])).join("  ") + "\n"
+            print_list(items, output, |g| {
+                ["portal", "state", "client"].map(|key| text_of(&g[key])).join("  ")
             })
         }
-        args::Gateway::Rm { portal } => {
+        args::Gateway::Remove { portal } => {
             ensure!(exports.remove_gateway(portal).await?, "no gateway has the portal {portal}");
             Ok(())
         }

@@ -2,6 +2,7 @@
 
 use crate::session::DEFAULT_POOL;
 use clap::Subcommand;
+use cmdline::{CephArgs, Output};
 use s3_core::Rates;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,18 +19,8 @@ pub struct Args {
 /// The way to a cluster.
 #[derive(Clone, clap::Args)]
 pub struct Cluster {
-    /// The cluster's configuration file [default: $CEPH_CONF, or /etc/ceph/ceph.conf]
-    #[arg(short, long, global = true, value_name = "FILE")]
-    pub(crate) conf: Option<String>,
-    /// The cluster's user
-    #[arg(short, long, global = true, default_value = "client.admin")]
-    pub(crate) name: String,
-    /// The user's keyring [default: as configured]
-    #[arg(short, long, global = true, value_name = "FILE")]
-    pub(crate) keyring: Option<String>,
-    /// The monitors' addresses [default: as configured]
-    #[arg(short, long, global = true, value_name = "ADDRESSES")]
-    pub(crate) mon_host: Option<String>,
+    #[command(flatten)]
+    pub(crate) ceph: CephArgs,
     /// The replicated pool with users, indexes and small objects
     #[arg(long, global = true, value_name = "POOL", default_value = DEFAULT_POOL)]
     pub(crate) index_pool: String,
@@ -48,27 +39,26 @@ pub enum Command {
     },
     /// Run a gateway, in the foreground
     Serve(Serve),
-    /// Prove that each object has its data, and that no data is left over; gateways may run meanwhile
+    /// Check that each object has its data, and that no data is left over; gateways may run meanwhile
     Check {
         /// Remove data that is left over
         #[arg(long)]
         repair: bool,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: Output,
     },
     /// Add a storage class, whose large objects go into a pool of their own
     AddClass {
-        /// Such as STANDARD_IA
+        /// The name of the class, such as STANDARD_IA
         class: String,
         /// The pool, which must exist
         pool: String,
     },
     /// Let a cloud's users in, and put the gateways into its catalog; it can be repeated
     JoinCloud {
-        /// The login of the cloud's administrator
+        /// The login of the cloud's administrator [default: DIR/openrc, or ./openrc]
         #[arg(long, value_name = "FILE")]
-        openrc: PathBuf,
+        openrc: Option<PathBuf>,
         /// Where clients reach a gateway, such as https://192.0.2.1:7480
         #[arg(long, value_name = "URL")]
         endpoint: String,
@@ -96,7 +86,7 @@ pub struct Serve {
     /// Your own chain and key as PEM, for clients that ask for its names; read again daily and at SIGHUP
     #[arg(long, value_name = "FILE")]
     pub certificate: Option<PathBuf>,
-    /// Serve /metrics there, without a login
+    /// Serve /metrics at this address, without a login
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub metrics: Option<SocketAddr>,
     /// Write a line of JSON for each request into this file, or - for the standard output
@@ -108,16 +98,16 @@ pub struct Serve {
     /// Write the process id into this file
     #[arg(long, value_name = "FILE")]
     pub pid_file: Option<PathBuf>,
-    /// Threads that serve [default: half of the processors, at most 8]
+    /// The number of threads that serve requests [default: half of the processors, at most 8]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub threads: Option<u16>,
-    /// Requests of one user in a second
+    /// The most requests of one user in a second
     #[arg(long, value_name = "N", default_value_t = Rates::default().user)]
     pub user_rate: u64,
-    /// Requests of one address in a second that are anonymous, or have a wrong key
+    /// The most requests of one address in a second that are anonymous, or have a wrong key
     #[arg(long, value_name = "N", default_value_t = Rates::default().anonymous)]
     pub anonymous_rate: u64,
-    /// Requests of one user or address at a time
+    /// The most requests of one user or address at a time
     #[arg(long, value_name = "N", default_value_t = Rates::default().concurrent)]
     pub concurrent: u64,
 }

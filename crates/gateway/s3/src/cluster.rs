@@ -6,6 +6,7 @@ use crate::session::{
 };
 use anyhow::{Context, ensure};
 use base64::Engine;
+use cmdline::CephArgs;
 use levels::{Level, Status, StorageLevel};
 use rados::{Conf, Local, Pool, Rados};
 use s3_core::Vault;
@@ -64,28 +65,16 @@ fn new_ca() -> anyhow::Result<String> {
 impl Cluster {
     /// As the administrator of the cluster with this configuration.
     pub fn of(conf: &Path) -> Cluster {
-        Cluster { conf: Some(conf.to_string_lossy().into_owned()), ..Cluster::usual() }
+        Cluster { ceph: CephArgs::of(conf), ..Cluster::usual() }
     }
 
     pub(crate) fn usual() -> Cluster {
-        Cluster {
-            conf: None,
-            name: "client.admin".to_owned(),
-            keyring: None,
-            mon_host: None,
-            index_pool: DEFAULT_POOL.to_owned(),
-        }
+        Cluster { ceph: CephArgs::default(), index_pool: DEFAULT_POOL.to_owned() }
     }
 
     pub(crate) fn conf(&self) -> anyhow::Result<Conf> {
-        let conf = Conf::new(&self.name, "ceph")?;
-        conf.read_optional_file(self.conf.as_deref())?
-            .iter()
-            .for_each(|useless| runtime::say::aside(useless));
-        conf.read_env()?;
-        for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
-            value.iter().try_for_each(|value| conf.set(name, value))?;
-        }
+        let (conf, warnings) = self.ceph.load()?;
+        warnings.iter().for_each(|warning| runtime::say::aside(warning));
 
         // A write that had timed out could still land.
         conf.set("rados_osd_op_timeout", "0")?;

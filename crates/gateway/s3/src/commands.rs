@@ -4,6 +4,7 @@ use crate::args::{Args, Command};
 use crate::serve;
 use crate::session::Session;
 use anyhow::{Context, ensure};
+use cmdline::Output;
 use runtime::say;
 use s3_store::Report;
 use std::io::IsTerminal;
@@ -23,15 +24,18 @@ async fn run(Args { cluster, command }: Args) -> anyhow::Result<()> {
             cluster.init(data_pool.as_deref(), key.transpose()?.as_deref()).await?;
             Ok(say::line("S3 is prepared. Keep a copy of `loligo s3 master-key` outside the cluster.")?)
         }
-        Command::Check { repair, json } => check(&cluster.open().await?, repair, json).await,
+        Command::Check { repair, output } => check(&cluster.open().await?, repair, output).await,
         Command::AddClass { class, pool } => cluster.open().await?.add_class(&class, &pool).await,
-        Command::JoinCloud { openrc, endpoint } => cluster.open().await?.join_cloud(&openrc, &endpoint).await,
+        Command::JoinCloud { openrc, endpoint } => {
+            let openrc = cluster.ceph.dir.openrc(openrc.as_deref());
+            cluster.open().await?.join_cloud(&openrc, &endpoint).await
+        }
         Command::MasterKey => Ok(say::line(cluster.open().await?.master_key().trim())?),
         Command::Ca => Ok(say::line(cluster.open().await?.ca().await?.chain.trim())?),
     }
 }
 
-async fn check(session: &Session, repairs: bool, is_json: bool) -> anyhow::Result<()> {
+async fn check(session: &Session, repairs: bool, output: Output) -> anyhow::Result<()> {
     let counts = |report: &Report| {
         format!("{} buckets, {} objects, {} chunks", report.buckets, report.objects, report.chunks)
     };
@@ -43,8 +47,8 @@ async fn check(session: &Session, repairs: bool, is_json: bool) -> anyhow::Resul
     let report = report?;
     let damaged = report.damage.len();
     let orphans = report.orphans.len();
-    if is_json {
-        say::line(&serde_json::to_string_pretty(&report)?)?;
+    if output.json {
+        output.document(&report)?;
     } else {
         let orphan = if report.is_repaired { "removed" } else { "orphan" };
         let findings = report

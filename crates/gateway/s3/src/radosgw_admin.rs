@@ -69,11 +69,11 @@ async fn run(words: Vec<String>) -> anyhow::Result<()> {
         };
 
         match name {
-            "c" | "conf" => cluster.conf = Some(value),
-            "n" | "name" => cluster.name = value,
-            "id" => cluster.name = format!("client.{value}"),
-            "k" | "keyring" => cluster.keyring = Some(value),
-            "m" | "mon-host" => cluster.mon_host = Some(value),
+            "c" | "conf" => cluster.ceph.conf = Some(value),
+            "n" | "name" => cluster.ceph.name = value,
+            "id" => cluster.ceph.name = format!("client.{value}"),
+            "k" | "keyring" => cluster.ceph.keyring = Some(value),
+            "m" | "mon-host" => cluster.ceph.mon_host = Some(value),
             "index-pool" => cluster.index_pool = value,
             "format" => ensure!(value == "json", "the only format is json"),
             _ => parameters.push((name.to_owned(), value)),

@@ -85,6 +85,10 @@ pub fn parse_fake_memory(text: &str) -> anyhow::Result<u64> {
 impl Flags {
     /// Takes the agent's own flags out of all. The others are those of every daemon.
     pub fn split(args: Vec<String>) -> anyhow::Result<(Flags, Vec<String>)> {
+        if let Some(word) = args.first().filter(|word| !word.starts_with('-')) {
+            bail!("agent has no command {word:?}: it is a daemon, and takes only flags\n{USAGE}");
+        }
+
         let mut own = Flags {
             connect: SYSTEM_LIBVIRT.into(),
             libvirt_lib: crate::vnc::LIBVIRT_LIB.into(),

@@ -3,6 +3,7 @@
 
 use crate::{Kernel, Metadata, MetadataClient, Served, Services, Watch};
 use hostnet_core::Plan;
+use std::io::Write;
 use std::rc::Rc;
 use std::time::Instant;
 use tokio::io::AsyncWriteExt;
@@ -11,9 +12,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 const USAGE: &str = "usage: loligo hostnet [--tag TAG] --plan FILE [--once] | --remove
   --plan FILE   JSON, as the cloud makes it for a host. SIGHUP reads it again
-  --tag TAG     marks what is this program's own on the host (loligo)
-  --once        do not stay to answer guests
-  --remove      remove all that has the tag";
+  --tag TAG     marks the devices and rules that belong to this program (loligo)
+  --once        apply the plan and exit, without serving DHCP, DNS and metadata
+  --remove      remove all devices and rules that have the tag";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -49,7 +50,8 @@ pub fn run(args: &[String]) -> Result<()> {
             "--plan" => file = Some(args.next().ok_or(USAGE)?.clone()),
             "--once" => once = true,
             "--remove" => remove = true,
-            _ => return Err(USAGE.into()),
+            "-h" | "--help" => return Ok(writeln!(std::io::stdout(), "{USAGE}")?),
+            other => return Err(format!("hostnet has no command or flag {other:?}\n{USAGE}").into()),
         }
     }
 

@@ -45,18 +45,20 @@ pub trait Entry: Serialize + DeserializeOwned {
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct Target {
+    /// The recipients of mail.
     pub mail: Vec<String>,
-    /// `smtps://HOST`, `smtp://HOST` with STARTTLS, or `smtp+plain://HOST`; each may have a port, and
-    /// the name for the greeting as its path.
+    /// The mail server: `smtps://HOST`, `smtp://HOST` with STARTTLS, or `smtp+plain://HOST`. Each may have a
+    /// port, and the name for the greeting as its path.
     pub smtp: Option<String>,
-    /// The sender; by default the first recipient.
+    /// The sender of mail. [default: the first recipient]
     pub from: Option<String>,
-    /// The login at the mail server.
+    /// The login at the server.
     pub user: Option<String>,
+    /// That login's password.
     pub password: Option<String>,
-    /// It gets JSON by POST.
+    /// A URL that gets each alert by POST.
     pub webhook: Option<String>,
-    /// The server's CA in PEM, in place of the system's.
+    /// The server's CA in PEM. [default: the system's CAs]
     pub ca: Option<String>,
 }
 
@@ -117,17 +119,18 @@ impl Entry for Target {
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct StoreSettings {
-    /// An absolute path, `s3:https://HOST/BUCKET[/PREFIX]`, or [`LOCAL_STORE`].
+    /// An absolute path, `s3:https://HOST/BUCKET[/PREFIX]`, or `local` for the folder of each steward.
     pub url: String,
-    /// The repository's password.
+    /// The key that encrypts the backups. `apply` makes its file if that is missing. [default:
+    /// `backup-NAME.key`]
     pub key: String,
-    /// Of S3.
+    /// The access key, for S3.
     pub access_key: Option<String>,
-    /// Of S3.
+    /// The secret key, for S3.
     pub secret_key: Option<String>,
-    /// Of S3.
+    /// The region, for S3. [default: `us-east-1`]
     pub region: Option<String>,
-    /// The S3 server's CA in PEM, in place of the system's.
+    /// The S3 server's CA in PEM. [default: the system's CAs]
     pub ca: Option<String>,
 }
 
@@ -168,16 +171,19 @@ pub enum Job {
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
+    /// What the schedule does.
     pub job: Job,
-    /// When it does that.
+    /// When it runs: `hourly`, `daily 02:30`, `weekly sun 02:30`, `monthly 1 02:30` or `every 15m`.
     pub when: Calendar,
-    /// Such as `Europe/Berlin`; UTC by default.
+    /// The time zone of `when`, such as `Europe/Berlin`. [default: UTC]
     pub timezone: Option<String>,
+    /// The name of its store. Snapshots have none.
     pub store: Option<String>,
-    /// What it works on.
+    /// What it saves, such as `cloud`, `project:ID` or `pool:POOL`.
     #[serde(default)]
     pub select: Vec<Selector>,
-    /// What stays.
+    /// How many of its backups or snapshots stay, as in `{ daily = 7, weekly = 4 }`. The keys are `last`,
+    /// `minutely`, `hourly`, `daily`, `weekly`, `monthly` and `yearly`. [default: all]
     #[serde(default)]
     pub keep: Retention,
 }
@@ -271,9 +277,9 @@ impl Entry for CloudLink {
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct Damping {
-    /// A problem is reported when it has lasted so long in all.
+    /// An alert is sent when a problem has lasted so long in all. [default: one minute]
     pub after: Span,
-    /// It is over when it has been gone for so long.
+    /// The alert ends when the problem has been gone for so long. [default: five minutes]
     pub clear_after: Span,
 }
 

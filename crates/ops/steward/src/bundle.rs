@@ -6,6 +6,7 @@
 use crate::ClusterArgs;
 use crate::cloud::items;
 use anyhow::{Context, ensure};
+use cmdline::Output;
 use regex_lite::Regex;
 use runtime::say;
 use serde_json::{Value, json};
@@ -58,12 +59,11 @@ const PROGRAMS: [(&str, &str); 8] = [
 /// The command line.
 #[derive(clap::Args)]
 pub struct Args {
-    /// The archive
+    /// The archive to write
     #[arg(default_value = "loligo-support.tar.gz")]
     file: PathBuf,
-    /// The folder of `loligo up` [default: the paths of the package]
-    #[arg(long)]
-    dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -156,7 +156,8 @@ fn tail(path: &Path) -> std::io::Result<String> {
 
 /// The logs and the configuration.
 fn local_files(dir: Option<&Path>) -> Vec<PathBuf> {
-    let (folders, options): (Vec<PathBuf>, Vec<PathBuf>) = match dir {
+    // The hosts of deploy's working folder keep their logs where the package does.
+    let (folders, options): (Vec<PathBuf>, Vec<PathBuf>) = match dir.filter(|dir| dir.join("log").is_dir()) {
         Some(dir) => (vec![dir.join("log")], vec![dir.join("ceph.conf"), dir.join("cloud/cloud.conf")]),
         None => (
             vec!["/var/log/ceph".into(), "/var/log/loligo".into()],
@@ -174,11 +175,10 @@ pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
 
-async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
+async fn run(Args { file, output, cluster }: Args) -> anyhow::Result<()> {
     let progress = say::Progress::start();
     let mut redactor = Redactor::default();
     let mut files = Files::new();
-    let cluster = dir.as_ref().map_or(cluster, |dir| ClusterArgs::of(&dir.join("ceph.conf")));
     if let Err(e) = of_cluster(&cluster, &mut redactor, &mut files).await {
         say::aside(&format!("the bundle lacks the cluster's state: {e:#}"));
     }
@@ -203,7 +203,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
     };
 
     files.iter().try_for_each(|(name, text)| write(name, text))?;
-    for path in local_files(dir.as_deref()) {
+    for path in local_files(cluster.ceph.folder().as_deref()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         write(
             &format!("files/{name}"),
@@ -223,8 +223,7 @@ async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
         .context("cannot run tar")?;
 
     ensure!(packed.success(), "tar has failed");
-    Ok(say::line(&format!(
-        "{} is written. It has names and addresses: read it before you send it",
-        file.display()
-    ))?)
+    let file = file.display().to_string();
+    output.line(&format!("{file} is written. It has names and addresses: read it before you send it"))?;
+    output.document(&json!({"file": file}))
 }

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
+use cmdline::CephArgs;
 use rados::{Conf, Errno, Local, Rados, monitors};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -19,43 +20,20 @@ pub type Changes = BTreeMap<String, Option<String>>;
 
 /// How a command finds its cluster.
 #[derive(Clone, Debug, clap::Args)]
-#[command(next_help_heading = "Cluster")]
+#[group(skip)]
 pub struct ClusterArgs {
-    /// The cluster's configuration file [default: $CEPH_CONF, or /etc/ceph/ceph.conf]
-    #[arg(short, long, global = true, value_name = "FILE")]
-    conf: Option<String>,
-    /// The cluster's user
-    #[arg(
-        id = "ceph_name",
-        short = 'n',
-        long = "name",
-        global = true,
-        default_value = "client.admin",
-        value_name = "NAME"
-    )]
-    name: String,
-    /// The user's keyring [default: as configured]
-    #[arg(short, long, global = true, value_name = "FILE")]
-    keyring: Option<String>,
-    /// The monitors' addresses [default: as configured]
-    #[arg(short, long, global = true, value_name = "ADDRESSES")]
-    mon_host: Option<String>,
+    #[command(flatten)]
+    pub(crate) ceph: CephArgs,
 }
 
 impl ClusterArgs {
     /// As the administrator of the cluster with this configuration.
     pub fn of(conf: &Path) -> ClusterArgs {
-        let conf = Some(conf.to_string_lossy().into_owned());
-        ClusterArgs { conf, name: "client.admin".into(), keyring: None, mon_host: None }
+        ClusterArgs { ceph: CephArgs::of(conf) }
     }
 
     pub(crate) fn conf(&self) -> anyhow::Result<Conf> {
-        let conf = Conf::new(&self.name, "ceph")?;
-        conf.read_optional_file(self.conf.as_deref())?;
-        conf.read_env()?;
-        for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
-            value.iter().try_for_each(|value| conf.set(name, value))?;
-        }
+        let (conf, _) = self.ceph.load()?;
 
         // Else each image that is opened would be logged.
         conf.set("debug_rbd", "0")?;

@@ -107,6 +107,14 @@ impl Backends {
             .collect()
     }
 
+    /// The `ceph.conf` and the keyring of each backend that lies in another cluster.
+    pub fn files_of_other_clusters(&self) -> Vec<String> {
+        let files = |options: &BTreeMap<String, String>| {
+            Some([options.get(CEPH_CONF)?.clone(), options[KEYRING].clone()])
+        };
+        self.0.values().filter_map(files).flatten().collect()
+    }
+
     /// As sections of `cinder.conf`.
     pub fn cinder_conf(&self) -> String {
         let mut text = format!("[DEFAULT]\nenabled_backends = {}\n", self.names().join(","));

@@ -112,16 +112,21 @@ pub(crate) struct Item(pub Disks);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Table {
+struct OsdTable {
+    /// The disk, partition or empty folder for the data. `sdb` means `/dev/sdb`.
     data: String,
+    /// The disk, partition or new file for the journal. [default: beside the data]
     journal: Option<String>,
+    /// The disk or partition for the index. [default: with the data]
     block_db: Option<String>,
+    /// Whether data, journal and index are encrypted with LUKS.
     #[serde(default)]
     dmcrypt: bool,
+    /// The number of OSDs that share the data's disk, up to 16. [default: 1]
     osds_per_device: Option<i64>,
 }
 
-impl Table {
+impl OsdTable {
     fn disks(self) -> Result<Disks, String> {
         let Disks { data, journal, .. } = self.data.parse()?;
         if journal.is_some() && self.journal.is_some() {
@@ -157,7 +162,7 @@ impl<'de> Visitor<'de> for ItemVisitor {
     }
 
     fn visit_map<M: MapAccess<'de>>(self, map: M) -> Result<Disks, M::Error> {
-        Table::deserialize(MapAccessDeserializer::new(map))?.disks().map_err(M::Error::custom)
+        OsdTable::deserialize(MapAccessDeserializer::new(map))?.disks().map_err(M::Error::custom)
     }
 }
 

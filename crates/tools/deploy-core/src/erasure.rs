@@ -11,11 +11,12 @@ const SHARDS_MAX: usize = 127;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FailureDomain {
-    /// Disks: for a cluster that need not outlive a host.
+    /// Each shard is on another disk. This is for a cluster that need not outlive a host.
     Osd,
+    /// Each shard is on another host.
     #[default]
     Host,
-    /// Racks, which the operator has entered into CRUSH.
+    /// Each shard is in another rack. You must have entered the racks into CRUSH.
     Rack,
 }
 
@@ -23,14 +24,14 @@ pub enum FailureDomain {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErasureCode {
-    /// Data shards.
+    /// The number of data shards, at least 2.
     pub k: u8,
-    /// Parity shards.
+    /// The number of parity shards. So many can be lost without a loss of data.
     pub m: u8,
     /// What the shards are spread over.
     #[serde(default)]
     pub failure_domain: FailureDomain,
-    /// Only OSDs of this class get shards.
+    /// Only OSDs of this class, such as `hdd`, get shards.
     pub device_class: Option<String>,
 }
 

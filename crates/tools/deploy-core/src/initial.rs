@@ -15,10 +15,12 @@ const PRIVATE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 2
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Initial {
-    /// `m1.tiny` to `m1.large`.
+    /// Creates the flavors `m1.tiny`, `m1.small`, `m1.medium` and `m1.large`.
     pub flavors: bool,
+    /// Creates the networks `public` and `private`, a router between them, and the security group `ssh`.
     pub networks: Option<FirstNetworks>,
-    /// Files on the deploying machine, by the names of their images.
+    /// Creates a public image from each file, as in `{ debian = "debian.qcow2" }`. Paths are relative to
+    /// `cluster.toml`.
     pub images: BTreeMap<String, String>,
 }
 
@@ -26,15 +28,15 @@ pub struct Initial {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FirstNetworks {
-    /// The gateway of the physical network, with that network's prefix.
+    /// The address of your physical router, with the prefix length of its network.
     pub gateway: Ipv4Net,
-    /// The first and last address that the cloud may use there. A file must have it, as others live there.
+    /// The first and the last address of that network that the cloud may use.
     #[serde(deserialize_with = "required")]
     pub floating: Option<(Ipv4Addr, Ipv4Addr)>,
-    /// The subnet of `private`.
+    /// The address range of the network `private`. [default: `10.0.0.0/24`]
     #[serde(default = "private_range")]
     pub private: Ipv4Net,
-    /// The name servers of its guests.
+    /// The DNS servers for its guests.
     #[serde(default)]
     pub dns: Vec<Ipv4Addr>,
 }

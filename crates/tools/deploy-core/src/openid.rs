@@ -10,16 +10,27 @@ const END: &str = "# End of cluster.toml's part.\n";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OpenId {
+    /// The provider's URL, which begins with `https://`.
     issuer: String,
+    /// The cloud's client id at the provider.
     client_id: String,
+    /// The file with that client's secret.
     pub client_secret_file: String,
+    /// The file with the provider's CA. [default: the host's CAs]
     pub ca_file: Option<String>,
+    /// The provider's name on the login page, and for `--os-identity-provider`. [default: `sso`]
     name: Option<String>,
+    /// The domain of the users and groups. [default: `Default`]
     domain: Option<String>,
+    /// The claim with a user's name. [default: `preferred_username`]
     user_claim: Option<String>,
+    /// The claim with a user's groups. Each login puts the user into exactly those.
     groups_claim: Option<String>,
+    /// The claim that imported users have as their `unique_id`. [default: `sub`]
     link_claim: Option<String>,
+    /// The scopes that a login asks for. [default: `openid profile email`]
     scope: Option<String>,
+    /// Other clients of the provider whose access tokens the cloud accepts.
     #[serde(default)]
     other_clients: Vec<String>,
 }

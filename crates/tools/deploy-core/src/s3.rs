@@ -10,11 +10,11 @@ const PORT: u16 = 7480;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct S3 {
-    /// Their port, if not 7480.
+    /// The gateways' port. [default: 7480]
     port: Option<NonZeroU16>,
-    /// The names under which clients reach them. The first goes into the cloud's catalog.
+    /// The DNS names under which clients reach the gateways. The first goes into the cloud's catalog.
     pub domains: Vec<String>,
-    /// An existing pool for large objects, in place of a new replicated one.
+    /// An existing pool for large objects, which may be erasure coded. [default: a new replicated pool]
     pub data_pool: Option<String>,
 }
 

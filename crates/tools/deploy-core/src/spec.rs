@@ -1,4 +1,6 @@
 //! [`Spec`]: the file of `deploy apply`, in TOML. `docs/operate/deploying.md` explains it.
+//!
+//! The comments of the fields, here and in the types of the tables, become `docs/reference/cluster-toml.md`.
 
 use crate::backends::{self, Backends};
 use crate::cpu::{self, CpuChoice};
@@ -25,19 +27,19 @@ pub const NOVNC: &str = "/var/lib/loligo/novnc";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It runs a monitor.
+    /// The host runs a monitor. At least one host needs this role.
     Mon,
-    /// It has the administrator's key.
+    /// The host gets the administrator's key, so that `ceph`, `rados` and `rbd` work there.
     Admin,
-    /// It runs an MDS.
+    /// The host runs a metadata server of the file system.
     Mds,
-    /// It runs an iSCSI gateway.
+    /// The host runs an iSCSI gateway.
     Iscsi,
-    /// It runs an S3 gateway.
+    /// The host runs an S3 gateway.
     S3,
-    /// It runs a member of the cloud.
+    /// The host is a member of the cloud, and serves its API. At most 7 hosts can have this role.
     Cloud,
-    /// It runs the cloud's servers.
+    /// The host runs the cloud's servers, which are virtual machines.
     Compute,
 }
 
@@ -45,12 +47,12 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Hypervisor {
-    /// By KVM.
+    /// Guests run by KVM.
     #[default]
     Kvm,
-    /// Emulated.
+    /// Guests are emulated, for a host without KVM.
     Qemu,
-    /// Not at all, for tests of the cloud.
+    /// No guest runs. This is for tests of the cloud.
     Fake,
 }
 
@@ -58,26 +60,33 @@ pub enum Hypervisor {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct HostSpec {
-    /// The destination for ssh, if it is not the name.
+    /// The destination for ssh, such as `ops@10.77.0.3`. [default: the host's name]
     pub ssh: Option<String>,
-    /// The address of its monitor, its gateways and its cloud services.
+    /// The address at which its monitor, its gateways and its cloud services listen, if the host has several.
     pub address: Option<IpAddr>,
+    /// The daemons that it runs beside its OSDs.
     pub roles: BTreeSet<Role>,
-    /// Its OSDs, by their data's paths.
+    /// Its disks. Each item is `"DATA"` or `"DATA:JOURNAL"`. For encryption, an index on flash, or several
+    /// OSDs on a disk, it is a table. See `docs/operate/deploying.md#disks`.
     #[serde(deserialize_with = "disks")]
     pub osds: Vec<Disks>,
+    /// How a compute host runs its guests.
     pub hypervisor: Hypervisor,
-    /// Its guests load the library in [`CLIENT_LIB`] in place of stock's.
+    /// Its guests load loligo's librbd in place of Ceph's. See
+    /// `docs/operate/deploying.md#the-client-libraries`.
     pub client_lib: bool,
-    /// A compute host's address for VXLAN. Without it, that is its address towards the cloud.
+    /// The address for VXLAN tunnels between compute hosts. [default: the address by which it reaches the
+    /// cloud]
     pub tunnel_address: Option<IpAddr>,
-    /// A compute host's bridges, or for VLANs alone any other devices, by the name of their physical network.
+    /// The bridge that leads to each physical network, as in `{ public = "br-public" }`. If a network carries
+    /// only VLANs, a network card or a bond will do.
     pub bridges: BTreeMap<String, String>,
-    /// Where a compute host serves consoles. Without it, that is port 6080 at its public address.
+    /// Where a compute host serves consoles. [default: the host's address, with port 6080]
     pub console_address: Option<SocketAddr>,
-    /// The MiB that a compute host keeps from its servers. Without it, that follows from its daemons.
+    /// The MiB of memory that servers may not use. See `docs/operate/sizing.md#compute-hosts`. [default: what
+    /// the host's daemons need]
     pub reserved_host_memory_mb: Option<u64>,
-    /// The same for processors.
+    /// The processors that servers may not use. [default: what the host's daemons need]
     pub reserved_host_cpus: Option<u32>,
 }
 
@@ -96,57 +105,74 @@ fn disks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Disks>, D::Error> {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spec {
-    /// The network of monitors and clients.
+    /// The network of monitors and clients. It is optional if the host names resolve.
     pub public_network: Option<IpNet>,
-    /// The network between OSDs.
+    /// The network between OSDs. A host with OSDs needs an address in both networks.
     pub cluster_network: Option<IpNet>,
-    /// The cloud has TLS. Unless it is set, a new cloud has, and one that exists stays as it is.
+    /// `false` creates the cloud without TLS. The key does not switch an existing cloud; see
+    /// `docs/operate/tls.md`. [default: `true` for a new cloud]
     pub tls: Option<bool>,
-    /// The address that moves with the leader of the cloud's members.
+    /// A free address in the subnet of the cloud nodes. This virtual IP moves to the node that leads. See
+    /// `docs/cloud/high-availability.md#one-address`.
     pub cloud_address: Option<Ipv4Addr>,
-    /// Compute hosts serve their guests' consoles. Unless it is set, they do if the cloud has TLS.
+    /// Whether compute hosts serve their guests' consoles. See `docs/operate/deploying.md#consoles`.
+    /// [default: `true` if the cloud has TLS]
     pub consoles: Option<bool>,
-    /// Nova's. Without this key and the next two, the cloud's CPU model stays as it is.
+    /// `host-model` or `custom`, as in Nova. Without this key and the next two, the guests' CPU model stays
+    /// as it is. See `docs/cloud/migration.md#cpu-models`.
     cpu_mode: Option<String>,
+    /// libvirt's names of CPU models, with commas or as a list. A host takes the first that it can run.
     #[serde(default, deserialize_with = "cpu::names")]
     cpu_models: Option<String>,
+    /// CPU features to turn on or off, such as `+pcid,-mpx`, with commas or as a list.
     #[serde(default, deserialize_with = "cpu::names")]
     cpu_model_extra_flags: Option<String>,
-    /// The monitors' hosts serve the storage's web page. By default they begin to if there is no cloud.
+    /// Whether the monitors' hosts serve the storage's web page. The cloud's Operator tab has the same pages.
+    /// See `docs/operate/web-page.md#without-a-cloud`. [default: `true` in a cluster without a cloud]
     pub dashboard: Option<bool>,
-    /// Its port, if not 8443.
+    /// The port of that web page. [default: 8443]
     pub dashboard_port: Option<std::num::NonZeroU16>,
-    /// The cloud's nodes get a Ceph key by which their web page changes the cluster. By default they do.
+    /// `false` withholds the Ceph key by which the cloud's Operator tab changes the storage. See
+    /// `docs/operate/web-page.md#keep-the-cloud-from-changing-the-cluster`. [default: `true`]
     pub manage_from_cloud: Option<bool>,
-    /// The pools whose images the iSCSI gateways may open.
+    /// The pools whose images the iSCSI gateways may open. The role `iscsi` requires this key.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
+    /// The settings of the S3 gateways.
     pub s3: Option<S3>,
-    /// The pools whose new images keep their data in an erasure coded pool, with its code.
+    /// The pools whose new images keep their data in an erasure coded pool. NAME is the pool's.
     #[serde(default)]
     pub erasure_codes: BTreeMap<String, ErasureCode>,
+    /// The cloud's first flavors, images and networks.
     #[serde(default)]
     pub initial: Initial,
-    /// Without this table the cloud's backends stay as they are.
+    /// More pools or clusters for volumes. Each `[backends.NAME]` takes Cinder's options, such as `rbd_pool`.
+    /// Without this table the cloud's backends stay as they are. See `docs/cloud/volumes.md#add-a-backend`.
     #[serde(default, deserialize_with = "backends::read")]
     pub backends: Option<Backends>,
-    /// Single sign-on.
+    /// Single sign-on by OpenID Connect.
     pub openid: Option<crate::openid::OpenId>,
-    /// Without this table the cloud's segment ranges stay as they are.
+    /// The VLAN ids for projects' networks, by physical network, as in `office = [[100, 199]]`. Without this
+    /// table the cloud's ranges stay as they are. See `docs/cloud/networks.md#vlan-networks`.
     pub vlan_ranges: Option<VlanRanges>,
+    /// Where alerts are sent.
     #[serde(default)]
     notify: Table,
+    /// Where backups are kept.
     #[serde(default)]
     stores: Table,
+    /// Backups, snapshots and their maintenance at set times.
     #[serde(default)]
     schedules: BTreeMap<String, Schedule>,
+    /// How long a problem must last before an alert is sent.
     damping: Option<Damping>,
-    /// A mirror daemon runs beside each monitor.
+    /// Whether the mirror daemon runs beside each monitor. See `docs/storage/mirroring.md`.
     #[serde(default)]
     pub mirroring: bool,
-    /// `STORE` or `STORE:BACKUP`: where a cloud that does not exist yet is restored from.
+    /// `STORE` or `STORE:BACKUP`: the backup from which a cloud that does not exist yet is restored. See
+    /// `docs/operate/backup.md`.
     pub restore_from: Option<String>,
-    /// All hosts, by their short names.
+    /// All hosts. NAME is what `hostname -s` prints on the host.
     pub hosts: BTreeMap<String, HostSpec>,
 }
 
@@ -163,6 +189,23 @@ impl Spec {
         let schedules = self.schedules.clone();
         Described { notify, stores, schedules, damping: self.damping, gateways: BTreeMap::new() }
             .with_defaults()
+    }
+
+    /// The files that the operator must put into the working folder. `apply` makes the others.
+    pub fn needed_files(&self) -> BTreeSet<String> {
+        let mut steward = self.steward();
+        let key_files = steward.key_files();
+        let mut needed: BTreeSet<String> = steward.files().into_iter().collect();
+        needed.retain(|file| !key_files.contains(file));
+
+        // A new key would open no backup.
+        let source = self.restore_from.as_deref().and_then(|from| from.split(':').next());
+        steward.stores.retain(|name, _| source == Some(name.as_str()));
+        needed.extend(steward.key_files());
+
+        needed.extend(self.openid.iter().flat_map(|openid| openid.files()));
+        needed.extend(self.backends.iter().flat_map(Backends::files_of_other_clusters));
+        needed
     }
 
     fn check_steward(&self) -> Result<(), String> {
@@ -285,8 +328,10 @@ impl Spec {
     /// All hosts.
     pub fn targets(&self) -> Result<Vec<Target>, String> {
         let one = |(name, host): (&String, &HostSpec)| {
-            let target: Target = format!("{name}:{}", host.ssh.as_ref().unwrap_or(name)).parse()?;
-            if target.name == *name { Ok(target) } else { Err(format!("{name:?} is no short host name")) }
+            if name.parse::<Target>()?.name != *name {
+                return Err(format!("{name:?} is no short host name: use what `hostname -s` prints there"));
+            }
+            format!("{name}:{}", host.ssh.as_ref().unwrap_or(name)).parse()
         };
         self.hosts.iter().map(one).collect()
     }

@@ -1,13 +1,14 @@
 //! The command line: that of ceph-deploy 1.5 and 2.x, and the commands that they lack.
 
 use clap::{Parser, Subcommand};
+use cmdline::{ClusterDir, Output};
 use deploy_core::{Target, disks};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use uuid::Uuid;
 
-/// Deploy a cluster on several hosts over ssh. The current folder keeps its ceph.conf and its keys
+/// Deploy a cluster on several hosts over ssh. The working folder (--dir, or the current one) keeps its keys
 #[derive(Parser)]
 #[command(name = "ceph-deploy")]
 pub struct Args {
@@ -17,7 +18,7 @@ pub struct Args {
     /// Show only warnings and errors
     #[arg(short, long, global = true, conflicts_with = "verbose")]
     pub(crate) quiet: bool,
-    /// Print the release of ceph-deploy whose commands this takes
+    /// Without a subcommand: print the release of ceph-deploy whose commands this takes
     #[arg(long)]
     pub(crate) version: bool,
     /// The user for ssh: root, or one whose sudo needs no password
@@ -26,7 +27,7 @@ pub struct Args {
     /// Overwrite a ceph.conf that somebody else has changed
     #[arg(long, global = true)]
     pub(crate) overwrite_conf: bool,
-    /// The cluster's configuration
+    /// The cluster's configuration file; a relative path begins in the working folder
     #[arg(long, global = true, value_name = "FILE", default_value = "ceph.conf")]
     pub(crate) ceph_conf: PathBuf,
     /// The cluster's name
@@ -35,9 +36,11 @@ pub struct Args {
     /// Print the plan, and change nothing
     #[arg(long, global = true)]
     pub(crate) dry_run: bool,
-    /// Do not ask before things go for good
+    /// Do not ask before removing hosts, daemons or data
     #[arg(long, global = true)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) dir: ClusterDir,
     #[command(subcommand)]
     pub command: Option<Command>,
 }
@@ -49,12 +52,27 @@ pub struct Hosts {
     pub hosts: Vec<Target>,
 }
 
+#[derive(clap::Args)]
+pub struct ListArgs {
+    #[command(flatten)]
+    pub hosts: Hosts,
+    #[command(flatten)]
+    pub output: Output,
+}
+
 #[derive(Subcommand)]
 pub enum Command {
     /// Make the cluster as a file describes it: the first time, and after each edit
     Apply {
-        /// Hosts and disks, in TOML
+        /// The cluster.toml, with hosts, roles and disks
         file: PathBuf,
+    },
+    /// Check a cluster.toml and the files that it names, without ssh
+    Check {
+        /// The file [default: cluster.toml in the working folder]
+        file: Option<PathBuf>,
+        #[command(flatten)]
+        output: Output,
     },
     /// Move all hosts to this program's build while clients work
     Upgrade,
@@ -67,7 +85,7 @@ pub enum Command {
         hosts: Vec<Target>,
     },
     /// Show all hosts with their daemons
-    Status,
+    Status(Output),
     /// Write ceph.conf and the monitors' key of a new cluster
     New {
         #[command(flatten)]
@@ -128,7 +146,7 @@ pub enum Command {
     Purge(Hosts),
     /// Delete configuration, keys and the monitors' stores
     Purgedata(Hosts),
-    /// Delete the keys in this folder
+    /// Delete the keys in the working folder
     Forgetkeys,
     #[command(hide = true, aliases = ["repo", "pkg", "calamari"])]
     Rgw {
@@ -153,7 +171,7 @@ pub struct MonAt {
 pub enum Mon {
     /// Create monitors
     Create {
-        /// By default those of mon_initial_members
+        /// Their hosts [default: those of mon_initial_members]
         hosts: Vec<Target>,
     },
     /// Create the first monitors, wait for their quorum, and gather keys
@@ -169,7 +187,7 @@ pub enum Mon {
 /// The flags that hold for each OSD of a command.
 #[derive(clap::Args)]
 pub struct OsdFlags {
-    /// For the index: a partition, or a disk that gets one more
+    /// The device for the index: a partition, or a disk that gets one more partition
     #[arg(long, value_name = "DEVICE", value_parser = disks::path)]
     pub block_db: Option<String>,
     /// Encrypt data, journal and index. The monitors keep the passphrase, and the working folder a copy
@@ -185,10 +203,10 @@ pub struct NewOsds {
     /// HOST:DATA[:JOURNAL]; with --data, one HOST
     #[arg(required = true)]
     pub places: Vec<String>,
-    /// A disk, a partition or a folder
+    /// The device for the data: a disk, a partition or a folder
     #[arg(long)]
     pub data: Option<String>,
-    /// A disk, a partition or a new file
+    /// The device for the journal: a disk, a partition or a new file
     #[arg(long, alias = "block-wal", requires = "data")]
     pub journal: Option<String>,
     #[command(flatten)]
@@ -220,7 +238,7 @@ pub enum Osd {
     /// Start OSDs, now and at each boot; also one whose disks came from another host
     Activate(HostPaths),
     /// Show the OSDs of hosts
-    List(Hosts),
+    List(ListArgs),
     /// Give an OSD a new disk; it keeps its number
     Replace {
         /// The OSD's number
@@ -254,7 +272,7 @@ pub enum Osd {
 #[derive(Subcommand)]
 pub enum Disk {
     /// Show disks and partitions, with the reason why each is not free
-    List(Hosts),
+    List(ListArgs),
     /// Wipe disks or partitions that are not in use: HOST:DISK... or HOST DISK...
     Zap(HostPaths),
     /// The same as `osd prepare`

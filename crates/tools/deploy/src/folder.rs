@@ -1,6 +1,7 @@
 //! The working folder: `ceph.conf`, keys, and the list of hosts that commands have worked on.
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use cmdline::{ClusterDir, DIR_VARIABLE, env_file, is_same_file};
 use deploy_core::{Failure, Target, files};
 use runtime::{System, write_secret};
 use std::collections::BTreeSet;
@@ -10,6 +11,38 @@ use std::path::{Path, PathBuf};
 
 /// One `NAME:DESTINATION` a line. These hosts get each new `mon_host`, and each upgrade.
 const HOSTS: &str = "ceph-deploy-hosts";
+
+/// The file that `check` takes unless one is named.
+pub const SPEC: &str = "cluster.toml";
+
+/// True for a folder from which `deploy` has changed a host.
+pub fn is_working_folder(dir: &Path) -> bool {
+    dir.join(HOSTS).is_file()
+}
+
+/// The working folder, unless it is the current one.
+///
+/// A forgotten variable must not turn a command against another cluster. So it is refused for a command that
+/// `begins_cluster`, and in a folder that has a cluster's files itself.
+pub fn choose(dir: &ClusterDir, begins_cluster: bool) -> anyhow::Result<Option<PathBuf>> {
+    let Some(path) = dir.path() else { return Ok(None) };
+    let shown = path.display();
+    if is_same_file(&path, Path::new(".")) {
+        return Ok(None);
+    }
+
+    let has_own = [files::CONF, SPEC].iter().any(|name| Path::new(name).exists());
+    ensure!(
+        dir.flag().is_some() || !(begins_cluster || has_own),
+        "{DIR_VARIABLE} names {shown}, but the current folder may be meant: give --dir, or unset {DIR_VARIABLE}"
+    );
+
+    ensure!(path.is_dir(), "the working folder {shown} does not exist");
+    let is_of_up =
+        path.join("run").is_dir() && ["monmap", "cloud.json"].iter().any(|f| path.join(f).exists());
+    ensure!(!is_of_up, "{shown} is a folder of `loligo up`, and no working folder of `loligo deploy`");
+    Ok(Some(path))
+}
 
 pub struct Folder {
     /// `--ceph-conf`.
@@ -65,6 +98,13 @@ impl Folder {
         }
 
         Ok(true)
+    }
+
+    /// Writes the file `env`, once the folder has the administrator's key.
+    pub fn write_env(&self) -> anyhow::Result<()> {
+        let dir = std::env::current_dir()?;
+        let keyring = dir.join(files::ADMIN);
+        if keyring.exists() { env_file::write(&dir, &dir.join(&self.conf), Some(&keyring)) } else { Ok(()) }
     }
 
     pub fn hosts(&self) -> anyhow::Result<Vec<Target>> {

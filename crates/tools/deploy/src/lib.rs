@@ -1,11 +1,12 @@
 //! `loligo deploy`, also called `ceph-deploy`: a cluster on several hosts, over ssh.
 //!
 //! Ring 4. `deploy-core` plans. Here are the command line (`args`, `plan_request`), the working folder
-//! (`folder`), one ssh session a host (`link`, `fleet`), and the other end of that session (`host`). That end
-//! is this same program, so a host needs no Python and no repository. It also makes itself a package
+//! (`folder`, `check`), one ssh session a host (`link`, `fleet`), and the other end of that session (`host`).
+//! That end is this same program, so a host needs no Python and no repository. It also makes itself a package
 //! (`package`).
 
 mod args;
+mod check;
 pub mod client_lib;
 pub mod cloud_needs;
 pub mod daemons;
@@ -27,4 +28,5 @@ pub mod volume;
 mod wire;
 
 pub use args::Args;
-pub use run::main;
+pub use folder::is_working_folder;
+pub use run::{main, status};

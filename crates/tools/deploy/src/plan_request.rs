@@ -1,11 +1,12 @@
 //! [`PlanRequest`]: a command as the hosts to query, and a call of the planner.
 
 use crate::args::{
-    Command, Config, Create, Disk, Host, HostPaths, Hosts, Mds, Mon, MonAt, NewOsds, Osd, OsdFlags,
+    Command, Config, Create, Disk, Host, HostPaths, Hosts, ListArgs, Mds, Mon, MonAt, NewOsds, Osd, OsdFlags,
 };
-use crate::{initial, show};
+use crate::{check, show};
+use cmdline::Output;
 use deploy_core::disks::{self, Disks};
-use deploy_core::spec::{Role, Spec};
+use deploy_core::spec::Role;
 use deploy_core::{Failure, MdsProgram, Networks, Planner, Step, Target, facts};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,8 +16,8 @@ type Planned = Result<(), Failure>;
 /// The use that a command makes of the facts.
 pub enum Work {
     Plan(Box<dyn FnOnce(&mut Planner) -> Planned>),
-    /// Lines for each host.
-    Show(fn(&facts::Host) -> Vec<String>),
+    /// A listing for each host.
+    Show(fn(&facts::Host) -> show::Listing, Output),
     /// There is nothing to do, for this reason.
     Nothing(&'static str),
 }
@@ -137,15 +138,7 @@ fn zap(HostPaths { places: words }: HostPaths) -> Result<PlanRequest, String> {
 }
 
 fn apply(file: &Path) -> Result<PlanRequest, String> {
-    let bytes = std::fs::read(file).map_err(|e| e.to_string());
-    let mut spec =
-        bytes.and_then(|bytes| Spec::read(&bytes)).map_err(|e| format!("{}: {e}", file.display()))?;
-    for (name, image) in &mut spec.initial.images {
-        *image = file.with_file_name("").join(&image).to_string_lossy().into_owned();
-        initial::open_image(image)
-            .map_err(|e| format!("{}: initial.images.{name}: {e:#}", file.display()))?;
-    }
-
+    let spec = check::load(file).map_err(|problems| problems.join("\n"))?;
     let paths = spec.hosts.values().map(|h| h.osds.iter().flat_map(Disks::paths).cloned().collect());
     let named = spec.targets()?.into_iter().zip(paths).collect();
     let mons = spec.with(Role::Mon).map(|(name, _)| name.to_owned()).collect();
@@ -198,7 +191,9 @@ fn osd(command: Osd) -> Result<PlanRequest, String> {
         Osd::Activate(words) => {
             at(parse_host_paths(&words.places)?, |p, host, disks| p.activate(host, &disks.data))
         }
-        Osd::List(hosts) => PlanRequest::new(&hosts.hosts, Reach::Named, Work::Show(show::osds)),
+        Osd::List(ListArgs { hosts, output }) => {
+            PlanRequest::new(&hosts.hosts, Reach::Named, Work::Show(show::osds, output))
+        }
         Osd::Replace { id, place: host_path, flags, zap_journal } => {
             let host_paths = with_flags(parse_host_paths(&[host_path])?, &flags);
             let plan_request =
@@ -229,7 +224,7 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
         Command::Reboot { hosts } => {
             once(hosts, Reach::All, |p, names| p.reboot(names, &runtime::short_host()))
         }
-        Command::Status => PlanRequest::new(&[], Reach::All, Work::Show(show::status)),
+        Command::Status(output) => PlanRequest::new(&[], Reach::All, Work::Show(show::status, output)),
         Command::New { mons, public_network: public, cluster_network: cluster, fsid, .. } => {
             once(mons.hosts, Reach::Named, move |p, names| {
                 fsid.iter().try_for_each(|fsid| p.check_fsid(&fsid.to_string()))?;
@@ -243,8 +238,8 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
         Command::Osd(command) => osd(command)?,
         Command::Disk(Disk::Prepare(new)) => osd(Osd::Prepare(new))?,
         Command::Disk(Disk::Activate(words)) => osd(Osd::Activate(words))?,
-        Command::Disk(Disk::List(hosts)) => {
-            PlanRequest::new(&hosts.hosts, Reach::Named, Work::Show(show::disks))
+        Command::Disk(Disk::List(ListArgs { hosts, output })) => {
+            PlanRequest::new(&hosts.hosts, Reach::Named, Work::Show(show::disks, output))
         }
         Command::Disk(Disk::Zap(words)) => zap(words)?,
         Command::Admin(hosts) => each(hosts, |p, host| p.admin(host)),
@@ -274,6 +269,6 @@ pub fn of(command: Command) -> Result<PlanRequest, String> {
             Ok(())
         }),
         Command::Rgw { .. } => return Err("loligo has no rgw, repo, pkg and calamari".into()),
-        Command::Serve => unreachable!("a host's end has no plan request"),
+        Command::Serve | Command::Check { .. } => unreachable!("these reach no host"),
     })
 }

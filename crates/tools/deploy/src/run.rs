@@ -2,43 +2,88 @@
 
 use crate::args::{Args, Command};
 use crate::fleet::Fleet;
-use crate::folder::Folder;
+use crate::folder::{self, Folder};
 use crate::plan_request::{self, PlanRequest, Reach, Work};
 use crate::report::{OWN, Report, harmless};
 use crate::wire::{self, Level, Request};
-use crate::{host, initial};
+use crate::{check, host, initial, show};
 use anyhow::Context;
 use cephx::{AuthName, KeyType, Keyring};
-use clap::CommandFactory;
+use clap::{CommandFactory, Parser};
 use cloud_client::Openrc;
+use cmdline::Output;
 use deploy_core::conf::Conf;
-use deploy_core::{Failure, Plan, Planner, Stage, Target, World, files};
+use deploy_core::{Failure, Plan, Planner, Stage, Target, World, facts, files};
+use runtime::say;
+use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write, stdin, stdout};
+use std::path::Path;
 
 /// Scripts choose their grammar by this answer of `--version`.
 const CEPH_DEPLOY: &str = "2.1.0";
 
-/// Runs a command, and answers its exit code: 0, or 1 after a failure. Wrong arguments end the process
-/// with 2.
+/// The exit code for wrong arguments, as clap has it. A faulty `cluster.toml` counts as such.
+const BAD_INPUT: i32 = 2;
+
+/// `loligo status` for a working folder.
+pub fn status(dir: &Path, output: Output) -> anyhow::Result<()> {
+    let mut args = Args::try_parse_from([Path::new("deploy"), Path::new("--dir"), dir])?;
+    args.command = Some(Command::Status(output));
+    anyhow::ensure!(main(args) == 0, "the status is incomplete");
+    Ok(())
+}
+
+fn print_help() -> std::io::Result<()> {
+    let program = std::env::args_os().next().unwrap_or_default();
+    let is_link = Path::new(&program).ends_with("ceph-deploy");
+    Args::command().bin_name(if is_link { "ceph-deploy" } else { "loligo deploy" }).print_help()
+}
+
+/// Makes the working folder the current one. The command's file stays the one that its caller has meant.
+fn enter_folder(args: &Args, command: &mut Command) -> anyhow::Result<()> {
+    let Some(dir) = folder::choose(&args.dir, matches!(command, Command::New { .. }))? else { return Ok(()) };
+    if let Command::Apply { file } | Command::Check { file: Some(file), .. } = command {
+        *file = std::path::absolute(&*file)?;
+    }
+
+    std::env::set_current_dir(&dir).with_context(|| format!("cannot enter {}", dir.display()))
+}
+
+fn refuse(problems: &str) -> i32 {
+    say::aside(&format!("error: {}", problems.trim_end()));
+    BAD_INPUT
+}
+
+/// Runs a command, and answers its exit code: 0, 1 after a failure, or 2 for bad input.
 pub fn main(mut args: Args) -> i32 {
     let mut new_fsid = host::new_uuid();
     let mut names_release = false;
-    let command = match args.command.take() {
+    let mut command = match args.command.take() {
         _ if args.version => return writeln!(stdout(), "{CEPH_DEPLOY}").is_err().into(),
-        None => return Args::command().print_help().is_err().into(),
+        None => return print_help().is_err().into(),
         Some(Command::Serve) => return host::serve().is_err().into(),
         Some(command) => command,
     };
 
+    if let Err(e) = enter_folder(&args, &mut command) {
+        return refuse(&format!("{e:#}"));
+    }
+
     match &command {
+        Command::Check { file, output } => {
+            let checked = check::run(file.as_deref().unwrap_or(Path::new(folder::SPEC)), *output);
+            return checked.map_or_else(|e| refuse(&format!("{e:#}")), |()| 0);
+        }
         Command::New { fsid: Some(fsid), .. } => new_fsid = fsid.to_string(),
         Command::Install { release, .. } => names_release = !release.is_empty(),
         _ => {}
     }
 
-    let plan_request = plan_request::of(command)
-        .unwrap_or_else(|e| Args::command().error(clap::error::ErrorKind::InvalidValue, e).exit());
+    let plan_request = match plan_request::of(command) {
+        Ok(plan_request) => plan_request,
+        Err(problems) => return refuse(&problems),
+    };
     let least = match (args.verbose, args.quiet) {
         (true, _) => Level::Debug,
         (_, true) => Level::Warning,
@@ -94,11 +139,9 @@ fn plan_and_execute(
     match plan_request.work {
         Work::Plan(plan) => plan(&mut planner)?,
         Work::Nothing(why) => report.say(OWN, Level::Warning, why),
-        Work::Show(lines) => {
+        Work::Show(list, output) => {
             anyhow::ensure!(!world.hosts.is_empty(), "this folder knows no hosts");
-            for (name, host) in &world.hosts {
-                host.iter().flat_map(lines).try_for_each(|line| print(name, &line))?;
-            }
+            print_listings(&world, list, output)?;
             return Ok(world.hosts.into_values().filter_map(Result::err).collect());
         }
     }
@@ -120,6 +163,7 @@ fn plan_and_execute(
     }
 
     let failures = execute(&plan, &mut fleet, &folder, report)?;
+    folder.write_env()?;
     if failures.is_empty()
         && plan.runs_cloud()
         && let Ok(url) = Openrc::read(files::OPENRC.as_ref()).and_then(|login| login.dashboard())
@@ -160,6 +204,34 @@ fn hosts_to_query(plan_request: &PlanRequest, world: &World, known: &[Target]) -
 
 fn print(name: &str, line: &str) -> std::io::Result<()> {
     writeln!(stdout(), "[{name}] {}", harmless(line))
+}
+
+#[derive(Serialize)]
+struct HostListing<'a> {
+    host: &'a str,
+    #[serde(flatten)]
+    listing: Option<show::Listing>,
+    /// Why it has no listing.
+    error: Option<&'a str>,
+}
+
+fn print_listings(
+    world: &World,
+    list: fn(&facts::Host) -> show::Listing,
+    output: Output,
+) -> anyhow::Result<()> {
+    let mut all = Vec::new();
+    for (host, facts) in &world.hosts {
+        let error = facts.as_ref().err().map(|failure| failure.why.as_str());
+        all.push(HostListing { host, listing: facts.as_ref().ok().map(list), error });
+    }
+
+    output.print(&all, || {
+        for HostListing { host, listing, .. } in &all {
+            listing.iter().flat_map(show::Listing::lines).try_for_each(|line| print(host, &line))?;
+        }
+        Ok(())
+    })
 }
 
 /// Each step of a stage: where it runs, and its description.

@@ -1,9 +1,10 @@
-//! The lines of `status`, `osd list` and `disk list` for one host.
+//! What `status`, `osd list` and `disk list` show of one host.
 
 use deploy_core::Daemon;
 use deploy_core::disks::Record;
 use deploy_core::facts::{Host, Package, State};
 use deploy_core::path_info::{PathInfo, PathKind};
+use serde::{Serialize, Serializer};
 
 fn state(host: &Host, daemon: &Daemon) -> &'static str {
     match (host.state(daemon), daemon) {
@@ -20,43 +21,122 @@ fn state(host: &Host, daemon: &Daemon) -> &'static str {
     }
 }
 
-pub fn status(host: &Host) -> Vec<String> {
-    let package = match host.package {
-        Package::Missing => "loligo is not installed",
-        Package::Other => "another build of loligo is installed",
-        Package::Same => "this build of loligo is installed",
-    };
-
-    [package.into()]
-        .into_iter()
-        .chain(host.daemons.iter().map(|(d, _)| format!("{d}: {}", state(host, d))))
-        .collect()
+/// What a command shows of one host.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum Listing {
+    Status {
+        #[serde(serialize_with = "package_as_word")]
+        package: Package,
+        daemons: Vec<DaemonRow>,
+    },
+    Osds {
+        osds: Vec<OsdRow>,
+    },
+    Disks {
+        disks: Vec<DiskRow>,
+    },
 }
 
-pub fn osds(host: &Host) -> Vec<String> {
-    let line = |record: &Record| {
-        let osd = Daemon::Osd(record.id?);
+#[derive(Serialize)]
+pub struct DaemonRow {
+    name: String,
+    is_running: bool,
+    state: &'static str,
+}
+
+#[derive(Serialize)]
+pub struct OsdRow {
+    #[serde(flatten)]
+    daemon: DaemonRow,
+    made_on: String,
+    now_on: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct DiskRow {
+    path: String,
+    is_partition: bool,
+    bytes: u64,
+    /// What keeps it from being free.
+    used_by: Vec<String>,
+}
+
+fn package_as_word<S: Serializer>(package: &Package, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(match package {
+        Package::Missing => "missing",
+        Package::Other => "other",
+        Package::Same => "same",
+    })
+}
+
+impl Listing {
+    pub fn lines(&self) -> Vec<String> {
+        match self {
+            Listing::Status { package, daemons } => {
+                let package = match package {
+                    Package::Missing => "loligo is not installed",
+                    Package::Other => "another build of loligo is installed",
+                    Package::Same => "this build of loligo is installed",
+                };
+                [package.into()].into_iter().chain(daemons.iter().map(DaemonRow::line)).collect()
+            }
+            Listing::Osds { osds } => osds.iter().map(OsdRow::line).collect(),
+            Listing::Disks { disks } => disks.iter().map(DiskRow::line).collect(),
+        }
+    }
+}
+
+impl DaemonRow {
+    fn of(host: &Host, daemon: &Daemon) -> DaemonRow {
+        let is_running = matches!(host.state(daemon), Some(State::Running | State::Outdated));
+        DaemonRow { name: daemon.to_string(), is_running, state: state(host, daemon) }
+    }
+
+    fn line(&self) -> String {
+        format!("{}: {}", self.name, self.state)
+    }
+}
+
+impl OsdRow {
+    fn line(&self) -> String {
+        format!("{}; made on {}; now on {}", self.daemon.line(), self.made_on, self.now_on.join(" "))
+    }
+}
+
+impl DiskRow {
+    fn line(&self) -> String {
+        let notes = if self.used_by.is_empty() { "free".into() } else { self.used_by.join(", ") };
+        let indent = if self.is_partition { " " } else { "" };
+        format!("{indent}{} {} MiB: {notes}", self.path, self.bytes >> 20)
+    }
+}
+
+pub fn status(host: &Host) -> Listing {
+    let daemons = host.daemons.iter().map(|(daemon, _)| DaemonRow::of(host, daemon)).collect();
+    Listing::Status { package: host.package, daemons }
+}
+
+pub fn osds(host: &Host) -> Listing {
+    let row = |record: &Record| {
+        let daemon = DaemonRow::of(host, &Daemon::Osd(record.id?));
         let own = host.paths.iter().filter(|p| p.kind == PathKind::Partition && p.owners.contains(record));
         let files = record.parts().filter(|p| !p.starts_with("/dev/"));
-        let parts: Vec<&str> = own.map(|p| &p.real).chain(files).map(String::as_str).collect();
-        Some(format!(
-            "{osd}: {}; made on {}; now on {}",
-            state(host, &osd),
-            record.requested,
-            parts.join(" ")
-        ))
+        let now_on = own.map(|p| &p.real).chain(files).cloned().collect();
+        Some(OsdRow { daemon, made_on: record.requested.to_string(), now_on })
     };
-    host.osds.iter().filter_map(line).collect()
+    Listing::Osds { osds: host.osds.iter().filter_map(row).collect() }
 }
 
-pub fn disks(host: &Host) -> Vec<String> {
-    let line = |path_info: &PathInfo| {
+pub fn disks(host: &Host) -> Listing {
+    let row = |path_info: &PathInfo| {
         let osds = path_info.owners.iter().filter_map(|r| r.id).map(|id| format!("osd.{id}"));
-        let notes: Vec<String> =
-            osds.chain(path_info.user.clone()).chain(path_info.content.clone()).collect();
-        let notes = if notes.is_empty() { "free".into() } else { notes.join(", ") };
-        let indent = if path_info.kind == PathKind::Partition { " " } else { "" };
-        format!("{indent}{} {} MiB: {notes}", path_info.path, path_info.bytes >> 20)
+        DiskRow {
+            path: path_info.path.clone(),
+            is_partition: path_info.kind == PathKind::Partition,
+            bytes: path_info.bytes,
+            used_by: osds.chain(path_info.user.clone()).chain(path_info.content.clone()).collect(),
+        }
     };
-    host.paths.iter().map(line).collect()
+    Listing::Disks { disks: host.paths.iter().map(row).collect() }
 }

@@ -3,6 +3,7 @@
 use anyhow::{Context, ensure};
 use cloud_api::compute::operator::CaStep;
 use cloud_client::Openrc;
+use cmdline::{OpenrcArgs, Output};
 use runtime::say;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -20,9 +21,10 @@ const SWITCH: Duration = Duration::from_secs(2);
 /// The command line.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The login of the cloud's administrator
-    #[arg(long, global = true, default_value = "openrc", value_name = "FILE")]
-    openrc: PathBuf,
+    #[command(flatten)]
+    openrc: OpenrcArgs,
+    #[command(flatten)]
+    output: Output,
     #[command(subcommand)]
     command: Command,
 }
@@ -105,7 +107,7 @@ async fn set_certificate(openrc: &Path, chain: Option<&Path>, key: Option<&Path>
 }
 
 /// Each step may be repeated, so a run that is cut off can be.
-async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result<Status> {
+async fn replace_cas(openrc: &Path, finish: bool, force: bool, output: Output) -> anyhow::Result<Status> {
     let take = async |step: CaStep| {
         let api = Openrc::read(openrc)?.open().await?;
         api.replace_cas(step, force).await?;
@@ -116,7 +118,7 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result
 
     if !finish {
         let status = take(CaStep::Prepare).await?;
-        say::line(
+        output.line(
             "ca.pem and console-ca.pem have the old and the new CAs. Give them to all clients, and run `loligo \
              deploy apply` or `loligo up` for the steward and the S3 gateways. Then repeat this with --finish",
         )?;
@@ -141,18 +143,23 @@ pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
 
-async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
+async fn run(Args { openrc, output, command }: Args) -> anyhow::Result<()> {
+    let openrc = openrc.path()?;
     let status = match command {
         Command::Status => Openrc::read(&openrc)?.open().await?.tls_status().await?,
         Command::Enable { allow_plain, names } => {
             enable(&openrc, if allow_plain { Mode::Optional } else { Mode::Required }, names).await?
         }
-        Command::ReplaceCas { finish, force } => replace_cas(&openrc, finish, force).await?,
+        Command::ReplaceCas { finish, force } => replace_cas(&openrc, finish, force, output).await?,
         Command::Certificate { cert, key, .. } => {
             set_certificate(&openrc, cert.as_deref(), key.as_deref()).await?
         }
     };
 
+    output.print(&status, || print_status(&status))
+}
+
+fn print_status(status: &Status) -> anyhow::Result<()> {
     say::line(match status.mode {
         Mode::Off => "mode: off, only plain HTTP is served",
         Mode::Optional => "mode: optional, plain HTTP is served too",

@@ -137,7 +137,7 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Serve => host::serve_disk_jobs()?,
         Command::Prestart { id } => host::prestart(id)?,
         Command::Lvm(Lvm::List) => {
-            show::osds(&host::gather(None)?).iter().for_each(|line| println!("{line}"))
+            show::osds(&host::gather(None)?).lines().iter().for_each(|line| println!("{line}"))
         }
         Command::Lvm(Lvm::Zap { device }) => _ = host::take(&Step::Zap(device), &Files::new())?,
         Command::Lvm(Lvm::Create { data, journal, db, flags }) => {

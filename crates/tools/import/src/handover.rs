@@ -1,7 +1,8 @@
 //! After the records: routers and servers begin to run here, go back, or are committed.
 
+use crate::report::UnitRow;
 use crate::source::{BALANCER, NETWORK, OLD_COMPUTE, Source, each, encoded};
-use crate::target::{Target, findings, report};
+use crate::target::{Target, findings};
 use anyhow::Context;
 use cloud_api::import::{BATCH_MAX, Ids, Kind, Outcome, Selection, Unit};
 use cloud_client::{Api, Call};
@@ -22,7 +23,7 @@ pub struct Units {
     /// A server's name or id; may be repeated
     #[arg(long)]
     server: Vec<String>,
-    /// All that were imported
+    /// All routers and servers that were imported
     #[arg(long, conflicts_with_all = ["router", "server"], required_unless_present_any = ["router", "server"])]
     all: bool,
     /// Only list what goes together, and what is in its way
@@ -56,31 +57,13 @@ fn records(units: &[Unit]) -> Vec<Value> {
     units.iter().map(record).collect()
 }
 
-fn line(unit: &Unit) -> String {
-    let state = match (unit.is_waiting, unit.is_busy) {
-        (true, false) => "waiting",
-        (true, true) => "stopping",
-        (false, true) => "starting",
-        (false, false) => "here",
-    };
-
-    let Unit { id, name, .. } = unit;
-    let kind = unit.kind.as_str();
-    let reason = unit.reason.as_deref().unwrap_or_default();
-    format!("{kind:<14}{id}  {state:<9} {name}  {reason}").trim_end().replace(char::is_control, "?")
-}
-
-fn print(units: &[Unit]) -> anyhow::Result<()> {
-    Ok(units.iter().try_for_each(|unit| say::line(&line(unit)))?)
-}
-
 /// `loligo import status`.
 pub async fn status(target: &Target) -> anyhow::Result<()> {
     let all = Selection { routers: Vec::new(), servers: Vec::new() };
-    print(&units(target, &all).await?)?;
+    target.report.units(&units(target, &all).await?)?;
 
     let count: u64 = target.call(target.api.import_status()).await?.records.values().sum();
-    Ok(say::line(&format!("{count} imported records are not committed"))?)
+    target.report.uncommitted(count, &format!("{count} imported records are not committed"))
 }
 
 /// [`Api::hand_over`] or [`Api::hand_back`].
@@ -111,7 +94,7 @@ async fn turn(
 
         // The operator may have to stop a guest, so this is said without a terminal, too.
         let held = busy.iter().filter(|unit| unit.reason.is_some() && reported.insert(unit.id.clone()));
-        held.for_each(|unit| say::aside(&line(unit)));
+        held.for_each(|unit| say::aside(&UnitRow::from(*unit).to_string()));
         if since.elapsed() > Duration::from_secs(30) {
             say::aside(&format!(
                 "{} of {} are still busy; they go on if you interrupt this",
@@ -124,14 +107,14 @@ async fn turn(
         tokio::time::sleep(Duration::from_millis(250 + now.len() as u64 / 4)).await;
     };
 
-    print(&now)?;
+    target.report.units(&now)?;
     for unit in now.iter().filter(|unit| !unit.is_busy) {
         if let Some(reason) = &unit.reason {
             refused.push(Finding::new(true, unit.kind.as_str(), &record(unit), reason));
         }
     }
 
-    report(refused)
+    target.report.findings(refused)
 }
 
 /// A guest shuts down in its own time, and its server here waits for that.
@@ -222,17 +205,20 @@ pub async fn hand_over(
     }
 
     if selection.dry_run {
-        print(&found)?;
-        return report(obstacles);
+        target.report.units(&found)?;
+        return target.report.findings(obstacles);
     }
 
     if let Some(source) = source {
-        report(obstacles).context("nothing was stopped at the source, and --force would go on")?;
+        target
+            .report
+            .findings(obstacles)
+            .context("nothing was stopped at the source, and --force would go on")?;
         each("stopping at the source", &found, async |unit| stop(source, unit).await).await?;
     } else {
         // The operator has stopped the source, so all that can run shall. The handover names the others.
         obstacles.retain(|finding| !finding.is_refusal);
-        report(obstacles)?;
+        target.report.findings(obstacles)?;
     }
     turn(target, Api::hand_over, selection, &found).await
 }
@@ -240,11 +226,15 @@ pub async fn hand_over(
 /// `loligo import hand-back`.
 pub async fn hand_back(target: &Target, selection: &Units) -> anyhow::Result<()> {
     let found = selection.find(target).await?;
-    if selection.dry_run { print(&found) } else { turn(target, Api::hand_back, selection, &found).await }
+    if selection.dry_run {
+        target.report.units(&found)
+    } else {
+        turn(target, Api::hand_back, selection, &found).await
+    }
 }
 
 /// `loligo import commit`.
 pub async fn commit(target: &Target, force: bool) -> anyhow::Result<()> {
     while target.call(target.api.commit_import(force)).await?.left != 0 {}
-    Ok(say::line("committed: never start the source on these pools again")?)
+    target.report.uncommitted(0, "committed: never start the source on these pools again")
 }

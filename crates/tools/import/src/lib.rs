@@ -4,42 +4,47 @@
 //! - `source`: a session with an OpenStack, with retries. `openstack`: all that is read of it.
 //!   `left_behind`: what is only named.
 //! - `proxmox`: finds a guest's resources here. `target`: this cloud. `handover`: the steps after the
-//!   records.
+//!   records. `report`: the output.
 
 mod files;
 mod handover;
 mod left_behind;
 mod openstack;
 mod proxmox;
+mod report;
 mod source;
 mod target;
 
-use std::path::PathBuf;
+use cmdline::{OpenrcArgs, Output};
+use report::Report;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use target::Target;
 
 /// The command line.
 #[derive(clap::Args)]
 pub struct Args {
-    /// The login of this cloud's administrator
-    #[arg(long, global = true, default_value = "openrc")]
-    openrc: PathBuf,
+    #[command(flatten)]
+    openrc: OpenrcArgs,
+    #[command(flatten)]
+    output: Output,
     #[command(subcommand)]
     command: Command,
 }
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Bring the records of an OpenStack whose disks are in this cloud's pools
+    /// Import the users, networks, volumes and servers of an OpenStack whose disks are in this cloud's pools
     Openstack {
-        /// The login of the source's administrator
+        /// A clouds.yaml with the login of the source's administrator
         clouds_yaml: PathBuf,
         /// The source's name in that file, if it has several
         #[arg(long)]
         os_cloud: Option<String>,
-        /// Ids and hashes from Keystone's database
+        /// A file with the users' ids and password hashes from Keystone's database
         #[arg(long, required_unless_present = "dry_run")]
         hashes: Option<PathBuf>,
-        /// Change nothing, and name what cannot come
+        /// Change nothing, and list what cannot be imported
         #[arg(long)]
         dry_run: bool,
     },
@@ -61,23 +66,25 @@ enum Command {
         #[arg(long, requires = "stop_at")]
         force: bool,
     },
-    /// Stop them here, so that the source can run them again
+    /// Stop routers and servers here, so that the source can run them again
     HandBack(handover::Units),
-    /// Close the way back: what was imported can be deleted, resized and moved
+    /// Make the import final: the source cannot take over again, and servers can be deleted, resized and moved
     Commit {
-        /// Servers that were not handed over stay shelved; no guest of the source may run
+        /// Also if servers were not handed over; they stay shelved. No guest of the source may run
         #[arg(long)]
         force: bool,
     },
 }
 
 pub fn main(args: Args) -> anyhow::Result<()> {
-    runtime::block_on(run(args))
+    let openrc = args.openrc.path()?;
+    let report = Rc::new(Report::new(args.output));
+    report.finish(runtime::block_on(run(args.command, &openrc, &report)))
 }
 
-async fn run(args: Args) -> anyhow::Result<()> {
-    let target = async || Target::open(&args.openrc).await;
-    match args.command {
+async fn run(command: Command, openrc: &Path, report: &Rc<Report>) -> anyhow::Result<()> {
+    let target = async || Target::open(openrc, report.clone()).await;
+    match command {
         Command::Openstack { clouds_yaml, os_cloud, hashes, dry_run } => {
             let hashes = hashes.map(|path| files::read(&path, import_core::hashes::parse)).transpose()?;
             let source = source::Source::open(&clouds_yaml, os_cloud.as_deref()).await?;

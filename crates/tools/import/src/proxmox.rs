@@ -26,10 +26,10 @@ pub struct Args {
     /// The backend for a storage, unless the backend or its pool has the storage's name; may be repeated
     #[arg(long, value_name = "STORAGE=BACKEND", value_parser = pair)]
     storage: Vec<(String, String)>,
-    /// Let cards with firewall=1 come unfiltered, not closed
+    /// Import network cards with firewall=1 without a filter; otherwise they admit no traffic
     #[arg(long)]
     unfiltered: bool,
-    /// Change nothing, and name what cannot come
+    /// Change nothing, and list what cannot be imported
     #[arg(long)]
     dry_run: bool,
 }

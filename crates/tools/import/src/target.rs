@@ -1,22 +1,25 @@
 //! [`Target`]: this cloud, as an import uses it. Each of its calls can be repeated.
 
+use crate::report::{Count, Report};
 use crate::source::{refusal, with_retries};
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use cloud_api::import::{Kind, Outcome, PoolImage, Selection, Severity};
 use cloud_client::{Api, Call, Error, Openrc, Request, refusal_message};
 use http_core::Answer;
 use import_core::{Finding, Plan, Pools, batches};
 use runtime::System;
-use runtime::say::{self, Meter};
+use runtime::say::Meter;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
 const DRY_RUN_TRIES: u64 = 20;
 
 pub struct Target {
     pub api: Api,
+    pub report: Rc<Report>,
 }
 
 /// The findings in a response, about these records.
@@ -28,15 +31,6 @@ pub fn findings(outcome: Outcome, kind: &str, records: &[Value]) -> Vec<Finding>
         Finding::new(found.severity == Severity::Refused, kind, record, found.message)
     };
     outcome.findings.into_iter().map(finding).collect()
-}
-
-/// Prints them, the worst last. Refusals make it fail.
-pub fn report(mut findings: Vec<Finding>) -> anyhow::Result<()> {
-    findings.sort_by_key(|finding| finding.is_refusal);
-    findings.iter().try_for_each(|finding| say::line(&finding.to_string()))?;
-    let refused = findings.iter().filter(|finding| finding.is_refusal).count();
-    ensure!(refused == 0, "{refused} cannot come as they are. Mend them, and run this again");
-    Ok(())
 }
 
 /// The error of a call, in the cloud's own words where it has some.
@@ -54,23 +48,21 @@ fn explain(error: Error) -> anyhow::Error {
 /// What the cloud has said to a plan's records.
 struct Sent {
     is_dry: bool,
-    /// A line for each kind.
-    counts: Vec<String>,
+    counts: Vec<Count>,
     findings: Vec<Finding>,
 }
 
 impl Sent {
-    fn print(self, plan: Plan) -> anyhow::Result<()> {
-        let title = if self.is_dry { "dry run" } else { "" };
-        say::line(&format!("{title:<24}{:>8}{:>8}{:>8}", "found", "new", "refused"))?;
-        self.counts.iter().try_for_each(|line| say::line(line))?;
-        report(plan.findings.into_iter().chain(self.findings).collect())
+    fn print(self, plan: Plan, report: &Report) -> anyhow::Result<()> {
+        report.counts(self.counts, self.is_dry)?;
+        report.findings(plan.findings.into_iter().chain(self.findings).collect())
     }
 }
 
 impl Target {
-    pub async fn open(openrc: &Path) -> anyhow::Result<Target> {
-        Ok(Target { api: Openrc::read(openrc).context("--openrc")?.open().await? })
+    pub async fn open(openrc: &Path, report: Rc<Report>) -> anyhow::Result<Target> {
+        let login = Openrc::read(openrc).context("name this cloud by --dir or --openrc")?;
+        Ok(Target { api: login.open().await?, report })
     }
 
     async fn send_patiently(&self, request: &Request) -> anyhow::Result<Answer> {
@@ -149,7 +141,7 @@ impl Target {
             }
 
             let refused = found.iter().filter(|finding| finding.is_refusal).count();
-            sent.counts.push(format!("{name:<24}{:>8}{new:>8}{refused:>8}", records.len()));
+            sent.counts.push(Count { kind: name, found: records.len(), new, refused });
             sent.findings.extend(found);
         }
 
@@ -161,7 +153,7 @@ impl Target {
 
     /// Sends a plan, or only tries it, and prints what became of it. Each record comes if it can.
     pub async fn import(&self, plan: Plan, is_dry: bool) -> anyhow::Result<()> {
-        self.send(&plan, is_dry).await?.print(plan)
+        self.send(&plan, is_dry).await?.print(plan, &self.report)
     }
 
     /// The same, but nothing comes if a record would be refused. A guest's volumes must not come without it.
@@ -177,9 +169,9 @@ impl Target {
         };
 
         if is_dry {
-            trial.print(plan)
+            trial.print(plan, &self.report)
         } else if trial.findings.iter().any(|finding| finding.is_refusal) {
-            trial.print(plan).context("nothing was imported")
+            trial.print(plan, &self.report).context("nothing was imported")
         } else {
             self.import(plan, false).await
         }

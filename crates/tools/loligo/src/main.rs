@@ -4,9 +4,12 @@
 //! Called as `ceph-mon`, `ceph-osd`, `ceph-mds`, `ceph-deploy`, `ceph-volume`, `ceph-objectstore-tool`,
 //! `radosgw-admin`, `ceph`, `rados` or `rbd` (a symlink) it is that program, with its flags.
 
+mod help;
 mod package;
+mod shell;
+mod tree;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use runtime::escaped;
 
 /// Storage and a cloud that stock clients of Ceph and OpenStack use unchanged.
@@ -21,13 +24,13 @@ struct Cli {
 enum Command {
     /// Create a cluster on this machine (with --fs, --s3 or --cloud), or start what is not running
     Up(up::UpArgs),
-    /// Stop a cluster's daemons, and the servers of its cloud
+    /// Stop a cluster of `up`: its daemons, and the servers of its cloud
     Down(up::DirArgs),
-    /// Show a cluster's daemons and their memory
+    /// Show which of a cluster's daemons run; fails if one is stopped
     Status(up::DirArgs),
     /// End the upgrade of a cluster of `up`: new formats are written, and it cannot be rolled back
     Finalize(up::FinalizeArgs),
-    /// Deploy a cluster on several hosts over ssh (command line of ceph-deploy, and more)
+    /// Install, change and upgrade a cluster over ssh; also takes the commands of ceph-deploy
     Deploy(deploy::Args),
     /// Switch a running cloud to TLS, or give it your certificate
     Tls(deploy::tls_command::Args),
@@ -50,20 +53,27 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Say who is told of problems, by mail or webhook
+    /// Choose where alerts are sent, and send a test alert
     Notify(steward::cli::notify::Args),
     /// Run backups, snapshots and their maintenance at set times
     Schedule(steward::cli::schedule::Args),
     /// Make, verify and restore backups in a folder or an S3 bucket
     Backup(steward::cli::backup::Args),
-    /// Run the daemon that sends messages and runs schedules
+    /// Run the daemon that sends alerts and runs schedules
     Steward(steward::cli::steward::Args),
-    /// Pack this host's logs and the cluster's state, without secrets
+    /// Pack this host's logs and the cluster's state into an archive, without secrets
     SupportBundle(steward::bundle::Args),
-    /// Serve the web page of a cluster without a cloud
+    /// Run the daemon that serves the web page of a cluster without a cloud
     Dashboard(dashboard::Args),
     /// Make a Debian package of this program
     Package(package::PackageArgs),
+    /// Print the script that completes loligo's commands in a shell
+    Completions(shell::CompletionsArgs),
+    /// Write the manual pages of all commands into a folder
+    ManPages(shell::ManPagesArgs),
+    /// Describe all commands and their flags as JSON
+    #[command(hide = true)]
+    Commands,
     /// List the program's daemons as JSON, with their units and health checks
     #[command(hide = true)]
     Daemons,
@@ -91,21 +101,16 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Run OpenStack's services: --dir DIR [--listen ADDRESS:PORT]
-    #[command(disable_help_flag = true)]
-    Cloud {
-        /// Flags
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        args: Vec<String>,
-    },
-    /// Run the cloud's servers on this host: --dir DIR --cloud URL --host NAME
+    /// Manage the cloud's members, compute hosts, backends and records
+    Cloud(cloud::Args),
+    /// Run the daemon of a compute host, which runs the cloud's servers
     #[command(disable_help_flag = true)]
     Agent {
         /// Flags
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Make this host's networks equal to a plan: --plan FILE
+    /// Apply a plan of networks to this host without an agent, or remove them
     #[command(disable_help_flag = true)]
     Hostnet {
         /// Flags
@@ -178,7 +183,14 @@ fn run() -> anyhow::Result<()> {
         _ => {}
     }
 
-    match Cli::parse().command {
+    if let Some(("cloud", args)) = words.get(1).map(|name| (name.as_str(), &words[2..]))
+        && cloud::is_daemon(args)
+    {
+        heap::stay_small();
+        return cloud::serve(rest_as_text()?.split_off(1), dashboard::open_s3);
+    }
+
+    match parse(&words) {
         Command::Up(args) => up::main(args),
         Command::Down(args) => up::down(args),
         Command::Status(args) => up::status(args),
@@ -213,22 +225,51 @@ fn run() -> anyhow::Result<()> {
             heap::stay_small();
             dashboard::main(args)
         }
-        Command::Package(args) => package::run(&args, Cli::command()),
+        Command::Package(args) => package::run(&args, command_line()),
+        Command::Completions(args) => shell::print_completions(&args, command_line()),
+        Command::ManPages(args) => shell::write_man_pages(&args, command_line()),
+        Command::Commands => tree::print(command_line()),
         Command::Daemons => Ok(runtime::say::line(&deploy::daemons::to_json())?),
         Command::Routes => Ok(runtime::say::line(&cloud::routes().join("\n"))?),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd_main(args),
         Command::Mds { args } => mds_main(args),
-        Command::Cloud { args } => {
-            heap::stay_small();
-            cloud::main(args, dashboard::open_s3)
-        }
+        Command::Cloud(args) => cloud::main(args),
         Command::Agent { args } => agent::main(args),
         Command::Hostnet { args } => hostnet::run(&args).map_err(anyhow::Error::from_boxed),
         Command::Ceph { args } => std::process::exit(ceph_cli::run(args)),
         Command::Rados { args } => std::process::exit(rados_cli::run(args)),
         Command::Rbd { args } => std::process::exit(rbd_cli::run(args)),
     }
+}
+
+/// The whole command line, as it is parsed, shown and completed.
+fn command_line() -> clap::Command {
+    help::grouped(with_short_aliases(Cli::command()))
+}
+
+/// Lets `ls` stand for each `list`, and `rm` for each `remove`.
+fn with_short_aliases(command: clap::Command) -> clap::Command {
+    let command = match command.get_name() {
+        "list" => command.visible_alias("ls"),
+        "remove" => command.visible_alias("rm"),
+        _ => command,
+    };
+    command.mut_subcommands(with_short_aliases)
+}
+
+/// Ends the process after a request for help, or wrong arguments.
+fn parse(words: &[String]) -> Command {
+    let all = command_line();
+    let matches = match words {
+        // Only such a command knows its flags.
+        [program, help, path @ ..] if help == "help" && help::has_own_parser(&all, path) => {
+            let line = [program].into_iter().chain(path).map(String::as_str);
+            all.get_matches_from(line.chain(["--help"]))
+        }
+        _ => all.get_matches(),
+    };
+    Cli::from_arg_matches(&matches).unwrap_or_else(|e| e.exit()).command
 }
 
 fn osd_main(args: Vec<String>) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! `loligo package`: this program as a Debian package, with manual pages and completions from its own help.
 
+use crate::shell::{self, Shell};
 use clap::{Command, CommandFactory};
-use clap_complete::Shell;
 use std::path::PathBuf;
 
 /// The command line.
@@ -18,30 +18,19 @@ pub struct PackageArgs {
     uncompressed: bool,
 }
 
-/// Adds a page for a command, and for each below it. Commands with stock's own flags have `--help` instead.
-fn add_manuals(command: &Command, name: &str, pages: &mut Vec<(String, Vec<u8>)>) -> std::io::Result<()> {
-    let mut page = Vec::new();
-    clap_mangen::Man::new(command.clone()).title(name).render(&mut page)?;
-    pages.push((format!("/usr/share/man/man1/{name}.1"), page));
-    let mut below = command.get_subcommands().filter(|c| !c.is_hide_set() && !c.is_disable_help_flag_set());
-    below.try_for_each(|c| add_manuals(c, &format!("{name}-{}", c.get_name()), pages))
-}
-
 /// Builds the package, and prints its path. `all` is the program's whole command line.
 pub fn run(args: &PackageArgs, all: Command) -> anyhow::Result<()> {
-    let mut all = all.disable_help_subcommand(true);
-    all.build();
-    let mut pages = Vec::new();
-    add_manuals(&all, "loligo", &mut pages)?;
+    let mut pages = shell::man_pages(all.clone())?;
+    pages.iter_mut().for_each(|(name, _)| name.insert_str(0, "/usr/share/man/man1/"));
 
-    for mut command in [all, deploy::Args::command()] {
-        let name = command.get_name().to_owned();
-        for (shell, start) in
-            [(Shell::Bash, "bash-completion/completions/"), (Shell::Zsh, "zsh/vendor-completions/_")]
-        {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut command, &name, &mut script);
-            pages.push((format!("/usr/share/{start}{name}"), script));
+    for command in [all, deploy::Args::command()] {
+        let name = command.get_name();
+        for (kind, path) in [
+            (Shell::Bash, format!("/usr/share/bash-completion/completions/{name}")),
+            (Shell::Zsh, format!("/usr/share/zsh/vendor-completions/_{name}")),
+            (Shell::Fish, format!("/usr/share/fish/vendor_completions.d/{name}.fish")),
+        ] {
+            pages.push((path, shell::completions(kind, command.clone())));
         }
     }
 

@@ -3,16 +3,52 @@
 use crate::layout::{DASHBOARD, Layout, S3, STEWARD};
 use crate::process;
 use crate::up_cloud::{self, Settings};
-use runtime::say;
+use anyhow::ensure;
+use cmdline::{ClusterDir, Output};
 use runtime::say::Progress;
-use std::path::PathBuf;
+use serde::Serialize;
 
 /// Which cluster.
 #[derive(Debug, clap::Args)]
 pub struct DirArgs {
-    /// Folder of the cluster
-    #[arg(long)]
-    dir: PathBuf,
+    #[command(flatten)]
+    dir: ClusterDir,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Serialize)]
+struct Stopped {
+    stopped: usize,
+}
+
+#[derive(Serialize)]
+struct Status {
+    daemons: Vec<DaemonStatus>,
+}
+
+#[derive(Serialize)]
+struct DaemonStatus {
+    name: String,
+    is_running: bool,
+    pid: Option<u32>,
+    memory_bytes: Option<u64>,
+}
+
+impl DaemonStatus {
+    fn of(layout: &Layout, name: String) -> DaemonStatus {
+        let pid = process::running(layout, &name);
+        DaemonStatus { name, is_running: pid.is_some(), pid, memory_bytes: pid.and_then(process::rss_bytes) }
+    }
+
+    fn line(&self) -> String {
+        let name = &self.name;
+        let mib = self.memory_bytes.unwrap_or(0) as f64 / f64::from(1 << 20);
+        match self.pid {
+            Some(pid) => format!("{name:<8} running   pid {pid:<8} {mib:6.1} MiB"),
+            None => format!("{name:<8} stopped"),
+        }
+    }
 }
 
 /// Each kind before those that it needs to say goodbye.
@@ -28,7 +64,14 @@ pub fn down(args: DirArgs) -> anyhow::Result<()> {
 }
 
 async fn run(args: DirArgs) -> anyhow::Result<()> {
-    let layout = Layout::open(&args.dir)?;
+    let layout = Layout::open(&args.dir.require()?)?;
+    ensure!(
+        !deploy::is_working_folder(&layout.dir),
+        "{} is the working folder of `loligo deploy`, and `down` stops only a cluster of `loligo up`: see \
+         docs/operate/shutdown.md",
+        layout.dir.display()
+    );
+
     // It would report all that follows.
     let mut stopped = usize::from(process::stop(&layout, STEWARD));
     process::stop(&layout, DASHBOARD);
@@ -40,28 +83,26 @@ async fn run(args: DirArgs) -> anyhow::Result<()> {
     for daemon in daemons(&layout) {
         stopped += usize::from(process::stop(&layout, &daemon));
     }
-    say::line(&format!("{stopped} daemons stopped"))?;
-    Ok(())
+
+    args.output.line(&format!("{stopped} daemons stopped"))?;
+    args.output.document(&Stopped { stopped })
 }
 
 /// Prints each daemon with its process and memory; fails when one does not run.
-pub fn status(args: DirArgs) -> anyhow::Result<()> {
-    let layout = Layout::open(&args.dir)?;
-    let mut dead = Vec::new();
-    let cloud = Settings::load(&layout)?;
-    for daemon in cloud.iter().flat_map(up_cloud::daemons).chain(daemons(&layout)) {
-        match process::running(&layout, &daemon) {
-            Some(pid) => {
-                let mib = process::rss_bytes(pid).unwrap_or(0) as f64 / f64::from(1 << 20);
-                say::line(&format!("{daemon:<8} running   pid {pid:<8} {mib:6.1} MiB"))?;
-            }
-            None => {
-                say::line(&format!("{daemon:<8} stopped"))?;
-                dead.push(daemon);
-            }
-        }
+pub fn status(DirArgs { dir, output }: DirArgs) -> anyhow::Result<()> {
+    let layout = Layout::open(&dir.require()?)?;
+    if deploy::is_working_folder(&layout.dir) {
+        return deploy::status(&layout.dir, output);
     }
 
-    anyhow::ensure!(dead.is_empty(), "not running: {}", dead.join(" "));
+    let cloud = Settings::load(&layout)?;
+    let names = cloud.iter().flat_map(up_cloud::daemons).chain(daemons(&layout));
+    let status = Status { daemons: names.map(|name| DaemonStatus::of(&layout, name)).collect() };
+    status.daemons.iter().try_for_each(|daemon| output.line(&daemon.line()))?;
+    output.document(&status)?;
+
+    let dead = status.daemons.iter().filter(|daemon| !daemon.is_running);
+    let dead: Vec<&str> = dead.map(|daemon| daemon.name.as_str()).collect();
+    ensure!(dead.is_empty(), "not running: {}", dead.join(" "));
     Ok(())
 }

@@ -6,21 +6,22 @@ use crate::process;
 use crate::up_cloud::Settings;
 use anyhow::{Context, ensure};
 use cloud_client::Api;
+use cmdline::{ClusterDir, Output};
 use levels::Status;
 use monc::Commander;
-use runtime::say;
 use serde_json::json;
-use std::path::PathBuf;
+use std::collections::BTreeMap;
 
 /// Which cluster, and whether to change it.
 #[derive(Debug, clap::Args)]
 pub struct FinalizeArgs {
-    /// Folder of the cluster
-    #[arg(long)]
-    dir: PathBuf,
+    #[command(flatten)]
+    dir: ClusterDir,
     /// Show the format levels and the daemons that lag, and change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    output: Output,
 }
 
 async fn mon_command(mon: &Commander, prefix: &str) -> anyhow::Result<bytes::Bytes> {
@@ -50,7 +51,13 @@ pub fn finalize(args: FinalizeArgs) -> anyhow::Result<()> {
 }
 
 async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
-    let layout = Layout::open(&args.dir)?;
+    let layout = Layout::open(&args.dir.require()?)?;
+    ensure!(
+        !deploy::is_working_folder(&layout.dir),
+        "this cluster has several hosts: loligo deploy finalize --dir {}",
+        crate::shell::quote(&layout.dir)
+    );
+
     let cloud = Settings::load(&layout)?;
     let mut mon = None;
     let mut api = None;
@@ -80,9 +87,7 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
         }
     }
 
-    for (part, status) in statuses(mon.as_ref(), api.as_ref()).await? {
-        say::line(&format!("{part}: {status}"))?;
-    }
-
-    Ok(())
+    let statuses = statuses(mon.as_ref(), api.as_ref()).await?;
+    statuses.iter().try_for_each(|(part, status)| args.output.line(&format!("{part}: {status}")))?;
+    args.output.document(&BTreeMap::from_iter(statuses))
 }

@@ -7,13 +7,14 @@ mod layout;
 mod monitors;
 mod process;
 pub mod rebuild;
-mod shell;
 mod up;
 mod up_cloud;
 mod up_dashboard;
 mod up_fs;
 mod up_s3;
 mod up_steward;
+
+use cmdline::shell;
 
 pub use down::{DirArgs, down, status};
 pub use finalize::{FinalizeArgs, finalize};

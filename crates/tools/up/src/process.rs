@@ -141,7 +141,7 @@ pub fn rss_bytes(pid: u32) -> Option<u64> {
 /// A command that runs this binary, free of the user's settings for Ceph.
 pub fn this_program() -> anyhow::Result<Command> {
     let mut c = Command::new(std::env::current_exe().context("cannot find this program's own path")?);
-    c.env_remove("CEPH_ARGS").env_remove("CEPH_CONF");
+    c.env_remove("CEPH_ARGS").env_remove("CEPH_CONF").env_remove(cmdline::DIR_VARIABLE);
     Ok(c)
 }
 

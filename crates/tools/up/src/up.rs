@@ -395,12 +395,12 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         up_steward::start(&layout, &progress, cloud.is_some(), &servers).await?;
     }
 
+    let conf = other_cluster.unwrap_or_else(|| layout.conf());
+    cmdline::env_file::write(&layout.dir, &conf, None)?;
+
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
-    say::line(&format!(
-        "  export CEPH_CONF={}",
-        shell::quote(other_cluster.unwrap_or_else(|| layout.conf()))
-    ))?;
+    say::line(&format!("  export CEPH_CONF={}", shell::quote(conf)))?;
 
     say::line("  ceph -s")?;
     up_fs::print_next_steps(&layout)?;

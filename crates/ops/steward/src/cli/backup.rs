@@ -1,6 +1,6 @@
 //! `loligo backup`.
 
-use super::{read_optional, read_text, table};
+use super::{print_outcome, read_optional, read_text, table};
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
 use crate::restore::{Restorer, undo, whole_cloud};
@@ -8,6 +8,7 @@ use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
 use backup_core::Kind;
+use cmdline::Output;
 use futures_util::TryStreamExt;
 use runtime::say;
 use serde_json::{Value, json};
@@ -64,6 +65,8 @@ enum Command {
         /// fs:NAME:/PATH or bucket:NAME
         #[arg(required = true)]
         select: Vec<Selector>,
+        #[command(flatten)]
+        output: Output,
     },
     /// List the backups, oldest first
     List {
@@ -106,10 +109,13 @@ enum Command {
         /// Mend it; no data is destroyed
         #[arg(long)]
         mend: bool,
+        #[command(flatten)]
+        output: Output,
     },
     /// Read all data, and name the backups that damage hurts
-    Verify,
+    Verify(Output),
     /// Remove backups; `prune` then frees their data
+    #[command(visible_aliases = ["remove", "rm"])]
     Forget {
         /// Their ids
         #[arg(required_unless_present = "of_cluster")]
@@ -117,9 +123,11 @@ enum Command {
         /// All of the cluster with this FSID
         #[arg(long, value_name = "FSID")]
         of_cluster: Option<String>,
+        #[command(flatten)]
+        output: Output,
     },
     /// Remove the data that no backup needs
-    Prune,
+    Prune(Output),
 }
 
 #[derive(clap::Args)]
@@ -152,7 +160,7 @@ enum StoreCommand {
         name: String,
     },
     /// List the stores
-    List,
+    List(Output),
     /// Remove a store from the cluster's settings; its backups stay
     Remove {
         /// Its name
@@ -259,8 +267,10 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
             prepare(&store, &settings).await?;
             cluster.set(&name, &store).await
         }
-        StoreCommand::List => {
-            table(["NAME", "URL"], settings.stores.into_iter().map(|(name, store)| [name, store.url]))
+        StoreCommand::List(output) => {
+            let rows = Vec::from_iter(settings.stores.into_iter().map(|(name, store)| [name, store.url]));
+            let stores = Vec::from_iter(rows.iter().map(|[name, url]| json!({"name": name, "url": url})));
+            output.print(&stores, || table(["NAME", "URL"], rows))
         }
         StoreCommand::Remove { name } => {
             if let Some((user, _)) = settings.schedules.iter().find(|(_, s)| s.store.as_ref() == Some(&name))
@@ -272,7 +282,12 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
     }
 }
 
-async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterArgs) -> anyhow::Result<()> {
+async fn create(
+    select: Vec<Selector>,
+    store: StoreSettings,
+    cluster: &ClusterArgs,
+    output: Output,
+) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     let when = "daily".parse()?;
     let schedule = Schedule {
@@ -296,8 +311,7 @@ async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterAr
     let outcome = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() }
         .execute(&cluster)
         .await?;
-    ensure!(outcome.is_ok, "{}", outcome.summary);
-    Ok(say::line(&outcome.summary)?)
+    print_outcome(&outcome, output)
 }
 
 async fn list(repository: &Repository, text: Option<&str>, as_json: bool) -> anyhow::Result<()> {
@@ -415,23 +429,34 @@ pub(super) async fn restore_all_with(
     Ok(records.clone())
 }
 
-async fn check(cluster: &ClusterArgs, mends: bool) -> anyhow::Result<()> {
+async fn check(cluster: &ClusterArgs, mends: bool, output: Output) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     let api = cloud::log_in(cluster.settings().await?.0.cloud.as_ref()).await?;
     let mut left = 0;
+    let mut findings = Vec::new();
     for finding in check::findings(&cluster, &api).await? {
         let mended = if mends { Some(check::mend(&cluster, &api, &finding).await) } else { None };
-        left += usize::from(!matches!(mended, Some(Ok(()))));
+        let is_mended = matches!(mended, Some(Ok(())));
+        left += usize::from(!is_mended);
+
+        let error = mended.as_ref().and_then(|mended| mended.as_ref().err()).map(|e| format!("{e:#}"));
+        findings.push(json!({"text": finding.to_string(), "is_mended": is_mended, "error": error}));
         let end =
             mended.map(|mended| mended.map_or_else(|e| format!(": FAILED: {e:#}"), |()| ": done".into()));
-        say::line(&format!("{finding}{}", end.unwrap_or_default()))?;
+        output.line(&format!("{finding}{}", end.unwrap_or_default()))?;
     }
 
+    output.document(&findings)?;
     ensure!(left == 0, "records and pools disagree on {left} things");
-    Ok(say::line("records and pools agree")?)
+    output.line("records and pools agree")
 }
 
-async fn forget(repository: &Repository, backups: &[String], cluster: Option<&str>) -> anyhow::Result<()> {
+async fn forget(
+    repository: &Repository,
+    backups: &[String],
+    cluster: Option<&str>,
+    output: Output,
+) -> anyhow::Result<()> {
     let all = repository.backups().await?;
     let mut ids =
         Vec::from_iter(all.iter().filter(|b| Some(b.snapshot.hostname.as_str()) == cluster).map(|b| b.id));
@@ -443,7 +468,8 @@ async fn forget(repository: &Repository, backups: &[String], cluster: Option<&st
         repository.forget(*id).await?;
     }
 
-    Ok(say::line(&format!("{} backups are forgotten", ids.len()))?)
+    output.line(&format!("{} backups are forgotten", ids.len()))?;
+    output.document(&json!({"forgotten": ids}))
 }
 
 pub fn main(args: Args) -> anyhow::Result<()> {
@@ -454,7 +480,9 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
     let open = || store.open(&cluster);
     match command {
         Command::Store(command) => stores(command, &store, &cluster).await,
-        Command::Create { select } => create(select, store.settings(&cluster).await?, &cluster).await,
+        Command::Create { select, output } => {
+            create(select, store.settings(&cluster).await?, &cluster, output).await
+        }
         Command::List { text, json } => list(&open().await?, text.as_deref(), json).await,
         Command::Restore(args) => restore(&open().await?, &cluster, args).await,
         Command::UndoRestore { image, id } => undo::undo(&cluster.connect().await?, &image, &id).await,
@@ -472,20 +500,18 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
             let backup = find(&repository, &repository.backups().await?, command.backup()).await?;
             command.run(repository, &backup).await
         }
-        Command::Check { mend } => check(&cluster, mend).await,
-        Command::Verify => {
+        Command::Check { mend, output } => check(&cluster, mend, output).await,
+        Command::Verify(output) => {
             let (outcome, lines) = jobs::verify(&open().await?).await?;
-            lines.iter().try_for_each(|line| say::line(line))?;
+            lines.iter().try_for_each(|line| output.line(line))?;
+            output
+                .document(&json!({"is_ok": outcome.is_ok, "summary": outcome.summary, "findings": lines}))?;
             ensure!(outcome.is_ok, "{}", outcome.summary);
-            Ok(say::line(&outcome.summary)?)
+            output.line(&outcome.summary)
         }
-        Command::Forget { backups, of_cluster } => {
-            forget(&open().await?, &backups, of_cluster.as_deref()).await
+        Command::Forget { backups, of_cluster, output } => {
+            forget(&open().await?, &backups, of_cluster.as_deref(), output).await
         }
-        Command::Prune => {
-            let outcome = jobs::prune(&open().await?).await?;
-            ensure!(outcome.is_ok, "{}", outcome.summary);
-            Ok(say::line(&outcome.summary)?)
-        }
+        Command::Prune(output) => print_outcome(&jobs::prune(&open().await?).await?, output),
     }
 }

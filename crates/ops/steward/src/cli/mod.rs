@@ -8,6 +8,7 @@ pub mod steward;
 
 use crate::Cluster;
 use anyhow::Context;
+use cmdline::Output;
 use runtime::say;
 use std::io::Read;
 use std::path::Path;
@@ -57,6 +58,13 @@ fn table<const N: usize>(
     }
 
     Ok(())
+}
+
+/// Prints the end of a run. A failed one is the command's error.
+fn print_outcome(outcome: &steward_core::Outcome, output: Output) -> anyhow::Result<()> {
+    output.document(outcome)?;
+    anyhow::ensure!(outcome.is_ok, "{}", outcome.summary);
+    output.line(&outcome.summary)
 }
 
 /// A setting is stored, and has no effect yet.

@@ -4,8 +4,9 @@ use super::{read_optional, table, warn_without_steward};
 use crate::notifier::stamp;
 use crate::{ClusterArgs, deliver};
 use anyhow::ensure;
-use runtime::say;
+use cmdline::Output;
 use schedule::Span;
+use serde_json::json;
 use std::path::PathBuf;
 use steward_core::alerts::{Message, Problem};
 use steward_core::{Damping, Target};
@@ -24,7 +25,7 @@ enum Command {
     /// Add a target, or replace it
     Add(Box<Add>),
     /// List the targets
-    List,
+    List(Output),
     /// Remove a target
     Remove {
         /// Its name
@@ -34,6 +35,8 @@ enum Command {
     Test {
         /// The target's name
         name: Option<String>,
+        #[command(flatten)]
+        output: Output,
     },
     /// Set how long a change must last before it is reported
     Damping {
@@ -104,27 +107,33 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             cluster.set(&name, &Target { mail, smtp, from, user, password, webhook, ca }).await?;
             warn_without_steward(&cluster).await
         }
-        Command::List => {
-            let row = |(name, target): (String, Target)| {
-                let server =
-                    target.url().map_or(String::new(), |url| url[..url::Position::BeforePath].to_owned());
-                [name, server, target.mail.join(" ")]
+        Command::List(output) => {
+            // The path of a webhook's URL may be a secret.
+            let server = |target: &Target| {
+                target.url().map_or(String::new(), |url| url[..url::Position::BeforePath].into())
             };
-            table(["NAME", "SERVER", "MAIL"], cluster.settings().await?.0.notify.into_iter().map(row))
+            let targets = cluster.settings().await?.0.notify;
+            let entries =
+                targets.iter().map(|(name, t)| json!({"name": name, "server": server(t), "mail": t.mail}));
+            let rows = targets.iter().map(|(name, t)| [name.clone(), server(t), t.mail.join(" ")]);
+            output.print(&Vec::from_iter(entries), || table(["NAME", "SERVER", "MAIL"], rows))
         }
         Command::Remove { name } => cluster.remove::<Target>(&name).await,
-        Command::Test { name } => {
+        Command::Test { name, output } => {
             let mut targets = cluster.settings().await?.0.notify;
             let mut failed = 0;
+            let mut results = Vec::new();
             targets.retain(|own, _| name.as_ref().is_none_or(|name| name == own));
             ensure!(!targets.is_empty(), "there is no such target: see `loligo notify add`");
 
             for (name, target) in targets {
                 let failure = send_test(&cluster, target).await.err().map(|e| format!("{e:#}"));
                 failed += usize::from(failure.is_some());
-                say::line(&format!("{name}: {}", failure.as_deref().unwrap_or("sent")))?;
+                output.line(&format!("{name}: {}", failure.as_deref().unwrap_or("sent")))?;
+                results.push(json!({"name": name, "error": failure}));
             }
 
+            output.document(&results)?;
             ensure!(failed == 0, "{failed} targets have failed");
             warn_without_steward(&cluster).await
         }

@@ -1,11 +1,12 @@
 //! `loligo schedule`.
 
-use super::{table, warn_without_steward};
+use super::{print_outcome, table, warn_without_steward};
 use crate::jobs::backups::{own_backups, release};
 use crate::jobs::{self, Run};
 use crate::{Cluster, ClusterArgs};
 use anyhow::{Context, ensure};
 use backup::Backup;
+use cmdline::Output;
 use runtime::say;
 use schedule::{Calendar, Retention, timestamp};
 use serde_json::json;
@@ -68,6 +69,8 @@ enum Command {
     Run {
         /// Its name
         name: String,
+        #[command(flatten)]
+        output: Output,
     },
 }
 
@@ -142,7 +145,7 @@ async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+async fn run_now(cluster: &Cluster, name: &str, output: Output) -> anyhow::Result<()> {
     ensure!(cluster.has_steward().await?, NO_STEWARD);
     ensure!(cluster.settings().await?.0.schedules.contains_key(name), "no schedule is named {name:?}");
     let key = format!("{}{name}", keys::RUN);
@@ -160,8 +163,7 @@ async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
         match state.runs.get(name).filter(|_| !waits) {
             Some(runs) if runs.running.is_none() || runs.request.is_none() => {
                 let (_, outcome) = runs.last.as_ref().context("it has not run")?;
-                ensure!(outcome.is_ok, "{}", outcome.summary);
-                return Ok(say::line(&outcome.summary)?);
+                return print_outcome(outcome, output);
             }
             Some(_) if !std::mem::replace(&mut has_begun, true) => {
                 progress.step("it runs; ending this command does not end it")
@@ -196,6 +198,6 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
         }
         Command::List { json } => list(&cluster, json).await,
         Command::Remove { name } => remove(&cluster, name).await,
-        Command::Run { name } => run_now(&cluster, &name).await,
+        Command::Run { name, output } => run_now(&cluster, &name, output).await,
     }
 }

@@ -4,6 +4,7 @@ use super::{backup, read_text};
 use crate::jobs::records::CLOUD_FILE;
 use crate::{ClusterArgs, daemon, jobs};
 use anyhow::Context;
+use cmdline::{CephArgs, ClusterDir};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -25,14 +26,14 @@ enum Command {
     Run(daemon::Args),
     /// Give the stewards a login at the cloud
     JoinCloud {
-        /// The login of the cloud's administrator
-        #[arg(long, value_name = "FILE", default_value = "openrc")]
-        openrc: PathBuf,
+        /// The login of the cloud's administrator [default: DIR/openrc, or ./openrc]
+        #[arg(long, value_name = "FILE")]
+        openrc: Option<PathBuf>,
         /// A file with the output of `loligo cloud records-key`
         #[arg(long, value_name = "FILE")]
         records_key_file: PathBuf,
     },
-    /// Warn when a gateway takes no connections, or its certificate ends
+    /// Raise an alert when a gateway takes no connections, or its certificate is about to expire
     Watch {
         /// Its name in messages
         name: String,
@@ -42,7 +43,7 @@ enum Command {
         #[arg(long)]
         tls: bool,
     },
-    /// End that
+    /// Stop watching a gateway
     Unwatch {
         /// Its name
         name: String,
@@ -101,8 +102,13 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 
 async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     match command {
-        Command::Run(args) => daemon::run(cluster, args).await,
+        Command::Run(args) => {
+            // Here `--dir` is the daemon's own folder, which clap hands to the global flag, too.
+            let ceph = CephArgs { dir: ClusterDir::default(), ..cluster.ceph };
+            daemon::run(ClusterArgs { ceph }, args).await
+        }
         Command::JoinCloud { openrc, records_key_file } => {
+            let openrc = cluster.ceph.dir.openrc(openrc.as_deref());
             crate::join_cloud(&cluster.connect().await?, &openrc, &read_text(&records_key_file)?).await
         }
         Command::Watch { name, address, tls } => {

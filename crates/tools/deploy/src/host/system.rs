@@ -57,6 +57,7 @@ pub fn output(line: &[&str], input: Stdio) -> anyhow::Result<Output> {
 
     // The operator's shell may point at another cluster.
     command
+        .env_remove(cmdline::DIR_VARIABLE)
         .env_remove("CEPH_CONF")
         .env_remove("CEPH_ARGS")
         .output()

@@ -1,9 +1,9 @@
-//! Words of the commands that `up` tells its user to run.
+//! Words of the commands that a user is told to run.
 
 use std::path::Path;
 
 /// A path as one word of a shell.
-pub(crate) fn quote(path: impl AsRef<Path>) -> String {
+pub fn quote(path: impl AsRef<Path>) -> String {
     let text = path.as_ref().to_string_lossy();
     if text.chars().all(|c| c.is_alphanumeric() || "_-+.,:/@%".contains(c)) {
         return text.into_owned();
