@@ -62,9 +62,11 @@ pub fn create(
 /// The host that asks. Its agent must read the format level in use.
 pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     let secret = token::hash(ctx.request.header("x-auth-token").unwrap_or_default());
-    let host = state.compute.hosts.get(ctx.param("host"));
-    let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
-    let host = host.ok_or_else(Fault::unauthorized)?;
+    let host = state.compute.hosts.get(ctx.param("host")).ok_or_else(Fault::unauthorized)?;
+    if !bool::from(host.secret.as_bytes().ct_eq(secret.as_bytes())) {
+        ctx.local.hosts.record_refusal(ctx.now, &host.name);
+        return Err(Fault::unauthorized());
+    }
 
     let level = state.level();
     let reads = levels::announced(ctx.request.header(levels::HEADER));

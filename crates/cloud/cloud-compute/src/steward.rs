@@ -33,9 +33,26 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
         _ => None,
     });
 
+    let refused =
+        state.compute.hosts.iter().filter(|h| h.enabled && ctx.local.hosts.is_refused(ctx.now, &h.name));
+    let refused = refused.map(|host| {
+        let text = format!("{} (compute host) has an agent whose secret the cloud does not know", host.name);
+        check("CLOUD_AGENT_UNKNOWN", text)
+    });
+
+    // A fault holds only while its router is on that host. Those of ports are their owners' concern.
+    let routers = state.network.faults.iter().filter_map(|fault| {
+        let router = state.network.routers.get(&fault.id).filter(|router| router.host == fault.host)?;
+        let text = format!(
+            "{} (router \"{:.40}\") has failed on {}: {}",
+            router.id, router.name, fault.host, fault.reason
+        );
+        Some(check("CLOUD_ROUTER_FAILED", text))
+    });
+
     let nodes = state.members.shared_address().into_iter().chain(members.iter().map(|m| m.api));
     Ok(Success::new(Health {
-        checks: absent.chain(down).chain(backends).collect(),
+        checks: absent.chain(down).chain(backends).chain(refused).chain(routers).collect(),
         nodes: nodes.map(|address| address.to_string()).collect(),
         certificate_ends: state.tls().and_then(|tls| Some(tls.certificate.as_ref()?.validity.not_after)),
     }))

@@ -6,6 +6,7 @@
 
 use crate::feed::{Topic, TopicId};
 use host_state::sequence::{Grant, Sequence};
+use host_state::sync::HEARTBEAT_INTERVAL;
 use host_state::{Question, QuestionKind, Reply};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
@@ -44,6 +45,8 @@ pub enum QueryStatus {
 #[derive(Debug, Default)]
 pub struct Hosts {
     last_heartbeat: RefCell<BTreeMap<String, Utime>>,
+    /// When each host's agent last came with a wrong secret.
+    last_refusal: RefCell<BTreeMap<String, Utime>>,
     /// When this leader's silences begin for hosts that it has not heard.
     began: Cell<Option<Utime>>,
     /// When most hosts were last silent.
@@ -68,6 +71,18 @@ impl Hosts {
     /// A host has spoken.
     pub fn record_heartbeat(&self, now: Utime, host: &str) {
         self.last_heartbeat.borrow_mut().insert(host.to_owned(), now);
+    }
+
+    /// A request for a host that the cloud has, but with another secret.
+    pub fn record_refusal(&self, now: Utime, host: &str) {
+        self.last_refusal.borrow_mut().insert(host.to_owned(), now);
+    }
+
+    /// True if a host's agent calls, but only with a wrong secret. Anybody can send one, so it counts only
+    /// while the right one has been missing for three heartbeats.
+    pub fn is_refused(&self, now: Utime, host: &str) -> bool {
+        let is_calling = self.last_refusal.borrow().get(host).is_some_and(|at| now.since(*at) < SILENCE);
+        is_calling && self.silence(now, host) > 3 * HEARTBEAT_INTERVAL
     }
 
     /// Takes a report unless a newer one of its host may have been taken. `random` names a new session.
