@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 /// Each rule keeps the newest item of each of so many periods that have one. Without a rule all stay.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[serde(default, deny_unknown_fields)]
+#[serde(try_from = "WrittenRules")]
 pub struct Retention {
     pub last: u32,
     pub minutely: u32,
@@ -18,6 +18,39 @@ pub struct Retention {
     pub weekly: u32,
     pub monthly: u32,
     pub yearly: u32,
+}
+
+const KEEPS_NOTHING: &str =
+    "these rules would keep nothing: give one a count above 0, or give none to keep all";
+
+/// The rules as a file or a stored schedule has them.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WrittenRules {
+    last: Option<u32>,
+    minutely: Option<u32>,
+    hourly: Option<u32>,
+    daily: Option<u32>,
+    weekly: Option<u32>,
+    monthly: Option<u32>,
+    yearly: Option<u32>,
+}
+
+impl TryFrom<WrittenRules> for Retention {
+    type Error = &'static str;
+
+    fn try_from(rules: WrittenRules) -> Result<Retention, &'static str> {
+        let WrittenRules { last, minutely, hourly, daily, weekly, monthly, yearly } = rules;
+        let counts = [last, minutely, hourly, daily, weekly, monthly, yearly];
+        let mut retention = Retention::default();
+        for ((_, field), count) in retention.rules().into_iter().zip(counts) {
+            *field = count.unwrap_or(0);
+        }
+
+        // A stored schedule that keeps all has every rule, with a count of 0.
+        let has_only_some = counts.contains(&None) && counts.contains(&Some(0));
+        if has_only_some && retention == Retention::default() { Err(KEEPS_NOTHING) } else { Ok(retention) }
+    }
 }
 
 /// How the rules of a [`Retention`] count an item that several of them would keep.
@@ -112,6 +145,9 @@ impl FromStr for Retention {
             *field = count.parse().map_err(|_| refusal())?;
         }
 
+        if text.contains('=') && retention == Retention::default() {
+            return Err(KEEPS_NOTHING.into());
+        }
         Ok(retention)
     }
 }

@@ -1,7 +1,30 @@
-//! What a backup job deletes: old backups, and the RBD snapshots that they were read from.
+//! What a job deletes: old backups and snapshots, and the RBD snapshots that backups were read from.
 
-use schedule::{Retention, TimeZone};
+use schedule::{Calendar, Counting, Retention, TimeZone};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Which runs of a schedule keep what they have made.
+pub struct Policy {
+    pub keep: Retention,
+    pub counting: Counting,
+    pub when: Calendar,
+    pub zone: TimeZone,
+}
+
+impl Policy {
+    /// The runs' times that stay.
+    ///
+    /// A run on request never takes the place of a scheduled one: whoever asks for it after a mishap needs
+    /// last night's backup most. So the rules apply once to all runs, and once to the scheduled runs alone.
+    /// Those are known by their times, which are instants of the calendar.
+    pub fn kept(&self, times: &BTreeSet<i64>, now: i64) -> BTreeSet<i64> {
+        let is_scheduled = |time: &i64| self.when.next_after(time.saturating_sub(1), &self.zone) == *time;
+        let scheduled = times.iter().copied().filter(is_scheduled).collect();
+
+        let keep = |times| self.keep.keep_by(self.counting, times, now, &self.zone);
+        &keep(times) | &keep(&scheduled)
+    }
+}
 
 /// The positions of the backups that retention does not keep. Each backup is its item and its run's time.
 ///
@@ -9,9 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// their runs.
 pub fn expired_backups<I: Ord>(
     backups: &[(I, i64)],
-    keep: Retention,
+    policy: &Policy,
     now: i64,
-    zone: &TimeZone,
     is_selected: impl Fn(&I) -> bool,
 ) -> Vec<usize> {
     let mut kept = BTreeMap::<&I, BTreeSet<i64>>::new();
@@ -19,9 +41,9 @@ pub fn expired_backups<I: Ord>(
         kept.entry(item).or_default().insert(*time);
     }
 
-    let kept_runs = keep.keep(&backups.iter().map(|(_, time)| *time).collect(), now, zone);
+    let kept_runs = policy.kept(&backups.iter().map(|(_, time)| *time).collect(), now);
     for (item, times) in &mut kept {
-        *times = if is_selected(item) { keep.keep(times, now, zone) } else { &*times & &kept_runs };
+        *times = if is_selected(item) { policy.kept(times, now) } else { &*times & &kept_runs };
     }
 
     (0..backups.len()).filter(|n| !kept[&backups[*n].0].contains(&backups[*n].1)).collect()
@@ -32,4 +54,32 @@ pub fn expired_backups<I: Ord>(
 pub fn is_obsolete_snapshot(name: &str, prefix: &str, taken: &str, is_saved: bool) -> bool {
     // The next backup starts from the newest one that succeeded, so only its snapshot stays.
     if is_saved { name.starts_with(prefix) && name != taken } else { name == taken }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_on_request_stays_beside_that_nights_and_expires_with_it() {
+        const HOUR: i64 = 3600;
+        let policy = Policy {
+            keep: "daily=2".parse().unwrap(),
+            counting: Counting::Overlapping,
+            when: "daily 02:00".parse().unwrap(),
+            zone: TimeZone::UTC,
+        };
+        let mut times = BTreeSet::new();
+        let mut run = |hour: i64| {
+            times.insert(hour * HOUR);
+            times = policy.kept(&times, hour * HOUR);
+            Vec::from_iter(times.iter().map(|time| time / HOUR))
+        };
+
+        assert_eq!(run(2), [2]);
+        assert_eq!(run(14), [2, 14]);
+        assert_eq!(run(15), [2, 15]);
+        assert_eq!(run(24 + 2), [2, 15, 26]);
+        assert_eq!(run(48 + 2), [26, 50]);
+    }
 }

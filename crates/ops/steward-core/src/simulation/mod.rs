@@ -6,7 +6,8 @@
 //!
 //! What must hold:
 //! - A backup that succeeds has its disks' bytes, in packs that the store has.
-//! - Pruning harms no backup, and retention keeps the newest of each server.
+//! - Pruning harms no backup, and retention keeps the newest of each server. A run on request never costs
+//!   a server one of its last scheduled backups.
 //! - At each instant a disk's name opens its former bytes or the backup's, whole, and never an image in the
 //!   trash. The former image stays.
 //! - A restore without faults from a whole backup succeeds, whatever earlier ones have left.
@@ -14,12 +15,12 @@
 mod rbd;
 mod store;
 
-use crate::expiry::{expired_backups, is_obsolete_snapshot};
+use crate::expiry::{Policy, expired_backups, is_obsolete_snapshot};
 use backup_core::restore::{Outcome, Step};
 use backup_core::{BlobKind, CHUNK_BYTES, Index, Node, chunks, prune, swap};
 use rbd::{Image, Pool};
 use rng::Rng;
-use schedule::{Retention, TimeZone};
+use schedule::{Calendar, Counting, Retention, Span, TimeZone};
 use std::collections::BTreeMap;
 use store::{Backup, SavedDisk, Store, blob_id};
 
@@ -29,6 +30,8 @@ const DISKS: usize = 2;
 const CHUNKS: usize = 4;
 const ROUNDS: i64 = 60;
 const PREFIX: &str = "backup.";
+/// The schedule is due once in so many rounds. A run in another round is one on request.
+const PERIOD: u32 = 2;
 
 /// Each byte stands for a chunk.
 type Content = [u8; CHUNKS];
@@ -46,6 +49,8 @@ enum Bug {
     SwapAfterFailure,
     /// A staging image whose swap was broken off is taken for garbage.
     DiscardLiveStaging,
+    /// Retention takes a run on request for a scheduled one.
+    CountRequestedRuns,
 }
 
 /// Why a job has ended early.
@@ -211,11 +216,25 @@ impl World {
 
         let all: Vec<(usize, i64)> =
             self.store.backups.iter().map(|backup| (backup.server, backup.time)).collect();
-        let keep = Retention { last: 2, ..Retention::default() };
-        for n in expired_backups(&all, keep, time, &TimeZone::UTC, |_| true).into_iter().rev() {
+        let period = if self.bug == Some(Bug::CountRequestedRuns) { 1 } else { PERIOD };
+        let policy = Policy {
+            keep: Retention { last: 2, ..Retention::default() },
+            counting: Counting::Overlapping,
+            when: Calendar::Every(Span::from_secs(period), 0),
+            zone: TimeZone::UTC,
+        };
+        let is_scheduled = |time: i64| time % i64::from(PERIOD) == 0;
+
+        for n in expired_backups(&all, &policy, time, |_| true).into_iter().rev() {
             self.request()?;
-            let newer = all[n + 1..].iter().filter(|(server, _)| *server == all[n].0).count();
-            self.require(newer >= 2, "retention has removed one of a server's last backups");
+            let newer = all[n + 1..].iter().filter(|(server, _)| *server == all[n].0);
+            self.require(newer.clone().count() >= 2, "retention has removed one of a server's last backups");
+
+            let newer_scheduled = newer.filter(|(_, time)| is_scheduled(*time)).count();
+            self.require(
+                newer_scheduled >= 2 || !is_scheduled(all[n].1),
+                "a run on request has displaced a scheduled backup",
+            );
             self.store.backups.remove(n);
         }
         self.prune()
@@ -388,6 +407,7 @@ fn each_planted_bug_is_found() {
         (Bug::OverwriteBeforeWhole, "neither as it was"),
         (Bug::SwapAfterFailure, "neither as it was"),
         (Bug::DiscardLiveStaging, "neither as it was"),
+        (Bug::CountRequestedRuns, "displaced a scheduled backup"),
     ] {
         let mut violations = (0..SEEDS).filter_map(|seed| violation(seed, Some(bug)));
         assert!(violations.any(|violation| violation.contains(invariant)), "{bug:?}");

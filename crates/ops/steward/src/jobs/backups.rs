@@ -18,9 +18,10 @@ use cloud_api::network::ports::Port;
 use cloud_client::{Api, Microversion};
 use rados::{Errno, Local};
 use rbd::{LocalImage, Open};
+use schedule::Counting;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use steward_core::expiry::{expired_backups, is_obsolete_snapshot};
+use steward_core::expiry::{Policy, expired_backups, is_obsolete_snapshot};
 use steward_core::{MANUAL, Selector};
 
 /// Each image of the cloud has this snapshot, and never changes.
@@ -281,7 +282,9 @@ fn expired<'a>(
     let now = backup::now().max(run.at);
     let times = Vec::from_iter(own.iter().map(|backup| (&backup.item, backup.time())));
 
-    let expired = expired_backups(&times, schedule.keep, now, &zone(schedule)?, |item| is_selected(item));
+    let zone = zone(schedule)?;
+    let policy = Policy { keep: schedule.keep, counting: Counting::Overlapping, when: schedule.when, zone };
+    let expired = expired_backups(&times, &policy, now, |item| is_selected(item));
     Ok(expired.into_iter().map(|n| &own[n]).collect())
 }
 

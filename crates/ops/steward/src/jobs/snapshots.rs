@@ -18,10 +18,11 @@ use cloud_api::volume::snapshots::Snapshot;
 use cloud_client::Api;
 use jiff::fmt::strtime;
 use rados::Errno;
-use schedule::{Counting, Retention, TimeZone, timestamp};
+use schedule::{Counting, TimeZone, timestamp};
 use serde_json::json;
 use std::collections::BTreeSet;
 use steward_core::Selector;
+use steward_core::expiry::Policy;
 use steward_core::fs_schedules::FsPath;
 
 /// As stock's module `snap_schedule` has it.
@@ -86,9 +87,7 @@ async fn folder_limit(cluster: &Cluster) -> Option<usize> {
 struct Series {
     prefix: String,
     at: i64,
-    keep: Retention,
-    counting: Counting,
-    zone: TimeZone,
+    policy: Policy,
 }
 
 impl Series {
@@ -108,7 +107,7 @@ impl Series {
         let own: Vec<(i64, Listed<T>)> =
             all.into_iter().filter_map(|snapshot| Some((self.time(&snapshot.name)?, snapshot))).collect();
         let now = backup::now().max(self.at);
-        let keep = |times: BTreeSet<i64>| self.keep.keep_by(self.counting, &times, now, &self.zone);
+        let keep = |times: BTreeSet<i64>| self.policy.kept(&times, now);
 
         // A failed snapshot expires like any other, but never takes the place of a whole one.
         let kept_failed = keep(own.iter().map(|(time, _)| *time).collect());
@@ -291,7 +290,8 @@ pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
     } else {
         (format!("scheduled-{}-", run.name), Counting::Overlapping)
     };
-    let series = Series { prefix, at: run.at, keep: schedule.keep, counting, zone: zone(schedule)? };
+    let policy = Policy { keep: schedule.keep, counting, when: schedule.when, zone: zone(schedule)? };
+    let series = Series { prefix, at: run.at, policy };
 
     for selector in &schedule.select {
         if let Selector::Fs(fs, path) = selector {
