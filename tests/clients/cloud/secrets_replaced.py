@@ -110,7 +110,7 @@ pin = openrc(D)["OS_LOLIGO_CA_SHA256"]
 until("the agent knows only the new CA", lambda: (D / "agent/ca-sha256").read_text().split()[0] == pin)
 loligo("backup", "store", "add", "s", "--url", f"{T}/store", "--key-file", f"{T}/key")
 loligo("schedule", "add", "r", "backup", "records", "--when", "monthly 1", "--store", "s")
-assert "1 made" in loligo("schedule", "run", "r")
+assert "1 backup made" in loligo("schedule", "run", "r")
 
 say("no secret is replaced without a member")
 kill("cloud.c")

@@ -79,8 +79,8 @@ for byte, name in enumerate([f"vms/{server}_disk", f"volumes/volume-{data}", f"v
 
 say("snapshots")
 loligo("schedule", "add", "snaps", "snapshot", "tag:daily", f"volume:{spare}", "--when", "every 5000w", "--keep", "last=1")
-assert "2 made, 0 removed" in loligo("schedule", "run", "snaps")
-assert "2 made, 2 removed" in loligo("schedule", "run", "snaps")
+assert "2 snapshots made, 0 removed" in loligo("schedule", "run", "snaps")
+assert "2 snapshots made, 2 removed" in loligo("schedule", "run", "snaps")
 until("the owner has one snapshot", lambda: len(ann("GET", f"{ann.volume}/snapshots")["snapshots"]) == 1)
 [copy] = ann("GET", f"/image/v2/images?instance_uuid={server}")["images"]
 assert copy["name"].startswith("web scheduled-snaps-")
@@ -90,7 +90,7 @@ loligo("backup", "store", "add", "here", "--url", f"{T}/store", "--key-file", f"
 loligo("schedule", "add", "all", "backup", "cloud", "--store", "here", "--when", "every 5000w", "--keep", "last=1")
 loligo("schedule", "run", "all")
 said = loligo("schedule", "run", "all")
-assert " 0 B read" in said and len(backups("")) == int(said.split()[0]) == int(said.split()[2]), said
+assert " 0 B read" in said and len(backups("")) == int(said.split()[0]) == int(said.split()[3]), said
 assert not backups(data), "an attached volume is saved with its server"
 assert b"loligo cloud backup" not in admin("GET", "/compute/operator/records"), "an administrator gets the secret"
 with open(f"{T}/records", "wb") as file:

@@ -73,7 +73,12 @@ class Inbox:
         got = [sign + problem["code"] for sign, key in [("+", "problems"), ("-", "resolved")] for problem in post[key]]
         assert sorted(got) == sorted(wanted), post
         text = " ".join(mail.get_content().split())
-        assert all(p["message"] in text and p["advice"] in text for p in post["problems"])
+        lines = [line.strip() for line in mail.get_content().splitlines()]
+        for problem in post["problems"]:
+            assert problem["message"] in text, text
+            assert all(words.strip("., ") in text for words in problem["advice"].split("`")), text
+            assert all(command in lines for command in problem["commands"]), lines
+        assert mail["subject"].startswith("[loligo "), mail["subject"]
         return post
 
     def assert_all_read(self):

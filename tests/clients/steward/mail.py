@@ -86,6 +86,12 @@ for scheme in "smtp", "smtps":
     assert server.logins == [b"ops"]
     assert server.recipients == [["ops@example.org"]]
 
+say("an error names its cause once")
+with socket.socket() as closed:
+    closed.bind(("127.0.0.1", 0))
+    set_target(f"smtp+plain://127.0.0.1:{closed.getsockname()[1]}")
+    assert loligo("notify", "test", code=1).count("Connection refused") == 1
+
 say("a server without STARTTLS gets nothing")
 set_target(plain.url.replace("smtp+plain", "smtp"))
 assert "STARTTLS" in loligo("notify", "test", code=1)

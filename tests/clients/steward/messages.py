@@ -62,7 +62,7 @@ if IS_LONG:
     until("another steward leads", lambda: leader() != first)
     stewards[first] = start_steward(first)
 loligo("up", "--dir", OWN, "--no-wait")
-assert "All clear" in expect("-OSD_DOWN")["text"]
+assert "] All clear: the outage of osd.1 is over\n" in expect("-OSD_DOWN")["text"]
 
 say("a disk wears out, a certificate ends, and a backup fails")
 scrape()
@@ -87,7 +87,7 @@ loligo("backup", "store", "add", "nfs", "--url", f"{T}/store", "--key-file", f"{
 loligo("schedule", "add", "nightly", "backup", "records", "--store", "nfs", "--when", "every 5000w", "--keep", "last=1")
 os.rename(f"{T}/store", f"{T}/unmounted")
 assert "has no repository" in loligo("schedule", "run", "nightly", code=1)
-expect("+BACKUP_FAILED")
+assert "] Warning: backup schedule nightly failed: " in expect("+BACKUP_FAILED")["text"]
 assert "nightly failed" in run("ceph", "health"), "stock's client shows the one list"
 os.rename(f"{T}/unmounted", f"{T}/store")
 loligo("schedule", "run", "nightly")

@@ -59,7 +59,7 @@ with chromium() as browser:
     expect(main).to_contain_text("selects nothing")
     browser.submit({"Another selector": ""})
     browser.click("Run now")
-    browser.sees("tbody", "1 made")
+    browser.sees("tbody", "1 snapshot made")
     check(browser, "schedules")
     assert "scheduled-nightly" in loligo("rbd", "snap", "ls", "disks/one")
     browser.go("Alerts")

@@ -83,7 +83,7 @@ def tell_failures(cloud):
     cloud.expect("+BACKUP_FAILED")
     for host in admin, second, third:
         host("rm /var/lib/loligo/steward/backups")
-    admin("loligo schedule run records", "1 made")
+    admin("loligo schedule run records", "1 backup made")
     cloud.expect("-BACKUP_FAILED")
 
     # A message that is sent, and not yet noted as such, would come again.
@@ -139,7 +139,7 @@ def replace_secrets(cloud):
     admin = cloud.admin
     admin("loligo cloud replace-secret --dir /var/lib/loligo/cloud; loligo tls replace-cas")
     cloud.apply()
-    admin("loligo tls replace-cas --finish; loligo schedule run records", "1 made")
+    admin("loligo tls replace-cas --finish; loligo schedule run records", "1 backup made")
     cloud.log_in()
 
 

@@ -4,10 +4,18 @@
 //! the next leader reports nothing again.
 
 use crate::Damping;
+use crate::text::shorten;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// The code of what `loligo notify test` sends.
+pub const TEST: &str = "TEST";
+/// The monitors' check that no steward leads.
+pub(crate) const STEWARD_DOWN: &str = "STEWARD_DOWN";
+/// The characters of a check's line.
+pub(crate) const LINE_MAX: usize = 500;
 
 /// The checks that have a line for each subject. A second such subject is another problem.
 const BY_LINE: &[&str] = &[
@@ -21,13 +29,18 @@ const BY_LINE: &[&str] = &[
     "CLOUD_MEMBER_DOWN",
     "CLOUD_HOST_DOWN",
     "CLOUD_BACKEND_DOWN",
+    "CLOUD_AGENT_UNKNOWN",
+    "CLOUD_ROUTER_FAILED",
     "GATEWAY_DOWN",
     "CERTIFICATE_EXPIRING",
     "BACKUP_FAILED",
     "SNAPSHOT_FAILED",
     "SCHEDULE_OVERDUE",
     "SCHEDULE_MISSED",
+    "SCHEDULE_EMPTY",
+    "VERIFY_OVERDUE",
     "NOTIFY_FAILED",
+    "HEARTBEAT_FAILED",
     "STEWARD_STANDBY_DOWN",
 ];
 const OSD_DOWN: &str = "OSD_DOWN";
@@ -40,7 +53,7 @@ const SUBJECTS_MAX: usize = 50;
 const OUTBOX_MAX: usize = 20;
 
 /// One thing that is wrong.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Problem {
     /// Its check.
     pub code: String,
@@ -63,12 +76,14 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
     let text = |value: &Value| value.as_str().unwrap_or_default().trim().to_owned();
     let mut all = Vec::new();
     let checks = health["checks"].as_object().into_iter().flatten();
-    for (code, check) in checks.filter(|(code, check)| check["muted"] != true && *code != OSD_DOWN) {
+    // Down OSDs follow below. The steward that reads this runs, and reports its absence by itself.
+    let checks = checks.filter(|(code, _)| ![OSD_DOWN, STEWARD_DOWN].contains(&code.as_str()));
+    for (code, check) in checks.filter(|(_, check)| check["muted"] != true) {
         let problem = |subject: &str, text: &str| Problem {
             code: code.clone(),
             subject: subject.to_owned(),
             is_error: check["severity"] == "HEALTH_ERR",
-            text: format!("{text:.500}"),
+            text: shorten(text, LINE_MAX),
         };
 
         let lines =
@@ -78,12 +93,18 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
                 let line = text(&line["message"]);
                 problem(line.split(' ').next().unwrap_or_default(), &line)
             })),
-            None => all.push(problem("", &text(&check["summary"]["message"]))),
+            None => {
+                // A summary only counts. The first detail names a pool, a PG or a daemon.
+                let summary = text(&check["summary"]["message"]);
+                let first = text(&check["detail"][0]["message"]);
+                let line = if summary.contains(&first) { summary } else { format!("{summary}: {first}") };
+                all.push(problem("", &line));
+            }
         }
     }
 
     // The check ends when a dead OSD is marked out, and its disk is as dead as before.
-    let is_muted = health["mutes"].as_array().into_iter().flatten().any(|mute| mute["code"] == OSD_DOWN);
+    let is_muted = muted(health).contains(OSD_DOWN);
     let is_down = |osd: &&Value| {
         let is_unused =
             osd["state"].as_array().into_iter().flatten().any(|state| state == "new" || state == "destroyed");
@@ -103,6 +124,12 @@ pub fn problems(health: &Value, osd_map: &Value) -> Vec<Problem> {
     }
 
     all
+}
+
+/// The codes that are muted in `health detail`.
+pub fn muted(health: &Value) -> BTreeSet<String> {
+    let mutes = health["mutes"].as_array().into_iter().flatten();
+    mutes.filter_map(|mute| Some(mute["code"].as_str()?.to_owned())).collect()
 }
 
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -129,6 +156,24 @@ pub struct Ledger {
 }
 
 impl Ledger {
+    /// The problems that were reported, and are not over.
+    pub fn open(&self) -> &[Problem] {
+        &self.notified
+    }
+
+    /// Tells the targets that no steward has led between `since` and the time of the stamp.
+    pub fn report_absence(&mut self, since: i64, (time, id): (i64, String), targets: BTreeSet<String>) {
+        let [from, to] = [since, time].map(schedule::timestamp);
+        let text = format!("no steward ran from {from} to {to}, so no alert was sent and no schedule ran");
+        let resolved = vec![Problem { code: STEWARD_DOWN.into(), text, ..Problem::default() }];
+        self.post(Message { id, time, problems: Vec::new(), resolved, open: self.notified.len() }, targets);
+    }
+
+    fn post(&mut self, message: Message, targets: BTreeSet<String>) {
+        self.outbox.push((message, targets));
+        self.outbox.drain(..self.outbox.len().saturating_sub(OUTBOX_MAX));
+    }
+
     /// The next message for a target.
     pub fn next_for(&self, target: &str) -> Option<&Message> {
         self.outbox.iter().find(|(_, targets)| targets.contains(target)).map(|(message, _)| message)
@@ -232,11 +277,8 @@ impl Damper {
             self.0.remove(&problem.key());
         }
         let (time, id) = observation.stamp;
-        ledger.outbox.push((
-            Message { id, time, problems, resolved, open: ledger.notified.len() },
-            observation.targets,
-        ));
-        ledger.outbox.drain(..ledger.outbox.len().saturating_sub(OUTBOX_MAX));
+        let open = ledger.notified.len();
+        ledger.post(Message { id, time, problems, resolved, open }, observation.targets);
     }
 }
 
@@ -336,7 +378,7 @@ mod tests {
             found,
             [
                 "mon.b: mon.b is down",
-                ": sum",
+                ": sum: x",
                 "osd.1: osd.1 (host=a) is down",
                 "osd.2: osd.2 is down, and out"
             ]

@@ -2,15 +2,19 @@
 //!
 //! They hold no secret. A field `X_file` names a file of the working folder, whose text is the field `X`.
 
-use crate::{Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, StoreSettings, Target, check_name};
+use crate::verification::Unverified;
+use crate::{
+    ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, StoreSettings, Target,
+    check_name,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 /// Its value lists the keys that the last file has set.
 const OWNED: &str = "steward/deployed";
-const FROM_FILES: [&str; 5] = ["password", "webhook", "secret_key", "key", "ca"];
-const ONLY_FROM_FILES: [&str; 3] = ["password", "secret_key", "key"];
+const FROM_FILES: [&str; 6] = ["password", "token", "webhook", "secret_key", "key", "ca"];
+const ONLY_FROM_FILES: [&str; 4] = ["password", "token", "secret_key", "key"];
 /// The schedule that each cluster has, unless the file has one of this name.
 const DEFAULT_SCHEDULE: &str = "records";
 
@@ -26,6 +30,8 @@ pub struct Described {
     pub schedules: BTreeMap<String, Schedule>,
     pub gateways: BTreeMap<String, Gateway>,
     pub damping: Option<Damping>,
+    /// The cluster's.
+    pub name: Option<String>,
 }
 
 fn resolve<T: Entry>(fields: &Map<String, Value>, read: Read<'_>) -> Result<T, String> {
@@ -109,9 +115,16 @@ impl Described {
         self.notify
             .iter()
             .try_for_each(|(name, entry)| add(&mut all, name, resolve::<Target>(entry, read)))?;
-        self.stores
-            .iter()
-            .try_for_each(|(name, entry)| add(&mut all, name, resolve::<StoreSettings>(entry, read)))?;
+        for (name, fields) in &self.stores {
+            let mut fields = fields.clone();
+            let verify = fields.shift_remove("verify").unwrap_or(true.into());
+            let store = resolve::<StoreSettings>(&fields, read);
+            add(&mut all, name, store.clone())?;
+
+            if !verify.as_bool().ok_or(format!("[stores.{name}]: verify is true or false"))? {
+                add(&mut all, name, store.map(|store| Unverified { url: store.url }))?;
+            }
+        }
 
         for (name, schedule) in &self.schedules {
             if name == MANUAL {
@@ -128,6 +141,10 @@ impl Described {
         // A host's name may be no name of ours, and is only shown.
         all.extend(self.gateways.iter().map(|(name, entry)| (Gateway::key(name), json!(entry).to_string())));
         self.damping.iter().try_for_each(|damping| add(&mut all, Damping::NAME, Ok(*damping)))?;
+        if let Some(name) = self.name.clone() {
+            check_name(&name).map_err(|why| format!("name: {why}"))?;
+            add(&mut all, ClusterName::NAME, Ok(ClusterName { name }))?;
+        }
         Ok(all)
     }
 
@@ -193,6 +210,24 @@ mod tests {
     }
 
     #[test]
+    fn the_file_names_the_cluster_and_switches_a_verification_off() {
+        let store = |verify| json!({"url": "/mnt", "key_file": "k", "verify": verify});
+        let stores = serde_json::from_value(json!({"a": store(false), "b": store(true)})).unwrap();
+        let file = Described { stores, name: Some("berlin".into()), ..Described::default() };
+        let settings = Settings::read(&file.entries(&|_| Some("key".into())).unwrap());
+
+        assert_eq!(settings.name.as_deref(), Some("berlin"));
+        assert!(settings.with_default_verification().schedules.keys().eq(["verify:b"]));
+    }
+
+    #[test]
+    fn a_target_without_new_fields_is_stored_as_release_0_4_reads_it() {
+        let entries = described(json!({"webhook": "https://c"})).entries(&|_| None).unwrap();
+        let fields: Map<String, Value> = serde_json::from_str(&entries[&Target::key("ops")]).unwrap();
+        assert!(fields.keys().eq(["mail", "smtp", "from", "user", "password", "webhook", "ca"]));
+    }
+
+    #[test]
     fn what_cannot_work_is_refused_with_its_table() {
         for (entry, reason) in [
             (json!({"webhook": "https://c", "password": "x"}), "password_file"),
@@ -205,6 +240,10 @@ mod tests {
                 "only by TLS",
             ),
             (json!({"smtp": "smtp://m/a/b", "mail": ["a@b"]}), "must be a host name"),
+            (json!({"webhook": "https://c", "token": "x"}), "token_file"),
+            (json!({"webhook": "http://c", "token_file": "t"}), "only by TLS"),
+            (json!({"webhook": "https://c", "format": "irc"}), "google-chat"),
+            (json!({"smtp": "smtp://m", "mail": ["a@b"], "format": "slack"}), "need a webhook"),
             (json!({"webhok": "https://c"}), "webhok"),
         ] {
             let why = described(entry).check().unwrap_err();

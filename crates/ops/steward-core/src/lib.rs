@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod advice;
 pub mod alerts;
 mod described;
 pub mod devices;
@@ -17,6 +18,8 @@ pub mod fs_schedules;
 pub mod keys;
 mod lease;
 pub mod mirrors;
+pub mod notice;
+mod origin;
 pub mod ownership;
 pub mod requests;
 pub mod restorable;
@@ -27,14 +30,18 @@ mod settings;
 mod simulation;
 pub mod standby;
 mod state;
+pub mod text;
+pub mod verification;
+pub mod webhook;
 
 pub use described::{Described, Table};
 pub use lease::{Election, Lease};
+pub use origin::Origin;
 pub use runs::{Outcome, Runs};
 pub use selector::Selector;
 pub use settings::{
-    CloudLink, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, Settings, StoreSettings, Target,
-    check_name,
+    CloudLink, ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, Settings,
+    StoreSettings, Target, check_name,
 };
 pub use state::{Check, State};
 

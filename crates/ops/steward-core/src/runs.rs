@@ -28,6 +28,11 @@ impl Outcome {
     pub fn failure(why: impl Into<String>) -> Outcome {
         Outcome { summary: why.into(), ..Outcome::default() }
     }
+
+    /// True if nothing has failed, but there was nothing to save.
+    pub fn is_empty(&self, job: Job) -> bool {
+        self.is_ok && self.made == 0 && matches!(job, Job::Backup | Job::Snapshot)
+    }
 }
 
 /// Times are those of runs' instants.
@@ -100,6 +105,11 @@ impl Runs {
         self.last = Some((at, Outcome { summary: Check::warning("", &outcome.summary).message, ..outcome }));
     }
 
+    /// True if the last run has worked.
+    pub fn has_succeeded(&self) -> bool {
+        self.last.as_ref().is_some_and(|(_, outcome)| outcome.is_ok)
+    }
+
     /// What the operator must know.
     pub fn checks(&self, name: &str, schedule: &Schedule, zone: &TimeZone, now: i64) -> Vec<Check> {
         let code = if schedule.job == Job::Snapshot { "SNAPSHOT_FAILED" } else { "BACKUP_FAILED" };
@@ -111,7 +121,13 @@ impl Runs {
         let late = |at| format!("still runs for {}, and the next run is due", timestamp(at));
         let overdue = self.running.filter(is_late).map(|at| ("SCHEDULE_OVERDUE", late(at)));
         let missed = self.missed.clone().map(|text| ("SCHEDULE_MISSED", text));
-        let all = [failed, overdue, missed].into_iter().flatten();
+        let empty = self.last.as_ref().filter(|(_, outcome)| outcome.is_empty(schedule.job));
+        let empty = empty.map(|(at, _)| {
+            let selectors = Vec::from_iter(schedule.select.iter().map(ToString::to_string)).join(" ");
+            ("SCHEDULE_EMPTY", format!("found nothing to save at {}: it selects {selectors}", timestamp(*at)))
+        });
+
+        let all = [failed, empty, overdue, missed].into_iter().flatten();
         all.map(|(code, text)| Check::warning(code, format!("{name} {text}"))).collect()
     }
 }
@@ -146,5 +162,21 @@ mod tests {
         assert_eq!(runs.begin(&schedule, &zone, 11_001, Some("again")), None);
         assert_eq!(runs.begin(&schedule, &zone, 14_400, None), Some(14_400));
         assert!(codes(&runs, 14_400).is_empty());
+    }
+
+    #[test]
+    fn a_run_that_saves_nothing_warns_until_one_saves_something() {
+        let schedule = json!({"job": "snapshot", "when": "hourly", "select": ["tag:typo"]});
+        let schedule = serde_json::from_value::<Schedule>(schedule).unwrap();
+        let mut runs = Runs::new(0);
+        let mut run = |now, made| {
+            runs.begin(&schedule, &TimeZone::UTC, now, None);
+            runs.end(Outcome { is_ok: true, made, ..Outcome::default() });
+            runs.checks("n", &schedule, &TimeZone::UTC, now)
+        };
+
+        let text = "n found nothing to save at 1970-01-01T01:00:00Z: it selects tag:typo";
+        assert_eq!(run(3600, 0), [Check::warning("SCHEDULE_EMPTY", text)]);
+        assert!(run(7200, 1).is_empty());
     }
 }

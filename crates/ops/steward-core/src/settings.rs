@@ -1,13 +1,15 @@
 //! [`Settings`]: what the operator wants of the steward. Each entry is one key of the monitors' store.
 
 use crate::fs_schedules::FsPath;
+use crate::verification::{Unverified, Verification};
+use crate::webhook::Format;
 use crate::{Selector, keys};
 use core::net::SocketAddr;
 use schedule::{Calendar, Retention, Span};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use url::Url;
 
 /// The schedule of the backups that a command makes.
@@ -35,6 +37,11 @@ pub trait Entry: Serialize + DeserializeOwned {
         Ok(())
     }
 
+    /// A field of this entry that release 0.4 would refuse. It may be stored only from storage level 4 on.
+    fn field_of_level_4(&self) -> Option<&'static str> {
+        None
+    }
+
     /// The key of the one with this name.
     fn key(name: &str) -> String {
         format!("{}{}/{name}", keys::PREFIX, Self::TABLE)
@@ -56,13 +63,31 @@ pub struct Target {
     pub user: Option<String>,
     /// That login's password.
     pub password: Option<String>,
-    /// A URL that gets each alert by POST.
+    /// A URL that gets the alerts, or heartbeats.
     pub webhook: Option<String>,
+    /// What the webhook is sent. See `docs/operate/notifications.md#services`. [default: by the URL]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<Format>,
+    /// A bearer token for the webhook, in place of a login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
     /// The server's CA in PEM. [default: the system's CAs]
     pub ca: Option<String>,
 }
 
 impl Target {
+    /// What its webhook is sent. `None` for mail.
+    pub fn webhook_format(&self) -> Option<Format> {
+        let url = Url::parse(self.webhook.as_ref()?).ok()?;
+        Some(self.format.unwrap_or(Format::guess(&url)))
+    }
+
+    /// The names of those that get messages. A heartbeat gets none.
+    pub fn recipients(targets: &BTreeMap<String, Target>) -> BTreeSet<String> {
+        let recipients = targets.iter().filter(|(_, target)| target.format != Some(Format::Heartbeat));
+        recipients.map(|(name, _)| name.clone()).collect()
+    }
+
     /// The name for a mail server's greeting, if the URL has one. curl takes it from the path, too.
     pub fn hello_name(url: &Url) -> Option<&str> {
         Some(url.path().trim_matches('/')).filter(|name| !name.is_empty())
@@ -86,6 +111,10 @@ impl Target {
 impl Entry for Target {
     const TABLE: &str = "notify";
 
+    fn field_of_level_4(&self) -> Option<&'static str> {
+        self.format.map(|_| "format").or(self.token.as_ref().map(|_| "token"))
+    }
+
     fn check(&self) -> Result<(), String> {
         let url = self.url()?;
         let is_address = |address: &&String| {
@@ -104,7 +133,12 @@ impl Entry for Target {
             return Err("the path of its URL is the name for the greeting, and must be a host name".into());
         }
 
+        let is_word = |token: &String| !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
         let refusal = match (self.smtp.is_some(), self.user.is_some()) {
+            (true, _) if self.format.is_some() || self.token.is_some() => "format and token need a webhook",
+            (_, true) if self.token.is_some() => "give either a token, or user and password",
+            _ if !self.token.iter().all(is_word) => "a token is one word of ASCII characters",
+            _ if self.token.is_some() && url.scheme() == "http" => "a token is sent only by TLS",
             (true, _) if self.mail.is_empty() => "mail needs a recipient",
             (false, _) if !self.mail.is_empty() || self.from.is_some() => "mail needs smtp",
             (_, has_user) if has_user != self.password.is_some() => "a login needs user and password",
@@ -298,6 +332,26 @@ impl Entry for Damping {
     const TABLE: &str = "damping";
 }
 
+/// What alerts call the cluster.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(deny_unknown_fields)]
+pub struct ClusterName {
+    pub name: String,
+}
+
+impl ClusterName {
+    /// Of the only entry.
+    pub const NAME: &str = "name";
+}
+
+impl Entry for ClusterName {
+    const TABLE: &str = "cluster";
+
+    fn check(&self) -> Result<(), String> {
+        check_name(&self.name)
+    }
+}
+
 /// All entries, each by its name.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
@@ -308,6 +362,12 @@ pub struct Settings {
     pub gateways: BTreeMap<String, Gateway>,
     pub cloud: Option<CloudLink>,
     pub damping: Damping,
+    /// The cluster's, if the operator has given it one.
+    pub name: Option<String>,
+    /// By store.
+    pub unverified: BTreeMap<String, Unverified>,
+    /// By store.
+    pub verified: BTreeMap<String, Verification>,
     /// The keys that cannot be used, each with the reason.
     pub refused: BTreeMap<String, String>,
 }
@@ -344,6 +404,9 @@ impl Settings {
             gateways: table(keys, &mut refused),
             cloud: table(keys, &mut refused).remove(CloudLink::NAME),
             damping: table(keys, &mut refused).remove(Damping::NAME).unwrap_or_default(),
+            name: table::<ClusterName>(keys, &mut refused).remove(ClusterName::NAME).map(|entry| entry.name),
+            unverified: table(keys, &mut refused),
+            verified: table(keys, &mut refused),
             refused,
         }
     }
@@ -353,6 +416,16 @@ impl Settings {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn rules_that_keep_nothing_do_not_mean_all() {
+        let read = |rules: Value| serde_json::from_value::<Retention>(rules).map_err(|e| e.to_string());
+
+        assert!("daily=0".parse::<Retention>().unwrap_err().contains("keep nothing"));
+        assert!(read(json!({"daily": 0})).unwrap_err().contains("keep nothing"));
+        assert_eq!(read(json!({"daily": 0, "weekly": 4})), "daily=0,weekly=4".parse());
+        assert_eq!(read(json!(Retention::default())), "all".parse());
+    }
 
     #[test]
     fn a_web_page_is_expected_only_beside_its_monitor() {

@@ -1,7 +1,8 @@
 //! [`State`]: what the leading steward leaves for the next one, and for the monitors.
 
 use crate::Runs;
-use crate::alerts::Ledger;
+use crate::alerts::{LINE_MAX, Ledger};
+use crate::text::shorten;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -19,9 +20,7 @@ pub struct Check {
 impl Check {
     /// A warning, cut to one short line.
     pub fn warning(code: &str, message: impl AsRef<str>) -> Check {
-        let message =
-            message.as_ref().chars().take(500).map(|c| if c.is_control() { ' ' } else { c }).collect();
-        Check { code: code.to_owned(), is_error: false, message }
+        Check { code: code.to_owned(), is_error: false, message: shorten(message.as_ref(), LINE_MAX) }
     }
 
     /// The same as an error.

@@ -83,7 +83,8 @@ impl Default for Redactor {
 
 impl Redactor {
     fn learn(&mut self, settings: Settings) {
-        let targets = settings.notify.into_values().flat_map(|target| [target.password, target.webhook]);
+        let targets =
+            settings.notify.into_values().flat_map(|target| [target.password, target.token, target.webhook]);
         let stores = settings.stores.into_values().flat_map(|store| [Some(store.key), store.secret_key]);
         let cloud = settings.cloud.into_iter().flat_map(|link| [link.secret, link.records_key]);
         self.known.extend(targets.chain(stores).flatten().chain(cloud));

@@ -3,6 +3,7 @@
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cmdline::CephArgs;
+use levels::{Level, StorageLevel};
 use rados::{Conf, Errno, Local, Rados, monitors};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -106,9 +107,25 @@ impl Cluster {
         Ok((Settings::read(&all), read(&all, keys::STATE).unwrap_or_default()))
     }
 
+    /// The storage's format level in use.
+    pub(crate) async fn level(&self) -> anyhow::Result<u16> {
+        let status = self.json(json!({"prefix": "format-level status"})).await?;
+        Ok(serde_json::from_value::<levels::Status>(status)?.in_use)
+    }
+
+    /// Refuses an entry that a steward of the previous release would not read, while one may return.
+    pub(crate) async fn check_level(&self, entry: &impl Entry) -> anyhow::Result<()> {
+        if let Some(field) = entry.field_of_level_4() {
+            let is_usable = self.level().await? >= StorageLevel::V4.number();
+            ensure!(is_usable, "{field} needs the storage's format level 4: finalize the upgrade first");
+        }
+        Ok(())
+    }
+
     /// Checks an entry, and stores it in place of one with its name.
     pub(crate) async fn set<T: Entry>(&self, name: &str, entry: &T) -> anyhow::Result<()> {
         steward_core::check_name(name).and(entry.check()).map_err(anyhow::Error::msg)?;
+        self.check_level(entry).await?;
         self.change(&[(T::key(name), Some(to_json(entry)))].into()).await?;
         self.log(&format!("{} is set", T::key(name))).await
     }

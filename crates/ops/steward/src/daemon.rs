@@ -23,14 +23,21 @@ use steward_core::devices::UNWATCHED;
 use steward_core::disk_services::{self, DiskServiceWatch};
 use steward_core::mirrors::{self, MirrorWatch};
 use steward_core::standby::{Heartbeat, StandbyWatch};
-use steward_core::{Check, Election, Lease, Outcome, Runs, Settings, State, disk_jobs, keys};
+use steward_core::{
+    Check, Election, Lease, Origin, Outcome, Runs, Settings, State, Target, disk_jobs, keys, verification,
+};
 use tokio::task::JoinHandle;
 
 /// In rounds: the leader renews its lease, and another takes a lease over that stands still.
 const RENEWAL: u32 = 2;
 const TAKEOVER: u32 = 8;
-/// In rounds: the pause before a message is sent again.
+/// In rounds: the pause before a message is sent again, and between two requests to an Alertmanager or a
+/// heartbeat URL.
 const RETRY: u32 = 12;
+/// In rounds: a lease that has stood still for so long shows that no steward ran.
+const ABSENCE: u32 = 24;
+/// The `--id` of the steward of `loligo up`. Its folder lies in the cluster's.
+const UP_ID: &str = "up";
 /// In rounds: the time between two looks for mirror daemons and the hosts' disk services.
 const DAEMON_LOOK: u32 = 6;
 /// In rounds: the time between two heartbeats.
@@ -215,6 +222,8 @@ fn begin_runs(
         checks.extend(runs.checks(name, schedule, &zone, now));
     }
 
+    let zone = |schedule: &_| jobs::zone(schedule).unwrap_or(TimeZone::UTC);
+    checks.extend(verification::checks(settings, &state.runs, zone, now));
     (begun, checks)
 }
 
@@ -224,11 +233,18 @@ fn bounded(mut checks: Vec<Check>) -> Vec<Check> {
 }
 
 impl Steward {
+    fn origin(&self, settings: &Settings, monmap: &Value) -> Origin {
+        let own_folder = std::path::absolute(&self.args.dir).ok().filter(|_| self.args.id == UP_ID);
+        let up_folder = own_folder.and_then(|dir| Some(dir.parent()?.to_str()?.to_owned()));
+        Origin { up_folder, ..Origin::new(settings.name.as_deref(), monmap, &runtime::short_host()) }
+    }
+
     async fn lead(
         &mut self,
         cluster: &Cluster,
         stored: &BTreeMap<String, String>,
         settings: &Settings,
+        mut origin: Origin,
         monitors: &[&str],
         elapsed: Duration,
     ) -> anyhow::Result<()> {
@@ -238,6 +254,7 @@ impl Steward {
         if !settings.notify.is_empty() {
             let health: Value = cluster.json(json!({"prefix": "health", "detail": "detail"})).await?;
             problems = alerts::problems(&health, &cluster.json(json!({"prefix": "osd dump"})).await?);
+            origin.muted = alerts::muted(&health);
         }
         let is_new = self.leadership.is_none();
         let leader = self.leadership.get_or_insert_with(|| Leadership::new(before.clone(), stored));
@@ -276,7 +293,13 @@ impl Steward {
         checks.extend(leader.disk_services.checks.iter().cloned());
         checks.extend(leader.notifier.checks(&settings.notify));
         state.checks = bounded(checks);
-        let targets = settings.notify.keys().cloned().collect();
+        let targets = Target::recipients(&settings.notify);
+        let is_old =
+            |lease: &&Lease| backup::now() - lease.time > self.args.interval.secs() * i64::from(ABSENCE);
+        if is_new && let Some(lease) = lease.as_ref().filter(is_old) {
+            state.ledger.report_absence(lease.time, stamp(), targets.clone());
+        }
+
         let damping = settings.damping;
         leader.damper.observe(
             &mut state.ledger,
@@ -305,15 +328,12 @@ impl Steward {
             }
 
             leader.renewed = System::mono();
+            // Only here is it certain that this steward leads, has seen the health, and has a quorum.
+            leader.notifier.send_heartbeats(&settings.notify, self.interval * RETRY);
         }
 
         lines.extend(is_new.then(|| format!("the steward {} leads", self.args.id)));
-        leader.notifier.dispatch(
-            &leader.state.ledger,
-            &settings.notify,
-            &cluster.fsid(),
-            self.interval * RETRY,
-        );
+        leader.notifier.dispatch(&leader.state.ledger, &settings.notify, &origin, self.interval * RETRY);
         for (name, at) in begun {
             let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
             leader.jobs.insert(name, Running::start(self.cluster_args.clone(), run)?);
@@ -331,8 +351,7 @@ impl Steward {
 
     /// Shows the leader that this steward runs.
     async fn send_heartbeat(&self, cluster: &Cluster) -> anyhow::Result<()> {
-        let status = cluster.json(json!({"prefix": "format-level status"})).await?;
-        if serde_json::from_value::<levels::Status>(status)?.in_use < StorageLevel::V4.number() {
+        if cluster.level().await? < StorageLevel::V4.number() {
             return Ok(());
         }
 
@@ -349,9 +368,10 @@ impl Steward {
         elapsed: Duration,
     ) -> anyhow::Result<()> {
         let monmap = cluster.json(json!({"prefix": "mon dump"})).await?;
-        let mut settings = Settings::read(stored);
+        let mut settings = Settings::read(stored).with_default_verification();
         settings.gateways.retain(|name, gateway| !gateway.is_orphaned(name, &monmap));
-        self.quorum.learn(&settings, &monmap);
+        let origin = self.origin(&settings, &monmap);
+        self.quorum.learn(&settings, &origin, &monmap);
 
         let monitors: Vec<&str> = items(&monmap["mons"]).iter().map(|mon| text(&mon["name"])).collect();
         if monitors.contains(&self.args.id.as_str()) && System::mono() >= self.next_heartbeat {
@@ -368,7 +388,7 @@ impl Steward {
         }
         match self.election.may_lead(&self.args.id, lease.as_ref(), System::mono(), self.interval * TAKEOVER)
         {
-            true => self.lead(cluster, stored, &settings, &monitors, elapsed).await,
+            true => self.lead(cluster, stored, &settings, origin, &monitors, elapsed).await,
             false => Ok(()),
         }
     }

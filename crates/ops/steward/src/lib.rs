@@ -19,10 +19,10 @@ mod quorum;
 mod requests;
 mod restore;
 mod smtp;
+mod verification;
 
 pub use cloud::join_cloud;
 pub use cluster::{Cluster, ClusterArgs};
-pub use deliver::webhook_body;
 
 /// True for a config-key that a running steward, or its joining a cloud, writes anew. A saved value is
 /// outdated.
@@ -34,6 +34,7 @@ pub fn is_renewed_key(key: &str) -> bool {
         || key.starts_with(keys::RUN)
         || key.starts_with(steward_core::requests::REQUEST_PREFIX)
         || key.starts_with(steward_core::requests::REPLY_PREFIX)
+        || key.starts_with(&steward_core::verification::Verification::key(""))
         || key == CloudLink::key(CloudLink::NAME)
 }
 

@@ -15,7 +15,13 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const WARNING_DAYS: i64 = 21;
 const ERROR_DAYS: i64 = 7;
 /// The checks that only the cloud can end.
-const OF_CLOUD: [&str; 3] = ["CLOUD_MEMBER_DOWN", "CLOUD_HOST_DOWN", "CLOUD_BACKEND_DOWN"];
+const OF_CLOUD: [&str; 5] = [
+    "CLOUD_MEMBER_DOWN",
+    "CLOUD_HOST_DOWN",
+    "CLOUD_BACKEND_DOWN",
+    "CLOUD_AGENT_UNKNOWN",
+    "CLOUD_ROUTER_FAILED",
+];
 const EXPIRING: &str = "CERTIFICATE_EXPIRING";
 
 fn expiring(owner: &str, end: i64) -> Option<Check> {

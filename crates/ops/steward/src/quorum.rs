@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use steward_core::alerts::{Damper, Ledger, Observation, Problem};
-use steward_core::{Damping, Settings, Target};
+use steward_core::{Damping, Origin, Settings, Target};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -19,7 +19,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Serialize, Deserialize, Clone, Default, PartialEq)]
 struct Saved {
-    fsid: String,
+    /// Flattened, it has the field `fsid` that release 0.4 reads.
+    #[serde(flatten)]
+    origin: Origin,
     /// Each monitor's name and address, by rank.
     monitors: Vec<(String, String)>,
     targets: BTreeMap<String, Target>,
@@ -50,12 +52,13 @@ impl QuorumWatch {
     }
 
     /// Remembers the settings, and the output of `mon dump`.
-    pub fn learn(&mut self, settings: &Settings, monmap: &Value) {
+    pub fn learn(&mut self, settings: &Settings, origin: &Origin, monmap: &Value) {
         let monitor = |mon: &Value| {
             (text(&mon["name"]).to_owned(), text(&mon["public_addrs"]["addrvec"][0]["addr"]).to_owned())
         };
         self.saved.monitors = items(&monmap["mons"]).iter().map(monitor).collect();
-        (self.saved.fsid, self.saved.targets) = (text(&monmap["fsid"]).to_owned(), settings.notify.clone());
+        self.saved.origin = origin.clone();
+        self.saved.targets = settings.notify.clone();
         self.saved.damping = settings.damping;
     }
 
@@ -92,9 +95,9 @@ impl QuorumWatch {
     /// One round of the steward named `own`.
     pub async fn observe(&mut self, own: &str, has_quorum: bool, elapsed: Duration, pause: Duration) {
         let problems = Vec::from_iter(if has_quorum { None } else { self.problem(own).await });
-        let Saved { fsid, targets, damping, ledger, .. } = &mut self.saved;
+        let Saved { origin, targets, damping, ledger, .. } = &mut self.saved;
         self.notifier.collect(ledger).await;
-        let names = targets.keys().cloned().collect();
+        let names = Target::recipients(targets);
 
         // Another steward's turn to tell is no all-clear.
         if has_quorum || !problems.is_empty() {
@@ -110,7 +113,7 @@ impl QuorumWatch {
             );
         }
 
-        self.notifier.dispatch(ledger, targets, fsid, pause);
+        self.notifier.dispatch(ledger, targets, origin, pause);
         if self.saved != self.on_disk {
             match runtime::write_secret(&self.file, &crate::cluster::to_json(&self.saved)) {
                 Ok(()) => self.on_disk = self.saved.clone(),

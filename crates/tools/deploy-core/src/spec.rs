@@ -166,6 +166,8 @@ pub struct Spec {
     schedules: BTreeMap<String, Schedule>,
     /// How long a problem must last before an alert is sent.
     damping: Option<Damping>,
+    /// What alerts call the cluster. [default: the name of its first monitor]
+    name: Option<String>,
     /// Whether the mirror daemon runs beside each monitor. See `docs/storage/mirroring.md`.
     #[serde(default)]
     pub mirroring: bool,
@@ -187,7 +189,8 @@ impl Spec {
         let notify = self.notify.clone();
         let stores = self.stores.clone();
         let schedules = self.schedules.clone();
-        Described { notify, stores, schedules, damping: self.damping, gateways: BTreeMap::new() }
+        let name = self.name.clone();
+        Described { name, notify, stores, schedules, damping: self.damping, gateways: BTreeMap::new() }
             .with_defaults()
     }
 

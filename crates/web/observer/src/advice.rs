@@ -1,4 +1,5 @@
-//! What to do about each health check. Text between backticks is a command.
+//! What to do about each health check. Text between backticks is a command, and its capitals stand for names.
+//! Alerts fill those in (`steward_core::advice`).
 
 const SEE_DETAIL: &str = "This check has no advice here. Its details, and the log, say what it is about.";
 
@@ -18,7 +19,7 @@ pub fn advice(code: &str) -> &'static str {
         }
         "MON_SLOW" => "Check the monitor's disk and network. Give it a disk that no OSD keeps busy.",
         "MGR_DOWN" => "Start a manager. Data is served without one, but statistics stand still.",
-        "AUTH_BAD_CAPS" => "Give the named user valid caps by `ceph auth caps`.",
+        "AUTH_BAD_CAPS" => "Give the named user valid caps by `ceph auth caps USER CAPS`.",
         "OSD_DOWN" => {
             "Read the OSD's log, and start it again. If its disk has failed: `loligo deploy osd replace ID \
              HOST:DISK`. An OSD that stays down is marked out, and its data is copied to others if they can \
@@ -26,7 +27,7 @@ pub fn advice(code: &str) -> &'static str {
         }
         "OSD_FULL" | "POOL_FULL" => {
             "Writes wait. Delete data, or add OSDs. If a pool has reached its quota: `ceph osd pool \
-             set-quota`. A little more room for the moment: `ceph osd set-full-ratio 0.97`."
+             set-quota POOL max_bytes BYTES`. A little more room for the moment: `ceph osd set-full-ratio 0.97`."
         }
         "OSD_NEARFULL" | "POOL_NEARFULL" | "POOL_NEAR_FULL" | "OSD_BACKFILLFULL" | "POOL_BACKFILLFULL"
         | "PG_BACKFILL_FULL" | "PG_RECOVERY_FULL" => {
@@ -131,18 +132,40 @@ pub fn advice(code: &str) -> &'static str {
             "Check the host, and its unit `loligo-agent`. For maintenance: `loligo cloud host drain NAME`."
         }
         "CLOUD_BACKEND_DOWN" => "Check the backend's cluster and pool: `loligo cloud backend check`.",
+        "CLOUD_AGENT_UNKNOWN" => {
+            "Its servers cannot be changed. In the working folder of `deploy`, remove the host's secret: `rm \
+             agent.NAME.secret`. Then admit it again: `loligo deploy apply`."
+        }
+        "CLOUD_ROUTER_FAILED" => {
+            "Its floating IPs do not work. The host tries again every 15 s. There, read the agent's log as root: \
+             `journalctl --lines 50 --unit loligo-agent`."
+        }
         "GATEWAY_DOWN" => "Check its host, and start it again. `loligo deploy status` shows all daemons.",
         "CERTIFICATE_EXPIRING" => {
-            "Renew it. The cloud's own is replaced by `loligo tls certificate`, and a gateway's in its file."
+            "Renew it. The cloud's own is replaced by `loligo tls certificate --cert FILE --key FILE`, and a \
+             gateway's in its file."
         }
         "BACKUP_FAILED" | "SNAPSHOT_FAILED" => {
-            "Mend the cause, then `loligo schedule run NAME`. The steward's log has each item's error."
+            "The steward's log has each item's error. Remove the cause, and run the schedule again: `loligo \
+             schedule run NAME`."
+        }
+        "SCHEDULE_EMPTY" => {
+            "Nothing is saved. Correct what the schedule selects, or tag the servers. Then run it again: `loligo \
+             schedule run NAME`."
+        }
+        "VERIFY_OVERDUE" => {
+            "Nobody knows whether its backups can be restored. Check that the store can be reached, and verify \
+             it: `loligo schedule run NAME`."
         }
         "SCHEDULE_OVERDUE" => "Read the steward's log. If the job is only slow, run it less often.",
         "SCHEDULE_MISSED" => {
             "No steward ran, the clock was set, or a run took too long. The next run in time ends this."
         }
         "NOTIFY_FAILED" => "Messages wait for this target. Mend it, and try it by `loligo notify test NAME`.",
+        "HEARTBEAT_FAILED" => {
+            "The service takes the cluster for dead, or watches it no more. Check the URL, and try it: `loligo \
+             notify test NAME`."
+        }
         "STEWARD_DOWN" => {
             "No message is sent, and no schedule runs. Start `loligo-steward@` on a monitor's host."
         }

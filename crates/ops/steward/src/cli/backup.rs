@@ -268,9 +268,16 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
             cluster.set(&name, &store).await
         }
         StoreCommand::List(output) => {
-            let rows = Vec::from_iter(settings.stores.into_iter().map(|(name, store)| [name, store.url]));
-            let stores = Vec::from_iter(rows.iter().map(|[name, url]| json!({"name": name, "url": url})));
-            output.print(&stores, || table(["NAME", "URL"], rows))
+            let entries = settings.stores.iter().map(|(name, store)| {
+                let last = settings.last_verification(name);
+                let verified = last.map(|last| json!({"time": last.time, "is_whole": last.is_whole}));
+                json!({"name": name, "url": store.url, "verified": verified})
+            });
+            let row = |(name, store): (&String, &StoreSettings)| {
+                [name.clone(), store.url.clone(), settings.describe_verification(name)]
+            };
+            let rows = settings.stores.iter().map(row);
+            output.print(&Vec::from_iter(entries), || table(["NAME", "URL", "VERIFIED"], rows))
         }
         StoreCommand::Remove { name } => {
             if let Some((user, _)) = settings.schedules.iter().find(|(_, s)| s.store.as_ref() == Some(&name))
@@ -503,6 +510,11 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         Command::Check { mend, output } => check(&cluster, mend, output).await,
         Command::Verify(output) => {
             let (outcome, lines) = jobs::verify(&open().await?).await?;
+            if store.url.is_none() {
+                let url = store.settings(&cluster).await?.url;
+                crate::verification::record(&cluster.connect().await?, &url, outcome.is_ok).await;
+            }
+
             lines.iter().try_for_each(|line| output.line(line))?;
             output
                 .document(&json!({"is_ok": outcome.is_ok, "summary": outcome.summary, "findings": lines}))?;

@@ -4,6 +4,7 @@ pub mod backup;
 mod guest_files;
 pub mod notify;
 pub mod schedule;
+mod selectors;
 pub mod steward;
 
 use crate::Cluster;

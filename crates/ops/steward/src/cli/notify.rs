@@ -2,14 +2,16 @@
 
 use super::{read_optional, table, warn_without_steward};
 use crate::notifier::stamp;
-use crate::{ClusterArgs, deliver};
+use crate::{Cluster, ClusterArgs, deliver};
 use anyhow::ensure;
 use cmdline::Output;
+use runtime::say;
 use schedule::Span;
 use serde_json::json;
 use std::path::PathBuf;
-use steward_core::alerts::{Message, Problem};
-use steward_core::{Damping, Target};
+use steward_core::alerts::{Message, Problem, TEST};
+use steward_core::webhook::Format;
+use steward_core::{ClusterName, Damping, Origin, Target};
 
 /// The command line.
 #[derive(clap::Args)]
@@ -38,6 +40,11 @@ enum Command {
         #[command(flatten)]
         output: Output,
     },
+    /// Set what alerts call the cluster [default: the host of its first monitor]
+    Name {
+        /// Up to 32 letters, digits, dashes and underscores
+        name: String,
+    },
     /// Set how long a change must last before it is reported
     Damping {
         /// A problem is reported when it has lasted so long in all
@@ -63,12 +70,19 @@ struct Add {
     /// The sender [default: the first recipient]
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
-    /// A URL that gets JSON by POST
+    /// A URL that gets the alerts, or heartbeats
     #[arg(long, value_name = "URL")]
     webhook: Option<String>,
     /// A file with that URL
     #[arg(long, value_name = "FILE", conflicts_with = "webhook")]
     webhook_file: Option<PathBuf>,
+    /// What the URL is sent: generic, slack, teams, google-chat, ntfy, alertmanager or heartbeat [default: by
+    /// the URL, or generic]
+    #[arg(long)]
+    format: Option<Format>,
+    /// A file with a bearer token for that URL
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
     /// The login at the server
     #[arg(long, requires = "password_file")]
     user: Option<String>,
@@ -80,14 +94,41 @@ struct Add {
     ca_file: Option<PathBuf>,
 }
 
+async fn add(cluster: &Cluster, add: Add) -> anyhow::Result<()> {
+    let target = Target {
+        mail: add.mail,
+        smtp: add.smtp,
+        from: add.from,
+        user: add.user,
+        password: read_optional(add.password_file.as_deref())?,
+        webhook: add.webhook.or(read_optional(add.webhook_file.as_deref())?),
+        format: add.format,
+        token: read_optional(add.token_file.as_deref())?,
+        ca: read_optional(add.ca_file.as_deref())?,
+    };
+    cluster.set(&add.name, &target).await?;
+
+    // A workflow of Teams answers 202 to any body, so no test would show the mistake.
+    let is_workflow = |host: &str| host.ends_with(".powerplatform.com") || host.ends_with(".logic.azure.com");
+    if target.format.is_none() && target.url().is_ok_and(|url| url.host_str().is_some_and(is_workflow)) {
+        say::aside("if this is a workflow of Microsoft Teams, add it again with --format teams");
+    }
+    warn_without_steward(cluster).await
+}
+
 /// Sends a test message from this machine. It fails unless all recipients are reached.
-pub(crate) async fn send_test(cluster: &crate::Cluster, target: Target) -> anyhow::Result<()> {
-    let text = format!("this is a test from {}", runtime::short_host());
+pub(crate) async fn send_test(cluster: &Cluster, target: Target) -> anyhow::Result<()> {
+    let host = runtime::short_host();
+    let (settings, _) = cluster.settings().await?;
+    let monmap = cluster.json(json!({"prefix": "mon dump"})).await?;
+    let origin = Origin::new(settings.name.as_deref(), &monmap, &host);
+
+    let problem =
+        Problem { code: TEST.into(), text: format!("this is a test from {host}"), ..Problem::default() };
     let (time, id) = stamp();
-    let problem = Problem { code: deliver::TEST.into(), subject: String::new(), is_error: false, text };
     let message = Message { id, time, problems: vec![problem], resolved: Vec::new(), open: 0 };
 
-    let refused = deliver::send(target, cluster.fsid(), message).await?;
+    let refused = deliver::send(target, origin, message).await?;
     ensure!(refused.is_empty(), "sent, but not to {}", refused.join("; "));
     Ok(())
 }
@@ -99,24 +140,21 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     match command {
-        Command::Add(add) => {
-            let Add { name, mail, smtp, from, webhook, webhook_file, user, password_file, ca_file } = *add;
-            let password = read_optional(password_file.as_deref())?;
-            let ca = read_optional(ca_file.as_deref())?;
-            let webhook = webhook.or(read_optional(webhook_file.as_deref())?);
-            cluster.set(&name, &Target { mail, smtp, from, user, password, webhook, ca }).await?;
-            warn_without_steward(&cluster).await
-        }
+        Command::Add(args) => add(&cluster, *args).await,
         Command::List(output) => {
             // The path of a webhook's URL may be a secret.
             let server = |target: &Target| {
                 target.url().map_or(String::new(), |url| url[..url::Position::BeforePath].into())
             };
             let targets = cluster.settings().await?.0.notify;
-            let entries =
-                targets.iter().map(|(name, t)| json!({"name": name, "server": server(t), "mail": t.mail}));
-            let rows = targets.iter().map(|(name, t)| [name.clone(), server(t), t.mail.join(" ")]);
-            output.print(&Vec::from_iter(entries), || table(["NAME", "SERVER", "MAIL"], rows))
+            let entries = targets.iter().map(|(name, t)| {
+                json!({"name": name, "server": server(t), "mail": t.mail, "format": t.webhook_format()})
+            });
+            let rows = targets.iter().map(|(name, t)| {
+                let format = t.webhook_format().map_or("", Format::name);
+                [name.clone(), server(t), t.mail.join(" "), format.to_owned()]
+            });
+            output.print(&Vec::from_iter(entries), || table(["NAME", "SERVER", "MAIL", "FORMAT"], rows))
         }
         Command::Remove { name } => cluster.remove::<Target>(&name).await,
         Command::Test { name, output } => {
@@ -137,6 +175,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             ensure!(failed == 0, "{failed} targets have failed");
             warn_without_steward(&cluster).await
         }
+        Command::Name { name } => cluster.set(ClusterName::NAME, &ClusterName { name }).await,
         Command::Damping { after, clear_after } => {
             cluster.set(Damping::NAME, &Damping { after, clear_after }).await
         }

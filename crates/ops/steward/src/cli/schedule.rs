@@ -1,6 +1,6 @@
 //! `loligo schedule`.
 
-use super::{print_outcome, table, warn_without_steward};
+use super::{print_outcome, selectors, table, warn_without_steward};
 use crate::jobs::backups::{own_backups, release};
 use crate::jobs::{self, Run};
 use crate::{Cluster, ClusterArgs};
@@ -12,6 +12,7 @@ use schedule::{Calendar, Retention, timestamp};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use steward_core::verification::{DEFAULT_PREFIX, Unverified};
 use steward_core::{Job, MANUAL, NO_STEWARD, Schedule, Selector, Settings, keys};
 
 const POLL: Duration = Duration::from_millis(250);
@@ -39,7 +40,7 @@ enum Command {
         #[arg(value_parser = job)]
         job: Job,
         /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
-        /// fs:NAME:/PATH or bucket:NAME
+        /// fs:NAME:/PATH or bucket:NAME. A project, server or volume may also be given by its name
         select: Vec<Selector>,
         /// hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"
         #[arg(long)]
@@ -60,7 +61,7 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Remove a schedule; what it has made stays
+    /// Remove a schedule; what it has made stays. Removing verify:STORE switches that verification off
     Remove {
         /// Its name
         name: String,
@@ -76,6 +77,7 @@ enum Command {
 
 async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
     let (settings, state) = cluster.settings().await?;
+    let settings = settings.with_default_verification();
     if as_json {
         return Ok(say::line(&format!(
             "{:#}",
@@ -93,7 +95,12 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
 
         let last = runs.and_then(|runs| runs.last.as_ref());
         let last = last.map(|(at, end)| {
-            format!("{} {}: {}", timestamp(*at), if end.is_ok { "ok" } else { "FAILED" }, end.summary)
+            let verdict = match end.is_ok {
+                true if end.is_empty(schedule.job) => "EMPTY",
+                true => "ok",
+                false => "FAILED",
+            };
+            format!("{} {verdict}: {}", timestamp(*at), end.summary)
         });
         let what = [json!(schedule.job).as_str().unwrap_or_default().to_owned()].into_iter();
         let what = what
@@ -140,6 +147,12 @@ pub(super) async fn clean_up(cluster: &Cluster, settings: Settings, name: String
 
 async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
     let (settings, _) = cluster.settings().await?;
+    if let Some((store, entry)) =
+        name.strip_prefix(DEFAULT_PREFIX).and_then(|s| settings.stores.get_key_value(s))
+    {
+        return cluster.set(store, &Unverified { url: entry.url.clone() }).await;
+    }
+
     cluster.remove::<Schedule>(&name).await?;
     clean_up(cluster, settings, name).await;
     Ok(())
@@ -147,7 +160,8 @@ async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
 
 async fn run_now(cluster: &Cluster, name: &str, output: Output) -> anyhow::Result<()> {
     ensure!(cluster.has_steward().await?, NO_STEWARD);
-    ensure!(cluster.settings().await?.0.schedules.contains_key(name), "no schedule is named {name:?}");
+    let settings = cluster.settings().await?.0.with_default_verification();
+    ensure!(settings.schedules.contains_key(name), "no schedule is named {name:?}");
     let key = format!("{}{name}", keys::RUN);
     let request = crate::notifier::stamp().1;
     cluster.change(&[(key.clone(), Some(request.clone()))].into()).await?;
@@ -158,11 +172,15 @@ async fn run_now(cluster: &Cluster, name: &str, output: Output) -> anyhow::Resul
         // Another request may have replaced this one, and stands for it.
         let waits = cluster.keys(&key).await?.contains_key(&key);
         let (settings, state) = cluster.settings().await?;
-        ensure!(settings.schedules.contains_key(name), "the schedule was removed");
+        let job =
+            settings.with_default_verification().schedules.get(name).context("the schedule was removed")?.job;
 
         match state.runs.get(name).filter(|_| !waits) {
             Some(runs) if runs.running.is_none() || runs.request.is_none() => {
                 let (_, outcome) = runs.last.as_ref().context("it has not run")?;
+                if outcome.is_empty(job) {
+                    say::aside("warning: the schedule has found nothing to save");
+                }
                 return print_outcome(outcome, output);
             }
             Some(_) if !std::mem::replace(&mut has_begun, true) => {
@@ -183,7 +201,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     match command {
         Command::Add { name, job, select, when, timezone, store, keep } => {
-            let schedule = Schedule { job, when, timezone, store, select, keep };
+            let mut schedule = Schedule { job, when, timezone, store, select, keep };
             let (settings, _) = cluster.settings().await?;
             ensure!(name != MANUAL, "{MANUAL} names the backups of `loligo backup create`");
             if let Some(store) = schedule.store.as_ref().filter(|store| !settings.stores.contains_key(*store))
@@ -193,6 +211,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
 
             jobs::zone(&schedule)?;
             jobs::trees::check_level(&cluster, &schedule).await?;
+            selectors::resolve(&cluster, settings.cloud.as_ref(), &mut schedule.select).await?;
             cluster.set(&name, &schedule).await?;
             warn_without_steward(&cluster).await
         }

@@ -76,6 +76,10 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
         jobs::trees::check_level(&cluster, schedule).await?;
     }
 
+    for (name, target) in &desired.notify {
+        cluster.check_level(target).await.with_context(|| format!("[notify.{name}]"))?;
+    }
+
     for (name, store) in
         desired.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
     {

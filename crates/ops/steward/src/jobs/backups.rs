@@ -305,8 +305,15 @@ pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyho
     let mut summary = RunSummary::default();
 
     // The shared lock keeps pruning out. That would delete the packs of a backup that is not committed yet.
-    let bytes_read =
-        repository.locked(false, save_and_expire(run, cluster, repository, &mut summary)).await?;
+    let saved = repository.locked(false, save_and_expire(run, cluster, repository, &mut summary)).await;
+    let bytes_read = match saved {
+        // A store that has gone also fails the removal of the lock. The first failure says more.
+        Err(error) if summary.has_failed() => {
+            summary.fail("the store", &error);
+            return Ok((summary, 0));
+        }
+        saved => saved?,
+    };
 
     // Pruning needs the exclusive lock, so it comes after ours is released.
     if summary.removed > 0 {

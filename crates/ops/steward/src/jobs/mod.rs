@@ -86,7 +86,7 @@ pub async fn prune(repository: &Repository) -> anyhow::Result<Outcome> {
 impl Run {
     pub async fn execute(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
         Ok(match self.schedule().job {
-            Job::Snapshot => snapshots::run(self, cluster).await?.outcome(""),
+            Job::Snapshot => snapshots::run(self, cluster).await?.outcome("snapshot", ""),
             Job::Backup => {
                 let repository = self.repository().await?;
                 let (mut summary, read) = backups::run(self, cluster, &repository).await?;
@@ -97,11 +97,19 @@ impl Run {
                 {
                     summary.fail("the store", &e);
                 }
-                summary.outcome(&format!(", {} read, {} stored", size(read), size(repository.written())))
+                summary.outcome(
+                    "backup",
+                    &format!(", {} read, {} stored", size(read), size(repository.written())),
+                )
             }
             Job::Verify => {
                 let (outcome, lines) = verify(&self.repository().await?).await?;
                 lines.iter().for_each(|line| tracing::warn!("{line}"));
+                if let Some(store) =
+                    self.schedule().store.as_ref().and_then(|name| self.settings.stores.get(name))
+                {
+                    crate::verification::record(cluster, &store.url, outcome.is_ok).await;
+                }
                 outcome
             }
             Job::Prune => prune(&self.repository().await?).await?,

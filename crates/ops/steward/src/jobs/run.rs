@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use backup::{Repository, S3Access, Store};
 use schedule::TimeZone;
 use std::path::{Path, PathBuf};
-use steward_core::{LOCAL_STORE, Outcome, Schedule, Settings, StoreSettings};
+use steward_core::{LOCAL_STORE, Outcome, Schedule, Settings, StoreSettings, text};
 
 /// The failures that a run's summary names.
 const NAMED_MAX: usize = 3;
@@ -55,13 +55,19 @@ impl RunSummary {
         self.failures.push(format!("{item}: {error:#}"));
     }
 
-    pub(super) fn outcome(self, what: &str) -> Outcome {
+    pub fn has_failed(&self) -> bool {
+        !self.failures.is_empty()
+    }
+
+    pub(super) fn outcome(self, noun: &str, transfer: &str) -> Outcome {
         let RunSummary { made, removed, notes, failures } = self;
         let is_ok = failures.is_empty();
         let count = failures.len() + notes.len();
         let mut parts: Vec<String> = failures.into_iter().chain(notes).take(NAMED_MAX).collect();
         parts.extend(count.checked_sub(NAMED_MAX + 1).map(|more| format!("and {} more", more + 1)));
-        parts.insert(if is_ok { 0 } else { parts.len() }, format!("{made} made, {removed} removed{what}"));
+
+        let tally = format!("{} made, {removed} removed{transfer}", text::count(made, noun));
+        parts.insert(if is_ok { 0 } else { parts.len() }, tally);
         Outcome { is_ok, summary: parts.join("; "), made, removed }
     }
 }

@@ -105,6 +105,12 @@ impl Selection {
                     summary.fail(selector, &anyhow!("the cloud has nothing with this id"));
                 }
             }
+
+            for selector in selectors.iter().filter(|selector| matches!(selector, Selector::Tag(_))) {
+                if !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource)) {
+                    summary.notes.push(format!("{selector} selects nothing"));
+                }
+            }
         }
 
         for selector in selectors {

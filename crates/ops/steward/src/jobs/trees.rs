@@ -27,8 +27,7 @@ const NEEDS_LEVEL: &str =
     "backups of buckets and file systems need format level 4: finalize the upgrade first";
 
 async fn has_level(cluster: &Cluster) -> anyhow::Result<bool> {
-    let status = cluster.json(json!({"prefix": "format-level status"})).await?;
-    Ok(serde_json::from_value::<levels::Status>(status)?.in_use >= StorageLevel::V4.number())
+    Ok(cluster.level().await? >= StorageLevel::V4.number())
 }
 
 fn folder_item(fs: &str, path: &str) -> Item {

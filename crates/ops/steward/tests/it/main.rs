@@ -1,4 +1,4 @@
 //! What needs no cluster.
 
+mod advice;
 mod bundle;
-mod webhooks;
