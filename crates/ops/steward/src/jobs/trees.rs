@@ -13,7 +13,6 @@ use s3::{DEFAULT_POOL, Session};
 use s3_store::Error::NoSuchBucket;
 use s3_store::records::Bucket;
 use s3_store::registry::key;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::{Job, Schedule, Selector};
 
