@@ -47,6 +47,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/imports", "cloud host", Long, 20, 0.4),
     ("cloud/installed", "tools cloud host web", Long, 215, 0.5),
     ("cloud/interruptions", "cloud host ops", Long, 400, 0.7),
+    ("cloud/isolation", "host", Long, 10, 0.2),
     ("cloud/members", "cloud host web", Both, 20, 0.4),
     ("cloud/migration", "cloud host", Long, 35, 0.8),
     ("cloud/monitoring", "cloud host", Short, 5, 0.7),

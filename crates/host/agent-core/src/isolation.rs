@@ -5,13 +5,15 @@
 //! last heartbeat that was acknowledged, so a late answer cannot prolong that time. After [`CONTACT_MAX`] it
 //! probes other machines, because a cloud that is merely down must not stop all traffic.
 //!
-//! A host that was cut off takes no desired state that may be older than a move. It takes one only if it has
-//! asked for it after an acknowledged heartbeat, and that heartbeat is still recent when the state arrives.
+//! A desired state that arrives late may be older than a move. So a host opens again, or starts a router or
+//! a balancer, only if its heartbeats were recent from the state's request to its arrival.
 //!
-//! All of this needs a running agent. Times are those of any monotonic clock.
+//! All of this needs a running agent. One that has restarted has no desired state, but knows the peers of
+//! its predecessor. Times are those of any monotonic clock.
 
 use core::net::IpAddr;
 use host_state::DesiredHostState;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A heartbeat is recent for so long: its interval, and 3 s for the next one's round trip.
@@ -21,17 +23,35 @@ const PROBE_PAUSE: Duration = Duration::from_secs(1);
 /// So many other hosts stand for all.
 const PEERS_MAX: usize = 32;
 
-/// The last acknowledged heartbeat at the time when a desired state was asked for.
+/// When the last acknowledged heartbeat was sent. There is none while an agent starts.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Contact(Duration);
+pub struct Contact(Option<Duration>);
+
+impl Contact {
+    fn is_recent(self, now: Duration) -> bool {
+        self.0.is_some_and(|sent| now < sent + CONTACT_MAX)
+    }
+}
+
+/// What a host that is cut off must do.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Closing {
+    /// It takes this state, which has no routers, no balancers and no open ports.
+    State(Box<DesiredHostState>),
+    /// It has had no desired state, and removes the routers and balancers that an earlier agent has left.
+    Leftovers,
+}
 
 /// Decides when a host closes itself, and when it opens again.
 #[derive(Debug, Default)]
 pub struct Isolation {
     /// The desired state in force.
-    state: DesiredHostState,
+    state: Option<DesiredHostState>,
+    peers: Vec<IpAddr>,
     contact: Contact,
-    last_probe: Duration,
+    /// From this heartbeat on, each was sent while the one before was recent.
+    unbroken_since: Contact,
+    last_probe: Option<Duration>,
     is_cut_off: bool,
     /// The host that is cut off has taken its closed state, whole.
     is_closed: bool,
@@ -47,10 +67,33 @@ fn is_isolated(members: &[bool], peers: &[bool]) -> bool {
     !reaches_most_members && !is_with_most_hosts
 }
 
+/// The other hosts of a desired state, evenly chosen.
+fn peers_of(desired: &DesiredHostState) -> Vec<IpAddr> {
+    let plan = &desired.network;
+    let others = plan.hosts.iter().copied().filter(|host| Some(*host) != plan.address && !host.is_loopback());
+    others.step_by(plan.hosts.len().div_ceil(PEERS_MAX).max(1)).collect()
+}
+
+/// The ids of the routers and balancers that run under a desired state.
+fn appliances(desired: &DesiredHostState) -> BTreeSet<&str> {
+    let plan = &desired.network;
+    let routers = plan.routers.iter().map(|router| router.id.as_str());
+    let balancers = plan.balancers.iter().filter(|balancer| !balancer.is_withdrawn());
+    routers.chain(balancers.map(|balancer| balancer.id.as_str())).collect()
+}
+
 impl Isolation {
+    /// `peers` are the [`Isolation::known_peers`] of the host's previous agent.
+    pub fn new(peers: Vec<IpAddr>) -> Isolation {
+        Isolation { peers, ..Isolation::default() }
+    }
+
     /// The cloud has acknowledged a heartbeat or report that was sent at this time.
     pub fn acknowledged(&mut self, sent: Duration) {
-        self.contact = Contact(sent.max(self.contact.0));
+        if !self.contact.is_recent(sent) {
+            self.unbroken_since = Contact(Some(sent));
+        }
+        self.contact = Contact(self.contact.0.max(Some(sent)));
     }
 
     /// To be noted with each request for the desired state, for [`Isolation::admit`].
@@ -60,51 +103,65 @@ impl Isolation {
 
     /// True if the host may apply a desired state that has come. If not, it asks for the whole state again.
     pub fn admit(&mut self, now: Duration, at_request: Contact, desired: &DesiredHostState) -> bool {
-        if self.is_cut_off && now >= at_request.0 + CONTACT_MAX {
+        let running = self.state.as_ref().map(appliances).unwrap_or_default();
+        let is_current = self.contact.is_recent(now) && at_request.0 >= self.unbroken_since.0;
+        let is_safe = if self.is_cut_off {
+            at_request.is_recent(now)
+        } else {
+            is_current || appliances(desired).is_subset(&running)
+        };
+        if !is_safe {
             return false;
+        }
+
+        // Fenced hosts leave the list, but can return and take over. So the last host left keeps its peers.
+        let peers = peers_of(desired);
+        if !peers.is_empty() {
+            self.peers = peers;
         }
 
         self.is_cut_off = false;
         self.is_closed = false;
-        self.state.clone_from(desired);
+        self.state = Some(desired.clone());
         true
     }
 
-    /// The other hosts to probe, evenly chosen. None while probes could change nothing.
-    pub fn peers(&self) -> Vec<IpAddr> {
-        if self.is_cut_off {
-            return Vec::new();
-        }
-
-        let plan = &self.state.network;
-        let others =
-            plan.hosts.iter().copied().filter(|host| Some(*host) != plan.address && !host.is_loopback());
-        others.step_by(plan.hosts.len().div_ceil(PEERS_MAX).max(1)).collect()
+    /// What the agent must keep for its successor, before it applies a state that was admitted.
+    pub fn known_peers(&self) -> &[IpAddr] {
+        &self.peers
     }
 
-    /// When the members' machines and the peers are to be probed, at the latest.
+    /// The other hosts to probe. None while probes could change nothing.
+    pub fn peers(&self) -> &[IpAddr] {
+        if self.is_cut_off { &[] } else { &self.peers }
+    }
+
+    /// When the members' machines and the peers are to be probed, at the latest. An agent that starts probes
+    /// at once, since it cannot know how long the host has been silent.
     pub fn probe_at(&self) -> Duration {
-        (self.contact.0 + CONTACT_MAX).max(self.last_probe + PROBE_PAUSE)
+        let contact_ends = self.contact.0.map(|sent| sent + CONTACT_MAX);
+        let pause_ends = self.last_probe.map(|probed| probed + PROBE_PAUSE);
+        contact_ends.max(pause_ends).unwrap_or_default()
     }
 
-    /// Takes whether each member's machine and each peer has answered. If the host is cut off, it gives the
-    /// state that the host must take. The open request for a desired state must then be given up. Each
-    /// round gives that state again, until [`Isolation::closed`] confirms it.
-    pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<DesiredHostState> {
-        self.last_probe = now;
+    /// Takes whether each member's machine and each peer has answered. If the host is cut off, it says how
+    /// the host must close. The open request for a desired state must then be given up. Each round says so
+    /// again, until [`Isolation::closed`] confirms it.
+    pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<Closing> {
+        self.last_probe = Some(now);
         self.is_cut_off |= is_isolated(members, peers);
         if !self.is_cut_off || self.is_closed {
             return None;
         }
 
-        let mut closed = self.state.clone();
+        let Some(mut closed) = self.state.clone() else { return Some(Closing::Leftovers) };
         closed.network.routers.clear();
         closed.network.balancers.clear();
         closed.network.ports.iter_mut().for_each(|port| port.up = false);
-        Some(closed)
+        Some(Closing::State(Box::new(closed)))
     }
 
-    /// The state that [`Isolation::probed`] gave is in force, without a fault.
+    /// The [`Closing`] that [`Isolation::probed`] gave is done, without a fault.
     pub fn closed(&mut self) {
         self.is_closed = self.is_cut_off;
     }

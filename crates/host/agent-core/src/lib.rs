@@ -26,5 +26,5 @@ mod transfer;
 
 pub use agent::Agent;
 pub use describe::{CONSOLE, Storage, domain};
-pub use isolation::{Contact, Isolation};
+pub use isolation::{Closing, Contact, Isolation};
 pub use next::{Known, Next, Plugged, next};

@@ -9,6 +9,7 @@ use crate::isolation::Isolation;
 use crate::networks::{HostNetworks, Wiring};
 use crate::peers::Peers;
 use crate::poll::{Desired, Poll};
+use agent_core::Closing;
 use anyhow::{Context, anyhow, bail};
 use host_state::cpu::Processor;
 use host_state::sequence::Sequence;
@@ -94,6 +95,14 @@ pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
     }
 }
 
+/// Closes a host that is cut off. False if a part of it must be tried again.
+async fn close(networks: &mut HostNetworks, closing: Closing) -> anyhow::Result<bool> {
+    match closing {
+        Closing::State(closed) => Ok(networks.update(&closed).await?.is_whole),
+        Closing::Leftovers => networks.remove_leftovers().await.map(|()| true),
+    }
+}
+
 /// Waits for new desired states. Networks are reconciled first, and then servers follow.
 pub async fn listen(
     mut poll: Poll,
@@ -110,22 +119,24 @@ pub async fn listen(
         tracing::warn!("the guests' filters are not watched: {e:#}");
     }
 
+    isolation.await_first_heartbeat().await;
+
     for_ever(async move || {
         let contact = isolation.contact();
-        let (desired, mut closed) = tokio::select! {
+        let (desired, mut closing) = tokio::select! {
             desired = poll.next(&version) => (desired, None),
-            closed = isolation.until_cut_off() => (Err(anyhow!("the host is cut off")), Some(closed)),
+            closing = isolation.until_cut_off() => (Err(anyhow!("the host is cut off")), Some(closing)),
         };
-        if desired.is_err() && closed.is_none() {
-            closed = isolation.check().await;
+        if desired.is_err() && closing.is_none() {
+            closing = isolation.check().await;
         }
-        if let Some(closed) = closed {
+        if let Some(closing) = closing {
             version.clear();
-            let wiring = networks.update(&closed).await.context("the routers and ports were not closed")?;
-            if wiring.is_whole {
+            if close(&mut networks, closing).await.context("the routers and ports were not closed")? {
                 isolation.closed();
             }
         }
+
         let desired = desired.context("no desired state came")?;
         let Some(Desired { state: desired_state, has_local_changes }) = desired else {
             // Nothing has changed for a while. What failed gets another try.
@@ -134,13 +145,15 @@ pub async fn listen(
             }
             return Ok(());
         };
-        addresses.report(&desired_state).await?;
-        if !isolation.admit(contact, &desired_state) {
-            bail!("the host stays closed until the cloud has acknowledged a heartbeat");
-        }
 
         // The cloud forgets that a port is wired when it binds the port.
         reported.take_if(|_| has_local_changes);
+        addresses.report(&desired_state).await?;
+        if !isolation.admit(contact, &desired_state) {
+            version.clear();
+            bail!("the host starts no router or balancer until the cloud has acknowledged a heartbeat");
+        }
+
         let new = desired_state.version.clone();
         let wired = networks.update(&desired_state).await;
         // A broken network must not hold up all servers. The same state is asked for again.

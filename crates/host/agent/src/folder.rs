@@ -28,6 +28,11 @@ impl Folder {
         self.0.join("members")
     }
 
+    /// The addresses of the other hosts, one in each line.
+    pub fn peers(&self) -> PathBuf {
+        self.0.join("peers")
+    }
+
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }

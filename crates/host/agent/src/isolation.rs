@@ -2,13 +2,19 @@
 //! cut off closes itself.
 
 use crate::cloud::Cloud;
-use agent_core::Contact;
+use agent_core::{Closing, Contact};
 use futures_util::future::{join, join_all};
 use host_state::DesiredHostState;
 use hostnet::probe;
 use std::cell::RefCell;
+use std::path::PathBuf;
 use std::rc::Rc;
-use tokio::time::{Instant, sleep_until};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The longest wait of a starting agent for the answer to its first heartbeat.
+const FIRST_HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// Clones share their state: one loop sends the heartbeats, and another applies the desired states.
 #[derive(Clone)]
@@ -16,16 +22,28 @@ pub struct Isolation {
     cloud: Cloud,
     began: Instant,
     core: Rc<RefCell<agent_core::Isolation>>,
+    heartbeats: Rc<Notify>,
+    /// Keeps the peers for the next agent.
+    peers_file: PathBuf,
 }
 
 impl Isolation {
-    pub fn new(cloud: Cloud) -> Isolation {
-        Isolation { cloud, began: Instant::now(), core: Rc::default() }
+    pub fn new(cloud: Cloud, peers_file: PathBuf) -> Isolation {
+        let text = std::fs::read_to_string(&peers_file).unwrap_or_default();
+        let peers = text.lines().filter_map(|line| line.trim().parse().ok()).collect();
+        let core = Rc::new(RefCell::new(agent_core::Isolation::new(peers)));
+        Isolation { cloud, began: Instant::now(), core, heartbeats: Rc::default(), peers_file }
     }
 
     /// The cloud has acknowledged a heartbeat or report that was sent at this time.
     pub fn acknowledged(&self, sent: Instant) {
         self.core.borrow_mut().acknowledged(sent - self.began);
+        self.heartbeats.notify_one();
+    }
+
+    /// Waits briefly while the agent starts. A state with routers that it asks for earlier is not admitted.
+    pub async fn await_first_heartbeat(&self) {
+        drop(timeout_at(self.began + FIRST_HEARTBEAT, self.heartbeats.notified()).await);
     }
 
     pub fn contact(&self) -> Contact {
@@ -34,12 +52,22 @@ impl Isolation {
 
     /// True if the host may apply this state.
     pub fn admit(&self, at_request: Contact, desired: &DesiredHostState) -> bool {
-        self.core.borrow_mut().admit(self.began.elapsed(), at_request, desired)
+        let mut core = self.core.borrow_mut();
+        let former_peers = core.known_peers().to_vec();
+        let is_admitted = core.admit(self.began.elapsed(), at_request, desired);
+
+        if core.known_peers() != former_peers {
+            let text: String = core.known_peers().iter().map(|peer| format!("{peer}\n")).collect();
+            if let Err(e) = runtime::write_secret(&self.peers_file, &text) {
+                tracing::warn!("the other hosts are not kept for the next start: {e:#}");
+            }
+        }
+        is_admitted
     }
 
-    /// Probes at once. Gives the state that the host must take if it has been cut off.
-    pub async fn check(&self) -> Option<DesiredHostState> {
-        let peers = self.core.borrow().peers();
+    /// Probes at once. Says how the host must close if it has been cut off.
+    pub async fn check(&self) -> Option<Closing> {
+        let peers = self.core.borrow().peers().to_vec();
         let members = if peers.is_empty() { Vec::new() } else { self.cloud.member_addresses() };
 
         let members = join_all(members.into_iter().map(probe::answers));
@@ -48,26 +76,26 @@ impl Isolation {
 
         let mut core = self.core.borrow_mut();
         let was_cut_off = core.is_cut_off();
-        let closed = core.probed(self.began.elapsed(), &members, &peers)?;
+        let closing = core.probed(self.began.elapsed(), &members, &peers)?;
         if !was_cut_off {
             tracing::warn!("this host is cut off: its routers and ports are closed until the cloud answers");
         }
-        Some(closed)
+        Some(closing)
     }
 
-    /// The state that [`Isolation::check`] gave is in force. Until then each check gives it again.
+    /// The closing that [`Isolation::check`] gave is done. Until then each check gives it again.
     pub fn closed(&self) {
         self.core.borrow_mut().closed();
     }
 
     /// Probes while heartbeats fail, and ends when the host has been cut off.
-    pub async fn until_cut_off(&self) -> DesiredHostState {
+    pub async fn until_cut_off(&self) -> Closing {
         loop {
             let due = self.began + self.core.borrow().probe_at();
             if Instant::now() < due {
                 sleep_until(due).await;
-            } else if let Some(closed) = self.check().await {
-                return closed;
+            } else if let Some(closing) = self.check().await {
+                return closing;
             }
         }
     }

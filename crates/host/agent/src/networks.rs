@@ -73,6 +73,16 @@ impl HostNetworks {
         Ok(())
     }
 
+    /// Removes the routers and load balancers that an earlier agent has left.
+    pub async fn remove_leftovers(&mut self) -> anyhow::Result<()> {
+        self.start().await?;
+        let Some(mut kernel) = self.kernel.take() else { return Ok(()) };
+
+        let (removed, kernel) = spawn_blocking(move || (kernel.remove_appliances(), kernel)).await?;
+        self.kernel = Some(kernel);
+        Ok(removed?)
+    }
+
     /// Brings them to their desired state.
     pub async fn update(&mut self, desired: &DesiredHostState) -> anyhow::Result<Wiring> {
         self.peers.await_exports().await;

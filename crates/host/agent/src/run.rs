@@ -355,7 +355,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
     let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);
-    let isolation = Isolation::new(cloud.clone());
+    let isolation = Isolation::new(cloud.clone(), folder.peers());
     tasks.spawn_local(cloud_sync::listen(
         poll,
         networks,

@@ -93,6 +93,14 @@ fn read_netns(name: &str) -> Result<NamespaceDump, Failure> {
     Ok(NamespaceDump { links, addresses, neighbours, routes: [v4, v6] })
 }
 
+/// The network namespaces whose names begin with one of these prefixes.
+fn namespaces_named(prefixes: &[String]) -> Result<Vec<String>, Failure> {
+    let all = values(&run("ip", &["-json", "netns", "list"], "", false)?).pop().unwrap_or_default();
+    let names = all.as_array().into_iter().flatten().filter_map(|netns| netns["name"].as_str());
+    let has_prefix = |name: &&str| prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()));
+    Ok(names.filter(has_prefix).map(str::to_owned).collect())
+}
+
 /// Runs lines of one program and namespace.
 fn run_batch(lines: &[Line], flags: &[&str], ignores_errors: bool) -> Result<String, Failure> {
     let text: String = lines.iter().map(|l| format!("{}\n", l.text)).collect();
@@ -144,14 +152,12 @@ impl Kernel {
     fn observe(&self, host: &NamespaceDump) -> Result<BTreeSet<KernelObject>, Failure> {
         let stations =
             values(&run("bridge", &["-json", "fdb", "show"], "", false)?).pop().unwrap_or_default();
-        let all = values(&run("ip", &["-json", "netns", "list"], "", false)?).pop().unwrap_or_default();
 
         let own = [names::services_netns(&self.tag, ""), names::router_netns(&self.tag, "")];
-        let names = all.as_array().into_iter().flatten().filter_map(|s| s["name"].as_str());
-        let names = names.filter(|n| own.iter().any(|o| n.starts_with(o.as_str())));
         let mut namespaces = BTreeMap::new();
-        for name in names {
-            namespaces.insert(name.to_owned(), read_netns(name)?);
+        for name in namespaces_named(&own)? {
+            let dump = read_netns(&name)?;
+            namespaces.insert(name, dump);
         }
 
         Ok(observed::objects(&self.tag, host, &stations, &namespaces))
@@ -388,6 +394,22 @@ impl Kernel {
             Ok(())
         };
         inside(netns, set).map_err(|source| Failure::Program { program: "sysctl", source })
+    }
+
+    /// Removes all routers and load balancers, without a plan. The guests' devices and filters stay.
+    ///
+    /// # Errors
+    /// When one of them stays.
+    pub fn remove_appliances(&mut self) -> Result<(), Failure> {
+        self.last = None;
+        self.filters.clear();
+
+        for netns in namespaces_named(&[names::router_netns(&self.tag, "")])? {
+            // A namespace that some process holds would go on answering.
+            run("ip", &["-n", &netns, "link", "set", "group", "default", "down"], "", false)?;
+            run("ip", &["netns", "delete", &netns], "", false)?;
+        }
+        crate::balancers::sweep(&self.tag, &[])
     }
 
     /// Removes all that is its own.

@@ -7,7 +7,7 @@
 
 use crate::servers::id_of;
 use crate::world::World;
-use agent_core::{Contact, Isolation};
+use agent_core::{Closing, Contact, Isolation};
 use host_state::{AgentReport, DesiredHostState};
 use hostnet_core::balancer::{Balancer, Report};
 use http_core::Method::{Delete, Get, Post, Put};
@@ -59,7 +59,7 @@ impl Namespaces {
     }
 
     pub fn restart_agent(&mut self) {
-        self.isolation = Isolation::default();
+        self.isolation = Isolation::new(self.isolation.known_peers().to_vec());
         self.probes = None;
     }
 
@@ -71,8 +71,8 @@ impl Namespaces {
         !self.is_in_use || self.isolation.admit(now, self.contact, desired)
     }
 
-    /// Probes when that is due. Gives the state of a host that finds itself cut off.
-    fn watch(&mut self, now: Duration, is_cut: bool, reachable: &[IpAddr]) -> Option<DesiredHostState> {
+    /// Probes when that is due. Says how a host that finds itself cut off must close.
+    fn watch(&mut self, now: Duration, is_cut: bool, reachable: &[IpAddr]) -> Option<Closing> {
         if self.probes.is_none() && self.isolation.probe_at() <= now {
             let peers =
                 self.isolation.peers().iter().map(|peer| !is_cut && reachable.contains(peer)).collect();
@@ -127,9 +127,12 @@ impl World {
             } else if let Some((_, balancers)) = own.coming.take_if(|(done, _)| *done <= now) {
                 own.apply(&balancers);
             } else if !own.is_busy()
-                && let Some(closed) = own.watch(now, is_cut, &reachable)
+                && let Some(closing) = own.watch(now, is_cut, &reachable)
             {
-                own.apply(&closed.network.balancers);
+                match closing {
+                    Closing::State(closed) => own.apply(&closed.network.balancers),
+                    Closing::Leftovers => own.apply(&[]),
+                }
                 own.isolation.closed();
                 host.waits = None;
                 host.desired.version.clear();
@@ -262,6 +265,21 @@ fn a_cut_of_any_length_leaves_one_holder() {
         w.run(5 * 50);
         w.check_balancers().unwrap();
     }
+}
+
+#[test]
+fn an_agent_that_restarts_while_its_host_is_cut_off_removes_the_balancer() {
+    let (mut w, network) = world_with_network();
+    w.ok(Post, BALANCERS, json!({"loadbalancer": {"vip_network_id": network}}));
+    w.run(10);
+    assert_eq!(w.balancers()[0]["host"], "node-0");
+
+    w.hosts[0].cut_until = w.now + Duration::from_secs(60);
+    w.kill_agent(0);
+    w.revive(0);
+    w.run(5 * 50);
+    w.check_balancers().unwrap();
+    assert_eq!(w.balancers()[0]["host"], "node-1");
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! When a host closes itself, and when it opens again.
 
-use agent_core::Isolation;
+use agent_core::{Closing, Isolation};
 use host_state::DesiredHostState;
+use serde_json::json;
+use std::net::IpAddr;
 use std::time::Duration;
 
 fn at(seconds: u64) -> Duration {
@@ -52,4 +54,63 @@ fn a_closing_is_repeated_until_it_has_succeeded() {
     assert!(isolation.admit(at(21), isolation.contact(), &DesiredHostState::default()));
     assert!(isolation.probed(at(30), &[true], &[true]).is_none());
     assert!(isolation.probed(at(31), &[false], &[false]).is_some(), "it is cut off a second time");
+}
+
+fn address(host: u8) -> IpAddr {
+    IpAddr::from([10, 0, 0, host])
+}
+
+/// The state of the host 1, among these hosts.
+fn among(hosts: &[u8]) -> DesiredHostState {
+    let mut state = DesiredHostState::default();
+    state.network.address = Some(address(1));
+    state.network.hosts = hosts.iter().copied().map(address).collect();
+    state
+}
+
+fn with_router() -> DesiredHostState {
+    let mut state = among(&[1, 2]);
+    let router = json!({"id": "r", "legs": [], "ways": [], "floating": []});
+    state.network.routers.push(serde_json::from_value(router).unwrap());
+    state
+}
+
+#[test]
+fn a_router_starts_only_if_no_heartbeat_was_missed_since_the_request() {
+    let mut isolation = Isolation::default();
+    assert!(!isolation.admit(at(1), isolation.contact(), &with_router()), "there was no heartbeat yet");
+
+    isolation.acknowledged(at(100));
+    let before_cut = isolation.contact();
+    assert!(!isolation.admit(at(180), before_cut, &with_router()), "the answer comes before a heartbeat");
+    isolation.acknowledged(at(180));
+    assert!(!isolation.admit(at(181), before_cut, &with_router()), "the answer comes after one");
+    assert!(isolation.admit(at(181), before_cut, &among(&[1, 2])), "it starts nothing");
+
+    let long_poll = isolation.contact();
+    (185..=210).step_by(5).for_each(|second| isolation.acknowledged(at(second)));
+    assert!(isolation.admit(at(212), long_poll, &with_router()));
+    assert!(isolation.admit(at(300), long_poll, &with_router()), "the router runs already");
+}
+
+#[test]
+fn a_restarted_agent_probes_the_peers_of_its_predecessor_at_once() {
+    let mut first = Isolation::default();
+    assert!(first.admit(at(1), first.contact(), &among(&[1, 2, 3])));
+
+    let mut second = Isolation::new(first.known_peers().to_vec());
+    assert_eq!(second.probe_at(), at(0));
+    assert_eq!(second.peers(), [address(2), address(3)]);
+    assert_eq!(second.probed(at(2), &[false], &[false, false]), Some(Closing::Leftovers));
+}
+
+#[test]
+fn the_last_host_left_keeps_its_peers() {
+    let mut isolation = Isolation::default();
+    assert!(isolation.admit(at(1), isolation.contact(), &among(&[1])));
+    assert!(isolation.peers().is_empty(), "it has always been alone");
+
+    assert!(isolation.admit(at(2), isolation.contact(), &among(&[1, 2])));
+    assert!(isolation.admit(at(3), isolation.contact(), &among(&[1])));
+    assert_eq!(isolation.peers(), [address(2)]);
 }
