@@ -122,7 +122,7 @@ def build_more(b: Browser) -> None:
     b.submit()
     b.sees(".facts", "group <")
     for action, state in [("Stop", "Shutoff"), ("Start", "Active")]:
-        b.more(action)
+        b.click(action)
         b.submit()
         b.sees(".title .badge", state)
 

@@ -13,6 +13,8 @@ use cloud_api::compute::migrations::Migration;
 use cloud_api::compute::quotas::{ComputeLimits, Limits};
 use cloud_api::compute::servers::Server;
 use cloud_api::image::Image;
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
 use cloud_api::{Decode, IdOf, Json};
 use http_core::Method;
@@ -125,6 +127,19 @@ impl Api {
     pub fn detach_volume(&self, id: &IdOf<Server>, volume: &IdOf<Volume>) -> Call<'_, ()> {
         let path = path_of(id, &format!("/os-volume_attachments/{}", escape(volume)));
         self.prepare(Method::Delete, &path).returning_nothing()
+    }
+
+    /// Gives a server a new port in a network.
+    pub fn attach_interface(&self, id: &IdOf<Server>, network: &IdOf<Network>) -> Call<'_, ()> {
+        self.prepare(Method::Post, &path_of(id, "/os-interface"))
+            .body(json!({"interfaceAttachment": {"net_id": network.as_str()}}))
+            .returning_nothing()
+    }
+
+    /// Takes a port from a server. One that was made for the server is deleted.
+    pub fn detach_interface(&self, id: &IdOf<Server>, port: &IdOf<Port>) -> Call<'_, ()> {
+        self.prepare(Method::Delete, &path_of(id, &format!("/os-interface/{}", escape(port))))
+            .returning_nothing()
     }
 
     /// Makes a flavor.

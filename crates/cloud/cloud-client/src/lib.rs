@@ -15,6 +15,7 @@
 //! own. Only the decoding of a result is generic: the requests of all calls go through one boxed future.
 
 mod api;
+mod balancer_spec;
 mod call;
 mod compute;
 mod error;
@@ -27,11 +28,13 @@ mod openrc;
 mod operator;
 mod quotas;
 mod resource;
+mod server_snapshots;
 mod server_spec;
 mod transport;
 mod volume;
 
 pub use api::Api;
+pub use balancer_spec::{BalancerSpec, MemberSpec, MonitorSpec};
 pub use call::{Call, Query};
 pub use compute::{FlavorSpec, ServerAction};
 pub use error::{Error, refusal_message};

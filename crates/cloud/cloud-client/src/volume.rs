@@ -56,6 +56,8 @@ impl VolumeSpec<'_> {
 pub enum VolumeAction<'a> {
     /// Grows it to so many GiB.
     Extend(i64),
+    /// Gives it the content of its newest snapshot.
+    Revert(&'a IdOf<Snapshot>),
     /// Sets its status, and does nothing else.
     ResetStatus(&'a str),
     /// Lets servers boot from it.
@@ -84,6 +86,7 @@ impl Api {
     pub fn act_on_volume(&self, id: &IdOf<Volume>, action: VolumeAction<'_>) -> Call<'_, ()> {
         let body = match action {
             VolumeAction::Extend(gib) => json!({"os-extend": {"new_size": gib}}),
+            VolumeAction::Revert(snapshot) => json!({"revert": {"snapshot_id": snapshot.as_str()}}),
             VolumeAction::ResetStatus(status) => json!({"os-reset_status": {"status": status}}),
             VolumeAction::SetBootable => json!({"os-set_bootable": {"bootable": true}}),
             VolumeAction::SetImageMetadata(metadata) => {

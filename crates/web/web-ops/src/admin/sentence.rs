@@ -150,6 +150,14 @@ impl Sentence {
                     (("run", "ran"), format!("{action} on {}", singular(collection)), id)
                 }
             },
+            ["servers", id, "snapshots", ref rest @ ..] => {
+                let verb = match rest {
+                    [] => ("take a snapshot of", "took a snapshot of"),
+                    [_] => ("delete a snapshot of", "deleted a snapshot of"),
+                    _ => ("roll back", "rolled back"),
+                };
+                (verb, "server".to_owned(), id)
+            }
             [collection, id, ref rest @ ..] => {
                 let verb = match rest {
                     [action] | ["actions", action] => action_verb(action),

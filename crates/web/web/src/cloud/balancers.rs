@@ -1,24 +1,29 @@
-//! Load balancers, with their listeners and their members' health.
+//! Load balancers, with their listeners and their members' health. `balancer_forms` has their forms.
 
+use super::balancer_forms;
 use super::item::{Calls, Item, get, name_or_id};
 use super::networks::NETWORKS;
 use super::resource::{Listing, Operation, Outcome, Resource, no_page};
 use super::session::Session;
-use crate::format::humanize;
+use crate::format::{escape, humanize};
 use crate::{Block, Cell, Column, Row, Section, Table, Tone, Visit};
 use cloud_api::balancer::{Balancer, Listener, Member, Operating, Pool, Provisioning, Status};
+use cloud_api::network::floating::FloatingIp;
 use cloud_client::Resource as _;
+use http_core::Fault;
 
 pub static BALANCERS: Resource = Resource {
     title: "Load balancers",
     noun: ("load balancer", "load balancers"),
     url: "/dashboard/balancers",
-    calls: Calls::of::<Balancer>(),
+    calls: Calls { delete: |s, id| s.api.delete_balancer(&id.into()), ..Calls::of::<Balancer>() },
     listing: Listing::Own,
     columns: &[Column("Name", "name"), Column("Status", "status"), Column("Address", "address")],
-    create: "",
-    empty: "No load balancers yet. Kubernetes makes them, and so does `openstack loadbalancer create`.",
-    operations: &[Operation::delete("Its listeners and pools must be deleted first.")],
+    create: "Create load balancer",
+    empty: "No load balancers yet. Create one to spread connections over several servers.",
+    operations: &[Operation::delete(
+        "Its listeners and pools go with it. Its servers and its floating address stay.",
+    )],
 };
 
 impl Item for Balancer {
@@ -68,13 +73,20 @@ fn health(status: &Status) -> Cell {
 
 pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     match path {
-        rest if BALANCERS.has(rest) => BALANCERS.serve(s, visit, rest).await,
-        [id] => show(s, &get::<Balancer>(s, id).await?).await,
-        [id, "rename"] => {
-            let balancer = get::<Balancer>(s, id).await?;
-            BALANCERS.rename(s, visit, &balancer, &balancer.standard.status.name).await
+        ["new"] => balancer_forms::create(s, visit).await,
+        [id, rest @ ..] if !BALANCERS.has(path) => {
+            let balancer = &get::<Balancer>(s, id).await?;
+            match *rest {
+                [] => show(s, balancer).await,
+                ["rename"] => BALANCERS.rename(s, visit, balancer, &balancer.standard.status.name).await,
+                ["pools", pool, "add"] => balancer_forms::add_member(s, visit, balancer, &pool.into()).await,
+                ["pools", pool, "remove", member] => {
+                    balancer_forms::remove_member(s, visit, balancer, &pool.into(), member).await
+                }
+                _ => Err(no_page()),
+            }
         }
-        _ => Err(no_page()),
+        _ => BALANCERS.serve(s, visit, path).await,
     }
 }
 
@@ -101,6 +113,7 @@ async fn show(s: &Session, balancer: &Balancer) -> Outcome {
     let id = balancer.key();
     let listeners = s.api.list::<Listener>(&[("loadbalancer_id", id)]).await?;
     let pools = s.api.list::<Pool>(&[("loadbalancer_id", id)]).await?;
+    let floating = s.api.list::<FloatingIp>(&[("port_id", balancer.vip_port_id.as_str())]).await?;
     let stats = s.api.balancer_stats(&balancer.id()).await?;
 
     let mut page = BALANCERS.item_page(balancer);
@@ -109,6 +122,7 @@ async fn show(s: &Session, balancer: &Balancer) -> Outcome {
     }
     let facts = vec![
         ("Address", Cell::code(&balancer.vip_address)),
+        ("Floating address", Cell::list(floating.iter().map(|address| Cell::code(address.name())))),
         ("Network", NETWORKS.link_to(s, &balancer.vip_network_id).await),
         ("Open connections", Cell::number(stats.active_connections)),
         ("All connections", Cell::number(stats.total_connections)),
@@ -123,11 +137,27 @@ async fn show(s: &Session, balancer: &Balancer) -> Outcome {
         .with(Block::Facts(facts))
         .with(Section::new("Listeners").with(Table::new("listeners", &columns, rows)));
 
-    let columns = ["Member", "Health", "Address", "Port", "Weight"].map(|c| Column(c, ""));
     for pool in &pools {
-        let members = s.api.pool_members(&pool.id()).await?;
-        let table = Table::new("members", &columns, members.iter().map(member_row));
-        page = page.with(Section::new(format!("Pool {}", name(&pool.standard.status))).with(table));
+        page = page.with(pool_section(s, balancer, pool).await?);
     }
     Ok(page.into())
+}
+
+async fn pool_section(s: &Session, balancer: &Balancer, pool: &Pool) -> Result<Section, Fault> {
+    let status = &pool.standard.status;
+    let button = |label, form: &str| {
+        BALANCERS.form_button(label, balancer, &format!("pools/{}/{form}", escape(&status.id)))
+    };
+    let row = |member: &Member| {
+        let remove = format!("remove/{}", escape(&member.standard.status.id));
+        member_row(member).action(button("Remove", &remove))
+    };
+
+    let members = s.api.pool_members(&pool.id()).await?;
+    let columns = ["Member", "Health", "Address", "Port", "Weight"].map(|c| Column(c, ""));
+    Ok(Section::new(format!("Pool {}", name(status))).action(button("Add member", "add")).with(Table::new(
+        "members",
+        &columns,
+        members.iter().map(row),
+    )))
 }

@@ -4,7 +4,7 @@ use super::login::enter;
 use super::resource::Outcome;
 use super::session::Session;
 use crate::format::escape;
-use crate::{Action, Block, Field, Form, Html, LOGIN, Page, ROOT, Response, Tone, Visit};
+use crate::{Action, Block, Field, Form, Html, LOGIN, NavGroup, Page, ROOT, Response, Tone, Visit};
 use askama::Template;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,6 +13,12 @@ use http_core::Fault;
 use qrcodegen::{QrCode, QrCodeEcc};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+
+/// The side bar's links to the user's own password and authenticator.
+pub fn nav() -> NavGroup {
+    let links = vec![("Password", "/dashboard/password"), ("Second factor", "/dashboard/totp")];
+    NavGroup { title: "Account", links }
+}
 
 /// A value that only this browser's cookie gives. So any member can finish what another one began.
 fn derived(visit: &Visit, purpose: &str) -> String {

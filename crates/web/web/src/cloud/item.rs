@@ -32,6 +32,11 @@ pub trait Item {
     /// Its row in a list.
     fn row(&self) -> Row;
 
+    /// Its row in a list that the API pages. That one may name other items.
+    fn full_row<'a>(&'a self, _: &'a Session) -> LocalFuture<'a, Row> {
+        Box::pin(async { self.row() })
+    }
+
     /// False for an item that the API shows to the session, but that is not for its project.
     fn is_listed(&self, _: &Session) -> bool {
         true

@@ -4,8 +4,10 @@
 //! they have no rights of their own, and know nothing of the cloud's records.
 
 mod access;
+mod balancer_forms;
 mod balancers;
 mod factors;
+mod floating_choice;
 mod images;
 mod item;
 mod json;
@@ -15,7 +17,10 @@ mod object_store;
 mod overview;
 mod resource;
 mod server_forms;
-pub mod servers;
+mod server_networks;
+mod server_page;
+mod server_snapshots;
+mod servers;
 mod session;
 mod topology;
 mod usage;
@@ -23,6 +28,7 @@ mod volumes;
 
 pub use json::Json;
 pub use resource::{no_page, submit};
+pub use server_page::printable;
 pub use servers::server_status;
 pub use session::{Api, ObjectStore, Session};
 
@@ -104,7 +110,8 @@ impl Site for Dashboard {
         };
 
         let store = self.api.object_store();
-        let members_nav = || nav().into_iter().chain(store.as_ref().map(|_| object_store::nav())).collect();
+        let buckets = store.as_ref().map(|_| object_store::nav());
+        let members_nav = || nav().into_iter().chain(buckets).chain([factors::nav()]).collect();
         visit.chrome = Chrome {
             user: s.user.clone(),
             user_id: s.api.user.to_string(),
@@ -121,7 +128,7 @@ impl Site for Dashboard {
             (Some((&"projects", [])), _) => Box::pin(login::switch(s, visit)),
             (Some((&"password", [])), _) => Box::pin(login::change_password(s, visit)),
             (Some((&"totp", [])), _) => Box::pin(factors::enroll(s, visit)),
-            (Some((&"servers", rest)), _) => Box::pin(servers::route(s, visit, rest)),
+            (Some((&"servers", rest)), _) => Box::pin(server_page::route(s, visit, rest)),
             (Some((&"images", rest)), _) => Box::pin(images::route(s, visit, rest)),
             (Some((&"volumes" | &"snapshots" | &"backups", _)), _) => {
                 Box::pin(volumes::route(s, visit, &path))

@@ -312,7 +312,8 @@ async fn show_router(s: &Session, router: &Router) -> Outcome {
     Ok(page.into())
 }
 
-async fn connect(s: &Session, visit: &Visit, router: &Router) -> Outcome {
+/// The project's subnets, for a field.
+pub async fn subnet_choices(s: &Session) -> Result<Vec<(String, String)>, Fault> {
     let networks = all::<Network>(s).await?;
     let subnets = s.api.list::<Subnet>(&[("project_id", s.project_id())]).await?;
 
@@ -320,7 +321,11 @@ async fn connect(s: &Session, visit: &Visit, router: &Router) -> Outcome {
         let network = networks.iter().find(|network| network.id == subnet.network_id);
         format!("{} of {}", subnet.cidr, network.map_or(subnet.network_id.to_string(), Item::name))
     };
-    let field = Field::select("subnet", "Subnet", subnets.iter().map(|subnet| (&subnet.id, label(subnet))));
+    Ok(subnets.iter().map(|subnet| (subnet.id.to_string(), label(subnet))).collect())
+}
+
+async fn connect(s: &Session, visit: &Visit, router: &Router) -> Outcome {
+    let field = Field::select("subnet", "Subnet", subnet_choices(s).await?);
     let (page, form) = ROUTERS.item_form(visit, router, "Connect subnet", [field]);
     submit(page, form, async |f| {
         s.api.add_router_interface(&router.id, RouterInterface::Subnet(&f.get("subnet").into())).await?;

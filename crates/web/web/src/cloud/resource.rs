@@ -163,7 +163,12 @@ impl Resource {
         let previous =
             items.first().filter(|_| has_previous).map(|item| format!("{BACKWARDS}{}", item.key()));
         let next = items.last().filter(|_| has_next).map(|item| item.key().to_owned());
-        Ok(self.table(&items).page_of(wanted, previous, next))
+
+        let mut rows = Vec::new();
+        for item in &items {
+            rows.push(item.full_row(s).await);
+        }
+        Ok(Table::new(self.noun.1, self.columns, rows).page_of(wanted, previous, next))
     }
 
     /// The table of the list's page.

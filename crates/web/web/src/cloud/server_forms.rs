@@ -1,14 +1,15 @@
 //! The forms that make and change a server.
 
-use super::access;
+use super::floating_choice::FloatingChoice;
 use super::images::{self, IMAGES};
 use super::item::{Item, all, choices, get};
 use super::networks;
 use super::resource::{Outcome, name_field, submit};
+use super::server_networks::NetworkChoice;
 use super::servers::SERVERS;
 use super::session::Session;
 use crate::format::bytes;
-use crate::{Cell, Field, Visit};
+use crate::{Block, Cell, Field, Tone, Visit};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cloud_api::IdOf;
@@ -16,9 +17,7 @@ use cloud_api::compute::actions::CreateImage;
 use cloud_api::compute::flavors::Flavor;
 use cloud_api::compute::keypairs::KeyPairSummary;
 use cloud_api::compute::servers::Server;
-use cloud_api::network::floating::FloatingIp;
 use cloud_api::network::groups::Group;
-use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{Nic, ServerAction, ServerDisks, ServerSpec};
@@ -46,10 +45,7 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
     let keys = all::<KeyPairSummary>(s).await?;
     let groups = all::<Group>(s).await?;
     let default_group = groups.iter().find(|group| group.name == "default").map_or("", Item::key);
-
-    let mut networks = all::<Network>(s).await?;
-    networks.retain(|network| !network.external || network.shared);
-    networks.sort_by_key(|network| network.standard.project_id != s.project_id());
+    let networks = NetworkChoice::load(s).await?;
 
     let fields = [
         name_field(),
@@ -63,7 +59,7 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
             .optional()
             .hint("Empty uses the flavor's disk. The volume is deleted with the server.")
             .about(&["volume", "gigabytes"]),
-        first_of("network", "Network", &networks),
+        networks.field().optional().hint("Without a network, only its console reaches the server."),
         Field::checks("groups", "Security groups", choices(&groups))
             .value(default_group)
             .about(&["security"]),
@@ -71,7 +67,12 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
         Field::number("count", "Number of servers", 1).value(1).about(&["count", "instances"]),
         Field::area("user_data", "User data").optional().hint("A script, or configuration for cloud-init."),
     ];
-    let (page, form) = SERVERS.create_form(visit, fields);
+    let (mut page, form) = SERVERS.create_form(visit, fields);
+    if networks.is_empty() {
+        let warning = "This project has no network yet. The form below can make one, with a router.";
+        page = page.with(Block::Notice(Tone::Warn, warning.to_owned()));
+    }
+
     submit(page, form, async |f| {
         let image = f.get("image").into();
         let disks = match f.number("size") {
@@ -87,12 +88,20 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
             ..ServerSpec::new(f.get("name"), f.get("flavor").into(), disks)
         };
         if let Some(network) = f.given("network") {
-            server.nics = vec![Nic::Network(network.into())];
+            server.nics = vec![Nic::Network(networks.resolve(s, network).await?)];
             server.security_groups = f.all("groups").iter().map(IdOf::from).collect();
         }
 
         let id = s.api.create_server(&server).await?;
-        Ok(if server.count == 1 { SERVERS.url_of(&id) } else { SERVERS.url.to_owned() })
+        if server.count > 1 {
+            return Ok(SERVERS.url.to_owned());
+        }
+
+        // The server is there in any case, and the page has a label for a volume without a name.
+        if let Some(root) = s.api.volume_attachments(&id).await.unwrap_or_default().first() {
+            let _ = s.api.rename(&root.volume_id, Some(&format!("{:.240} root", server.name))).await;
+        }
+        Ok(SERVERS.url_of(&id))
     })
     .await
 }
@@ -178,28 +187,17 @@ pub async fn groups(s: &Session, visit: &Visit, server: &Server) -> Outcome {
 
 pub async fn floating(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     let ports = s.api.list::<Port>(&[("device_id", server.key())]).await?;
-    let mut free = all::<FloatingIp>(s).await?;
-    free.retain(|address| address.port_id.is_none() && address.port_forwardings.is_empty());
-    let external = networks::external(s).await?;
+    let floating = FloatingChoice::load(s).await?;
 
-    let new_ones =
-        external.iter().map(|network| (network.key(), format!("A new one from {}", network.name())));
-    let sources = choices(&free).into_iter().chain(new_ones);
     let targets = ports.iter().map(|port| (port.id.as_str(), networks::address_of(port)));
     let fields = [
-        Field::select("address", "Floating address", sources).hint(access::external_hint(&external)),
+        floating.field(),
         Field::select("port", "Leads to", targets).hint("Its network needs a router with a gateway."),
     ];
 
     let (page, form) = SERVERS.item_form(visit, server, "Add floating address", fields);
     submit(page, form, async |f| {
-        let source = f.get("address");
-        let port = IdOf::<Port>::from(f.get("port"));
-        if let Some(network) = external.iter().find(|network| network.key() == source) {
-            s.api.create_floating_ip(&network.id, Some(&port)).await?;
-        } else {
-            s.api.associate_floating_ip(&source.into(), Some(&port)).await?;
-        }
+        floating.connect(s, f.get("address"), &f.get("port").into()).await?;
         Ok(SERVERS.url_of(&server.id))
     })
     .await

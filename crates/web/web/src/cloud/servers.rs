@@ -1,27 +1,12 @@
-//! Servers: their list, page, console and log. `server_forms` has their forms.
+//! Servers as a type of resource: their list and their operations. `server_page` has the page of one.
 
-use super::images::IMAGES;
-use super::item::{Calls, Item, badge, get, name_or_id};
-use super::resource::{Listing, Operation, Outcome, Resource, no_page};
-use super::server_forms;
-use super::session::Session;
-use super::volumes::VOLUMES;
-use crate::format::{bytes, escape, humanize};
-use crate::{Action, Block, Cell, Column, Html, Live, Page, Response, Row, Section, Table, Tone, Visit};
-use askama::Template;
+use super::item::{Calls, Item, badge, name_or_id};
+use super::resource::{Listing, Operation, Resource};
+use crate::format::humanize;
+use crate::{Cell, Column, Row, Tone};
 use cloud_api::compute::actions::RebootType;
-use cloud_api::compute::history::ActionSummary;
 use cloud_api::compute::servers::{Server, ServerStatus};
-use cloud_api::volume::volumes::Volume;
 use cloud_client::ServerAction;
-use http_core::Fault;
-use std::collections::BTreeSet;
-use std::time::Duration;
-
-const HISTORY_ROWS: usize = 10;
-const LOG_LINES: u32 = 1000;
-/// A guest's output is no commit, so the log's page asks by the clock.
-const LOG_PERIOD: Duration = Duration::from_secs(3);
 
 const fn action(
     name: &'static str,
@@ -53,11 +38,12 @@ const CONFIRM: Operation =
     action("confirm", "Confirm resize", "The new flavor stays.", ServerAction::ConfirmResize);
 const REVERT: Operation =
     action("revert", "Revert resize", "The old flavor comes back.", ServerAction::RevertResize);
-const DELETE: Operation =
-    Operation::delete("Disks that were made with a server go with it. This cannot be undone.");
+const DELETE: Operation = Operation::delete(
+    "Its snapshots go with it, and so do the disks that were made with it. This cannot be undone.",
+);
 
 /// The operations of one server, each with the statuses in which it is offered.
-const OPERATIONS: &[(Operation, &[ServerStatus])] = &[
+pub const OPERATIONS: &[(Operation, &[ServerStatus])] = &[
     (START, &[ServerStatus::Shutoff]),
     (STOP, &[ServerStatus::Active, ServerStatus::Error]),
     (REBOOT, &[ServerStatus::Active]),
@@ -70,6 +56,9 @@ const OPERATIONS: &[(Operation, &[ServerStatus])] = &[
     (CONFIRM, &[ServerStatus::VerifyResize]),
     (REVERT, &[ServerStatus::VerifyResize]),
 ];
+
+/// These have buttons of their own. The others are under More.
+pub const FREQUENT: [&str; 3] = [START.name, STOP.name, REBOOT.name];
 
 pub static SERVERS: Resource = Resource {
     title: "Servers",
@@ -85,7 +74,7 @@ pub static SERVERS: Resource = Resource {
         Column("Created", "created_at"),
     ],
     create: "Create server",
-    empty: "No servers yet. Upload an image, create a network, and then create a server.",
+    empty: "No servers yet. Upload an image, and then create a server.",
     operations: &[START, STOP, REBOOT, DELETE],
 };
 
@@ -131,181 +120,6 @@ fn search(text: &str) -> (&'static str, String) {
     ("name", format!("(?i){}", text.chars().take(60).map(literal).collect::<String>()))
 }
 
-fn addresses(server: &Server) -> Cell {
+pub fn addresses(server: &Server) -> Cell {
     Cell::list(server.addresses.values().flatten().map(|address| Cell::code(&address.addr)))
-}
-
-pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
-    if let Some((operation, _)) = OPERATIONS.iter().find(|(op, _)| path == [op.name]) {
-        return SERVERS.operate(s, visit, operation).await;
-    }
-
-    match path {
-        ["new"] => server_forms::create(s, visit).await,
-        [id, rest @ ..] if !SERVERS.has(path) => {
-            let server = &get::<Server>(s, id).await?;
-            match rest {
-                [] => show(s, server).await,
-                ["console"] => console(s, visit, server).await,
-                ["log"] => log(s, server).await,
-                ["graphs"] => super::usage::page(s, visit, server, SERVERS.url_of(id)).await,
-                ["rename"] => SERVERS.rename(s, visit, server, &server.name).await,
-                ["resize"] => server_forms::resize(s, visit, server).await,
-                ["image"] => server_forms::save_image(s, visit, server).await,
-                ["attach"] => server_forms::attach(s, visit, server).await,
-                ["detach", volume] => server_forms::detach(s, visit, server, volume).await,
-                ["groups"] => server_forms::groups(s, visit, server).await,
-                ["floating"] => server_forms::floating(s, visit, server).await,
-                _ => Err(no_page()),
-            }
-        }
-        _ => SERVERS.serve(s, visit, path).await,
-    }
-}
-
-async fn facts(s: &Session, server: &Server) -> Block {
-    let flavor = &server.flavor;
-    let size = format!("{} vCPU, {}", flavor.vcpus, bytes(flavor.ram_mib << 20));
-    let image = server.image.as_ref().map_or("", |image| &image.id);
-
-    let details = server.details.as_ref();
-    let groups = details.and_then(|details| details.security_groups.as_deref()).unwrap_or_default();
-    let groups: BTreeSet<&str> = groups.iter().map(|group| group.name.as_str()).collect();
-    let key = details.and_then(|details| details.key_name.as_deref()).unwrap_or_default();
-
-    Block::Facts(vec![
-        ("Addresses", addresses(server)),
-        ("Flavor", Cell::list([Cell::text(&flavor.original_name), Cell::text(size)])),
-        ("Image", IMAGES.link_to(s, image).await),
-        ("Security groups", Cell::list(groups.into_iter().map(Cell::text))),
-        ("Key", Cell::text(key)),
-        ("Zone", Cell::text(details.map_or("", |details| &details.zone))),
-        ("Created", Cell::time(&server.created)),
-        ("ID", Cell::code(&server.id)),
-    ])
-}
-
-async fn volumes(s: &Session, server: &Server) -> Result<Table, Fault> {
-    let mut rows = Vec::new();
-    for attachment in s.api.volume_attachments(&server.id).await? {
-        // Another project's volume, which an administrator has attached, cannot be read.
-        let Ok(volume) = s.api.show::<Volume>(&attachment.volume_id).await else { continue };
-
-        let size = Cell::bytes(volume.size_gib << 30);
-        let cells = [VOLUMES.link(&volume), badge(&volume.status), size, Cell::code(attachment.device)];
-        let detach = SERVERS.form_button("Detach", server, &format!("detach/{}", escape(&volume.id)));
-        rows.push(Row::new(volume.key(), cells).action(detach));
-    }
-
-    Ok(Table::new("volumes", &["Name", "Status", "Size", "Device"].map(|c| Column(c, "")), rows))
-}
-
-async fn history(s: &Session, server: &Server) -> Result<Table, Fault> {
-    let row = |event: ActionSummary| {
-        let result = match event.message.filter(|message| !message.is_empty()) {
-            Some(message) => Cell::badge(message, Tone::Bad),
-            None => Cell::text(""),
-        };
-        Row::new(
-            event.request_id,
-            [Cell::text(humanize(&event.action)), Cell::time(&event.start_time), result],
-        )
-    };
-
-    let events = s.api.server_history(&server.id, HISTORY_ROWS).await?;
-    Ok(Table::new(
-        "actions",
-        &["Action", "Time", "Failure"].map(|c| Column(c, "")),
-        events.into_iter().map(row),
-    ))
-}
-
-async fn show(s: &Session, server: &Server) -> Outcome {
-    let id = server.key();
-    let state = server.status;
-    let form = |label, form| SERVERS.form_button(label, server, form);
-
-    let mut page = SERVERS.item_page(server);
-    if matches!(state, ServerStatus::Active | ServerStatus::Rescue | ServerStatus::VerifyResize) {
-        page = page.action(Action::post("Console", format!("{}/console", SERVERS.url_of(id))).primary());
-    }
-    page = page.action(form("Log", "log")).action(form("Graphs", "graphs"));
-    if s.is_admin {
-        page =
-            page.action(Action::link("Host and storage", format!("/dashboard/admin/servers/{}", escape(id))));
-    }
-    let offered = OPERATIONS.iter().filter(|(_, states)| states.contains(&state));
-    page = page.menu(offered.map(|(operation, _)| SERVERS.button(operation, id))).menu([
-        form("Rename", "rename"),
-        form("Resize", "resize"),
-        form("Save as image", "image"),
-        form("Set security groups", "groups"),
-        form("Add floating address", "floating"),
-        SERVERS.delete_button(id),
-    ]);
-    if let Some(message) = server.failure() {
-        page = page.with(Block::Notice(Tone::Bad, message.to_owned()));
-    }
-
-    let page = page
-        .with(facts(s, server).await)
-        .with(Section::new("Volumes").action(form("Attach volume", "attach")).with(volumes(s, server).await?))
-        .with(Section::new("History").with(history(s, server).await?));
-    Ok(page.into())
-}
-
-#[derive(Template)]
-#[template(path = "console.html")]
-struct Console<'a> {
-    url: &'a str,
-}
-
-/// Frames the page that the server's host serves. It needs a POST, because it makes a token.
-async fn console(s: &Session, visit: &Visit, server: &Server) -> Outcome {
-    if !visit.is_post() {
-        return Ok(Response::Redirect(SERVERS.url_of(&server.id)));
-    }
-
-    let page = Page::new("Console").under(server.name(), SERVERS.url_of(&server.id));
-    let url = match s.api.open_vnc_console(&server.id).await {
-        Ok(console) => console.url,
-        Err(error) => return Ok(page.with(Block::Notice(Tone::Warn, Fault::from(error).message)).into()),
-    };
-
-    // The host has named it.
-    if !["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) {
-        return Ok(page
-            .with(Block::Notice(Tone::Bad, "The host's console has no web address.".into()))
-            .into());
-    }
-
-    let origin = url.split('/').take(3).collect::<Vec<_>>().join("/");
-    Ok(page.framing(origin).with(Html::of(&Console { url: &url })).into())
-}
-
-async fn log(s: &Session, server: &Server) -> Outcome {
-    let block = match s.api.console_output(&server.id, LOG_LINES).await {
-        Ok(log) if log.output.is_empty() => Block::Text("The guest has written nothing yet.".into()),
-        Ok(log) => Block::Log("The guest's output", printable(&log.output)),
-        Err(error) => Block::Notice(Tone::Warn, Fault::from(error).message),
-    };
-
-    Ok(Page::new("Log")
-        .under(server.name(), SERVERS.url_of(&server.id))
-        .live(Live::Every(LOG_PERIOD))
-        .with(block)
-        .into())
-}
-
-/// Without a terminal's control sequences.
-pub fn printable(output: &str) -> String {
-    let mut parts = output.split("\x1b[");
-    let first = parts.next();
-    let rest = parts.map(|part| part.split_once(|c| matches!(c, '@'..='~')).map_or(part, |(_, text)| text));
-    first
-        .into_iter()
-        .chain(rest)
-        .flat_map(str::chars)
-        .filter(|c| !c.is_control() || "\n\t".contains(*c))
-        .collect()
 }

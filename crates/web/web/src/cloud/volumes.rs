@@ -5,13 +5,14 @@ use super::item::{Calls, Item, badge, choices, get, name_or_id, tone};
 use super::resource::{Listing, Operation, Outcome, Resource, name_field, no_page, submit};
 use super::servers::SERVERS;
 use super::session::Session;
-use crate::{Block, Cell, Column, Field, Form, Page, Row, Section, Tone, Visit};
+use crate::{Block, Cell, Column, Field, Form, LocalFuture, Page, Row, Section, Tone, Visit};
 use cloud_api::IdOf;
 use cloud_api::volume::backups::Backup;
 use cloud_api::volume::snapshots::Snapshot;
 use cloud_api::volume::types::VolumeType;
 use cloud_api::volume::volumes::Volume;
 use cloud_client::{Api, Call, VolumeAction, VolumeSource, VolumeSpec};
+use http_core::Fault;
 
 const COLUMNS: &[Column] = &[
     Column("Name", "name"),
@@ -28,7 +29,7 @@ pub static VOLUMES: Resource = Resource {
     url: "/dashboard/volumes",
     calls: Calls::of::<Volume>(),
     listing: LISTING,
-    columns: COLUMNS,
+    columns: &[COLUMNS[0], COLUMNS[1], COLUMNS[2], COLUMNS[3], Column("Attached to", "")],
     create: "Create volume",
     empty: "No volumes yet. Create one, and attach it on a server's page.",
     operations: DELETE,
@@ -42,7 +43,7 @@ pub static SNAPSHOTS: Resource = Resource {
     listing: LISTING,
     columns: &[COLUMNS[0], COLUMNS[1], Column("Size", "volume_size"), COLUMNS[3]],
     create: "",
-    empty: "No snapshots yet. Take one on a volume's page.",
+    empty: "No snapshots yet. Take one on the page of a volume or a server.",
     operations: DELETE,
 };
 
@@ -66,10 +67,12 @@ struct Common<'a> {
     status: &'a str,
     size_gib: u64,
     created_at: &'a str,
+    /// Only a volume has these.
+    volume: Option<&'a Volume>,
 }
 
 macro_rules! items {
-    ($($type:ty: $resource:ident,)*) => {$(
+    ($($type:ty: $resource:ident, $as_volume:expr;)*) => {$(
         impl<'a> From<&'a $type> for Common<'a> {
             fn from(item: &'a $type) -> Common<'a> {
                 Common {
@@ -79,6 +82,7 @@ macro_rules! items {
                     status: &item.status,
                     size_gib: item.size_gib,
                     created_at: &item.created_at,
+                    volume: $as_volume(item),
                 }
             }
         }
@@ -91,28 +95,50 @@ macro_rules! items {
                 &self.id
             }
             fn name(&self) -> String {
-                name_or_id(Common::from(self).name, &self.id)
+                Common::from(self).label()
             }
             fn status(&self) -> Option<Cell> {
                 Some(badge(&self.status))
             }
             fn row(&self) -> Row {
-                Common::from(self).row()
+                Row::new(self.key(), Common::from(self).cells())
+            }
+            fn full_row<'a>(&'a self, s: &'a Session) -> LocalFuture<'a, Row> {
+                Box::pin(Common::from(self).full_row(s))
             }
         }
     )*};
 }
 
-items! { Volume: VOLUMES, Snapshot: SNAPSHOTS, Backup: BACKUPS, }
+items! { Volume: VOLUMES, Some; Snapshot: SNAPSHOTS, no_volume; Backup: BACKUPS, no_volume; }
+
+fn no_volume<T>(_: &T) -> Option<&Volume> {
+    None
+}
 
 impl Common<'_> {
     fn size(&self) -> Cell {
         Cell::bytes(self.size_gib << 30)
     }
 
-    fn row(&self) -> Row {
-        let cells =
-            [self.resource.link(self.item), badge(self.status), self.size(), Cell::time(self.created_at)];
+    /// A root volume that compute has made has no name. It goes by its image, and the beginning of its id.
+    fn label(&self) -> String {
+        let id = self.item.key();
+        match self.volume.and_then(|volume| volume.image_metadata.as_ref()?.get("image_name")) {
+            Some(image) if self.name.trim().is_empty() => format!("{image} root disk {id:.8}"),
+            _ => name_or_id(self.name, id),
+        }
+    }
+
+    fn cells(&self) -> Vec<Cell> {
+        vec![self.resource.link(self.item), badge(self.status), self.size(), Cell::time(self.created_at)]
+    }
+
+    async fn full_row(self, s: &Session) -> Row {
+        let mut cells = self.cells();
+        if let Some(volume) = self.volume {
+            cells.push(attached_to(s, volume).await);
+        }
         Row::new(self.item.key(), cells)
     }
 
@@ -146,6 +172,7 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
         ["volumes", rest @ ..] if VOLUMES.has(rest) => VOLUMES.serve(s, visit, rest).await,
         ["volumes", id, form @ ..] => route_volume(s, visit, &get::<Volume>(s, id).await?, form).await,
         ["snapshots", rest @ ..] if SNAPSHOTS.has(rest) => SNAPSHOTS.serve(s, visit, rest).await,
+        ["snapshots", id, "revert"] => revert(s, visit, &get::<Snapshot>(s, id).await?).await,
         ["snapshots", id, form @ ..] => {
             let snapshot = get::<Snapshot>(s, id).await?;
             let source = VolumeSource::Snapshot(snapshot.id.clone());
@@ -184,7 +211,10 @@ async fn route_copy(
     match form {
         [] => {
             let restore = copy.resource.form_button("Create volume", copy.item, "restore").primary();
-            let page = copy.page(s).await.action(restore);
+            let mut page = copy.page(s).await.action(restore);
+            if matches!(source, VolumeSource::Snapshot(_)) {
+                page = page.action(SNAPSHOTS.form_button("Revert volume", copy.item, "revert"));
+            }
             let volume = ("Volume", VOLUMES.link_to(s, volume_id).await);
             Ok(page.with(copy.facts([volume])).into())
         }
@@ -194,13 +224,22 @@ async fn route_copy(
     }
 }
 
-async fn show_volume(s: &Session, volume: &Volume) -> Outcome {
-    let mut servers = Vec::new();
+/// The servers or hosts that have a volume, each with the device.
+async fn attached_to(s: &Session, volume: &Volume) -> Cell {
+    let mut cells = Vec::new();
     for attachment in &volume.attachments {
-        servers.push(SERVERS.link_to(s, attachment.server_id.as_deref().unwrap_or_default()).await);
+        cells.push(match &attachment.server_id {
+            Some(id) => SERVERS.link_to(s, id).await,
+            None => Cell::text(attachment.host_name.as_deref().unwrap_or("A host")),
+        });
+        cells.extend(attachment.device.as_ref().map(Cell::code));
     }
+    Cell::list(cells)
+}
+
+async fn show_volume(s: &Session, volume: &Volume) -> Outcome {
     let more = [
-        ("Attached to", Cell::list(servers)),
+        ("Attached to", attached_to(s, volume).await),
         ("Type", Cell::text(volume.volume_type.as_deref().unwrap_or_default())),
         ("Bootable", Cell::text(if volume.bootable == "true" { "Yes" } else { "No" })),
     ];
@@ -208,6 +247,10 @@ async fn show_volume(s: &Session, volume: &Volume) -> Outcome {
     let common = Common::from(volume);
     let button = |label, form| VOLUMES.form_button(label, volume, form);
     let mut page = common.page(s).await.action(button("Extend", "extend")).with(common.facts(more));
+    if let Some(newest) = newest_snapshot(s, volume).await? {
+        page = page.action(SNAPSHOTS.form_button("Revert to snapshot", &newest, "revert"));
+    }
+
     for (copies, action) in
         [(&SNAPSHOTS, button("Take snapshot", "snapshot")), (&BACKUPS, button("Back up", "backup"))]
     {
@@ -215,6 +258,43 @@ async fn show_volume(s: &Session, volume: &Volume) -> Outcome {
         page = page.with(Section::new(copies.title).action(action).with(copies.table(&items)));
     }
     Ok(page.into())
+}
+
+async fn newest_snapshot(s: &Session, volume: &Volume) -> Result<Option<Snapshot>, Fault> {
+    let query =
+        [("volume_id", volume.key()), ("sort_key", "created_at"), ("sort_dir", "desc"), ("limit", "1")];
+    Ok(s.api.list::<Snapshot>(&query).await?.pop())
+}
+
+/// Gives a snapshot's volume its content again, or says what to do instead.
+async fn revert(s: &Session, visit: &Visit, snapshot: &Snapshot) -> Outcome {
+    let volume = get::<Volume>(s, &snapshot.volume_id).await?;
+    let (page, form) = VOLUMES.item_form(visit, &volume, "Revert volume", []);
+
+    let is_newest = newest_snapshot(s, &volume).await?.is_none_or(|newest| newest.id == snapshot.id);
+    let obstacle = if !volume.attachments.is_empty() {
+        Some(
+            "The volume is attached. Detach it first, or roll its server back to one of the server's snapshots.",
+        )
+    } else if !is_newest {
+        Some("A volume can only be reverted to its newest snapshot. Delete the newer ones first.")
+    } else if snapshot.size_gib != volume.size_gib {
+        Some("The volume was extended since this snapshot, and cannot be reverted to it.")
+    } else {
+        None
+    };
+    if let Some(obstacle) = obstacle {
+        let copy = SNAPSHOTS.form_button("Create a volume from the snapshot", snapshot, "restore");
+        return Ok(page.action(copy).with(Block::Notice(Tone::Warn, obstacle.to_owned())).into());
+    }
+
+    let subject = Cell::list([Cell::text(snapshot.name()), Cell::time(&snapshot.created_at)]);
+    let form = form.confirm("The volume loses what was written since this snapshot.", vec![subject]);
+    submit(page, form.danger(), async |_| {
+        s.api.act_on_volume(&volume.id, VolumeAction::Revert(&snapshot.id)).await?;
+        Ok(VOLUMES.url_of(&volume.id))
+    })
+    .await
 }
 
 fn size_field(min: u64) -> Field {

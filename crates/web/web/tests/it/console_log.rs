@@ -1,6 +1,6 @@
 //! A server's console log as its page shows it.
 
-use web::cloud::servers::printable;
+use web::cloud::printable;
 
 #[test]
 fn a_log_loses_its_colors_and_keeps_its_text() {
