@@ -22,6 +22,23 @@ impl Openrc {
         Ok(Openrc { path: path.to_owned(), text })
     }
 
+    /// The `OS_*` variables of this process, as a shell has them after it has read an `openrc`.
+    pub fn of_environment() -> anyhow::Result<Openrc> {
+        let mut text = String::new();
+        for (name, value) in std::env::vars_os() {
+            let Some(name) = name.to_str().filter(|name| name.starts_with("OS_")) else { continue };
+            let value = value.to_str().filter(|value| !value.contains('\n'));
+            text += &format!(
+                "export {name}='{}'\n",
+                value.with_context(|| format!("{name} is no line of text"))?
+            );
+        }
+
+        let openrc = Openrc { path: "the environment".into(), text };
+        openrc.need("OS_AUTH_URL")?;
+        Ok(openrc)
+    }
+
     fn need(&self, name: &str) -> anyhow::Result<&str> {
         variable(&self.text, name).with_context(|| format!("{} exports no {name}", self.path.display()))
     }

@@ -59,6 +59,8 @@ enum Command {
     Schedule(steward::cli::schedule::Args),
     /// Make, verify and restore backups in a folder or an S3 bucket
     Backup(steward::cli::backup::Args),
+    /// Take snapshots of all disks of a server, and roll it back to one
+    Snapshot(steward::cli::snapshot::Args),
     /// Run the daemon that sends alerts and runs schedules
     Steward(steward::cli::steward::Args),
     /// Pack this host's logs and the cluster's state into an archive, without secrets
@@ -216,6 +218,7 @@ fn run() -> anyhow::Result<()> {
         Command::Notify(args) => steward::cli::notify::main(args),
         Command::Schedule(args) => steward::cli::schedule::main(args),
         Command::Backup(args) => steward::cli::backup::main(args),
+        Command::Snapshot(args) => steward::cli::snapshot::main(args),
         Command::Steward(args) => {
             heap::give_back_soon();
             steward::cli::steward::main(args)

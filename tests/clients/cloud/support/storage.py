@@ -88,9 +88,12 @@ class Volumes:
         self.cloud.ok("POST", attachments, {"volumeAttachment": {"volumeId": volume}})
         self.cloud.until("volume", volume, "in-use")
 
-        secret = next(folder.glob("agent*/secret")).read_text().strip()
-        headers = {"x-auth-token": secret, "x-loligo-format-level": "65535"}
-        state = self.cloud.ask("GET", f"/compute/agents/{server['OS-EXT-SRV-ATTR:host']}/state", headers=headers)[1]
+        def ask_as(agent: Path) -> tuple:
+            headers = {"x-auth-token": agent.read_text().strip(), "x-loligo-format-level": "65535"}
+            return self.cloud.ask("GET", f"/compute/agents/{server['OS-EXT-SRV-ATTR:host']}/state", headers=headers)
+
+        # Of several hosts, only the server's own gets an answer.
+        state = next(answer for status, answer in map(ask_as, folder.glob("agent*/secret")) if status == 200)
 
         self.cloud.ok("DELETE", f"{attachments}/{volume}")
         self.cloud.until("volume", volume, "available")

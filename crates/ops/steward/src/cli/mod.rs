@@ -1,10 +1,11 @@
-//! The commands. Each has the flags of [`ClusterArgs`](crate::ClusterArgs).
+//! The commands. Each but `snapshot` has the flags of [`ClusterArgs`](crate::ClusterArgs).
 
 pub mod backup;
 mod guest_files;
 pub mod notify;
 pub mod schedule;
 mod selectors;
+pub mod snapshot;
 pub mod steward;
 
 use crate::Cluster;

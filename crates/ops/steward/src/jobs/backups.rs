@@ -13,6 +13,7 @@ use backup::{Backup, Files, Repository};
 use backup_core::{Item, Kind};
 use cloud_api::Decode;
 use cloud_api::compute::servers::{Server, ServerImage};
+use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 use cloud_api::image::Image;
 use cloud_api::network::ports::Port;
 use cloud_client::{Api, Microversion};
@@ -111,6 +112,15 @@ pub async fn with_images<T>(
         }
     }
     result
+}
+
+/// In the middle of a server's rollback, its disks are of two times.
+fn check_not_rolling_back(images: &[LocalImage]) -> anyhow::Result<()> {
+    for image in images {
+        let has_undo = image.header().user_snap(UNDO_SNAPSHOT).is_ok();
+        ensure!(!has_undo, "{} is being rolled back: it has the snapshot {UNDO_SNAPSHOT}", image.name());
+    }
+    Ok(())
 }
 
 /// The part of a snapshot's name that says which store and schedule it is for.
@@ -248,7 +258,8 @@ impl Saver<'_> {
 
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
         let take_snapshots = with_images(rados, locations(), async |images| {
-            Ok(rbd::group::snap_together(images, &snapshot).await?)
+            rbd::group::snap_together(images, &snapshot).await?;
+            check_not_rolling_back(images)
         });
         let mut result = self.selection.frozen(resource, summary, take_snapshots).await;
         if result.is_ok() {
