@@ -368,6 +368,17 @@ def a_disk_loses_its_snapshot():
     server.until("SHUTOFF")
     server.expect("late")
     has(snapshot("list", server.id), "has no snapshot snapshot-")
+
+    # After a restore of the whole cloud, the records may be in a rollback of which the disks know nothing.
+    rollback = f"{server.snapshots}/{server.take('again')['id']}/rollback"
+    server.write("late")
+    with killed_when(rollback, {"start": True}, "one disk is rolled back", lambda: root_end() == "again"):
+        for disk in server.disks:
+            with disk.open() as image:
+                image.remove_snap(UNDO)
+        server.write("restored")
+    server.until("SHUTOFF")
+    server.expect("restored")
     server.delete()
 
 

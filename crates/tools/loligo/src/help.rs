@@ -10,7 +10,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("A cluster on several hosts", &["deploy", "volume", "package"]),
     ("The cloud", &["cloud", "tls", "import"]),
     ("Storage", &["ceph", "rbd", "rados", "iscsi", "s3", "radosgw-admin"]),
-    ("Backups and alerts", &["backup", "schedule", "notify"]),
+    ("Backups and alerts", &["backup", "snapshot", "schedule", "notify"]),
     ("Troubleshooting", &["support-bundle", "objectstore-tool"]),
     ("Your shell", &["completions", "man-pages"]),
     (DAEMONS, &["mon", "osd", "mds", "agent", "hostnet", "steward", "dashboard", "rbd-mirror"]),

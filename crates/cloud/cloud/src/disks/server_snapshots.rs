@@ -4,7 +4,7 @@
 //! disks, the snapshot [`UNDO_SNAPSHOT`] has the former content of each.
 
 use super::volumes::{change, snap_name};
-use super::{At, Fail, open, remove_snap};
+use super::{At, Fail, open, remove_snap, with};
 use backup::replace::{self, Former};
 use cloud_core::compute::UNDO_SNAPSHOT;
 use cloud_core::volume::{SnapshotJob, SnapshotStage};
@@ -28,6 +28,11 @@ pub async fn execute(pools: Vec<Pool<Local>>, job: SnapshotJob) -> Result<(), Fa
 
     if job.stage == SnapshotStage::Take {
         return take(&disks, &new).await;
+    }
+
+    // A cloud that is restored from a backup has other images than those which its records' rollback began.
+    if job.stage == SnapshotStage::Undo && !has_any_undo_snapshot(&disks).await? {
+        return Ok(());
     }
 
     for disk in &disks {
@@ -102,6 +107,16 @@ async fn remove(disk: &Disk, snapshots: &[&str]) -> Result<(), Fail> {
 fn size_at(image: &Image<Local>, snapshot: &str) -> Result<u64, Fail> {
     let size = image.header().user_snap(snapshot).map(|snap| snap.info.image_size);
     size.map_err(|_| Fail::never(format!("image {} has no snapshot {snapshot}", image.name())))
+}
+
+async fn has_any_undo_snapshot(disks: &[Disk]) -> Result<bool, Fail> {
+    let has_it = async |image: &Image<Local>| Ok(image.header().user_snap(UNDO_SNAPSHOT).is_ok());
+    for disk in disks {
+        if with(open(&disk.pool, &disk.image).await?, has_it).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 async fn prepare(disk: &Disk) -> Result<(), Fail> {

@@ -6,7 +6,8 @@ use cloud_api::IdOf;
 use cloud_api::compute::servers::{Server, ServerStatus};
 use cloud_api::compute::snapshots::{NewServerSnapshot, Rollback, ServerSnapshot, ServerSnapshotStatus};
 use cloud_client::{Api, Call, Openrc, refusal_message};
-use runtime::say::{self, Progress};
+use cmdline::{ClusterDir, Output};
+use runtime::say::Progress;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,14 +16,29 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// The command line.
 #[derive(clap::Args)]
 pub struct Args {
-    /// The login of the server's project [default: the OS_* variables]
-    #[arg(long, global = true, value_name = "FILE")]
+    #[command(flatten)]
+    dir: ClusterDir,
+    /// A login for the server's project [default: the OS_* variables, or DIR/openrc]
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Cluster")]
     openrc: Option<PathBuf>,
-    /// Print the result as JSON
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: Output,
     #[command(subcommand)]
     command: Command,
+}
+
+impl Args {
+    /// The `OS_*` variables go before `LOLIGO_DIR`: who has read a member's `openrc` must not act as `admin`.
+    fn login(&self) -> anyhow::Result<Openrc> {
+        match (&self.openrc, self.dir.flag()) {
+            (Some(_), Some(_)) => bail!("give --dir or --openrc, not both"),
+            (None, None) if std::env::var_os("OS_AUTH_URL").is_some() => Openrc::of_environment(),
+            (None, None) if self.dir.path().is_none() => {
+                bail!("name a login by --openrc FILE or --dir DIR, or source an openrc")
+            }
+            (named, _) => Openrc::read(&self.dir.openrc(named.as_deref())),
+        }
+    }
 }
 
 #[derive(clap::Subcommand)]
@@ -42,7 +58,7 @@ enum Command {
         /// The server's name or id
         server: String,
     },
-    /// Give a server's disks the content of a snapshot. What was written since is lost
+    /// Give a server's disks the content of a snapshot. What was written since then is lost
     Rollback {
         /// The server's name or id
         server: String,
@@ -73,18 +89,14 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 }
 
 async fn run(args: Args) -> anyhow::Result<()> {
-    let openrc = match &args.openrc {
-        Some(path) => Openrc::read(path)?,
-        None => Openrc::of_environment().context("name a login with --openrc, or export OS_AUTH_URL")?,
-    };
-    let api = openrc.open().await?;
+    let api = args.login()?.open().await?;
 
     let (Command::Create { server, .. }
     | Command::List { server }
     | Command::Rollback { server, .. }
     | Command::Remove { server, .. }) = &args.command;
     let server = find_server(&api, server).await?;
-    let snapshots = Snapshots { api, server: server.id, json: args.json, progress: Progress::start() };
+    let snapshots = Snapshots { api, server: server.id, output: args.output, progress: Progress::start() };
 
     match args.command {
         Command::Create { name, description, .. } => {
@@ -134,7 +146,7 @@ fn devices(snapshot: &ServerSnapshot, excluded: &[String]) -> String {
 struct Snapshots {
     api: Api,
     server: IdOf<Server>,
-    json: bool,
+    output: Output,
     progress: Progress,
 }
 
@@ -188,11 +200,12 @@ impl Snapshots {
 
     /// Prints the snapshot as JSON, or else a sentence.
     async fn report(&self, id: &IdOf<ServerSnapshot>, sentence: String) -> anyhow::Result<()> {
-        if !self.json {
-            return Ok(say::line(&sentence)?);
+        if self.output.json {
+            return self
+                .output
+                .document(&send(self.api.server_snapshot(&self.server, id).undecoded()).await?);
         }
-        let snapshot = send(self.api.server_snapshot(&self.server, id).undecoded()).await?;
-        Ok(say::line(&format!("{snapshot:#}"))?)
+        self.output.line(&sentence)
     }
 
     async fn create(&self, new: NewServerSnapshot) -> anyhow::Result<()> {
@@ -206,8 +219,8 @@ impl Snapshots {
 
     async fn list(&self) -> anyhow::Result<()> {
         let call = self.api.server_snapshots(&self.server);
-        if self.json {
-            return Ok(say::line(&format!("{:#}", send(call.undecoded()).await?))?);
+        if self.output.json {
+            return self.output.document(&send(call.undecoded()).await?);
         }
 
         let row = |snapshot: ServerSnapshot| {
@@ -245,7 +258,7 @@ impl Snapshots {
         send(self.api.delete_server_snapshot(&self.server, &id)).await?;
         self.await_end(&id).await?;
 
-        let removed = serde_json::json!({"id": id.as_str(), "name": name});
-        Ok(say::line(&if self.json { format!("{removed:#}") } else { format!("removed snapshot {name:?}") })?)
+        self.output.document(&serde_json::json!({"id": id.as_str(), "name": name}))?;
+        self.output.line(&format!("removed snapshot {name:?}"))
     }
 }
