@@ -39,8 +39,8 @@ pub fn find_member(dir: &ClusterDir) -> anyhow::Result<PathBuf> {
     let member = member_folder(dir.require()?);
     ensure!(
         member.join(SECRET).exists() || !member.join("ceph.conf").exists(),
-        "no member of a cloud lives in {}. For a cluster of `loligo deploy`, run this as root on a host with \
-         the role \"cloud\", with --dir {PACKAGE_FOLDER}",
+        "no member of a cloud lives in {}. For a cluster of `loligo deploy`, run this on a host with the role \
+         \"cloud\", with --dir {PACKAGE_FOLDER}",
         member.display()
     );
     Ok(member)
