@@ -287,6 +287,34 @@ def encrypted_and_shared_volumes():
     server.delete()
 
 
+def a_root_volume_whose_guest_must_be_frozen():
+    """The fake's guest agent answers, and freezes no file system."""
+    volume = volumes.create("root", imageRef=IMAGE)
+    properties = {"hw_qemu_guest_agent": "true", "os_require_quiesce": "true"}
+    post(f"{cloud.paths['volume']}/{volume}/action", {"os-set_image_metadata": {"metadata": properties}}, "volume 3.0")
+    root = {"uuid": volume, "source_type": "volume", "destination_type": "volume", "boot_index": 0, "delete_on_termination": True}
+    post(SERVERS, {"server": {"name": "db", "flavorRef": BARE, "networks": "none", "block_device_mapping_v2": [root]}})
+    path = f"{SERVERS}/{cloud.until('server', 'db', 'ACTIVE')['id']}"
+    disk = Disk("volumes", f"volume-{volume}")
+
+    has(snapshot("create", "db", "running", code=1), "has not frozen it")
+    has(snapshot("rollback", "db", "running", "--stop", code=1), "status is error")
+    snapshot("remove", "db", "running")
+    wait("the RBD snapshots", disk.snapshots, [])
+
+    post(f"{path}/action", {"os-stop": None})
+    cloud.until("server", "db", "SHUTOFF")
+    disk.write("stopped")
+    snapshot("create", "db", "stopped")
+    disk.write("late")
+    snapshot("rollback", "db", "stopped")
+    same(disk.words(), {"stopped"})
+
+    cloud.ok("DELETE", path)
+    cloud.until("volume", volume, "gone")
+    has(run(LOLIGO, "backup", "check"), "agree")
+
+
 def mark(disk, offset):
     """The first word at an offset, as a function that reads it without opening the image."""
     with disk.open(read_only=True) as image:
@@ -383,15 +411,17 @@ def a_disk_loses_its_snapshot():
 
 
 def new_flavor(gib):
+    """Its root disk and its ephemeral disk have this size."""
     flavor = {"name": f"disk-{gib}", "ram": 64, "vcpus": 1, "disk": gib, "OS-FLV-EXT-DATA:ephemeral": gib}
     return cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": flavor})["flavor"]["id"]
 
 
 SHORT = [rollbacks_keep_all_snapshots]
 LONG = [all_disks_are_of_one_instant, encrypted_and_shared_volumes, killed_in_each_stage, a_disk_loses_its_snapshot]
-LONG += [disks_grow_move_and_are_restored]
+LONG += [a_root_volume_whose_guest_must_be_frozen, disks_grow_move_and_are_restored]
 CASES = {case.__name__: case for case in SHORT + LONG}
 
+BARE = new_flavor(0)
 SMALL = new_flavor(1)
 LARGE = new_flavor(2)
 IMAGE = volumes.upload("raw", b"x" * 4096)
