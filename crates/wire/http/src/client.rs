@@ -1,13 +1,14 @@
 //! [`Client`]: asks one server. A plain request has a connection of its own, unless the client is
 //! told to keep them. Connections with TLS are used again.
 
+use crate::proxy::Proxy;
 use crate::stream::{Body, Out, Reply, Source, Unread};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use http_core::Answer;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::HOST;
+use hyper::header::{HOST, PROXY_AUTHORIZATION};
 use hyper_util::rt::TokioIo;
 use rustix::net::sockopt;
 use std::io::{self, ErrorKind};
@@ -25,6 +26,8 @@ use url::{Position, Url};
 const BODY_MAX: usize = 64 << 20;
 /// An idle connection is used again within this time, long before the server closes it.
 const IDLE_MAX: Duration = Duration::from_secs(30);
+/// The wait for one address of a server, however long a request may take.
+const CONNECT_MAX: Duration = Duration::from_secs(30);
 /// For [`Client::detecting_dead_peers`]: the time between two probes of the kernel, and the longest silence.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -53,6 +56,8 @@ pub struct Client {
     base: String,
     timeout: Duration,
     tls: Option<Arc<Connector>>,
+    /// Only a client for another's server has one.
+    proxy: Option<Proxy>,
     /// Clones share it.
     pool: Option<Arc<Pool>>,
     detects_dead_peers: bool,
@@ -75,6 +80,7 @@ impl Client {
             base,
             timeout,
             tls: None,
+            proxy: None,
             pool: None,
             detects_dead_peers: false,
             body_max: BODY_MAX,
@@ -82,7 +88,7 @@ impl Client {
     }
 
     /// A client for the server of another's URL, whose path does not count. With `https` it trusts the CAs in
-    /// a PEM text, or else this machine's. It uses its connections again.
+    /// a PEM text, or else this machine's. It uses its connections again, and the environment's [`Proxy`].
     pub fn foreign(url: &Url, cas: Option<&str>, timeout: Duration) -> io::Result<Client> {
         let (name, port) = url.host_str().zip(url.port_or_known_default()).ok_or(ErrorKind::InvalidInput)?;
         let secure = || {
@@ -95,6 +101,7 @@ impl Client {
             base: String::new(),
             timeout,
             tls: (url.scheme() == "https").then(secure).transpose()?,
+            proxy: Proxy::for_url(url, &|name| std::env::var(name).ok())?,
             pool: Some(Arc::default()),
             detects_dead_peers: false,
             body_max: BODY_MAX,
@@ -113,10 +120,10 @@ impl Client {
         Client { body_max, ..self }
     }
 
-    async fn connect(&self) -> io::Result<TcpStream> {
-        let limit = if self.detects_dead_peers { SILENCE_MAX } else { self.timeout };
+    async fn connect(&self, authority: &str) -> io::Result<TcpStream> {
+        let limit = if self.detects_dead_peers { SILENCE_MAX } else { self.timeout.min(CONNECT_MAX) };
         let mut tcp = Err(ErrorKind::AddrNotAvailable.into());
-        for address in timeout(self.timeout, lookup_host(&self.authority)).await?? {
+        for address in timeout(self.timeout, lookup_host(authority)).await?? {
             tcp = timeout(limit, TcpStream::connect(address)).await.unwrap_or_else(|late| Err(late.into()));
             if tcp.is_ok() {
                 break;
@@ -152,7 +159,24 @@ impl Client {
 
     /// The address by which this machine reaches the server.
     pub async fn own_address(&self) -> io::Result<IpAddr> {
-        Ok(self.connect().await?.local_addr()?.ip())
+        Ok(self.connect(&self.authority).await?.local_addr()?.ip())
+    }
+
+    /// The proxy that reads the requests. With TLS a proxy only carries a tunnel.
+    fn forwarding_proxy(&self) -> Option<&Proxy> {
+        self.proxy.as_ref().filter(|_| self.tls.is_none())
+    }
+
+    fn head(&self, method: &str, path: &str, headers: &[(&str, &str)]) -> hyper::http::request::Builder {
+        let proxy = self.forwarding_proxy();
+        let origin = proxy.map(|_| format!("http://{}", self.host)).unwrap_or_default();
+        let target = format!("{origin}{}{path}", self.base);
+
+        let mut head = hyper::Request::builder().method(method).uri(target).header(HOST, &self.host);
+        if let Some(login) = proxy.and_then(|proxy| proxy.authorization.as_ref()) {
+            head = head.header(PROXY_AUTHORIZATION, login);
+        }
+        headers.iter().fold(head, |head, (name, value)| head.header(*name, *value))
     }
 
     /// Sends one request. Each status is an answer; an error means that none came.
@@ -163,8 +187,7 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> io::Result<Answer> {
-        let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
-        let head = headers.iter().fold(head.header(HOST, &self.host), |h, (n, v)| h.header(*n, *v));
+        let head = self.head(method, path, headers);
         let request = head.body(Full::new(body)).map_err(|e| io::Error::new(ErrorKind::InvalidInput, e))?;
         timeout(self.timeout, self.exchange(request)).await?
     }
@@ -180,8 +203,7 @@ impl Client {
     ) -> io::Result<Reply> {
         let (to, pieces) = mpsc::channel(1);
         let length = file.as_ref().map_or(Some(0), |file| file.length()).ok_or(ErrorKind::InvalidInput)?;
-        let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
-        let head = headers.iter().fold(head.header(HOST, &self.host), |h, (n, v)| h.header(*n, *v));
+        let head = self.head(method, path, headers);
         let request = head.body(Out::File(Source { length, pieces })).map_err(io::Error::other)?;
         let stream = timeout(self.timeout, self.open()).await??;
         let (mut sender, connection) =
@@ -210,8 +232,20 @@ impl Client {
         Ok(Reply { answer: answer(&head, Bytes::new()), file: Some(Source { length, pieces }) })
     }
 
+    async fn connect_through(&self, proxy: &Proxy) -> io::Result<TcpStream> {
+        let named = |e: io::Error| io::Error::new(e.kind(), format!("the proxy {}: {e}", proxy.authority));
+        let mut tcp = self.connect(&proxy.authority).await.map_err(named)?;
+        if self.tls.is_some() {
+            proxy.tunnel(&mut tcp, &self.authority).await?;
+        }
+        Ok(tcp)
+    }
+
     async fn open(&self) -> io::Result<Box<dyn Stream>> {
-        let tcp = self.connect().await?;
+        let tcp = match &self.proxy {
+            Some(proxy) => self.connect_through(proxy).await?,
+            None => self.connect(&self.authority).await?,
+        };
         match &self.tls {
             Some(tls) => tls.connect(tcp).await,
             None => Ok(Box::new(tcp)),
@@ -243,6 +277,10 @@ impl Client {
         let (head, body) = response.into_parts();
         let body = Limited::new(body, self.body_max).collect().await.map_err(io::Error::other)?.to_bytes();
         let status = head.status.as_u16();
+        if let Some(proxy) = self.forwarding_proxy().filter(|_| status == 407) {
+            return Err(proxy.refusal(status));
+        }
+
         if let Some(pool) = self.pool.as_ref().filter(|_| status < 400) {
             pool.idle().push((sender, Instant::now()));
         }

@@ -11,6 +11,7 @@ mod client;
 pub mod download;
 mod idle;
 mod linger;
+mod proxy;
 mod server;
 mod stream;
 
@@ -18,5 +19,6 @@ pub use api::{Handler, IsFile, Limits};
 pub use client::Client;
 pub use hyper::http::request::Parts as Head;
 pub use linger::DiscardLimit;
+pub use proxy::Proxy;
 pub use server::{Bounds, Peer, Responder, Server};
 pub use stream::{Body, Reply, Source};
