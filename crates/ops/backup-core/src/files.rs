@@ -99,6 +99,9 @@ pub struct Lock {
     /// The holder's.
     #[serde(default)]
     pub pid: u32,
+    /// The holder's thread. restic neither writes nor reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread: Option<u32>,
 }
 
 impl Lock {

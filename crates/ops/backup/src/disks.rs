@@ -33,6 +33,15 @@ pub async fn check_unused(pool: &Pool<Local>, name: &str) -> anyhow::Result<()> 
 /// Works on each of so many chunks, several at a time. After a failure it begins no more, but lets the others
 /// end: a write that is dropped halfway may leave the image's lock taken, unknown to its owner.
 pub(crate) async fn each_chunk<E>(count: usize, work: impl AsyncFn(usize) -> Result<(), E>) -> Result<(), E> {
+    each_chunk_by(AT_ONCE, count, work).await
+}
+
+/// As [`each_chunk`], with so many at a time.
+pub(crate) async fn each_chunk_by<E>(
+    at_once: usize,
+    count: usize,
+    work: impl AsyncFn(usize) -> Result<(), E>,
+) -> Result<(), E> {
     let failure = RefCell::new(None);
     let attempt = async |n: usize| {
         if let Err(e) = work(n).await {
@@ -41,7 +50,7 @@ pub(crate) async fn each_chunk<E>(count: usize, work: impl AsyncFn(usize) -> Res
     };
 
     let chunks = (0..count).take_while(|_| failure.borrow().is_none());
-    stream::iter(chunks).for_each_concurrent(AT_ONCE, &attempt).await;
+    stream::iter(chunks).for_each_concurrent(at_once, &attempt).await;
     failure.take().map_or(Ok(()), Err)
 }
 
@@ -120,6 +129,7 @@ impl Repository {
         let progress = Progress::new(format!("saving {pool}/{}", image.name()), to_read.len());
 
         let save_chunk = async |index: usize| {
+            let _slot = self.slot().await;
             let length = chunk_length(size, index);
             let bytes = image.read(index as u64 * CHUNK_BYTES, length).await?;
             ensure!(bytes.len() as u64 == length, "the snapshot has changed its size");
@@ -127,7 +137,7 @@ impl Repository {
             let blob = self.put_blob(BlobKind::Data, bytes).await?;
             Ok((index, blob))
         };
-        let mut saved = stream::iter(to_read).map(save_chunk).buffer_unordered(AT_ONCE);
+        let mut saved = stream::iter(to_read).map(save_chunk).buffer_unordered(self.connections());
         while let Some((index, blob)) = saved.try_next().await? {
             chunks[index] = Some(blob);
             progress.step();

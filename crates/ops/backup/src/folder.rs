@@ -10,7 +10,7 @@ use std::path::Path;
 /// The folder of files that are being written. A crash leaves them there, until the next pruning.
 pub const UNFINISHED: &str = "tmp";
 
-fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
@@ -25,7 +25,7 @@ fn give(file: &File, folder: &Path) -> io::Result<()> {
     file.sync_all()
 }
 
-fn make_folder(folder: &Path) -> io::Result<()> {
+pub fn make_folder(folder: &Path) -> io::Result<()> {
     let Some(parent) = folder.parent().filter(|_| !folder.is_dir()) else { return Ok(()) };
     make_folder(parent)?;
     DirBuilder::new().recursive(true).mode(0o700).create(folder)?;

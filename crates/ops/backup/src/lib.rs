@@ -12,25 +12,35 @@ pub mod disks;
 pub mod file_system;
 mod folder;
 pub mod guest_files;
+mod in_flight;
+mod limits;
 mod lock;
 pub mod maintenance;
+mod owner;
 mod packer;
 pub mod partial_copy;
 mod progress;
 pub mod replace;
 mod repository;
+mod retry;
 mod s3;
 mod staging;
 mod store;
 #[cfg(test)]
 mod tests;
+mod waiting;
 mod window_cache;
 
+pub use in_flight::InFlight;
+pub use limits::Limits;
+pub use lock::FoundLock;
+pub use owner::User;
 pub use progress::{Progress, size};
 pub use repository::{Backup, Files, Repository, new_password};
 pub use s3::S3Access;
 pub use staging::{StagingImage, clear_staging_images, new_staging_name};
 pub use store::Store;
+pub use waiting::WaitStatus;
 
 fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];

@@ -1,24 +1,46 @@
 //! Locks, as restic takes them: a writer stores its file, and then looks for others. Of two that conflict,
 //! at least one sees the other.
 
-use crate::repository::{LOCKS, Repository};
-use crate::{now, timestamp};
-use anyhow::{bail, ensure};
-use backup_core::{Id, Lock};
-use runtime::{ProcessId, ProcessState, System};
-use std::cell::Cell;
+use crate::repository::{LOCKS, Repository, path};
+use crate::retry::jittered;
+use crate::waiting::{self, Wait};
+use crate::{now, random, timestamp};
+use anyhow::{anyhow, ensure};
+use backup_core::{Id, Lock, encode_file};
+use runtime::{ProcessId, ProcessState};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const REFRESH: Duration = Duration::from_secs(300);
+/// A lock is replaced at this age. So it is still trusted after the longest outage that a request waits for.
+const REFRESH_SECONDS: i64 = 180;
+/// The pause after a refresh that has failed or was late.
+const RETRY_SECONDS: i64 = 10;
 /// A holder stops well before others take its lock for stale. Their clocks may differ by the rest.
 const TRUSTED_SECONDS: i64 = Lock::STALE * 2 / 3;
 /// The wait for a conflicting lock. It outlasts that of a dead holder.
 const WAIT_MAX: Duration = Duration::from_secs(Lock::STALE as u64 + 300);
 
-/// The lock that this process holds: its file, and when that was written.
+/// A lock's file, and the time in it.
+type Written = (Id, i64);
+
+/// The locks of one open repository.
 #[derive(Default)]
-pub(crate) struct Held(Cell<Option<(Id, i64)>>);
+pub(crate) struct Held {
+    current: Cell<Option<Written>>,
+    /// All that may be in the store, also those whose writing or removal has failed.
+    files: RefCell<BTreeSet<Id>>,
+}
+
+/// A lock that [`Repository::unlock`] has found.
+pub struct FoundLock {
+    pub id: Id,
+    /// `None` if its file is damaged.
+    pub lock: Option<Lock>,
+    pub is_removed: bool,
+}
 
 /// Containers and clones may share a host's name, but not its processes.
 fn machine() -> String {
@@ -27,35 +49,58 @@ fn machine() -> String {
     format!("{}.{}", runtime::short_host(), Id::of(format!("{boot}{}", pids.display()).as_bytes()).short())
 }
 
+/// For a lock of this machine. A steward outlives its jobs, each of which has a thread.
+fn has_holder_ended(lock: &Lock) -> bool {
+    let is_gone =
+        |thread| matches!(Path::new(&format!("/proc/{}/task/{thread}", lock.pid)).try_exists(), Ok(false));
+    let is_running = ProcessId::of(lock.pid).is_some_and(|process| process.state() == ProcessState::Running);
+    !is_running || lock.thread.is_some_and(is_gone)
+}
+
 fn is_stale(lock: &Lock) -> bool {
-    let has_ended = || ProcessId::of(lock.pid).is_none_or(|process| process.state() != ProcessState::Running);
-    now() - lock.time.as_second() > Lock::STALE || lock.hostname == machine() && has_ended()
+    now() - lock.time.as_second() > Lock::STALE || lock.hostname == machine() && has_holder_ended(lock)
+}
+
+/// restic knows a machine by its name alone, and so does its own `unlock`.
+fn is_of_ended_restic(lock: &Lock) -> bool {
+    lock.hostname.as_bytes() == rustix::system::uname().nodename().to_bytes() && has_holder_ended(lock)
 }
 
 impl Repository {
-    /// Writes a new lock, and removes the one before it.
-    async fn renew(&self, exclusive: bool) -> anyhow::Result<()> {
+    async fn write_lock(&self, exclusive: bool) -> anyhow::Result<Written> {
         let time = now();
-        let lock = Lock { time: timestamp(time), exclusive, hostname: machine(), pid: std::process::id() };
-        let id = self.put_file(LOCKS, &lock).await?;
-        match self.held.0.replace(Some((id, time))) {
-            Some((old, _)) => self.remove_file(LOCKS, old).await,
-            None => Ok(()),
-        }
+        let lock = Lock {
+            time: timestamp(time),
+            exclusive,
+            hostname: machine(),
+            pid: std::process::id(),
+            thread: Some(rustix::thread::gettid().as_raw_nonzero().get().unsigned_abs()),
+        };
+        let file = encode_file(&self.key, random(), &lock);
+        let id = Id::of(&file);
+
+        // A write that fails, or is dropped, may have stored it all the same.
+        self.held.files.borrow_mut().insert(id);
+        self.store.put(&path(LOCKS, id), file.into()).await?;
+        Ok((id, time))
     }
 
-    async fn release(&self) -> anyhow::Result<()> {
-        match self.held.0.take() {
-            Some((id, _)) => self.remove_file(LOCKS, id).await,
-            None => Ok(()),
+    /// Makes this the lock that is held, or none, and removes all our others.
+    async fn hold(&self, lock: Option<Written>) -> anyhow::Result<()> {
+        self.held.current.set(lock);
+        let files = self.held.files.borrow().clone();
+        for id in files.into_iter().filter(|id| lock.is_none_or(|(kept, _)| kept != *id)) {
+            self.remove_file(LOCKS, id).await?;
+            self.held.files.borrow_mut().remove(&id);
         }
+        Ok(())
     }
 
     /// Another's lock that conflicts. Stale ones are removed on the way.
     async fn conflict(&self, exclusive: bool) -> anyhow::Result<Option<Lock>> {
         'listing: loop {
-            let own = self.held.0.get().map(|(id, _)| id);
-            for id in self.list(LOCKS).await?.into_keys().filter(|id| Some(*id) != own) {
+            let own = self.held.files.borrow().clone();
+            for id in self.list(LOCKS).await?.into_keys().filter(|id| !own.contains(id)) {
                 match self.get_file::<Lock>(LOCKS, id).await? {
                     // Its holder may have replaced it by one that this listing lacks.
                     None => continue 'listing,
@@ -72,32 +117,73 @@ impl Repository {
     }
 
     async fn acquire(&self, exclusive: bool) -> anyhow::Result<()> {
+        const ADVICE: &str = "if it has ended, run `loligo backup unlock`";
+
+        let url = self.store.url();
         let began = Instant::now();
-        for attempt in 0.. {
-            self.renew(exclusive).await?;
-            let Some(Lock { hostname, pid, .. }) = self.conflict(exclusive).await? else { break };
-            self.release().await?;
+        let mut wait = None;
+        loop {
+            self.hold(Some(self.write_lock(exclusive).await?)).await?;
+            let Some(Lock { hostname, pid, .. }) = self.conflict(exclusive).await? else { return Ok(()) };
+            self.hold(None).await?;
 
             let holder = format!("process {pid} of {}", hostname.escape_debug());
-            if began.elapsed() > WAIT_MAX {
-                bail!("{} is still locked by {holder}", self.store.url());
-            } else if attempt == 0 {
-                runtime::say::aside(&format!("waiting for {holder}, which has locked {}", self.store.url()));
-            }
+            ensure!(began.elapsed() <= WAIT_MAX, "{url} is still locked by {holder}; {ADVICE}");
+            wait.get_or_insert_with(|| {
+                Wait::begin(format!("waiting for {holder}, which has locked {url}; {ADVICE}"))
+            });
 
             // Two that have seen each other must not meet again.
             let pause = (began.elapsed() / 4).clamp(Duration::from_millis(100), Duration::from_secs(30));
-            sleep(pause.mul_f64(0.5 + (System::random_u64() % 1000) as f64 / 1000.0)).await;
+            sleep(jittered(pause)).await;
         }
-
-        Ok(())
     }
 
     /// Fails if others may have taken the lock for stale. It comes before each step that relies on it.
     pub(crate) fn check_lock(&self) -> anyhow::Result<()> {
-        let is_fresh = self.held.0.get().is_some_and(|(_, time)| (now() - time).abs() < TRUSTED_SECONDS);
+        let is_fresh =
+            self.held.current.get().is_some_and(|(_, time)| (now() - time).abs() < TRUSTED_SECONDS);
         ensure!(is_fresh, "the lock of {} was not renewed in time", self.store.url());
         Ok(())
+    }
+
+    /// As [`Repository::check_lock`], but it also fails if somebody has removed the lock's file. The lock is
+    /// then lost for good.
+    pub(crate) async fn confirm_lock(&self) -> anyhow::Result<()> {
+        while let Some(lock) = self.held.current.get() {
+            if self.store.get(&path(LOCKS, lock.0), 0..1).await?.is_some() {
+                return self.check_lock();
+            }
+
+            // Otherwise a refresh has replaced it meanwhile.
+            if self.held.current.get() == Some(lock) {
+                self.held.current.set(None);
+            }
+        }
+        Err(anyhow!("the lock of {} was removed while it was in use", self.store.url()))
+    }
+
+    /// Replaces the lock. The old one must have lasted until the new one is stored.
+    async fn refresh(&self, exclusive: bool) -> anyhow::Result<()> {
+        let new = self.write_lock(exclusive).await?;
+        self.confirm_lock().await?;
+        self.hold(Some(new)).await
+    }
+
+    /// Keeps the lock fresh, and ends when it is lost.
+    async fn keep_lock(&self, exclusive: bool) -> anyhow::Error {
+        loop {
+            let age = self.held.current.get().map_or(0, |(_, time)| now() - time);
+            let pause = (REFRESH_SECONDS - age).clamp(RETRY_SECONDS, REFRESH_SECONDS);
+            sleep(Duration::from_secs(pause.unsigned_abs())).await;
+
+            if let Err(error) = self.refresh(exclusive).await {
+                if self.check_lock().is_err() {
+                    return error.context("the lock is lost");
+                }
+                waiting::warn(&format!("{error:#}"));
+            }
+        }
     }
 
     /// True if another process has a lock.
@@ -105,13 +191,29 @@ impl Repository {
         Ok(self.conflict(true).await?.is_some())
     }
 
+    /// Removes the locks whose holders have ended, or with `all` each lock.
+    pub async fn unlock(&self, all: bool) -> anyhow::Result<Vec<FoundLock>> {
+        let mut found = Vec::new();
+        for id in self.list(LOCKS).await?.into_keys() {
+            let Some(file) = self.get_file::<Lock>(LOCKS, id).await? else { continue };
+            let lock = file.ok();
+            let is_removed =
+                all || lock.as_ref().is_none_or(|lock| is_stale(lock) || is_of_ended_restic(lock));
+            if is_removed {
+                self.remove_file(LOCKS, id).await?;
+            }
+            found.push(FoundLock { id, lock, is_removed });
+        }
+        Ok(found)
+    }
+
     /// Does work that only reads. A store that takes no lock, such as a full one or a read-only copy, is read
     /// without: pruning could then fail the work, and spoil nothing.
     pub async fn reading<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-        if self.renew(false).await.is_ok() {
+        if self.write_lock(false).await.is_ok() {
             return self.locked(false, work).await;
         }
-        runtime::say::aside(&format!("{} takes no lock, and is read without", self.store.url()));
+        waiting::warn(&format!("{} takes no lock, and is read without", self.store.url()));
         self.load_index().await?;
         work.await
     }
@@ -122,26 +224,22 @@ impl Repository {
         exclusive: bool,
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
-        let refresh = async {
-            loop {
-                sleep(REFRESH).await;
-                self.check_lock()?;
-                if let Err(e) = self.renew(exclusive).await {
-                    tracing::warn!("{e:#}");
-                }
-            }
-        };
-
         let result = async {
             self.acquire(exclusive).await?;
             tokio::select! {
-                lost = refresh => lost,
+                lost = self.keep_lock(exclusive) => Err(lost),
                 result = async { self.load_index().await?; work.await } => result,
             }
         };
-
         let result = result.await;
-        let released = self.release().await;
-        result.and_then(|value| released.map(|()| value))
+
+        // A lock that stays becomes stale. It neither undoes the work, nor explains the work's failure.
+        let was_held = self.held.current.get().is_some();
+        if let Err(error) = self.hold(None).await
+            && was_held
+        {
+            waiting::warn(&format!("a lock stays behind: {error:#}"));
+        }
+        result
     }
 }

@@ -2,11 +2,12 @@
 
 use crate::Progress;
 use crate::folder::UNFINISHED;
-use crate::repository::{AT_ONCE, DATA, INDEX, Repository, SNAPSHOTS, WHOLE, path};
-use anyhow::bail;
+use crate::repository::{DATA, INDEX, Repository, SNAPSHOTS, WHOLE, path};
+use anyhow::anyhow;
 use backup_core::prune::{self, Blobs};
 use backup_core::{BlobKind, Damage, Id, IndexFile, Item, Pack, Snapshot, Tree, pack};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::spawn_blocking;
 
@@ -32,28 +33,68 @@ fn describe(snapshot: &Snapshot) -> String {
 }
 
 impl Repository {
-    /// Adds all blobs below a tree. Gives the reason if a tree cannot be read.
-    async fn walk(&self, root: Id, blobs: &mut Blobs) -> anyhow::Result<Result<(), String>> {
-        let mut trees = vec![root];
-        while let Some(id) = trees.pop() {
-            if !blobs.insert((BlobKind::Tree, id)) {
-                continue;
-            }
+    /// The outer error is the store's, and says nothing of the tree.
+    async fn try_tree(&self, id: Id) -> anyhow::Result<Result<Tree, String>> {
+        let _slot = self.slot().await;
+        let bytes = self.try_blob(BlobKind::Tree, id).await?;
+        Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).map_err(|e| e.to_string())))
+    }
 
-            let bytes = self.try_blob(BlobKind::Tree, id).await?;
-            let tree =
-                bytes.and_then(|bytes| serde_json::from_slice::<Tree>(&bytes).map_err(|e| e.to_string()));
-            let nodes = match tree {
-                Ok(tree) => tree.nodes,
-                Err(why) => return Ok(Err(why)),
-            };
-            for node in nodes {
-                blobs.extend(node.content.into_iter().map(|id| (BlobKind::Data, id)));
-                trees.extend(node.subtree);
+    /// Adds all blobs below a tree, level by level. Gives the reason if a tree cannot be read.
+    async fn walk(&self, root: Id, blobs: &RefCell<Blobs>) -> anyhow::Result<Result<(), String>> {
+        let mut level = vec![root];
+        while !level.is_empty() {
+            let mut ids = std::mem::take(&mut level);
+            ids.retain(|id| blobs.borrow_mut().insert((BlobKind::Tree, *id)));
+
+            let mut trees =
+                stream::iter(ids).map(|id| self.try_tree(id)).buffer_unordered(self.connections());
+            while let Some(tree) = trees.try_next().await? {
+                let nodes = match tree {
+                    Ok(tree) => tree.nodes,
+                    Err(why) => return Ok(Err(why)),
+                };
+                for node in nodes {
+                    blobs.borrow_mut().extend(node.content.into_iter().map(|id| (BlobKind::Data, id)));
+                    level.extend(node.subtree);
+                }
             }
         }
 
         Ok(Ok(()))
+    }
+
+    /// Removes files of a folder that only the holder of the exclusive lock may remove.
+    async fn remove_files(&self, folder: &str, ids: Vec<Id>) -> anyhow::Result<()> {
+        self.confirm_lock().await?;
+
+        let progress = Progress::new(format!("pruning {folder}"), ids.len());
+        let remove = async |id| {
+            self.check_lock()?;
+            self.remove_file(folder, id).await.inspect(|()| progress.step())
+        };
+        stream::iter(ids).map(remove).buffer_unordered(self.connections()).try_collect().await
+    }
+
+    /// The blobs that any backup needs.
+    async fn used_blobs(&self) -> anyhow::Result<Blobs> {
+        let used = RefCell::new(Blobs::new());
+        let add = async |(id, snapshot): (Id, Result<Snapshot, Damage>)| {
+            let walked = match snapshot {
+                Ok(snapshot) => self.walk(snapshot.tree, &used).await?,
+                Err(damage) => Err(damage.to_string()),
+            };
+            walked.map_err(|why| {
+                anyhow!(
+                    "nothing is pruned, since backup {} cannot be read ({why}): verify the store",
+                    id.short()
+                )
+            })
+        };
+
+        let snapshots = self.snapshots().await?;
+        stream::iter(snapshots).map(add).buffer_unordered(self.connections()).try_collect::<()>().await?;
+        Ok(used.into_inner())
     }
 
     /// Replaces all index files.
@@ -69,11 +110,7 @@ impl Repository {
             self.put_file(INDEX, &file).await?;
         }
 
-        for id in self.index_files.take().into_keys() {
-            self.check_lock()?;
-            self.remove_file(INDEX, id).await?;
-        }
-
+        self.remove_files(INDEX, self.index_files.take().into_keys().collect()).await?;
         self.load_index().await
     }
 
@@ -85,20 +122,7 @@ impl Repository {
     /// Removes the data that no backup needs, and gives its bytes.
     pub async fn prune(&self) -> anyhow::Result<u64> {
         self.locked(true, async {
-            let mut used = Blobs::new();
-            for (id, snapshot) in self.snapshots().await? {
-                let walked = match snapshot {
-                    Ok(snapshot) => self.walk(snapshot.tree, &mut used).await?,
-                    Err(damage) => Err(damage.to_string()),
-                };
-                if let Err(why) = walked {
-                    bail!(
-                        "nothing is pruned, since backup {} cannot be read ({why}): verify the store",
-                        id.short()
-                    );
-                }
-            }
-
+            let used = self.used_blobs().await?;
             let stored = self.list(DATA).await?;
             let prune::Plan { kept, removed } = prune::plan(&self.index.borrow(), &used, stored);
             let is_scattered = self.index_files.borrow().len() > 8 + kept.len() / INDEX_BLOBS_MAX;
@@ -106,12 +130,7 @@ impl Repository {
                 self.rewrite_index(kept).await?;
             }
 
-            let progress = Progress::new("pruning", removed.len());
-            let remove = async |id: &Id| {
-                self.check_lock()?;
-                self.remove_file(DATA, *id).await.inspect(|()| progress.step())
-            };
-            stream::iter(removed.keys()).map(remove).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+            self.remove_files(DATA, removed.keys().copied().collect()).await?;
 
             // Waiting processes write locks meanwhile, and those are small.
             for (name, _) in self.store.list(UNFINISHED).await?.into_iter().filter(|(_, bytes)| *bytes > 1024)
@@ -139,7 +158,7 @@ impl Repository {
         let progress = Progress::new("verifying", ids.len());
 
         let check = async |id| anyhow::Ok((id, self.check_pack(id).await?));
-        let mut results = stream::iter(ids).map(check).buffer_unordered(AT_ONCE);
+        let mut results = stream::iter(ids).map(check).buffer_unordered(self.connections());
         while let Some((id, result)) = results.try_next().await? {
             progress.step();
             findings.bytes += stored.get(&id).unwrap_or(&0);
@@ -160,10 +179,12 @@ impl Repository {
     async fn repair_index(&self, bad: &BTreeSet<Id>) -> anyhow::Result<()> {
         let mut packs: Vec<Pack> =
             self.index.borrow().packs().filter(|pack| !bad.contains(&pack.id)).collect();
-        for id in self.list(DATA).await?.into_keys() {
-            if !self.index.borrow().has_pack(id) {
-                packs.extend(self.check_pack(id).await?.and_then(Result::ok));
-            }
+
+        let unlisted = self.list(DATA).await?.into_keys().filter(|id| !self.index.borrow().has_pack(*id));
+        let mut checked =
+            stream::iter(unlisted).map(|id| self.check_pack(id)).buffer_unordered(self.connections());
+        while let Some(pack) = checked.try_next().await? {
+            packs.extend(pack.and_then(Result::ok));
         }
 
         self.rewrite_index(packs).await
@@ -173,20 +194,21 @@ impl Repository {
         // The snapshots come first: their blobs are in any later index.
         let snapshots = self.snapshots().await?;
         self.load_index().await?;
-        (findings.backups, findings.hurt) = (snapshots.len(), BTreeMap::new());
+        findings.backups = snapshots.len();
 
-        for (id, snapshot) in snapshots {
+        let judge = async |(id, snapshot): (Id, Result<Snapshot, Damage>)| {
             let Ok(snapshot) = snapshot else {
-                findings.hurt.insert(id, format!("the damaged file {}", path(SNAPSHOTS, id)));
-                continue;
+                return anyhow::Ok(Some((id, format!("the damaged file {}", path(SNAPSHOTS, id)))));
             };
-            let mut blobs = Blobs::new();
-            let is_readable = self.walk(snapshot.tree, &mut blobs).await?.is_ok();
-            if !is_readable || !blobs.iter().all(|(kind, id)| self.has_blob(*kind, *id)) {
-                findings.hurt.insert(id, describe(&snapshot));
-            }
-        }
-
+            let blobs = RefCell::new(Blobs::new());
+            let is_readable = self.walk(snapshot.tree, &blobs).await?.is_ok();
+            let is_whole =
+                is_readable && blobs.into_inner().into_iter().all(|(kind, id)| self.has_blob(kind, id));
+            Ok((!is_whole).then(|| (id, describe(&snapshot))))
+        };
+        let hurt: Vec<_> =
+            stream::iter(snapshots).map(judge).buffer_unordered(self.connections()).try_collect().await?;
+        findings.hurt = hurt.into_iter().flatten().collect();
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use crate::lock::Held;
 use crate::window_cache::WindowCache;
-use crate::{Store, now, random, timestamp};
+use crate::{InFlight, Store, now, random, timestamp};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup_core::{
     BlobKind, CHUNK_BYTES, Config, Damage, Id, Index, IndexFile, Item, Key, KeyFile, Manifest, Node, Pack,
@@ -14,16 +14,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 
-const CONFIG: &str = "config";
-const KEYS: &str = "keys";
+pub(crate) const CONFIG: &str = "config";
+pub(crate) const KEYS: &str = "keys";
 pub(crate) const DATA: &str = "data";
 pub(crate) const INDEX: &str = "index";
 pub(crate) const LOCKS: &str = "locks";
 pub(crate) const SNAPSHOTS: &str = "snapshots";
 
-/// Files or chunks that are in flight at a time. With their copies, that bounds the memory.
+/// The chunks that are in flight at a time in work that does not wait for the store.
 pub(crate) const AT_ONCE: usize = 4;
 /// New packs get an index file after so many, so that an interrupted backup is not begun anew.
 const UNINDEXED_MAX: usize = 1024;
@@ -83,6 +84,12 @@ pub struct Repository {
     /// The packs that those files name, and that the store has lost or cut short. `index` lacks them.
     pub(crate) lost: RefCell<Vec<Id>>,
     unindexed: RefCell<Vec<Pack>>,
+    /// Held while an index file is written, so that no two name the same pack.
+    flushing: Mutex<()>,
+    /// The blobs that are on their way into the store.
+    storing: InFlight<(BlobKind, Id)>,
+    /// One for each of the store's connections. All disks share them, and that bounds the memory.
+    slots: Semaphore,
     written: Cell<u64>,
     pub(crate) windows: WindowCache,
 }
@@ -101,9 +108,32 @@ async fn list(store: &Store, folder: &str) -> anyhow::Result<BTreeMap<Id, u64>> 
 }
 
 impl Repository {
+    fn new(store: Store, key: Key, id: Id) -> Repository {
+        Repository {
+            slots: Semaphore::new(store.limits.connections()),
+            store,
+            key,
+            id,
+            held: Held::default(),
+            index: RefCell::default(),
+            index_files: RefCell::default(),
+            lost: RefCell::default(),
+            unindexed: RefCell::default(),
+            flushing: Mutex::default(),
+            storing: InFlight::default(),
+            written: Cell::new(0),
+            windows: WindowCache::default(),
+        }
+    }
+
+    /// True if a store has a repository.
+    pub async fn exists(store: &Store) -> anyhow::Result<bool> {
+        Ok(store.get(CONFIG, WHOLE).await?.is_some())
+    }
+
     /// Makes a repository unless the store has one, and opens it.
     pub async fn open_or_create(store: Store, password: &str) -> anyhow::Result<Repository> {
-        if store.get(CONFIG, WHOLE).await?.is_none() {
+        if !Repository::exists(&store).await? {
             // A new key would hide that these are damaged.
             let is_empty = list(&store, SNAPSHOTS).await?.is_empty();
             ensure!(is_empty, "{} has backups, but has lost its file {CONFIG}", store.url());
@@ -146,19 +176,7 @@ impl Repository {
                 Config::VERSION
             );
 
-            let (held, index, index_files, lost, unindexed, written, windows) = Default::default();
-            return Ok(Repository {
-                store,
-                key,
-                id,
-                held,
-                index,
-                index_files,
-                lost,
-                unindexed,
-                written,
-                windows,
-            });
+            return Ok(Repository::new(store, key, id));
         }
 
         Err(failure)
@@ -177,6 +195,27 @@ impl Repository {
     /// How many packs were missing or too short when the present lock was taken.
     pub fn lost_packs(&self) -> usize {
         self.lost.borrow().len()
+    }
+
+    /// True if removing a file frees nothing, as in a bucket with versions. It is known once a lock was held.
+    pub fn keeps_versions(&self) -> bool {
+        self.store.keeps_versions()
+    }
+
+    /// The requests that should be under way at a time.
+    pub fn connections(&self) -> usize {
+        self.store.limits.connections()
+    }
+
+    /// The backups that should be made or read at a time. Each begins and ends with requests that wait for
+    /// each other, and the others use the connections meanwhile.
+    pub fn items_at_once(&self) -> usize {
+        self.connections().div_ceil(2)
+    }
+
+    /// Waits until one more chunk may be under way. Its holder must not wait for a second one.
+    pub(crate) async fn slot(&self) -> SemaphorePermit<'_> {
+        self.slots.acquire().await.expect("it is never closed")
     }
 
     pub(crate) async fn list(&self, folder: &str) -> anyhow::Result<BTreeMap<Id, u64>> {
@@ -212,7 +251,7 @@ impl Repository {
     ) -> anyhow::Result<()> {
         let read = async |id| anyhow::Ok((id, self.get_file(folder, id).await?));
         let mut files =
-            stream::iter(self.list(folder).await?.into_keys()).map(read).buffer_unordered(4 * AT_ONCE);
+            stream::iter(self.list(folder).await?.into_keys()).map(read).buffer_unordered(self.connections());
         while let Some((id, file)) = files.try_next().await? {
             file.into_iter().for_each(|file| take(id, file));
         }
@@ -281,6 +320,9 @@ impl Repository {
         // Hashing and encryption run on other threads, since this one also serves the job's Ceph client.
         let to_hash = content.clone();
         let id = spawn_blocking(move || Id::of(&to_hash)).await?;
+
+        // Clones of one image are saved side by side, and have the same chunks.
+        let _turn = self.storing.turn(vec![(kind, id)]).await;
         if self.has_blob(kind, id) {
             return Ok(id);
         }
@@ -300,7 +342,9 @@ impl Repository {
         // Only a pack that is stored may enter the index.
         self.index.borrow_mut().add(pack.clone());
         self.unindexed.borrow_mut().push(pack);
-        if self.unindexed.borrow().len().is_multiple_of(UNINDEXED_MAX) {
+
+        let is_due = self.unindexed.borrow().len() >= UNINDEXED_MAX;
+        if is_due && self.flushing.try_lock().is_ok() {
             self.flush_index().await?;
         }
         Ok(())
@@ -308,17 +352,19 @@ impl Repository {
 
     /// The packs stay unindexed until their file is stored, so a flush that fails or is dropped loses none.
     pub(crate) async fn flush_index(&self) -> anyhow::Result<()> {
+        let _flushing = self.flushing.lock().await;
         let packs = self.unindexed.borrow().clone();
-        let Some(last_id) = packs.last().map(|pack| pack.id) else { return Ok(()) };
+        let count = packs.len();
+        if count == 0 {
+            return Ok(());
+        }
 
         self.check_lock()?;
         self.put_file(INDEX, &IndexFile { packs }).await?;
 
-        // Other chunks were stored meanwhile. They may have added packs, or flushed these.
+        // Other chunks were stored meanwhile, and their packs follow these.
         let mut unindexed = self.unindexed.borrow_mut();
-        if let Some(last) = unindexed.iter().position(|pack| pack.id == last_id) {
-            unindexed.drain(..=last);
-        }
+        *unindexed = unindexed.iter().skip(count).cloned().collect();
         Ok(())
     }
 
@@ -358,14 +404,18 @@ impl Repository {
         &'a self,
         node: &'a Node,
     ) -> impl futures_util::Stream<Item = anyhow::Result<Vec<u8>>> + 'a {
-        stream::iter(&node.content).map(|id| self.get_blob(BlobKind::Data, *id)).buffered(AT_ONCE)
+        stream::iter(&node.content).map(|id| self.get_blob(BlobKind::Data, *id)).buffered(self.connections())
+    }
+
+    /// The files of a backup by their names, with the manifest.
+    pub async fn nodes(&self, backup: &Backup) -> anyhow::Result<BTreeMap<String, Node>> {
+        let tree: Tree = serde_json::from_slice(&self.get_blob(BlobKind::Tree, backup.snapshot.tree).await?)?;
+        Ok(tree.nodes.into_iter().map(|node| (node.name.clone(), node)).collect())
     }
 
     /// The content of a backup.
     pub async fn files(&self, backup: &Backup) -> anyhow::Result<Files> {
-        let tree: Tree = serde_json::from_slice(&self.get_blob(BlobKind::Tree, backup.snapshot.tree).await?)?;
-        let mut nodes: BTreeMap<_, _> =
-            tree.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
+        let mut nodes = self.nodes(backup).await?;
         let file = nodes.remove(Manifest::FILE).context("the backup has no manifest")?;
         let manifest: Manifest = serde_json::from_slice(&self.read(&file).try_concat().await?)?;
         ensure!(manifest.format == Manifest::FORMAT, "a later release has made this backup");
@@ -407,8 +457,8 @@ impl Repository {
             tags,
         };
 
-        // If the lock has lapsed, pruning may have deleted this backup's packs.
-        self.check_lock()?;
+        // If the lock has lapsed or was removed, pruning may have deleted this backup's packs.
+        self.confirm_lock().await?;
         let id = self.put_file(SNAPSHOTS, &snapshot).await?;
         Ok(Backup { id, item: item.clone(), snapshot })
     }

@@ -180,6 +180,7 @@ impl Repository {
         let zeros = Id::of(&vec![0; CHUNK_BYTES as usize]);
         let progress = Progress::new(format!("restoring {}", image.name()), node.content.len());
         let write = async |n: usize| {
+            let _slot = self.slot().await;
             let id = &node.content[n];
             let start = n as u64 * CHUNK_BYTES;
             let length = chunk_length(node.size, n);
@@ -205,7 +206,7 @@ impl Repository {
             progress.step();
             Ok(())
         };
-        disks::each_chunk(node.content.len(), write).await
+        disks::each_chunk_by(self.connections(), node.content.len(), write).await
     }
 
     /// Writes a disk's file into a staging image. Each chunk is checked against its hash on the way.

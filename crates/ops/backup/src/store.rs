@@ -1,11 +1,15 @@
 //! [`Store`]: files by their paths, in a folder or a bucket.
 
 use crate::folder;
+use crate::limits::{Limits, Pacer};
+use crate::owner::as_owner;
+use crate::repository::LOCKS;
 use crate::s3::{Bucket, S3Access};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tokio::task::spawn_blocking;
 
@@ -20,9 +24,28 @@ enum Backend {
 pub struct Store {
     url: String,
     backend: Backend,
+    pub(crate) limits: Limits,
+    uploads: Rc<Pacer>,
+    downloads: Rc<Pacer>,
     /// The changes that succeed before all fail, as after a crash.
     #[cfg(test)]
     pub(crate) changes_left: Rc<std::cell::Cell<u32>>,
+}
+
+/// Does blocking work on the store in a folder, with a path in it.
+async fn in_folder<T: Send + 'static>(
+    root: &Path,
+    path: &str,
+    work: impl Fn(&Path, &str) -> io::Result<T> + Send + Sync + 'static,
+) -> anyhow::Result<T> {
+    let root = root.to_owned();
+    let path = path.to_owned();
+    Ok(spawn_blocking(move || as_owner(&root, || work(&root, &path))).await??)
+}
+
+/// A lock must be renewed in time, so it does not queue behind the data.
+fn is_paced(path: &str) -> bool {
+    !path.starts_with(LOCKS)
 }
 
 impl Store {
@@ -42,9 +65,22 @@ impl Store {
         Ok(Store {
             url: url.to_owned(),
             backend,
+            limits: Limits::default(),
+            uploads: Rc::default(),
+            downloads: Rc::default(),
             #[cfg(test)]
             changes_left: Rc::new(u32::MAX.into()),
         })
+    }
+
+    #[must_use]
+    pub fn with_limits(self, limits: Limits) -> Store {
+        Store { limits, ..self }
+    }
+
+    /// True once a removal has shown that the store keeps a file's former versions.
+    pub(crate) fn keeps_versions(&self) -> bool {
+        matches!(&self.backend, Backend::S3(bucket) if bucket.keeps_versions())
     }
 
     /// As it was given.
@@ -60,11 +96,13 @@ impl Store {
 
     pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> anyhow::Result<()> {
         self.count_change()?;
+        if is_paced(path) {
+            self.uploads.pace(bytes.len(), self.limits.upload).await;
+        }
+
         let done = match &self.backend {
             Backend::Folder(root) => {
-                let root = root.clone();
-                let path = path.to_owned();
-                spawn_blocking(move || folder::put(&root, &path, &bytes)).await?.map_err(Into::into)
+                in_folder(root, path, move |root, path| folder::put(root, path, &bytes)).await
             }
             Backend::S3(bucket) => bucket.put(path, bytes).await,
         };
@@ -75,20 +113,24 @@ impl Store {
     pub(crate) async fn get(&self, path: &str, range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
         let read = match &self.backend {
             Backend::Folder(root) => {
-                let file = root.join(path);
-                spawn_blocking(move || folder::get(&file, range)).await?.map_err(Into::into)
+                in_folder(root, path, move |root, path| folder::get(&root.join(path), range.clone())).await
             }
             Backend::S3(bucket) => bucket.get(path, range).await,
         };
-        read.with_context(|| format!("cannot read {}/{path}", self.url))
+        let read = read.with_context(|| format!("cannot read {}/{path}", self.url))?;
+
+        // A file's length is known only now. The pause holds the reader's next request back.
+        if let Some(bytes) = read.as_ref().filter(|_| is_paced(path)) {
+            self.downloads.pace(bytes.len(), self.limits.download).await;
+        }
+        Ok(read)
     }
 
     /// The name and the bytes of each file below a folder.
     pub(crate) async fn list(&self, folder: &str) -> anyhow::Result<Vec<(String, u64)>> {
         let listed = match &self.backend {
             Backend::Folder(root) => {
-                let path = root.join(folder);
-                spawn_blocking(move || folder::list(&path)).await?.map_err(Into::into)
+                in_folder(root, folder, |root, path| folder::list(&root.join(path))).await
             }
             Backend::S3(bucket) => bucket.list(folder).await,
         };
@@ -100,8 +142,7 @@ impl Store {
         self.count_change()?;
         let done = match &self.backend {
             Backend::Folder(root) => {
-                let file = root.join(path);
-                spawn_blocking(move || folder::remove(&file)).await?.map_err(Into::into)
+                in_folder(root, path, |root, path| folder::remove(&root.join(path))).await
             }
             Backend::S3(bucket) => bucket.remove(path).await,
         };

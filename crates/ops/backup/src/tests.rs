@@ -2,9 +2,12 @@
 
 use crate::repository::{DATA, INDEX, LOCKS, SNAPSHOTS, path};
 use crate::{Backup, Files, Repository, S3Access, Store, new_password};
-use backup_core::{BlobKind, Id, Item, Kind};
+use anyhow::anyhow;
+use backup_core::{BlobKind, Id, IndexFile, Item, Kind};
 use futures_util::TryStreamExt;
+use futures_util::future::try_join_all;
 use std::fs;
+use std::path::Path;
 
 struct Site {
     folder: tempfile::TempDir,
@@ -189,4 +192,97 @@ async fn a_backup_stores_again_what_the_store_has_lost_or_cut_short() {
         assert_eq!(findings.damage.len(), 4, "{findings:?}");
         assert!(findings.hurt.is_empty(), "{findings:?}");
     }
+}
+
+#[tokio::test]
+async fn backups_that_are_made_side_by_side_store_and_index_a_shared_chunk_once() {
+    let site = Site::new();
+    let repository = site.open().await;
+    let save_clone = async |name: &str| {
+        let nodes = [("disk".to_owned(), repository.put_bytes("disk", 0, "shared".into()).await?)].into();
+        let item = Item { kind: Kind::Rbd, id: name.into() };
+        repository
+            .commit("fsid", &item, 0, &[("schedule", "test")], Files { nodes, ..Files::default() })
+            .await
+    };
+    repository.locked(false, try_join_all(["a", "b", "c"].map(save_clone))).await.unwrap();
+
+    let mut indexed = 0;
+    for id in repository.list(INDEX).await.unwrap().into_keys() {
+        indexed += repository.get_file::<IndexFile>(INDEX, id).await.unwrap().unwrap().unwrap().packs.len();
+    }
+    assert_eq!(indexed, 3, "the chunk, the manifest and the tree");
+    assert_eq!(repository.list(DATA).await.unwrap().len(), 3);
+    assert_eq!(repository.backups().await.unwrap().len(), 3);
+}
+
+/// Does work under a lock whose removal then fails.
+async fn leave_lock(repository: &Repository, outcome: anyhow::Result<()>) -> anyhow::Result<()> {
+    let work = async {
+        repository.store.changes_left.set(0);
+        outcome
+    };
+    let result = repository.locked(true, work).await;
+    repository.store.changes_left.set(u32::MAX);
+    result
+}
+
+#[tokio::test]
+async fn a_lock_that_stays_behind_changes_no_outcome_and_its_holder_removes_it_later() {
+    let site = Site::new();
+    let repository = site.open().await;
+    leave_lock(&repository, Ok(())).await.unwrap();
+    assert_eq!(
+        leave_lock(&repository, Err(anyhow!("the cause"))).await.unwrap_err().to_string(),
+        "the cause"
+    );
+    assert_eq!(repository.list(LOCKS).await.unwrap().len(), 1);
+
+    assert_eq!(repository.prune_unless_busy().await.unwrap(), Some(0));
+    assert!(repository.list(LOCKS).await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn the_lock_of_a_job_that_has_ended_is_stale_though_its_process_runs() {
+    let site = Site::new();
+    let repository = site.open().await;
+    let job = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async { leave_lock(&site.open().await, Ok(())).await.unwrap() });
+        std::fs::read_link("/proc/thread-self").unwrap()
+    };
+    let thread = std::thread::scope(|scope| scope.spawn(job).join().unwrap());
+
+    // The kernel lets a thread be joined just before it forgets it.
+    while Path::new("/proc").join(&thread).exists() {
+        std::thread::yield_now();
+    }
+    assert_eq!(repository.list(LOCKS).await.unwrap().len(), 1);
+    assert_eq!(repository.prune_unless_busy().await.unwrap(), Some(0));
+}
+
+#[tokio::test]
+async fn unlocking_spares_a_living_holder_and_one_that_is_robbed_commits_nothing() {
+    let site = Site::new();
+    let writer = site.open().await;
+    let other = site.open().await;
+    let is_removed =
+        async |all| Vec::from_iter(other.unlock(all).await.unwrap().iter().map(|lock| lock.is_removed));
+
+    let backup = writer.locked(false, async {
+        assert_eq!(is_removed(false).await, [false]);
+        assert_eq!(is_removed(true).await, [true]);
+        writer
+            .commit(
+                "fsid",
+                &Item { kind: Kind::Rbd, id: "a".into() },
+                0,
+                &[("schedule", "test")],
+                Files::default(),
+            )
+            .await
+    });
+    let why = backup.await.unwrap_err().to_string();
+    assert!(why.ends_with("was removed while it was in use"), "{why}");
+    assert!(writer.backups().await.unwrap().is_empty());
 }

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 /// Its value lists the keys that the last file has set.
-const OWNED: &str = "steward/deployed";
+const OWNED: &str = crate::keys::DEPLOYED;
 const FROM_FILES: [&str; 6] = ["password", "token", "webhook", "secret_key", "key", "ca"];
 const ONLY_FROM_FILES: [&str; 4] = ["password", "token", "secret_key", "key"];
 /// The schedule that each cluster has, unless the file has one of this name.
@@ -150,6 +150,10 @@ impl Described {
 
     /// Finds all errors that need no file.
     pub fn check(&self) -> Result<(), String> {
+        for (name, store) in &self.stores {
+            let url = store.get("url").and_then(Value::as_str).unwrap_or_default();
+            crate::check_package_folder(url).map_err(|why| format!("[stores.{name}]: {why}"))?;
+        }
         self.entries(&|_| Some("https://localhost".into())).map(drop)
     }
 

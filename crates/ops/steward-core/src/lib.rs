@@ -21,6 +21,7 @@ pub mod mirrors;
 pub mod notice;
 mod origin;
 pub mod ownership;
+mod rate;
 pub mod requests;
 pub mod restorable;
 mod runs;
@@ -37,11 +38,12 @@ pub mod webhook;
 pub use described::{Described, Table};
 pub use lease::{Election, Lease};
 pub use origin::Origin;
+pub use rate::Rate;
 pub use runs::{Outcome, Runs};
 pub use selector::Selector;
 pub use settings::{
-    CloudLink, ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, Settings,
-    StoreSettings, Target, check_name,
+    CloudLink, ClusterName, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, PACKAGE_USER, Schedule,
+    Settings, StoreSettings, Target, check_name, check_package_folder,
 };
 pub use state::{Check, State};
 

@@ -55,13 +55,27 @@ pub struct Runs {
     pub removed: u64,
     /// The instants that were left out before the last run, and why.
     pub missed: Option<String>,
+    /// What the run that is under way waits for, such as a lock. Written from storage level 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
 }
 
 impl Runs {
     /// Of a schedule that is new now.
     pub fn new(now: i64) -> Runs {
         let (running, request, last, first, last_removal, made, removed, missed) = Default::default();
-        Runs { cursor: Cursor(now), running, request, last, first, last_removal, made, removed, missed }
+        Runs {
+            cursor: Cursor(now),
+            running,
+            request,
+            last,
+            first,
+            last_removal,
+            made,
+            removed,
+            missed,
+            waiting: None,
+        }
     }
 
     /// Begins a run if one is due or requested, and none is under way. Gives its instant.
@@ -99,6 +113,7 @@ impl Runs {
     /// Ends the run that is under way.
     pub fn end(&mut self, outcome: Outcome) {
         let Some(at) = self.running.take() else { return };
+        self.waiting = None;
         (self.made, self.removed) = (self.made + outcome.made, self.removed + outcome.removed);
         self.first.get_or_insert(at);
         self.last_removal = (outcome.removed > 0).then_some(at).or(self.last_removal);

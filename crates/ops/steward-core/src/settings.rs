@@ -3,8 +3,9 @@
 use crate::fs_schedules::FsPath;
 use crate::verification::{Unverified, Verification};
 use crate::webhook::Format;
-use crate::{Selector, keys};
+use crate::{Rate, Selector, keys};
 use core::net::SocketAddr;
+use core::num::NonZeroU16;
 use schedule::{Calendar, Retention, Span};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,26 @@ pub const MANUAL: &str = "manual";
 
 /// The URL of a store that each steward has in its own folder.
 pub const LOCAL_STORE: &str = "local";
+
+/// The user of the package's stewards. It has the same number on each host, as a store on NFS needs it.
+pub const PACKAGE_USER: &str = "ceph";
+
+/// Of a store. Each needs memory for a chunk and its copies.
+const CONNECTIONS_MAX: u16 = 256;
+
+/// Refuses a store's folder that the package's unit hides from the steward, or shows for reading only.
+pub fn check_package_folder(url: &str) -> Result<(), String> {
+    const CLOSED: [&str; 9] = ["/boot", "/dev", "/efi", "/etc", "/home", "/root", "/tmp", "/usr", "/var/tmp"];
+
+    let parts = url.split('/').enumerate().filter(|(n, part)| *n == 0 || !["", "."].contains(part));
+    let path = String::from_iter(parts.map(|(_, part)| format!("{part}/")));
+    match CLOSED.iter().find(|closed| path.starts_with(&format!("{closed}/"))) {
+        Some(closed) => {
+            Err(format!("the steward's unit cannot write below {closed}: take a folder in /srv or /mnt"))
+        }
+        None => Ok(()),
+    }
+}
 
 /// Names become parts of keys, files and snapshots' names.
 pub fn check_name(name: &str) -> Result<(), String> {
@@ -166,10 +187,32 @@ pub struct StoreSettings {
     pub region: Option<String>,
     /// The S3 server's CA in PEM. [default: the system's CAs]
     pub ca: Option<String>,
+    /// Whether S3's requests go to `BUCKET.HOST`, and not to `HOST/BUCKET`.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub virtual_host: bool,
+    /// The chunks of 4 MiB that one run or command has under way at a time, at most 256. [default: 16]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connections: Option<NonZeroU16>,
+    /// The bandwidth that one run or command may use towards the store. [default: no limit]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upload_limit: Option<Rate>,
+    /// The bandwidth that one run or command may use from the store. [default: no limit]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub download_limit: Option<Rate>,
 }
 
 impl Entry for StoreSettings {
     const TABLE: &str = "stores";
+
+    fn field_of_level_4(&self) -> Option<&'static str> {
+        let fields = [
+            ("virtual_host", self.virtual_host),
+            ("connections", self.connections.is_some()),
+            ("upload_limit", self.upload_limit.is_some()),
+            ("download_limit", self.download_limit.is_some()),
+        ];
+        fields.into_iter().find_map(|(name, is_set)| is_set.then_some(name))
+    }
 
     fn check(&self) -> Result<(), String> {
         let is_s3 = ["s3:https://", "s3:http://"].iter().any(|form| self.url.starts_with(form));
@@ -178,9 +221,12 @@ impl Entry for StoreSettings {
             false if !self.url.starts_with('/') && self.url != LOCAL_STORE => {
                 "its url is neither an absolute path nor s3:https://HOST/BUCKET"
             }
-            false if of_s3.contains(&true) => "a folder takes no settings of S3",
+            false if of_s3.contains(&true) || self.virtual_host => "a folder takes no settings of S3",
             true if of_s3[..2].contains(&false) => "S3 needs an access key and a secret key",
             _ if self.key.is_empty() => "its key is empty",
+            _ if self.connections.is_some_and(|count| count.get() > CONNECTIONS_MAX) => {
+                return Err(format!("it can have at most {CONNECTIONS_MAX} connections"));
+            }
             _ => return Ok(()),
         };
         Err(refusal.into())
@@ -391,6 +437,12 @@ fn table<T: Entry>(
 }
 
 impl Settings {
+    /// The name of the store at this location.
+    pub fn store_at(&self, url: &str) -> Option<&str> {
+        let is_there = |store: &StoreSettings| store.url.trim_end_matches('/') == url.trim_end_matches('/');
+        self.stores.iter().find(|(_, store)| is_there(store)).map(|(name, _)| name.as_str())
+    }
+
     /// Out of the monitors' keys. A bad entry spoils no other.
     pub fn read(keys: &BTreeMap<String, String>) -> Settings {
         let mut refused = BTreeMap::new();
@@ -425,6 +477,14 @@ mod tests {
         assert!(read(json!({"daily": 0})).unwrap_err().contains("keep nothing"));
         assert_eq!(read(json!({"daily": 0, "weekly": 4})), "daily=0,weekly=4".parse());
         assert_eq!(read(json!(Retention::default())), "all".parse());
+    }
+
+    #[test]
+    fn a_store_without_the_fields_of_level_4_is_written_as_before() {
+        let store = StoreSettings { url: "/b".into(), key: "k".into(), ..StoreSettings::default() };
+        let before = json!({"url": "/b", "key": "k", "access_key": null, "secret_key": null, "region": null, "ca": null});
+        assert_eq!(store.field_of_level_4(), None);
+        assert_eq!(json!(store), before);
     }
 
     #[test]

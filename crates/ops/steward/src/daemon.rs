@@ -171,7 +171,10 @@ impl Leadership {
         let mut lines = Vec::new();
         for (name, runs) in self.state.runs.iter_mut().filter(|(_, runs)| runs.running.is_some()) {
             let outcome = match self.jobs.get_mut(name) {
-                Some(job) => job.outcome(),
+                Some(job) => {
+                    runs.waiting = job.waiting();
+                    job.outcome()
+                }
                 None => Some(Outcome::failure("it was interrupted")),
             };
             if let Some(outcome) = outcome {

@@ -22,8 +22,6 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 const TOP: &str = "versions";
 /// Versions that are worked on at a time.
 const VERSIONS_AT_ONCE: usize = 32;
-/// Of those, the large ones have so many chunks in flight, beside the few that S3's store has.
-const CHUNKS_AT_ONCE: usize = 2 * crate::repository::AT_ONCE;
 
 /// The settings in a backup's manifest.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -105,12 +103,23 @@ impl SavedVersion {
     }
 }
 
+/// The chunks that one large object has in flight, beside the few that S3's store has.
+fn chunks_of_one_object(repository: &Repository) -> usize {
+    repository.connections().div_ceil(2)
+}
+
 /// Waits until the chunks of an object of this length fit into the memory. A small one needs no turn.
-async fn take_turn(chunks: &Semaphore, length: u64) -> anyhow::Result<Option<SemaphorePermit<'_>>> {
+///
+/// `chunks` has a permit for each of the store's connections.
+async fn take_turn<'a>(
+    repository: &Repository,
+    chunks: &'a Semaphore,
+    length: u64,
+) -> anyhow::Result<Option<SemaphorePermit<'a>>> {
     if length <= crate::packer::SMALL_BYTES as u64 {
         return Ok(None);
     }
 
-    let in_flight = length.div_ceil(CHUNK_BYTES).min(crate::repository::AT_ONCE as u64);
+    let in_flight = length.div_ceil(CHUNK_BYTES).min(chunks_of_one_object(repository) as u64);
     Ok(Some(chunks.acquire_many(in_flight as u32).await?))
 }

@@ -1,7 +1,6 @@
 //! Restoring a bucket. Users see it only when it is whole: see `s3_store`'s staging buckets.
 
-use super::{CHUNKS_AT_ONCE, SavedBucket, SavedVersion, VERSIONS_AT_ONCE, take_turn};
-use crate::repository::AT_ONCE;
+use super::{SavedBucket, SavedVersion, VERSIONS_AT_ONCE, chunks_of_one_object, take_turn};
 use crate::{Progress, Repository};
 use anyhow::Context;
 use backup_core::{BlobKind, Node};
@@ -24,7 +23,7 @@ impl Restorer<'_> {
     async fn restore(&self, saved: SavedVersion) -> anyhow::Result<()> {
         let SavedVersion { key, mut version, parts, length, content } = saved;
         let reads = stream::iter(content).map(|id| self.repository.get_blob(BlobKind::Data, id));
-        let mut chunks = reads.buffered(AT_ONCE);
+        let mut chunks = reads.buffered(chunks_of_one_object(self.repository));
 
         let content = if let Some(parts) = parts {
             // An interrupted restore may have got this far.
@@ -33,7 +32,7 @@ impl Restorer<'_> {
                 found => return Ok(found.map(drop)?),
             }
 
-            let _turn = take_turn(&self.chunks, length).await?;
+            let _turn = take_turn(self.repository, &self.chunks, length).await?;
             let mut data =
                 self.store.import_data(&self.staging, &key, &version.attributes.class, parts).await?;
             while let Some(chunk) = chunks.try_next().await? {
@@ -63,7 +62,7 @@ impl Repository {
     ) -> anyhow::Result<()> {
         let staging = store.staging_bucket(&settings.name, &saved.backup.short()).await?;
         let restorer =
-            Restorer { repository: self, store, master, staging, chunks: Semaphore::new(CHUNKS_AT_ONCE) };
+            Restorer { repository: self, store, master, staging, chunks: Semaphore::new(self.connections()) };
         let progress = Progress::new(format!("restoring {}", settings.name), saved.settings.versions);
 
         let restore = async |node: Node| {

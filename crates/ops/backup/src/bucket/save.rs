@@ -1,8 +1,9 @@
 //! Saving a bucket. It has no snapshots, so each version is saved as it is when its turn comes.
 
-use super::{BucketSettings, CHUNKS_AT_ONCE, SavedBucket, SavedVersion, TOP, VERSIONS_AT_ONCE, take_turn};
+use super::{
+    BucketSettings, SavedBucket, SavedVersion, TOP, VERSIONS_AT_ONCE, chunks_of_one_object, take_turn,
+};
 use crate::packer::Packer;
-use crate::repository::AT_ONCE;
 use crate::{Files, Progress, Repository};
 use anyhow::{Context, bail};
 use backup_core::{BlobKind, Id, Node};
@@ -53,6 +54,7 @@ impl Earlier {
 }
 
 struct Saver<'a> {
+    repository: &'a Repository,
     store: &'a Store,
     master: &'a Vault,
     bucket: &'a Rc<Bucket>,
@@ -77,13 +79,13 @@ impl Saver<'_> {
         let next =
             |mut reader: Reader| async move { anyhow::Ok(reader.next().await?.map(|chunk| (chunk, reader))) };
         let puts = stream::try_unfold(reader, next).map_ok(|chunk| self.packer.put(BlobKind::Data, chunk));
-        puts.try_buffered(AT_ONCE).try_collect().await
+        puts.try_buffered(chunks_of_one_object(self.repository)).try_collect().await
     }
 
     /// Reads the version that has this id now.
     async fn read(&self, key: &str, listed: &Version) -> anyhow::Result<SavedVersion> {
         // Its data stays for only some seconds after a deletion, so the wait comes before the look-up.
-        let _turn = take_turn(&self.chunks, listed.size).await?;
+        let _turn = take_turn(self.repository, &self.chunks, listed.size).await?;
         let Object { version, content } = self.store.get(self.bucket, key, Some(listed.version_id())).await?;
 
         let (parts, length, content) = match content {
@@ -174,9 +176,16 @@ impl Repository {
         };
         let mut earlier = Earlier { pages: earlier_pages.into_iter(), versions: BTreeMap::new() };
 
-        let chunks = Semaphore::new(CHUNKS_AT_ONCE);
-        let saver =
-            Saver { store, master, bucket, packer: Packer::new(self), chunks, bytes_read: Cell::new(0) };
+        let chunks = Semaphore::new(self.connections());
+        let saver = Saver {
+            repository: self,
+            store,
+            master,
+            bucket,
+            packer: Packer::new(self),
+            chunks,
+            bytes_read: Cell::new(0),
+        };
         let expected = store.usage(bucket).await?.objects;
         let progress = Progress::new(format!("saving {}", bucket.name), expected as usize);
 

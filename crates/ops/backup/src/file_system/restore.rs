@@ -7,7 +7,6 @@
 use super::nodes::{SUBVOLUME, attributes_of, is_virtual, mode_of, stored_xattrs, utime};
 use super::{ENTRIES_AT_ONCE, SavedFolder};
 use crate::packer::SMALL_BYTES;
-use crate::repository::AT_ONCE;
 use crate::staging::{RUN_BYTES, is_zero};
 use crate::{Progress, Repository};
 use anyhow::{Context, bail, ensure};
@@ -184,7 +183,7 @@ impl<M: Mount> Restorer<'_, M> {
         let file = self.fs.allocate(inode, node.size, WhenFull::Fail).await?;
 
         let writes = stream::iter(0..node.content.len()).map(|number| self.write_chunk(node, &file, number));
-        writes.buffer_unordered(AT_ONCE).try_collect().await
+        writes.buffer_unordered(self.repository.connections()).try_collect().await
     }
 
     /// Makes an empty inode. It is root's until it is whole, so it has no permissions yet.
@@ -381,7 +380,7 @@ impl Repository {
         let restorer = Restorer {
             repository: self,
             fs,
-            large_chunks: Semaphore::new(AT_ONCE),
+            large_chunks: Semaphore::new(self.connections()),
             zeros: Id::of(&vec![0; CHUNK_BYTES as usize]),
             linked: RefCell::default(),
             subvolumes: RefCell::default(),

@@ -3,7 +3,6 @@
 use super::nodes::{SUBVOLUME, node_of};
 use super::{Described, ENTRIES_AT_ONCE, FileSystemSettings, SavedFolder, TOP};
 use crate::packer::{Packer, SMALL_BYTES};
-use crate::repository::AT_ONCE;
 use crate::{Files, Progress, Repository};
 use anyhow::{Context, bail, ensure};
 use backup_core::chunks::length as chunk_length;
@@ -89,7 +88,7 @@ impl<M: Mount> Saver<'_, M> {
         let read = || {
             let chunks = 0..file.stat.size.div_ceil(CHUNK_BYTES) as usize;
             let saves = stream::iter(chunks).map(|number| self.save_chunk(file, number));
-            saves.buffered(AT_ONCE).try_collect::<Vec<Id>>()
+            saves.buffered(self.repository.connections()).try_collect::<Vec<Id>>()
         };
         if file.stat.nlink <= 1 {
             return read().await;
@@ -317,7 +316,7 @@ impl Repository {
             repository: self,
             fs,
             packer: Packer::new(self),
-            large_chunks: Semaphore::new(AT_ONCE),
+            large_chunks: Semaphore::new(self.connections()),
             zeros: OnceCell::new(),
             linked: RefCell::default(),
             progress: Progress::new(format!("saving {path}"), usize::try_from(expected).unwrap_or(0)),

@@ -1,13 +1,14 @@
 //! `loligo backup`.
 
-use super::{print_outcome, read_optional, read_text, table};
+use super::stores::LimitArgs;
+use super::{print_outcome, read_optional, table};
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
 use crate::restore::{Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
-use backup_core::Kind;
+use backup_core::{Kind, Manifest};
 use cmdline::Output;
 use futures_util::TryStreamExt;
 use runtime::say;
@@ -52,6 +53,11 @@ struct StoreArgs {
     /// The S3 server's CA [default: the system's]
     #[arg(long, global = true, value_name = "FILE", requires = "url")]
     ca_file: Option<PathBuf>,
+    /// Address S3's bucket as BUCKET.HOST, and not as HOST/BUCKET
+    #[arg(long, global = true, requires = "url")]
+    virtual_host: bool,
+    #[command(flatten)]
+    limits: LimitArgs,
 }
 
 #[derive(clap::Subcommand)]
@@ -128,6 +134,14 @@ enum Command {
     },
     /// Remove the data that no backup needs
     Prune(Output),
+    /// List the store's locks, and remove those whose holders have ended
+    Unlock {
+        /// Remove each lock; only when no backup, restore or pruning of this store runs anywhere
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        output: Output,
+    },
 }
 
 #[derive(clap::Args)]
@@ -170,14 +184,27 @@ enum StoreCommand {
 
 impl StoreArgs {
     fn given(&self) -> anyhow::Result<Option<StoreSettings>> {
-        let Some((url, key_file)) = self.url.clone().zip(self.key_file.as_ref()) else { return Ok(None) };
+        self.given_with_key(read_optional(self.key_file.as_deref())?)
+    }
+
+    fn given_with_key(&self, key: Option<String>) -> anyhow::Result<Option<StoreSettings>> {
+        let Some((url, key)) = self.url.clone().zip(key) else { return Ok(None) };
         let secret_key = read_optional(self.secret_key_file.as_deref())?;
         let ca = read_optional(self.ca_file.as_deref())?;
         let access_key = self.access_key.clone();
         let region = self.region.clone();
-        let settings = StoreSettings { url, key: read_text(key_file)?, access_key, secret_key, region, ca };
-        settings.check().map_err(|why| anyhow::anyhow!("the store: {why}"))?;
-        Ok(Some(settings))
+        let virtual_host = self.virtual_host;
+        let store = StoreSettings {
+            url,
+            key,
+            access_key,
+            secret_key,
+            region,
+            ca,
+            virtual_host,
+            ..Default::default()
+        };
+        self.limits.apply(store).map(Some)
     }
 
     fn chosen(&self, Settings { mut stores, .. }: Settings) -> anyhow::Result<StoreSettings> {
@@ -199,7 +226,7 @@ impl StoreArgs {
     async fn settings(&self, cluster: &ClusterArgs) -> anyhow::Result<StoreSettings> {
         match self.given()? {
             Some(given) => Ok(given),
-            None => self.chosen(cluster.connect().await?.settings().await?.0),
+            None => self.limits.apply(self.chosen(cluster.connect().await?.settings().await?.0)?),
         }
     }
 
@@ -222,9 +249,7 @@ pub(crate) async fn prepare(settings: &StoreSettings, present: &Settings) -> any
     }
 
     let image_spec = settings.url.trim_end_matches('/');
-    if let Some((name, _)) =
-        present.stores.iter().find(|(_, known)| known.url.trim_end_matches('/') == image_spec)
-    {
+    if let Some(name) = present.store_at(&settings.url) {
         open(settings).await.with_context(|| {
             format!(
                 "{image_spec} is the cluster's store {name}, and does not open. Check its key, and that it is mounted. \
@@ -254,18 +279,14 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
     let (settings, _) = cluster.settings().await?;
     match command {
         StoreCommand::Add { name } => {
-            steward_core::check_name(&name).map_err(anyhow::Error::msg)?;
-            if let Some(file) = args.key_file.as_ref().filter(|file| !file.exists()) {
-                runtime::write_secret(file, &format!("{}\n", backup::new_password()))?;
-                say::aside(&format!(
-                    "{} is a new key. Keep a copy elsewhere: no backup opens without it",
-                    file.display()
-                ));
-            }
+            let new_key_file = args.key_file.as_deref().filter(|file| !file.exists());
+            let store = match new_key_file {
+                Some(_) => args.given_with_key(Some(backup::new_password()))?,
+                None => args.given()?,
+            };
 
-            let store = args.given()?.context("name its location by --url and --key-file")?;
-            prepare(&store, &settings).await?;
-            cluster.set(&name, &store).await
+            let store = store.context("name its location by --url and --key-file")?;
+            super::stores::add(&cluster, &name, &store, new_key_file).await
         }
         StoreCommand::List(output) => {
             let entries = settings.stores.iter().map(|(name, store)| {
@@ -371,7 +392,8 @@ pub(super) async fn dump(
             );
         };
 
-        let node = files.nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
+        let nodes = if file == Manifest::FILE { repository.nodes(&backup).await? } else { files.nodes };
+        let node = nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
         ensure!(node.subtree.is_none(), "{file} is a folder: restore it with --to, or read it with restic");
         let mut chunks = std::pin::pin!(repository.read(node));
         let progress = backup::Progress::new(file, node.content.len());
@@ -525,5 +547,6 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
             forget(&open().await?, &backups, of_cluster.as_deref(), output).await
         }
         Command::Prune(output) => print_outcome(&jobs::prune(&open().await?).await?, output),
+        Command::Unlock { all, output } => super::stores::unlock(&open().await?, all, output).await,
     }
 }

@@ -7,6 +7,7 @@ pub mod schedule;
 mod selectors;
 pub mod snapshot;
 pub mod steward;
+mod stores;
 
 use crate::Cluster;
 use anyhow::Context;

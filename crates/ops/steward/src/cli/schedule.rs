@@ -88,7 +88,9 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
     let row = |(name, schedule): (&String, &Schedule)| {
         let runs = state.runs.get(name);
         let zone = jobs::zone(schedule).unwrap_or(schedule::TimeZone::UTC);
+        let waiting = runs.and_then(|runs| runs.waiting.as_ref());
         let next = match runs.and_then(|runs| runs.running) {
+            Some(_) if waiting.is_some() => "waiting".to_owned(),
             Some(_) => "running".to_owned(),
             None => timestamp(schedule.when.next_after(backup::now(), &zone)).to_string(),
         };
@@ -117,7 +119,12 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
             last.unwrap_or_default(),
         ]
     };
-    table(["NAME", "JOB", "WHEN", "KEEP", "NEXT", "LAST"], settings.schedules.iter().map(row))
+    table(["NAME", "JOB", "WHEN", "KEEP", "NEXT", "LAST"], settings.schedules.iter().map(row))?;
+
+    for (name, runs) in &state.runs {
+        runs.waiting.iter().for_each(|waiting| say::aside(&format!("{name} is {waiting}")));
+    }
+    Ok(())
 }
 
 /// The disks keep snapshots for a next backup that will not come.
@@ -168,12 +175,19 @@ async fn run_now(cluster: &Cluster, name: &str, output: Output) -> anyhow::Resul
 
     let progress = say::Progress::start();
     let mut has_begun = false;
+    let mut shown_wait = None;
     loop {
         // Another request may have replaced this one, and stands for it.
         let waits = cluster.keys(&key).await?.contains_key(&key);
         let (settings, state) = cluster.settings().await?;
         let job =
             settings.with_default_verification().schedules.get(name).context("the schedule was removed")?.job;
+
+        let waiting = state.runs.get(name).and_then(|runs| runs.waiting.clone());
+        if waiting != shown_wait {
+            waiting.iter().for_each(|waiting| say::aside(waiting));
+            shown_wait = waiting;
+        }
 
         match state.runs.get(name).filter(|_| !waits) {
             Some(runs) if runs.running.is_none() || runs.request.is_none() => {

@@ -1,6 +1,6 @@
 //! `loligo steward`: the daemon, and what `deploy` does for it.
 
-use super::{backup, read_text};
+use super::{backup, read_text, stores};
 use crate::jobs::records::CLOUD_FILE;
 use crate::{ClusterArgs, daemon, jobs};
 use anyhow::Context;
@@ -50,7 +50,12 @@ enum Command {
     },
     /// For `deploy`: set the entries in a file, in place of the last file's
     #[command(hide = true)]
-    Configure { entries: PathBuf },
+    Configure {
+        entries: PathBuf,
+        /// The stewards run in the package's unit, and their folders must suit that
+        #[arg(long)]
+        packaged: bool,
+    },
     /// For `deploy`: restore a cloud's disks from a store of such a file, or only fetch its records
     #[command(hide = true)]
     Restore {
@@ -66,7 +71,11 @@ fn read_entries(file: &Path) -> anyhow::Result<BTreeMap<String, String>> {
     Ok(serde_json::from_slice(&std::fs::read(file)?)?)
 }
 
-async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> anyhow::Result<()> {
+async fn configure(
+    cluster: &ClusterArgs,
+    entries: BTreeMap<String, String>,
+    is_packaged: bool,
+) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     let desired = Settings::read(&entries);
     let stored = cluster.keys(keys::PREFIX).await?;
@@ -83,7 +92,15 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
     for (name, store) in
         desired.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
     {
-        backup::prepare(store, &Settings::read(&stored)).await.with_context(|| format!("[stores.{name}]"))?;
+        let present = Settings::read(&stored);
+        let prepare = async {
+            cluster.check_level(store).await?;
+            if is_packaged {
+                stores::claim_for_package(store, &present)?;
+            }
+            backup::prepare(store, &present).await
+        };
+        prepare.await.with_context(|| format!("[stores.{name}]"))?;
     }
 
     if changes.is_empty() {
@@ -119,7 +136,9 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             cluster.connect().await?.set(&name, &Gateway { address, tls }).await
         }
         Command::Unwatch { name } => cluster.connect().await?.remove::<Gateway>(&name).await,
-        Command::Configure { entries } => configure(&cluster, read_entries(&entries)?).await,
+        Command::Configure { entries, packaged } => {
+            configure(&cluster, read_entries(&entries)?, packaged).await
+        }
         Command::Restore { entries, store, backup, records } => {
             let store = Settings::read(&read_entries(&entries)?)
                 .stores

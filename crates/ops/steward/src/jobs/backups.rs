@@ -1,4 +1,4 @@
-//! The job `backup`. [`run`] saves each selected item, and then applies the schedule's retention.
+//! The job `backup`. [`run`] saves the selected items side by side, and then applies the schedule's retention.
 //! [`Saver::save`] does one item: it snapshots the disks, stores them, and commits the backup.
 //!
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
@@ -9,7 +9,7 @@ use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
-use backup::{Backup, Files, Repository};
+use backup::{Backup, Files, InFlight, Repository};
 use backup_core::{Item, Kind};
 use cloud_api::Decode;
 use cloud_api::compute::servers::{Server, ServerImage};
@@ -17,10 +17,12 @@ use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 use cloud_api::image::Image;
 use cloud_api::network::ports::Port;
 use cloud_client::{Api, Microversion};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::{Errno, Local};
 use rbd::{LocalImage, Open};
 use schedule::Counting;
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::expiry::{Policy, expired_backups, is_obsolete_snapshot};
 use steward_core::{MANUAL, Selector};
@@ -162,10 +164,10 @@ struct Saver<'a> {
     repository: &'a Repository,
     selection: &'a Selection,
     /// The bytes that were read from disks.
-    read: u64,
+    read: Cell<u64>,
 }
 
-impl Saver<'_> {
+impl<'a> Saver<'a> {
     async fn commit(&self, item: &Item, name: &str, files: Files) -> anyhow::Result<()> {
         // restic splits tags at commas.
         let name = name.replace(',', ";");
@@ -194,7 +196,7 @@ impl Saver<'_> {
 
     /// Stores the RBD snapshot `snapshot` of each disk, and commits them as one backup.
     async fn save_disks(
-        &mut self,
+        &self,
         item: &Item,
         resource: &Resource,
         snapshot: &str,
@@ -223,7 +225,7 @@ impl Saver<'_> {
 
             files.nodes.insert(disk.device.clone(), node);
             files.manifest.disks.insert(disk.device.clone(), description);
-            self.read += bytes_read;
+            self.read.set(self.read.get() + bytes_read);
         }
 
         self.commit(item, &resource.name, files).await
@@ -231,7 +233,7 @@ impl Saver<'_> {
 
     /// Makes one backup of a server, volume or image. `last` is its newest earlier one.
     async fn save(
-        &mut self,
+        &self,
         item: &Item,
         resource: &Resource,
         last: Option<&Backup>,
@@ -278,6 +280,36 @@ impl Saver<'_> {
         }
         result
     }
+
+    /// Saves all selected items, several at a time. One item's failure holds no other up.
+    async fn save_items(&self, newest: &BTreeMap<&Item, &Backup>, summary: &mut RunSummary) {
+        // Items may share a disk, and the backup of one would remove the other's snapshot.
+        let disks_in_use = InFlight::default();
+        let save_item = async |(item, resource): (&'a Item, &'a Resource)| {
+            let mut part = RunSummary::default();
+            if !has_local_disk(resource) && !is_named(&self.run.schedule().select, item) {
+                part.notes.push(format!("{item} is left out, since it is in another cluster"));
+                return (item, (part, Ok(())));
+            }
+
+            let _turn = disks_in_use
+                .turn(local_disks(resource).map(|disk| (&disk.pool, &disk.image)).collect())
+                .await;
+            let saved = self.save(item, resource, newest.get(item).copied(), &mut part).await;
+            part.made += u64::from(saved.is_ok());
+            (item, (part, saved))
+        };
+        let saving = stream::iter(&self.selection.items).map(save_item);
+        let results: BTreeMap<_, _> =
+            saving.buffer_unordered(self.repository.items_at_once()).collect().await;
+
+        let mut failures = Vec::new();
+        for (item, (part, saved)) in results {
+            summary.absorb(part);
+            failures.extend(saved.err().map(|error| (item, error)));
+        }
+        self.selection.report(failures, summary).await;
+    }
 }
 
 /// The name of the records of a run that has saved the whole cloud.
@@ -318,7 +350,7 @@ pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyho
     // The shared lock keeps pruning out. That would delete the packs of a backup that is not committed yet.
     let saved = repository.locked(false, save_and_expire(run, cluster, repository, &mut summary)).await;
     let bytes_read = match saved {
-        // A store that has gone also fails the removal of the lock. The first failure says more.
+        // A store that has gone also fails the retention. The first failure says more.
         Err(error) if summary.has_failed() => {
             summary.fail("the store", &error);
             return Ok((summary, 0));
@@ -356,7 +388,7 @@ async fn save_and_expire(
     selection.trees.assume_unlisted(&earlier);
     // The list has the oldest first, so each item's newest backup stays in the map.
     let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
-    let mut saver = Saver { run, cluster, repository, selection: &selection, read: 0 };
+    let saver = Saver { run, cluster, repository, selection: &selection, read: Cell::new(0) };
 
     // The records come first, so that they name the disks that are saved.
     let saves_records =
@@ -368,24 +400,13 @@ async fn save_and_expire(
         }
     }
 
-    // One item's failure holds no other up.
-    let mut failures = Vec::new();
-    for (item, resource) in &selection.items {
-        if !has_local_disk(resource) && !is_named(selectors, item) {
-            summary.notes.push(format!("{item} is left out, since it is in another cluster"));
-            continue;
-        }
-        match saver.save(item, resource, newest.get(item).copied(), summary).await {
-            Ok(()) => summary.made += 1,
-            Err(error) => failures.push((item, error)),
-        }
-    }
-    selection.report(failures, summary).await;
-    saver.read += selection.trees.save(run, cluster, repository, &newest, summary).await;
+    saver.save_items(&newest, summary).await;
+    let read_of_trees = selection.trees.save(run, cluster, repository, &newest, summary).await;
+    let bytes_read = saver.read.get() + read_of_trees;
 
     // A run that has saved nothing deletes nothing.
     if summary.made == 0 {
-        return Ok(saver.read);
+        return Ok(bytes_read);
     }
 
     // `loligo backup create` selects anew each time, so what it leaves out now may come again.
@@ -400,11 +421,13 @@ async fn save_and_expire(
             || (saves_records && item.kind == Kind::Records)
     };
     let backups = own_backups(cluster, repository, &run.name).await?;
-    for backup in expired(run, &backups, is_selected)? {
-        repository.forget(backup.id).await?;
+    let forgetting =
+        stream::iter(expired(run, &backups, is_selected)?).map(|backup| repository.forget(backup.id));
+    let mut forgotten = forgetting.buffer_unordered(repository.connections());
+    while forgotten.try_next().await?.is_some() {
         summary.removed += 1;
     }
-    Ok(saver.read)
+    Ok(bytes_read)
 }
 
 /// Removes the snapshots of the disks that the previous run saved, and that are no longer selected.
@@ -418,9 +441,11 @@ async fn release_deselected(
     let selected = disks.map(|disk| (disk.pool.as_str(), disk.image.as_str())).collect();
 
     let previous_run = earlier.last().map(Backup::time);
-    for backup in earlier.iter().filter(|backup| Some(backup.time()) == previous_run) {
+    let release_backup = async |backup: &Backup| {
         if let Err(error) = release(&cluster.rados, repository, backup, &selected).await {
             tracing::warn!("{} may keep a snapshot: {error:#}", backup.item);
         }
-    }
+    };
+    let previous = earlier.iter().filter(|backup| Some(backup.time()) == previous_run);
+    stream::iter(previous).for_each_concurrent(repository.items_at_once(), &release_backup).await;
 }

@@ -11,20 +11,29 @@ pub mod trees;
 pub use run::{Run, RunSummary, store, zone};
 
 use crate::cluster::{Cluster, ClusterArgs};
-use backup::{Repository, size};
-use steward_core::{Job, MANUAL, Outcome};
+use backup::{Repository, WaitStatus, size};
+use levels::{Level, StorageLevel};
+use steward_core::{Check, Job, MANUAL, Outcome};
 use tokio::sync::oneshot;
 
 /// A run under way. It ends when this is dropped.
-pub struct Running(oneshot::Receiver<Outcome>);
+pub struct Running(oneshot::Receiver<Outcome>, WaitStatus);
 
 impl Running {
     pub fn start(cluster_args: ClusterArgs, run: Run) -> anyhow::Result<Running> {
         let (mut end, outcome) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let status = WaitStatus::default();
+        let shown = status.clone();
+        let execute = async move || {
+            let cluster = cluster_args.connect().await?;
+            let is_shown = cluster.level().await.is_ok_and(|level| level >= StorageLevel::V4.number());
+            let status = if is_shown { shown } else { WaitStatus::default() };
+            status.watch(Box::pin(run.execute(&cluster))).await
+        };
         let work = async move || {
             let result = tokio::select! {
-                result = async { run.execute(&cluster_args.connect().await?).await } => result,
+                result = execute() => result,
                 () = end.closed() => return,
             };
             drop(end.send(result.unwrap_or_else(|e| Outcome::failure(format!("{e:#}")))));
@@ -33,7 +42,12 @@ impl Running {
         std::thread::Builder::new()
             .name("job".into())
             .spawn(move || tokio::task::LocalSet::new().block_on(&runtime, Box::pin(work())))?;
-        Ok(Running(outcome))
+        Ok(Running(outcome, status))
+    }
+
+    /// What it waits for now, as one short line.
+    pub fn waiting(&self) -> Option<String> {
+        self.1.get().map(|text| Check::warning("", text).message)
     }
 
     /// `None` while it goes on.
@@ -76,7 +90,12 @@ async fn check_complete(repository: &Repository) -> anyhow::Result<()> {
 
 /// Prunes a store. A backup that has lost data is a failure.
 pub async fn prune(repository: &Repository) -> anyhow::Result<Outcome> {
-    let summary = format!("{} are freed", size(repository.prune().await?));
+    let pruned = size(repository.prune().await?);
+    let summary = if repository.keeps_versions() {
+        format!("{pruned} are deleted; the bucket keeps old versions until a lifecycle rule removes them")
+    } else {
+        format!("{pruned} are freed")
+    };
     Ok(match check_complete(repository).await {
         Ok(()) => Outcome { is_ok: true, summary, ..Outcome::default() },
         Err(e) => Outcome::failure(format!("{e:#}; {summary}")),

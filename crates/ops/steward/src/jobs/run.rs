@@ -1,10 +1,10 @@
 //! [`Run`]: one run of a schedule. [`RunSummary`]: what it has done.
 
 use anyhow::{Context, bail};
-use backup::{Repository, S3Access, Store};
+use backup::{Limits, Repository, S3Access, Store};
 use schedule::TimeZone;
 use std::path::{Path, PathBuf};
-use steward_core::{LOCAL_STORE, Outcome, Schedule, Settings, StoreSettings, text};
+use steward_core::{LOCAL_STORE, Outcome, Rate, Schedule, Settings, StoreSettings, text};
 
 /// The failures that a run's summary names.
 const NAMED_MAX: usize = 3;
@@ -30,13 +30,18 @@ pub fn zone(schedule: &Schedule) -> anyhow::Result<TimeZone> {
 
 /// `dir` is the steward's folder, which has the local store.
 pub fn store(settings: &StoreSettings, dir: &Path) -> anyhow::Result<Store> {
-    let StoreSettings { url, access_key, secret_key, region, ca, .. } = settings.clone();
+    let StoreSettings { url, access_key, secret_key, region, ca, virtual_host, .. } = settings.clone();
     let url = if url == LOCAL_STORE {
         std::path::absolute(dir.join("backups"))?.display().to_string()
     } else {
         url
     };
-    Store::new(&url, &S3Access { access_key, secret_key, region, ca })
+    let limits = Limits {
+        connections: settings.connections.map(Into::into),
+        upload: settings.upload_limit.map(Rate::bytes_per_second),
+        download: settings.download_limit.map(Rate::bytes_per_second),
+    };
+    Ok(Store::new(&url, &S3Access { access_key, secret_key, region, ca, virtual_host })?.with_limits(limits))
 }
 
 /// What a run has done so far. One item's failure holds no other up.
@@ -53,6 +58,14 @@ impl RunSummary {
     pub fn fail(&mut self, item: impl std::fmt::Display, error: &anyhow::Error) {
         tracing::warn!("{item}: {error:#}");
         self.failures.push(format!("{item}: {error:#}"));
+    }
+
+    /// Takes in the summary of a part of the run.
+    pub fn absorb(&mut self, part: RunSummary) {
+        self.made += part.made;
+        self.removed += part.removed;
+        self.notes.extend(part.notes);
+        self.failures.extend(part.failures);
     }
 
     pub fn has_failed(&self) -> bool {

@@ -26,6 +26,7 @@ use rados::{Errno, Local, Pool, Rados};
 use runtime::say;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use tokio::sync::Mutex;
 
 const GIB: u64 = 1 << 30;
 /// The name of a new volume until it is filled. A restore that is killed leaves it empty.
@@ -284,7 +285,15 @@ impl Restorer<'_> {
         }
     }
 
-    async fn missing_disk(&self, kind: Kind, node: &Node, disk: &Disk) -> anyhow::Result<()> {
+    /// `making_pool` lets one disk at a time look for its pool, and make it.
+    async fn missing_disk(
+        &self,
+        kind: Kind,
+        node: &Node,
+        disk: &Disk,
+        making_pool: &Mutex<()>,
+    ) -> anyhow::Result<()> {
+        let turn = making_pool.lock().await;
         let rados = &self.cluster.rados;
         let name = disk.pool.split('/').next().unwrap_or_default();
         let has_pool = rados.map().pool_by_name(name).is_some();
@@ -308,6 +317,8 @@ impl Restorer<'_> {
                 Err(e) => return Err(e.into()),
             }
         }
+        drop(turn);
+
         let pool = pool(rados, &disk.pool).await?;
         if exists(&pool, &disk.image).await? {
             // A restore may have been killed while it gave the image its name.

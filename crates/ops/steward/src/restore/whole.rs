@@ -3,13 +3,14 @@
 use super::{Restorer, disks};
 use crate::file_systems::split_id;
 use anyhow::{Context, bail, ensure};
-use backup::Backup;
+use backup::{Backup, Files};
 use backup_core::{Item, Kind};
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use runtime::say;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use steward_core::Selector;
 use steward_core::restorable::DeployedEntries;
+use tokio::sync::Mutex;
 
 impl Restorer<'_> {
     /// A bucket or folder, under the name that `--to` gives.
@@ -22,11 +23,29 @@ impl Restorer<'_> {
         }
     }
 
-    async fn missing_disks(&self, backup: &Backup) -> anyhow::Result<()> {
-        for (node, disk) in disks(&self.repository.files(backup).await?) {
-            self.missing_disk(backup.item.kind, node, disk).await?;
+    /// Restores the disks of several backups side by side, and gives each backup's result. A disk that several
+    /// have comes from the first.
+    async fn missing_disks<'b>(&self, backups: Vec<&'b Backup>) -> Vec<(&'b Backup, anyhow::Result<()>)> {
+        let at_once = self.repository.items_at_once();
+        let reading = stream::iter(&backups).map(|backup| self.repository.files(backup));
+        let mut contents: Vec<_> = reading.buffered(at_once).collect().await;
+
+        let mut seen = BTreeSet::new();
+        for files in contents.iter_mut().flatten() {
+            files.manifest.disks.retain(|_, disk| seen.insert((disk.pool.clone(), disk.image.clone())));
         }
-        Ok(())
+
+        let making_pool = Mutex::new(());
+        let restore = async |(backup, files): (&'b Backup, anyhow::Result<Files>)| {
+            let restored = async {
+                for (node, disk) in disks(&files?) {
+                    self.missing_disk(backup.item.kind, node, disk, &making_pool).await?;
+                }
+                anyhow::Ok(())
+            };
+            (backup, restored.await)
+        };
+        stream::iter(backups.into_iter().zip(contents)).map(restore).buffer_unordered(at_once).collect().await
     }
 
     /// Restores each item of a run that the cluster lacks, under its own name, and then the steward's
@@ -76,6 +95,7 @@ impl Restorer<'_> {
         };
 
         note(&"S3's users", self.missing_s3_users(&saved).await);
+        let mut with_disks = Vec::new();
         for item in items {
             let Some(backup) = newest.get(&item) else {
                 say::aside(&format!("{item} has no backup"));
@@ -85,12 +105,14 @@ impl Restorer<'_> {
                 say::aside(&format!("{item} is from {}", backup.snapshot.time));
             }
 
-            let restored = match item.kind {
-                Kind::Bucket => self.missing_bucket(backup).await,
-                Kind::FileSystem => self.missing_file_system(backup, records).await,
-                _ => self.missing_disks(backup).await,
-            };
-            note(&item, restored);
+            match item.kind {
+                Kind::Bucket => note(&item, self.missing_bucket(backup).await),
+                Kind::FileSystem => note(&item, self.missing_file_system(backup, records).await),
+                _ => with_disks.push(*backup),
+            }
+        }
+        for (backup, restored) in self.missing_disks(with_disks).await {
+            note(&backup.item, restored);
         }
         note(&"the users of file systems", self.missing_file_system_users(&saved).await);
 
