@@ -75,6 +75,9 @@ pub struct Host {
     /// It has a mirror daemon.
     #[serde(default)]
     pub has_mirror: bool,
+    /// An `apply` has given its daemons an HTTP proxy.
+    #[serde(default)]
+    pub has_proxy: bool,
     /// It takes the web page's jobs for its disks.
     #[serde(default)]
     pub serves_disks: bool,

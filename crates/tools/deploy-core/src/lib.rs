@@ -16,6 +16,7 @@ pub mod layout;
 pub mod openid;
 pub mod path_info;
 mod plan;
+pub mod proxy;
 pub mod reserved;
 mod s3;
 pub mod spec;

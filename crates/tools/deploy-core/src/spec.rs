@@ -152,6 +152,8 @@ pub struct Spec {
     pub backends: Option<Backends>,
     /// Single sign-on by OpenID Connect.
     pub openid: Option<crate::openid::OpenId>,
+    /// The HTTP proxy for S3 stores, webhooks and single sign-on.
+    pub proxy: Option<crate::proxy::Proxy>,
     /// The VLAN ids for projects' networks, by physical network, as in `office = [[100, 199]]`. Without this
     /// table the cloud's ranges stay as they are. See `docs/cloud/networks.md#vlan-networks`.
     pub vlan_ranges: Option<VlanRanges>,
@@ -207,6 +209,7 @@ impl Spec {
         needed.extend(steward.key_files());
 
         needed.extend(self.openid.iter().flat_map(|openid| openid.files()));
+        needed.extend(self.proxy.iter().filter_map(|proxy| proxy.password_file.clone()));
         needed.extend(self.backends.iter().flat_map(Backends::files_of_other_clusters));
         needed
     }
@@ -256,6 +259,7 @@ impl Spec {
         spec.s3.iter().try_for_each(|s3| s3.check(spec.with(Role::S3).count()))?;
         spec.initial.check()?;
         spec.openid.iter().try_for_each(|openid| openid.check())?;
+        spec.proxy.iter().try_for_each(|proxy| proxy.check())?;
         spec.vlan_ranges.iter().try_for_each(|ranges| ranges.check(&spec))?;
         if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {
             return Err("a CPU model needs a host with the role \"compute\"".into());

@@ -9,6 +9,7 @@ use crate::disks::Disks;
 use crate::erasure::{ErasureCode, data_pool};
 use crate::files;
 use crate::openid::OpenId;
+use crate::proxy::Proxy;
 use crate::reserved::Reservation;
 use core::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
@@ -175,6 +176,8 @@ pub enum Step {
     JoinCloud(String),
     /// Writes the member's section `[openid]`, or removes it. A change restarts the member.
     SetSignOn(Option<Box<OpenId>>),
+    /// Gives the steward and the cloud an HTTP proxy, or takes it away. A change restarts them.
+    SetProxy(Option<Proxy>),
     /// Gives the member the capabilities for the shared address.
     PermitAddress,
     /// Sets the address that moves with the cloud's leader, or removes it.
@@ -245,6 +248,7 @@ impl Step {
             Step::StartS3(..) => vec![files::S3.into()],
             Step::ServeDisks(host, true) => vec![files::disk_keyring(host)],
             Step::SetSignOn(Some(openid)) => openid.files(),
+            Step::SetProxy(Some(proxy)) => Vec::from_iter(proxy.password_file.clone()),
             Step::JoinS3(_) => vec![files::OPENRC.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::OperatorKey(true) => vec![files::OPERATOR.into()],
@@ -338,6 +342,9 @@ impl fmt::Display for Step {
             Step::ServeDisks(_, false) => write!(f, "take no more disk jobs"),
             Step::SetSignOn(Some(_)) => write!(f, "set up single sign-on"),
             Step::SetSignOn(None) => write!(f, "end single sign-on"),
+            Step::SetProxy(proxy) => {
+                write!(f, "{} the HTTP proxy", if proxy.is_some() { "set" } else { "remove" })
+            }
             Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),
             Step::ConfigureSteward(_) => write!(f, "set targets, stores and schedules"),
             Step::FetchRecordsKey => write!(f, "fetch the key for the cloud's records"),

@@ -36,6 +36,7 @@ impl Planner<'_> {
             let named =
                 spec.steward().files().into_iter().chain(spec.backends.iter().flat_map(|all| all.files()));
             let named = named.chain(spec.openid.iter().flat_map(|openid| openid.files()));
+            let named = named.chain(spec.proxy.iter().filter_map(|proxy| proxy.password_file.clone()));
             self.files.extend(named.filter(|file| self.world.files.contains(file)));
         }
 
@@ -85,6 +86,8 @@ impl Planner<'_> {
             self.data_pools(spec, Vec::new())?;
         }
 
+        // A cloud may be restored from a store behind it.
+        self.proxy(spec)?;
         self.cloud(spec)?;
         self.s3(spec)?;
         self.shrink(spec)?;

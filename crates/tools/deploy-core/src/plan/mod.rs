@@ -8,6 +8,7 @@ mod monitors;
 mod operator_tab;
 mod osds;
 mod planner;
+mod proxy;
 mod reboot;
 mod steward;
 mod upgrade;

@@ -5,4 +5,5 @@ mod conf;
 mod erasure;
 mod openid;
 mod plans;
+mod proxy;
 mod target;

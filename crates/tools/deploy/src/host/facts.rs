@@ -52,6 +52,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         cloud_has_tls: cloud::has_tls(),
         cloud_has_sign_on: cloud::has_sign_on(),
         has_mirror: exists(super::steward::MIRROR_HOME),
+        has_proxy: exists(super::system::PROXY_FILE),
         serves_disks: exists(&format!("{}/keyring", super::disk_jobs::HOME)),
         is_rebooting: super::reboot::is_pending(),
         lost: osds.iter().filter(|r| !r.parts().all(|p| exists(p))).filter_map(Record::ready).collect(),

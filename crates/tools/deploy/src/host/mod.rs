@@ -20,6 +20,7 @@ mod osd;
 pub mod passphrases;
 mod path_info;
 mod prepare;
+mod proxy;
 mod reboot;
 mod records;
 mod secrets;
@@ -127,6 +128,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::SetSignOn(desired) => {
             cloud::set_sign_on(desired.as_deref(), files, members::await_spare_if_any)?
         }
+        Step::SetProxy(desired) => proxy::set(desired.as_ref(), files)?,
         Step::PermitAddress => members::permit_address()?,
         Step::ShareAddress(address) => members::share_address(*address)?,
         Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,

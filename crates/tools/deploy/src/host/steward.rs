@@ -11,13 +11,13 @@ use anyhow::Context;
 use deploy_core::Daemon;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
-use steward_core::{CloudLink, Described, Entry, Settings, keys};
+use steward_core::{CloudLink, Described, Entry, keys};
 use tempfile::NamedTempFile;
 
 const HOME: &str = "/var/lib/loligo/steward";
 pub const MIRROR_HOME: &str = "/var/lib/loligo/mirror";
-/// It has the monitor's key anyway, and the same number on each host, as a store on NFS needs it.
-const SYSTEM_USER: &str = "ceph";
+/// It has the monitor's key anyway.
+const SYSTEM_USER: &str = steward_core::PACKAGE_USER;
 
 pub fn private_folder(path: &str, user: &str) -> anyhow::Result<()> {
     DirBuilder::new()
@@ -80,17 +80,14 @@ pub fn start(monitor: &str) -> anyhow::Result<()> {
     wait(TIMEOUT, leads).map(drop).with_context(|| format!("see journalctl -u {unit}"))
 }
 
-fn entries(described: &Described, files: &Files) -> anyhow::Result<(Settings, NamedTempFile)> {
+fn entries(described: &Described, files: &Files) -> anyhow::Result<NamedTempFile> {
     let entries = described.entries(&|name| files.get(name).cloned()).map_err(anyhow::Error::msg)?;
-    Ok((Settings::read(&entries), in_memory(&serde_json::to_string(&entries)?)?))
+    in_memory(&serde_json::to_string(&entries)?)
 }
 
 pub fn configure(described: &Described, files: &Files) -> anyhow::Result<()> {
-    let (settings, file) = entries(described, files)?;
-    for store in settings.stores.values().filter(|store| store.url.starts_with('/') && !exists(&store.url)) {
-        private_folder(&store.url, SYSTEM_USER)?;
-    }
-    Ceph::admin()?.run_tool("steward", &["configure", &file.path().to_string_lossy()]).map(drop)
+    let file = entries(described, files)?;
+    Ceph::admin()?.run_tool("steward", &["configure", "--packaged", &file.path().to_string_lossy()]).map(drop)
 }
 
 pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {
@@ -107,7 +104,7 @@ pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {
 }
 
 pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
-    let (_, file) = entries(store, files)?;
+    let file = entries(store, files)?;
     let path = file.path().to_string_lossy();
     Ceph::admin()?
         .run_tool("steward", &Vec::from_iter(["restore", &path].into_iter().chain(from.splitn(2, ':'))))
@@ -116,7 +113,7 @@ pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Re
 
 /// Makes the member's folder, whole or not at all.
 pub fn restore_cloud(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
-    let (_, file) = entries(store, files)?;
+    let file = entries(store, files)?;
     let home = units::home(&Daemon::Cloud);
     let temporary = format!("{home}.restoring");
     let path = file.path().to_string_lossy();

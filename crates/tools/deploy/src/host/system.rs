@@ -14,6 +14,9 @@ use tempfile::NamedTempFile;
 /// A wait ends with an error when nothing has changed for so long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The environment with the HTTP proxy, as the units of the steward and the cloud read it.
+pub const PROXY_FILE: &str = "/var/lib/loligo/proxy.env";
+
 static HAS_DEPLOYER: AtomicBool = AtomicBool::new(false);
 
 /// From now on [`say`] speaks to the deployer, not to stderr.
@@ -54,6 +57,12 @@ pub fn new_uuid() -> String {
 pub fn output(line: &[&str], input: Stdio) -> anyhow::Result<Output> {
     let mut command = Command::new(line[0]);
     command.args(&line[1..]).envs([("LC_ALL", "C"), ("DEBIAN_FRONTEND", "noninteractive")]).stdin(input);
+
+    // It opens stores, and must reach them as the steward does.
+    if line.starts_with(&[crate::package::THIS_PROGRAM, "steward"]) {
+        let environment = fs::read_to_string(PROXY_FILE).unwrap_or_default();
+        command.envs(environment.lines().filter_map(|line| line.split_once('=')));
+    }
 
     // The operator's shell may point at another cluster.
     command

@@ -48,9 +48,10 @@ const TABLES: &[Table] = &[
     Table { header: "[erasure_codes.NAME]", name: "ErasureCode", guide: "storage/erasure-codes.md" },
     Table { header: "[s3]", name: "S3", guide: "storage/s3.md" },
     Table { header: "[openid]", name: "OpenId", guide: "cloud/identity.md#single-sign-on" },
+    Table { header: "[proxy]", name: "Proxy", guide: "operate/backup-stores.md#http-proxies" },
     Table { header: "[notify.NAME]", name: "Target", guide: "operate/notifications.md" },
     Table { header: "[damping]", name: "Damping", guide: "operate/notifications.md" },
-    Table { header: "[stores.NAME]", name: "StoreSettings", guide: "operate/backup.md" },
+    Table { header: "[stores.NAME]", name: "StoreSettings", guide: "operate/backup-stores.md" },
     Table { header: "[schedules.NAME]", name: "Schedule", guide: "operate/backup.md" },
 ];
 
@@ -71,8 +72,10 @@ const VALUES: &[(&str, &str)] = &[
     ("Ipv4Net", "IPv4 CIDR"),
     ("SocketAddr", "`\"IP:PORT\"`"),
     ("Span", "duration, such as `\"5m\"`"),
+    ("Rate", "rate, such as `\"20MiB/s\"`"),
     ("Calendar", "string"),
     ("Selector", "string"),
+    ("Format", "string"),
     ("Retention", "table of counts"),
     ("Disks", "string or [table](#hostsnameosds)"),
     ("Backends", "tables by name"),
