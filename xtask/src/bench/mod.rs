@@ -42,6 +42,7 @@ const TASKS: &[(&str, util::TaskFn)] = &[
     ("--filters", filters::task),
     ("--balancers", |args| scripted::task("balancers", &["wrk"], args)),
     ("--backups", |args| scripted::task("backups", &["restic", "ceph-common"], args)),
+    ("--distant-store", |args| scripted::task("distant-store", &["qemu-utils", "qemu-block-extra"], args)),
     ("--import", |args| scripted::task("import", &["python3-bcrypt", "python3-rados"], args)),
     ("--fs", file_system::task),
     ("--s3", s3::task),

@@ -3,9 +3,9 @@
 
 use super::verdict::Bound::{self, AtLeast, AtMost};
 use super::verdict::{self, Check};
-use crate::build::Profile;
+use crate::build::{self, Profile};
 use crate::page::machine;
-use crate::{packages, page, util};
+use crate::{packages, page, releases, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::process::Command;
@@ -22,8 +22,15 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("backups", "first backup, times as fast as restic", AtLeast(1.0)),
     ("backups", "after 1 % has changed, times as fast as restic", AtLeast(10.0)),
     ("backups", "memory for 4 GiB, times that for 512 MiB", AtMost(1.25)),
+    ("distant-store", "first backup of 32 disks, times as fast as 0.4", AtLeast(3.0)),
+    ("distant-store", "a night of 32 disks, times as fast as 0.4", AtLeast(3.0)),
+    ("distant-store", "one disk of 1 GiB, times as fast as 0.4", AtLeast(3.0)),
+    ("distant-store", "memory for 1 GiB, times that for 256 MiB", AtMost(1.25)),
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
+
+/// The benchmarks that also run a release's program, `$RELEASED`.
+const BASELINES: &[(&str, &str)] = &[("distant-store", "0.4")];
 
 /// A Python script in a network of its own. None of its processes outlives it.
 pub fn isolated(script: &str) -> Command {
@@ -37,7 +44,7 @@ pub fn isolated(script: &str) -> Command {
 pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result<()> {
     let named = util::take_path(&mut args, "--loligo")?;
     ensure!(args.is_empty(), "usage: cargo xtask bench --{name} [--loligo BINARY]");
-    let script = format!("tests/bench/{name}.py");
+    let script = format!("tests/bench/{}.py", name.replace('-', "_"));
     packages::ensure(&[packages::TOOLS, tools].concat())?;
 
     let profile = Profile::Dist.unless_chosen()?;
@@ -51,6 +58,10 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     let mut command = isolated(&script);
     command.arg(&dir);
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
+    if let Some((_, number)) = BASELINES.iter().find(|row| row.0 == name) {
+        let release = releases::find(number)?.with_context(|| format!("{number} is no release"))?;
+        command.env("RELEASED", build::released(&release.commit, profile)?);
+    }
 
     let text =
         util::stdout(&mut command).with_context(|| format!("{script}; logs are in {}", dir.display()))?;
