@@ -193,7 +193,7 @@ impl Client {
     }
 
     /// Sends a request whose body and answer may be files, on a connection of its own. An error's body is
-    /// read whole. A file without a length is refused, since its part could be taken for the whole.
+    /// read whole. A file to send needs a length, since its part could be taken for the whole.
     pub async fn relay(
         &self,
         method: &str,
@@ -222,7 +222,9 @@ impl Client {
             () = upload => return Err(ErrorKind::TimedOut.into()),
         };
         let mut body = Body::new(body, self.timeout, Unread::default());
-        let Some(length) = body.length().filter(|_| head.status.is_success()) else {
+        let is_chunked = head.headers.get("transfer-encoding").is_some_and(|coding| coding == "chunked");
+        let length = body.length().or(is_chunked.then_some(Source::UNKNOWN_LENGTH));
+        let Some(length) = length.filter(|_| head.status.is_success()) else {
             let whole = timeout(self.timeout, body.whole(BODY_MAX)).await?;
             return Ok(answer(&head, whole.map_err(io::Error::other)?).into());
         };

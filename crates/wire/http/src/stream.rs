@@ -68,9 +68,18 @@ impl Body {
 
     /// Passes it on, until it ends or nobody takes more.
     pub(crate) async fn forward(&mut self, to: mpsc::Sender<Bytes>) {
-        while let Ok(Some(piece)) = self.next().await
-            && to.send(piece).await.is_ok()
-        {}
+        loop {
+            match self.next().await {
+                Ok(Some(piece)) if piece.is_empty() => {}
+                Ok(Some(piece)) => {
+                    if to.send(piece).await.is_err() {
+                        return;
+                    }
+                }
+                Ok(None) => return,
+                Err(_) => return Source::break_off(to).await,
+            }
+        }
     }
 
     /// The next piece; nothing behind the last one.
@@ -121,6 +130,11 @@ pub struct Source {
 impl Source {
     /// The length of a stream that ends when its sender is dropped.
     pub const UNKNOWN_LENGTH: u64 = u64::MAX;
+
+    /// Ends a stream so that its client sees that it is not whole. An empty piece says that.
+    pub async fn break_off(to: mpsc::Sender<Bytes>) {
+        let _ = to.send(Bytes::new()).await;
+    }
 }
 
 /// An answer, and a file behind it, if there is one.
@@ -160,6 +174,9 @@ impl hyper::body::Body for Out {
         }
 
         file.pieces.poll_recv(cx).map(|piece| match piece {
+            Some(piece) if piece.is_empty() && file.length == Source::UNKNOWN_LENGTH => {
+                Some(Err(std::io::Error::other("the stream is broken off")))
+            }
             _ if file.length == Source::UNKNOWN_LENGTH => piece.map(|piece| Ok(Frame::data(piece))),
             Some(piece) if piece.len() as u64 <= file.length => {
                 file.length -= piece.len() as u64;

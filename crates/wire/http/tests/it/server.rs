@@ -20,8 +20,11 @@ fn mirror() -> Handler {
             }
 
             if r.path == "/events" {
-                let (to, pieces) = tokio::sync::mpsc::channel(2);
+                let (to, pieces) = tokio::sync::mpsc::channel(3);
                 ["one", "two"].into_iter().for_each(|piece| to.try_send(piece.into()).unwrap());
+                if r.query == "broken" {
+                    Source::break_off(to).await;
+                }
                 let source = Source { length: Source::UNKNOWN_LENGTH, pieces };
                 return Reply { answer: Answer::empty(200), file: Some(source) };
             }
@@ -144,6 +147,15 @@ fn a_stream_of_unknown_length_ends_with_its_sender() {
         let response =
             send_raw(&server, "GET /events HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
         assert!(response.ends_with("\r\n\r\n3\r\none\r\n3\r\ntwo\r\n0\r\n\r\n"), "{response}");
+    });
+}
+
+#[test]
+fn a_stream_that_is_broken_off_has_no_end() {
+    run(async |server| {
+        let response =
+            send_raw(&server, "GET /events?broken HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
+        assert!(!response.ends_with("0\r\n\r\n"), "{response}");
     });
 }
 
