@@ -4,7 +4,8 @@ use crate::call::{Prepared, escape};
 use crate::{Api, Call, Error, LocalFuture};
 use bytes::Bytes;
 use cloud_api::compute::operator::{
-    Agent, BeginRestore, CaStep, Drain, Frozen, Health, Inventory, Restore, SwapStagingImages, Usage,
+    Agent, BackupRights, BeginRestore, CaStep, Drain, Frozen, Health, Inventory, Requester, Restore,
+    SwapStagingImages, Usage,
 };
 use cloud_api::compute::servers::Server;
 use cloud_api::{Decode, IdOf, Invalid, Json, Minor};
@@ -112,6 +113,11 @@ impl Api {
         self.prepare(Method::Get, "/compute/operator/disks").returning::<Inventory>()
     }
 
+    /// What the session's user may do with the backups in the steward's stores.
+    pub fn backup_rights(&self) -> Call<'_, BackupRights> {
+        self.prepare(Method::Get, "/compute/backup-rights").returning::<BackupRights>()
+    }
+
     /// All records of the cloud, encrypted.
     pub fn records(&self) -> LocalFuture<'_, Result<Bytes, Error>> {
         let call = self.prepare(Method::Get, "/compute/operator/records");
@@ -139,8 +145,11 @@ impl Api {
 
     /// Has the cloud hold some disks for a restore. It needs format level 4.
     pub fn begin_restore(&self, request: &BeginRestore) -> Call<'_, Restore> {
-        let BeginRestore { name, disks, servers, dry_run } = request;
-        let body = json!({"name": name, "disks": disks, "servers": servers, "dry_run": dry_run});
+        let BeginRestore { name, disks, servers, dry_run, requester } = request;
+        let mut body = json!({"name": name, "disks": disks, "servers": servers, "dry_run": dry_run});
+        if let Some(Requester { user_id, project_id, is_admin }) = requester {
+            body["requester"] = json!({"user_id": user_id, "project_id": project_id, "is_admin": is_admin});
+        }
         returning_restore(self.prepare(Method::Post, RESTORES).body(body))
     }
 

@@ -3,6 +3,7 @@
 use crate::call::without_nulls;
 use crate::{Api, Call};
 use cloud_api::compute::flavors::Flavor;
+use cloud_api::compute::operator::ServerKey;
 use cloud_api::compute::servers::Server;
 use cloud_api::image::Image;
 use cloud_api::network::groups::Group;
@@ -23,6 +24,10 @@ pub struct ServerSpec<'a> {
     /// Those of its new ports. Without any, they get the project's default group.
     pub security_groups: Vec<IdOf<Group>>,
     pub key_name: Option<&'a str>,
+    /// In place of `key_name`: a key that need not be one of the user's. It needs format level 4.
+    pub key_pair: Option<&'a ServerKey>,
+    /// Its guest is not started. That needs format level 4, too.
+    pub is_stopped: bool,
     /// In base64.
     pub user_data: Option<&'a str>,
     pub config_drive: bool,
@@ -76,6 +81,8 @@ impl<'a> ServerSpec<'a> {
             nics: Vec::new(),
             security_groups: Vec::new(),
             key_name: None,
+            key_pair: None,
+            is_stopped: false,
             user_data: None,
             config_drive: false,
             description: None,
@@ -95,6 +102,13 @@ impl<'a> ServerSpec<'a> {
             "config_drive": self.config_drive, "description": self.description, "metadata": self.metadata,
             "tags": self.tags, "min_count": self.count, "max_count": self.count,
         });
+
+        if let Some(ServerKey { name, key_type, public_key }) = self.key_pair {
+            fields["loligo:key_pair"] = json!({"name": name, "type": key_type, "public_key": public_key});
+        }
+        if self.is_stopped {
+            fields["loligo:stopped"] = true.into();
+        }
 
         match &self.disks {
             ServerDisks::Image(image) => fields["imageRef"] = image.as_str().into(),

@@ -37,6 +37,7 @@ struct Plan {
     networks: Networks,
     groups: Vec<String>,
     need: RequestSpec,
+    is_stopped: bool,
     /// The record without what each server has for itself.
     template: Server,
 }
@@ -221,10 +222,16 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     };
     check_metadata(ctx, state, request.metadata.len())?;
 
-    let key_pair = match &request.key_name {
-        Some(name) => Some(key(ctx, state, name)?),
-        None => None,
+    let key_pair = match (&request.key_name, request.key_pair) {
+        (Some(_), Some(_)) => {
+            return Err(Fault::bad_request("Give key_name or loligo:key_pair, not both.").into());
+        }
+        (Some(name), None) => Some(key(ctx, state, name)?),
+        (None, inline) => inline.map(crate::keys::inline).transpose()?,
     };
+    if request.is_stopped {
+        state.check_level(levels::CloudLevel::V4, "creating a stopped server")?;
+    }
 
     // A server that boots from a volume shows no image.
     let shown_image = match &image {
@@ -286,6 +293,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         networks: request.networks,
         groups: security_groups,
         need,
+        is_stopped: request.is_stopped,
         template,
     })
 }
@@ -469,8 +477,9 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     other_services::bind(state, now, &server);
 
     // The host learns of the server only with this last step, when all its disks exist.
-    steps.push((TaskState::Spawning, Step::Host(Power::Running)));
-    tasks::begin(state, server.clone(), now, steps, None, action);
+    let power = if plan.is_stopped { Power::Off } else { Power::Running };
+    steps.push((TaskState::Spawning, Step::Host(power)));
+    tasks::begin(state, server.clone(), now, steps, plan.is_stopped.then_some(VmState::Stopped), action);
     Ok(server)
 }
 

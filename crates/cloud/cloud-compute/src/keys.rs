@@ -4,11 +4,13 @@
 use crate::public_keys::{self, KeyError};
 use crate::{input, query, quotas};
 use aws_lc_rs::digest;
+use cloud_api::compute::create::InlineKeyPair;
 use cloud_api::compute::keypairs::{self as api, CreateKeyPair, CreateKeyPairResponse, KeyType};
 use cloud_api::{Accepted, Created, NoContent, Response, Success};
 use cloud_route::Either;
 use cloud_state::compute::KeyPair;
 use cloud_state::{Ctx, Halt, State, Timestamp, Work, WorkResult};
+use host_state::Key;
 use http_core::Fault;
 use md5::{Digest, Md5};
 use tls_core::work::{Output, Work as TlsWork};
@@ -30,6 +32,13 @@ fn fingerprint(key_type: KeyType, public: &str) -> Result<String, KeyError> {
 
 fn invalid_key(why: KeyError) -> Fault {
     Fault::bad_request(format!("Keypair data is invalid: failed to generate fingerprint: {why}."))
+}
+
+/// The key of `loligo:key_pair` in `POST /servers`.
+pub fn inline(key: InlineKeyPair) -> Result<Key, Fault> {
+    // No stricter, since a key that an earlier release has accepted must come back with its server.
+    fingerprint(key.key_type, &key.public_key).map_err(invalid_key)?;
+    Ok(Key { name: key.name, kind: key.key_type.as_str().to_owned(), public: key.public_key })
 }
 
 /// A new pair: the public key, and the private one. RSA takes too long for the machine's thread.

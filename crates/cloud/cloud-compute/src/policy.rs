@@ -38,6 +38,7 @@ rules! {
     OPERATOR_SHOW = "operator:show", ADMIN;
     OPERATOR_CHANGE_CLUSTER = "operator:change-cluster", ADMIN;
     OPERATOR_REMOVE_MEMBER = "operator:remove-member", ADMIN;
+    BACKUP_RIGHTS = "backup-rights", ANY;
     HOSTS_DRAIN = "hosts:drain", ADMIN;
     TLS_SHOW = "tls:show", ADMIN;
     TLS_UPDATE = "tls:update", ADMIN;

@@ -15,6 +15,8 @@ use http_core::Fault;
 use levels::CloudLevel;
 use std::time::Duration;
 
+/// In a server's action list.
+const ACTION: &str = "restore_backup";
 /// A client that is silent for so long has lost its restore.
 const LEASE: Duration = Duration::from_secs(60);
 /// For so long its client can read how a restore has ended.
@@ -61,7 +63,34 @@ pub fn obstacle(server: &Server) -> Option<String> {
     None
 }
 
-fn hold_server(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
+/// The steward has checked this before, but a volume can change hands and a server can be locked at any time.
+fn check_requester(state: &State, request: &api::BeginRestore) -> Result<(), Fault> {
+    let Some(member) = request.requester.as_ref().filter(|requester| !requester.is_admin) else {
+        return Ok(());
+    };
+
+    for server in request.servers.iter().filter_map(|id| state.compute.servers.get(id)) {
+        if server.project != member.project_id {
+            return Err(Fault::forbidden("A disk is attached to a server of another project."));
+        }
+        if server.locked {
+            return Err(Fault::conflict(format!("Instance {} is locked", server.id)));
+        }
+    }
+
+    let mut volumes = request.disks.iter().filter_map(|id| state.volume.volumes.get(id));
+    match volumes.find(|volume| volume.project != member.project_id) {
+        Some(volume) => Err(Fault::forbidden(format!("Volume {} belongs to another project.", volume.id))),
+        None => Ok(()),
+    }
+}
+
+fn hold_server(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    id: &str,
+    requester: Option<&api::Requester>,
+) -> Result<(), Fault> {
     let server = state.compute.servers.get(id).filter(|server| server.ended.is_none()).cloned();
     let server = server.ok_or_else(|| Fault::not_found(format!("Instance {id} could not be found.")))?;
 
@@ -70,7 +99,13 @@ fn hold_server(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> 
         return Err(Fault::conflict(format!("Cannot restore instance {id} while it {why}.")));
     }
 
-    let action = history::begin(ctx, state, &server, "restore_backup");
+    let action = match requester {
+        Some(requester) => {
+            let initiator = Some((requester.user_id.clone(), requester.project_id.clone()));
+            history::record(state, &server, ACTION, ctx.request.id.clone(), initiator, ctx.now.into())
+        }
+        None => history::begin(ctx, state, &server, ACTION),
+    };
     let steps = vec![(TaskState::RestoringBackup, Step::AwaitRestore)];
     tasks::begin(state, server, ctx.now.into(), steps, None, action);
     Ok(())
@@ -98,8 +133,9 @@ fn hold_disk(
 fn hold(ctx: &Ctx<'_>, state: &mut State, request: api::BeginRestore) -> Result<DiskRestore, Fault> {
     let now = Timestamp::from(ctx.now);
 
+    check_requester(state, &request)?;
     for server in &request.servers {
-        hold_server(ctx, state, server)?;
+        hold_server(ctx, state, server, request.requester.as_ref())?;
     }
 
     let mut disks = Vec::new();
@@ -136,6 +172,7 @@ fn respond(restore: &DiskRestore) -> Response {
         status: restore.phase.word().to_owned(),
         reason: restore.why.clone(),
         lease_seconds: LEASE.as_secs(),
+        swapped: Some(restore.swapped as u64),
         disks: restore.disks.iter().map(describe).collect(),
     };
     Ok(Success::new(api::RestoreResponse { restore }))

@@ -84,6 +84,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Delete, "/operator/restores/{restore_id}", rule::OPERATOR_RESTORE, crate::restores::cancel),
     route!(Post, "/operator/restores/{restore_id}/renew", rule::OPERATOR_RESTORE, crate::restores::renew),
     route!(Post, "/operator/restores/{restore_id}/swap", rule::OPERATOR_RESTORE, crate::restores::swap),
+    route!(Get, "/backup-rights", rule::BACKUP_RIGHTS, crate::steward::backup_rights),
     route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, crate::operator::drain),
     route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, crate::operator::remove_member),
     route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, diagnostics::usage),

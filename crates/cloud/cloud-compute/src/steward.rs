@@ -1,8 +1,11 @@
-//! What the steward asks of the cloud: its health, where its disks are, and a guest's standstill.
+//! What the steward asks of the cloud: its health, where its disks are, a guest's standstill, and a user's
+//! rights to backups.
 
 use crate::{common, images};
 use cloud_api::Success;
-use cloud_api::compute::operator::{Frozen, Health, HealthCheck, Inventory, InventoryDisk, InventoryItem};
+use cloud_api::compute::operator::{
+    BackupRights, Frozen, Health, HealthCheck, Inventory, InventoryDisk, InventoryItem, ServerKey,
+};
 use cloud_state::compute::{Server, ServersBy, VmState};
 use cloud_state::storage::{self, Location};
 use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Volume};
@@ -77,7 +80,17 @@ fn item(
     disks: Vec<InventoryDisk>,
 ) -> InventoryItem {
     let [id, name, project, status] = [id, name.unwrap_or_default(), project, status].map(str::to_owned);
-    InventoryItem { id, name, project, status, is_settled: true, can_freeze: false, tags: Vec::new(), disks }
+    InventoryItem {
+        id,
+        name,
+        project,
+        status,
+        is_settled: true,
+        can_freeze: false,
+        tags: Vec::new(),
+        disks,
+        key_pair: None,
+    }
 }
 
 /// True if a server runs, and has a channel to a guest agent.
@@ -93,6 +106,11 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
             is_settled: s.launched.is_some() && s.vm_state != VmState::Building && !s.is_going(),
             can_freeze: can_freeze(s) && state.level() >= CloudLevel::V3,
             tags: s.tags.clone(),
+            key_pair: s.key.clone().map(|key| ServerKey {
+                name: key.name,
+                key_type: key.kind,
+                public_key: key.public,
+            }),
             ..item(&s.id, Some(&s.name), &s.project, s.vm_state.word(), disks)
         }
     };
@@ -174,4 +192,26 @@ pub fn freeze(ctx: &Ctx<'_>, state: &State) -> Result<Success<Frozen>, Halt> {
 /// `POST /operator/servers/{server_id}/thaw`.
 pub fn thaw(ctx: &Ctx<'_>, state: &State) -> Result<Success<Frozen>, Halt> {
     query_guest(ctx, state, QuestionKind::Thaw)
+}
+
+/// `GET /backup-rights`. The shell asks before it relays a request to the steward, and so does the steward.
+pub fn backup_rights(ctx: &Ctx<'_>, state: &State) -> Result<Success<BackupRights>, Halt> {
+    let caller = ctx.caller();
+
+    // Access rules have seen only this GET, and not the request that it stands for.
+    let credential = caller.token.credential.as_ref().and_then(|id| state.identity.credentials.get(id));
+    if credential.is_some_and(|credential| credential.access_rules.is_some()) {
+        return Err(
+            Fault::forbidden("An application credential with access rules cannot use backups.").into()
+        );
+    }
+
+    let user = state.identity.users.get(&caller.token.user);
+    Ok(Success::new(BackupRights {
+        user_id: caller.token.user.clone(),
+        user_name: user.map(|user| user.name.clone()).unwrap_or_default(),
+        project_id: caller.project().map(str::to_owned),
+        is_admin: caller.has("admin"),
+        may_restore: !ctx.local.options.roles.bars(caller, true),
+    }))
 }

@@ -254,6 +254,7 @@ fn finish(state: &mut State, mut server: Server, now: Timestamp) {
     }
     migrations::task_finished(state, &server.id, now);
 
+    let is_created_stopped = server.vm_state == VmState::Building && task.then == Some(VmState::Stopped);
     server.updated = now;
     server.vm_state = match task.then {
         // An administrator has set this state, so the guest's power does not change it.
@@ -266,7 +267,7 @@ fn finish(state: &mut State, mut server: Server, now: Timestamp) {
         _ => server.fault = None,
     }
 
-    if server.power == Power::Running && server.launched.is_none() {
+    if (server.power == Power::Running || is_created_stopped) && server.launched.is_none() {
         server.launched = Some(now);
     }
     state.compute.save(server);

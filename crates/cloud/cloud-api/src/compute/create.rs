@@ -3,6 +3,7 @@
 use super::fields::{
     AccessIp, Description, DiskConfig, FlavorRef, Hostname, Metadata, Name, Tags, UserData, last_segment,
 };
+use super::keypairs::KeyType;
 use super::servers::{Link, SecurityGroup};
 use crate::{Count, Defaulted, Flag, Ignored, Integer, Invalid, List, Minor, Omit, Parse, Text, Uuid, Wire};
 use crate::{choice, is_uuid, request, response};
@@ -48,6 +49,17 @@ request! {
         host: Option<Name> where 74..,
         hypervisor_hostname: Option<Name> where 74..,
         hostname: Option<Hostname> where 90..,
+        /// The guest is not started. The server becomes `SHUTOFF`.
+        is_stopped: Defaulted<Flag> as "loligo:stopped",
+        /// In place of `key_name`, which can name only a key pair of the caller.
+        key_pair: Option<InlineKeyPair> as "loligo:key_pair",
+    }
+
+    /// A public key that only the new servers keep.
+    pub struct InlineKeyPair: Closed {
+        name: Name,
+        key_type: KeyType as "type",
+        public_key: Text<1, 16_384>,
     }
 
     /// Where the servers shall run.

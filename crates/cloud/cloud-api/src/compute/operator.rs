@@ -38,6 +38,16 @@ request! {
         servers: Defaulted<List<Text<1, 255>, 1024>>,
         /// Only check the request.
         dry_run: Defaulted<Flag>,
+        /// The user who has asked the steward for it.
+        requester: Option<Requester>,
+    }
+    /// The servers' action lists name this user in place of the caller.
+    #[derive(Clone)]
+    pub struct Requester: Closed {
+        user_id: Text<1, 255>,
+        project_id: Text<0, 255>,
+        /// Otherwise all servers and volumes must be the project's, and no server may be locked.
+        is_admin: Flag,
     }
     /// `POST /operator/restores/{restore_id}/swap`.
     pub struct SwapStagingImages: Closed {
@@ -136,6 +146,15 @@ response! {
         can_freeze: bool,
         tags: Vec<String>,
         disks: Vec<InventoryDisk>,
+        /// A server's copy of its key pair, which may have been deleted since.
+        key_pair: Option<ServerKey>,
+    }
+
+    #[derive(Clone, Debug)]
+    pub struct ServerKey: Decode {
+        name: String,
+        key_type: String as "type",
+        public_key: String,
     }
 
     #[derive(Clone, Debug, Default)]
@@ -166,6 +185,8 @@ response! {
         reason: Option<String>,
         /// While it is `filling`, it fails unless it is renewed within this time.
         lease_seconds: u64,
+        /// How many of its disks are replaced.
+        swapped: Option<u64>,
         disks: Vec<RestoreDisk>,
     }
 
@@ -175,6 +196,17 @@ response! {
         image: String,
         /// The name of the image that the client makes and fills, in the same pool.
         staging_name: String,
+    }
+
+    /// Of `GET /backup-rights`: who the caller is to the steward's API of backups.
+    pub struct BackupRights: Decode {
+        user_id: String,
+        user_name: String,
+        /// Null if the token is for no project.
+        project_id: Option<String>,
+        is_admin: bool,
+        /// False for a reader, who may only list backups and restores.
+        may_restore: bool,
     }
 
     /// Of `POST /operator/servers/{server_id}/freeze` and `thaw`.

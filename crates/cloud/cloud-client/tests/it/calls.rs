@@ -3,7 +3,7 @@
 use crate::script::{header, session};
 use cloud_api::compute::create::{CreateServer, Networks};
 use cloud_api::compute::flavors::CreateFlavor;
-use cloud_api::compute::operator::{BeginRestore, SwapStagingImages};
+use cloud_api::compute::operator::{BeginRestore, Requester, SwapStagingImages};
 use cloud_api::import::{Batch, Commit, Ids, Kind, Selection};
 use cloud_api::network::Create;
 use cloud_api::network::groups::NewRule;
@@ -44,8 +44,12 @@ async fn handlers_read_the_requests_that_calls_write() {
     let (api, _) = session([]).await;
     let one = || vec!["one".to_owned()];
 
-    let restore = BeginRestore { name: "backup".into(), disks: one(), servers: Vec::new(), dry_run: true };
-    assert!(parsed::<BeginRestore>(api.begin_restore(&restore).request()).dry_run);
+    let requester = Some(Requester { user_id: "ann".into(), project_id: "p1".into(), is_admin: false });
+    let restore =
+        BeginRestore { name: "backup".into(), disks: one(), servers: Vec::new(), dry_run: true, requester };
+    let restore = parsed::<BeginRestore>(api.begin_restore(&restore).request());
+    assert!(restore.dry_run);
+    assert_eq!(restore.requester.unwrap().user_id, "ann");
 
     let swap = api.swap_staging_images(&"restore".into(), &SwapStagingImages { staging_ids: one() });
     assert_eq!(parsed::<SwapStagingImages>(swap.request()).staging_ids, one());

@@ -196,3 +196,26 @@ fn a_restore_waits_for_its_format_level() {
     let refusal = Scene::at_first_level().call("admin", &request(false));
     assert!(refusal.value().to_string().contains("format level 4"), "{}", refusal.value());
 }
+
+#[test]
+fn a_restore_for_a_member_stays_within_the_members_project() {
+    let for_user = |project: &str, is_admin: bool, servers: &[&str], disk: &str| {
+        let requester = json!({"user_id": "ann", "project_id": project, "is_admin": is_admin});
+        let body = json!({"name": "k", "servers": servers, "disks": [disk], "requester": requester});
+        format!("POST {RESTORES} {body}")
+    };
+
+    let mut scene = stopped();
+    assert_eq!(scene.call("admin", &for_user("^project", false, &[], "$volumes")).status, 403);
+    assert_eq!(scene.call("admin", &for_user("^project", false, &["$servers"], "$servers_disk")).status, 403);
+    assert_eq!(scene.call("admin", &for_user("$project", false, &[], "$volumes")).status, 200);
+
+    assert_eq!(act(&mut scene, r#"{"lock":null}"#), 202);
+    assert_eq!(scene.call("admin", &for_user("$project", false, &["$servers"], "$servers_disk")).status, 409);
+    assert_eq!(scene.call("admin", &for_user("^project", true, &["$servers"], "$servers_disk")).status, 200);
+
+    let history = scene.call("member", &format!("GET {SERVER}/os-instance-actions")).value();
+    let actions = history["instanceActions"].as_array().unwrap();
+    let restore = actions.iter().find(|entry| entry["action"] == "restore_backup").unwrap();
+    assert_eq!(restore["user_id"], "ann");
+}
