@@ -110,7 +110,7 @@ for byte, volume in enumerate(shown["os-extended-volumes:volumes_attached"], 1):
 assert byte == 2
 assert "would get" in loligo("backup", "restore", of_spare["id"], "--new", f"{T}/annrc", "--dry-run")
 twin = loligo("backup", "restore", of_spare["id"], "--new", f"{T}/annrc").split()[1]
-assert ann.settled(f"{ann.volume}/volumes/{twin}", "available")["name"] == "spare"
+assert ann.settled(f"{ann.volume}/volumes/{twin}", "available")["name"] == "spare-restored"
 assert_filled(f"volumes/volume-{twin}", 3)
 fill(f"volumes/volume-{spare}", 9)
 loligo("backup", "restore", of_spare["id"], "--in-place")

@@ -37,6 +37,10 @@ impl Api for InProcess {
         Box::pin(async move { (self.handler)(request, file).await.answer })
     }
 
+    fn download(&self, request: Request) -> LocalFuture<'_, http::Reply> {
+        (self.handler)(request, None)
+    }
+
     fn revision(&self) -> u64 {
         self.shell().map_or(0, |shell| shell.requests.raft_group.machine().commits())
     }

@@ -5,7 +5,7 @@ use crate::audit::{AuditLog, Pending};
 use crate::folder::CommonFiles;
 use crate::requests::unavailable;
 use crate::shell::Shell;
-use crate::{backup, flows, large_bodies};
+use crate::{backup, backup_relay, flows, large_bodies};
 use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -54,7 +54,11 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     let entry = AuditEntry::begin(System::now(), &request, raft_group.machine().state());
     let mut pending = entry.map(|entry| Pending { log: &log, entry });
     let is_of_tls = request.path.starts_with("/compute/tls");
-    let reply = flows::serve(shell.clone(), request, file).await;
+    let reply = if backup_relay::applies_to(&request) {
+        shell.backups.serve(&shell.requests, request).await
+    } else {
+        flows::serve(shell.clone(), request, file).await
+    };
     if let Some(pending) = &mut pending {
         pending.entry.answered(System::now(), &reply.answer, raft_group.machine().state());
     }

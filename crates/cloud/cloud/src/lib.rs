@@ -16,6 +16,7 @@ mod audit;
 mod backend_cli;
 mod backends;
 mod backup;
+mod backup_relay;
 mod bootstrap;
 mod ceph;
 mod certificates;

@@ -1,6 +1,7 @@
 //! [`Shell`]: carries out what the machine wants.
 
 use crate::audit::AuditLog;
+use crate::backup_relay::BackupRelay;
 use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::clusters::Clusters;
@@ -36,6 +37,7 @@ pub struct Shell {
     pub downloads: Transfers,
     pub ownership: Rc<Ownership>,
     pub clusters: Clusters,
+    pub backups: BackupRelay,
     certificates: Certificates,
     pub audit: Rc<AuditLog>,
     /// The records of the members, as committed.
@@ -59,6 +61,7 @@ impl Shell {
         let membership = watch::Sender::new(requests.raft_group.machine().membership().clone());
         Shell {
             clusters: Clusters::new(ownership.ceph.clone(), requests.clone()),
+            backups: BackupRelay::default(),
             dir,
             requests,
             workers,

@@ -14,6 +14,7 @@ mod folder;
 pub mod guest_files;
 mod in_flight;
 mod limits;
+mod listing;
 mod lock;
 pub mod maintenance;
 mod owner;

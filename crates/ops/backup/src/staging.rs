@@ -176,7 +176,13 @@ impl Repository {
     }
 
     /// Writes a file into an image of its size, which is all zeros if `is_blank`.
-    async fn write_disk(&self, node: &Node, image: &LocalImage, is_blank: bool) -> anyhow::Result<()> {
+    async fn write_disk(
+        &self,
+        node: &Node,
+        image: &LocalImage,
+        is_blank: bool,
+        on_chunk: &dyn Fn(u64),
+    ) -> anyhow::Result<()> {
         let zeros = Id::of(&vec![0; CHUNK_BYTES as usize]);
         let progress = Progress::new(format!("restoring {}", image.name()), node.content.len());
         let write = async |n: usize| {
@@ -204,15 +210,22 @@ impl Repository {
                 image.write(start + first as u64, bytes.slice(first..end)).await?;
             }
             progress.step();
+            on_chunk(length);
             Ok(())
         };
         disks::each_chunk_by(self.connections(), node.content.len(), write).await
     }
 
     /// Writes a disk's file into a staging image. Each chunk is checked against its hash on the way.
-    pub async fn fill(&self, node: &Node, staging: &StagingImage) -> anyhow::Result<()> {
+    /// `on_chunk` gets the length of each that is written.
+    pub async fn fill(
+        &self,
+        node: &Node,
+        staging: &StagingImage,
+        on_chunk: &dyn Fn(u64),
+    ) -> anyhow::Result<()> {
         let StagingImage { image, is_blank } = staging;
-        self.write_disk(node, image, *is_blank).await?;
+        self.write_disk(node, image, *is_blank, on_chunk).await?;
         if !is_blank && image.size() > node.size {
             image.write_zeroes(node.size, image.size() - node.size).await?;
         }
@@ -240,7 +253,7 @@ impl Repository {
         let restore = async {
             let staging = StagingImage::like_saved(pool, &staging_name, node.size, disk).await?;
             let named = async {
-                self.fill(node, &staging).await?;
+                self.fill(node, &staging, &|_| ()).await?;
                 directory::rename(pool, &staging_name, name)
                     .await
                     .with_context(|| format!("cannot create {name}"))

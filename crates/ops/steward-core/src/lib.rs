@@ -9,6 +9,7 @@
 
 pub mod advice;
 pub mod alerts;
+pub mod catalog;
 mod described;
 pub mod devices;
 pub mod disk_jobs;
@@ -24,6 +25,7 @@ pub mod ownership;
 mod rate;
 pub mod requests;
 pub mod restorable;
+pub mod restores;
 mod runs;
 mod selector;
 mod settings;

@@ -1,5 +1,6 @@
 //! The steward's loop. Each round reads the keys; the leader then decides, stores, and only then acts.
 
+use crate::api::BackupApi;
 use crate::cloud::{items, text};
 use crate::cluster::{Changes, Cluster, ClusterArgs, read, to_json};
 use crate::disk_health;
@@ -85,6 +86,7 @@ struct Leadership {
     next_daemon_look: Duration,
     standbys: StandbyWatch,
     requests: Requests,
+    api: BackupApi,
     renewed: Duration,
 }
 
@@ -335,6 +337,7 @@ impl Steward {
             leader.notifier.send_heartbeats(&settings.notify, self.interval * RETRY);
         }
 
+        leader.api.follow(&self.cluster_args, &self.args.dir, settings, &leader.state);
         lines.extend(is_new.then(|| format!("the steward {} leads", self.args.id)));
         leader.notifier.dispatch(&leader.state.ledger, &settings.notify, &origin, self.interval * RETRY);
         for (name, at) in begun {

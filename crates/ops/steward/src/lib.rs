@@ -3,16 +3,19 @@
 //! Ring 4, around `steward-core`. One runs beside each monitor (`daemon`). This crate also has the commands
 //! `loligo notify`, `schedule`, `backup`, `steward` and `support-bundle`.
 
+mod api;
 pub mod bundle;
 mod check;
 pub mod cli;
 mod cloud;
 mod cluster;
+mod contents;
 mod daemon;
 mod deliver;
 mod disk_health;
 mod file_systems;
 mod jobs;
+mod key_pair;
 mod notifier;
 mod probes;
 mod quorum;

@@ -28,7 +28,11 @@ pub struct DiskServer {
 
 impl DiskServer {
     /// Also returns the disks' names, in the order of their sockets.
-    pub async fn start(repository: Repository, backup: Backup) -> anyhow::Result<(DiskServer, Vec<String>)> {
+    pub async fn start(
+        repository: Repository,
+        backup: Backup,
+        only: Option<Vec<String>>,
+    ) -> anyhow::Result<(DiskServer, Vec<String>)> {
         let folder = private_folder()?;
         let path = folder.path().to_owned();
         let (report_failure, failure) = watch::channel(String::new());
@@ -41,6 +45,7 @@ impl DiskServer {
             let serve = async {
                 let mut files = repository.files(&backup).await?;
                 files.nodes.retain(|name, _| files.manifest.disks.contains_key(name));
+                files.nodes.retain(|name, _| only.as_ref().is_none_or(|only| only.contains(name)));
                 ensure!(!files.nodes.is_empty(), Refusal("this backup has no disk".into()));
 
                 let mut disks = Vec::new();

@@ -107,9 +107,18 @@ pub struct GuestFiles(Rc<Shared>);
 impl GuestFiles {
     /// Takes a shared lock of the repository, and starts the appliance. That takes seconds.
     pub fn open(repository: Repository, backup: &Backup) -> LocalBoxFuture<'static, anyhow::Result<Self>> {
+        GuestFiles::open_disks(repository, backup, None)
+    }
+
+    /// The same. With `only`, the appliance gets no other disks than those of these names.
+    pub fn open_disks(
+        repository: Repository,
+        backup: &Backup,
+        only: Option<Vec<String>>,
+    ) -> LocalBoxFuture<'static, anyhow::Result<Self>> {
         let backup = backup.clone();
         async move {
-            let (server, disks) = DiskServer::start(repository, backup).await?;
+            let (server, disks) = DiskServer::start(repository, backup, only).await?;
             let start = async {
                 let mut guestfish = Guestfish::launch(&server.sockets, server.failure.clone()).await?;
                 let file_systems = file_systems::find(&mut guestfish, &disks).await?;

@@ -4,6 +4,7 @@ use super::stores::LimitArgs;
 use super::{print_outcome, read_optional, table};
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
+use crate::restore::new::NewOptions;
 use crate::restore::{Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
@@ -152,14 +153,23 @@ struct Restore {
     /// Replace the disks that it was made of, which go to RBD's trash; their server must be stopped
     #[arg(long, group = "how")]
     in_place: bool,
-    /// Make a new volume or server, in the project of this login
+    /// Make a new server or volume, in the project of the login that --openrc or this value names
     #[arg(long, group = "how", value_name = "OPENRC")]
-    new: Option<PathBuf>,
+    new: Option<Option<PathBuf>>,
+    /// The login for --new [default: DIR/openrc, or ./openrc]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["in_place", "to"])]
+    openrc: Option<PathBuf>,
+    /// The name for --new [default: the saved one, or NAME-restored if that is taken]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["in_place", "to"])]
+    new_name: Option<String>,
+    /// Do not start the new server
+    #[arg(long, conflicts_with_all = ["in_place", "to"])]
+    stopped: bool,
     /// Make a new RBD image (POOL/IMAGE), bucket (bucket:NAME) or folder (fs:NAME:/PATH)
     #[arg(long, group = "how", value_name = "NEW")]
     to: Option<String>,
-    /// One of a server's disks, such as vda; with --in-place it can be repeated
-    #[arg(long, conflicts_with = "new")]
+    /// One of a server's disks, such as vda; --new makes it a volume, and --in-place takes several
+    #[arg(long)]
     disk: Vec<String>,
     /// Make all checks, say what would be done, and change nothing
     #[arg(long)]
@@ -409,6 +419,7 @@ pub(super) async fn dump(
 
 async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) -> anyhow::Result<()> {
     let backup = find(repository, &repository.backups().await?, &args.backup).await?;
+    let dir = &cluster.ceph.dir;
     let cluster = cluster.connect().await?;
     let restorer = Restorer { repository, cluster: &cluster, is_dry_run: args.dry_run };
     let work = async {
@@ -418,8 +429,21 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
         }
 
         match (&args.new, &args.to) {
-            (Some(openrc), _) => {
-                restorer.as_new(&backup, &cloud_client::Openrc::read(openrc)?.open().await?).await
+            (Some(value), _) => {
+                ensure!(args.disk.len() <= 1, "--new takes one disk, or the whole server");
+                ensure!(
+                    value.is_none() || args.openrc.is_none(),
+                    "--new takes one login: give only --openrc"
+                );
+                let openrc = dir.openrc(value.as_deref().or(args.openrc.as_deref()));
+
+                let options = NewOptions {
+                    api: &cloud_client::Openrc::read(&openrc)?.open().await?,
+                    device: args.disk.first().map(String::as_str),
+                    name: args.new_name.as_deref(),
+                    is_stopped: args.stopped,
+                };
+                restorer.as_new(&backup, &options).await
             }
             (_, Some(to)) => {
                 ensure!(args.disk.len() <= 1, "--to takes one disk");

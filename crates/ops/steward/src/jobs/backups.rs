@@ -58,6 +58,7 @@ async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Result
         }
         settings["devices"] = resource.disks.iter().map(|disk| disk.device.clone()).collect();
         settings["server"] = server;
+        crate::key_pair::save(&mut settings, resource.key_pair.as_ref());
     }
     Ok(settings)
 }
@@ -171,7 +172,9 @@ impl<'a> Saver<'a> {
     async fn commit(&self, item: &Item, name: &str, files: Files) -> anyhow::Result<()> {
         // restic splits tags at commas.
         let name = name.replace(',', ";");
-        let tags = [("schedule", self.run.name.as_str()), ("name", name.as_str())];
+        let mut tags = vec![("schedule", self.run.name.as_str()), ("name", name.as_str())];
+        let owners = crate::contents::of(&files).map(|contents| contents.tags()).unwrap_or_default();
+        tags.extend(owners.iter().map(|(key, value)| (*key, value.as_str())));
 
         self.repository.commit(&self.cluster.fsid(), item, self.run.at, &tags, files).await?;
         Ok(())

@@ -1,6 +1,7 @@
 //! [`Hold`]: a restore as the cloud knows it. The cloud keeps servers and volumes still while we fill the
 //! staging images, and then swaps those in by itself.
 
+use super::observer::{Declined, Observer};
 use super::plan::Target;
 use anyhow::{Context, anyhow};
 use cloud_api::compute::operator::{BeginRestore, Restore, SwapStagingImages};
@@ -23,7 +24,7 @@ async fn send(call: Call<'_, Restore>) -> anyhow::Result<anyhow::Result<Restore>
     };
 
     let message = refusal_message(&response).unwrap_or_default();
-    let error = anyhow!("the cloud answers {}: {message}", response.status);
+    let error = anyhow!(Declined::because(message)).context(format!("the cloud answers {}", response.status));
     if matches!(response.status, 400 | 403 | 404 | 409) { Ok(Err(error)) } else { Err(error) }
 }
 
@@ -43,6 +44,7 @@ impl<'a> Hold<'a> {
         api: &'a Api,
         name: &str,
         targets: &[Target<'_>],
+        observer: &dyn Observer,
         is_dry_run: bool,
     ) -> anyhow::Result<Hold<'a>> {
         let disks = targets.iter().map(|target| target.volume.as_ref().unwrap_or(&target.image));
@@ -52,6 +54,7 @@ impl<'a> Hold<'a> {
             disks: disks.cloned().collect(),
             servers: servers.into_iter().cloned().collect(),
             dry_run: is_dry_run,
+            requester: observer.requester(),
         };
         let hold = Hold { api, restore: send(api.begin_restore(&request)).await?? };
 
@@ -59,6 +62,11 @@ impl<'a> Hold<'a> {
         if !is_dry_run && !held.eq(targets.iter().map(|target| (&target.pool, &target.image))) {
             hold.cancel().await?;
             return Err(anyhow!("a volume has moved just now: repeat the command"));
+        }
+
+        if let Err(error) = observer.held(&hold.restore.id).await {
+            hold.cancel().await?;
+            return Err(error);
         }
         Ok(hold)
     }
@@ -121,5 +129,38 @@ impl<'a> Hold<'a> {
     /// Ends the restore unless it has ended. The cloud removes the staging images.
     pub async fn cancel(&self) -> anyhow::Result<()> {
         send(self.api.cancel_restore(&self.restore.id)).await.map(drop)
+    }
+}
+
+/// What a hold has done to its disks.
+pub enum Ending {
+    Swapped,
+    /// So many of its disks are replaced, and the others are not.
+    Failed {
+        swapped: u64,
+    },
+    /// The cloud has forgotten it.
+    Unknown,
+}
+
+/// Ends a hold whose client has stopped, or waits for the swap that it has begun.
+pub async fn conclude(api: &Api, id: &str) -> Result<Ending, Error> {
+    let id = id.into();
+    loop {
+        let restore = match api.show_restore(&id).await {
+            Err(error) if error.status() == Some(404) => return Ok(Ending::Unknown),
+            shown => shown?,
+        };
+
+        match restore.status.as_str() {
+            "done" => return Ok(Ending::Swapped),
+            "failed" => return Ok(Ending::Failed { swapped: restore.swapped.unwrap_or(0) }),
+            "filling" => match api.cancel_restore(&id).await {
+                // A swap has begun in between.
+                Err(error) if error.status() == Some(409) => {}
+                cancelled => drop(cancelled?),
+            },
+            _ => sleep(Duration::from_secs(1)).await,
+        }
     }
 }

@@ -105,7 +105,8 @@ impl InPlace<'_> {
             None => StagingImage::like_saved(&disk.pool, &disk.staging_name, *bytes, saved).await?,
         };
         disk.staging_id = staging.id().to_owned();
-        self.restorer.repository.fill(node, disk.staging.insert(staging)).await
+        let on_chunk = |bytes| self.request.observer.filled(bytes);
+        self.restorer.repository.fill(node, disk.staging.insert(staging), &on_chunk).await
     }
 
     /// No disk is swapped unless all can be.
@@ -257,7 +258,7 @@ impl Restorer<'_> {
     }
 
     /// Replaces the disks of a request by their backups.
-    pub(super) async fn replace(&self, request: &Request<'_>) -> anyhow::Result<()> {
+    pub async fn replace(&self, request: &Request<'_>) -> anyhow::Result<()> {
         let api = request.log_in(self.cluster).await?;
         let plan = self.plan_when_free(request, api.as_ref()).await?;
 
@@ -288,7 +289,7 @@ impl Restorer<'_> {
             if Hold::is_offered(api).await? {
                 let name = format!("backup {} of {}", request.backup.id.short(), request.backup.item);
                 let name = String::from_iter(name.chars().take(255));
-                hold = Some(Hold::begin(api, &name, &plan.targets, self.is_dry_run).await?);
+                hold = Some(Hold::begin(api, &name, &plan.targets, request.observer, self.is_dry_run).await?);
             } else {
                 say::aside(
                     "the cloud's upgrade is not finalized, so it cannot hold the disks: use none of them now",
@@ -304,7 +305,7 @@ impl Restorer<'_> {
 
         let work = InPlace { restorer: self, request, plan: &plan, hold };
         let result = work.run(&mut disks).await;
-        if request.new_volume.is_none() {
+        if request.new_volumes.is_empty() {
             work.report(&disks, result.is_ok()).await?;
         }
         result

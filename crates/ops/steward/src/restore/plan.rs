@@ -1,9 +1,11 @@
 //! [`Plan`]: which images a restore in place replaces, and what they are to the cloud now.
 
 use super::GIB;
+use super::observer::{Declined, Observer};
 use crate::Cluster;
 use crate::check::owner_id;
 use crate::cloud::{self, Inventory, Resource, text};
+use crate::contents::is_generated;
 use anyhow::{Context, anyhow, bail, ensure};
 use backup::{Backup, Files};
 use backup_core::{Disk, Kind, Node};
@@ -14,6 +16,7 @@ use cloud_client::Api;
 use runtime::say;
 use std::fmt;
 use steward_core::ownership::{Claim, Holder, Refusal, VolumeFacts};
+use steward_core::restores::NewVolume;
 
 /// One image, with the file that replaces it.
 pub struct Target<'a> {
@@ -44,20 +47,21 @@ pub struct Plan<'a> {
     pub targets: Vec<Target<'a>>,
 }
 
-/// What the operator has asked for.
+/// What was asked for.
 pub struct Request<'a> {
     pub backup: &'a Backup,
     pub files: &'a Files,
     /// Devices such as `vda`. Without any, all disks.
     pub devices: &'a [String],
-    /// A volume that was just made for the one device, in place of the disk that was saved.
-    pub new_volume: Option<&'a str>,
+    /// Volumes that were just made for the devices, in place of the disks that were saved.
+    pub new_volumes: &'a [NewVolume],
+    pub observer: &'a dyn Observer,
 }
 
 /// A disk that may not be replaced.
 #[derive(Debug)]
 pub struct Refused {
-    disk: String,
+    pub disk: String,
     pub refusal: Refusal,
 }
 
@@ -68,11 +72,6 @@ impl fmt::Display for Refused {
 }
 
 impl std::error::Error for Refused {}
-
-/// The cloud makes these disks anew.
-pub fn is_generated(disk: &Disk) -> bool {
-    [".config", ".swap", ".rescue"].iter().any(|end| disk.image.ends_with(end))
-}
 
 fn volume_facts(volume: &Volume) -> VolumeFacts {
     let servers = volume.attachments.iter().filter_map(|attachment| attachment.server_id.as_deref());
@@ -117,7 +116,7 @@ pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Re
 impl<'a> Request<'a> {
     /// A session with the cloud, if the backup may be of its disks.
     pub async fn log_in(&self, cluster: &Cluster) -> anyhow::Result<Option<Api>> {
-        let is_bare_image = self.backup.item.kind == Kind::Rbd && self.new_volume.is_none();
+        let is_bare_image = self.backup.item.kind == Kind::Rbd && self.new_volumes.is_empty();
         let has_cloud_name = self.files.manifest.disks.values().any(|disk| owner_id(&disk.image).is_some());
         // Other images need neither a cloud nor the right to the monitors' keys.
         if is_bare_image && !has_cloud_name {
@@ -169,18 +168,27 @@ impl<'a> Request<'a> {
         target: &Target<'_>,
     ) -> anyhow::Result<Option<&'i Resource>> {
         let saved = &self.files.manifest.settings["volumes"][&target.node.name];
-        let Some(id) = self.new_volume.or(saved["id"].as_str()) else {
+        let new = self.new_volumes.iter().find(|new| new.device == target.node.name);
+        let Some(id) = new.map(|new| new.id.as_str()).or(saved["id"].as_str()) else {
             return Ok(inventory
                 .volumes
                 .iter()
                 .find(|volume| has_image(volume, &target.pool, &target.image)));
         };
 
-        let volume = inventory.volumes.iter().find(|volume| volume.id == id);
-        let advice = "--new makes it anew, and --disk restores the other disks";
-        volume
-            .map(Some)
-            .with_context(|| format!("volume {:?} ({id}) is deleted: {advice}", text(&saved["name"])))
+        let name = format!("volume {:?} ({id})", text(&saved["name"]));
+        let Some(volume) = inventory.volumes.iter().find(|volume| volume.id == id) else {
+            let advice = "--new makes it anew, and --disk restores the other disks";
+            bail!(Declined { reason: format!("{name} is deleted"), advice });
+        };
+
+        ensure!(self.may_touch(volume), Refused { disk: name, refusal: Refusal::OtherProject });
+        Ok(Some(volume))
+    }
+
+    /// It comes before all other checks, whose refusals would tell a member about another project.
+    fn may_touch(&self, resource: &Resource) -> bool {
+        self.observer.requester().is_none_or(|user| user.is_admin || user.project_id == resource.project)
     }
 
     /// Points a target at its volume's present image, and notes the volume then and now in the claim.
@@ -203,7 +211,7 @@ impl<'a> Request<'a> {
         target.key_id.clone_from(&present.encryption_key_id);
 
         let saved = &self.files.manifest.settings["volumes"][&target.node.name];
-        if self.new_volume.is_none() && saved.is_object() {
+        if self.new_volumes.is_empty() && saved.is_object() {
             // Release 0.4 saved volumes in microversion 3.0. Later ones use 3.64, which has this field.
             let minor = if saved.get("volume_type_id").is_some() { 64 } else { 0 };
             let saved = Volume::decode(saved, minor).map_err(|e| {
@@ -234,6 +242,13 @@ impl<'a> Request<'a> {
         let mut images = String::new();
         for server in inventory.servers.iter().filter(|server| has_image(server, &target.pool, &target.image))
         {
+            if !self.may_touch(server) {
+                bail!(Declined::because(format!(
+                    "{} is attached to a server of another project",
+                    target.description
+                )));
+            }
+
             let disk = server.disks.iter().find(|disk| disk.image == target.image);
             let device = disk.map_or("", |disk| &disk.device);
             let role = if target.volume.is_some() { format!(", {device}") } else { String::new() };
@@ -250,13 +265,11 @@ impl<'a> Request<'a> {
                 target.image_spec()
             );
 
-            ensure!(
-                item.kind == Kind::Rbd,
-                "server {:?} ({}) is deleted, or has lost its disk {}: --new makes it anew",
-                self.backup.name(),
-                item.id,
-                target.node.name
-            );
+            if item.kind != Kind::Rbd {
+                let server = format!("server {:?} ({})", self.backup.name(), item.id);
+                let reason = format!("{server} is deleted, or has lost its disk {}", target.node.name);
+                bail!(Declined { reason, advice: "--new makes it anew" });
+            }
             target.description = "an RBD image".into();
             return Ok(false);
         }

@@ -137,6 +137,7 @@ impl Sentence {
             }
             ["operator", "cluster"] => (CHANGE, "the cluster".to_owned(), ""),
             ["tls"] => (CHANGE, "the settings of TLS".to_owned(), ""),
+            ["backup", "v1", "restores"] => (("begin", "began"), "a restore of".to_owned(), "a backup"),
             ["format-level", "finalize"] => (("finalize", "finalized"), "the upgrade".to_owned(), ""),
             [collection] if method == "POST" => (CREATE, singular(collection), line.text("id")),
             [collection] | [collection, _] => {

@@ -25,6 +25,7 @@ fn a_request_reads_as_a_sentence() {
         ("POST /compute/v2.1/servers/1/action os-stop,rebuild", "ran os-stop,rebuild on server N"),
         ("DELETE /compute/v2.1/servers/1/tags/file", "changed the tags of server N"),
         ("PUT /compute/v2.1/os-quota-sets/1", "changed the quotas of project N"),
+        ("POST /backup/v1/restores", "began a restore of N"),
         ("POST /compute/hosts/1/drain", "drained host N"),
         ("PUT /image/v2/images/1/file", "uploaded image N"),
         (&format!("POST {volumes}/1/action os-extend"), "extended volume N"),

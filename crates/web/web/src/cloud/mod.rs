@@ -4,6 +4,7 @@
 //! they have no rights of their own, and know nothing of the cloud's records.
 
 mod access;
+mod backups;
 mod balancer_forms;
 mod balancers;
 mod factors;
@@ -130,9 +131,8 @@ impl Site for Dashboard {
             (Some((&"totp", [])), _) => Box::pin(factors::enroll(s, visit)),
             (Some((&"servers", rest)), _) => Box::pin(server_page::route(s, visit, rest)),
             (Some((&"images", rest)), _) => Box::pin(images::route(s, visit, rest)),
-            (Some((&"volumes" | &"snapshots" | &"backups", _)), _) => {
-                Box::pin(volumes::route(s, visit, &path))
-            }
+            (Some((&"volumes" | &"snapshots", _)), _) => Box::pin(volumes::route(s, visit, &path)),
+            (Some((&"backups", _)), _) => Box::pin(backups::route(s, visit, &path)),
             (Some((&"networks", [])), _) => Box::pin(topology::page(s, visit)),
             (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
             (Some((&"balancers", rest)), _) => Box::pin(balancers::route(s, visit, rest)),
@@ -149,7 +149,8 @@ impl Site for Dashboard {
 
         let response = pages.await;
         if matches!(&response, Ok(Response::Page(page)) if page.live != crate::Live::No) {
-            visit.chrome.work = overview::work(s).await;
+            visit.chrome.work = backups::work(s).await;
+            visit.chrome.work.extend(overview::work(s).await);
         }
 
         response

@@ -161,6 +161,7 @@ async fn show(s: &Session, server: &Server) -> Outcome {
         .with(Section::new("Volumes").action(form("Attach volume", "attach")).with(volumes(s, server).await?))
         .with(server_networks::section(s, server).await?)
         .with(server_snapshots::section(s, server).await?)
+        .with(super::backups::section(s, id).await)
         .with(Section::new("History").with(history(s, server).await?));
     Ok(page.into())
 }

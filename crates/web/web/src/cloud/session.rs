@@ -3,7 +3,7 @@
 use super::item::name_or_id;
 use crate::LocalFuture;
 use cloud_client::{Call, Transport};
-use http::Body;
+use http::{Body, Reply};
 use http_core::{Answer, CLIENT_HEADER, Fault, Method, Request};
 use runtime::System;
 use std::io;
@@ -13,6 +13,9 @@ use std::rc::Rc;
 pub trait Api {
     /// Answers a request as if it had come from the network.
     fn call(&self, request: Request, file: Option<Body>) -> LocalFuture<'_, Answer>;
+
+    /// The same for a request whose response may be a file.
+    fn download(&self, request: Request) -> LocalFuture<'_, Reply>;
 
     /// A number that changes with each commit.
     fn revision(&self) -> u64;
@@ -37,14 +40,17 @@ struct InProcess {
 }
 
 impl InProcess {
-    fn deliver(&self, call: cloud_client::Request, file: Option<Body>) -> LocalFuture<'_, Answer> {
+    fn request(&self, call: cloud_client::Request) -> Request {
         let Request { path, query, .. } = Request::new(call.method, &call.path);
         let mut request = Request { method: call.method, path, query, ..self.origin.clone() };
         request.headers.extend(call.headers().into_iter().map(|(name, value)| (name.to_owned(), value)));
         request.body = call.body;
         System::random(&mut request.random);
+        request
+    }
 
-        self.api.call(request, file)
+    fn deliver(&self, call: cloud_client::Request, file: Option<Body>) -> LocalFuture<'_, Answer> {
+        self.api.call(self.request(call), file)
     }
 }
 
@@ -118,6 +124,11 @@ impl Session {
     /// the API decides.
     pub(super) fn may_change(&self, owner: &str) -> bool {
         self.is_admin || owner == self.project_id()
+    }
+
+    /// Sends a request whose response may be a file.
+    pub(super) async fn download(&self, request: cloud_client::Request) -> Reply {
+        self.transport.api.download(self.transport.request(self.api.authorize(request))).await
     }
 
     /// Makes a call whose body is a file that the browser is still sending.

@@ -49,13 +49,13 @@ pub static SNAPSHOTS: Resource = Resource {
 
 pub static BACKUPS: Resource = Resource {
     title: "Backups",
-    noun: ("backup", "backups"),
+    noun: ("Cinder backup", "Cinder backups"),
     url: "/dashboard/backups",
     calls: Calls::of::<Backup>(),
     listing: LISTING,
     columns: COLUMNS,
     create: "",
-    empty: "No backups yet. Make one on a volume's page.",
+    empty: "No Cinder backups yet. Make one on a volume's page.",
     operations: DELETE,
 };
 
@@ -251,11 +251,13 @@ async fn show_volume(s: &Session, volume: &Volume) -> Outcome {
         page = page.action(SNAPSHOTS.form_button("Revert to snapshot", &newest, "revert"));
     }
 
-    for (copies, action) in
-        [(&SNAPSHOTS, button("Take snapshot", "snapshot")), (&BACKUPS, button("Back up", "backup"))]
-    {
+    page = page.with(super::backups::section(s, volume.key()).await);
+    for (copies, section) in [
+        (&SNAPSHOTS, Section::new(SNAPSHOTS.title).action(button("Take snapshot", "snapshot"))),
+        (&BACKUPS, super::backups::cinder_section().action(button("Back up", "backup"))),
+    ] {
         let items = (copies.calls.list)(s, &[("volume_id", volume.key()), ("limit", "100")]).await?;
-        page = page.with(Section::new(copies.title).action(action).with(copies.table(&items)));
+        page = page.with(section.with(copies.table(&items)));
     }
     Ok(page.into())
 }
