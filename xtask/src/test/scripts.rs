@@ -202,6 +202,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/leftovers", "ops cloud host", Long, 25, 0.5),
     ("steward/mail", "ops", Short, 10, 0.3),
     ("steward/members", "ops cloud host", Both, 15, 0.7),
+    ("steward/members_hosts", "ops cloud", Long, 30, 0.4),
     ("steward/messages", "ops mon fs", Both, 40, 0.2),
     ("steward/restores", "ops cloud client", Long, 200, 0.4),
     ("steward/restores_unfinalized", "ops cloud", Long, 30, 0.5),
