@@ -51,7 +51,7 @@ const LINES_MAX: usize = 50;
 /// The command line.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Its folder
+    /// The steward's own folder, which has the backup store `local`
     #[arg(long)]
     dir: PathBuf,
     /// Its name: that of the monitor that it runs beside

@@ -19,13 +19,17 @@ use url::Url;
 pub enum Format {
     /// loligo's own JSON.
     Generic,
+    /// A message for an incoming webhook of Slack.
     Slack,
+    /// A card for a workflow of Microsoft Teams.
     Teams,
+    /// A message for a space of Google Chat.
     GoogleChat,
+    /// A notification for a topic of ntfy.
     Ntfy,
-    /// It is sent the open alerts again and again, and their ends.
+    /// Prometheus' Alertmanager gets the open alerts again and again, and their ends.
     Alertmanager,
-    /// It is sent no alerts, but a request each minute while the cluster could send them.
+    /// No alerts, but a request each minute while the cluster could send them.
     Heartbeat,
 }
 

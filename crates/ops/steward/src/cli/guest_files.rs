@@ -23,7 +23,7 @@ pub enum Command {
         source: Source,
         /// The folder, from its file system's root
         path: Option<PathBuf>,
-        /// Print JSON
+        /// Print the result as JSON
         #[arg(long)]
         json: bool,
     },
@@ -46,7 +46,8 @@ pub enum Command {
 pub struct Source {
     /// The backup's id
     backup: String,
-    /// Such as vda2, or GROUP/VOLUME [default: the only one, or the one with the operating system]
+    /// The guest's file system, such as vda2 or GROUP/VOLUME [default: the only one, or the one with the
+    /// operating system]
     #[arg(long, value_name = "DEVICE")]
     file_system: Option<String>,
 }

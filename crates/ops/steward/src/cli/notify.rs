@@ -24,33 +24,33 @@ pub struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Add a target, or replace it
+    /// Add a target for alerts (mail or a webhook), or replace it
     Add(Box<Add>),
     /// List the targets
     List(Output),
     /// Remove a target
     Remove {
-        /// Its name
+        /// The target's name
         name: String,
     },
-    /// Send a message from this machine to all targets, or to one
+    /// Send a test alert from this machine to all targets, or to one
     Test {
         /// The target's name
         name: Option<String>,
         #[command(flatten)]
         output: Output,
     },
-    /// Set what alerts call the cluster [default: the host of its first monitor]
+    /// Set what alerts call the cluster; until then, they use the host of its first monitor
     Name {
         /// Up to 32 letters, digits, dashes and underscores
         name: String,
     },
-    /// Set how long a change must last before it is reported
+    /// Set how long a problem must last before an alert is sent
     Damping {
-        /// A problem is reported when it has lasted so long in all
+        /// Send an alert when a problem has lasted so long in all
         #[arg(long, default_value_t = Damping::default().after)]
         after: Span,
-        /// It is over when it has been gone for so long
+        /// End the alert when the problem has been gone for so long
         #[arg(long, default_value_t = Damping::default().clear_after)]
         clear_after: Span,
     },
@@ -58,7 +58,7 @@ enum Command {
 
 #[derive(clap::Args)]
 struct Add {
-    /// Its name
+    /// The target's name
     name: String,
     /// A recipient; may be repeated
     #[arg(long, value_name = "ADDRESS", requires = "smtp")]

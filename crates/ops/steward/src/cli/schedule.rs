@@ -34,55 +34,48 @@ fn job(text: &str) -> Result<Job, String> {
 enum Command {
     /// Add a schedule, or replace it
     Add {
-        /// Its name
+        /// The schedule's name
         name: String,
-        /// backup, snapshot, verify or prune
+        /// What it does: backup, snapshot, verify or prune
         #[arg(value_parser = job)]
         job: Job,
-        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
-        /// fs:NAME:/PATH or bucket:NAME. A project, server or volume may also be given by its name
+        /// What it saves: cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL,
+        /// rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME. Names work in place of ids
         select: Vec<Selector>,
-        /// hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"
+        /// When it runs: hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"
         #[arg(long)]
         when: Calendar,
-        /// Such as Europe/Berlin [default: UTC]
+        /// The time zone of --when, such as Europe/Berlin [default: UTC]
         #[arg(long)]
         timezone: Option<String>,
-        /// The store of backups
+        /// The name of the store; snapshots need none
         #[arg(long)]
         store: Option<String>,
-        /// Such as last=3,hourly=24,daily=7,weekly=4,monthly=12,yearly=2
+        /// How many backups or snapshots stay, such as last=3,hourly=24,daily=7,weekly=4,monthly=12,yearly=2
         #[arg(long, default_value = "all")]
         keep: Retention,
     },
     /// List the schedules, with their last and next runs
-    List {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    List(Output),
     /// Remove a schedule; what it has made stays. Removing verify:STORE switches that verification off
     Remove {
-        /// Its name
+        /// The schedule's name
         name: String,
     },
     /// Have the steward run a schedule now, and wait for the end
     Run {
-        /// Its name
+        /// The schedule's name
         name: String,
         #[command(flatten)]
         output: Output,
     },
 }
 
-async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
+async fn list(cluster: &Cluster, output: Output) -> anyhow::Result<()> {
     let (settings, state) = cluster.settings().await?;
     let settings = settings.with_default_verification();
-    if as_json {
-        return Ok(say::line(&format!(
-            "{:#}",
-            json!({"schedules": settings.schedules, "runs": state.runs})
-        ))?);
+    if output.json {
+        return output.document(&json!({"schedules": settings.schedules, "runs": state.runs}));
     }
 
     let row = |(name, schedule): (&String, &Schedule)| {
@@ -229,7 +222,7 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             cluster.set(&name, &schedule).await?;
             warn_without_steward(&cluster).await
         }
-        Command::List { json } => list(&cluster, json).await,
+        Command::List(output) => list(&cluster, output).await,
         Command::Remove { name } => remove(&cluster, name).await,
         Command::Run { name, output } => run_now(&cluster, &name, output).await,
     }

@@ -35,17 +35,17 @@ enum Command {
     },
     /// Raise an alert when a gateway takes no connections, or its certificate is about to expire
     Watch {
-        /// Its name in messages
+        /// The gateway's name in alerts
         name: String,
         /// Its address and port
         address: SocketAddr,
-        /// It speaks TLS
+        /// The gateway speaks TLS
         #[arg(long)]
         tls: bool,
     },
     /// Stop watching a gateway
     Unwatch {
-        /// Its name
+        /// The gateway's name
         name: String,
     },
     /// For `deploy`: set the entries in a file, in place of the last file's

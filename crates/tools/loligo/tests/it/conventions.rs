@@ -27,6 +27,7 @@ const WITHOUT_JSON: Exceptions = &[
             "* join-cloud",
             "steward",
             "notify damping",
+            "notify name",
             "s3 init",
             "s3 add-class",
             "cloud host enable",
@@ -36,9 +37,10 @@ const WITHOUT_JSON: Exceptions = &[
         ],
     ),
     (
-        "it prints a file, a key or a path as it is",
+        "it hands out a file, a key or a path as it is",
         &[
             "backup dump",
+            "backup files get",
             "s3 master-key",
             "s3 ca",
             "cloud records-key",

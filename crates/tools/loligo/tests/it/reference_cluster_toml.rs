@@ -25,7 +25,8 @@ cluster.toml: smtp-password is missing: put it into the working folder
 ";
 
 /// The folders that have the types.
-const SOURCES: [&str; 2] = ["crates/tools/deploy-core/src", "crates/ops/steward-core/src"];
+const SOURCES: [&str; 3] =
+    ["crates/tools/deploy-core/src", "crates/ops/steward-core/src", "crates/ops/steward-core/src/webhook"];
 
 struct Table {
     /// Its header in the file. The top of the file has none.
@@ -55,6 +56,14 @@ const TABLES: &[Table] = &[
     Table { header: "[schedules.NAME]", name: "Schedule", guide: "operate/backup.md" },
 ];
 
+/// Keys that `Described` takes out of a table before the struct sees it: the header, a line that sets the
+/// key, and the rest of its row.
+const TAKEN_EARLY: &[(&str, &str, &str)] = &[(
+    "[stores.NAME]",
+    "verify = false",
+    "boolean | `true` | `false` switches off the verification that each store has by default.",
+)];
+
 /// The types that are written as one value, with their names on the page.
 const VALUES: &[(&str, &str)] = &[
     ("bool", "boolean"),
@@ -75,7 +84,6 @@ const VALUES: &[(&str, &str)] = &[
     ("Rate", "rate, such as `\"20MiB/s\"`"),
     ("Calendar", "string"),
     ("Selector", "string"),
-    ("Format", "string"),
     ("Retention", "table of counts"),
     ("Disks", "string or [table](#hostsnameosds)"),
     ("Backends", "tables by name"),
@@ -284,6 +292,11 @@ fn section(table: &Table) -> String {
             choices
                 .extend(variants.iter().map(|v| format!("| `\"{}\"` | {} |\n", v.name, with_links(&v.doc))));
         }
+    }
+
+    for (header, line, rest) in TAKEN_EARLY.iter().filter(|(header, ..)| *header == table.header) {
+        assert!(!complaint(header, line).contains("unknown field"), "{header} refuses {line}");
+        text += &format!("| `{}` | {rest} |\n", line.split(' ').next().unwrap());
     }
     text + &choices
 }
