@@ -152,7 +152,7 @@ def a_store_is_verified():
     loligo("ceph", "config-key", "set", "steward/verified/nfs", json.dumps(record | {"time": 0}))
     alert = mock.await_entry("problems", "VERIFY_OVERDUE")
     assert "last verified at 1970-01-01" in checks()["VERIFY_OVERDUE"][0]
-    assert alert["commands"] == [f"loligo schedule run verify:nfs --conf {OWN}/ceph.conf"], alert
+    assert alert["commands"] == [f"loligo schedule run verify:nfs --dir {OWN}"], alert
     loligo("backup", "verify")
     mock.await_entry("resolved", "VERIFY_OVERDUE")
 

@@ -103,8 +103,7 @@ fn aim_at_folder(command: &str) -> String {
             format!("loligo {program} -c FOLDER/ceph.conf {rest}")
         }
         ("loligo", rest) => match rest.split(' ').next() {
-            Some("up" | "cloud") => format!("{command} --dir FOLDER"),
-            Some("schedule" | "notify" | "backup") => format!("{command} --conf FOLDER/ceph.conf"),
+            Some("up" | "cloud" | "schedule" | "notify" | "backup") => format!("{command} --dir FOLDER"),
             _ => command.to_owned(),
         },
         _ => command.to_owned(),

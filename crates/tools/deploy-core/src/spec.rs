@@ -160,7 +160,8 @@ pub struct Spec {
     /// Where alerts are sent.
     #[serde(default)]
     notify: Table,
-    /// Where backups are kept.
+    /// Where backups are kept. `verify = false` in a store's table switches its default verification off. See
+    /// `docs/operate/backup.md#verification`.
     #[serde(default)]
     stores: Table,
     /// Backups, snapshots and their maintenance at set times.

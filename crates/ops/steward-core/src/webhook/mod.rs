@@ -19,15 +19,15 @@ use url::Url;
 pub enum Format {
     /// loligo's own JSON.
     Generic,
-    /// A message for an incoming webhook of Slack.
+    /// For an incoming webhook of Slack.
     Slack,
-    /// A card for a workflow of Microsoft Teams.
+    /// An Adaptive Card, for a workflow of Microsoft Teams.
     Teams,
-    /// A message for a space of Google Chat.
+    /// For a webhook of a space in Google Chat.
     GoogleChat,
-    /// A notification for a topic of ntfy.
+    /// For a topic of ntfy.
     Ntfy,
-    /// Prometheus' Alertmanager gets the open alerts again and again, and their ends.
+    /// For Prometheus's Alertmanager: all open alerts each minute, and their ends.
     Alertmanager,
     /// No alerts, but a request each minute while the cluster could send them.
     Heartbeat,

@@ -73,7 +73,7 @@ fn commands_find_a_cluster_of_up() {
     for (line, expected) in [
         ("OSD_DOWN osd.1 is down, and out", "tail '/my dir'/log/osd.1.log; loligo up --dir '/my dir'"),
         ("OSDMAP_FLAGS noout flag(s) set", "loligo ceph -c '/my dir'/ceph.conf osd unset noout"),
-        ("SCHEDULE_EMPTY typo found nothing", "loligo schedule run typo --conf '/my dir'/ceph.conf"),
+        ("SCHEDULE_EMPTY typo found nothing", "loligo schedule run typo --dir '/my dir'"),
     ] {
         assert_eq!(commands(Some("/my dir"), line), expected);
     }
