@@ -46,8 +46,7 @@ UUID=$(cat /proc/sys/kernel/random/uuid)
 ceph-authtool --create-keyring "$D/osd/keyring" --gen-key -n osd.0 >/dev/null
 printf '{"cephx_secret": "%s"}' "$(ceph-authtool -p -n osd.0 "$D/osd/keyring")" >"$T/secret"
 same "$("$LOLIGO" ceph osd new "$UUID" -i "$T/secret")" 0 "the OSD's id"
-truncate -s 4G "$D/osd/block"
-"$LOLIGO" osd -i 0 --mkfs --osd-uuid "$UUID"
+"$LOLIGO" osd -i 0 --mkfs --osd-uuid "$UUID" --bluestore-block-size 4G
 "$LOLIGO" osd -i 0 -f &
 has_osd() { [ "$("$LOLIGO" ceph osd stat -f json | json 'd["num_up_osds"]')" = 1 ]; }
 wait_until $((60 * PATIENCE)) "the OSD is not up" has_osd
