@@ -13,7 +13,7 @@ use std::time::Duration;
 use steward_core::requests::{
     REPLY_PREFIX, REQUEST_PREFIX, Reply, Request, Task, Verdict, abandoned_replies,
 };
-use steward_core::{Settings, State};
+use steward_core::{Settings, State, check_package_folder, keys};
 use tokio::time::{sleep, timeout};
 
 /// A browser waits for a store to open, so it gets less time than a backup gives it.
@@ -79,10 +79,15 @@ impl Work {
         let request =
             request.context("the steward does not know this request: is it of an older release?")?;
         match request.task {
-            Task::OpenStore(store) => timeout(OPEN_TIMEOUT, prepare(&store, &self.settings))
-                .await
-                .ok()
-                .with_context(|| format!("{} has not answered within {OPEN_TIMEOUT:?}", store.url))?,
+            Task::OpenStore(store) => {
+                // The unit's own /tmp would take the backups, and lose them when the steward stops.
+                if !self.cluster.keys(keys::DEPLOYED).await?.is_empty() {
+                    check_package_folder(&store.url).map_err(anyhow::Error::msg)?;
+                }
+
+                let prepared = timeout(OPEN_TIMEOUT, prepare(&store, &self.settings)).await.ok();
+                prepared.with_context(|| format!("{} has not answered within {OPEN_TIMEOUT:?}", store.url))?
+            }
             Task::TestTarget(name) => {
                 let target = self.settings.notify.get(&name).context("there is no such target")?;
                 notify::send_test(&self.cluster, target.clone()).await
