@@ -26,6 +26,8 @@ pub(crate) const SNAPSHOTS: &str = "snapshots";
 
 /// The chunks that are in flight at a time in work that does not wait for the store.
 pub(crate) const AT_ONCE: usize = 4;
+/// Backups that are under way at a time. Each has its disks open, and may have its guest frozen.
+const ITEMS_MAX: usize = 16;
 /// New packs get an index file after so many, so that an interrupted backup is not begun anew.
 const UNINDEXED_MAX: usize = 1024;
 /// Of any file. A store cannot make us read more.
@@ -210,7 +212,7 @@ impl Repository {
     /// The backups that should be made or read at a time. Each begins and ends with requests that wait for
     /// each other, and the others use the connections meanwhile.
     pub fn items_at_once(&self) -> usize {
-        self.connections().div_ceil(2)
+        self.connections().min(ITEMS_MAX)
     }
 
     /// Waits until one more chunk may be under way. Its holder must not wait for a second one.
