@@ -12,7 +12,7 @@
 
 cd "$T"
 use_libguestfs
-mkdir -p store tmp system/{etc,dev,odd,$'e\ntc'}
+mkdir -p store tmp system/{etc,dev,odd} $'system/e\ntc'
 export TMPDIR=$T/tmp
 od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >key
 files() { "$LOLIGO" backup --url "$T/store" --key-file key files "$@"; }

@@ -4,6 +4,7 @@ use super::table;
 use anyhow::{Context, bail, ensure};
 use backup::guest_files::{Download, Entry, EntryKind, FileSystem, GuestFiles};
 use backup::{Backup, Progress, Repository, size};
+use cmdline::Output;
 use futures_util::TryStreamExt;
 use jiff::Timestamp;
 use runtime::say;
@@ -23,9 +24,8 @@ pub enum Command {
         source: Source,
         /// The folder, from its file system's root
         path: Option<PathBuf>,
-        /// Print the result as JSON
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        format: Output,
     },
     /// Fetch a file, or a folder as a tar archive
     Get {
@@ -39,6 +39,8 @@ pub enum Command {
         /// Replace that file if it exists
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        format: Output,
     },
 }
 
@@ -75,13 +77,9 @@ fn printable(name: &OsStr) -> String {
     }
 }
 
-fn print_json(value: &impl Serialize) -> anyhow::Result<()> {
-    Ok(say::line(&serde_json::to_string_pretty(value)?)?)
-}
-
-fn list_file_systems(file_systems: &[FileSystem], as_json: bool) -> anyhow::Result<()> {
-    if as_json {
-        return print_json(&file_systems);
+fn list_file_systems(file_systems: &[FileSystem], format: Output) -> anyhow::Result<()> {
+    if format.json {
+        return format.document(&file_systems);
     }
 
     let row = |found: &FileSystem| {
@@ -90,8 +88,8 @@ fn list_file_systems(file_systems: &[FileSystem], as_json: bool) -> anyhow::Resu
     table(["FILE SYSTEM", "TYPE", "SIZE", "LABEL"], file_systems.iter().map(row))
 }
 
-fn list_entries(entries: &[Entry], as_json: bool) -> anyhow::Result<()> {
-    if as_json {
+fn list_entries(entries: &[Entry], format: Output) -> anyhow::Result<()> {
+    if format.json {
         let describe = |entry: &Entry| ListedEntry {
             name: entry.name.to_string_lossy().into_owned(),
             name_bytes: entry.name.to_str().is_none().then(|| entry.name.as_bytes().to_vec()),
@@ -99,7 +97,7 @@ fn list_entries(entries: &[Entry], as_json: bool) -> anyhow::Result<()> {
             size: entry.size,
             mtime: mtime(entry),
         };
-        return print_json(&Vec::from_iter(entries.iter().map(describe)));
+        return format.document(&Vec::from_iter(entries.iter().map(describe)));
     }
 
     let row = |entry: &Entry| {
@@ -135,20 +133,25 @@ impl Source {
     }
 }
 
-async fn list(files: &GuestFiles, source: &Source, path: Option<&Path>, as_json: bool) -> anyhow::Result<()> {
+async fn list(
+    files: &GuestFiles,
+    source: &Source,
+    path: Option<&Path>,
+    format: Output,
+) -> anyhow::Result<()> {
     if path.is_none() && source.file_system.is_none() {
-        return list_file_systems(files.file_systems(), as_json);
+        return list_file_systems(files.file_systems(), format);
     }
 
     let path = path.unwrap_or("/".as_ref());
     let device = source.device(files).await?;
     let entry = files.stat(&device, path).await?;
     if entry.kind != EntryKind::Folder {
-        return list_entries(&[entry], as_json);
+        return list_entries(&[entry], format);
     }
 
     let listing = files.list(&device, path).await?;
-    list_entries(&listing.entries, as_json)?;
+    list_entries(&listing.entries, format)?;
     ensure!(
         listing.entries.len() == listing.total,
         "these are the first {} of {} entries. `loligo backup files get` fetches all",
@@ -196,6 +199,7 @@ async fn get(
     path: &Path,
     output: Option<&Path>,
     replaces: bool,
+    format: Output,
 ) -> anyhow::Result<()> {
     let device = source.device(files).await?;
     let entry = files.stat(&device, path).await?;
@@ -226,7 +230,9 @@ async fn get(
     let named = if replaces { partial.persist(output) } else { partial.persist_noclobber(output) };
     named.map_err(|failure| failure.error).with_context(|| format!("cannot write {output:?}"))?;
     std::fs::File::open(folder)?.sync_all()?;
-    Ok(say::line(&format!("{} is written: {}", printable(output.as_os_str()), size(written)))?)
+
+    format.line(&format!("{} is written: {}", printable(output.as_os_str()), size(written)))?;
+    format.document(&serde_json::json!({"file": output.to_string_lossy(), "bytes": written}))
 }
 
 fn is_stdout(output: &Path) -> bool {
@@ -242,9 +248,10 @@ impl Command {
 
     pub async fn run(&self, repository: Repository, backup: &Backup) -> anyhow::Result<()> {
         // The appliance takes long to start, so what can be refused without it is refused first.
-        if let Command::Get { output: Some(output), force, .. } = self {
+        if let Command::Get { output: Some(output), force, format, .. } = self {
             if is_stdout(output) {
                 ensure!(!stdout().is_terminal(), "send its bytes to a file or a pipe");
+                ensure!(!format.json, "with --output -, stdout has the file's bytes, and no JSON");
             } else if *force {
                 let is_replaceable = output.metadata().ok().is_none_or(|found| found.is_file());
                 ensure!(is_replaceable, "{output:?} is no regular file");
@@ -257,9 +264,11 @@ impl Command {
         let files = GuestFiles::open(repository, backup).await?;
         let work = async {
             match self {
-                Command::List { source, path, json } => list(&files, source, path.as_deref(), *json).await,
-                Command::Get { source, path, output, force } => {
-                    get(&files, source, path, output.as_deref(), *force).await
+                Command::List { source, path, format } => {
+                    list(&files, source, path.as_deref(), *format).await
+                }
+                Command::Get { source, path, output, force, format } => {
+                    get(&files, source, path, output.as_deref(), *force, *format).await
                 }
             }
         };

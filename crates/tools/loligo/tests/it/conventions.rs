@@ -33,6 +33,7 @@ const WITHOUT_JSON: Exceptions = &[
             "cloud host enable",
             "cloud finalize",
             "cloud replace-secret",
+            "cloud reset-password",
             "man-pages",
         ],
     ),
@@ -40,7 +41,6 @@ const WITHOUT_JSON: Exceptions = &[
         "it hands out a file, a key or a path as it is",
         &[
             "backup dump",
-            "backup files get",
             "s3 master-key",
             "s3 ca",
             "cloud records-key",
