@@ -14,7 +14,7 @@ use cloud_core::members::{self, Member};
 use cloud_core::{Cloud, Options};
 use cmdline::{ClusterDir, Output};
 use raft_group::store::{self, Held};
-use replica::{Machine, Stored};
+use replica::{Batch, Machine, Stored};
 use runtime::{System, say, write_secret};
 use serde::Serialize;
 use serde::de::IgnoredAny;
@@ -97,6 +97,8 @@ enum Command {
         #[command(flatten)]
         folder: NewFolder,
     },
+    /// Give the user admin a new password, and write it into DIR/openrc; the only member must be stopped
+    ResetPassword,
     /// After the loss of a majority: make this stopped member the only one
     Recover {
         /// Also if another member answers, or a cloud has gone on without this one
@@ -193,6 +195,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         }
         Command::ReplaceSecret { end_sessions } => replace_secret(&member()?, end_sessions),
         Command::Restore { file, new_password, folder } => restore(&folder.dir, &file, new_password),
+        Command::ResetPassword => reset_password(&member()?),
         Command::Recover { force } => recover(&member()?, force),
     }
 }
@@ -325,12 +328,10 @@ fn print_fencing(is_fencing: bool) -> std::io::Result<()> {
 
 /// The first start puts the cloud's address into the clients' files.
 fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyhow::Result<()> {
-    ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     let url = bootstrap::url(([127, 0, 0, 1], 5000).into());
     let rounds = Options::default().password_hash_rounds;
     let state = members::reset_admin(secret, keys, bootstrap::new_login(dir, &url, rounds)?);
-    let state = state.context("the backup has no user admin in the domain Default")?;
+    let state = state.context("the cloud has no user admin in the domain Default")?;
     state.tls_roots().map_or(Ok(()), |roots| tls::client_files::secure(&dir.join("openrc"), &roots))
 }
 
@@ -344,6 +345,8 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
     let before = members::forget_members(&files.secret()?, &mut keys);
     let is_fencing = members::reincarnate(&files.secret()?, &mut keys, random()).is_some();
     if new_password {
+        ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         reset_admin(dir, &files.secret()?, &mut keys)?;
     }
 
@@ -364,12 +367,38 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
+fn check_stopped(dir: &Path) -> anyhow::Result<()> {
     match store::inspect(dir, Cloud::NEWEST_LEVEL) {
         Held::InUse => bail!("the member in {} runs: stop it first", dir.display()),
         Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
-        Held::State => {}
+        Held::State => Ok(()),
     }
+}
+
+/// The change goes past the log, so other members would never learn of it.
+fn reset_password(dir: &Path) -> anyhow::Result<()> {
+    let file = MemberFile::load(dir)?;
+    ensure!(
+        file.members.len() <= 1,
+        "the cloud has several members: back its records up, and restore them with --new-password"
+    );
+    check_stopped(dir)?;
+
+    let db = store::open(dir, &file.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
+    let before = store::read_all(&db)?.keys;
+    let mut after = before.clone();
+    reset_admin(dir, &CommonFiles::read(dir)?.secret()?, &mut after)?;
+
+    let mut batch = Batch::default();
+    for (key, value) in after.into_iter().filter(|(key, value)| before.get(key) != Some(value)) {
+        batch.put(key, value);
+    }
+    store::amend(&db, &batch, None)?;
+    Ok(say::line(&format!("the new password of admin is in {}", dir.join("openrc").display()))?)
+}
+
+fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
+    check_stopped(dir)?;
 
     let file = MemberFile::load(dir)?;
     let secret = CommonFiles::read(dir)?.secret()?;
