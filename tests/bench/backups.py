@@ -60,7 +60,7 @@ def empty_stores():
     run(f"{LOLIGO} backup store add ours --url {FOLDER}/ours --key-file key; restic -q init")
 
 
-run(f"ip link set lo up; {LOLIGO} up --dir c --osds 1 --osd-size 12G; {LOLIGO} ceph osd pool create p 8")
+run(f"ip link set lo up; LOLIGO_NO_STEWARD=1 {LOLIGO} up --dir c --osds 1 --osd-size 12G; {LOLIGO} ceph osd pool create p 8")
 make_image("large", LARGE)
 make_image("small", SMALL)
 first, later, small = {ours: [], theirs: []}, {ours: [], theirs: []}, []

@@ -17,7 +17,7 @@ make_bucket() { for _ in $(seq 200); do load "$1" put "$2" 0 1 0..0 1 >/dev/null
 measure() { local rate; sync; rate=$(load "${@:2}"); echo "$1 $rate"; }
 
 # The default size follows the disk's free space, and may be too small for the upload of 5 GiB.
-"$LOLIGO" up --dir . --osds 3 --osd-size 12G >&2
+LOLIGO_NO_STEWARD=1 "$LOLIGO" up --dir . --osds 3 --osd-size 12G >&2
 for pool in .rgw.root:8 default.rgw.{log,control,meta,buckets.non-ec}:8 default.rgw.buckets.{index,data}:32; do
   ceph -c "$STOCK" osd pool create "${pool%:*}" "${pool#*:}" >&2
 done

@@ -4,6 +4,7 @@
 # limit-seconds: 60
 . "$(dirname "$0")/lib.sh"
 : "${LOLIGO:?}"
+unset LOLIGO_NO_STEWARD
 C="$T/my cluster (it's new)"
 trap 'status=$?; "$LOLIGO" down --dir "$C" >/dev/null 2>&1 || :; rm -rf "$T"; [ $status = 0 ] || echo "FAILED: $0 (exit $status)"' EXIT
 # What writes to a pipe without a reader gets EPIPE. The command's own status is what counts.
@@ -15,7 +16,7 @@ expect_fail 1 'at least 256M' "$LOLIGO" up --dir "$C" --osd-size 10M; expect_fai
 say "up without a reader starts the whole cluster"
 deaf "$LOLIGO" up --dir "$C" --osds 1 --osd-size 1G
 "$LOLIGO" status --dir "$C" > "$T/status"
-same "$(grep -c running "$T/status")" 2 "daemons that run"
+same "$(awk '$2 == "running" {print $1}' "$T/status" | xargs)" "steward osd.0 mon.a" "daemons that run"
 say "the commands that it prints run as they stand, and one OSD takes a pool"
 ( eval "$("$LOLIGO" up --dir "$C" | grep '^  export')"; same "$CEPH_CONF" "$C/ceph.conf"; "$LOLIGO" ceph osd pool create p 8; rados -p p put o "$0" )
 expect_fail 1 "cannot name a path with '#'" "$LOLIGO" up --dir "$T/c#1"
@@ -24,8 +25,14 @@ deaf "$LOLIGO" up --dir "$C"
 deaf "$LOLIGO" status --dir "$C"
 expect_fail 1 'has 1, and .up. takes none away' "$LOLIGO" up --dir "$C" --no-osds
 expect_fail 1 'the cluster has 1 already' "$LOLIGO" up --dir "$C" --mons 3
+say "--no-steward holds until --steward"
+"$LOLIGO" up --dir "$C" --no-steward >/dev/null; "$LOLIGO" up --dir "$C" >/dev/null
+[ ! -e "$C/run/steward.pid" ] || die "the steward runs"
+same "$("$LOLIGO" status --dir "$C" | grep -c steward)" 0 "the steward in the status"
+"$LOLIGO" up --dir "$C" --steward >/dev/null
+"$LOLIGO" status --dir "$C" | grep -q '^steward *running' || die "the steward does not run"
 say "down without a reader stops them all"
 deaf "$LOLIGO" down --dir "$C"
-expect_fail 1 'not running: osd.0 mon.a' "$LOLIGO" status --dir "$C"
-same "$("$LOLIGO" status --dir "$C" 2>&1 | grep -c stopped)" 2 "daemons that stopped"
+expect_fail 1 'not running: steward osd.0 mon.a' "$LOLIGO" status --dir "$C"
+same "$("$LOLIGO" status --dir "$C" 2>&1 | grep -c stopped)" 3 "daemons that stopped"
 say "ok"

@@ -11,6 +11,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+/// With this variable `loligo up` starts a steward only for `--steward`. Most tests need none, and released
+/// programs, which start none by default, would refuse the flag.
+pub const NO_STEWARD: &str = "LOLIGO_NO_STEWARD";
+
 /// How long a cluster may take to come up.
 const UP_LIMIT: Duration = Duration::from_secs(180);
 /// How long one `ceph` command of the harness may take.
@@ -156,6 +160,7 @@ impl Cluster {
     pub fn command(&self, program: &str) -> Command {
         let mut c = Command::new(program);
         c.env("CEPH_CONF", self.conf()).env_remove("CEPH_ARGS").stdin(Stdio::null());
+        c.env(NO_STEWARD, "1");
         c
     }
 

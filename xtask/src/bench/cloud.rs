@@ -51,7 +51,7 @@ impl Cloud {
 
     pub fn run(&self, args: &[String]) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
-        command.args(args);
+        command.args(args).env(crate::cluster::NO_STEWARD, "1");
         util::run_logged(command, &self.dir.with_extension("log"), LIMIT)
     }
 

@@ -71,7 +71,7 @@ pub fn load(path: &Path) -> anyhow::Result<(CommonFiles, Stored)> {
 }
 
 /// Reads a backup, and checks that it is whole.
-fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
+pub fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
     let mut all = Vec::new();
     from.by_ref().take(MAGIC.len() as u64).read_to_end(&mut all)?;
     ensure!(all == MAGIC, "it is no backup of a cloud that this program reads");

@@ -45,6 +45,7 @@ mod peers;
 mod rados_thread;
 mod requests;
 mod run;
+pub mod saved_site;
 mod secret;
 mod shared_address;
 mod shell;

@@ -35,9 +35,8 @@ pub fn settings<'a>(
         .collect()
 }
 
-/// The users of a keyring that `fs authorize` or `fs subvolume authorize` has made, each with its section.
-/// Their rights at the MDS are bound to a file system or a path, which those of daemons are not.
-pub fn file_system_users(keyring: &str) -> Vec<(&str, String)> {
+/// The clients of a keyring that have a line of this kind, each with its section.
+fn users_with(keyring: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<(&str, String)> {
     let mut sections: Vec<(&str, String)> = Vec::new();
     for line in keyring.lines() {
         if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
@@ -48,11 +47,30 @@ pub fn file_system_users(keyring: &str) -> Vec<(&str, String)> {
         }
     }
 
-    let is_bound = |line: &str| {
-        line.trim().starts_with("caps mds") && ["path=", "fsname="].iter().any(|word| line.contains(word))
-    };
-    sections.retain(|(name, text)| name.starts_with("client.") && text.lines().any(is_bound));
     sections
+        .retain(|(name, text)| name.starts_with("client.") && text.lines().map(str::trim).any(&is_wanted));
+    sections
+}
+
+/// The users of a keyring that `fs authorize` or `fs subvolume authorize` has made, each with its section.
+/// Their rights at the MDS are bound to a file system or a path, which those of daemons are not.
+pub fn file_system_users(keyring: &str) -> Vec<(&str, String)> {
+    users_with(keyring, |line| {
+        line.starts_with("caps mds") && ["path=", "fsname="].iter().any(|word| line.contains(word))
+    })
+}
+
+/// The users of a keyring that open RBD images, as those of the cloud and its backends do.
+pub fn rbd_users(keyring: &str) -> Vec<(&str, String)> {
+    // A cluster makes these by itself, with the rights that its release needs.
+    const OWN: [&str; 3] = ["client.cloud-operator", "client.mgr_volumes", "client.rbd_support"];
+
+    let mut users = users_with(keyring, |line| {
+        let caps = line.strip_prefix("caps mon = ").unwrap_or_default().trim_matches('"');
+        caps.split(',').any(|cap| cap.trim() == "profile rbd")
+    });
+    users.retain(|(name, _)| !OWN.contains(name));
+    users
 }
 
 #[cfg(test)]
@@ -88,5 +106,17 @@ mod tests {
             "[client.admin]\n\tkey = a\n\tcaps mds = \"allow *\"\n[mds.a]\n\tcaps mds = \"allow path=/\"\n";
 
         assert_eq!(file_system_users(&format!("{others}{share}")), [("client.share", share.to_owned())]);
+    }
+
+    #[test]
+    fn the_users_of_rbd_are_those_with_its_profile() {
+        let keyring = "[client.admin]\n\tcaps mon = \"allow *\"\n\
+                       [client.fast]\n\tcaps mon = \"profile rbd\"\n\
+                       [client.glance]\n\tcaps mon = \"profile rbd, allow command \\\"osd blocklist\\\"\"\n\
+                       [client.rbd_support]\n\tcaps mon = \"profile rbd\"\n\
+                       [client.rbd-mirror.a]\n\tcaps mon = \"profile rbd-mirror\"\n";
+
+        let names = Vec::from_iter(rbd_users(keyring).into_iter().map(|(name, _)| name));
+        assert_eq!(names, ["client.fast", "client.glance"]);
     }
 }

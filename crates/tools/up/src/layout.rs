@@ -60,9 +60,15 @@ impl Layout {
                 (FOLDERS.contains(&name.as_str()) && fs::read_dir(&path)?.next().is_none())
                     || name == "lost+found"
             } else {
-                [self.admin_keyring(), self.mon_keyring(), self.monmap(), self.dir.join(CONF_NEW)]
-                    .iter()
-                    .any(|file| path == *file || path == runtime::secret::unfinished(file))
+                [
+                    self.admin_keyring(),
+                    self.mon_keyring(),
+                    self.monmap(),
+                    self.dir.join(CONF_NEW),
+                    self.restore_state(),
+                ]
+                .iter()
+                .any(|file| path == *file || path == runtime::secret::unfinished(file))
             };
 
             if !ours {
@@ -132,6 +138,11 @@ impl Layout {
         self.dir.join("cloud.json")
     }
 
+    /// Which backup the folder is restored from, and how far that is.
+    pub fn restore_state(&self) -> PathBuf {
+        self.dir.join("restore.json")
+    }
+
     /// A daemon's pid file.
     pub fn pid_file(&self, daemon: &str) -> PathBuf {
         let in_home = self.home(daemon).join("pid");
@@ -185,6 +196,19 @@ impl Layout {
     pub fn make_folders(&self) -> anyhow::Result<()> {
         for d in FOLDERS {
             fs::create_dir_all(self.dir.join(d))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the storage, with all its data. The configuration goes first, so the rest is no cluster.
+    pub fn remove_storage(&self) -> anyhow::Result<()> {
+        if self.conf().exists() {
+            fs::remove_file(self.conf())?;
+        }
+
+        let folders = FOLDERS.into_iter().chain(["mds"]).map(|name| self.dir.join(name));
+        for folder in folders.filter(|folder| folder.exists()) {
+            fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
         }
         Ok(())
     }

@@ -195,9 +195,22 @@ pub fn start_daemon(layout: &Layout, progress: &Progress, kind: &str, id: &str) 
 
 /// Runs `--mkfs` of a daemon to its end.
 pub fn mkfs(layout: &Layout, kind: &str, id: &str, args: &[&std::ffi::OsStr]) -> anyhow::Result<()> {
-    let out = daemon_command(layout, kind, id)?.arg("--mkfs").args(args).stdin(Stdio::null()).output()?;
+    // The child holds this lock as its input, so `wait_for_mkfs` finds one that has outlived a killed `up`.
+    let lock = fs::File::open(layout.dir.join(kind))?;
+    lock.lock_shared()?;
+
+    let out = daemon_command(layout, kind, id)?.arg("--mkfs").args(args).stdin(lock).output()?;
     if !out.status.success() {
         bail!("{kind}.{id} --mkfs failed: {}", String::from_utf8_lossy(&out.stderr).trim());
+    }
+    Ok(())
+}
+
+/// Waits until no [`mkfs`] of this kind runs.
+pub fn wait_for_mkfs(layout: &Layout, kind: &str) -> anyhow::Result<()> {
+    let folder = layout.dir.join(kind);
+    if folder.exists() {
+        fs::File::open(folder)?.lock()?;
     }
     Ok(())
 }

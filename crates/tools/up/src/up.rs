@@ -8,7 +8,9 @@ use crate::monitors;
 use crate::process::{self, TIMEOUT};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
-use crate::{up_dashboard, up_fs, up_s3, up_steward};
+use crate::up_restore::{Restore, RestoreArgs};
+use crate::up_steward::{self, StewardArgs};
+use crate::{up_dashboard, up_fs, up_s3};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use monc::Commander;
@@ -65,11 +67,12 @@ pub struct UpArgs {
     /// Also start an S3 gateway, and write the keys of its first user into DIR/s3rc
     #[arg(long, conflicts_with = "ceph_conf")]
     s3: bool,
-    /// Also start the steward, for `loligo notify`, `schedule` and `backup`
-    #[arg(long, conflicts_with = "ceph_conf")]
-    steward: bool,
+    #[command(flatten)]
+    steward: StewardArgs,
     #[command(flatten)]
     cloud: CloudArgs,
+    #[command(flatten)]
+    restore: RestoreArgs,
 }
 
 impl UpArgs {
@@ -350,7 +353,12 @@ pub fn main(args: UpArgs) -> anyhow::Result<()> {
 async fn run(args: UpArgs) -> anyhow::Result<()> {
     let progress = Progress::start();
     args.check()?;
+    let mut restore = Restore::check(&args.dir, &args.restore, &args.cloud).await?;
     let layout = Layout::create(&args.dir)?;
+    if let Some(restore) = &mut restore {
+        restore.claim(&layout)?;
+    }
+
     if let Some(code) = &args.cloud.erasure_code {
         let there = Some(layout.ids("osd").len()).filter(|count| *count > 0);
         code.check(1, args.osds.or(there).unwrap_or(3))
@@ -362,7 +370,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
     ensure!(!args.s3 || other_cluster.is_none(), "--s3: this folder has a cloud on another cluster");
     ensure!(
-        !args.steward || other_cluster.is_none(),
+        !args.steward.steward || other_cluster.is_none(),
         "--steward: this folder has a cloud on another cluster"
     );
 
@@ -370,11 +378,22 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         up_cloud::install(settings)?;
     }
 
+    if let Some(restore) = &restore {
+        restore.begin(&layout)?;
+    }
+
     if other_cluster.is_none() {
         storage(&layout, &progress, &args).await?;
+        if let Some(restore) = &restore {
+            restore.keep_storage(&layout)?;
+        }
+        up_steward::choose(&layout, &args.steward).await?;
     }
 
     if let Some(settings) = &mut cloud {
+        if let Some(restore) = &restore {
+            restore.bring_back(&layout, &progress, settings, &args.cloud).await?;
+        }
         up_cloud::up(&layout, &progress, settings, &args.cloud).await?;
     }
 
@@ -390,9 +409,13 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         page = started.inspect_err(|e| progress.step(&format!("no web page: {e:#}"))).ok();
     }
 
-    if args.steward || up_steward::is_enabled(&layout) {
+    if up_steward::is_enabled(&layout) {
         let servers = [(S3, gateway.as_deref()), (DASHBOARD, page.as_deref())];
         up_steward::start(&layout, &progress, cloud.is_some(), &servers).await?;
+    }
+
+    if let Some(restore) = &restore {
+        restore.report(&layout).await?;
     }
 
     let conf = other_cluster.unwrap_or_else(|| layout.conf());
@@ -407,7 +430,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
     up_s3::print_next_steps(&layout)?;
 
     if let Some(settings) = &cloud {
-        up_cloud::print_next_steps(&layout, settings, &args.cloud)?;
+        up_cloud::print_next_steps(&layout, settings)?;
     } else if let Some(url) = page {
         let login = "as client.admin, with the key of `ceph auth get-key client.admin`";
         say::line(&format!("  # in a browser: {url} {login}"))?;
@@ -452,6 +475,8 @@ mod tests {
             "",
             "--mons 2 --osds 1 --osd-size 1G",
             "--no-osds --mons 9",
+            "--restore-from /store --key-file k --fake-hypervisor --no-steward",
+            "--cloud --restore-from /store --key-file k --backup 5be0a1c7",
             "--port 65534",
             "--osd-size 1073741824",
             "--journal /nowhere/j",
@@ -467,6 +492,11 @@ mod tests {
             ("--osds 100000", "at most 256"),
             ("--osds 1 --no-osds", "cannot be used with"),
             ("--fs --no-osds", "cannot be used with"),
+            ("--steward --no-steward", "cannot be used with"),
+            ("--restore-from /store", "--key-file"),
+            ("--restore-from /store --key-file k --ceph-conf c", "cannot be used with"),
+            ("--backup 5be0a1c7", "--restore-from"),
+            ("--fake-hypervisor", "--cloud"),
             ("--osd-size 10M", "at least 256M"),
             ("--osd-size 0", "at least 256M"),
             ("--osd-size 20Q", "is no size"),

@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 const NAME: &str = "cephfs";
 /// Named as `ceph fs volume create` names them.
 const POOLS: [(&str, u32); 2] = [("cephfs.cephfs.meta", 16), ("cephfs.cephfs.data", 32)];
-const DAEMONS: [&str; 2] = ["a", "b"];
 
 async fn fs_dump(mon: &Commander) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&mon_command(mon, json!({"prefix": "fs dump", "format": "json"})).await?)?)
@@ -26,11 +25,6 @@ fn mds_maps(dump: &Value) -> impl Iterator<Item = &Value> {
 
 /// Makes the file system, and the daemons' keys and folders.
 pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
-    let conf = fs::read_to_string(layout.conf())?;
-    if !conf.lines().any(|line| line.trim() == "[mds]") {
-        layout.write_conf(&format!("{conf}\n{}", layout.mds_section()))?;
-    }
-
     if !mds_maps(&fs_dump(mon).await?).any(|map| map["fs_name"] == NAME) {
         for (pool, pgs) in POOLS {
             mon_command(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": pgs})).await?;
@@ -42,8 +36,18 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
         .await?;
     }
 
-    for id in DAEMONS {
-        let home = layout.data("mds", id);
+    add_daemons(layout, mon, 1).await
+}
+
+/// Makes the keys and folders of a daemon for each of so many file systems, and of one standby.
+pub async fn add_daemons(layout: &Layout, mon: &Commander, file_systems: usize) -> anyhow::Result<()> {
+    let conf = fs::read_to_string(layout.conf())?;
+    if !conf.lines().any(|line| line.trim() == "[mds]") {
+        layout.write_conf(&format!("{conf}\n{}", layout.mds_section()))?;
+    }
+
+    for id in ('a'..='z').take(file_systems + 1).map(String::from) {
+        let home = layout.data("mds", &id);
         if !home.join("keyring").exists() {
             let caps = ["mon", "profile mds", "mgr", "profile mds", "osd", "allow rwx", "mds", "allow *"];
             let entity = format!("mds.{id}");

@@ -39,7 +39,17 @@ struct StoreArgs {
     /// A store by its location: an absolute path, or s3:https://HOST/BUCKET[/PREFIX]
     #[arg(long, global = true, requires = "key_file")]
     url: Option<String>,
-    /// The file with that store's key; `store add` makes it if it is missing
+    #[command(flatten)]
+    access: AccessArgs,
+    #[command(flatten)]
+    limits: LimitArgs,
+}
+
+/// What opens the store at the location that the argument `url` names.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct AccessArgs {
+    /// The file with that store's key; only `backup store add` makes it if it is missing
     #[arg(long, global = true, value_name = "FILE", requires = "url")]
     key_file: Option<PathBuf>,
     /// S3's access key
@@ -57,8 +67,6 @@ struct StoreArgs {
     /// Address S3's bucket as BUCKET.HOST, and not as HOST/BUCKET
     #[arg(long, global = true, requires = "url")]
     virtual_host: bool,
-    #[command(flatten)]
-    limits: LimitArgs,
 }
 
 #[derive(clap::Subcommand)]
@@ -192,29 +200,32 @@ enum StoreCommand {
     },
 }
 
-impl StoreArgs {
-    fn given(&self) -> anyhow::Result<Option<StoreSettings>> {
-        self.given_with_key(read_optional(self.key_file.as_deref())?)
+impl AccessArgs {
+    pub(super) fn settings(&self, url: &str) -> anyhow::Result<StoreSettings> {
+        let key = read_optional(self.key_file.as_deref())?.context("name the store's key by --key-file")?;
+        let store = self.settings_with_key(url.to_owned(), key)?;
+        store.check().map_err(|why| anyhow::anyhow!("the store: {why}"))?;
+        Ok(store)
     }
 
-    fn given_with_key(&self, key: Option<String>) -> anyhow::Result<Option<StoreSettings>> {
-        let Some((url, key)) = self.url.clone().zip(key) else { return Ok(None) };
+    fn settings_with_key(&self, url: String, key: String) -> anyhow::Result<StoreSettings> {
         let secret_key = read_optional(self.secret_key_file.as_deref())?;
         let ca = read_optional(self.ca_file.as_deref())?;
         let access_key = self.access_key.clone();
         let region = self.region.clone();
         let virtual_host = self.virtual_host;
-        let store = StoreSettings {
-            url,
-            key,
-            access_key,
-            secret_key,
-            region,
-            ca,
-            virtual_host,
-            ..Default::default()
-        };
-        self.limits.apply(store).map(Some)
+        Ok(StoreSettings { url, key, access_key, secret_key, region, ca, virtual_host, ..Default::default() })
+    }
+}
+
+impl StoreArgs {
+    fn given(&self) -> anyhow::Result<Option<StoreSettings>> {
+        self.given_with_key(read_optional(self.access.key_file.as_deref())?)
+    }
+
+    fn given_with_key(&self, key: Option<String>) -> anyhow::Result<Option<StoreSettings>> {
+        let Some((url, key)) = self.url.clone().zip(key) else { return Ok(None) };
+        self.limits.apply(self.access.settings_with_key(url, key)?).map(Some)
     }
 
     fn chosen(&self, Settings { mut stores, .. }: Settings) -> anyhow::Result<StoreSettings> {
@@ -272,7 +283,7 @@ pub(crate) async fn prepare(settings: &StoreSettings, present: &Settings) -> any
     Ok(())
 }
 
-async fn find(repository: &Repository, all: &[Backup], digits: &str) -> anyhow::Result<Backup> {
+pub(super) async fn find(repository: &Repository, all: &[Backup], digits: &str) -> anyhow::Result<Backup> {
     if digits == "cloud" {
         return whole_cloud(all, None).cloned();
     }
@@ -289,7 +300,7 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
     let (settings, _) = cluster.settings().await?;
     match command {
         StoreCommand::Add { name } => {
-            let new_key_file = args.key_file.as_deref().filter(|file| !file.exists());
+            let new_key_file = args.access.key_file.as_deref().filter(|file| !file.exists());
             let store = match new_key_file {
                 Some(_) => args.given_with_key(Some(backup::new_password()))?,
                 None => args.given()?,

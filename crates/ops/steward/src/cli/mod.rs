@@ -1,6 +1,7 @@
 //! The commands. Each but `snapshot` has the flags of [`ClusterArgs`](crate::ClusterArgs).
 
 pub mod backup;
+pub mod cloud_backup;
 mod guest_files;
 pub mod notify;
 pub mod schedule;

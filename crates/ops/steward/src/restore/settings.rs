@@ -61,8 +61,13 @@ impl Restorer<'_> {
 
     /// The users that may mount subvolumes, with their keys.
     pub(super) async fn missing_file_system_users(&self, saved: &SavedSettings) -> anyhow::Result<()> {
+        self.missing_users(restorable::file_system_users(&saved.keyring)).await
+    }
+
+    /// Each of these Ceph users comes with its section of a keyring.
+    pub async fn missing_users(&self, users: Vec<(&str, String)>) -> anyhow::Result<()> {
         let rados = &self.cluster.rados;
-        for (name, keyring) in restorable::file_system_users(&saved.keyring) {
+        for (name, keyring) in users {
             let get = json!({"prefix": "auth get", "entity": name}).to_string();
             let found = monitors::command(rados, &get, Default::default()).await;
             if found.code == 0 {

@@ -25,6 +25,11 @@ fn is_routed(routes: &str, net: Ipv4Net) -> bool {
     routes.lines().filter_map(route).any(|r| r.prefix_len() >= 8 && (r.contains(&net) || net.contains(&r)))
 }
 
+/// True when the machine has a route into this network.
+pub fn is_in_use(net: Ipv4Net) -> anyhow::Result<bool> {
+    Ok(is_routed(&fs::read_to_string(ROUTES).context(ROUTES)?, net.trunc()))
+}
+
 /// A network that this machine does not use, with the gateway's address. It is chosen by chance, because
 /// another cloud may be down just now.
 pub fn free_network() -> anyhow::Result<Ipv4Net> {
@@ -54,8 +59,7 @@ fn no_table(name: &str) -> String {
 pub fn make(name: &str, gateway: Ipv4Net) -> anyhow::Result<()> {
     let net = gateway.trunc();
     if !is_there(name) {
-        let routes = fs::read_to_string(ROUTES).context(ROUTES)?;
-        ensure!(!is_routed(&routes, net), "the cloud's external network {net} is in use: see `ip route`");
+        ensure!(!is_in_use(net)?, "the cloud's external network {net} is in use: see `ip route`");
         // A bridge without a MAC address of its own takes another one whenever a router comes or goes.
         let mac = gateway.addr().octets().map(|byte| format!("{byte:02x}")).join(":");
         run_line(&format!("ip link add name {name} address 02:6c:{mac} type bridge"))?;

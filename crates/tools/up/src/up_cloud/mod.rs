@@ -4,16 +4,17 @@
 //! and an image. Every step can be repeated. The last one runs until it has ended well once. From then on
 //! these things are the user's, and so is the administrator's password.
 
-mod bridge;
+pub mod bridge;
 mod guest;
 mod libvirtd;
+mod login;
 mod members;
 mod packages;
 mod pools;
 mod settings;
 mod tools;
 
-pub use settings::{CloudArgs, Settings};
+pub use settings::{CloudArgs, Hypervisor, Settings};
 
 use crate::layout::Layout;
 use crate::monitors;
@@ -26,7 +27,6 @@ use deploy::initial::{self, FirstNetworks};
 use runtime::say;
 use runtime::say::Progress;
 use runtime::write_secret;
-use settings::Hypervisor;
 use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -38,7 +38,8 @@ fn agent(n: usize) -> String {
 
 /// A host's name in the cloud.
 fn host(settings: &Settings, n: usize) -> String {
-    if n == 0 { settings.host.clone() } else { format!("{}-{}", settings.host, n + 1) }
+    let Some(other) = n.checked_sub(1) else { return settings.host.clone() };
+    settings.other_hosts.get(other).cloned().unwrap_or_else(|| format!("{}-{}", settings.host, n + 1))
 }
 
 /// The cloud's daemons, in the order in which they stop.
@@ -178,10 +179,11 @@ pub async fn up(
     })
 }
 
-async fn start(
+/// Saves a new cloud's settings, and gives it its pools and users in Ceph.
+pub async fn prepare_storage(
     layout: &Layout,
     progress: &Progress,
-    settings: &mut Settings,
+    settings: &Settings,
     args: &CloudArgs,
 ) -> anyhow::Result<()> {
     if !pools::conf(layout).exists() {
@@ -197,6 +199,17 @@ async fn start(
     } else if let Some(code) = &args.erasure_code {
         pools::check_code(layout, code).await?;
     }
+
+    Ok(())
+}
+
+async fn start(
+    layout: &Layout,
+    progress: &Progress,
+    settings: &mut Settings,
+    args: &CloudArgs,
+) -> anyhow::Result<()> {
+    prepare_storage(layout, progress, settings, args).await?;
 
     let cluster = settings.ceph_conf.clone().unwrap_or_else(|| layout.conf());
     if let Err(e) = pools::make_operator_user(layout, &cluster).await {
@@ -225,25 +238,19 @@ async fn start(
     }
 
     if settings.is_furnished {
+        login::follow_new_password(layout, settings.listen).await?;
         return start_agents(layout, progress, settings).await;
     }
 
-    furnish(layout, progress, settings, args.empty).await?;
+    furnish(layout, progress, settings).await?;
     settings.is_furnished = true;
     settings.save(layout)
 }
 
 /// The steps of the first start that need the administrator's login.
-async fn furnish(
-    layout: &Layout,
-    progress: &Progress,
-    settings: &mut Settings,
-    is_empty: bool,
-) -> anyhow::Result<()> {
-    for name in ["openrc", "clouds.yaml"] {
-        write_secret(&layout.dir.join(name), &fs::read_to_string(layout.home("cloud").join(name))?)?;
-    }
-
+async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+    let is_empty = settings.is_empty;
+    login::copy_from_member(layout)?;
     let api = Api::log_in(settings.listen, &layout.dir.join("openrc")).await?;
     progress.step("the cloud gives tokens");
 
@@ -269,19 +276,22 @@ async fn furnish(
 }
 
 /// Prints the commands that lead to a first server.
-pub fn print_next_steps(layout: &Layout, settings: &Settings, args: &CloudArgs) -> std::io::Result<()> {
+pub fn print_next_steps(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
     let openrc = layout.dir.join("openrc");
     if let Ok(url) = cloud_client::Openrc::read(&openrc).and_then(|login| login.dashboard()) {
         say::line(&format!("  # in a browser: {url} as admin, with the password in openrc"))?;
     }
 
     say::line(&format!("  . {}", crate::shell::quote(openrc)))?;
-    if settings.hypervisor == Hypervisor::Fake || args.empty {
+    if settings.hypervisor == Hypervisor::Fake || settings.is_empty {
         return say::line("  openstack catalog list");
     }
 
+    // Without `-C` a second paste would empty the file of a key pair that exists.
+    let key = crate::shell::quote(layout.dir.join("key"));
+    say::line(&format!("  (umask 077; set -C; openstack keypair create key >{key})"))?;
     say::line(
-        "  openstack server create --flavor m1.tiny --image tiny --boot-from-volume 1 --network private --security-group ssh --wait one",
+        "  openstack server create --flavor m1.tiny --image tiny --boot-from-volume 1 --network private --security-group ssh --key-name key --wait one",
     )?;
     say::line("  openstack console log show one")?;
 

@@ -18,46 +18,47 @@ const HOSTS_MAX: i64 = 100;
 
 /// The flags of `up` for the cloud.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("has_cloud").args(["cloud", "url"]).multiple(true))]
 pub struct CloudArgs {
     /// Also run OpenStack's services and virtual machines; missing packages are installed by apt-get
-    #[arg(long)]
+    #[arg(long, default_value_if("url", clap::builder::ArgPredicate::IsPresent, "true"))]
     cloud: bool,
     /// Address and port of a new cloud's services; by default a free port of 127.0.0.1
-    #[arg(long, requires = "cloud")]
+    #[arg(long, requires = "has_cloud")]
     listen: Option<SocketAddr>,
     /// A new cloud speaks only TLS, with a CA of its own
-    #[arg(long, requires = "cloud")]
+    #[arg(long, requires = "has_cloud")]
     tls: bool,
     /// Keep a new cloud's disks in this Ceph cluster, and start none; its administrator's key is needed once
-    #[arg(long, requires = "cloud")]
+    #[arg(long, requires = "has_cloud")]
     #[arg(conflicts_with_all = ["mons", "osds", "no_osds", "journal", "osd_size", "port"])]
     ceph_conf: Option<PathBuf>,
     /// A new cloud keeps images, volumes and backups in erasure coded pools, such as 2+1; needs K+M OSDs
-    #[arg(long, requires = "cloud", conflicts_with = "ceph_conf", value_name = "K+M", value_parser = parse_code)]
+    #[arg(long, requires = "has_cloud", conflicts_with = "ceph_conf", value_name = "K+M", value_parser = parse_code)]
     pub(crate) erasure_code: Option<ErasureCode>,
     /// A new cloud gets no flavors, networks or image: for `loligo import`
-    #[arg(long, requires = "cloud")]
-    pub(super) empty: bool,
+    #[arg(long, requires = "has_cloud")]
+    empty: bool,
     /// Run no guests and make no networks: for tests of programs that use the cloud's API
-    #[arg(long, requires = "cloud")]
-    fake_hypervisor: bool,
+    #[arg(long, requires = "has_cloud")]
+    pub(crate) fake_hypervisor: bool,
     /// Members of the cloud, 1 to 7 [default: 1 in a new one]; more than there are adds new ones
-    #[arg(long, requires = "cloud", value_parser = clap::value_parser!(u8).range(1..=MEMBERS_MAX))]
+    #[arg(long, requires = "has_cloud", value_parser = clap::value_parser!(u8).range(1..=MEMBERS_MAX))]
     members: Option<u8>,
     /// Compute hosts, 1 to 100 [default: 1 in a new cloud]; more than one need a fake hypervisor
-    #[arg(long, requires = "cloud", value_parser = clap::value_parser!(u8).range(1..=HOSTS_MAX))]
+    #[arg(long, requires = "has_cloud", value_parser = clap::value_parser!(u8).range(1..=HOSTS_MAX))]
     hosts: Option<u8>,
     /// Processors of each fake host; by default this machine's
-    #[arg(long, requires = "cloud", value_name = "N", value_parser = agent::parse_fake_vcpus)]
+    #[arg(long, requires = "has_cloud", value_name = "N", value_parser = agent::parse_fake_vcpus)]
     fake_vcpus: Option<u32>,
     /// Memory of each fake host, such as 256G; by default this machine's
-    #[arg(long, requires = "cloud", value_name = "SIZE", value_parser = agent::parse_fake_memory)]
+    #[arg(long, requires = "has_cloud", value_name = "SIZE", value_parser = agent::parse_fake_memory)]
     fake_memory: Option<u64>,
     /// Guests that start from now on load loligo's librbd: the installed one, or that in FOLDER
-    #[arg(long, requires = "cloud", value_name = "FOLDER")]
+    #[arg(long, requires = "has_cloud", value_name = "FOLDER")]
     client_lib: Option<Option<PathBuf>>,
     /// Guests that start from now on load stock's librbd again
-    #[arg(long, requires = "cloud", conflicts_with = "client_lib")]
+    #[arg(long, requires = "has_cloud", conflicts_with = "client_lib")]
     no_client_lib: bool,
 }
 
@@ -105,6 +106,12 @@ pub struct Settings {
     pub kvm: bool,
     /// The first flavors, networks and image were made.
     pub is_furnished: bool,
+    /// The cloud gets none of those: it was made with `--empty`, or restored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty: bool,
+    /// The names that the other fake hosts had in a restored cloud.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_hosts: Vec<String>,
     /// The folder of the librbd that guests load in place of stock's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_lib: Option<PathBuf>,
@@ -157,6 +164,7 @@ impl Settings {
     pub fn desired(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
         let Some(mut settings) = Settings::saved_or_new(layout, args)? else { return Ok(None) };
         settings.grow(layout, args)?;
+        settings.is_empty |= args.empty && !settings.is_furnished;
         if let Some(folder) = &args.client_lib {
             ensure!(
                 settings.hypervisor != Hypervisor::Fake,
@@ -298,6 +306,8 @@ impl Settings {
             hypervisor,
             kvm: false,
             is_furnished: false,
+            is_empty: false,
+            other_hosts: Vec::new(),
             client_lib: None,
             tls: args.tls,
             members: Vec::new(),

@@ -1,0 +1,118 @@
+//! [`CloudBackup`]: the backup of a whole cloud, for `loligo up --restore-from`.
+
+use super::backup::{AccessArgs, find, open, restore_all};
+use crate::jobs::records::{CLOUD_FILE, KEYRING_FILE, S3_FILE};
+use crate::restore::{Restorer, whole_cloud};
+use crate::{Cluster, ClusterArgs};
+use anyhow::Context;
+use backup::{Backup, Repository};
+use backup_core::Kind;
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt, TryStreamExt};
+use runtime::say;
+use std::collections::BTreeSet;
+use std::fmt;
+use steward_core::restorable;
+
+/// The records of one run, in a store that is open.
+pub struct CloudBackup {
+    url: String,
+    repository: Repository,
+    records: Backup,
+    keyring: String,
+    /// What `loligo cloud restore` reads.
+    pub cloud_records: Vec<u8>,
+    pub has_s3: bool,
+    /// How many the run has saved.
+    pub file_systems: usize,
+}
+
+impl fmt::Display for CloudBackup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the backup {} of {}", self.records.id.short(), self.records.snapshot.time)
+    }
+}
+
+impl CloudBackup {
+    /// The backup whose id begins with `digits`, or else the newest. It needs no cluster.
+    pub fn open<'a>(
+        url: &'a str,
+        access: &'a AccessArgs,
+        digits: Option<&'a str>,
+    ) -> LocalBoxFuture<'a, anyhow::Result<CloudBackup>> {
+        async move {
+            let store = access.settings(url)?;
+            let repository = open(&store).await?;
+            let all = repository.backups().await?;
+            let named = find(&repository, &all, digits.unwrap_or("cloud")).await?;
+            let records = whole_cloud(&all, Some(&named))?.clone();
+
+            let read = async {
+                let files = repository.files(&records).await?;
+                let keyring = files.nodes.get(KEYRING_FILE).context("the records lack the keyring")?;
+                let keyring = repository.read(keyring).try_concat().await?;
+                let cloud = files.nodes.get(CLOUD_FILE).context(
+                    "the backup has no cloud: start a cluster, and run `loligo backup restore-all` there",
+                )?;
+                let cloud = repository.read(cloud).try_concat().await?;
+                Ok((files, keyring, cloud))
+            };
+            let (files, keyring, cloud_records) = repository.reading(read).await?;
+
+            let folders = files.manifest.items.iter().filter(|item| item.kind == Kind::FileSystem);
+            let file_systems =
+                BTreeSet::from_iter(folders.map(|item| crate::file_systems::split_id(&item.id).0));
+            Ok(CloudBackup {
+                url: url.to_owned(),
+                repository,
+                records,
+                keyring: String::from_utf8_lossy(&keyring).into_owned(),
+                cloud_records,
+                has_s3: files.nodes.contains_key(S3_FILE),
+                file_systems: file_systems.len(),
+            })
+        }
+        .boxed_local()
+    }
+
+    /// With all its digits.
+    pub fn id(&self) -> String {
+        self.records.id.to_string()
+    }
+
+    /// The cloud's records hold the keys of its backends' users, and no `cluster.toml` makes those anew.
+    pub fn restore_rbd_users<'a>(
+        &'a self,
+        cluster: &'a ClusterArgs,
+    ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+        async move {
+            let cluster = cluster.connect().await?;
+            let restorer = Restorer { repository: &self.repository, cluster: &cluster, is_dry_run: false };
+            restorer.missing_users(restorable::rbd_users(&self.keyring)).await
+        }
+        .boxed_local()
+    }
+
+    /// Does what `loligo backup restore-all` does.
+    pub fn restore_all<'a>(&'a self, cluster: &'a ClusterArgs) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+        async move { restore_all(&self.repository, cluster, Some(&self.id()), false).await.map(drop) }
+            .boxed_local()
+    }
+
+    /// The restored schedules write to their former places. The backup may have been read from a copy.
+    pub fn warn_of_moved_store<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+        async move {
+            let (settings, _) = cluster.settings().await?;
+            if settings.schedules.is_empty() {
+                say::aside("the cloud has no schedule, and makes no backups: see `loligo schedule add`");
+            } else if settings.store_at(&self.url).is_none() {
+                say::aside(&format!(
+                    "no store of the schedules is at {}. Check their places with `loligo backup store list`",
+                    self.url
+                ));
+            }
+            Ok(())
+        }
+        .boxed_local()
+    }
+}
