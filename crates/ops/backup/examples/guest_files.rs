@@ -1,7 +1,7 @@
 //! Saves two raw disks as a server's backup, and checks what [`GuestFiles`] reads out of it.
 //!
-//! `tests/clients/steward/guest_files.sh` makes the disks, and runs this in their folder. One program makes all
-//! requests, because each start of an emulated appliance is slow.
+//! `tests/clients/steward/guest_files.sh` makes the disks, and runs this in their folder. One program makes
+//! all requests, because each start of an emulated appliance is slow.
 
 use backup::guest_files::{Download, EntryKind, GuestFiles, Refusal};
 use backup::{Backup, Files, Repository, Store};

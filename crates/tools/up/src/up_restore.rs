@@ -240,7 +240,8 @@ impl Restore {
         let cluster = ClusterArgs::of(&layout.conf());
         self.adopt_site(settings);
 
-        // Three OSDs have room for only seven pools of the usual size. The autoscaler enlarges those with data.
+        // Three OSDs have room for only seven pools of the usual size. The autoscaler enlarges those with
+        // data.
         let mon = monitors::connect(layout, &layout.conf()).await?;
         let few_pgs = json!({"prefix": "config set", "who": "global", "name": DEFAULT_PGS, "value": "8"});
         monitors::mon_command(&mon, few_pgs).await?;

@@ -1,4 +1,5 @@
-//! Reads at any place of a saved disk. A chunk is fetched when it is first read, and the latest ones are kept.
+//! Reads at any place of a saved disk. A chunk is fetched when it is first read, and the latest ones are
+//! kept.
 
 use crate::Repository;
 use anyhow::ensure;

@@ -53,7 +53,8 @@ impl FileSystem {
     }
 }
 
-/// The name of one of the appliance's devices. `disks` has each disk's path there, and its name in the backup.
+/// The name of one of the appliance's devices. `disks` has each disk's path there, and its name in the
+/// backup.
 fn device_name(path: &str, disks: &[(&str, &str)]) -> String {
     let on_disk = disks.iter().find_map(|(disk, name)| {
         let partition = path.strip_prefix(disk)?;

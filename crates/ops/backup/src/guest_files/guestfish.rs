@@ -1,7 +1,7 @@
 //! [`Guestfish`]: libguestfs's shell with its appliance, as a child process.
 //!
-//! Each command is followed by an `echo` of a random marker, which the guest cannot know. So output of any bytes
-//! has a sure end. A command has failed if it has written to stderr.
+//! Each command is followed by an `echo` of a random marker, which the guest cannot know. So output of any
+//! bytes has a sure end. A command has failed if it has written to stderr.
 
 use super::refusal::Refusal;
 use anyhow::{Context, anyhow, bail, ensure};

@@ -230,7 +230,8 @@ impl GuestFiles {
         async move {
             let mut found = self.find(file_system, path).await?;
             ensure!(found.entry.kind == EntryKind::Folder, Refusal(format!("{path:?} is no folder")));
-            // libguestfs quotes this path for a shell in a way that drops a newline, and would pack another folder.
+            // libguestfs quotes this path for a shell in a way that drops a newline, and would pack another
+            // folder.
             ensure!(
                 !found.path.contains(&b'\n'),
                 Refusal(format!("{path:?} has a newline in its name: fetch the folder above it"))

@@ -56,8 +56,8 @@ pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
     Ok(fs::remove_dir_all(MIRROR_HOME)?)
 }
 
-/// Installs libguestfs, with which the steward shows a cloud's members the files in their backups. A container
-/// has no kernel for its appliance. A host without a mirror goes on.
+/// Installs libguestfs, with which the steward shows a cloud's members the files in their backups. A
+/// container has no kernel for its appliance. A host without a mirror goes on.
 fn install_libguestfs(ceph: &Ceph) {
     let has_cloud = || ceph.query(&["config-key", "exists", &CloudLink::key(CloudLink::NAME)]).is_ok();
     let has_kernel = system::entries("/boot").iter().any(|file| file.to_string_lossy().contains("vmlinuz"));
