@@ -71,6 +71,7 @@ with chromium() as browser:
     assert "chat" not in loligo("notify", "list")
 
 audit = loligo("ceph", "log", "last", "1000", "debug", "*")
-for words in "osd pool create", "fs volume create", '"client.admin" adds the alert target "chat"', f'removes the iSCSI export "{IQN}"':
+changes = '"client.admin" adds the alert target "chat"', f'removes the iSCSI export "{IQN}"'
+for words in "osd pool create", "fs volume create", *changes:
     assert words in audit, words
 assert "hidden-path" not in audit

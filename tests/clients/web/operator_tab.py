@@ -19,8 +19,9 @@ PASSWORD = openrc(FOLDER)["OS_PASSWORD"]
 URL = f"http://{admin.address}/dashboard/"
 KEYRING = FOLDER / "cloud/ceph.client.cloud-operator.keyring"
 IQN = "iqn.2025-01.org.example:one"
-secrets = ["hidden-path", "mail-password"]
+secrets = ["hidden-path", "mail-password", "bearer-token"]
 posted = []
+beats = []
 
 
 class Webhook(http.server.BaseHTTPRequestHandler):
@@ -30,6 +31,11 @@ class Webhook(http.server.BaseHTTPRequestHandler):
         posted.append(self.rfile.read(int(self.headers["content-length"])).decode())
         self.send_response(200 if self.path == "/hidden-path" else 404)
         self.send_header("content-length", "0")
+        self.end_headers()
+
+    def do_GET(self):
+        beats.append(self.path)
+        self.send_response(204)
         self.end_headers()
 
     def log_message(self, *_):
@@ -50,6 +56,7 @@ def look(name):
     for size in {"width": 390, "height": 800}, DESK:
         page.set_viewport_size(size)
         if folder := os.environ.get("SCREENSHOTS"):
+            page.evaluate("scrollTo(0, 0)")
             page.screenshot(path=f"{folder}/{name}-{size['width']}.png", full_page=True)
         if size != DESK:
             browser.audit()
@@ -77,7 +84,7 @@ def make_scene():
 
 
 def s3_users():
-    """Gives a new user's key. The user has the bucket `backups`."""
+    """Gives a new user's key. The user has two buckets."""
     browser.go("S3 users")
     browser.click("Create user")
     browser.submit({"Name": "carol"})
@@ -87,6 +94,8 @@ def s3_users():
     browser.click("Buckets")
     browser.click("Create bucket")
     browser.submit({"Name": "backups"})
+    page.goto(f"{URL}s3/users/carol/buckets/-")
+    browser.submit({"Name": "photos"})
 
     # A project becomes a user of S3 with its first request.
     page.goto(f"{URL}buckets")
@@ -125,8 +134,21 @@ def stores(access, secret):
     bucket = {"Name": "offsite", "Server": server, "Bucket": "backups", "Access key": access}
     browser.submit(bucket | {"Secret key": "wrong"})
     expect(main).to_contain_text("The store is not added")
-    browser.submit({"Secret key": secret})
+    browser.submit({"Secret key": secret, "Upload limit (Mbit/s)": "100"})
     secrets.append(main.locator("pre").inner_text())
+
+    before = entry("stores/offsite")
+    same(before["upload_limit"], "100Mbit/s")
+    before["download_limit"] = "20MiB/s"
+    loligo("ceph", "config-key", "set", "steward/stores/offsite", json.dumps(before))
+    browser.go("Stores")
+    browser.click("Edit", browser.row("offsite"))
+    look("store-edit")
+    assert not any(secret in page.content() for secret in secrets)
+    browser.submit({"Secret key": "wrong"})
+    expect(main).to_contain_text("The store is not changed")
+    browser.submit({"Connections": "4"})
+    same(entry("stores/offsite"), before | {"connections": 4})
 
     # A removed store comes back with its key, and with no other.
     browser.go("Stores")
@@ -149,12 +171,13 @@ def backups(server, image):
     expect(main).to_contain_text("Tick at least one box")
     tick("Servers", "web (admin)")
     tick("Servers with a tag", "prod")
+    tick("Buckets", "photos")
     browser.fill({"Repeat": "Weekly", "Day of the week": "Saturday", "Time": "03:15", "Time zone": "Europe/Berlin"})
     look("schedule-form")
     browser.submit({"Keep monthly": "6"})
 
     schedule = entry("schedules/nightly")
-    same(schedule["select"], [f"server:{server}", "tag:prod"])
+    same(schedule["select"], ["bucket:photos", f"server:{server}", "tag:prod"])
     same((schedule["when"], schedule["timezone"]), ("weekly sat 03:15", "Europe/Berlin"))
     same({rule: count for rule, count in schedule["keep"].items() if count}, {"daily": 7, "weekly": 4, "monthly": 6})
     row = browser.row("nightly")
@@ -166,10 +189,14 @@ def backups(server, image):
     expect(row.locator(".badge")).to_have_text("OK")
     # The key that the page has shown is all that a new cluster would need.
     saved = loligo("backup", "list", "--json", "--url", f"{SCRATCH}/nas", "--key-file", f"{SCRATCH}/key")
-    same([backup["name"] for backup in json.loads(saved)], ["web"])
+    same(sorted(backup["item"] for backup in json.loads(saved)), ["bucket:photos", f"server:{server}"])
 
-    browser.more("Schedule a verification")
-    browser.submit({"Name": "check", "Store": "nas"})
+    browser.click("Remove", browser.row("verify:offsite"))
+    browser.submit()
+    browser.click("Replace", browser.row("verify:nas"))
+    browser.submit({"Name": "check"})
+    expect(main).not_to_contain_text("verify:nas")
+    expect(main).not_to_contain_text("verify:offsite")
     browser.click("Run now", browser.row("check"))
     expect(browser.row("check").locator(".badge")).to_have_text("OK")
     look("schedules")
@@ -232,6 +259,28 @@ def alerts():
     expect(main.locator(".notice.ok")).to_contain_text("has sent a test message to chat")
     same(sum("this is a test" in message for message in posted), 2)
     look("alert-tested")
+
+    browser.more("Name the cluster")
+    browser.submit({"Name": "berlin"})
+    browser.click("Edit")
+    browser.submit({"Service": "Microsoft Teams"})
+    browser.click("Send a test")
+    assert "AdaptiveCard" in posted[-1] and "berlin" in posted[-1], posted[-1]
+
+    browser.click("Add a heartbeat")
+    look("alert-heartbeat")
+    browser.submit({"Name": "pulse", "URL": f"http://127.0.0.1:{port}/pulse"})
+    wait("a heartbeat", lambda: "/pulse" in beats, True)
+
+    browser.click("Add a webhook")
+    browser.submit({"Name": "pager", "URL": f"https://127.0.0.1:{port}/", "Bearer token": "bearer-token"})
+    before = entry("notify/pager")
+    browser.click("Edit", browser.row("pager"))
+    assert "bearer-token" not in page.content()
+    browser.submit({"Service": "ntfy"})
+    same(entry("notify/pager"), before | {"format": "ntfy", "token": "bearer-token"})
+    browser.click("Remove", browser.row("pager"))
+    browser.submit()
 
 
 def storage():
@@ -297,9 +346,9 @@ def others_are_refused():
     admin.ok("PUT", f"/identity/v3/projects/{project}/users/{user}/roles/{role}")
 
     pages = ["manage/pool", "manage/filesystem", "manage/disks", "manage/disks/node-1.a/add", "manage/exports/new"]
-    pages += [f"manage/stores/{page}" for page in ("", "new-folder", "new-s3", "offsite/remove")]
+    pages += [f"manage/stores/{page}" for page in ("", "new-folder", "new-s3", "offsite/edit", "offsite/remove")]
     pages += [f"manage/schedules/{page}" for page in ("", "new", "check/edit", "check/run", "check/remove")]
-    pages += [f"manage/notifications/{page}" for page in ("", "mail", "webhook", "chat/edit", "chat/test", "chat/remove")]
+    pages += [f"manage/notifications/{page}" for page in ("", "mail", "name", "chat/edit", "chat/test", "chat/remove")]
     pages += ["s3", "s3/new", "s3/users/carol", "s3/users/carol/buckets", "admin/flavors", "admin/flavors/new", "admin/servers"]
     form = {"name": "theirs", "uid": "theirs", "use": "rbd", "folder": f"{SCRATCH}/theirs"}
     for name in "bob", "dave":
@@ -383,6 +432,7 @@ with chromium() as browser:
     stores(*s3_users())
     print("-- a backup")
     backups(*scene)
-    for step in alerts, edit_keeps_the_rest, storage, flavors_and_servers, others_are_refused, caps_are_narrow, logs, without_the_key:
+    changes = alerts, edit_keeps_the_rest, storage, flavors_and_servers
+    for step in *changes, others_are_refused, caps_are_narrow, logs, without_the_key:
         print("--", step.__name__.replace("_", " "))
         step()

@@ -232,7 +232,7 @@ pub const SCRIPTS: &[Row] = &[
     ("web/manage", "web ops gateway fs", Long, 30, 0.8),
     ("web/member", "web cloud host", Both, 30, 0.8),
     ("web/member_down", "web cloud host", Long, 15, 0.3),
-    ("web/operator_tab", "web cloud host ops gateway fs", Long, 90, 0.9),
+    ("web/operator_tab", "web cloud host ops gateway fs", Long, 130, 0.7),
     ("web/operators", "web cloud host", Long, 40, 0.7),
     ("web/servers", "web cloud host", Long, 90, 0.9),
     ("web/storage", "web cloud host fs", Long, 90, 0.3),

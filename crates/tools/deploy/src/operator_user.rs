@@ -11,7 +11,8 @@ pub fn caps() -> [String; 4] {
     // The user that is lent to a host for one disk job gets no other caps at monitors and managers.
     let (lent, lent_caps) = disk_jobs::lent_user("[A-Za-z0-9_.-]+");
     let lent = format!("entity regex 'client.{lent}'");
-    let writable = "steward/(notify|stores|schedules|run|request|reply)/.+|disks/[^/]+/order";
+    let writable =
+        "steward/(notify|cluster|stores|unverified|schedules|run|request|reply)/.+|disks/[^/]+/order";
 
     let commands = [
         ("log", String::new()),

@@ -5,7 +5,7 @@ use http_core::Fault;
 use rados::{Local, Rados};
 use s3::{DEFAULT_POOL, Session};
 use s3_core::{Request, SWIFT_ROOT};
-use s3_store::records::User;
+use s3_store::records::{Bucket, User};
 use s3_store::registry::key;
 use web::LocalFuture;
 use web::cloud::Json;
@@ -37,6 +37,17 @@ impl S3Store for Store {
                 project: user.is_project.then_some(user.display_name),
             };
             Ok(users.map_err(|e| Fault::new(502, e.to_string()))?.into_iter().map(describe).collect())
+        })
+    }
+
+    fn buckets(&self, max: usize) -> LocalFuture<'_, Result<Vec<String>, Fault>> {
+        Box::pin(async move {
+            let buckets = self.0.store.registry.list::<Bucket>(&key::bucket(""), "", max).await;
+            Ok(buckets
+                .map_err(|e| Fault::new(502, e.to_string()))?
+                .into_iter()
+                .map(|(name, _)| name)
+                .collect())
         })
     }
 

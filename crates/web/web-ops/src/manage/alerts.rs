@@ -1,10 +1,11 @@
-//! The targets of alerts. No page shows a password, or more of a webhook's URL than its server.
+//! The targets of alerts. No page shows a password, a token, or more of a webhook's URL than its server.
 
 use super::manager::{Manager, Outcome, table};
-use super::steward::Steward;
+use super::steward::{KEPT_HINT, Steward};
 use http_core::Fault;
 use steward_core::requests::Task;
-use steward_core::{Entry, Target};
+use steward_core::webhook::Format;
+use steward_core::{ClusterName, Entry, Target};
 use web::cloud::{no_page, submit};
 use web::format::escape;
 use web::{Action, Block, Cell, Field, Form, Page, Row, Tone, Visit};
@@ -14,12 +15,34 @@ pub const URL: &str = "/dashboard/manage/notifications";
 /// The schemes of a mail server's URL.
 const ENCRYPTIONS: [(&str, &str); 3] =
     [("smtp", "STARTTLS (port 587)"), ("smtps", "TLS (port 465)"), ("smtp+plain", "None (port 25)")];
-const KEPT_HINT: &str = "Leave it empty to keep the present one.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Mail,
     Webhook,
+    Heartbeat,
+}
+
+impl Kind {
+    fn of(target: &Target) -> Kind {
+        match target.webhook_format() {
+            None => Kind::Mail,
+            Some(Format::Heartbeat) => Kind::Heartbeat,
+            Some(_) => Kind::Webhook,
+        }
+    }
+}
+
+fn format_label(format: Format) -> &'static str {
+    match format {
+        Format::Generic => "Plain JSON",
+        Format::Slack => "Slack",
+        Format::Teams => "Microsoft Teams",
+        Format::GoogleChat => "Google Chat",
+        Format::Ntfy => "ntfy",
+        Format::Alertmanager => "Alertmanager",
+        Format::Heartbeat => "Heartbeat",
+    }
 }
 
 /// Its URL up to the port.
@@ -31,11 +54,13 @@ fn server(target: &Target) -> String {
 
 fn list(steward: &Steward<'_>, notice: Option<Block>) -> Page {
     let row = |(name, target): (&String, &Target)| {
-        let mut failures = steward.state.checks.iter().filter(|check| check.code == "NOTIFY_FAILED");
+        let checks = steward.state.checks.iter();
+        let mut failures =
+            checks.filter(|check| ["NOTIFY_FAILED", "HEARTBEAT_FAILED"].contains(&&*check.code));
         let failure = failures.find_map(|check| check.message.strip_prefix(&format!("{name} ")));
         let cells = [
             Cell::text(name),
-            Cell::text(if target.smtp.is_some() { "Mail" } else { "Webhook" }),
+            Cell::text(target.webhook_format().map_or("Mail", format_label)),
             Cell::text(server(target)),
             Cell::list(target.mail.iter().map(Cell::text)),
             failure.map_or(Cell::text(""), |why| {
@@ -56,7 +81,13 @@ fn list(steward: &Steward<'_>, notice: Option<Block>) -> Page {
     let page = steward
         .list_page::<Target>("Alerts")
         .action(Action::link("Add mail", format!("{URL}/mail")).primary())
-        .action(Action::link("Add a webhook", format!("{URL}/webhook")));
+        .action(Action::link("Add a webhook", format!("{URL}/webhook")))
+        .action(Action::link("Add a heartbeat", format!("{URL}/heartbeat")))
+        .menu([Action::link("Name the cluster", format!("{URL}/name"))]);
+    let page = match &steward.settings.name {
+        Some(name) => page.with(Block::Text(format!("Alerts call this cluster {name}."))),
+        None => page,
+    };
     notice.into_iter().fold(page, Page::with).with(targets)
 }
 
@@ -84,12 +115,30 @@ fn mail_fields(old: &Target) -> Vec<Field> {
     ]
 }
 
-fn webhook_fields(old: &Target) -> Vec<Field> {
+fn webhook_fields(kind: Kind, old: &Target) -> Vec<Field> {
     let url = Field::text("webhook", "URL").about(&["url"]);
-    vec![match old.webhook {
+    let mut fields = vec![match old.webhook {
         Some(_) => url.optional().hint(format!("{KEPT_HINT} It leads to {}.", server(old))),
         None => url.hint("It may hold a secret, so it is not shown again."),
-    }]
+    }];
+
+    if kind == Kind::Webhook {
+        let formats = Format::ALL.into_iter().filter(|format| *format != Format::Heartbeat);
+        let formats = formats.map(|format| (format.name(), format_label(format)));
+        let service =
+            Field::select("service", "Service", [("auto", "Tell by the URL")].into_iter().chain(formats));
+        let hint = "The URL tells Slack, Google Chat, ntfy.sh and Alertmanager, but not Teams.";
+        fields.push(service.value(old.format.map_or("auto", Format::name)).hint(hint));
+    }
+
+    let token = Field::password("token", "Bearer token").optional();
+    if old.token.is_some() {
+        fields.push(token.hint(KEPT_HINT));
+        fields.push(Field::checks("drop_token", "Present token", [("yes", "Remove it")]));
+    } else {
+        fields.push(token.hint("In place of a user and a password."));
+    }
+    fields
 }
 
 fn login_fields(old: &Target) -> [Field; 3] {
@@ -132,19 +181,28 @@ fn read(kind: Kind, form: &Form, old: &Target) -> Result<Target, Fault> {
             target.smtp = Some(smtp_url(form, old)?);
             target.from = given("from");
         }
-        Kind::Webhook => target.webhook = given("webhook").or(target.webhook),
+        Kind::Webhook | Kind::Heartbeat => {
+            target.webhook = given("webhook").or(target.webhook);
+            target.format = match form.given("service") {
+                None => Some(Format::Heartbeat),
+                Some("auto") => None,
+                Some(name) => Some(name.parse().map_err(Fault::bad_request)?),
+            };
+        }
     }
 
+    // Else a change of the server would reveal a secret to whoever runs the new one.
+    let has_moved = server(&target) != server(old);
+    let secret = |name: &'static str, present: Option<&String>| match (given(name), present) {
+        (None, Some(_)) if has_moved => {
+            Err(Fault::bad_request(format!("Enter the {name} again, since the server has changed.")))
+        }
+        (new, _) => Ok(new.or(present.cloned())),
+    };
     target.ca = given("ca");
     target.user = given("user");
-    target.password = given("password");
-    if target.user.is_some() && target.password.is_none() && old.password.is_some() {
-        // Else a change of the server would reveal the password to whoever runs the new one.
-        if server(&target) != server(old) {
-            return Err(Fault::bad_request("Enter the password again, since the server has changed."));
-        }
-        target.password.clone_from(&old.password);
-    }
+    target.password = secret("password", old.password.as_ref().filter(|_| target.user.is_some()))?;
+    target.token = secret("token", old.token.as_ref().filter(|_| form.given("drop_token").is_none()))?;
 
     target.check().map_err(Fault::bad_request)?;
     Ok(target)
@@ -155,7 +213,8 @@ async fn edit(steward: &Steward<'_>, visit: &Visit, kind: Kind, name: Option<&st
     let old = name.and_then(|name| steward.settings.notify.get(name)).cloned().unwrap_or_default();
     let (own_fields, title) = match kind {
         Kind::Mail => (mail_fields(&old), "Add mail"),
-        Kind::Webhook => (webhook_fields(&old), "Add a webhook"),
+        Kind::Webhook => (webhook_fields(kind, &old), "Add a webhook"),
+        Kind::Heartbeat => (webhook_fields(kind, &old), "Add a heartbeat"),
     };
     let name_field = name.is_none().then(|| Field::text("name", "Name"));
     let fields = name_field.into_iter().chain(own_fields).chain(login_fields(&old));
@@ -166,6 +225,10 @@ async fn edit(steward: &Steward<'_>, visit: &Visit, kind: Kind, name: Option<&st
         }
         None => (Page::new(title), "Add", "add"),
     };
+    let purpose = "The steward requests this URL each minute. A service that waits for those requests, such \
+                   as healthchecks.io, alerts you when the whole cluster is down.";
+    let page = if kind == Kind::Heartbeat { page.with(Block::Text(purpose.into())) } else { page };
+
     submit(page.under("Alerts", URL), Form::new(visit, button, fields).cancel(URL), async |form| {
         if name.is_none() {
             steward.check_new_name::<Target>(form.get("name"))?;
@@ -174,6 +237,22 @@ async fn edit(steward: &Steward<'_>, visit: &Visit, kind: Kind, name: Option<&st
         let name = name.unwrap_or(form.get("name"));
         let target = read(kind, form, &old)?;
         steward.manager.change(verb, "alert target", name, steward.set(name, &target)).await?;
+        Ok(URL.to_owned())
+    })
+    .await
+}
+
+async fn name_cluster(steward: &Steward<'_>, visit: &Visit) -> Outcome {
+    let name = Field::text("name", "Name").hint("Each alert's subject begins with it.");
+    let form = Form::new(visit, "Save", [steward.settings.name.iter().fold(name, Field::value)]).cancel(URL);
+    let page = Page::new("Name the cluster").under("Alerts", URL);
+
+    submit(steward.with_file_warning::<ClusterName>(page, ClusterName::NAME), form, async |form| {
+        let entry = ClusterName { name: form.get("name").to_owned() };
+        steward
+            .manager
+            .change("change", "cluster's name to", &entry.name, steward.set(ClusterName::NAME, &entry))
+            .await?;
         Ok(URL.to_owned())
     })
     .await
@@ -208,10 +287,9 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
         [] => Ok(list(steward, None).into()),
         ["mail"] => edit(steward, visit, Kind::Mail, None).await,
         ["webhook"] => edit(steward, visit, Kind::Webhook, None).await,
-        [name, "edit"] => {
-            let kind = if target(name)?.smtp.is_some() { Kind::Mail } else { Kind::Webhook };
-            edit(steward, visit, kind, Some(name)).await
-        }
+        ["heartbeat"] => edit(steward, visit, Kind::Heartbeat, None).await,
+        ["name"] => name_cluster(steward, visit).await,
+        [name, "edit"] => edit(steward, visit, Kind::of(target(name)?), Some(name)).await,
         [name, "test"] if visit.is_post() && target(name).is_ok() => {
             Ok(send_test(steward, name).await.into())
         }

@@ -81,11 +81,11 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
             Ok(page.with(all.paged(visit)).into())
         }
         ["new"] => {
-            let cloud_pools = match manager.cloud {
-                Some(cloud) => cloud.session.api.inventory().await?.pools,
-                None => Vec::new(),
+            let inventory = match manager.cloud {
+                Some(cloud) => Some(cloud.session.api.inventory().await?),
+                None => None,
             };
-            let images = images::images(manager, &images::pools(manager, &cloud_pools)).await;
+            let images = images::images(manager, &images::pools(manager, inventory.as_ref())).await;
             let images = images.iter().map(|(pool, image)| format!("{pool}/{image}"));
 
             let fields = [

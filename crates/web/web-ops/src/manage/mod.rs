@@ -61,14 +61,14 @@ pub fn with_buttons(page: Page, path: &[&str]) -> Page {
 /// In place of each of these pages, at a cloud's node that has no key for them.
 pub(crate) fn without_key() -> Page {
     let notice = format!(
-        "This node of the cloud has no valid key of the Ceph user client.{CLOUD_USER}. Without it, the Operator \
-         tab shows the cluster, but can neither change it nor read its settings."
+        "This node of the cloud has no valid key of the Ceph user client.{CLOUD_USER}. Without it, the \
+         Operator tab shows the cluster, but can neither change it nor read its settings."
     );
     let deploy = "If the cluster has a cluster.toml, take \"manage_from_cloud = false\" out of it, and run \
                   \"loligo deploy apply\".";
     let up = format!(
-        "If \"loligo up\" has made the cluster, delete cloud/ceph.client.{CLOUD_USER}.keyring from its folder, and \
-         run \"loligo up\" again."
+        "If \"loligo up\" has made the cluster, delete cloud/ceph.client.{CLOUD_USER}.keyring from its \
+         folder, and run \"loligo up\" again."
     );
 
     Page::new("The cluster is read-only here")

@@ -23,6 +23,9 @@ pub struct AccessKey {
 pub trait S3Store {
     fn users(&self) -> LocalFuture<'_, Result<Vec<S3User>, Fault>>;
 
+    /// The first buckets of all users, each as `[TENANT/]NAME`.
+    fn buckets(&self, max: usize) -> LocalFuture<'_, Result<Vec<String>, Fault>>;
+
     /// Runs a command of `radosgw-admin` about a user, and gives the keys that the user then has.
     fn run<'a>(
         &'a self,

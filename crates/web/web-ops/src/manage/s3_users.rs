@@ -172,7 +172,8 @@ async fn create(manager: &Manager<'_>, store: &dyn S3Store, visit: &Visit) -> Ou
 
 pub async fn route(manager: &Manager<'_>, visit: &mut Visit, path: &[&str]) -> Outcome {
     let Some(store) = (manager.open_s3)(manager.rados.clone()).await? else {
-        let text = "The cluster has no S3 gateway. Give hosts the role s3 in cluster.toml, or run \"loligo up --s3\".";
+        let text = "The cluster has no S3 gateway. Give hosts the role s3 in cluster.toml, or run \
+                    \"loligo up --s3\".";
         return Ok(Page::new("S3 users").with(Block::Text(text.into())).into());
     };
 

@@ -9,12 +9,15 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use steward_core::requests::{REPLY_PREFIX, REQUEST_PREFIX, Reply, Request, Task};
-use steward_core::{Described, Entry, Lease, NO_STEWARD, Outcome, Settings, State, check_name, keys};
+use steward_core::{Described, Entry, Job, Lease, NO_STEWARD, Outcome, Settings, State, check_name, keys};
 use tokio::time::{Instant, sleep};
 use web::{Block, Cell, Page, Tone};
 
 pub const STORES_URL: &str = "/dashboard/manage/stores";
 pub const SCHEDULES_URL: &str = "/dashboard/manage/schedules";
+
+/// For the field of a secret in the form of an entry that has one.
+pub const KEPT_HINT: &str = "Leave it empty to keep the present one.";
 
 /// The monitors raise `STEWARD_DOWN` when the lease is so many seconds old.
 const LEASE_AGE_MAX: i64 = 120;
@@ -31,13 +34,18 @@ pub fn time_cell(seconds: i64) -> Cell {
 }
 
 /// How a run has ended, and when it was due.
-pub fn outcome_cell((at, outcome): &(i64, Outcome)) -> Cell {
-    let badge = if outcome.is_ok { Cell::badge("OK", Tone::Ok) } else { Cell::badge("Failed", Tone::Bad) };
+pub fn outcome_cell(job: Job, (at, outcome): &(i64, Outcome)) -> Cell {
+    let badge = match outcome.is_ok {
+        true if outcome.is_empty(job) => Cell::badge("Nothing saved", Tone::Warn),
+        true => Cell::badge("OK", Tone::Ok),
+        false => Cell::badge("Failed", Tone::Bad),
+    };
     Cell::list([badge, time_cell(*at), Cell::text(&outcome.summary)])
 }
 
 pub struct Steward<'a> {
     pub manager: &'a Manager<'a>,
+    /// With the schedules that verify stores by default.
     pub settings: Settings,
     pub state: State,
     stored: BTreeMap<String, String>,
@@ -47,7 +55,8 @@ impl<'a> Steward<'a> {
     pub async fn read(manager: &'a Manager<'a>) -> Result<Steward<'a>, Fault> {
         let stored = manager.keys(keys::PREFIX).await?;
         let state = stored.get(keys::STATE).and_then(|text| serde_json::from_str(text).ok());
-        Ok(Steward { manager, settings: Settings::read(&stored), state: state.unwrap_or_default(), stored })
+        let settings = Settings::read(&stored).with_default_verification();
+        Ok(Steward { manager, settings, state: state.unwrap_or_default(), stored })
     }
 
     pub fn has_key(&self, key: &str) -> bool {
@@ -82,8 +91,8 @@ impl<'a> Steward<'a> {
             return page;
         }
 
-        let text = "This entry comes from cluster.toml. Make the same change there, or the next \"loligo deploy \
-                    apply\" undoes it.";
+        let text = "This entry comes from cluster.toml. Make the same change there, or the next \"loligo \
+                    deploy apply\" undoes it.";
         page.with(Block::Notice(Tone::Warn, text.into()))
     }
 
@@ -96,6 +105,9 @@ impl<'a> Steward<'a> {
     /// Checks an entry, and stores it in place of one with its name.
     pub async fn set<T: Entry>(&self, name: &str, entry: &T) -> Result<(), Fault> {
         entry.check().map_err(Fault::bad_request)?;
+        if entry.field_of_level_4().is_some() {
+            self.require_level_4().await?;
+        }
         self.manager.set_key(&T::key(name), entry).await
     }
 

@@ -1,28 +1,46 @@
 //! The stores that backups go to. Only a steward can open one, and a store is kept only if it has opened.
 
 use super::manager::{LIVE, Manager, Outcome, table};
-use super::steward::{SCHEDULES_URL, STORES_URL as URL, Steward, outcome_cell};
+use super::steward::{KEPT_HINT, SCHEDULES_URL, STORES_URL as URL, Steward, outcome_cell, time_cell};
 use http_core::Fault;
 use runtime::System;
+use std::num::NonZeroU16;
 use steward_core::requests::Task;
-use steward_core::{Entry, Job, LOCAL_STORE, StoreSettings};
+use steward_core::verification::DEFAULT_PREFIX;
+use steward_core::{Entry, Job, LOCAL_STORE, Rate, StoreSettings};
 use web::cloud::{no_page, submit};
 use web::format::escape;
 use web::{Action, Block, Cell, Field, Form, Page, Row, Tone, Visit};
 
-#[derive(Clone, Copy)]
+/// The bytes in a second at one Mbit/s, the form's unit of bandwidth.
+const MBIT: u64 = 125_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Folder,
     S3,
 }
 
 /// The newest run of all schedules that do a job in a store.
-fn last_run(steward: &Steward<'_>, store: &str, job: Job) -> Cell {
+fn last_run<'a>(steward: &'a Steward<'_>, store: &str, job: Job) -> Option<&'a (i64, steward_core::Outcome)> {
     let schedules = steward.settings.schedules.iter();
     let own =
         schedules.filter(|(_, schedule)| schedule.job == job && schedule.store.as_deref() == Some(store));
-    let runs = own.filter_map(|(name, _)| steward.state.runs.get(name)?.last.as_ref());
-    runs.max_by_key(|(at, _)| *at).map_or(Cell::badge("None yet", Tone::Idle), outcome_cell)
+    own.filter_map(|(name, _)| steward.state.runs.get(name)?.last.as_ref()).max_by_key(|(at, _)| *at)
+}
+
+fn run_cell(steward: &Steward<'_>, store: &str, job: Job) -> Cell {
+    last_run(steward, store, job).map_or(Cell::badge("None yet", Tone::Idle), |run| outcome_cell(job, run))
+}
+
+/// The last one that has read all of a store, also by a command, unless a schedule has failed to since.
+fn verification_cell(steward: &Steward<'_>, store: &str) -> Cell {
+    let attempt = last_run(steward, store, Job::Verify).map(|(at, _)| *at);
+    match steward.settings.last_verification(store).filter(|last| attempt <= Some(last.time)) {
+        Some(last) if last.is_whole => Cell::list([Cell::badge("OK", Tone::Ok), time_cell(last.time)]),
+        Some(last) => Cell::list([Cell::badge("Damaged", Tone::Bad), time_cell(last.time)]),
+        None => run_cell(steward, store, Job::Verify),
+    }
 }
 
 fn list(steward: &Steward<'_>) -> Page {
@@ -31,11 +49,14 @@ fn list(steward: &Steward<'_>) -> Page {
         let cells = [
             Cell::text(name),
             Cell::text(location),
-            last_run(steward, name, Job::Backup),
-            last_run(steward, name, Job::Verify),
+            run_cell(steward, name, Job::Backup),
+            verification_cell(steward, name),
         ];
+
+        let url = |page: &str| format!("{URL}/{}/{page}", escape(name));
         Row::new(name, cells)
-            .action(Action::link("Remove", format!("{URL}/{}/remove", escape(name))).danger())
+            .action(Action::link("Edit", url("edit")))
+            .action(Action::link("Remove", url("remove")).danger())
     };
 
     let columns = ["Name", "Location", "Last backup", "Last verification"];
@@ -59,19 +80,89 @@ fn location_fields(kind: Kind) -> Vec<Field> {
             Field::text("server", "Server").hint("Such as https://s3.eu-central-1.amazonaws.com"),
             Field::text("bucket", "Bucket").hint("It must exist already."),
             Field::text("prefix", "Folder in the bucket").optional(),
-            Field::text("access_key", "Access key"),
-            Field::password("secret_key", "Secret key"),
-            Field::text("region", "Region").optional().hint("By default us-east-1."),
-            Field::area("ca", "CA")
-                .optional()
-                .about(&["certificate"])
-                .hint("In PEM, unless the hosts trust it."),
         ],
     }
 }
 
+fn s3_fields(old: &StoreSettings) -> [Field; 5] {
+    let text = |value: &Option<String>| value.clone().unwrap_or_default();
+    let secret = Field::password("secret_key", "Secret key");
+    let styles = [("path", "By path: SERVER/BUCKET"), ("host", "By virtual host: BUCKET.SERVER")];
+    [
+        Field::text("access_key", "Access key").value(text(&old.access_key)),
+        if old.secret_key.is_some() { secret.optional().hint(KEPT_HINT) } else { secret },
+        Field::text("region", "Region").optional().value(text(&old.region)).hint("By default us-east-1."),
+        Field::select("addressing", "Addressing", styles).value(if old.virtual_host {
+            "host"
+        } else {
+            "path"
+        }),
+        Field::area("ca", "CA")
+            .optional()
+            .value(text(&old.ca))
+            .about(&["certificate"])
+            .hint("In PEM, unless the hosts trust it."),
+    ]
+}
+
+fn in_mbit(rate: Rate) -> u64 {
+    rate.bytes_per_second().get().div_ceil(MBIT)
+}
+
+/// The fields of all that can change of a store.
+fn setting_fields(kind: Kind, old: &StoreSettings) -> Vec<Field> {
+    let number = |name, label, value: Option<u64>| {
+        value.into_iter().fold(Field::number(name, label, 1).optional(), Field::value)
+    };
+    let limits = [
+        number("upload", "Upload limit (Mbit/s)", old.upload_limit.map(in_mbit))
+            .hint("For each job that runs."),
+        number("download", "Download limit (Mbit/s)", old.download_limit.map(in_mbit)),
+        number("connections", "Connections", old.connections.map(|count| count.get().into()))
+            .hint("The chunks that a job moves at a time. By default 16."),
+    ];
+    (kind == Kind::S3).then(|| s3_fields(old)).into_iter().flatten().chain(limits).collect()
+}
+
+/// A limit that the form has only rounded stays as it was.
+fn read_limit(form: &Form, name: &str, old: Option<Rate>) -> Result<Option<Rate>, Fault> {
+    let Some(mbit) = form.number(name).map(i64::unsigned_abs) else { return Ok(None) };
+    if old.map(in_mbit) == Some(mbit) {
+        return Ok(old);
+    }
+    format!("{mbit}Mbit/s")
+        .parse()
+        .map(Some)
+        .map_err(|_| Fault::bad_request(format!("The {name} limit is too large.")))
+}
+
+/// The store as it was, with what [`setting_fields`] have.
+fn read_settings(form: &Form, old: &StoreSettings) -> Result<StoreSettings, Fault> {
+    let given = |field| form.given(field).map(|text| text.trim().to_owned());
+    let connections = form.number("connections").map(|count| u16::try_from(count).unwrap_or(u16::MAX));
+
+    let mut store = old.clone();
+    store.access_key = given("access_key");
+    store.secret_key = given("secret_key").or(store.secret_key);
+    store.region = given("region");
+    store.virtual_host = form.get("addressing") == "host";
+    store.ca = given("ca");
+    store.upload_limit = read_limit(form, "upload", old.upload_limit)?;
+    store.download_limit = read_limit(form, "download", old.download_limit)?;
+    store.connections = connections.and_then(NonZeroU16::new);
+
+    store.check().map_err(Fault::bad_request)?;
+    Ok(store)
+}
+
+/// Has the steward open a store. `failure` begins the message if it does not open.
+async fn open(steward: &Steward<'_>, store: &StoreSettings, failure: &str) -> Result<(), Fault> {
+    let opened = steward.ask(Task::OpenStore(Box::new(store.clone()))).await;
+    opened.map_err(|fault| Fault { message: format!("{failure}: {}", fault.message), ..fault })
+}
+
 fn location(kind: Kind, form: &Form) -> Result<String, Fault> {
-    if let Kind::Folder = kind {
+    if kind == Kind::Folder {
         let folder = Some(form.get("folder")).filter(|folder| folder.starts_with('/'));
         return folder
             .map(str::to_owned)
@@ -100,21 +191,12 @@ async fn add(steward: &Steward<'_>, kind: Kind, form: &Form) -> Result<Option<St
     let name = form.get("name");
     steward.check_new_name::<StoreSettings>(name)?;
 
-    let given = |field| form.given(field).map(|text| text.trim().to_owned());
-    let mut store = StoreSettings { url: location(kind, form)?, ..StoreSettings::default() };
-    store.key = given("repository_key").unwrap_or_else(new_key);
-    store.access_key = given("access_key");
-    store.secret_key = given("secret_key");
-    store.region = given("region");
-    store.ca = given("ca");
-    store.check().map_err(Fault::bad_request)?;
+    let key = form.given("repository_key").map_or_else(new_key, |key| key.trim().to_owned());
+    let store =
+        read_settings(form, &StoreSettings { url: location(kind, form)?, key, ..Default::default() })?;
 
     let work = async {
-        let opened = steward.ask(Task::OpenStore(Box::new(store.clone()))).await;
-        opened.map_err(|fault| Fault {
-            message: format!("The store is not added: {}", fault.message),
-            ..fault
-        })?;
+        open(steward, &store, "The store is not added").await?;
 
         // That took a while. Another store of this name would lose its key.
         Steward::read(steward.manager).await?.check_new_name::<StoreSettings>(name)?;
@@ -132,8 +214,8 @@ fn added_page(name: &str, new_key: Option<String>) -> Page {
         return page.with(Block::Text("The steward has opened the store with your key.".into()));
     };
 
-    let warning = "Copy this key now, and keep it outside the cluster. It is shown only this once. If you lose the \
-                   cluster, no backup in this store opens without it.";
+    let warning = "Copy this key now, and keep it outside the cluster. It is shown only this once. If you \
+                   lose the cluster, no backup in this store opens without it.";
     page.with(Block::Notice(Tone::Warn, warning.into())).with(Block::Log("The store's key", key))
 }
 
@@ -141,7 +223,10 @@ async fn add_page(steward: &Steward<'_>, visit: &Visit, kind: Kind, title: &str)
     let key = Field::password("repository_key", "Key of its backups")
         .optional()
         .hint("Only for a location that has backups already. A new store gets a new key.");
-    let fields = [Field::text("name", "Name")].into_iter().chain(location_fields(kind)).chain([key]);
+    let mut fields = vec![Field::text("name", "Name")];
+    fields.extend(location_fields(kind));
+    fields.extend(setting_fields(kind, &StoreSettings::default()));
+    fields.push(key);
 
     let mut form = Form::new(visit, "Add", fields).cancel(URL);
     if form.is_valid() {
@@ -154,14 +239,37 @@ async fn add_page(steward: &Steward<'_>, visit: &Visit, kind: Kind, title: &str)
     Ok(Page::new(title).under("Stores", URL).with(form).into())
 }
 
+async fn edit(steward: &Steward<'_>, visit: &Visit, name: &str, old: &StoreSettings) -> Outcome {
+    let kind = if old.url.starts_with("s3:") { Kind::S3 } else { Kind::Folder };
+    let page = Page::new(format!("Edit {name}")).under("Stores", URL);
+    let form = Form::new(visit, "Save", setting_fields(kind, old)).cancel(URL);
+
+    submit(steward.with_file_warning::<StoreSettings>(page, name), form, async |form| {
+        let store = read_settings(form, old)?;
+        let work = async {
+            // Limits can be set while a store is out of reach. New credentials must prove themselves.
+            let StoreSettings { connections, upload_limit, download_limit, .. } = store;
+            if store != (StoreSettings { connections, upload_limit, download_limit, ..old.clone() }) {
+                open(steward, &store, "The store is not changed").await?;
+            }
+            steward.set(name, &store).await
+        };
+        steward.manager.change("change", "store", name, work).await?;
+        Ok(URL.to_owned())
+    })
+    .await
+}
+
 async fn remove(steward: &Steward<'_>, visit: &Visit, name: &str) -> Outcome {
-    let question = "Remove this store? Its backups stay where they are, but the cluster forgets their key. Without \
-                    your copy of the key, they never open again.";
+    let question = "Remove this store? Its backups stay where they are, but the cluster forgets their key. \
+                    Without your copy of the key, they never open again.";
     let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::text(name)]).danger().cancel(URL);
     let page = Page::new(format!("Remove {name}")).under("Stores", URL);
 
     submit(steward.with_file_warning::<StoreSettings>(page, name), form, async |_| {
-        let mut schedules = steward.settings.schedules.iter();
+        // Its default verification goes with it.
+        let mut schedules =
+            steward.settings.schedules.iter().filter(|(own, _)| !own.starts_with(DEFAULT_PREFIX));
         if let Some((user, _)) = schedules.find(|(_, schedule)| schedule.store.as_deref() == Some(name)) {
             return Err(Fault::conflict(format!(
                 "The schedule {user} uses this store. Remove or edit it first."
@@ -181,6 +289,9 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
         [] => Ok(list(steward).into()),
         ["new-folder"] => add_page(steward, visit, Kind::Folder, "Add a folder").await,
         ["new-s3"] => add_page(steward, visit, Kind::S3, "Add an S3 bucket").await,
+        [name, "edit"] => {
+            edit(steward, visit, name, steward.settings.stores.get(*name).ok_or_else(no_page)?).await
+        }
         [name, "remove"] if steward.has_key(&StoreSettings::key(name)) => remove(steward, visit, name).await,
         _ => Err(no_page()),
     }

@@ -11,6 +11,7 @@ use http_core::Fault;
 use schedule::{Retention, TimeZone};
 use steward_core::fs_schedules::FsPath;
 use steward_core::requests::Task;
+use steward_core::verification::{DEFAULT_PREFIX, Unverified};
 use steward_core::{Entry, Job, MANUAL, Schedule, Selector, keys};
 use web::cloud::{no_page, submit};
 use web::format::escape;
@@ -39,14 +40,17 @@ fn describe_job(schedule: &Schedule) -> String {
     }
 }
 
-fn last_run(steward: &Steward<'_>, name: &str) -> Cell {
+fn last_run(steward: &Steward<'_>, name: &str, job: Job) -> Cell {
     let runs = steward.state.runs.get(name);
-    if runs.is_some_and(|runs| runs.running.is_some()) {
-        Cell::badge("Running", Tone::Busy)
+    if let Some(runs) = runs.filter(|runs| runs.running.is_some()) {
+        Cell::list(
+            [Cell::badge("Running", Tone::Busy)].into_iter().chain(runs.waiting.iter().map(Cell::text)),
+        )
     } else if steward.has_key(&format!("{}{name}", keys::RUN)) {
         Cell::badge("Starting", Tone::Busy)
     } else {
-        runs.and_then(|runs| runs.last.as_ref()).map_or(Cell::badge("None yet", Tone::Idle), outcome_cell)
+        let last = runs.and_then(|runs| runs.last.as_ref());
+        last.map_or(Cell::badge("None yet", Tone::Idle), |run| outcome_cell(job, run))
     }
 }
 
@@ -60,7 +64,7 @@ async fn row(steward: &Steward<'_>, name: &str, schedule: &Schedule) -> Row {
         Cell::text(name),
         Cell::list(job.map(Cell::text)),
         Cell::list([times::describe_calendar(schedule)].into_iter().chain(kept).map(Cell::text)),
-        last_run(steward, name),
+        last_run(steward, name, schedule.job),
         time_cell(schedule.when.next_after(now(), &zone)),
     ];
 
@@ -70,7 +74,13 @@ async fn row(steward: &Steward<'_>, name: &str, schedule: &Schedule) -> Row {
         // It belongs to `ceph fs snap-schedule`.
         return row;
     }
-    row.action(Action::link("Edit", url("edit"))).action(Action::link("Remove", url("remove")).danger())
+
+    // A store's default verification gives way to a schedule of the operator's.
+    let edit = match name.strip_prefix(DEFAULT_PREFIX) {
+        Some(store) => Action::link("Replace", format!("{URL}/new-verify?store={}", escape(store))),
+        None => Action::link("Edit", url("edit")),
+    };
+    row.action(edit).action(Action::link("Remove", url("remove")).danger())
 }
 
 async fn list(steward: &Steward<'_>) -> Page {
@@ -140,6 +150,13 @@ fn read(steward: &Steward<'_>, form: &Form, old: &Schedule) -> Result<Schedule, 
     Ok(schedule)
 }
 
+async fn save(steward: &Steward<'_>, name: &str, schedule: &Schedule) -> Result<(), Fault> {
+    if schedule.names_trees() {
+        steward.require_level_4().await?;
+    }
+    steward.set(name, schedule).await
+}
+
 /// Has the steward remove the snapshots that disks keep for the next backup of a schedule that is gone.
 async fn release_disks(steward: &Steward<'_>, name: &str, former: &Schedule) -> Result<(), Fault> {
     let has_disks = former.job == Job::Backup && former.select != [Selector::Records];
@@ -171,7 +188,7 @@ async fn add(steward: &Steward<'_>, visit: &Visit, job: Job, title: &str) -> Out
         }
 
         let schedule = read(steward, form, &proposal)?;
-        steward.manager.change("add", "schedule", name, steward.set(name, &schedule)).await?;
+        steward.manager.change("add", "schedule", name, save(steward, name, &schedule)).await?;
         Ok(URL.to_owned())
     })
     .await
@@ -183,7 +200,7 @@ async fn edit(steward: &Steward<'_>, visit: &Visit, name: &str, old: &Schedule) 
     submit(steward.with_file_warning::<Schedule>(page, name), form, async |form| {
         let schedule = read(steward, form, old)?;
         let work = async {
-            steward.set(name, &schedule).await?;
+            save(steward, name, &schedule).await?;
             if schedule.store == old.store { Ok(()) } else { release_disks(steward, name, old).await }
         };
         steward.manager.change("change", "schedule", name, work).await?;
@@ -196,8 +213,8 @@ async fn remove(steward: &Steward<'_>, visit: &Visit, name: &str) -> Outcome {
     let old = steward.settings.schedules.get(name);
     let mut question = "Remove this schedule? The backups and snapshots that it has made stay.".to_owned();
     if old.is_some_and(|old| old.job == Job::Backup) && !steward.has_level_4().await? {
-        question += " Until the upgrade is finalized, its disks also keep their snapshots loligo-backup.*, which \
-                     \"loligo schedule remove\" would delete.";
+        question += " Until the upgrade is finalized, its disks also keep their snapshots loligo-backup.*, \
+                     which \"loligo schedule remove\" would delete.";
     }
 
     let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::text(name)]).danger().cancel(URL);
@@ -211,6 +228,18 @@ async fn remove(steward: &Steward<'_>, visit: &Visit, name: &str) -> Outcome {
             }
         };
         steward.manager.change("remove", "schedule", name, work).await?;
+        Ok(URL.to_owned())
+    })
+    .await
+}
+
+async fn end_default_verification(steward: &Steward<'_>, visit: &Visit, name: &str, store: &str) -> Outcome {
+    let url = steward.settings.stores.get(store).ok_or_else(no_page)?.url.clone();
+    let question = "Stop verifying this store? Damage in it may then show only when you need a backup.";
+    let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::text(store)]).danger().cancel(URL);
+
+    submit(Page::new(format!("Remove {name}")).under("Schedules", URL), form, async |_| {
+        steward.manager.change("remove", "schedule", name, steward.set(store, &Unverified { url })).await?;
         Ok(URL.to_owned())
     })
     .await
@@ -235,6 +264,10 @@ pub async fn route(manager: &Manager<'_>, visit: &Visit, path: &[&str]) -> Outco
             Ok(Response::Redirect(URL.to_owned()))
         }
         [name, "remove"] if is_entry(name) => remove(steward, visit, name).await,
+        [name, "remove"] => {
+            let store = name.strip_prefix(DEFAULT_PREFIX).ok_or_else(no_page)?;
+            end_default_verification(steward, visit, name, store).await
+        }
         _ => Err(no_page()),
     }
 }

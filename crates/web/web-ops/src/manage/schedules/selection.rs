@@ -20,7 +20,7 @@ const NAMED_MAX: usize = 4;
 const CHOICES_MAX: usize = 10_000;
 
 /// The fields with boxes, and their labels. The style sheet hides one without boxes.
-const GROUPS: [(&str, &str); 9] = [
+const GROUPS: [(&str, &str); 10] = [
     ("select_all", "What"),
     ("select_projects", "Projects"),
     ("select_servers", "Servers"),
@@ -29,6 +29,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("select_pools", "Pools, with all their images"),
     ("select_images", "RBD images"),
     ("select_file_systems", "File systems"),
+    ("select_buckets", "Buckets"),
     ("select_others", "Also selected"),
 ];
 const TYPED: &str = "select_typed";
@@ -59,7 +60,8 @@ fn label(selector: &Selector, name: Option<&str>) -> String {
         Selector::Pool(pool) => format!("Pool {pool}"),
         Selector::Rbd(pool, image) => format!("Image {pool}/{image}"),
         Selector::Fs(name, path) if path == "/" => format!("File system {name}"),
-        other => other.to_string(),
+        Selector::Fs(name, path) => format!("Folder {path} of {name}"),
+        Selector::Bucket(name) => format!("Bucket {name}"),
     }
 }
 
@@ -119,6 +121,13 @@ fn file_systems(manager: &Manager<'_>) -> Choices {
     names.map(|name| (Selector::Fs(name.clone(), "/".into()), name.clone())).collect()
 }
 
+/// None for a Ceph user that may not open S3's store.
+async fn buckets(manager: &Manager<'_>) -> Choices {
+    let Ok(Some(store)) = (manager.open_s3)(manager.rados.clone()).await else { return Vec::new() };
+    let names = store.buckets(CHOICES_MAX).await.unwrap_or_default();
+    names.into_iter().map(|name| (Selector::Bucket(name.clone()), name)).collect()
+}
+
 /// The choices of each of [`GROUPS`] but the last.
 async fn choices(steward: &Steward<'_>, job: Job) -> Result<Vec<Choices>, Fault> {
     let manager = steward.manager;
@@ -127,20 +136,19 @@ async fn choices(steward: &Steward<'_>, job: Job) -> Result<Vec<Choices>, Fault>
     let wholes = wholes.into_iter().flatten().map(|selector| (selector.clone(), label(&selector, None)));
 
     let mut cloud_groups: [Choices; 4] = Default::default();
-    let mut cloud_pools = Vec::new();
+    let mut inventory = None;
     if let Some(cloud) = manager.cloud {
-        let inventory = cloud.session.api.inventory().await?;
+        let inventory = inventory.insert(cloud.session.api.inventory().await?);
         let projects = cloud.session.api.list::<Project>(&[]).await?;
         let projects = projects.into_iter().map(|project| (project.id.to_string(), project.name)).collect();
-        cloud_groups = of_cloud(&inventory, &projects);
-        cloud_pools = inventory.pools;
+        cloud_groups = of_cloud(inventory, &projects);
     }
     for group in &mut cloud_groups {
         group.sort_by_cached_key(|(_, label)| label.to_lowercase());
         group.truncate(CHOICES_MAX);
     }
 
-    let pools = images::pools(manager, &cloud_pools);
+    let pools = images::pools(manager, inventory.as_ref());
     let images = images::images(manager, &pools).await.into_iter().map(|(pool, image)| {
         let label = format!("{pool}/{image}");
         (Selector::Rbd(pool, image), label)
@@ -150,7 +158,8 @@ async fn choices(steward: &Steward<'_>, job: Job) -> Result<Vec<Choices>, Fault>
     groups.extend(cloud_groups);
     groups.push(pools.into_iter().map(|pool| (Selector::Pool(pool.clone()), pool)).collect());
     groups.push(images.collect());
-    groups.push(if job == Job::Snapshot { file_systems(manager) } else { Vec::new() });
+    groups.push(file_systems(manager));
+    groups.push(if job == Job::Backup { buckets(manager).await } else { Vec::new() });
     Ok(groups)
 }
 
