@@ -17,6 +17,8 @@ const HELD_MAX: usize = 65_536;
 const MARGIN_EPOCHS: u32 = 50;
 /// The same on a full store.
 const FULL_MARGIN_EPOCHS: u32 = 15;
+/// What the maps of an epoch take of a store in the smallest cluster.
+const EPOCH_BYTES: u64 = 16 << 10;
 /// Maps that a full store takes in one transaction.
 const FULL_STEP_EPOCHS: u32 = 4;
 
@@ -78,10 +80,13 @@ impl OsdCore {
         self.queue(store, txn, TokenOwner::Maps(newest));
     }
 
-    /// True when records have begun to use the store's reserve.
-    fn is_using_reserve(&self, store: &dyn ObjectStore) -> bool {
+    /// True when records have begun to use the store's reserve. On a small store it is true sooner: there
+    /// maps and logs together could keep an OSD full that has no objects left.
+    fn lacks_space_for_maps(&self, store: &dyn ObjectStore) -> bool {
         let fs = store.statfs();
-        self.space.spare(&fs) < fs.reserve
+        let epochs = u64::from(self.sb.newest_map.0.saturating_sub(self.sb.oldest_map.0));
+        let is_crowded = fs.available < fs.total / 5 && epochs * EPOCH_BYTES > fs.total / 16;
+        is_crowded || self.space.spare(&fs) < fs.reserve
     }
 
     /// True while the store needs a checkpoint before it takes more. [`OsdCore::tend_maps`] follows that.
@@ -143,7 +148,7 @@ impl OsdCore {
         self.resend_mon_requests();
         self.maybe_boot(store);
 
-        if !self.map_messages.is_empty() || self.is_using_reserve(store) {
+        if !self.map_messages.is_empty() || self.lacks_space_for_maps(store) {
             self.tend_maps(store);
         }
     }
@@ -239,7 +244,7 @@ impl OsdCore {
     /// Drops maps that neither the monitors nor a PG need. The monitors keep any number while a PG is not
     /// clean, so a full store keeps only those of its PGs.
     fn trim_maps(&mut self, store: &mut dyn ObjectStore) {
-        let (needed, margin) = if self.is_using_reserve(store) {
+        let (needed, margin) = if self.lacks_space_for_maps(store) {
             (oldest_needed(self), FULL_MARGIN_EPOCHS)
         } else {
             (self.cluster_oldest.min(oldest_needed(self)), MARGIN_EPOCHS)
