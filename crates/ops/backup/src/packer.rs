@@ -121,7 +121,11 @@ impl<'a> Packer<'a> {
     /// Stores the packs that are not full.
     pub async fn finish(self) -> anyhow::Result<()> {
         self.store(BlobKind::Data).await?;
-        self.store(BlobKind::Tree).await
+        self.store(BlobKind::Tree).await?;
+
+        // A call that was dropped while it stored a pack has taken that pack's blobs along.
+        ensure!(self.pending.borrow().is_empty(), "a pack of the backup was not stored");
+        Ok(())
     }
 }
 

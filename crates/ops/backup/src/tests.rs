@@ -286,3 +286,18 @@ async fn unlocking_spares_a_living_holder_and_one_that_is_robbed_commits_nothing
     assert!(why.ends_with("was removed while it was in use"), "{why}");
     assert!(writer.backups().await.unwrap().is_empty());
 }
+
+#[tokio::test]
+async fn a_packer_does_not_finish_after_a_pack_was_dropped_on_its_way() {
+    use crate::packer::Packer;
+    use futures_util::FutureExt;
+
+    let site = Site::new();
+    let repository = site.open().await;
+    let packer = Packer::new(&repository);
+
+    let fills_a_pack = vec![0_u8; 8 << 20];
+    let id = Id::of(&fills_a_pack);
+    assert!(packer.add(BlobKind::Data, id, fills_a_pack.into()).now_or_never().is_none());
+    assert!(packer.finish().await.is_err());
+}

@@ -7,6 +7,7 @@ use crate::packer::Packer;
 use crate::{Files, Progress, Repository};
 use anyhow::{Context, bail};
 use backup_core::{BlobKind, Id, Node};
+use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use s3_core::Vault;
 use s3_store::records::{Bucket, User};
@@ -78,8 +79,13 @@ impl Saver<'_> {
 
         let next =
             |mut reader: Reader| async move { anyhow::Ok(reader.next().await?.map(|chunk| (chunk, reader))) };
-        let puts = stream::try_unfold(reader, next).map_ok(|chunk| self.packer.put(BlobKind::Data, chunk));
-        puts.try_buffered(chunks_of_one_object(self.repository)).try_collect().await
+
+        // A read's error waits for the chunks before it. The backup may go on after that error, and one of
+        // them may be storing a pack with the blobs of other objects.
+        let packer = &self.packer;
+        let put = move |chunk: anyhow::Result<Bytes>| async move { packer.put(BlobKind::Data, chunk?).await };
+        let puts = stream::try_unfold(reader, next).map(put);
+        puts.buffered(chunks_of_one_object(self.repository)).try_collect().await
     }
 
     /// Reads the version that has this id now.
