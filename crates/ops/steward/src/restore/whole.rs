@@ -94,7 +94,10 @@ impl Restorer<'_> {
             }
         };
 
-        note(&"S3's users", self.missing_s3_users(&saved).await);
+        let s3_users = self.missing_s3_users(&saved).await;
+        let lacks_s3_users = s3_users.is_err();
+        note(&"S3's users", s3_users);
+
         let mut with_disks = Vec::new();
         for item in items {
             let Some(backup) = newest.get(&item) else {
@@ -106,6 +109,8 @@ impl Restorer<'_> {
             }
 
             match item.kind {
+                // Its owner would be made without keys, and a repetition leaves a user that exists as it is.
+                Kind::Bucket if lacks_s3_users => say::aside(&format!("{item} waits for S3's users")),
                 Kind::Bucket => note(&item, self.missing_bucket(backup).await),
                 Kind::FileSystem => note(&item, self.missing_file_system(backup, records).await),
                 _ => with_disks.push(*backup),
