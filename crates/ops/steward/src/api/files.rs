@@ -40,6 +40,8 @@ const SWEEP_PERIOD: Duration = Duration::from_secs(5);
 /// A request waits so long before it is told to ask again.
 const POLL_WAIT: Duration = Duration::from_secs(2);
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(40);
+/// A download keeps pruning out of its store, however slowly its client reads.
+const DOWNLOAD_MAX: Duration = Duration::from_secs(4 * 3600);
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// A path in one of a backup's file systems.
@@ -217,22 +219,22 @@ async fn begin_download(
 }
 
 async fn send_download(mut download: Download, to: mpsc::Sender<bytes::Bytes>) -> anyhow::Result<()> {
-    while let Some(piece) = download.next().await {
-        match piece {
-            Ok(piece) if piece.is_empty() => {}
-            Ok(piece) => {
-                if to.send(piece).await.is_err() {
-                    break;
-                }
-            }
-            Err(error) => {
-                Source::break_off(to).await;
-                return Err(error);
+    let send_all = async {
+        while let Some(piece) = download.next().await {
+            let piece = piece?;
+            if !piece.is_empty() && to.send(piece).await.is_err() {
+                break;
             }
         }
-    }
+        anyhow::Ok(())
+    };
 
-    Ok(())
+    let sent = timeout(DOWNLOAD_MAX, send_all).await.context("the download has taken too long").flatten();
+    if sent.is_err() {
+        // A client that does not read must not hold the session either.
+        spawn_local(Source::break_off(to));
+    }
+    sent
 }
 
 impl Files {
