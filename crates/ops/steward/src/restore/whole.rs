@@ -80,9 +80,16 @@ impl Restorer<'_> {
         let saved =
             super::settings::SavedSettings::parse(&records_files).context("the records are malformed")?;
 
-        // A folder comes back with its file system.
-        let mut items = files.manifest.items;
-        items.retain(|item| item.kind != Kind::FileSystem || split_id(&item.id).1 == "/");
+        // A folder comes back with its file system, if that was saved.
+        let is_folder = |item: &Item| item.kind == Kind::FileSystem && split_id(&item.id).1 != "/";
+        let (folders, mut items): (Vec<_>, Vec<_>) = files.manifest.items.into_iter().partition(is_folder);
+        for folder in folders {
+            let name = split_id(&folder.id).0;
+            if !items.iter().any(|item| item.kind == Kind::FileSystem && split_id(&item.id).0 == name) {
+                say::aside(&format!("{folder} is NOT restored: run `loligo backup restore --to` for it"));
+            }
+        }
+
         // A volume may also be in an older backup of its former server.
         items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
 
