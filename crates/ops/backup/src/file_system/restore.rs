@@ -207,21 +207,24 @@ impl<M: Mount> Restorer<'_, M> {
     ) -> anyhow::Result<Inode> {
         let mode = mode_of(node)?;
         let mut inode = match self.make(dir, name, node, mode).await {
-            Err(Errno::EEXIST) => {
-                let found = self.fs.lookup(dir, name, Caps::ANY_SHARED).await?;
-                if found.is_dir() && mode.is_dir() {
-                    found
-                } else if found.stat.mode == mode && found.stat.mtime == utime(node.mtime) {
-                    return Ok(found);
-                } else {
-                    self.fs.unlink(dir, name).await?;
-                    self.make(dir, name, node, mode).await?
-                }
-            }
+            Err(Errno::EEXIST) => self.fs.lookup(dir, name, Caps::ANY_SHARED).await?,
             made => made?,
         };
 
-        self.set_virtual_xattrs(path, &inode, node).await?;
+        // What an earlier restore has begun is finished, and never removed: that restore may still run.
+        let found = &inode.stat;
+        ensure!(
+            found.mode.file_type() == mode.file_type(),
+            "the staging folder has something else by this name"
+        );
+        if !mode.is_dir() && found.mode == mode && found.mtime == utime(node.mtime) {
+            return Ok(inode);
+        }
+
+        // A file gets its size after its layout, which cannot change then.
+        if !mode.is_file() || found.size == 0 {
+            self.set_virtual_xattrs(path, &inode, node).await?;
+        }
         if mode.is_dir() {
             return Ok(inode);
         }
