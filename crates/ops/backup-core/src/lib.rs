@@ -43,7 +43,7 @@ pub fn fuzz(bytes: &[u8]) {
     if let Ok(file) = decode_file::<IndexFile>(&key, &header) {
         let mut index = Index::default();
         file.packs.into_iter().for_each(|pack| index.add(pack));
-        drop(prune::plan(&index, &Default::default(), Default::default()));
+        drop(prune::plan(&index, &Default::default(), &Default::default(), Default::default()));
     }
 
     drop((decode_file::<Snapshot>(&key, &header), decode_file::<Lock>(&key, &header)));

@@ -21,6 +21,7 @@ mod owner;
 mod packer;
 pub mod partial_copy;
 mod progress;
+mod repack;
 pub mod replace;
 mod repository;
 mod retry;

@@ -9,6 +9,7 @@ use backup_core::{BlobKind, Damage, Id, IndexFile, Item, Pack, Snapshot, Tree, p
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 /// Blobs of one index file. restic keeps these below 8 MiB.
@@ -114,6 +115,21 @@ impl Repository {
         self.load_index().await
     }
 
+    /// Removes the packs that no backup needs, or whose needed blobs were `copied`. Gives their bytes.
+    async fn remove_unused(&self, used: &Blobs, copied: &BTreeSet<Id>) -> anyhow::Result<u64> {
+        let stored = self.list(DATA).await?;
+        let prune::Plan { kept, removed } = prune::plan(&self.index.borrow(), used, copied, stored);
+
+        let blobs: usize = kept.iter().map(|pack| pack.blobs.len()).sum();
+        let is_scattered = self.index_files.borrow().len() > 8 + blobs / INDEX_BLOBS_MAX;
+        if is_scattered || self.lost_packs() > 0 || kept.len() < self.index.borrow().packs().count() {
+            self.rewrite_index(kept).await?;
+        }
+
+        self.remove_files(DATA, removed.keys().copied().collect()).await?;
+        Ok(removed.values().sum())
+    }
+
     /// As [`Repository::prune`], but it does not wait for work that is under way.
     pub async fn prune_unless_busy(&self) -> anyhow::Result<Option<u64>> {
         if self.is_busy().await? { Ok(None) } else { self.prune().await.map(Some) }
@@ -123,21 +139,24 @@ impl Repository {
     pub async fn prune(&self) -> anyhow::Result<u64> {
         self.locked(true, async {
             let used = self.used_blobs().await?;
-            let stored = self.list(DATA).await?;
-            let prune::Plan { kept, removed } = prune::plan(&self.index.borrow(), &used, stored);
-            let is_scattered = self.index_files.borrow().len() > 8 + kept.len() / INDEX_BLOBS_MAX;
-            if is_scattered || self.lost_packs() > 0 || kept.len() < self.index.borrow().packs().count() {
-                self.rewrite_index(kept).await?;
-            }
-
-            self.remove_files(DATA, removed.keys().copied().collect()).await?;
+            let mut freed = self.remove_unused(&used, &BTreeSet::new()).await?;
 
             // Waiting processes write locks meanwhile, and those are small.
             for (name, _) in self.store.list(UNFINISHED).await?.into_iter().filter(|(_, bytes)| *bytes > 1024)
             {
                 self.store.remove(&format!("{UNFINISHED}/{name}")).await?;
             }
-            Ok(removed.values().sum())
+
+            // Copies need room, so they come last. Where a removal frees nothing, they would only add.
+            if !self.keeps_versions() {
+                let written = self.written();
+                let copied = self.copy_sparse_packs(&used).await?;
+                if !copied.is_empty() {
+                    freed += self.remove_unused(&used, &copied).await?;
+                    freed = freed.saturating_sub(self.written() - written);
+                }
+            }
+            Ok(freed)
         })
         .await
     }
@@ -196,14 +215,12 @@ impl Repository {
         self.load_index().await?;
         findings.backups = snapshots.len();
 
+        let whole_trees = Mutex::default();
         let judge = async |(id, snapshot): (Id, Result<Snapshot, Damage>)| {
             let Ok(snapshot) = snapshot else {
                 return anyhow::Ok(Some((id, format!("the damaged file {}", path(SNAPSHOTS, id)))));
             };
-            let blobs = RefCell::new(Blobs::new());
-            let is_readable = self.walk(snapshot.tree, &blobs).await?.is_ok();
-            let is_whole =
-                is_readable && blobs.into_inner().into_iter().all(|(kind, id)| self.has_blob(kind, id));
+            let is_whole = self.is_whole(snapshot.tree, &whole_trees).await?;
             Ok((!is_whole).then(|| (id, describe(&snapshot))))
         };
         let hurt: Vec<_> =

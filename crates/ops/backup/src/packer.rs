@@ -8,6 +8,7 @@ use backup_core::{BlobKind, Id, Node, Tree, pack};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 /// A larger blob gets a pack of its own.
@@ -142,22 +143,27 @@ impl Repository {
         file.content.iter().all(|id| self.has_blob(BlobKind::Data, *id))
     }
 
-    /// True if the store has all that is below a tree. It reads no file's data, and no tree that is known to
-    /// be `whole`. It adds those that it finds so, since the backups of a folder share most of their trees.
-    pub(crate) async fn is_whole(&self, root: Id, whole: &mut BTreeSet<Id>) -> anyhow::Result<bool> {
+    /// The subtrees of a tree. `None` unless the store has it, and all blobs of its files.
+    async fn subtrees_if_intact(&self, id: Id) -> anyhow::Result<Option<Vec<Id>>> {
+        let bytes = self.try_blob(BlobKind::Tree, id).await?;
+        let tree = bytes.ok().and_then(|bytes| serde_json::from_slice::<Tree>(&bytes).ok());
+        let intact = tree.filter(|tree| tree.nodes.iter().all(|node| self.has_content(node)));
+        Ok(intact.map(|tree| tree.nodes.iter().filter_map(|node| node.subtree).collect()))
+    }
+
+    /// True if the store has all that is below a tree. It reads no file's data.
+    ///
+    /// The backups of a folder share most of their subtrees. So they take turns, and each skips those that the
+    /// others have found `whole`.
+    pub(crate) async fn is_whole(&self, root: Id, whole: &Mutex<BTreeSet<Id>>) -> anyhow::Result<bool> {
+        let Some(mut trees) = self.subtrees_if_intact(root).await? else { return Ok(false) };
+        let mut whole = whole.lock().await;
         let mut seen = BTreeSet::new();
-        let mut trees = vec![root];
 
         while let Some(id) = trees.pop() {
-            if whole.contains(&id) || !seen.insert(id) {
-                continue;
-            }
-
-            let bytes = self.try_blob(BlobKind::Tree, id).await?;
-            let tree = bytes.ok().and_then(|bytes| serde_json::from_slice::<Tree>(&bytes).ok());
-            match tree.filter(|tree| tree.nodes.iter().all(|node| self.has_content(node))) {
-                Some(tree) => trees.extend(tree.nodes.iter().filter_map(|node| node.subtree)),
-                None => return Ok(false),
+            if !whole.contains(&id) && seen.insert(id) {
+                let Some(subtrees) = self.subtrees_if_intact(id).await? else { return Ok(false) };
+                trees.extend(subtrees);
             }
         }
 
@@ -168,7 +174,7 @@ impl Repository {
     /// Fails unless the store has all that is below a folder.
     pub(crate) async fn check_folder(&self, folder: &Node) -> anyhow::Result<()> {
         let id = folder.subtree.with_context(|| format!("the backup's {} is no folder", folder.name))?;
-        let is_whole = self.is_whole(id, &mut BTreeSet::new()).await?;
+        let is_whole = self.is_whole(id, &Mutex::default()).await?;
 
         ensure!(is_whole, "the store has lost parts of the backup: `loligo backup verify` may find them");
         Ok(())

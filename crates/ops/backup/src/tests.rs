@@ -1,5 +1,7 @@
 //! Crashes and damage, on a folder.
 
+mod shared_packs;
+
 use crate::repository::{DATA, INDEX, LOCKS, SNAPSHOTS, path};
 use crate::{Backup, Files, Repository, S3Access, Store, new_password};
 use anyhow::anyhow;

@@ -17,11 +17,11 @@ mod store;
 
 use crate::expiry::{Policy, expired_backups, is_obsolete_snapshot};
 use backup_core::restore::{Outcome, Step};
-use backup_core::{BlobKind, CHUNK_BYTES, Index, Node, chunks, prune, swap};
+use backup_core::{BlobKind, CHUNK_BYTES, Id, Index, Node, chunks, prune, swap};
 use rbd::{Image, Pool};
 use rng::Rng;
 use schedule::{Calendar, Counting, Retention, Span, TimeZone};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use store::{Backup, SavedDisk, Store, blob_id};
 
 const SEEDS: u64 = 100;
@@ -51,6 +51,8 @@ enum Bug {
     DiscardLiveStaging,
     /// Retention takes a run on request for a scheduled one.
     CountRequestedRuns,
+    /// A sparse pack goes although the store has lost the copy of its blobs.
+    TrustCopy,
 }
 
 /// Why a job has ended early.
@@ -135,7 +137,9 @@ impl World {
     fn guest_writes(&mut self) {
         let name = disk_name(self.rng.index(SERVERS), self.rng.index(DISKS));
         let Some(image) = self.pool.open_mut(&name) else { return };
-        image.content[self.rng.index(CHUNKS)] = self.rng.below(12) as u8;
+        for _ in 0..*self.rng.pick(&[1, 1, 2 * CHUNKS]) {
+            image.content[self.rng.index(CHUNKS)] = self.rng.below(24) as u8;
+        }
         self.allowed.insert(name, vec![image.content]);
     }
 
@@ -162,13 +166,20 @@ impl World {
         }
 
         let mut ids = Vec::new();
+        let mut new = BTreeSet::new();
         for (chunk, known) in content.into_iter().zip(known) {
             if known.is_none() && index.find(BlobKind::Data, blob_id(chunk)).is_none() {
-                self.request()?;
-                index.add(self.store.put_pack(chunk, self.rng.next_u64()));
+                new.insert(chunk);
             }
             ids.push(known.unwrap_or(blob_id(chunk)));
         }
+
+        // Small chunks share a pack, as those of files do.
+        for chunks in Vec::from_iter(new).chunks(*self.rng.pick(&[1, CHUNKS])) {
+            self.request()?;
+            index.add(self.store.put_pack(chunks.to_vec(), self.rng.next_u64()));
+        }
+
         let node = Node::file(name, Default::default(), size, ids);
         Ok(SavedDisk { node, image_id, snapshot: snapshot.to_owned(), content })
     }
@@ -244,8 +255,39 @@ impl World {
         let index = self.load_index()?;
         let disks = self.store.backups.iter().flat_map(|backup| &backup.disks);
         let used = disks.flat_map(|disk| &disk.node.content).map(|id| (BlobKind::Data, *id)).collect();
-        let plan = prune::plan(&index, &used, self.store.listing());
+        self.remove_packs(prune::plan(&index, &used, &BTreeSet::new(), self.store.listing()))?;
 
+        let index = self.load_index()?;
+        let copied = self.copy_sparse_packs(&index, &used)?;
+        if copied.is_empty() {
+            return Ok(());
+        }
+
+        let trusted = self.store.index();
+        if self.rng.one_in(3) {
+            let newest_copy = self.store.index_files[self.store.index_files.len() - 1][0].id;
+            self.store.remove_pack(newest_copy);
+        }
+        let index = if self.bug == Some(Bug::TrustCopy) { trusted } else { self.load_index()? };
+        self.remove_packs(prune::plan(&index, &used, &copied, self.store.listing()))
+    }
+
+    fn copy_sparse_packs(&mut self, index: &Index, used: &prune::Blobs) -> Result<BTreeSet<Id>, Stop> {
+        let mut copied = BTreeSet::new();
+        for pack in prune::sparse_packs(index, used) {
+            self.request()?;
+            let chunks = prune::used_in(&pack, used).map(|blob| self.store.read(index, blob.id));
+            let Some(chunks) = chunks.collect() else { continue };
+            let copy = self.store.put_pack(chunks, self.rng.next_u64());
+
+            self.request()?;
+            self.store.index_files.push(vec![copy]);
+            copied.insert(pack.id);
+        }
+        Ok(copied)
+    }
+
+    fn remove_packs(&mut self, plan: prune::Plan) -> Result<(), Stop> {
         let whole = self.store.count_whole();
         let old_files = self.store.index_files.len();
         self.request()?;
@@ -408,6 +450,7 @@ fn each_planted_bug_is_found() {
         (Bug::SwapAfterFailure, "neither as it was"),
         (Bug::DiscardLiveStaging, "neither as it was"),
         (Bug::CountRequestedRuns, "displaced a scheduled backup"),
+        (Bug::TrustCopy, "has harmed a backup"),
     ] {
         let mut violations = (0..SEEDS).filter_map(|seed| violation(seed, Some(bug)));
         assert!(violations.any(|violation| violation.contains(invariant)), "{bug:?}");

@@ -1,4 +1,4 @@
-//! A model of a store: packs of one chunk each, index files and backups.
+//! A model of a store: packs of one or several chunks, index files and backups.
 
 use backup_core::{Blob, BlobKind, Id, Index, Node, Pack};
 use rng::Rng;
@@ -25,7 +25,7 @@ pub struct Backup {
 }
 
 struct PackFile {
-    chunk: u8,
+    chunks: Vec<u8>,
     bytes: u64,
     is_truncated: bool,
 }
@@ -39,19 +39,19 @@ pub struct Store {
 }
 
 impl Store {
-    pub fn put_pack(&mut self, chunk: u8, nonce: u64) -> Pack {
+    pub fn put_pack(&mut self, chunks: Vec<u8>, nonce: u64) -> Pack {
         let mut id = Id::default();
         id.0[..8].copy_from_slice(&nonce.to_le_bytes());
-        let blob = Blob {
-            id: blob_id(chunk),
+        let blob = |(chunk, n): (&u8, u32)| Blob {
+            id: blob_id(*chunk),
             kind: BlobKind::Data,
-            offset: 0,
+            offset: 100 * n,
             length: 100,
             uncompressed_length: None,
         };
-        let pack = Pack { id, blobs: vec![blob] };
+        let pack = Pack { id, blobs: chunks.iter().zip(0..).map(blob).collect() };
 
-        self.packs.insert(id, PackFile { chunk, bytes: pack.file_bytes(), is_truncated: false });
+        self.packs.insert(id, PackFile { chunks, bytes: pack.file_bytes(), is_truncated: false });
         pack
     }
 
@@ -86,19 +86,21 @@ impl Store {
         index
     }
 
-    fn read_pack(&self, id: Id) -> Option<u8> {
-        self.packs.get(&id).filter(|file| !file.is_truncated).map(|file| file.chunk)
+    fn read_pack(&self, id: Id) -> &[u8] {
+        self.packs.get(&id).filter(|file| !file.is_truncated).map_or(&[], |file| &file.chunks)
     }
 
     pub fn read(&self, index: &Index, blob: Id) -> Option<u8> {
-        self.read_pack(index.find(BlobKind::Data, blob)?.0)
+        let chunks = self.read_pack(index.find(BlobKind::Data, blob)?.0);
+        chunks.iter().copied().find(|chunk| blob_id(*chunk) == blob)
     }
 
     /// True if it names its disks' chunks, and an index file leads to a sound copy of each. No core has a
     /// part in this judgement.
     pub fn is_whole(&self, backup: &Backup) -> bool {
-        let is_stored =
-            |chunk: u8| self.index_files.iter().flatten().any(|pack| self.read_pack(pack.id) == Some(chunk));
+        let is_stored = |chunk: u8| {
+            self.index_files.iter().flatten().any(|pack| self.read_pack(pack.id).contains(&chunk))
+        };
         backup.disks.iter().all(|disk| {
             disk.node.content == disk.content.map(blob_id) && disk.content.into_iter().all(is_stored)
         })
