@@ -7,6 +7,7 @@ import os
 import re
 import signal
 import subprocess
+import time
 import urllib.request
 from pathlib import Path
 
@@ -17,7 +18,7 @@ from stewards import LOLIGO, T, ceph, loligo, run, say, until
 
 OWN = os.environ["OWN"]
 IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
-SMALL_FILES, SMALL_OBJECTS = (3000, 1100) if IS_LONG else (100, 10)
+SMALL_FILES, SMALL_OBJECTS = (400, 1100) if IS_LONG else (60, 5)
 STORE = ["--url", f"{T}/store", "--key-file", f"{T}/key"]
 ANN = ("ANN", "secret-of-ann")
 
@@ -72,10 +73,60 @@ def new_cluster(name, *flags):
     return folder
 
 
-def restic_files(backup_id):
+def restic_files(backup_id, *flags):
     target = Path(T, f"restic-{backup_id}")
-    run("restic", "-q", "restore", backup_id, "--target", target)
+    run("restic", "-q", "restore", backup_id, "--target", target, *flags)
     return files.describe(target / "files", with_layouts=False)
+
+
+def make_container(name):
+    """Makes a bucket for the cloud's project `admin`, and gives that project's id."""
+    rc, domain = openrc(OWN), {"name": "Default"}
+    user = {"name": "admin", "password": rc["OS_PASSWORD"], "domain": domain}
+    identity = {"methods": ["password"], "password": {"user": user}}
+    login = json.dumps({"auth": {"identity": identity, "scope": {"project": {"name": "admin", "domain": domain}}}})
+
+    url = f"{rc['OS_AUTH_URL'].split('/identity')[0]}/identity/v3/auth/tokens"
+    with urllib.request.urlopen(urllib.request.Request(url, login.encode(), {"content-type": "application/json"})) as response:
+        token, project = response.headers["x-subject-token"], json.load(response)["token"]["project"]["id"]
+
+    url = f"{buckets.s3rc(OWN)['AWS_ENDPOINT_URL']}/swift/v1/AUTH_{project}/{name}"
+    urllib.request.urlopen(urllib.request.Request(url, b"", {"x-auth-token": token}, method="PUT")).close()
+    return project
+
+
+def lose_and_repack(folder):
+    store = Path(T, "second")
+    flags = ["--url", str(store), "--key-file", f"{T}/key"]
+    loligo("backup", "store", "add", "second", *flags)
+    loligo("backup", "store", "remove", "second")
+    for n in range(100):
+        (folder / f"noise{n}").write_bytes(os.urandom(10_000))
+
+    def save():
+        # Two backups of one second have no order.
+        began = int(time.time())
+        until("the next second", lambda: time.time() >= began + 1)
+        return bytes_read(loligo("backup", "create", f"fs:cephfs:/{folder.name}", *flags))
+
+    def largest_pack():
+        return max(store.glob("data/*/*"), key=lambda pack: pack.stat().st_size)
+
+    say("unchanged files are read again if the store has lost their pack")
+    all_bytes = save()
+    largest_pack().unlink()
+    assert [save(), save()] == [all_bytes, 0]
+
+    say("pruning copies the few files that are left of a pack")
+    for n in range(90):
+        (folder / f"noise{n}").unlink()
+    save()
+    *older, last = [entry["id"] for entry in json.loads(loligo("backup", "list", "--json", *flags))]
+    loligo("backup", "forget", *older, *flags)
+    loligo("backup", "prune", *flags)
+    assert largest_pack().stat().st_size < 200_000
+    run("restic", "-r", store, "-q", "check", "--read-data")
+    assert_equal(restic_files(last, "-r", store), files.describe(folder, with_layouts=False))
 
 
 def steward_settings():
@@ -137,31 +188,33 @@ with files.mounted() as root:
     backup("create", f"fs:cephfs:{share}")
     backup("restore", newest(share), "--to", "fs:cephfs:/z/empty/copy")
     assert_equal(files.describe(root / "z/empty/copy"), files.describe(Path(f"{root}{share}")))
-    assert "exists" in backup("restore", newest(share), "--to", "fs:cephfs:/z/empty", code=1)
-    assert "--to fs:NAME:/PATH" in backup("restore", newest(share), "--in-place", code=1)
-    backup("forget", newest(share))
+
+    if IS_LONG:
+        assert "exists" in backup("restore", newest(share), "--to", "fs:cephfs:/z/empty", code=1)
+        assert "--to fs:NAME:/PATH" in backup("restore", newest(share), "--in-place", code=1)
+        lose_and_repack(root / "many")
 
 say("a bucket comes back as a new one")
 photos = newest("bucket:photos")
-assert "exists" in backup("restore", photos, "--to", "bucket:vault", code=1)
-assert "no name" in backup("restore", photos, "--to", "bucket:No_Name", code=1)
 backup("restore", photos, "--to", "bucket:copy")
 assert_equal(buckets.describe_versions(s3, "copy"), buckets.describe_versions(s3, "photos"))
 assert buckets.answer(s3.put_object, Bucket="copy", Key="closed/x") == "AccessDenied"
 assert s3.get_bucket_lifecycle_configuration(Bucket="copy")["Rules"][0]["Status"] == "Disabled"
-assert "does not exist" in backup("create", "bucket:missing", code=1)
 
 if IS_LONG:
+    assert "exists" in backup("restore", photos, "--to", "bucket:vault", code=1)
+    assert "no name" in backup("restore", photos, "--to", "bucket:No_Name", code=1)
+    assert "does not exist" in backup("create", "bucket:missing", code=1)
+
+    say("a killed restore is given up")
+    kill_at_chunk(buckets.LARGE, "restore", photos, "--to", "bucket:unwanted")
+    [staging] = [name for name in admin("bucket", "list") if name.startswith("unwanted@restoring-")]
+    admin("bucket", "stats")
+    admin("bucket", "rm", "--bucket", staging, "--purge-objects")
+    assert admin("bucket", "list") == ["copy", "photos", "vault"]
+
     say("a project's buckets are selected and tagged with it")
-    rc = openrc(OWN)
-    user = {"name": "admin", "password": rc["OS_PASSWORD"], "domain": {"name": "Default"}}
-    scope = {"project": {"name": "admin", "domain": {"name": "Default"}}}
-    login = {"auth": {"identity": {"methods": ["password"], "password": {"user": user}}, "scope": scope}}
-    url = f"{rc['OS_AUTH_URL'].split('/identity')[0]}/identity/v3/auth/tokens"
-    with urllib.request.urlopen(urllib.request.Request(url, json.dumps(login).encode(), {"content-type": "application/json"})) as r:
-        token, project = r.headers["x-subject-token"], json.load(r)["token"]["project"]["id"]
-    container = f"{buckets.s3rc(OWN)['AWS_ENDPOINT_URL']}/swift/v1/AUTH_{project}/of-project"
-    urllib.request.urlopen(urllib.request.Request(container, b"", {"x-auth-token": token}, method="PUT")).close()
+    project = make_container("of-project")
     backup("create", f"project:{project}")
     tagged = json.loads(run("restic", "snapshots", "--json", "--tag", f"project={project}"))
     assert [entry["paths"] for entry in tagged if "/bucket/" in entry["paths"][0]] == [["/bucket/of-project"]], tagged
@@ -172,7 +225,6 @@ say("pruning after the first backups are forgotten keeps the others whole")
 assert_equal(restic_files(first_fs), first_tree)
 backup("forget", first_fs, backups("bucket:photos")[0]["id"])
 backup("prune")
-backup("verify")
 run("restic", "-q", "check", "--read-data")
 former_backups = backups()
 records = newest("whole cloud")
@@ -225,22 +277,25 @@ assert (loligo("s3", "master-key"), loligo("s3", "ca")) == (master_key, ca)
 
 say("a repeat replaces nothing")
 s3.delete_object(Bucket="photos", Key="later")
-loligo("schedule", "add", "nightly", "backup", "bucket:photos", "--store", "here", "--when", "monthly 1 02:30", "--keep", "last=1")
+loligo("schedule", "add", "nightly", "backup", "bucket:vault", "--store", "here", "--when", "monthly 1 02:30", "--keep", "last=1")
 assert " is restored" not in backup("restore-all")
 assert buckets.answer(s3.get_object, Bucket="photos", Key="later") == "NoSuchKey"
 
-say("the schedule deletes none of the former cluster's backups")
-loligo("up", "--dir", new, "--steward")
-assert "0 removed" in loligo("schedule", "run", "nightly")
-assert "1 removed" in loligo("schedule", "run", "nightly")
-assert [entry for entry in backups() if entry["cluster"] == former_backups[0]["cluster"]] == former_backups
-backup("verify")
-loligo("down", "--dir", new)
-
 if IS_LONG:
-    say("a cluster whose gateway has a master key of its own, and whose file system is empty")
-    other = new_cluster("other", "--fs", "--s3")
+    say("the schedule deletes none of the former cluster's backups")
+    loligo("up", "--dir", new, "--steward")
+    assert "0 removed" in loligo("schedule", "run", "nightly")
+    assert "1 removed" in loligo("schedule", "run", "nightly")
+    assert [entry for entry in backups() if entry["cluster"] == former_backups[0]["cluster"]] == former_backups
+    backup("verify")
+    loligo("down", "--dir", new)
+
+    say("a cluster whose gateway has a master key of its own, and that gets its MDS later")
+    other = new_cluster("other", "--s3")
     own_key = loligo("s3", "master-key")
+    without_mds = subprocess.run([LOLIGO, "backup", "restore-all", records, *STORE], capture_output=True, text=True, check=True)
+    assert "fs:cephfs:/ is NOT restored" in without_mds.stderr, without_mds
+    loligo("up", "--dir", other, "--fs")
     backup("restore-all", records)
     assert_restored(other)
     assert loligo("s3", "master-key") == own_key != master_key

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Buckets, file systems and settings come back equal on a new cluster, also after kills, and restic restores the files.
-# The long form has more files and objects, and restores into a cluster that has S3 and a file system already.
+# The long form adds refusals, lost and sparse packs, the restored schedule, and a cluster that has S3 already.
 # loligo-only
 # needs-debian: restic ceph-fuse python3-boto3
 # shellcheck source=tests/clients/lib.sh

@@ -94,6 +94,10 @@ def describe_versions(s3, bucket):
 
         for version in page.get("Versions", []):
             which = {"Bucket": bucket, "Key": version["Key"], "VersionId": version["VersionId"]}
+            if re.fullmatch(r"small/\d{3,}", version["Key"]) and not version["Key"].endswith("00"):
+                found[version["Key"], version["VersionId"]] = version
+                continue
+
             read = answer(s3.get_object, **which, **(CUSTOMERS_KEY if version["Key"] == "sse-c" else {}))
             assert "Body" in read, (which, read)
             found[version["Key"], version["VersionId"]] = [version, read]

@@ -1,12 +1,20 @@
 //! Which of a former cluster's settings and users a restore brings to a new one.
 
 use crate::fs_schedules::FsPath;
-use crate::{Damping, Entry, Schedule, StoreSettings, Target, keys};
+use crate::verification::Unverified;
+use crate::{ClusterName, Damping, Entry, Schedule, StoreSettings, Target, keys};
 use std::collections::BTreeMap;
 
 /// The others belong to the former hosts, as the gateways' addresses do, or are a steward's state.
-const TABLES: [&str; 5] =
-    [Target::TABLE, StoreSettings::TABLE, Schedule::TABLE, Damping::TABLE, FsPath::TABLE];
+const TABLES: [&str; 7] = [
+    Target::TABLE,
+    StoreSettings::TABLE,
+    Schedule::TABLE,
+    Damping::TABLE,
+    FsPath::TABLE,
+    ClusterName::TABLE,
+    Unverified::TABLE,
+];
 
 /// What a restore does with the entries that the former `cluster.toml` had set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -268,16 +268,14 @@ pub struct Schedule {
     pub keep: Retention,
 }
 
-impl Schedule {
-    /// True if it saves a bucket or a folder by name, which release 0.4 would refuse.
-    pub fn names_trees(&self) -> bool {
-        let is_tree = |selector: &Selector| matches!(selector, Selector::Bucket(_) | Selector::Fs(..));
-        self.job == Job::Backup && self.select.iter().any(is_tree)
-    }
-}
-
 impl Entry for Schedule {
     const TABLE: &str = "schedules";
+
+    fn field_of_level_4(&self) -> Option<&'static str> {
+        let is_tree = |selector: &Selector| matches!(selector, Selector::Bucket(_) | Selector::Fs(..));
+        let saves_tree = self.job == Job::Backup && self.select.iter().any(is_tree);
+        saves_tree.then_some("a backup of a bucket or a folder")
+    }
 
     fn check(&self) -> Result<(), String> {
         let has = |test: fn(&Selector) -> bool| self.select.iter().any(test);

@@ -217,7 +217,6 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             }
 
             jobs::zone(&schedule)?;
-            jobs::trees::check_level(&cluster, &schedule).await?;
             selectors::resolve(&cluster, settings.cloud.as_ref(), &mut schedule.select).await?;
             cluster.set(&name, &schedule).await?;
             warn_without_steward(&cluster).await

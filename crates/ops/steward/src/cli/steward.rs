@@ -81,8 +81,8 @@ async fn configure(
     let stored = cluster.keys(keys::PREFIX).await?;
     let changes = Described::changes(&stored, entries);
     desired.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
-    for schedule in desired.schedules.values() {
-        jobs::trees::check_level(&cluster, schedule).await?;
+    for (name, schedule) in &desired.schedules {
+        cluster.check_level(schedule).await.with_context(|| format!("[schedules.{name}]"))?;
     }
 
     for (name, target) in &desired.notify {

@@ -6,7 +6,7 @@ pub mod records;
 mod run;
 mod selection;
 mod snapshots;
-pub mod trees;
+mod trees;
 
 pub use run::{Run, RunSummary, store, zone};
 

@@ -14,20 +14,11 @@ use s3_store::Error::NoSuchBucket;
 use s3_store::records::Bucket;
 use s3_store::registry::key;
 use std::collections::{BTreeMap, BTreeSet};
-use steward_core::{Job, Schedule, Selector};
+use steward_core::{Entry, Job, Schedule, Selector};
 
-/// Release 0.4 refuses a schedule that names one of these, and cannot read records that list one.
-pub async fn check_level(cluster: &Cluster, schedule: &Schedule) -> anyhow::Result<()> {
-    ensure!(!schedule.names_trees() || has_level(cluster).await?, NEEDS_LEVEL);
-    Ok(())
-}
-
+/// Release 0.4 cannot read records that list one of these.
 const NEEDS_LEVEL: &str =
     "backups of buckets and file systems need format level 4: finalize the upgrade first";
-
-async fn has_level(cluster: &Cluster) -> anyhow::Result<bool> {
-    Ok(cluster.level().await? >= StorageLevel::V4.number())
-}
 
 fn folder_item(fs: &str, path: &str) -> Item {
     let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
@@ -77,9 +68,11 @@ impl Trees {
         }
 
         if !trees.items.is_empty() {
-            match has_level(cluster).await {
+            match cluster.level().await.map(|level| level >= StorageLevel::V4.number()) {
                 Ok(true) => return trees,
-                Ok(false) if !schedule.names_trees() => summary.notes.push(NEEDS_LEVEL.to_owned()),
+                Ok(false) if schedule.field_of_level_4().is_none() => {
+                    summary.notes.push(NEEDS_LEVEL.to_owned())
+                }
                 Ok(false) => summary.fail("the cluster", &anyhow!(NEEDS_LEVEL)),
                 Err(error) => {
                     summary.fail("the cluster's format level", &error);
