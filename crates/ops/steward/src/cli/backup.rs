@@ -87,7 +87,7 @@ enum Command {
     List {
         /// Only those whose item, name or schedule has this text
         text: Option<String>,
-        /// Print JSON
+        /// Print the result as JSON
         #[arg(long)]
         json: bool,
     },
@@ -121,21 +121,21 @@ enum Command {
     Files(super::guest_files::Command),
     /// List what the cloud's records and pools disagree on
     Check {
-        /// Mend it; no data is destroyed
+        /// Repair the differences; no data is destroyed
         #[arg(long)]
         mend: bool,
         #[command(flatten)]
         output: Output,
     },
-    /// Read all data, and name the backups that damage hurts
+    /// Read all data of a store, and name the backups that are damaged
     Verify(Output),
     /// Remove backups; `prune` then frees their data
     #[command(visible_aliases = ["remove", "rm"])]
     Forget {
-        /// Their ids
+        /// The backups' ids
         #[arg(required_unless_present = "of_cluster")]
         backups: Vec<String>,
-        /// All of the cluster with this FSID
+        /// Remove all backups of the cluster with this FSID
         #[arg(long, value_name = "FSID")]
         of_cluster: Option<String>,
         #[command(flatten)]
@@ -188,14 +188,14 @@ struct Restore {
 enum StoreCommand {
     /// Add the store of --url, and make its repository if it has none
     Add {
-        /// Its name
+        /// The store's name
         name: String,
     },
     /// List the stores
     List(Output),
     /// Remove a store from the cluster's settings; its backups stay
     Remove {
-        /// Its name
+        /// The store's name
         name: String,
     },
 }
