@@ -31,8 +31,8 @@ pub fn sparse_packs(index: &Index, used: &Blobs) -> Vec<Pack> {
     index.packs().filter(is_sparse).collect()
 }
 
-/// `stored` are the files of `data`, with their bytes. The needed blobs of the packs `copied` were read, checked
-/// and stored again. Such a pack goes if the index has each of those blobs in a pack that stays.
+/// `stored` are the files of `data`, with their bytes. The needed blobs of the packs `copied` were read,
+/// checked and stored again. Such a pack goes if the index has each of those blobs in a pack that stays.
 pub fn plan(index: &Index, used: &Blobs, copied: &BTreeSet<Id>, mut stored: BTreeMap<Id, u64>) -> Plan {
     // Any other second copy of a blob stays: only a verification knows which one is sound.
     let needed = index.packs().filter(|pack| used_in(pack, used).next().is_some());

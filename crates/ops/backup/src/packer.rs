@@ -153,8 +153,8 @@ impl Repository {
 
     /// True if the store has all that is below a tree. It reads no file's data.
     ///
-    /// The backups of a folder share most of their subtrees. So they take turns, and each skips those that the
-    /// others have found `whole`.
+    /// The backups of a folder share most of their subtrees. So they take turns, and each skips those that
+    /// the others have found `whole`.
     pub(crate) async fn is_whole(&self, root: Id, whole: &Mutex<BTreeSet<Id>>) -> anyhow::Result<bool> {
         let Some(mut trees) = self.subtrees_if_intact(root).await? else { return Ok(false) };
         let mut whole = whole.lock().await;

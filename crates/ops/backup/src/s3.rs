@@ -145,7 +145,7 @@ impl Bucket {
         self.keeps_versions.get()
     }
 
-    /// All our requests can be repeated. Each attempt is signed anew, since an outage may outlast a signature.
+    /// All our requests can be repeated. Each attempt is signed anew, as an outage may outlast a signature.
     async fn send(
         &self,
         method: &str,

@@ -1,4 +1,4 @@
-//! Reads `cluster.toml`, and finds all its errors that need no host: `deploy check`, and the start of `apply`.
+//! Reads `cluster.toml`, and finds the errors that need no host: `deploy check`, and the start of `apply`.
 //!
 //! The current folder is the working folder.
 

@@ -68,7 +68,7 @@ enum Command {
     },
     /// Stop routers and servers here, so that the source can run them again
     HandBack(handover::Units),
-    /// Make the import final: the source cannot take over again, and servers can be deleted, resized and moved
+    /// Make the import final: the source cannot take over again; servers can be deleted, resized and moved
     Commit {
         /// Also if servers were not handed over; they stay shelved. No guest of the source may run
         #[arg(long)]

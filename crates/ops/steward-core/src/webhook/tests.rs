@@ -1,3 +1,5 @@
+//! The bodies and headers that each service gets.
+
 use super::alertmanager::{self, Alert};
 use super::*;
 

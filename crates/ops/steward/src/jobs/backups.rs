@@ -1,4 +1,4 @@
-//! The job `backup`. [`run`] saves the selected items side by side, and then applies the schedule's retention.
+//! The job `backup`. [`run`] saves the selected items side by side, and applies the schedule's retention.
 //! [`Saver::save`] does one item: it snapshots the disks, stores them, and commits the backup.
 //!
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.

@@ -61,8 +61,8 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Makes a pool for a new file system, unless it is there. Files are named by their inodes' numbers, which
-    /// begin anew, so the objects of a former file system would be overwritten, and show through holes.
+    /// Makes a pool for a new file system, unless it is there. Files are named by their inodes' numbers,
+    /// which begin anew. So a former file system's objects would be overwritten, and show through holes.
     async fn ensure_empty_pool(&self, name: &str) -> anyhow::Result<()> {
         let rados = &self.cluster.rados;
         if rados.map().pool_by_name(name).is_none() {

@@ -23,8 +23,8 @@ impl Restorer<'_> {
         }
     }
 
-    /// Restores the disks of several backups side by side, and gives each backup's result. A disk that several
-    /// have comes from the first.
+    /// Restores the disks of several backups side by side, and gives each backup's result. A disk that
+    /// several have comes from the first.
     async fn missing_disks<'b>(&self, backups: Vec<&'b Backup>) -> Vec<(&'b Backup, anyhow::Result<()>)> {
         let at_once = self.repository.items_at_once();
         let reading = stream::iter(&backups).map(|backup| self.repository.files(backup));

@@ -150,13 +150,6 @@ fn read(steward: &Steward<'_>, form: &Form, old: &Schedule) -> Result<Schedule, 
     Ok(schedule)
 }
 
-async fn save(steward: &Steward<'_>, name: &str, schedule: &Schedule) -> Result<(), Fault> {
-    if schedule.names_trees() {
-        steward.require_level_4().await?;
-    }
-    steward.set(name, schedule).await
-}
-
 /// Has the steward remove the snapshots that disks keep for the next backup of a schedule that is gone.
 async fn release_disks(steward: &Steward<'_>, name: &str, former: &Schedule) -> Result<(), Fault> {
     let has_disks = former.job == Job::Backup && former.select != [Selector::Records];
@@ -188,7 +181,7 @@ async fn add(steward: &Steward<'_>, visit: &Visit, job: Job, title: &str) -> Out
         }
 
         let schedule = read(steward, form, &proposal)?;
-        steward.manager.change("add", "schedule", name, save(steward, name, &schedule)).await?;
+        steward.manager.change("add", "schedule", name, steward.set(name, &schedule)).await?;
         Ok(URL.to_owned())
     })
     .await
@@ -200,7 +193,7 @@ async fn edit(steward: &Steward<'_>, visit: &Visit, name: &str, old: &Schedule) 
     submit(steward.with_file_warning::<Schedule>(page, name), form, async |form| {
         let schedule = read(steward, form, old)?;
         let work = async {
-            save(steward, name, &schedule).await?;
+            steward.set(name, &schedule).await?;
             if schedule.store == old.store { Ok(()) } else { release_disks(steward, name, old).await }
         };
         steward.manager.change("change", "schedule", name, work).await?;
