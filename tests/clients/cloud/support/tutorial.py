@@ -50,7 +50,8 @@ def run(page, folder, programs, ssh_config):
                                          f"StrictHostKeyChecking accept-new\nUserKnownHostsFile {work}/known_hosts\n")
         (work / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh -F {work}/ssh_config "$@"\n')
         (work / "ssh").chmod(0o755)
-        environment = {key: value for key, value in os.environ.items() if not key.startswith(("OS_", "CEPH_", "LOLIGO_NO_STEWARD"))}
+        of_harness = ("OS_", "CEPH_", "LOLIGO_NO_STEWARD")
+        environment = {key: value for key, value in os.environ.items() if not key.startswith(of_harness)}
         environment["PATH"] = f"{work}:{programs}:{environment['PATH']}"
         with subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=folder,
                               env=environment) as shell:
