@@ -205,11 +205,6 @@ fn read(kind: Kind, form: &Form, old: &Target) -> Result<Target, Fault> {
     target.token = secret("token", old.token.as_ref().filter(|_| form.given("drop_token").is_none()))?;
 
     target.check().map_err(Fault::bad_request)?;
-
-    // The same holds for a token, and the form has no field to enter that again.
-    if target.token.is_some() && server(&target) != server(old) {
-        return Err(Fault::bad_request("Its token is for the present server. Add a new target for another."));
-    }
     Ok(target)
 }
 
