@@ -644,14 +644,20 @@ def all_disks():
         assert content(f"volumes/{present}") == newer
         return listed
 
-    say("restore-all loses its source in the second disk, or is killed there")
+    say("restore-all is killed while it fills both disks")
     lose()
-    with halfway("cloud", command="restore-all", passes=CHUNKS + 3) as process, without_chunks():
+    with halfway("cloud", command="restore-all") as process:
+        process.kill()
+    assert not restored()
+
+    say("restore-all loses its source in the second disk, or is killed there")
+    in_turn = ["--connections", "1"]
+    with halfway("cloud", *in_turn, command="restore-all", passes=CHUNKS + 3) as process, without_chunks():
         Gate.opened.set()
         assert process.wait() == 1
     assert len(restored()) == 1
     lose()
-    with halfway("cloud", command="restore-all", passes=CHUNKS + 3) as process:
+    with halfway("cloud", *in_turn, command="restore-all", passes=CHUNKS + 3) as process:
         process.kill()
     assert len(restored()) == 1
     loligo("backup", "restore-all")
