@@ -88,6 +88,13 @@ pub struct AllocHint {
     pub flags: u32,
 }
 
+impl AllocHint {
+    /// The flag of data that a pool in the mode `passive` compresses.
+    pub const COMPRESSIBLE: u32 = 256;
+    /// The flag of data that a pool in the mode `aggressive` leaves as it is.
+    pub const INCOMPRESSIBLE: u32 = 512;
+}
+
 /// `writesame`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct WriteSame {

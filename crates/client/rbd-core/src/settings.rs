@@ -1,5 +1,7 @@
 //! [`Settings`]: the options that an open image goes by. `options` reads them.
 
+use messages::AllocHint;
+
 /// How much may be answered and not durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CacheSize {
@@ -22,6 +24,8 @@ pub struct Settings {
     pub blocklist_seconds: u64,
     /// How much may be written and not durable, where the image was opened with a cache (`rbd_cache*`).
     pub cache: CacheSize,
+    /// The flags of the allocation hint that goes with writes (`rbd_compression_hint`).
+    pub alloc_hint_flags: u32,
 }
 
 impl Settings {
@@ -40,6 +44,11 @@ impl Settings {
                     after_flush: is_on("rbd_cache_writethrough_until_flush"),
                 },
                 false => CacheSize::default(),
+            },
+            alloc_hint_flags: match option("rbd_compression_hint").as_str() {
+                "compressible" => AllocHint::COMPRESSIBLE,
+                "incompressible" => AllocHint::INCOMPRESSIBLE,
+                _ => 0,
             },
         }
     }

@@ -213,8 +213,8 @@ impl<R: Host> Image<R> {
 
         if self.is_shared(object) {
             // It is there, or gets the parent's bytes in the same step.
-            let guarded =
-                Op { ops: [Op::write().assert_exists().ops, op.ops.clone()].concat(), ..op.clone() };
+            let hinted = self.hinted(false, op.clone());
+            let guarded = Op { ops: [Op::write().assert_exists().ops, hinted.ops].concat(), ..hinted };
             return match self.change_object(object, guarded).await {
                 Err(Errno::ENOENT) => self.copy_up_and(object, op).await,
                 done => done,
@@ -224,13 +224,15 @@ impl<R: Host> Image<R> {
         self.change_object(object, self.hinted(may_be_new, op)).await
     }
 
-    /// A change of an object. If that may be new, the OSD hears how large it will be.
+    /// A change of an object. If that may be new, the OSD hears how large it will be. A hint about
+    /// compression goes with each write, so that it reaches older objects too.
     pub(crate) fn hinted(&self, may_be_new: bool, op: Op) -> Op {
-        if !may_be_new {
+        let flags = self.0.settings.borrow().alloc_hint_flags;
+        if !may_be_new && flags == 0 {
             return op;
         }
         let size = self.0.header.borrow().layout.object_size();
-        Op { ops: [Op::write().alloc_hint(size, size, 0).ops, op.ops].concat(), ..op }
+        Op { ops: [Op::write().alloc_hint(size, size, flags).ops, op.ops].concat(), ..op }
     }
 
     /// An object gets the parent's bytes, if it is not there.
@@ -245,7 +247,10 @@ impl<R: Host> Image<R> {
 
     async fn copy_up_and(&self, object: u64, op: Op) -> Result<(), Errno> {
         let pieces = self.parents_object(object).await?;
-        let copy = Op::write().call("rbd", "sparse_copyup", &copyup(&pieces));
+        let mut copy = Op::write().call("rbd", "sparse_copyup", &copyup(&pieces));
+        // The hint comes second: it creates the object, and the copy-up skips one that exists.
+        copy.ops.extend(self.hinted(false, Op::write()).ops);
+
         let header = self.header();
         if header.snaps.is_empty() || pieces.is_empty() {
             return self.change_object(object, Op { ops: [copy.ops, op.ops].concat(), ..copy }).await;

@@ -78,6 +78,10 @@ pub struct PoolSpace {
     pub avail: u64,
     /// Bytes that can still be allocated.
     pub raw_avail: u64,
+    /// The part of `used` that holds compressed data.
+    pub compressed_used: u64,
+    /// The size of that data before compression, on all OSDs.
+    pub compressed_original: u64,
 }
 
 /// The space of a pool (`PGMapDigest::dump_object_stat_sum`).
@@ -125,6 +129,8 @@ pub fn pool_space(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> PoolSpace {
         percent: percent as f32,
         avail: each(raw_avail),
         raw_avail,
+        compressed_used: bytes(store.data_compressed_allocated),
+        compressed_original: bytes(store.data_compressed_original),
     }
 }
 
@@ -240,8 +246,8 @@ fn pool_json(r: &Row<'_>, detail: bool) -> Value {
         add("rd_bytes", sum.num_rd_kb.saturating_mul(1024).into());
         add("wr", sum.num_wr.into());
         add("wr_bytes", sum.num_wr_kb.saturating_mul(1024).into());
-        add("compress_bytes_used", 0.into());
-        add("compress_under_bytes", 0.into());
+        add("compress_bytes_used", space.compressed_used.into());
+        add("compress_under_bytes", space.compressed_original.into());
         add("stored_raw", space.stored_raw.into());
         add("avail_raw", space.raw_avail.into());
     }
@@ -314,7 +320,8 @@ fn pool_table(rows: &[Row<'_>], detail: bool) -> TextTable {
         if detail {
             let quota = |n: u64, f: fn(u64) -> String| if n == 0 { "N/A".to_owned() } else { f(n) };
             let [objects, bytes] = row.quota;
-            c.extend([quota(objects, si_u), quota(bytes, byte_u), "N/A".to_owned(), byte_u(0), byte_u(0)]);
+            c.extend([quota(objects, si_u), quota(bytes, byte_u), "N/A".to_owned()]);
+            c.extend([byte_u(s.compressed_used), byte_u(s.compressed_original)]);
         }
 
         t.row(c);

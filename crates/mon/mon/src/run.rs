@@ -23,7 +23,7 @@ use types::{AddrType, EntityName, EntityType};
 /// What `ceph mon metadata` shows of this host.
 fn metadata() -> BTreeMap<String, String> {
     let mut all = runtime::host::metadata();
-    all.insert("compression_algorithms".to_owned(), "none".to_owned());
+    all.insert("compression_algorithms".to_owned(), "none, snappy, zlib, zstd, lz4".to_owned());
     all.insert(levels::METADATA_KEY.to_owned(), MonCore::NEWEST_LEVEL.to_string());
     // (A monitor does not say on which devices it lives.)
     all.extend(["device_ids", "device_paths", "devices"].map(|key| (key.to_owned(), String::new())));

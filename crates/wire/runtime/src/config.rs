@@ -215,10 +215,12 @@ impl Config {
         let kept = match options::find(&name) {
             Some(o) if !has_variables && !o.kind.admits(value) => return Err(invalid(o.kind.name())),
             Some(_) => {
-                // Stock's options may be set below stock's bounds in a file, as for small machines.
-                if let Some(own) = stock::find(&name).filter(stock::Opt::is_own) {
+                // Stock's options may be set below stock's bounds in a file, as for small machines. But a
+                // misspelt mode or algorithm would switch compression off without a word.
+                let is_checked = |option: &stock::Opt| option.is_own() || name.contains("_compression_");
+                if let Some(option) = stock::find(&name).filter(is_checked) {
                     let refusal = |why| SetError::OutOfBounds { name: name.clone(), why };
-                    stock::check(&own, &self.expand(value)).map_err(refusal)?;
+                    stock::check(&option, &self.expand(value)).map_err(refusal)?;
                 }
                 value.to_owned()
             }

@@ -384,11 +384,23 @@ options! {
     "bluestore_block_db_path" Str "" start "Device or file for the index of a new store";
     "bluestore_block_db_size" Uint "0" start "Size of a new file or partition for the index";
     "bluestore_block_size" Size "107374182400" start "Size of a new data file";
+    "bluestore_compression_algorithm" Str "snappy" live "Algorithm for pools without `compression_algorithm`: snappy, lz4, zstd or zlib";
+    "bluestore_compression_max_blob_size" Size "0" live "Most bytes that are compressed as one blob, up to 256 KiB; 0 for the value of the kind of device";
+    "bluestore_compression_max_blob_size_hdd" Size "65536" live "Most bytes that are compressed as one blob on a hard disk";
+    "bluestore_compression_max_blob_size_ssd" Size "65536" live "Most bytes that are compressed as one blob on flash";
+    "bluestore_compression_min_blob_size" Size "0" live "Shorter writes are not compressed; 0 for the value of the kind of device";
+    "bluestore_compression_min_blob_size_hdd" Size "8192" live "Shorter writes to a hard disk are not compressed";
+    "bluestore_compression_min_blob_size_ssd" Size "8192" live "Shorter writes to flash are not compressed";
+    "bluestore_compression_mode" Str "none" live "Mode for pools without `compression_mode`: none, passive, aggressive or force";
+    "bluestore_compression_required_ratio" Float "0.875" live "A blob is stored compressed only if it shrinks to this share of its size";
+    "compressor_zlib_level" Int "5" live "Level of zlib in compressed pools, from 1 to 9";
+    "compressor_zstd_level" Int "1" live "Level of zstd in compressed pools, up to 22";
     // clients
     "rbd_cache" Bool "true" live "Writes to an image may be answered before they are durable";
     "rbd_cache_policy" Str "writearound" live "`writethrough` is as without the cache";
     "rbd_cache_max_dirty" Size "25165824" live "So many bytes of an image at most";
     "rbd_cache_writethrough_until_flush" Bool "true" live "The cache holds writes back only after the first flush";
+    "rbd_compression_hint" Str "none" live "Tells the OSDs that an image's data is `compressible` or `incompressible`";
     "rbd_discard_granularity_bytes" Uint "65536" live "Smaller parts of a discard stay as they are";
     "rbd_skip_partial_discard" Bool "true" live "Discards leave parts below `rbd_discard_granularity_bytes` as they are";
     "rbd_blocklist_on_break_lock" Bool "true" live "Whoever loses an image's lock by force is blocklisted";

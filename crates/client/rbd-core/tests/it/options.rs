@@ -39,6 +39,7 @@ fn levels(option: &Opt) -> Vec<Level> {
 fn other_value(option: &Opt) -> &'static str {
     match (option.name, option.default) {
         ("rbd_cache_policy", _) => "writethrough",
+        ("rbd_compression_hint", _) => "compressible",
         ("rbd_mirroring_max_mirroring_snapshots", _) => "3",
         (_, "true") => "false",
         (_, "false") => "true",

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use types::PoolId;
 use types::osdmap::OsdMap;
 use types::pgstat::pg_state;
+use types::pool::{PoolOpt, opt};
 
 /// PG states that stock's exporter counts, each by pool.
 const STATES: [&str; 34] = [
@@ -65,12 +66,16 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
             k if pool.is_erasure() => format!("ec:{k}+{}", pool.size.saturating_sub(k)),
             _ => format!("replica:{}", pool.size),
         };
+        let compression_mode = match pool.opts.0.get(&opt::COMPRESSION_MODE) {
+            Some(PoolOpt::Str(mode)) => mode.as_str(),
+            _ => "none",
+        };
         let labels = [
             ("pool_id", num.as_str()),
             ("name", name),
             ("type", kind),
             ("description", description.as_str()),
-            ("compression_mode", "none"),
+            ("compression_mode", compression_mode),
         ];
         p.untyped("pool_metadata", "POOL Metadata", &labels, 1.0);
 
@@ -83,6 +88,8 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
         g("avail_raw", space.raw_avail as f64);
 
         g("bytes_used", space.used as f64);
+        g("compress_bytes_used", space.compressed_used as f64);
+        g("compress_under_bytes", space.compressed_original as f64);
         g("percent_used", space.percent.into());
         g("objects", s.num_objects.max(0) as f64);
         g("num_objects_recovered", s.num_objects_recovered.max(0) as f64);

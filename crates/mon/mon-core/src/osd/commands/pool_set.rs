@@ -8,6 +8,7 @@ use crate::osd::commands::pool_redundancy::check_rule;
 use crate::state::{PendingState, View};
 use crate::volatile::VolatileState;
 use command::{Answer, CommandRequest, done, fail, need};
+use levels::StorageLevel;
 use mgr_core::autoscaler::unconfirmed_key;
 use mgr_core::shards;
 use types::Errno;
@@ -34,7 +35,6 @@ const FLOAT_OPTS: [&str; 7] = [
 /// Why loligo's OSDs ignore a setting. It is stored all the same, for stock's OSDs under these monitors.
 fn why_ignored(var: &str) -> Option<&'static str> {
     match var {
-        _ if var.starts_with("compression_") => Some("they do not compress"),
         _ if var.starts_with("csum_") => Some("they always check data with CRC-32C"),
         _ if var.starts_with("dedup_") => Some("they do not deduplicate"),
         "fingerprint_algorithm" => Some("they do not deduplicate"),
@@ -105,6 +105,9 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
     let have = osd.peek().pool(id).cloned().unwrap_or_default();
     let ok = |value: &str| match why_ignored(&var) {
         Some(why) => format!("set pool {id} {var} to {value}, but loligo's OSDs ignore it: {why}"),
+        None if var.starts_with("compression_") && v.mon.level < StorageLevel::V4 => {
+            format!("set pool {id} {var} to {value}, which takes effect when the upgrade is finalized")
+        }
         None => format!("set pool {id} {var} to {value}"),
     };
 
@@ -293,7 +296,13 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                     return bad("pg_autoscale_bias must be between 0 and 1000");
                 }
                 // Their readers would take a negative value for none.
-                ("pg_num_min" | "scrub_priority", PoolOpt::Int(n)) if *n < 0 => {
+                (
+                    "pg_num_min"
+                    | "scrub_priority"
+                    | "compression_min_blob_size"
+                    | "compression_max_blob_size",
+                    PoolOpt::Int(n),
+                ) if *n < 0 => {
                     return bad(&format!("{var} cannot be negative"));
                 }
                 (_, PoolOpt::Double(f)) if *f < 0.0 => return bad(&format!("{var} cannot be negative")),
