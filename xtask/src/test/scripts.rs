@@ -263,6 +263,7 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("logrotate", 200),
     ("members", 100),
     ("migration", 360),
+    ("office_lan", 150),
     ("power", 300),
     ("page_disks", 120),
     ("proxy", 90),
