@@ -145,16 +145,30 @@ def a_run_by_hand_leaves_the_scheduled_backup():
 
 def a_store_is_verified():
     assert schedules()["verify:nfs"]["when"] == "weekly sun 12:00"
+    assert "nfs: never verified" in loligo("ceph", "-s")
     loligo("schedule", "run", "verify:nfs")
     assert loligo("backup", "store", "list").rstrip().endswith("Z ok")
 
     record = ceph("config-key", "get", "steward/verified/nfs")
+    assert ceph("status")["backup_stores"] == [{"name": "nfs", "verified": {"time": record["time"], "is_whole": True}}]
+    assert time.strftime("nfs: verified at %Y-%m-%dT%H:%M:%SZ", time.gmtime(record["time"])) in loligo("ceph", "-s")
+
     loligo("ceph", "config-key", "set", "steward/verified/nfs", json.dumps(record | {"time": 0}))
     alert = mock.await_entry("problems", "VERIFY_OVERDUE")
     assert "last verified at 1970-01-01" in checks()["VERIFY_OVERDUE"][0]
     assert alert["commands"] == [f"loligo schedule run verify:nfs --dir {OWN}"], alert
-    loligo("backup", "verify")
+
+    say("  a verification by hand finds damage")
+    pack = next(Path(T, "store/data").glob("*/*"))
+    pack.rename(Path(T, "pack"))
+    loligo("backup", "verify", code=1)
+    assert "nfs: found DAMAGED at" in loligo("ceph", "-s")
+    alert = mock.await_entry("problems", "BACKUP_STORE_DAMAGED")
     mock.await_entry("resolved", "VERIFY_OVERDUE")
+
+    Path(T, "pack").rename(pack)
+    paste(alert["commands"])
+    mock.await_entry("resolved", "BACKUP_STORE_DAMAGED")
 
     loligo("schedule", "add", "own", "verify", "--store", "nfs", *NEVER)
     assert "verify:nfs" not in schedules()

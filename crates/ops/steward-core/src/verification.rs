@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 /// With a store's name, this names its default schedule. No operator's schedule can have such a name.
 pub const DEFAULT_PREFIX: &str = "verify:";
 pub const OVERDUE: &str = "VERIFY_OVERDUE";
+pub const DAMAGED: &str = "BACKUP_STORE_DAMAGED";
 /// In seconds: the time for reading a large store.
 const GRACE: i64 = 3 * 86_400;
 
@@ -90,7 +91,7 @@ impl Settings {
 }
 
 /// A warning for each store whose verification was due, and has not ended three days later or by the next
-/// time that it is due.
+/// time that it is due. And one for each whose last verification has found damage, whoever has run it.
 pub fn checks(
     settings: &Settings,
     runs: &BTreeMap<String, Runs>,
@@ -119,7 +120,12 @@ pub fn checks(
             format!("{store} (backup store) was {when}, and schedule {name} is overdue"),
         ))
     };
-    settings.stores.keys().filter_map(check).collect()
+    let damage = |store: &String| {
+        let time = timestamp(settings.last_verification(store).filter(|last| !last.is_whole)?.time);
+        Some(Check::warning(DAMAGED, format!("{store} (backup store) was found damaged at {time}")))
+    };
+
+    settings.stores.keys().flat_map(|store| [check(store), damage(store)]).flatten().collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Notes when a store was verified, for `backup store list` and the check `VERIFY_OVERDUE`.
+//! Notes when a store was verified, for `ceph -s`, `backup store list` and the health checks.
 
 use crate::Cluster;
 use crate::cluster::{Changes, to_json};

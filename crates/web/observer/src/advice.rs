@@ -157,6 +157,10 @@ pub fn advice(code: &str) -> &'static str {
             "Nobody knows whether its backups can be restored. Check that the store can be reached, and verify \
              it: `loligo schedule run NAME`."
         }
+        "BACKUP_STORE_DAMAGED" => {
+            "Make new backups, which store the lost data again, and forget those that stay hurt. This names \
+             them, and ends the warning when there are none: `loligo backup verify --store NAME`."
+        }
         "SCHEDULE_OVERDUE" => "Read the steward's log. If the job is only slow, run it less often.",
         "SCHEDULE_MISSED" => {
             "No steward ran, the clock was set, or a run took too long. The next run in time ends this."

@@ -25,7 +25,10 @@ reports! {
         fsmap: FsSummary,
         mgrmap: Manager,
         progress_events: BTreeMap<String, Progress>,
+        backup_stores: Vec<BackupStore>,
     }
+    BackupStore { name: String, verified: Option<Verification> }
+    Verification { time: i64, is_whole: bool }
     Manager { available: bool }
     MonCount { num_mons: u64 }
     OsdCount { num_osds: u64, num_up_osds: u64, num_in_osds: u64 }

@@ -1,6 +1,7 @@
 //! The cluster in few words, as `ceph -s` shows it: PGs, traffic and recovery here, file systems in
-//! [`files`].
+//! [`files`], and backup stores in [`backups`].
 
+pub mod backups;
 pub mod files;
 
 use crate::pgmap::{PgMap, Rates};

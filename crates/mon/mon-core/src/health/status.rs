@@ -9,7 +9,7 @@ use crate::volatile::VolatileState;
 use command::print::{byte_u, pretty_timespan_span, si_u};
 use command::{Answer, CommandRequest, render};
 use mgr_core::services;
-use mgr_core::summary::{files, pg_bars, pgmap_json, rate_lines};
+use mgr_core::summary::{backups, files, pg_bars, pgmap_json, rate_lines};
 use serde_json::{Value, json};
 use types::Utime;
 use types::osdmap::flag;
@@ -75,7 +75,7 @@ fn status(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     let checks = checks(v, volatile);
     let age = v.now.since(v.quorum.since);
     let mgr = v.mgr.map.clone();
-    let out = json!({
+    let mut out = json!({
         "fsid": v.fsid().to_string(), "health": health_json(v, &checks, false), "election_epoch": v.quorum.election_epoch,
         "quorum": v.quorum_ranks(), "quorum_names": v.quorum_names(), "quorum_age": age.as_secs(),
         "monmap": {
@@ -87,6 +87,10 @@ fn status(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
         "mgrmap": {"available": mgr.available, "num_standbys": mgr.standbys.len(), "modules": enabled_modules(v), "services": service_urls(v)},
         "servicemap": services::json(&volatile.service_map(v)), "progress_events": progress_json(v, volatile),
     });
+    if let Some(stores) = backups::status_json(v.config_key.records()) {
+        out["backup_stores"] = stores;
+    }
+
     render(a, &out, || plain(v, volatile, &checks))
 }
 
@@ -184,6 +188,7 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
         }
     }
 
+    s.push_str(&backups::status_text(v.config_key.records()));
     s.push_str(&progress_text(v, volatile));
     s.push_str(" \n");
     s

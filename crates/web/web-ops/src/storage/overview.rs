@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, tone, unknown};
 use super::servers;
 use askama::Template;
-use observer::reports::{Health, Status};
+use observer::reports::{BackupStore, Health, Status};
 use observer::{Condition, Error, HISTORY_SPAN};
 use runtime::System;
 use std::rc::Rc;
@@ -97,6 +97,21 @@ fn facts(cluster: &Cluster, status: &Status) -> Block {
         ("Under way", Cell::text(format!("{what}: {:.0}%", 100.0 * event.progress)))
     }));
     Block::Facts(facts)
+}
+
+fn backup_stores(stores: &[BackupStore]) -> Section {
+    let row = |store: &BackupStore| {
+        let time = |seconds| Cell::time(&schedule::timestamp(seconds).to_string());
+        let verified = match &store.verified {
+            Some(last) if last.is_whole => Cell::list([Cell::badge("OK", Tone::Ok), time(last.time)]),
+            Some(last) => Cell::list([Cell::badge("Damaged", Tone::Bad), time(last.time)]),
+            None => Cell::badge("None yet", Tone::Idle),
+        };
+        Row::new(&store.name, [Cell::text(&store.name), verified])
+    };
+
+    let columns = [Column("Name", ""), Column("Last verification", "")];
+    Section::new("Backup stores").with(Table::new("stores", &columns, stores.iter().map(row)))
 }
 
 fn plots(cluster: &Cluster, visit: &Visit) -> Section {
@@ -198,6 +213,9 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
         }
 
         page = page.with(Block::Meters(meters)).with(facts(cluster, &status));
+        if !status.backup_stores.is_empty() {
+            page = page.with(backup_stores(&status.backup_stores));
+        }
     }
 
     others.into_iter().fold(page.with(plots(cluster, visit)), Page::with)
