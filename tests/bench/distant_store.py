@@ -1,12 +1,16 @@
 """Backups into an S3 store that answers each request after 100 ms, beside those of release 0.4.
 
-usage: LOLIGO=PROGRAM RELEASED=PROGRAM distant_store.py FOLDER
+usage: LOLIGO=PROGRAM [RELEASED=PROGRAM] [ROUNDS=3] [LARGE_MIB=1024] distant_store.py FOLDER
 
 The store is a mock that keeps only the lengths of large files, so that it leaves the processors to the backup.
 Half of each MiB of an image is random, and half is text. A night's change rewrites one run of 1 MiB in each disk.
 Both programs take turns, and a figure is the median of the rounds. The caller has network and process namespaces of its own.
+
+The large disk is also saved without the delay. With the use of the processors, that shows what bounds its speed.
+Without RELEASED, only the large disk and the memory are measured.
 """
 
+import hashlib
 import http.server
 import os
 import statistics
@@ -14,11 +18,15 @@ import subprocess
 import sys
 import threading
 import time
+from typing import NamedTuple
 from urllib.parse import parse_qs, urlsplit
 
-LOLIGO, RELEASED, FOLDER, MIB = os.environ["LOLIGO"], os.environ["RELEASED"], sys.argv[1], 1 << 20
+LOLIGO, RELEASED, FOLDER, MIB = os.environ["LOLIGO"], os.environ.get("RELEASED"), sys.argv[1], 1 << 20
 DELAY, ROUNDS = 0.1, int(os.environ.get("ROUNDS", "3"))
-DISKS, DISK, SMALL, LARGE = 32, 8, 256, 1024
+DISKS, DISK = 32, 8
+LARGE = int(os.environ.get("LARGE_MIB", "1024"))
+SMALL = LARGE // 4
+PROGRAMS = [LOLIGO, RELEASED] if RELEASED else [LOLIGO]
 os.chdir(FOLDER)
 os.environ["CEPH_CONF"] = f"{FOLDER}/c/ceph.conf"
 files = {}
@@ -28,7 +36,7 @@ class Store(http.server.BaseHTTPRequestHandler):
     protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
 
     def reply(self, status, body=b""):
-        time.sleep(DELAY)
+        time.sleep(self.server.delay)
         self.send_response_only(status)
         self.send_header("content-length", str(len(body)))
         self.end_headers()
@@ -61,14 +69,42 @@ class Store(http.server.BaseHTTPRequestHandler):
 
 class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 64
+    delay = DELAY
+
+
+class Cost(NamedTuple):
+    seconds: float
+    peak_mib: float
+    cpu_seconds: float
+    # Of all processors, so with the OSD and the mock.
+    busy_percent: float
+
+
+def machine_ticks():
+    """The processors' idle time, and all their time."""
+    with open("/proc/stat") as file:
+        ticks = [int(field) for field in file.readline().split()[1:9]]
+    return ticks[3] + ticks[4], sum(ticks)
 
 
 def run(line):
-    """Gives its seconds, and the peak MiB of its largest process."""
+    idle_before, all_before = machine_ticks()
     began, process = time.monotonic(), subprocess.Popen(["bash", "-ec", line], stdout=sys.stderr)
     _, status, usage = os.wait4(process.pid, 0)
     assert status == 0, line
-    return time.monotonic() - began, usage.ru_maxrss / 1024
+
+    idle_after, all_after = machine_ticks()
+    busy = 1 - (idle_after - idle_before) / max(1, all_after - all_before)
+    return Cost(time.monotonic() - began, usage.ru_maxrss / 1024, usage.ru_utime + usage.ru_stime, 100 * busy)
+
+
+def hashing_seconds():
+    """OpenSSL's CPU time for what restic's format demands: the SHA-256 of the large disk, and of its packs of half the size."""
+    block = os.urandom(MIB)
+    began = time.thread_time()
+    for _ in range(LARGE * 3 // 2):
+        hashlib.sha256(block)
+    return time.thread_time() - began
 
 
 def make_image(spec, size):
@@ -102,35 +138,57 @@ server = Server(("127.0.0.1", 0), Store)
 threading.Thread(target=server.serve_forever, daemon=True).start()
 make_image("p/small", SMALL)
 make_image("p/large", LARGE)
-for n in range(DISKS):
+for n in range(DISKS if RELEASED else 0):
     make_image(f"site/{n}", DISK)
 
-first, night, large = ({LOLIGO: [], RELEASED: []} for _ in range(3))
-small = []
+first, night, large = ({program: [] for program in PROGRAMS} for _ in range(3))
+small, near = [], []
 for turn in range(ROUNDS):
-    order = [LOLIGO, RELEASED][:: (-1) ** turn]
+    order = PROGRAMS[:: (-1) ** turn]
+    server.delay = 0
     empty_stores()
-    for program in order:
-        first[program].append(save(program, "pool:site"))
-    change()
-    for program in order:
-        night[program].append(save(program, "pool:site"))
+    near.append(save(LOLIGO, "rbd:p/large"))
+    empty_stores()
+    server.delay = DELAY
+
+    if RELEASED:
+        for program in order:
+            first[program].append(save(program, "pool:site"))
+        change()
+        for program in order:
+            night[program].append(save(program, "pool:site"))
     small.append(save(LOLIGO, "rbd:p/small"))
     for program in order:
         large[program].append(save(program, "rbd:p/large"))
 run(f"{LOLIGO} down --dir c; rm -r c")
 
 
-def median(runs, figure=0):
-    return statistics.median(run[figure] for run in runs)
+def median(costs):
+    return Cost(*map(statistics.median, zip(*costs, strict=True)))
 
 
-loads = {f"first backup of {DISKS} disks": first, f"a night of {DISKS} disks": night, "one disk of 1 GiB": large}
-for name, runs in loads.items():
-    print(f"{name}, s\t{median(runs[LOLIGO])}")
-    print(f"{name}, by 0.4, s\t{median(runs[RELEASED])}")
-    print(f"{name}, times as fast as 0.4\t{median(runs[RELEASED]) / median(runs[LOLIGO])}")
-print(f"memory for 256 MiB, MiB\t{median(small, 1)}")
-print(f"memory for 1 GiB, MiB\t{median(large[LOLIGO], 1)}")
-print(f"memory for 1 GiB, by 0.4, MiB\t{median(large[RELEASED], 1)}")
-print(f"memory for 1 GiB, times that for 256 MiB\t{median(large[LOLIGO], 1) / median(small, 1)}")
+def size(mib):
+    return f"{mib} MiB" if mib % 1024 else f"{mib // 1024} GiB"
+
+
+def print_cost(name, cost):
+    print(f"{name}, s\t{cost.seconds}")
+    print(f"{name}, CPU s of the backup\t{cost.cpu_seconds}")
+    print(f"{name}, % of all processors busy\t{cost.busy_percent}")
+
+
+one_disk = f"one disk of {size(LARGE)}"
+many_disks = {f"first backup of {DISKS} disks": first, f"a night of {DISKS} disks": night} if RELEASED else {}
+for name, costs in (many_disks | {one_disk: large}).items():
+    print_cost(name, median(costs[LOLIGO]))
+    if RELEASED:
+        print_cost(f"{name}, by 0.4", median(costs[RELEASED]))
+        print(f"{name}, times as fast as 0.4\t{median(costs[RELEASED]).seconds / median(costs[LOLIGO]).seconds}")
+print_cost(f"{one_disk}, without the delay", median(near))
+print(f"{one_disk}, CPU s of its SHA-256 alone\t{hashing_seconds()}")
+
+print(f"memory for {size(SMALL)}, MiB\t{median(small).peak_mib}")
+print(f"memory for {size(LARGE)}, MiB\t{median(large[LOLIGO]).peak_mib}")
+if RELEASED:
+    print(f"memory for {size(LARGE)}, by 0.4, MiB\t{median(large[RELEASED]).peak_mib}")
+print(f"memory for {size(LARGE)}, times that for {size(SMALL)}\t{median(large[LOLIGO]).peak_mib / median(small).peak_mib}")

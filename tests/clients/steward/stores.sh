@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# A folder as a store: its key, its owner, its limits, and the lock of a killed restic.
+# A folder as a store: its key, its owner, its limits, the lock of a killed restic, and a full file system.
 # loligo-only
 # needs-debian: restic
+[ -n "${HAS_MOUNTS:-}" ] || HAS_MOUNTS=1 exec unshare --mount bash "$0"
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"
 
@@ -12,6 +13,7 @@ clean_up() {
   local status=$?
   [ $status = 0 ] || { tail -n 20 steward.log || :; echo "FAILED: $0 (exit $status)"; }
   kill "${STARTED[@]}" 2>/dev/null || :
+  umount "$T/small" 2>/dev/null || :
   rm -rf "$T" "$SHARED"
 }
 trap clean_up EXIT
@@ -63,4 +65,19 @@ backup unlock | grep " $RESTIC .*exclusive .*removed"
 wait "$RUN" || die "$(cat ran)"
 same "$(schedule list --json | jq -c '.runs.nightly | [.waiting, .last[1].made]')" '[null,1]' "the run"
 same "$(backup unlock)" "the store has no locks"
+
+say "a store without a free byte is pruned, and again when it is full again"
+mkdir small && mount -t tmpfs -o size=4M small small
+backup store add small --url "$T/small" --key-file key
+backup create rbd:b/one --store small
+head -c 1M /dev/urandom | "$LOLIGO" rbd import --no-progress - b/two
+for _ in 1 2; do
+  backup create rbd:b/two --store small
+  backup forget "$(backup list b/two --store small --json | jq -r '.[0].id')" --store small
+  expect_fail 1 'No space left' cp /dev/zero small/filler
+  expect_fail 1 'No space left' backup create rbd:b/one --store small
+  same "$(backup prune --store small)" "1.0 MiB are freed"
+  rm small/filler
+done
+restic -q -r small check --read-data
 say ok

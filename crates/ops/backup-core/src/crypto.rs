@@ -50,9 +50,21 @@ impl Key {
     }
 
     /// The nonce, the ciphertext and the tag.
-    pub fn seal(&self, nonce: Nonce, mut bytes: Vec<u8>) -> Vec<u8> {
-        counter_mode(&AES_256, &self.0[..32], nonce, &mut bytes);
-        [&nonce[..], &bytes, &self.tag(nonce, &bytes)].concat()
+    pub fn seal(&self, nonce: Nonce, bytes: Vec<u8>) -> Vec<u8> {
+        let mut sealed = Vec::with_capacity(nonce.len() + bytes.len() + TAG_BYTES);
+        self.seal_onto(&mut sealed, nonce, &bytes);
+        sealed
+    }
+
+    /// Appends what [`Key::seal`] gives.
+    pub(crate) fn seal_onto(&self, file: &mut Vec<u8>, nonce: Nonce, bytes: &[u8]) {
+        file.extend_from_slice(&nonce);
+        let start = file.len();
+        file.extend_from_slice(bytes);
+
+        counter_mode(&AES_256, &self.0[..32], nonce, &mut file[start..]);
+        let tag = self.tag(nonce, &file[start..]);
+        file.extend_from_slice(&tag);
     }
 
     /// The reverse of [`Key::seal`].

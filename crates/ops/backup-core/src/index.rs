@@ -105,6 +105,10 @@ impl Index {
         Some((*pack, self.packs[pack][*n as usize]))
     }
 
+    pub fn blob_count(&self) -> usize {
+        self.locations.len()
+    }
+
     /// True if it lists this pack.
     pub fn has_pack(&self, id: Id) -> bool {
         self.packs.contains_key(&id)

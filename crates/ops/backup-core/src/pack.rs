@@ -8,6 +8,8 @@ const ZSTD_LEVEL: i32 = 3;
 /// Bits of a header entry's first byte.
 const IS_TREE: u8 = 1;
 const IS_COMPRESSED: u8 = 2;
+/// Room for all that a pack of one blob has beside it, so that a chunk is copied only once.
+const OVERHEAD_BYTES: usize = 128;
 
 pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
     zstd::bulk::compress(bytes, ZSTD_LEVEL).expect("it has room for the worst case")
@@ -30,9 +32,12 @@ impl Builder {
     pub fn add(&mut self, key: &Key, nonce: Nonce, kind: BlobKind, id: Id, content: &[u8]) {
         let packed = Some(compress(content)).filter(|packed| packed.len() < content.len());
         let uncompressed_length = packed.is_some().then(|| length(content));
-        let sealed = key.seal(nonce, packed.unwrap_or_else(|| content.to_vec()));
-        let blob =
-            Blob { id, kind, offset: length(&self.file), length: length(&sealed), uncompressed_length };
+        let plain = packed.as_deref().unwrap_or(content);
+
+        let offset = length(&self.file);
+        self.file.reserve(plain.len() + OVERHEAD_BYTES);
+        key.seal_onto(&mut self.file, nonce, plain);
+        let blob = Blob { id, kind, offset, length: length(&self.file) - offset, uncompressed_length };
 
         let flag = |bit: u8, is_set: bool| if is_set { bit } else { 0 };
         let flags =
@@ -42,12 +47,6 @@ impl Builder {
         self.header.extend(uncompressed_length.into_iter().flat_map(u32::to_le_bytes));
         self.header.extend(id.0);
         self.blobs.push(blob);
-
-        if self.file.is_empty() {
-            self.file = sealed;
-        } else {
-            self.file.extend_from_slice(&sealed);
-        }
     }
 
     /// The pack, and its file.

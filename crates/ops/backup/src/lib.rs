@@ -24,6 +24,7 @@ mod progress;
 mod repack;
 pub mod replace;
 mod repository;
+mod reserve;
 mod retry;
 mod s3;
 mod staging;
@@ -32,6 +33,7 @@ mod store;
 mod tests;
 mod waiting;
 mod window_cache;
+mod workers;
 
 pub use in_flight::InFlight;
 pub use limits::Limits;

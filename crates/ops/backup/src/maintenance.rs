@@ -3,6 +3,7 @@
 use crate::Progress;
 use crate::folder::UNFINISHED;
 use crate::repository::{DATA, INDEX, Repository, SNAPSHOTS, WHOLE, path};
+use crate::reserve::is_full;
 use anyhow::anyhow;
 use backup_core::prune::{self, Blobs};
 use backup_core::{BlobKind, Damage, Id, IndexFile, Item, Pack, Snapshot, Tree, pack};
@@ -137,6 +138,19 @@ impl Repository {
 
     /// Removes the data that no backup needs, and gives its bytes.
     pub async fn prune(&self) -> anyhow::Result<u64> {
+        match self.try_prune().await {
+            Err(error) if is_full(&error) => self.release_reserve().await?,
+            pruned => return pruned,
+        }
+
+        let pruned = self.try_prune().await;
+        if let Err(error) = self.fill_reserve().await {
+            crate::waiting::warn(&format!("the store has no reserve for the next pruning: {error:#}"));
+        }
+        pruned
+    }
+
+    async fn try_prune(&self) -> anyhow::Result<u64> {
         self.locked(true, async {
             let used = self.used_blobs().await?;
             let mut freed = self.remove_unused(&used, &BTreeSet::new()).await?;
@@ -150,7 +164,15 @@ impl Repository {
             // Copies need room, so they come last. Where a removal frees nothing, they would only add.
             if !self.keeps_versions() {
                 let written = self.written();
-                let copied = self.copy_sparse_packs(&used).await?;
+                let copied = match self.copy_sparse_packs(&used).await {
+                    Err(error) if is_full(&error) => {
+                        crate::waiting::warn("the store is too full for repacking its partly unused packs");
+                        // The copies that are in no index file yet go again.
+                        self.load_index().await?;
+                        return self.remove_unused(&used, &BTreeSet::new()).await.map(|_| freed);
+                    }
+                    copied => copied?,
+                };
                 if !copied.is_empty() {
                     freed += self.remove_unused(&used, &copied).await?;
                     freed = freed.saturating_sub(self.written() - written);

@@ -2,6 +2,7 @@
 
 use crate::lock::Held;
 use crate::window_cache::WindowCache;
+use crate::workers::compute;
 use crate::{InFlight, Store, now, random, timestamp};
 use anyhow::{Context, anyhow, bail, ensure};
 use backup_core::{
@@ -93,6 +94,8 @@ pub struct Repository {
     /// One for each of the store's connections. All disks share them, and that bounds the memory.
     slots: Semaphore,
     written: Cell<u64>,
+    /// The pieces of the reserve that were made sure of since the index was read.
+    pub(crate) reserved: Cell<usize>,
     pub(crate) windows: WindowCache,
 }
 
@@ -124,6 +127,7 @@ impl Repository {
             flushing: Mutex::default(),
             storing: InFlight::default(),
             written: Cell::new(0),
+            reserved: Cell::new(0),
             windows: WindowCache::default(),
         }
     }
@@ -152,9 +156,11 @@ impl Repository {
     /// Opens the repository of a store. It never makes one: a folder's file system may not be mounted.
     pub async fn open(store: Store, password: &str) -> anyhow::Result<Repository> {
         let url = store.url().to_owned();
-        let config = store.get(CONFIG, WHOLE).await?.with_context(|| format!("{url} has no repository"))?;
+        let (config, keys) = tokio::join!(store.get(CONFIG, WHOLE), list(&store, KEYS));
+        let config = config?.with_context(|| format!("{url} has no repository"))?;
+
         let mut failure = anyhow!("the key does not open {url}");
-        for id in list(&store, KEYS).await?.into_keys() {
+        for id in keys?.into_keys() {
             let file = store.get(&path(KEYS, id), WHOLE).await?.unwrap_or_default();
             let password = password.to_owned();
             if Id::of(&file) != id {
@@ -276,6 +282,7 @@ impl Repository {
         self.index.replace(index);
         self.index_files.replace(files);
         self.unindexed.take();
+        self.reserved.take();
         self.windows.clear();
         Ok(())
     }
@@ -319,9 +326,8 @@ impl Repository {
 
     /// Stores a blob, unless the repository has it.
     pub(crate) async fn put_blob(&self, kind: BlobKind, content: Bytes) -> anyhow::Result<Id> {
-        // Hashing and encryption run on other threads, since this one also serves the job's Ceph client.
         let to_hash = content.clone();
-        let id = spawn_blocking(move || Id::of(&to_hash)).await?;
+        let id = compute(move || backup_core::chunks::id_of(&to_hash)).await?;
 
         // Clones of one image are saved side by side, and have the same chunks.
         let _turn = self.storing.turn(vec![(kind, id)]).await;
@@ -332,12 +338,13 @@ impl Repository {
         // The blob gets a pack of its own, which is never partly unused.
         let key = self.key.clone();
         let (pack, file) =
-            spawn_blocking(move || pack::build(&key, [random(), random()], kind, id, &content)).await?;
+            compute(move || pack::build(&key, [random(), random()], kind, id, &content)).await?;
         self.put_pack(pack, file).await?;
         Ok(id)
     }
 
     pub(crate) async fn put_pack(&self, pack: Pack, file: Vec<u8>) -> anyhow::Result<()> {
+        self.fill_reserve().await?;
         self.written.set(self.written.get() + file.len() as u64);
         self.store.put(&path(DATA, pack.id), file.into()).await?;
 

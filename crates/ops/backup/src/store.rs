@@ -30,6 +30,9 @@ pub struct Store {
     /// The changes that succeed before all fail, as after a crash.
     #[cfg(test)]
     pub(crate) changes_left: Rc<std::cell::Cell<u32>>,
+    /// The bytes that all files together may have.
+    #[cfg(test)]
+    pub(crate) capacity: Option<u64>,
 }
 
 /// Does blocking work on the store in a folder, with a path in it.
@@ -70,6 +73,8 @@ impl Store {
             downloads: Rc::default(),
             #[cfg(test)]
             changes_left: Rc::new(u32::MAX.into()),
+            #[cfg(test)]
+            capacity: None,
         })
     }
 
@@ -81,6 +86,10 @@ impl Store {
     /// True once a removal has shown that the store keeps a file's former versions.
     pub(crate) fn keeps_versions(&self) -> bool {
         matches!(&self.backend, Backend::S3(bucket) if bucket.keeps_versions())
+    }
+
+    pub(crate) fn is_folder(&self) -> bool {
+        matches!(self.backend, Backend::Folder(_))
     }
 
     /// As it was given.
@@ -96,6 +105,12 @@ impl Store {
 
     pub(crate) async fn put(&self, path: &str, bytes: Bytes) -> anyhow::Result<()> {
         self.count_change()?;
+        #[cfg(test)]
+        if let Some(capacity) = self.capacity {
+            let used: u64 = self.list("").await?.iter().map(|(_, bytes)| bytes).sum();
+            ensure!(used + bytes.len() as u64 <= capacity, io::Error::from(io::ErrorKind::StorageFull));
+        }
+
         if is_paced(path) {
             self.uploads.pace(bytes.len(), self.limits.upload).await;
         }

@@ -1,6 +1,7 @@
 //! Crashes and damage, on a folder.
 
 mod shared_packs;
+mod trees;
 
 use crate::repository::{DATA, INDEX, LOCKS, SNAPSHOTS, path};
 use crate::{Backup, Files, Repository, S3Access, Store, new_password};
@@ -8,16 +9,17 @@ use anyhow::anyhow;
 use backup_core::{BlobKind, Id, IndexFile, Item, Kind};
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
+use rng::Rng;
 use std::fs;
 use std::path::Path;
 
-struct Site {
+pub(crate) struct Site {
     folder: tempfile::TempDir,
     password: String,
 }
 
 impl Site {
-    fn new() -> Site {
+    pub fn new() -> Site {
         Site { folder: tempfile::tempdir().unwrap(), password: new_password() }
     }
 
@@ -26,7 +28,7 @@ impl Site {
     }
 
     /// As after a crash, whose locks are stale.
-    async fn open(&self) -> Repository {
+    pub async fn open(&self) -> Repository {
         drop(fs::remove_dir_all(self.folder.path().join(LOCKS)));
         Repository::open_or_create(self.store(), &self.password).await.unwrap()
     }
@@ -37,6 +39,25 @@ impl Site {
         bytes[20] ^= 1;
         fs::write(file, bytes).unwrap();
     }
+}
+
+/// Changes a few bytes, drops or repeats a few runs, or makes a number huge.
+pub(crate) fn mutate(rng: &mut Rng, sample: &[u8]) -> Vec<u8> {
+    let mut bytes = sample.to_vec();
+    for _ in 0..=rng.below(3) {
+        let start = rng.index(bytes.len() + 1);
+        let run = start..bytes.len().min(start + 1 + rng.index(8));
+        let replacement = match rng.below(6) {
+            0 => Vec::new(),
+            1 => bytes[run.clone()].repeat(2),
+            2 => vec![0xff; run.len()],
+            3 => vec![b'9'; 19],
+            4 => run.clone().map(|_| *rng.pick(sample)).collect(),
+            _ => run.clone().map(|_| rng.next_u64() as u8).collect(),
+        };
+        bytes.splice(run, replacement);
+    }
+    bytes
 }
 
 /// Each file has its name as content.

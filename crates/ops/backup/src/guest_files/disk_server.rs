@@ -1,11 +1,15 @@
 //! [`DiskServer`]: a backup's disks, each on a Unix socket of its own.
+//!
+//! It holds no lock of the store, since users could keep pruning out for ever by opening one backup after
+//! another. Pruning moves no whole chunk of a disk, and each chunk is checked against its hash. So the worst
+//! that it can do is to fail the reads of a backup that was removed meanwhile.
 
 use super::chunks::{Chunks, DiskReader};
 use super::guestfish::private_folder;
 use super::nbd;
 use super::refusal::Refusal;
-use crate::{Backup, Repository};
-use anyhow::{Context, bail, ensure};
+use crate::{Backup, Files, Repository};
+use anyhow::{Context, ensure};
 use futures_util::future::try_join_all;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -16,7 +20,7 @@ use tokio::net::UnixListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, spawn_local};
 
-/// The task that holds the store's lock and serves the disks. It ends when this is dropped.
+/// The task that serves the disks. It ends when this is dropped.
 pub struct DiskServer {
     pub sockets: Vec<PathBuf>,
     /// Why the store has last failed a read.
@@ -26,6 +30,16 @@ pub struct DiskServer {
     _folder: TempDir,
 }
 
+/// Reads the index, and a backup's list of files.
+async fn load(repository: &Repository, backup: &Backup) -> anyhow::Result<Files> {
+    repository.load_index().await?;
+    match repository.files(backup).await {
+        Ok(files) if files.nodes.values().all(|node| repository.has_content(node)) => Ok(files),
+        // Pruning may have replaced the index while it was read.
+        _ => repository.reading(repository.files(backup)).await,
+    }
+}
+
 impl DiskServer {
     /// Also returns the disks' names, in the order of their sockets.
     pub async fn start(
@@ -33,46 +47,33 @@ impl DiskServer {
         backup: Backup,
         only: Option<Vec<String>>,
     ) -> anyhow::Result<(DiskServer, Vec<String>)> {
+        let mut files = load(&repository, &backup).await?;
+        files.nodes.retain(|name, _| files.manifest.disks.contains_key(name));
+        files.nodes.retain(|name, _| only.as_ref().is_none_or(|only| only.contains(name)));
+        ensure!(!files.nodes.is_empty(), Refusal("this backup has no disk".into()));
+
         let folder = private_folder()?;
-        let path = folder.path().to_owned();
         let (report_failure, failure) = watch::channel(String::new());
-        let (report_ready, ready) = oneshot::channel();
+        let chunks = Rc::new(Chunks::new(Rc::new(repository), report_failure));
+
+        let names = files.nodes.keys().cloned().collect();
+        let mut sockets = Vec::new();
+        let mut servers = Vec::new();
+        for node in files.nodes.into_values() {
+            let socket = folder.path().join(sockets.len().to_string());
+            let listener = UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
+            std::fs::set_permissions(&socket, Permissions::from_mode(0o600))?;
+            servers.push(nbd::serve(listener, DiskReader::new(chunks.clone(), node)?));
+            sockets.push(socket);
+        }
+
         let (stop, stopped) = oneshot::channel();
-        let repository = Rc::new(repository);
-        let chunks = Rc::new(Chunks::new(repository.clone(), report_failure));
-
         let task = spawn_local(async move {
-            let serve = async {
-                let mut files = repository.files(&backup).await?;
-                files.nodes.retain(|name, _| files.manifest.disks.contains_key(name));
-                files.nodes.retain(|name, _| only.as_ref().is_none_or(|only| only.contains(name)));
-                ensure!(!files.nodes.is_empty(), Refusal("this backup has no disk".into()));
-
-                let mut disks = Vec::new();
-                let mut servers = Vec::new();
-                for (name, node) in files.nodes {
-                    let socket = path.join(disks.len().to_string());
-                    let listener =
-                        UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
-                    std::fs::set_permissions(&socket, Permissions::from_mode(0o600))?;
-                    servers.push(nbd::serve(listener, DiskReader::new(chunks.clone(), node)?));
-                    disks.push((name, socket));
-                }
-
-                drop(report_ready.send(disks));
-                tokio::select! {
-                    ended = try_join_all(servers) => ended.map(drop),
-                    _ = stopped => Ok(()),
-                }
-            };
-            repository.reading(serve).await
+            tokio::select! {
+                ended = try_join_all(servers) => ended.map(drop),
+                _ = stopped => Ok(()),
+            }
         });
-
-        let Ok(disks) = ready.await else {
-            task.await??;
-            bail!("the backup's disks are not served");
-        };
-        let (names, sockets) = disks.into_iter().unzip();
         Ok((DiskServer { sockets, failure, stop, task, _folder: folder }, names))
     }
 
@@ -80,7 +81,7 @@ impl DiskServer {
         self.task.is_finished()
     }
 
-    /// Waits until the store's lock is gone.
+    /// Waits until it has ended.
     pub async fn close(self) -> anyhow::Result<()> {
         drop(self.stop);
         self.task.await?

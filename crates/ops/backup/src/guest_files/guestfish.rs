@@ -273,7 +273,55 @@ impl Guestfish {
 
 #[cfg(test)]
 mod tests {
-    use super::command_line;
+    use super::*;
+    use crate::tests::mutate;
+    use rng::Rng;
+
+    #[tokio::test]
+    async fn output_of_any_bytes_in_any_pieces_ends_at_its_marker_and_never_without() {
+        let marker = format!("{}\n", backup_core::Id::of(b"marker"));
+        let (input, _commands) = pipe::pipe().unwrap();
+        let (mut child, output) = pipe::pipe().unwrap();
+        let (_store, store_failure) = watch::channel(String::new());
+        let mut guestfish = Guestfish {
+            input,
+            output,
+            errors: tempfile::tempfile().unwrap(),
+            marker: marker.clone(),
+            held_back: BytesMut::new(),
+            is_busy: false,
+            store_failure,
+            process: Process(None),
+            mounted: None,
+        };
+
+        for seed in 0..500 {
+            // A guest cannot know the marker, but this one comes close: it lacks only the newline.
+            let mut rng = Rng::stream(seed, 0);
+            let mut sent = mutate(&mut rng, marker.trim_end().repeat(3).as_bytes());
+            sent.retain(|byte| *byte != b'\n');
+            sent.truncate(rng.index(sent.len() + 1));
+
+            let write = async {
+                for piece in [&sent[..], marker.as_bytes()].concat().chunks(1 + rng.index(100)) {
+                    child.write_all(piece).await.unwrap();
+                    tokio::task::yield_now().await;
+                }
+            };
+            let read = async {
+                let mut received = Vec::new();
+                while let Some(piece) = guestfish.next_piece().await.unwrap() {
+                    received.extend(piece);
+                }
+                received
+            };
+            assert_eq!(tokio::join!(write, read).1, sent, "seed {seed}");
+        }
+
+        child.write_all(marker.trim_end().as_bytes()).await.unwrap();
+        drop(child);
+        assert!(guestfish.next_piece().await.is_err());
+    }
 
     #[test]
     fn an_argument_cannot_end_its_quotes_or_its_line() {

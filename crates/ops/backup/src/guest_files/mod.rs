@@ -9,21 +9,23 @@
 
 mod chunks;
 mod disk_server;
+mod download;
 mod file_systems;
 mod guestfish;
 mod nbd;
 mod refusal;
+#[cfg(test)]
+mod tests;
 
+pub use download::{Download, send_download};
 pub use file_systems::FileSystem;
 pub use refusal::Refusal;
 
 use crate::{Backup, Repository};
 use anyhow::ensure;
-use bytes::Bytes;
 use disk_server::DiskServer;
 use futures_util::future::LocalBoxFuture;
-use futures_util::stream::{self, LocalBoxStream};
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, StreamExt, stream};
 use guestfish::Guestfish;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -83,9 +85,6 @@ pub struct Listing {
     pub total: usize,
 }
 
-/// A file or an archive. It ends with an error unless it is whole.
-pub type Download = LocalBoxStream<'static, anyhow::Result<Bytes>>;
-
 type Appliance = OwnedMutexGuard<Option<Guestfish>>;
 
 struct Shared {
@@ -96,7 +95,7 @@ struct Shared {
 
 /// The open disks of one backup. It lives in a `LocalSet`, and closes with its last clone and download.
 ///
-/// It keeps a virtual machine running and pruning out, so close it when it is idle. Calls run one at a time,
+/// It keeps a virtual machine running, so close it when it is idle. Calls run one at a time,
 /// and a download is a call until it ends. One that is dropped halfway costs the next a new appliance.
 ///
 /// A `file_system` is a [`FileSystem::device`]. A `path` begins at that file system's root. Symbolic links in
@@ -105,7 +104,7 @@ struct Shared {
 pub struct GuestFiles(Rc<Shared>);
 
 impl GuestFiles {
-    /// Takes a shared lock of the repository, and starts the appliance. That takes seconds.
+    /// Starts the appliance. That takes seconds.
     pub fn open(repository: Repository, backup: &Backup) -> LocalBoxFuture<'static, anyhow::Result<Self>> {
         GuestFiles::open_disks(repository, backup, None)
     }
@@ -119,22 +118,11 @@ impl GuestFiles {
         let backup = backup.clone();
         async move {
             let (server, disks) = DiskServer::start(repository, backup, only).await?;
-            let start = async {
-                let mut guestfish = Guestfish::launch(&server.sockets, server.failure.clone()).await?;
-                let file_systems = file_systems::find(&mut guestfish, &disks).await?;
-                anyhow::Ok((Arc::new(Mutex::new(Some(guestfish))), file_systems))
-            };
+            let mut guestfish = Guestfish::launch(&server.sockets, server.failure.clone()).await?;
+            let file_systems = file_systems::find(&mut guestfish, &disks).await?;
 
-            match start.await {
-                Ok((appliance, file_systems)) => {
-                    Ok(GuestFiles(Rc::new(Shared { file_systems, appliance, server })))
-                }
-                Err(error) => {
-                    // A command ends now, and must not leave its lock behind.
-                    drop(server.close().await);
-                    Err(error)
-                }
-            }
+            let appliance = Arc::new(Mutex::new(Some(guestfish)));
+            Ok(GuestFiles(Rc::new(Shared { file_systems, appliance, server })))
         }
         .boxed_local()
     }
@@ -245,7 +233,7 @@ impl GuestFiles {
         .boxed_local()
     }
 
-    /// Does what dropping does, and waits until the appliance has ended and the store's lock is gone.
+    /// Does what dropping does, and waits until the appliance has ended.
     pub fn close(self) -> LocalBoxFuture<'static, anyhow::Result<()>> {
         async move {
             let Some(Shared { appliance, server, .. }) = Rc::into_inner(self.0) else { return Ok(()) };
@@ -269,7 +257,7 @@ impl GuestFiles {
         }
 
         let server = &self.0.server;
-        ensure!(!server.has_ended(), "the store's lock is lost: open the backup again");
+        ensure!(!server.has_ended(), "the backup's disks are no longer served: open it again");
         *appliance = None;
         *appliance = Some(Guestfish::launch(&server.sockets, server.failure.clone()).await?);
         Ok(appliance)

@@ -112,3 +112,26 @@ async fn a_sparse_pack_stays_if_a_used_blob_cannot_be_copied() {
     assert_eq!(pack_of(&repository, 1), pack);
     assert_eq!(read(&repository, 1).await.unwrap(), content(1));
 }
+
+#[tokio::test]
+async fn a_full_store_is_pruned_without_repacking_and_gets_its_reserve_back() {
+    let site = Site::new();
+    let mut repository = site.open().await;
+    let old = save(&repository, 0..2500).await;
+    save(&repository, 0..1200).await;
+    repository.forget(old.id).await.unwrap();
+    let sparse = pack_of(&repository, 0);
+
+    let files = repository.store.list("").await.unwrap();
+    repository.store.capacity = Some(files.iter().map(|(_, bytes)| bytes).sum());
+    let before = stored_bytes(&repository).await;
+    let freed = repository.prune().await.unwrap();
+    assert!(freed > 0);
+    assert_eq!(stored_bytes(&repository).await, before - freed);
+    assert_eq!(pack_of(&repository, 0), sparse);
+    assert_eq!(repository.store.list("reserve").await.unwrap().len(), 2);
+
+    repository.store.capacity = None;
+    assert!(repository.prune().await.unwrap() > 1300 * 1024);
+    assert!(repository.verify().await.unwrap().hurt.is_empty());
+}

@@ -1,15 +1,14 @@
 //! [`Files`]: single files and folders out of backups, for the API.
 //!
-//! An open backup is a virtual machine, and keeps pruning out of its store. So a [`Session`] serves all
-//! requests of one project for one backup, there are few sessions, and each ends when it is idle. The work
-//! runs in tasks of its own: a call that a client drops halfway would cost the next one a new appliance.
+//! An open backup is a virtual machine. So a [`Session`] serves all requests of one project for one backup,
+//! there are few sessions, and each ends when it is idle. The work runs in tasks of its own: a call that a
+//! client drops halfway would cost the next one a new appliance.
 
 use super::context::{Caller, Context};
 use super::restore_job::sentence;
 use anyhow::Context as _;
-use backup::guest_files::{Download, Entry as Found, EntryKind, GuestFiles, Refusal};
+use backup::guest_files::{Download, Entry as Found, EntryKind, GuestFiles, Refusal, send_download};
 use backup_api::{Backup, Entries, Entry, FileSystem, FileSystems, Timestamp};
-use futures_util::StreamExt;
 use http::{Reply, Source};
 use http_core::{Answer, Fault, Request};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
@@ -32,7 +31,7 @@ const LISTINGS_KEPT: usize = 8;
 const IDLE_MAX: Duration = Duration::from_secs(300);
 /// After so long without a request, a session gives way to another project's.
 const IDLE_MIN: Duration = Duration::from_secs(30);
-/// A session that is so old ends at its next pause, and lets pruning in.
+/// A session that is so old ends at its next pause.
 const AGE_MAX: Duration = Duration::from_secs(3600);
 /// A failure is repeated for so long, so that a page that keeps asking starts no appliance each time.
 const FAILURE_KEPT: Duration = Duration::from_secs(30);
@@ -40,8 +39,6 @@ const SWEEP_PERIOD: Duration = Duration::from_secs(5);
 /// A request waits so long before it is told to ask again.
 const POLL_WAIT: Duration = Duration::from_secs(2);
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(40);
-/// A download keeps pruning out of its store, however slowly its client reads.
-const DOWNLOAD_MAX: Duration = Duration::from_secs(4 * 3600);
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// A path in one of a backup's file systems.
@@ -216,25 +213,6 @@ async fn begin_download(
         .with("content-disposition", disposition)
         .with("x-content-type-options", "nosniff");
     Ok((head, length, download))
-}
-
-async fn send_download(mut download: Download, to: mpsc::Sender<bytes::Bytes>) -> anyhow::Result<()> {
-    let send_all = async {
-        while let Some(piece) = download.next().await {
-            let piece = piece?;
-            if !piece.is_empty() && to.send(piece).await.is_err() {
-                break;
-            }
-        }
-        anyhow::Ok(())
-    };
-
-    let sent = timeout(DOWNLOAD_MAX, send_all).await.context("the download has taken too long").flatten();
-    if sent.is_err() {
-        // A client that does not read must not hold the session either.
-        spawn_local(Source::break_off(to));
-    }
-    sent
 }
 
 impl Files {

@@ -273,7 +273,7 @@ impl Command {
             }
         };
 
-        // An interrupt must leave neither a partial file nor the store's lock.
+        // An interrupt must leave neither a partial file nor the appliance.
         let result = tokio::select! {
             result = work => result,
             _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
