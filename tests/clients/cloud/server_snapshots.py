@@ -227,10 +227,13 @@ def disks_grow_move_and_are_restored():
     server.expect("saved")
     server.roll_back("after the backup")
 
-    # That is how a backup finds a disk in the middle of a rollback.
-    with server.disks[1].open() as image:
-        image.create_snap(UNDO)
-    has(run(LOLIGO, "backup", "create", f"server:{server.id}", code=1), "is being rolled back")
+    # A rollback waits for a disk that somebody has open.
+    [early] = [found["id"] for found in cloud.ok("GET", server.snapshots)["snapshots"] if found["name"] == "early"]
+    with server.disks[2].open():
+        post(f"{server.snapshots}/{early}/rollback", {"stop": True})
+        wait("the first undo snapshot", lambda: UNDO in server.disks[0].snapshots(), True)
+        has(run(LOLIGO, "backup", "create", f"server:{server.id}", code=1), "is being rolled back")
+    wait("the rollback", lambda: cloud.ok("GET", f"{server.snapshots}/{early}")["snapshot"]["status"], "available")
     server.roll_back("early")
 
     run(LOLIGO, "ceph", "osd", "pool", "create", "fast", "8")

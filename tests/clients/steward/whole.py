@@ -293,8 +293,7 @@ if IS_LONG:
     say("a cluster whose gateway has a master key of its own, and that gets its MDS later")
     other = new_cluster("other", "--s3")
     own_key = loligo("s3", "master-key")
-    without_mds = subprocess.run([LOLIGO, "backup", "restore-all", records, *STORE], capture_output=True, text=True, check=True)
-    assert "fs:cephfs:/ is NOT restored" in without_mds.stderr, without_mds
+    assert "fs:cephfs:/ is NOT restored" in backup("restore-all", records, code=1)
     loligo("up", "--dir", other, "--fs")
     backup("restore-all", records)
     assert_restored(other)

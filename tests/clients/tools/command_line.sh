@@ -90,11 +90,17 @@ holds 'd["is_ok"] and d["made"] == 1' backup create rbd:disks/one --store nas
 holds 'd[0]["item"] == "rbd:disks/one"' backup ls --store nas
 ID=$(json 'd[0]["id"]' <document)
 holds 'd["is_ok"] and d["findings"] == []' backup verify --store nas
+holds 'd["is_dry_run"] and d["restored"] == [{"kind": "rbd", "name": "disks/two"}]' backup restore "$ID" --to disks/two --dry-run
+holds 'd["is_ok"] and d["restored"][0]["name"] == "disks/one"' backup restore "$ID" --in-place
+holds 'd["restored"][0]["former_id"]' backup undo-restore disks/one "$(json 'd["restored"][0]["former_id"]' <document)"
+holds 'd["restored"][0]["kind"] == "volume" and d["restored"][0]["id"]' backup restore "$ID" --new
+holds "d['openrc'] == '$OWN/openrc' and d['web_page'] and d['s3_endpoint'] and not d['restore']" up --dir "$OWN"
 holds "d['forgotten'] == ['$ID']" backup rm "$ID" --store nas
 holds 'd["is_ok"]' backup prune --store nas
 holds 'd["is_ok"] and d["made"] == 1' schedule run nightly
 holds 'd == []' backup check
 holds 'd["records"] > 0' cloud backup records
+holds 'd["records"] > 0 and d["fences_former_members"]' cloud restore records --dir restored
 holds 'not any(x["is_error"] for x in d)' cloud backend check
 HOST=$(json 'd["host"]' <"$OWN/cloud.json")
 holds 'd["reserved"]["cpus"] == 1' cloud host reserve "$HOST" --cpus 1

@@ -77,8 +77,8 @@ same "$(jq -r .stage "$OWN/restore.json")" data "the stage after the kill"
 expect_fail 1 "has the cloud of the backup ${OLDER:0:8}" "${RESTORE[@]}" --backup "$NEWER"
 
 say "the repeat goes on with the backup that it has begun with"
-"${RESTORE[@]}" | tee said
-grep -q 'records and pools agree' said || die "the pools differ from the records"
+"${RESTORE[@]}" --json >document
+same "$(jq -c '.restore | [.backup, .records_and_pools_agree, .not_restored]' document)" "[\"$OLDER\",true,[]]" "the restore"
 same "$(servers)" "$SERVERS" "the servers"
 same "$(cloud network list -f value -c Name | sort | xargs)" "private public" "the networks"
 same "$(cloud compute service list --service nova-compute -f value -c State | xargs)" "up up" "the hosts"

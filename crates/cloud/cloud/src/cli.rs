@@ -95,6 +95,8 @@ enum Command {
         #[arg(long)]
         new_password: bool,
         #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
         folder: NewFolder,
     },
     /// Give the user admin a new password, and write it into DIR/openrc; the only member must be stopped
@@ -194,7 +196,9 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
             Ok(say::line(&members::records_key(CommonFiles::read(&member()?)?.secret()?.current()))?)
         }
         Command::ReplaceSecret { end_sessions } => replace_secret(&member()?, end_sessions),
-        Command::Restore { file, new_password, folder } => restore(&folder.dir, &file, new_password),
+        Command::Restore { file, new_password, output, folder } => {
+            restore(&folder.dir, &file, new_password, output)
+        }
         Command::ResetPassword => reset_password(&member()?),
         Command::Recover { force } => recover(&member()?, force),
     }
@@ -335,7 +339,7 @@ fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyh
     state.tls_roots().map_or(Ok(()), |roots| tls::client_files::secure(&dir.join("openrc"), &roots))
 }
 
-fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
+fn restore(dir: &Path, file: &Path, new_password: bool, output: Output) -> anyhow::Result<()> {
     let read = backup::load(file);
     let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
     let found = replica::level::of_state(&keys);
@@ -351,6 +355,15 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
     }
 
     files.make_folder(dir, None, &keys)?;
+    if output.json {
+        return output.document(&serde_json::json!({
+            "records": keys.len(),
+            "former_members": Vec::from_iter(before.members.iter().map(|member| &member.name)),
+            "former_shared_address": before.shared_address,
+            "fences_former_members": is_fencing,
+        }));
+    }
+
     say::line(&format!("{} records are restored. Start `loligo cloud --dir {}`", keys.len(), dir.display()))?;
     for member in before.members {
         say::line(&format!(

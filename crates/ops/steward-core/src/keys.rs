@@ -14,3 +14,6 @@ pub const RUN: &str = "steward/run/";
 pub const HEARTBEAT: &str = "steward/heartbeat/";
 /// The disks' health shall be read now.
 pub const SCRAPE: &str = "steward/scrape";
+/// A whole cloud was restored into this cluster, and its records may still list the former snapshots.
+/// Written from storage level 4 on.
+pub const RESTORED: &str = "steward/restored";

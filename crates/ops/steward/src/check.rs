@@ -3,12 +3,12 @@
 use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use crate::jobs::backups::with_images;
+use crate::lost_snapshots::{self, LostSnapshot};
 use backup::disks::pool;
 use cloud_api::compute::actions::ResetTarget;
-use cloud_api::volume::snapshots::Snapshot;
 use cloud_client::{Api, ServerAction, VolumeAction};
 use rados::Errno;
-use rbd::{Header, LocalImage, Open, directory};
+use rbd::{Header, LocalImage, directory};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub enum Finding {
     Server(String, String),
     Volume(String, String),
     Image(String, String),
-    Snapshot(String, String),
+    Snapshot(LostSnapshot),
     Unrecorded(String, String),
     /// A volume whose image has another size than its record.
     Size {
@@ -45,8 +45,8 @@ impl fmt::Display for Finding {
                 write!(f, "volume {id} lacks its image {at}; the mend sets it to error")
             }
             Finding::Image(id, at) => write!(f, "image {id} lacks its file {at}; the mend deactivates it"),
-            Finding::Snapshot(id, at) => {
-                write!(f, "snapshot {id} is not on {at}; the mend deletes its record")
+            Finding::Snapshot(lost) => {
+                write!(f, "{lost}; the mend deletes its record")
             }
             Finding::Unrecorded(pool, image) => {
                 write!(f, "{pool}/{image} has no record; the mend moves it to the trash")
@@ -85,13 +85,6 @@ pub fn owner_id(image: &str) -> Option<&str> {
     let is_uuid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
         && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
     (is_uuid && (rest.is_empty() || rest.starts_with("_disk"))).then_some(id)
-}
-
-async fn snapshot_names(cluster: &Cluster, disk: &Disk) -> anyhow::Result<BTreeSet<String>> {
-    let how = Open { read_only: true, ..Open::default() };
-    let image = LocalImage::open(&pool(&cluster.rados, &disk.pool).await?, &disk.image, &how).await?;
-    let names = image.header().snaps.values().map(|snap| snap.info.name.clone()).collect();
-    Ok(image.close().await.map(|()| names)?)
 }
 
 /// A pool's images, with their ids. In the middle of a swap, a disk is listed under its new image's name.
@@ -175,17 +168,7 @@ async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSe
     lacking(&inventory.volumes, "error", Finding::Volume);
     lacking(&inventory.images, "deactivated", Finding::Image);
 
-    for disk in
-        inventory.volumes.iter().flat_map(|volume| &volume.disks).filter(|disk| !disk.snapshots.is_empty())
-    {
-        let names = match is_there(disk) {
-            Some(true) => snapshot_names(cluster, disk).await?,
-            Some(false) => BTreeSet::new(),
-            None => continue,
-        };
-        let missing = disk.snapshots.iter().filter(|id| !names.contains(&format!("snapshot-{id}")));
-        findings.extend(missing.map(|id| Finding::Snapshot(id.clone(), image_spec(disk))));
-    }
+    findings.extend(lost_snapshots::find(cluster, api, &inventory).await?.into_iter().map(Finding::Snapshot));
 
     for volume in &inventory.volumes {
         for disk in volume.disks.iter().filter(|disk| is_there(disk) == Some(true)) {
@@ -216,7 +199,7 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
         Finding::Server(id, _) => api.act_on_server(&id.into(), ServerAction::ResetState(ResetTarget::Error)),
         Finding::Volume(id, _) => api.act_on_volume(&id.into(), VolumeAction::ResetStatus("error")),
         Finding::Image(id, _) => api.deactivate_image(&id.into()),
-        Finding::Snapshot(id, _) => api.delete::<Snapshot>(&id.into()),
+        Finding::Snapshot(lost) => return lost.delete(api).await,
         Finding::Unrecorded(name, image) => {
             let pool = pool(&cluster.rados, name).await?;
 

@@ -1,12 +1,10 @@
 //! The steward as a client of the cloud's API.
 
-use crate::Cluster;
 use anyhow::{Context, anyhow};
 use cloud_api::IdOf;
 use cloud_api::volume::volumes::Volume;
-use cloud_client::{Api, Auth, Call, Microversion, Openrc, connect};
+use cloud_client::{Api, Auth, Call, Microversion, connect};
 use serde_json::Value;
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 use steward_core::CloudLink;
@@ -78,38 +76,4 @@ pub async fn await_status<R: cloud_client::Resource>(
         anyhow::ensure!(!has_failed, "{} is {status}", show.request().path);
         sleep((began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(5))).await;
     }
-}
-
-/// Gives the stewards a login at the cloud of an `openrc`, unless theirs works. `records_key` is what
-/// `loligo cloud records-key` prints.
-pub async fn join_cloud(cluster: &Cluster, openrc: &Path, records_key: &str) -> anyhow::Result<()> {
-    const NAME: &str = "loligo-steward";
-    let login = Openrc::read(openrc)?;
-    let api = login.open().await?;
-    let old = cluster.settings().await?.0.cloud;
-
-    let mut nodes = vec![api.server().to_owned()];
-    nodes.extend(api.health().await?.nodes.into_iter().filter(|node| node != api.server()));
-    let (id, secret) = old.clone().map(|old| (old.id, old.secret)).unwrap_or_default();
-    let mut link = CloudLink {
-        nodes,
-        ca: login.ca().map(str::to_owned),
-        id,
-        secret,
-        records_key: records_key.trim().into(),
-    };
-
-    if old.is_none() || log_in(Some(&link)).await.is_err() {
-        for former in api.application_credentials(NAME).await? {
-            api.delete_application_credential(&former.id).await?;
-        }
-        let credential = api.create_application_credential(NAME, "Health, snapshots and backups").await?;
-        link.id = credential.id.to_string();
-        link.secret = credential.secret.context("the cloud has made a credential without a secret")?;
-    }
-
-    if old.as_ref() != Some(&link) {
-        cluster.set(CloudLink::NAME, &link).await?;
-    }
-    Ok(())
 }

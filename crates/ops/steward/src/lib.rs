@@ -15,7 +15,9 @@ mod deliver;
 mod disk_health;
 mod file_systems;
 mod jobs;
+mod join;
 mod key_pair;
+mod lost_snapshots;
 mod notifier;
 mod probes;
 mod quorum;
@@ -24,15 +26,16 @@ mod restore;
 mod smtp;
 mod verification;
 
-pub use cloud::join_cloud;
 pub use cluster::{Cluster, ClusterArgs};
+pub use join::join_cloud;
+pub use restore::Report;
 
 /// True for a config-key that a running steward, or its joining a cloud, writes anew. A saved value is
 /// outdated.
 pub fn is_renewed_key(key: &str) -> bool {
     use steward_core::{CloudLink, Entry, keys};
 
-    [keys::LEASE, keys::STATE, keys::SCRAPE].contains(&key)
+    [keys::LEASE, keys::STATE, keys::SCRAPE, keys::RESTORED].contains(&key)
         || key.starts_with(keys::HEARTBEAT)
         || key.starts_with(keys::RUN)
         || key.starts_with(steward_core::requests::REQUEST_PREFIX)

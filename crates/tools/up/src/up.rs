@@ -8,15 +8,17 @@ use crate::monitors;
 use crate::process::{self, TIMEOUT};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
-use crate::up_restore::{Restore, RestoreArgs};
+use crate::up_restore::{self, Restore, RestoreArgs};
 use crate::up_steward::{self, StewardArgs};
 use crate::{up_dashboard, up_fs, up_s3};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
+use cmdline::Output;
 use monc::Commander;
 use runtime::say;
 use runtime::say::Progress;
 use runtime::write_secret;
+use serde::Serialize;
 use std::ffi::OsStr;
 use std::fs;
 use std::net::TcpListener;
@@ -67,6 +69,8 @@ pub struct UpArgs {
     /// Also start an S3 gateway, and write the keys of its first user into DIR/s3rc
     #[arg(long, conflicts_with = "ceph_conf")]
     s3: bool,
+    #[command(flatten)]
+    output: Output,
     #[command(flatten)]
     steward: StewardArgs,
     #[command(flatten)]
@@ -346,6 +350,18 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
     Ok(())
 }
 
+/// What `--json` prints. A part that the folder lacks is null.
+#[derive(Serialize)]
+struct Summary<'a> {
+    dir: &'a Path,
+    ceph_conf: &'a Path,
+    web_page: Option<String>,
+    openrc: Option<PathBuf>,
+    s3rc: Option<PathBuf>,
+    s3_endpoint: Option<String>,
+    restore: Option<up_restore::Summary<'a>>,
+}
+
 pub fn main(args: UpArgs) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
@@ -353,7 +369,7 @@ pub fn main(args: UpArgs) -> anyhow::Result<()> {
 async fn run(args: UpArgs) -> anyhow::Result<()> {
     let progress = Progress::start();
     args.check()?;
-    let mut restore = Restore::check(&args.dir, &args.restore, &args.cloud).await?;
+    let mut restore = Restore::check(&args.dir, &args.restore, &args.cloud, args.output).await?;
     let layout = Layout::create(&args.dir)?;
     if let Some(restore) = &mut restore {
         restore.claim(&layout)?;
@@ -414,12 +430,27 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         up_steward::start(&layout, &progress, cloud.is_some(), &servers).await?;
     }
 
+    let mut restored = None;
     if let Some(restore) = &restore {
-        restore.report(&layout).await?;
+        restored = Some(restore.report(&layout).await?);
     }
 
     let conf = other_cluster.unwrap_or_else(|| layout.conf());
     cmdline::env_file::write(&layout.dir, &conf, None)?;
+
+    if args.output.json {
+        let openrc = cloud.is_some().then(|| layout.dir.join("openrc"));
+        let cloud_page = || cloud_client::Openrc::read(openrc.as_ref()?).ok()?.dashboard().ok();
+        return args.output.document(&Summary {
+            dir: &layout.dir,
+            ceph_conf: &conf,
+            web_page: page.or_else(cloud_page),
+            openrc,
+            s3rc: gateway.is_some().then(|| up_s3::rc(&layout)),
+            s3_endpoint: gateway,
+            restore: restored,
+        });
+    }
 
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;

@@ -9,6 +9,7 @@ use crate::up_cloud::{self, CloudArgs, Hypervisor, Settings, bridge};
 use crate::{monitors, process, shell, up_fs, up_steward};
 use anyhow::{Context, bail, ensure};
 use cloud::saved_site::SavedSite;
+use cmdline::Output;
 use deploy::initial::PUBLIC;
 use ipnet::Ipv4Net;
 use runtime::say::{self, Progress};
@@ -19,9 +20,9 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use steward::ClusterArgs;
 use steward::cli::backup::AccessArgs;
 use steward::cli::cloud_backup::CloudBackup;
+use steward::{ClusterArgs, Report};
 
 const DEFAULT_PGS: &str = "osd_pool_default_pg_num";
 
@@ -73,8 +74,18 @@ impl State {
 pub struct Restore {
     backup: CloudBackup,
     site: SavedSite,
+    report: Report,
     /// A second command would delete the storage that the first one is making.
     _lock: Option<File>,
+}
+
+/// A restore's part of what `up --json` prints.
+#[derive(Serialize)]
+pub struct Summary<'a> {
+    backup: String,
+    records_and_pools_agree: bool,
+    #[serde(flatten)]
+    report: &'a Report,
 }
 
 fn external_network(site: &SavedSite) -> Option<Ipv4Net> {
@@ -92,7 +103,12 @@ fn run(command: &mut std::process::Command) -> anyhow::Result<()> {
 
 impl Restore {
     /// Checks the folder, the store and its key, and makes nothing. `None` if there is nothing to restore.
-    pub async fn check(dir: &Path, args: &RestoreArgs, cloud: &CloudArgs) -> anyhow::Result<Option<Restore>> {
+    pub async fn check(
+        dir: &Path,
+        args: &RestoreArgs,
+        cloud: &CloudArgs,
+        output: Output,
+    ) -> anyhow::Result<Option<Restore>> {
         let folder = shell::quote(dir);
         let layout = dir.exists().then(|| Layout::open(dir)).transpose()?;
         let state = layout.as_ref().map(State::load).transpose()?.flatten();
@@ -144,7 +160,7 @@ impl Restore {
             );
         }
 
-        Ok(Some(Restore { backup, site, _lock: None }))
+        Ok(Some(Restore { backup, site, report: Report::new(output), _lock: None }))
     }
 
     fn enter(&self, layout: &Layout, stage: Stage) -> anyhow::Result<()> {
@@ -176,7 +192,7 @@ impl Restore {
 
     /// From now on the folder belongs to this backup.
     pub fn begin(&self, layout: &Layout) -> anyhow::Result<()> {
-        say::line(&format!("restoring {}", self.backup))?;
+        self.report.say(&format!("restoring {}", self.backup))?;
         if State::load(layout)?.is_none() {
             self.enter(layout, Stage::Storage)?;
         }
@@ -246,7 +262,7 @@ impl Restore {
         let few_pgs = json!({"prefix": "config set", "who": "global", "name": DEFAULT_PGS, "value": "8"});
         monitors::mon_command(&mon, few_pgs).await?;
 
-        self.backup.restore_rbd_users(&cluster).await?;
+        self.backup.restore_rbd_users(&cluster, &self.report).await?;
         up_cloud::prepare_storage(layout, progress, settings, args).await?;
         if self.backup.file_systems > 0 {
             up_fs::add_daemons(layout, &mon, self.backup.file_systems).await?;
@@ -256,7 +272,7 @@ impl Restore {
             up_fs::wait_active(layout, progress, &mon).await?;
         }
 
-        self.backup.restore_all(&cluster).await?;
+        self.backup.restore_all(&cluster, &self.report).await?;
         monitors::mon_command(&mon, json!({"prefix": "config rm", "who": "global", "name": DEFAULT_PGS}))
             .await?;
 
@@ -269,22 +285,28 @@ impl Restore {
     }
 
     /// Says what the operator must still look at. The cloud runs.
-    pub async fn report(&self, layout: &Layout) -> anyhow::Result<()> {
+    pub async fn report(&self, layout: &Layout) -> anyhow::Result<Summary<'_>> {
         let cluster = ClusterArgs::of(&layout.conf()).connect().await?;
         if up_steward::is_enabled(layout) {
             self.backup.warn_of_moved_store(&cluster).await?;
         } else {
             up_steward::join_cloud(layout, &cluster).await?;
-            say::line("no steward runs, so this cloud makes no backups and sends no alerts")?;
+            self.report.say("no steward runs, so this cloud makes no backups and sends no alerts")?;
         }
 
-        match run(process::this_program()?.args(["backup", "check", "--conf"]).arg(layout.conf())) {
-            Ok(()) => say::line("records and pools agree")?,
-            Err(e) => {
-                say::line(&format!("{e:#}\n`loligo backup check --mend` mends that, and destroys no data"))?
-            }
+        let checked = run(process::this_program()?.args(["backup", "check", "--conf"]).arg(layout.conf()));
+        match &checked {
+            Ok(()) => self.report.say("records and pools agree")?,
+            Err(e) => self
+                .report
+                .say(&format!("{e:#}\n`loligo backup check --mend` mends that, and destroys no data"))?,
         }
 
-        Ok(say::line("the user admin has a new password, in openrc")?)
+        self.report.say("the user admin has a new password, in openrc")?;
+        Ok(Summary {
+            backup: self.backup.id(),
+            records_and_pools_agree: checked.is_ok(),
+            report: &self.report,
+        })
     }
 }

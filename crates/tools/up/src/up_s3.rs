@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 const USER: &str = "admin";
 
-fn rc(layout: &Layout) -> PathBuf {
+pub fn rc(layout: &Layout) -> PathBuf {
     layout.dir.join("s3rc")
 }
 

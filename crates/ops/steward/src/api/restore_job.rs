@@ -10,10 +10,11 @@ use super::context::{Caller, Context, now};
 use crate::cluster::to_json;
 use crate::contents::is_generated;
 use crate::restore::hold::{self, Ending};
+use crate::restore::leftovers::Leftovers;
 use crate::restore::new::{Blueprint, NewOptions, name_volumes};
 use crate::restore::observer::{Declined, Observer};
 use crate::restore::plan::{Refused, Request};
-use crate::restore::{Restorer, leftovers};
+use crate::restore::{Report, Restorer};
 use anyhow::{bail, ensure};
 use backup::{Backup, Files};
 use backup_api::{Kind, Mode, NewRestore, Restore, RestoreStatus};
@@ -166,7 +167,12 @@ impl Running<'_> {
         };
         // A client that is blocklisted for one restore must not fail the others.
         let cluster = context.cluster_args.connect().await?;
-        let restorer = Restorer { repository: &repository, cluster: &cluster, is_dry_run: false };
+        let restorer = Restorer {
+            repository: &repository,
+            cluster: &cluster,
+            is_dry_run: false,
+            report: &Report::default(),
+        };
 
         let work = async {
             let files = self.visible_files(&restorer, &backup).await?;
@@ -292,11 +298,14 @@ impl Job {
                 format!("Only {swapped} of the disks were replaced. Repeat the restore before you use them.")
             }
             (Ending::Failed { .. }, Mode::New) => {
-                if leftovers::remove(admin, &created).await? {
+                let cluster = &self.context.cluster;
+                let leftovers =
+                    Leftovers { cluster, api: admin, project: &restore.project_id, created: &created };
+                if leftovers.remove().await? {
                     return Ok(Aftermath::Removed);
                 }
                 format!(
-                    "The new {} lacks the backup's data. It is in use, so delete it yourself.",
+                    "The new {} lacks the backup's data. It may be in use, so delete it yourself.",
                     restore.kind.as_str()
                 )
             }

@@ -5,7 +5,7 @@ use super::{print_outcome, read_optional, table};
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
 use crate::restore::new::NewOptions;
-use crate::restore::{Restorer, undo, whole_cloud};
+use crate::restore::{Report, Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
@@ -100,6 +100,8 @@ enum Command {
         image: String,
         /// The former disk's id in the trash, as the restore has printed it
         id: String,
+        #[command(flatten)]
+        output: Output,
     },
     /// Restore each disk, bucket, file system and setting that this cluster lacks of a saved cloud
     RestoreAll {
@@ -108,6 +110,8 @@ enum Command {
         /// Only list what would be restored
         #[arg(long)]
         dry_run: bool,
+        #[command(flatten)]
+        output: Output,
     },
     /// Write a file of a backup to stdout, or list its files
     Dump {
@@ -182,6 +186,8 @@ struct Restore {
     /// Make all checks, say what would be done, and change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(clap::Subcommand)]
@@ -432,7 +438,8 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
     let backup = find(repository, &repository.backups().await?, &args.backup).await?;
     let dir = &cluster.ceph.dir;
     let cluster = cluster.connect().await?;
-    let restorer = Restorer { repository, cluster: &cluster, is_dry_run: args.dry_run };
+    let report = &Report::new(args.output);
+    let restorer = Restorer { repository, cluster: &cluster, is_dry_run: args.dry_run, report };
     let work = async {
         if matches!(backup.item.kind, Kind::Bucket | Kind::FileSystem) {
             ensure!(args.disk.is_empty(), "{} has no disks", backup.item);
@@ -463,7 +470,7 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
             _ => restorer.in_place(&backup, &args.disk).await,
         }
     };
-    repository.reading(work).await
+    report.finish(args.dry_run, repository.reading(work).await)
 }
 
 /// Gives the backup of the records.
@@ -472,24 +479,16 @@ pub(super) async fn restore_all(
     cluster: &ClusterArgs,
     backup: Option<&str>,
     is_dry_run: bool,
-) -> anyhow::Result<Backup> {
-    restore_all_with(repository, cluster, backup, is_dry_run, DeployedEntries::Restore).await
-}
-
-pub(super) async fn restore_all_with(
-    repository: &Repository,
-    cluster: &ClusterArgs,
-    backup: Option<&str>,
-    is_dry_run: bool,
     deployed: DeployedEntries,
+    report: &Report,
 ) -> anyhow::Result<Backup> {
     let all = repository.backups().await?;
     let cluster = cluster.connect().await?;
     let named = find(repository, &all, backup.unwrap_or("cloud")).await?;
     let records = whole_cloud(&all, Some(&named))?;
-    repository
-        .reading(Restorer { repository, cluster: &cluster, is_dry_run }.whole(&all, records, deployed))
-        .await?;
+
+    let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
+    repository.reading(restorer.whole(&all, records, deployed)).await?;
     Ok(records.clone())
 }
 
@@ -549,11 +548,23 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         }
         Command::List { text, json } => list(&open().await?, text.as_deref(), json).await,
         Command::Restore(args) => restore(&open().await?, &cluster, args).await,
-        Command::UndoRestore { image, id } => undo::undo(&cluster.connect().await?, &image, &id).await,
-        Command::RestoreAll { backup, dry_run } => {
-            let id = restore_all(&open().await?, &cluster, backup.as_deref(), dry_run).await?.id.short();
+        Command::UndoRestore { image, id, output } => {
+            let report = Report::new(output);
+            report.finish(false, undo::undo(&cluster.connect().await?, &image, &id, &report).await)
+        }
+        Command::RestoreAll { backup, dry_run, output } => {
+            let repository = open().await?;
+            let report = Report::new(output);
+            let deployed = DeployedEntries::Restore;
+            let records =
+                restore_all(&repository, &cluster, backup.as_deref(), dry_run, deployed, &report).await;
+
             let state = if dry_run { "nothing was changed" } else { "the disks are restored" };
-            Ok(say::line(&format!("{state}. `loligo backup dump {id} {CLOUD_FILE}` gives the records"))?)
+            let result = records.and_then(|records| {
+                let id = records.id.short();
+                report.say(&format!("{state}. `loligo backup dump {id} {CLOUD_FILE}` gives the records"))
+            });
+            report.finish(dry_run, result)
         }
         Command::Dump { backup, file } => {
             ensure!(file.is_none() || !stdout().is_terminal(), "send its bytes to a file or a pipe");

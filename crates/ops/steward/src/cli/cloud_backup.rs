@@ -2,7 +2,7 @@
 
 use super::backup::{AccessArgs, find, open, restore_all};
 use crate::jobs::records::{CLOUD_FILE, KEYRING_FILE, S3_FILE};
-use crate::restore::{Restorer, whole_cloud};
+use crate::restore::{Report, Restorer, whole_cloud};
 use crate::{Cluster, ClusterArgs};
 use anyhow::Context;
 use backup::{Backup, Repository};
@@ -12,7 +12,7 @@ use futures_util::{FutureExt, TryStreamExt};
 use runtime::say;
 use std::collections::BTreeSet;
 use std::fmt;
-use steward_core::restorable;
+use steward_core::restorable::{self, DeployedEntries};
 
 /// The records of one run, in a store that is open.
 pub struct CloudBackup {
@@ -84,19 +84,28 @@ impl CloudBackup {
     pub fn restore_rbd_users<'a>(
         &'a self,
         cluster: &'a ClusterArgs,
+        report: &'a Report,
     ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
         async move {
             let cluster = cluster.connect().await?;
-            let restorer = Restorer { repository: &self.repository, cluster: &cluster, is_dry_run: false };
+            let restorer =
+                Restorer { repository: &self.repository, cluster: &cluster, is_dry_run: false, report };
             restorer.missing_users(restorable::rbd_users(&self.keyring)).await
         }
         .boxed_local()
     }
 
     /// Does what `loligo backup restore-all` does.
-    pub fn restore_all<'a>(&'a self, cluster: &'a ClusterArgs) -> LocalBoxFuture<'a, anyhow::Result<()>> {
-        async move { restore_all(&self.repository, cluster, Some(&self.id()), false).await.map(drop) }
-            .boxed_local()
+    pub fn restore_all<'a>(
+        &'a self,
+        cluster: &'a ClusterArgs,
+        report: &'a Report,
+    ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+        async move {
+            let deployed = DeployedEntries::Restore;
+            restore_all(&self.repository, cluster, Some(&self.id()), false, deployed, report).await.map(drop)
+        }
+        .boxed_local()
     }
 
     /// The restored schedules write to their former places. The backup may have been read from a copy.

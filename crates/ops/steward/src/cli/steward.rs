@@ -2,7 +2,7 @@
 
 use super::{backup, read_text, stores};
 use crate::jobs::records::CLOUD_FILE;
-use crate::{ClusterArgs, daemon, jobs};
+use crate::{ClusterArgs, Report, daemon, jobs};
 use anyhow::Context;
 use cmdline::{CephArgs, ClusterDir};
 use std::collections::BTreeMap;
@@ -148,9 +148,16 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let backup = backup.as_deref();
             let Some(records) = records else {
                 let deployed = DeployedEntries::Leave;
-                return backup::restore_all_with(&repository, &cluster, backup, false, deployed)
-                    .await
-                    .map(drop);
+                return backup::restore_all(
+                    &repository,
+                    &cluster,
+                    backup,
+                    false,
+                    deployed,
+                    &Report::default(),
+                )
+                .await
+                .map(drop);
             };
 
             backup::dump(

@@ -4,7 +4,7 @@
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
 
 use super::selection::{Selection, is_named};
-use super::{Run, RunSummary, records, zone};
+use super::{Run, RunSummary, records, rollbacks, zone};
 use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use anyhow::{Context, ensure};
@@ -13,14 +13,13 @@ use backup::{Backup, Files, InFlight, Repository};
 use backup_core::{Item, Kind};
 use cloud_api::Decode;
 use cloud_api::compute::servers::{Server, ServerImage};
-use cloud_api::compute::snapshots::UNDO_SNAPSHOT;
 use cloud_api::image::Image;
 use cloud_api::network::ports::Port;
 use cloud_client::{Api, Microversion};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::{Errno, Local};
 use rbd::{LocalImage, Open};
-use schedule::Counting;
+use schedule::{Counting, Retention};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,15 +114,6 @@ pub async fn with_images<T>(
         }
     }
     result
-}
-
-/// In the middle of a server's rollback, its disks are of two times.
-fn check_not_rolling_back(images: &[LocalImage]) -> anyhow::Result<()> {
-    for image in images {
-        let has_undo = image.header().user_snap(UNDO_SNAPSHOT).is_ok();
-        ensure!(!has_undo, "{} is being rolled back: it has the snapshot {UNDO_SNAPSHOT}", image.name());
-    }
-    Ok(())
 }
 
 /// The part of a snapshot's name that says which store and schedule it is for.
@@ -264,12 +254,18 @@ impl<'a> Saver<'a> {
         // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
         let take_snapshots = with_images(rados, locations(), async |images| {
             rbd::group::snap_together(images, &snapshot).await?;
-            check_not_rolling_back(images)
+            Ok(Vec::from_iter(images.iter().map(rollbacks::undo_snapshot)))
         });
-        let mut result = self.selection.frozen(resource, summary, take_snapshots).await;
-        if result.is_ok() {
-            result = self.save_disks(item, resource, &snapshot, &earlier).await;
-        }
+        let take_and_save = async {
+            let undo_snapshots = self.selection.frozen(resource, summary, take_snapshots).await?;
+            for (disk, undo) in local_disks(resource).zip(undo_snapshots) {
+                let Some(undo) = undo else { continue };
+                rollbacks::check_left_over(self.cluster, disk, undo).await?;
+                summary.notes.push(rollbacks::advice(disk));
+            }
+            self.save_disks(item, resource, &snapshot, &earlier).await
+        };
+        let mut result = take_and_save.await;
 
         // Each disk is cleaned up, also after a failure. The first error is reported.
         let is_saved = result.is_ok();
@@ -316,7 +312,11 @@ impl<'a> Saver<'a> {
 }
 
 /// The name of the records of a run that has saved the whole cloud.
-pub const WHOLE_CLOUD: &str = "whole cloud";
+const WHOLE_CLOUD: &str = "whole cloud";
+
+pub fn is_whole_cloud(backup: &Backup) -> bool {
+    backup.item.kind == Kind::Records && backup.name() == WHOLE_CLOUD
+}
 
 /// The backups that the schedule's retention does not keep.
 fn expired<'a>(
@@ -388,7 +388,7 @@ async fn save_and_expire(
     let selectors = &run.schedule().select;
     let mut selection = Selection::of(run, cluster, summary).await?;
     let earlier = own_backups(cluster, repository, &run.name).await?;
-    selection.trees.assume_unlisted(&earlier);
+    selection.trees.assume_unlisted(repository, &earlier).await;
     // The list has the oldest first, so each item's newest backup stays in the map.
     let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
     let saver = Saver { run, cluster, repository, selection: &selection, read: Cell::new(0) };
@@ -417,10 +417,15 @@ async fn save_and_expire(
         release_deselected(cluster, repository, &selection, &earlier).await;
     }
 
+    // All backups stay, so none is read again.
+    if run.schedule().keep == Retention::default() {
+        return Ok(bytes_read);
+    }
+
     let is_selected = |item: &Item| {
         selection.items.contains_key(item)
             || selection.unsettled.contains(item)
-            || selection.trees.contains(item)
+            || selection.trees.may_contain(item)
             || (saves_records && item.kind == Kind::Records)
     };
     let backups = own_backups(cluster, repository, &run.name).await?;

@@ -3,6 +3,7 @@
 
 pub mod backups;
 pub mod records;
+mod rollbacks;
 mod run;
 mod selection;
 mod snapshots;

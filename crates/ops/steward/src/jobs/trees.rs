@@ -1,6 +1,6 @@
 //! [`Trees`]: the buckets and the folders of CephFS that a backup job saves.
 
-use super::backups::snapshot_prefix;
+use super::backups::{is_whole_cloud, snapshot_prefix};
 use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::file_systems::{FileSystems, split_id};
@@ -131,23 +131,35 @@ impl Trees {
         Ok(())
     }
 
-    /// Takes the items that were saved last for those that could not be listed. Else they would count as
-    /// deleted: their backups would expire, and this run's records would not bring them back.
-    pub fn assume_unlisted(&mut self, earlier: &[Backup]) {
-        for kind in &self.unlisted {
-            let of_kind = || earlier.iter().filter(|backup| backup.item.kind == *kind);
-            let last_run = of_kind().map(Backup::time).max();
-            self.items
-                .extend(of_kind().filter(|backup| Some(backup.time()) == last_run).map(|b| b.item.clone()));
+    /// Takes the items that were known last for those that could not be listed. Else this run's records
+    /// would not bring them back. `earlier` has the oldest backup first.
+    pub async fn assume_unlisted(&mut self, repository: &Repository, earlier: &[Backup]) {
+        if self.unlisted.is_empty() {
+            return;
         }
+
+        // Records also name the items whose own backups have failed. Without them, any item may still exist.
+        let mut known = Vec::new();
+        let mut since = i64::MIN;
+        if let Some(records) = earlier.iter().rfind(|backup| is_whole_cloud(backup))
+            && let Ok(files) = repository.files(records).await
+        {
+            known = files.manifest.items;
+            since = records.time();
+        }
+
+        let later = earlier.iter().filter(|backup| backup.time() >= since);
+        known.extend(later.map(|backup| backup.item.clone()));
+        self.items.extend(known.into_iter().filter(|item| self.unlisted.contains(&item.kind)));
     }
 
     pub fn items(&self) -> impl Iterator<Item = &Item> {
         self.items.iter()
     }
 
-    pub fn contains(&self, item: &Item) -> bool {
-        self.items.contains(item)
+    /// Only a listing that has succeeded shows that an item is deleted.
+    pub fn may_contain(&self, item: &Item) -> bool {
+        self.items.contains(item) || self.unlisted.contains(&item.kind)
     }
 
     pub fn has_project(&self, id: &str) -> bool {

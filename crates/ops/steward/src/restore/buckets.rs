@@ -1,6 +1,7 @@
 //! Restores of buckets. None touches a bucket that exists.
 
 use super::Restorer;
+use super::report::Restored;
 use anyhow::{Context, anyhow, ensure};
 use backup::bucket::SavedBucket;
 use backup::{Backup, size};
@@ -23,9 +24,10 @@ impl Restorer<'_> {
         self.repository.check_saved_bucket(saved).await?;
 
         let name = &settings.name;
+        let bucket = Restored::new("bucket", name);
         let content = format!("{} versions, {}", saved.settings.versions, size(saved.bytes()));
         if self.is_dry_run {
-            return Ok(say::line(&format!("bucket:{name} would be restored: {content}"))?);
+            return self.report.add(bucket, &format!("bucket:{name} would be restored: {content}"));
         }
 
         let Session { store, master, .. } = &Session::open(self.cluster.rados.clone(), DEFAULT_POOL).await?;
@@ -37,7 +39,7 @@ impl Restorer<'_> {
 
         let restored = self.repository.restore_bucket(store, master, saved, settings).await;
         restored.context("the bucket is not there yet, and the same command goes on with it")?;
-        Ok(say::line(&format!("bucket:{name} is restored: {content}"))?)
+        self.report.add(bucket, &format!("bucket:{name} is restored: {content}"))
     }
 
     /// As a new bucket of its former owner.

@@ -1,6 +1,7 @@
 //! Restores of folders and whole file systems. None touches a file that exists.
 
 use super::Restorer;
+use super::report::Restored;
 use crate::file_systems::{FileSystems, split_id};
 use anyhow::{Context, ensure};
 use backup::file_system::{Destination, FileSystemSettings, SavedFolder};
@@ -19,7 +20,7 @@ impl Restorer<'_> {
     fn say_folder(&self, place: &str, saved: &SavedFolder) -> anyhow::Result<()> {
         let verb = if self.is_dry_run { "would be" } else { "is" };
         let content = format!("{} files and folders, {}", saved.entries, size(saved.bytes()));
-        Ok(say::line(&format!("fs:{place} {verb} restored: {content}"))?)
+        self.report.add(Restored::new("fs", place), &format!("fs:{place} {verb} restored: {content}"))
     }
 
     /// Restores a folder unless its path is taken, and tells whether it was free. `prepare` comes between
@@ -118,7 +119,7 @@ impl Restorer<'_> {
     }
 
     /// With its pools, unless one of its name has files.
-    pub(super) async fn missing_file_system(&self, backup: &Backup, records: &Backup) -> anyhow::Result<()> {
+    pub(super) async fn missing_file_system(&self, backup: &Backup) -> anyhow::Result<()> {
         let (name, _) = split_id(&backup.item.id);
         let saved = self.repository.saved_folder(backup).await?;
 
@@ -130,11 +131,7 @@ impl Restorer<'_> {
             tokio::time::sleep(MDS_POLL).await;
             file_systems = FileSystems::read(self.cluster).await?;
         }
-        if !file_systems.has_mds_for(name) {
-            let advice = format!("start one, and run `loligo backup restore-all {}`", records.id.short());
-            say::aside(&format!("{} is NOT restored, since no MDS is free for it: {advice}", backup.item));
-            return Ok(());
-        }
+        ensure!(file_systems.has_mds_for(name), "no MDS is free for it: start one");
 
         if file_systems.find(name).is_none() {
             self.repository.check_saved_folder(&saved).await?;

@@ -6,6 +6,7 @@
 use super::Restorer;
 use super::hold::Hold;
 use super::plan::{Plan, Refused, Request, Target};
+use super::report::Restored;
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::replace::{self, Former};
@@ -60,6 +61,17 @@ impl Replacement<'_> {
 
         let Target { description, node, .. } = self.target;
         format!("{} would be restored: {description}, {}; {fate}", self.target.image_spec(), size(node.size))
+    }
+
+    fn restored(&self) -> Restored {
+        let image = Restored::new("rbd", &self.target.image_spec());
+        match &self.former {
+            Some(former) if former.is_overwritten => {
+                Restored { former_snapshot: Some(replace::undo_snapshot(&self.staging_id)), ..image }
+            }
+            Some(former) => Restored { former_id: Some(former.id.clone()), ..image },
+            None => image,
+        }
     }
 
     fn undo_hint(&self) -> Option<String> {
@@ -216,8 +228,11 @@ impl InPlace<'_> {
             if !is_complete && !is_swapped().await {
                 continue;
             }
-            say::line(&format!("{} is restored: {}", disk.target.image_spec(), disk.target.description))?;
-            disk.undo_hint().iter().try_for_each(|advice| say::line(advice))?;
+
+            let report = self.restorer.report;
+            let line = format!("{} is restored: {}", disk.target.image_spec(), disk.target.description);
+            report.add(disk.restored(), &line)?;
+            disk.undo_hint().iter().try_for_each(|advice| report.say(advice))?;
 
             // `rbd trash purge` leaves an image that has snapshots. The cloud removes those of its own.
             if let Some(former) = disk.former.as_ref().filter(|former| !former.is_overwritten)
@@ -297,7 +312,9 @@ impl Restorer<'_> {
             }
         }
         if self.is_dry_run {
-            return disks.iter().try_for_each(|disk| Ok(say::line(&disk.intention())?));
+            return disks.iter().try_for_each(|disk| {
+                self.report.add(Restored::new("rbd", &disk.target.image_spec()), &disk.intention())
+            });
         }
         for (disk, name) in disks.iter_mut().zip(hold.iter().flat_map(Hold::staging_images)) {
             disk.staging_name = name;

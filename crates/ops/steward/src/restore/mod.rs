@@ -8,20 +8,23 @@ pub mod leftovers;
 pub mod new;
 pub mod observer;
 pub mod plan;
+mod report;
 mod settings;
 pub mod undo;
 mod whole;
 
+pub use report::Report;
+
 use self::observer::Terminal;
 use crate::Cluster;
-use crate::jobs::backups::{IMAGE_SNAPSHOT, WHOLE_CLOUD, with_images};
+use crate::jobs::backups::{IMAGE_SNAPSHOT, is_whole_cloud, with_images};
 use anyhow::{Context, bail, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository, size};
 use backup_core::{Disk, Kind, Node};
 use plan::Request;
 use rados::{Errno, Local, Pool, Rados};
-use runtime::say;
+use report::Restored;
 use serde_json::json;
 use tokio::sync::Mutex;
 
@@ -33,6 +36,7 @@ pub struct Restorer<'a> {
     pub cluster: &'a Cluster,
     /// It makes the checks, says what it would do, and changes nothing.
     pub is_dry_run: bool,
+    pub report: &'a Report,
 }
 
 fn disks(files: &Files) -> impl Iterator<Item = (&Node, &Disk)> {
@@ -49,7 +53,7 @@ async fn exists(pool: &Pool<Local>, image: &str) -> anyhow::Result<bool> {
 
 /// The records that a restore of the whole cloud begins with: the named ones, or else the newest.
 pub fn whole_cloud<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::Result<&'b Backup> {
-    let is_whole = |backup: &&Backup| backup.item.kind == Kind::Records && backup.name() == WHOLE_CLOUD;
+    let is_whole = |backup: &&Backup| is_whole_cloud(backup);
     match named {
         Some(named) => Some(named).filter(is_whole).context("that is no backup of a whole cloud's records"),
         None => all.iter().rfind(is_whole).context("the store has no backup of a whole cloud"),
@@ -57,6 +61,15 @@ pub fn whole_cloud<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::
 }
 
 impl Restorer<'_> {
+    fn report_image(&self, image_spec: &str, node: &Node) -> anyhow::Result<()> {
+        let line = if self.is_dry_run {
+            format!("{image_spec} would be restored: {}", size(node.size))
+        } else {
+            format!("{image_spec} is restored")
+        };
+        self.report.add(Restored::new("rbd", image_spec), &line)
+    }
+
     /// In the place of the disks that were saved: of those with these devices, or of all.
     pub async fn in_place(&self, backup: &Backup, devices: &[String]) -> anyhow::Result<()> {
         ensure!(
@@ -83,11 +96,11 @@ impl Restorer<'_> {
         if self.is_dry_run {
             self.repository.check_disk(node)?;
             ensure!(!exists(&pool, image).await?, "the image {image} exists");
-            return Ok(say::line(&format!("{to} would be restored: {}", size(node.size)))?);
+            return self.report_image(to, node);
         }
 
         self.repository.restore_new(node, disk, &pool, image).await?;
-        Ok(say::line(&format!("{to} is restored"))?)
+        self.report_image(to, node)
     }
 
     /// `making_pool` lets one disk at a time look for its pool, and make it.
@@ -105,7 +118,7 @@ impl Restorer<'_> {
         if self.is_dry_run {
             if !has_pool || !exists(&pool(rados, &disk.pool).await?, &disk.image).await? {
                 self.repository.check_disk(node)?;
-                say::line(&format!("{}/{} would be restored: {}", disk.pool, disk.image, size(node.size)))?;
+                self.report_image(&format!("{}/{}", disk.pool, disk.image), node)?;
             }
             return Ok(());
         }
@@ -130,7 +143,7 @@ impl Restorer<'_> {
             backup::replace::resume(&pool, &disk.image, &disk.image).await?;
         } else {
             self.repository.restore_new(node, disk, &pool, &disk.image).await?;
-            say::line(&format!("{}/{} is restored", disk.pool, disk.image))?;
+            self.report_image(&format!("{}/{}", disk.pool, disk.image), node)?;
         }
         if kind == Kind::Image {
             let protect = async |images: &[rbd::LocalImage]| {

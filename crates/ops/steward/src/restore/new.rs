@@ -4,8 +4,10 @@
 //! user's quotas and rights. The new volumes are then filled as in a restore in place.
 
 use super::hold::Hold;
+use super::leftovers::{Leftovers, UNFINISHED};
 use super::observer::{Declined, Observer, Terminal};
 use super::plan::Request;
+use super::report::{Report, Restored};
 use super::{GIB, Restorer, disks};
 use crate::cloud::{self, await_status, items, text};
 use crate::contents::is_generated;
@@ -26,9 +28,6 @@ use runtime::say;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::restores::{Created, NAME_CHARS_MAX, NewVolume, free_name};
-
-/// The name of a new volume until it is filled. A restore that is killed leaves it empty.
-pub const UNFINISHED: &str = "unfinished restore";
 
 /// What the user has chosen.
 pub struct NewOptions<'a> {
@@ -254,17 +253,18 @@ impl<'a> Blueprint<'a> {
         }
     }
 
-    fn announce(&self) -> anyhow::Result<()> {
-        for VolumePlan { node, .. } in &self.volumes {
+    fn announce(&self, report: &Report) -> anyhow::Result<()> {
+        for VolumePlan { node, name, .. } in &self.volumes {
             let project = &self.user.project;
-            say::line(&format!(
-                "a new volume in project {project} would get {}: {}",
-                node.name,
-                size(node.size)
-            ))?;
+            let line =
+                format!("a new volume in project {project} would get {}: {}", node.name, size(node.size));
+            report.add(Restored::new("volume", name.as_deref().unwrap_or_default()), &line)?;
         }
-        if let Some(server) = &self.server {
-            say::line(&format!("a new server {:?} would start from them", server.name))?;
+        if let Some(ServerPlan { name, .. }) = &self.server {
+            report.add(
+                Restored::new("server", name),
+                &format!("a new server {name:?} would start from them"),
+            )?;
         }
         Ok(())
     }
@@ -413,7 +413,7 @@ impl Restorer<'_> {
         let blueprint = Blueprint::of(backup, &files, options, &admin, &Terminal).await?;
         blueprint.volumes.iter().try_for_each(|volume| self.repository.check_disk(volume.node))?;
         if self.is_dry_run {
-            return blueprint.announce();
+            return blueprint.announce(self.report);
         }
 
         let mut created = Created::default();
@@ -423,21 +423,24 @@ impl Restorer<'_> {
         };
         if let Err(error) = fill.await {
             // Half a volume must not pass for a whole one.
-            for volume in &created.volumes {
-                if let Err(error) = options.api.delete::<Volume>(&IdOf::from(&volume.id)).await {
-                    say::aside(&format!("volume {} is unfinished, and stays: {error}", volume.id));
-                }
+            let project = options.api.project.as_str();
+            let leftovers = Leftovers { cluster: self.cluster, api: &admin, project, created: &created };
+            match leftovers.remove().await {
+                Ok(true) => {}
+                Ok(false) => say::aside(&format!("the volumes named {UNFINISHED:?} may be in use, and stay")),
+                Err(error) => say::aside(&format!("the volumes named {UNFINISHED:?} stay: {error:#}")),
             }
             return Err(error);
         }
 
+        let report = |kind, name: Option<&str>, id: &String| {
+            let restored = Restored { id: Some(id.clone()), ..Restored::new(kind, name.unwrap_or_default()) };
+            self.report.add(restored, &format!("{kind} {id} is restored"))
+        };
         name_volumes(options.api, &created).await?;
-        created
-            .volumes
-            .iter()
-            .try_for_each(|volume| say::line(&format!("volume {} is restored", volume.id)))?;
+        created.volumes.iter().try_for_each(|volume| report("volume", volume.name.as_deref(), &volume.id))?;
 
         blueprint.create_server(&mut created, options.is_stopped).await?;
-        Ok(created.server.iter().try_for_each(|id| say::line(&format!("server {id} is restored")))?)
+        created.server.iter().try_for_each(|id| report("server", blueprint.name(), id))
     }
 }

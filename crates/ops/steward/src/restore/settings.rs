@@ -1,11 +1,12 @@
 //! Restores out of the records: the steward's settings, and the users of S3 and of file systems.
 
 use super::Restorer;
+use super::report::Restored;
 use crate::jobs::records::{CONFIG_KEY_FILE, KEYRING_FILE, S3_FILE};
 use anyhow::{Context, bail, ensure};
 use rados::{Errno, monitors};
 use runtime::say;
-use s3::{SavedStore, Session};
+use s3::{DEFAULT_POOL, SavedStore, Session};
 use s3_store::Error;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -34,9 +35,9 @@ impl SavedSettings {
 }
 
 impl Restorer<'_> {
-    pub(super) fn say_restored(&self, what: &str) -> anyhow::Result<()> {
+    pub(super) fn say_restored(&self, restored: Restored, what: &str) -> anyhow::Result<()> {
         let verb = if self.is_dry_run { "would be" } else { "is" };
-        Ok(say::line(&format!("{} {verb} restored", what.replace(char::is_control, " ")))?)
+        self.report.add(restored, &format!("{} {verb} restored", what.replace(char::is_control, " ")))
     }
 
     /// Stores, schedules, the targets of alerts, and their damping.
@@ -53,7 +54,8 @@ impl Restorer<'_> {
         for (key, value) in missing {
             let change = [(key.clone(), Some(value.clone()))].into();
             if self.is_dry_run || self.cluster.swap(key, None, &change).await? {
-                self.say_restored(&format!("the setting {}", &key[keys::PREFIX.len()..]))?;
+                let name = &key[keys::PREFIX.len()..];
+                self.say_restored(Restored::new("setting", name), &format!("the setting {name}"))?;
             }
         }
         Ok(())
@@ -80,7 +82,7 @@ impl Restorer<'_> {
                 let imported = monitors::command(rados, &import, keyring.into()).await;
                 ensure!(imported.code == 0, "the monitors refuse {name}: {}", imported.text);
             }
-            self.say_restored(&format!("the user {name}"))?;
+            self.say_restored(Restored::new("ceph_user", name), &format!("the user {name}"))?;
         }
         Ok(())
     }
@@ -94,7 +96,7 @@ impl Restorer<'_> {
         let session =
             if self.is_dry_run { None } else { Some(s3.prepare(&self.cluster.rados, master_key).await?) };
         if store.is_none() {
-            self.say_restored("S3, with its pools, master key and CA,")?;
+            self.say_restored(Restored::new("s3", DEFAULT_POOL), "S3, with its pools, master key and CA,")?;
         }
 
         for user in &s3.users {
@@ -122,7 +124,7 @@ impl Restorer<'_> {
                     imported => _ = imported?,
                 }
             }
-            self.say_restored(&what)?;
+            self.say_restored(Restored::new("s3_user", &user.id), &what)?;
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! staging image's, since whoever cleans up after a restore deletes staging images.
 
 use super::plan::check_replaceable;
+use super::report::{Report, Restored};
 use crate::check::{RETURNING, owner_id};
 use crate::{Cluster, cloud};
 use anyhow::{Context, bail, ensure};
@@ -87,7 +88,7 @@ async fn check_swap(pool: &Pool<Local>, image: &str, present: &Former, id: &str)
 }
 
 /// Swaps the disk at `POOL[/NAMESPACE]/IMAGE` with its former image `id`. It can be repeated.
-pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str) -> anyhow::Result<()> {
+pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str, report: &Report) -> anyhow::Result<()> {
     let (pool_name, image) = image_spec.rsplit_once('/').context("write POOL/IMAGE")?;
     let pool = pool(&cluster.rados, pool_name).await?;
 
@@ -131,7 +132,9 @@ pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str) -> anyhow::Resu
     };
     swap.await.context("the swap has not ended: mend the cause, and repeat the command")?;
 
-    say::line(&format!("{image_spec} is its former disk {id} again"))?;
+    let former_id = (!has_begun).then(|| present.id.clone());
+    let restored = Restored { former_id, ..Restored::new("rbd", image_spec) };
+    report.add(restored, &format!("{image_spec} is its former disk {id} again"))?;
     if has_begun {
         return Ok(());
     }
@@ -140,5 +143,5 @@ pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str) -> anyhow::Resu
     if !has_cloud_label && let Err(e) = replace::remove_snapshots(&pool, &present.id, SNAPSHOT_PREFIX).await {
         say::aside(&format!("the replaced disk keeps its snapshots {SNAPSHOT_PREFIX}*: {e}"));
     }
-    Ok(say::line(&advice(image_spec, &present.id))?)
+    report.say(&advice(image_spec, &present.id))
 }

@@ -86,29 +86,33 @@ impl Restorer<'_> {
         for folder in folders {
             let name = split_id(&folder.id).0;
             if !items.iter().any(|item| item.kind == Kind::FileSystem && split_id(&item.id).0 == name) {
-                say::aside(&format!("{folder} is NOT restored: run `loligo backup restore --to` for it"));
+                self.report.leave_out(&folder, "run `loligo backup restore --to` for it");
             }
         }
 
         // A volume may also be in an older backup of its former server.
         items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
 
+        if !self.is_dry_run {
+            crate::lost_snapshots::expect(self.cluster).await?;
+        }
+
         let mut failed = 0;
         let mut note = |what: &dyn std::fmt::Display, result: anyhow::Result<()>| {
             if let Err(error) = result {
-                say::aside(&format!("{what}: {error:#}"));
+                self.report.leave_out(what, &format!("{error:#}"));
                 failed += 1;
             }
         };
 
         let s3_users = self.missing_s3_users(&saved).await;
         let lacks_s3_users = s3_users.is_err();
-        note(&"S3's users", s3_users);
+        note(&"the list of S3's users", s3_users);
 
         let mut with_disks = Vec::new();
         for item in items {
             let Some(backup) = newest.get(&item) else {
-                say::aside(&format!("{item} has no backup"));
+                self.report.leave_out(&item, "it has no backup");
                 continue;
             };
             if backup.time() != records.time() {
@@ -117,16 +121,16 @@ impl Restorer<'_> {
 
             match item.kind {
                 // Its owner would be made without keys, and a repetition leaves a user that exists as it is.
-                Kind::Bucket if lacks_s3_users => say::aside(&format!("{item} waits for S3's users")),
+                Kind::Bucket if lacks_s3_users => self.report.leave_out(&item, "it waits for S3's users"),
                 Kind::Bucket => note(&item, self.missing_bucket(backup).await),
-                Kind::FileSystem => note(&item, self.missing_file_system(backup, records).await),
+                Kind::FileSystem => note(&item, self.missing_file_system(backup).await),
                 _ => with_disks.push(*backup),
             }
         }
         for (backup, restored) in self.missing_disks(with_disks).await {
             note(&backup.item, restored);
         }
-        note(&"the users of file systems", self.missing_file_system_users(&saved).await);
+        note(&"the list of file systems' users", self.missing_file_system_users(&saved).await);
 
         // A schedule would save half a cloud, and that backup would be the newest.
         ensure!(

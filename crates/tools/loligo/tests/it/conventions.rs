@@ -49,12 +49,8 @@ const WITHOUT_JSON: Exceptions = &[
             "package",
         ],
     ),
-    ("it tells a person what to do next", &["up", "cloud join", "cloud restore", "cloud recover"]),
+    ("it tells a person what to do next", &["cloud join", "cloud recover"]),
     ("it logs its steps to stderr, as ceph-deploy does", &["deploy"]),
-    (
-        "it prints its steps as it takes them",
-        &["backup restore", "backup restore-all", "backup undo-restore"],
-    ),
 ];
 
 /// Commands of these names report something, so no exception covers them.

@@ -1,0 +1,85 @@
+//! [`Report`]: what a restore has done, as lines for a person and as a document for `--json`.
+
+use cmdline::Output;
+use runtime::say;
+use serde::Serialize;
+use std::cell::RefCell;
+use std::fmt::Display;
+
+/// One thing that is restored, or would be in a dry run.
+#[derive(Serialize)]
+pub(crate) struct Restored {
+    pub kind: &'static str,
+    pub name: String,
+    /// Of a new server or volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// The replaced image in RBD's trash, for `undo-restore`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_id: Option<String>,
+    /// The snapshot with the former content of an image that was overwritten.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_snapshot: Option<String>,
+}
+
+impl Restored {
+    pub fn new(kind: &'static str, name: &str) -> Restored {
+        Restored { kind, name: name.to_owned(), id: None, former_id: None, former_snapshot: None }
+    }
+}
+
+#[derive(Serialize)]
+struct NotRestored {
+    item: String,
+    reason: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct Report {
+    #[serde(skip)]
+    output: Output,
+    restored: RefCell<Vec<Restored>>,
+    not_restored: RefCell<Vec<NotRestored>>,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    is_ok: bool,
+    is_dry_run: bool,
+    #[serde(flatten)]
+    report: &'a Report,
+}
+
+impl Report {
+    pub fn new(output: Output) -> Report {
+        Report { output, ..Report::default() }
+    }
+
+    /// Prints a step. With `--json` it is progress, and goes to stderr.
+    pub fn say(&self, text: &str) -> anyhow::Result<()> {
+        if self.output.json {
+            say::aside(text);
+        }
+        self.output.line(text)
+    }
+
+    pub(crate) fn add(&self, restored: Restored, line: &str) -> anyhow::Result<()> {
+        self.restored.borrow_mut().push(restored);
+        self.say(line)
+    }
+
+    /// Names a part of a whole cloud that has not come back.
+    pub(crate) fn leave_out(&self, item: &dyn Display, reason: &str) {
+        say::aside(&format!("{item} is NOT restored: {reason}"));
+        self.not_restored.borrow_mut().push(NotRestored { item: item.to_string(), reason: reason.into() });
+    }
+
+    /// Ends a command with this result. One that has failed halfway prints its document, too.
+    pub(crate) fn finish(&self, is_dry_run: bool, result: anyhow::Result<()>) -> anyhow::Result<()> {
+        let has_begun = !self.restored.borrow().is_empty() || !self.not_restored.borrow().is_empty();
+        if result.is_ok() || has_begun {
+            self.output.document(&Document { is_ok: result.is_ok(), is_dry_run, report: self })?;
+        }
+        result
+    }
+}
