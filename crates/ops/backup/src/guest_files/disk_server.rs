@@ -15,10 +15,16 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::time::Duration;
 use tempfile::TempDir;
-use tokio::net::UnixListener;
+use tokio::io::AsyncReadExt;
+use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, spawn_local};
+use tokio::time::timeout;
+
+/// A client's last read may wait for a store's outage.
+const LEAVING_MAX: Duration = Duration::from_secs(900);
 
 /// The task that serves the disks. It ends when this is dropped.
 pub struct DiskServer {
@@ -75,6 +81,15 @@ impl DiskServer {
             }
         });
         Ok((DiskServer { sockets, failure, stop, task, _folder: folder }, names))
+    }
+
+    /// Waits until the present clients have left. A disk greets its next client only then.
+    pub async fn await_idle(&self) -> anyhow::Result<()> {
+        for socket in &self.sockets {
+            let mut stream = UnixStream::connect(socket).await?;
+            timeout(LEAVING_MAX, stream.read_u8()).await.context("the former appliance does not end")??;
+        }
+        Ok(())
     }
 
     pub fn has_ended(&self) -> bool {

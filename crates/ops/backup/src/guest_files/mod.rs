@@ -258,7 +258,10 @@ impl GuestFiles {
 
         let server = &self.0.server;
         ensure!(!server.has_ended(), "the backup's disks are no longer served: open it again");
+
+        // The former appliance reads on until it has ended, and its failures are not the new one's.
         *appliance = None;
+        server.await_idle().await?;
         *appliance = Some(Guestfish::launch(&server.sockets, server.failure.clone()).await?);
         Ok(appliance)
     }

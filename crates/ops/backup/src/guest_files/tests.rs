@@ -107,6 +107,25 @@ async fn an_open_backup_lets_pruning_in_and_is_readable_until_it_is_removed() {
     LocalSet::new().run_until(test).await;
 }
 
+#[tokio::test]
+async fn a_client_that_has_left_fails_no_read_once_the_server_is_idle() {
+    let test = async {
+        let site = Site::new();
+        let pruner = site.open().await;
+        let (server, backup, _) = serve(&site).await;
+        pruner.forget(backup.id).await.unwrap();
+        pruner.prune().await.unwrap();
+
+        let mut former = UnixStream::connect(&server.sockets[0]).await.unwrap();
+        former.write_all(&session(0, 100)).await.unwrap();
+        former.shutdown().await.unwrap();
+
+        server.await_idle().await.unwrap();
+        assert!(server.failure.borrow().contains("is missing"), "its failure is still to come");
+    };
+    LocalSet::new().run_until(test).await;
+}
+
 #[test]
 fn attributes_are_read_among_any_other_lines_and_no_size_is_negative() {
     const STAT: &str = "st_dev: 2049\nst_mode: 33188\nst_size: 12\nst_mtime_sec: -5\nst_mtime_nsec: 7\n";
