@@ -260,6 +260,11 @@ pub fn transactions() -> Vec<Vec<u8>> {
 
 /// Everything that a store writes: superblocks, journal records, pages of the index.
 pub fn store_writes() -> Vec<Vec<u8>> {
+    [writes_at(levels::StorageLevel::V2), writes_at(levels::StorageLevel::V4)].concat()
+}
+
+/// From level 4 on, the store compresses.
+fn writes_at(level: levels::StorageLevel) -> Vec<Vec<u8>> {
     let data = 64 << 20;
     let journal = 16 << 20;
     let device = SimDevice::new(data, journal);
@@ -279,11 +284,12 @@ pub fn store_writes() -> Vec<Vec<u8>> {
     note(&first.steps);
     device.run(&first);
 
-    let config = StoreConfig { dirty_bytes_max: 1, ..StoreConfig::with_memory(64 << 20) };
+    let mut config = StoreConfig { dirty_bytes_max: 1, ..StoreConfig::with_memory(64 << 20) };
+    config.compression.mode = objstore::CompressionMode::Force;
     let mut store = Store::open(Box::new(device.clone()), config).expect("a fresh store opens");
     for (n, txn) in some_transactions().into_iter().enumerate() {
         if n == 1 {
-            store.raise_level(levels::StorageLevel::V2);
+            store.raise_level(level);
         }
 
         store.queue(txn, CommitToken(n as u64)).expect("a fresh store takes transactions");

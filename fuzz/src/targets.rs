@@ -208,6 +208,7 @@ pub const ALL: &[Target] = &[
         samples: samples::store_writes,
     },
     Target { name: "superblock", run: Quiet(superblock), samples: samples::store_writes },
+    Target { name: "blob", run: Quiet(store_core::fuzz::fuzz_blob), samples: store_core::fuzz::blob_samples },
     Target { name: "index_page", run: Quiet(store_core::fuzz::fuzz_page), samples: samples::store_writes },
     Target {
         name: "index_values",

@@ -1,8 +1,9 @@
 """One OSD on a model of a hard disk (hard_disk.c), under stock's fio and librbd. The cluster has no OSD yet.
 
-usage: CEPH_CONF=DIR/ceph.conf hard_disk.py alone|ssd SECONDS OSD_PROGRAM...
+usage: CEPH_CONF=DIR/ceph.conf hard_disk.py alone|ssd|busy SECONDS OSD_PROGRAM...
 
 alone: all of the OSD is on the hard disk. ssd: journal and index (stock: DB and WAL) are on this machine's disk.
+busy: as alone, but it only reads the aged image three times, without a rest after the aging.
 The page cache is dropped ten times a second, as for an OSD with far more data than memory.
 One line per job: name, IOPS, p99 in ms, and the head's jumps and the disk's KiB for each operation.
 The lines "rest" and "crash" have seconds.
@@ -37,6 +38,7 @@ JOBS = {
     "mixed-16k-q16": (4, "--rbdname=fresh --rw=randrw --rwmixread=70 --bs=16k --iodepth=16"),
     "worn-seqread-4m-q4": (2, "--rbdname=fresh --rw=read --bs=4m --iodepth=4"),
 }
+BUSY_JOBS = [f"unrested-seqread-4m-q4-pass{number}" for number in (1, 2, 3)]
 FIO = "fio --thread --name=j --output-format=json --unified_rw_reporting=1 --randrepeat=0 --ioengine=rbd --pool=p"
 os.environ["CEPH_ARGS"] = "--rbd_cache=false"
 
@@ -82,7 +84,7 @@ def link_partition(stack, name, offset, size):
 def make_osd(stack):
     HOME.mkdir(parents=True)
     link_partition(stack, "block", 0, DATA_BYTES)
-    if LAYOUT == "alone" and not IS_STOCK:
+    if LAYOUT != "ssd" and not IS_STOCK:
         link_partition(stack, "journal", DATA_BYTES, JOURNAL_BYTES)
     db = f"--bluestore-block-db-create=true --bluestore-block-db-size={DB_BYTES}" if LAYOUT == "ssd" else ""
     key, name = sh("ceph-authtool --gen-print-key"), uuid.uuid4()
@@ -121,7 +123,8 @@ def fill():
     """The aged image has a quarter of its blocks overwritten at random, in one burst."""
     sh("""ceph config set global mon_allow_pool_size_one true; ceph osd set noscrub; ceph osd set nodeep-scrub
         ceph osd pool create p 32; ceph osd pool set p size 1 --yes-i-really-mean-it; rbd pool init p""")
-    for name, size in ("fresh", "4G"), ("aged", "512M"):
+    fresh = [] if LAYOUT == "busy" else [("fresh", "4G")]
+    for name, size in *fresh, ("aged", "512M"):
         sh(f"rbd create p/{name} --size {size}")
         fio(f"--rbdname={name} --rw=write --bs=4m --iodepth=4")
     fio("--rbdname=aged --rw=randwrite --bs=4k --iodepth=32 --io_size=128M")
@@ -135,6 +138,13 @@ def rest():
         if take_counts()[2] > 256 << 10:
             busy = time.monotonic()
     return busy - start
+
+
+def measure(name, args):
+    take_counts()
+    job = fio(args)
+    _, _, moved, jumps = (count / job["total_ios"] for count in take_counts())
+    print(name, job["iops"], job["clat_ns"]["percentile"]["99.000000"] / 1e6, jumps, moved / 1024, flush=True)
 
 
 def crash():
@@ -164,10 +174,11 @@ with contextlib.ExitStack() as stack:
     stack.callback(dropper.join)
     stack.callback(done.set)
     take_counts()
-    print("rest", rest())
-    for name, (times, args) in JOBS.items():
-        take_counts()
-        job = fio(f"{args} --time_based --runtime={times * SECONDS}")
-        _, _, moved, jumps = (count / job["total_ios"] for count in take_counts())
-        print(name, job["iops"], job["clat_ns"]["percentile"]["99.000000"] / 1e6, jumps, moved / 1024, flush=True)
-    print("crash", crash())
+    if LAYOUT == "busy":
+        for name in BUSY_JOBS:
+            measure(name, JOBS["aged-seqread-4m-q4"][1])
+    else:
+        print("rest", rest())
+        for name, (times, args) in JOBS.items():
+            measure(name, f"{args} --time_based --runtime={times * SECONDS}")
+        print("crash", crash())

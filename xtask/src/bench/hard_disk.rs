@@ -1,5 +1,5 @@
 //! The parts `hdd` and `hdd-ssd`: one OSD on a model of a hard disk, alone and beside flash
-//! (`tests/bench/hard_disk.py`).
+//! (`tests/bench/hard_disk.py`). The part `hdd-busy` reads an aged image without a rest.
 
 use super::part::{Report, Role, Run, Subject};
 use super::runs::{Lines, run_script};
@@ -20,6 +20,9 @@ const JOBS: &[&str] = &[
 ];
 /// It is not judged: the side with the faster writes has worn its image more.
 const WORN: &str = "worn-seqread-4m-q4";
+/// The first pass pays for the tidying, so only the last one is judged.
+const BUSY_JOBS: [&str; 3] =
+    ["unrested-seqread-4m-q4-pass1", "unrested-seqread-4m-q4-pass2", "unrested-seqread-4m-q4-pass3"];
 
 fn one_round(subject: &Subject, layout: &str, seconds: u64) -> anyhow::Result<String> {
     let mut cluster =
@@ -31,9 +34,9 @@ fn one_round(subject: &Subject, layout: &str, seconds: u64) -> anyhow::Result<St
     run_script(&mut cluster, "hard_disk.py", &[&[layout, &seconds_text], osd].concat(), None, limit)
 }
 
-fn table(stock: &Lines, ours: &Lines) -> String {
+fn jobs_table(jobs: &[&str], stock: &Lines, ours: &Lines) -> String {
     let mut text = "| job | IOPS stock | IOPS loligo | times | p99 ms stock | p99 ms loligo | jumps per operation, stock | loligo |\n|---|---|---|---|---|---|---|---|\n".to_owned();
-    for job in JOBS.iter().chain(&[WORN]) {
+    for job in jobs {
         let [stock_iops, stock_p99, stock_jumps] = stock.of(job);
         let [iops, p99, jumps] = ours.of(job);
         let times = iops / stock_iops;
@@ -42,6 +45,11 @@ fn table(stock: &Lines, ours: &Lines) -> String {
         );
     }
 
+    text
+}
+
+fn table(stock: &Lines, ours: &Lines) -> String {
+    let mut text = jobs_table(&[JOBS, &[WORN]].concat(), stock, ours);
     text += "\n| seconds | stock | loligo |\n|---|---|---|\n";
     for (line, name) in
         [("rest", "the rest after the aging"), ("crash", "from a crash under load until it is up")]
@@ -54,15 +62,15 @@ fn table(stock: &Lines, ours: &Lines) -> String {
     text
 }
 
-fn checks(stock: &Lines, ours: &Lines) -> Vec<Check> {
+fn checks(jobs: &[&str], stock: &Lines, ours: &Lines) -> Vec<Check> {
     let check = |job: &&str| {
         let aim = Bound::AtLeast(if job.starts_with("randwrite-4k") { 3.0 } else { 1.0 });
         Check::new(format!("{job}: IOPS, times stock's"), ours.iops(job) / stock.iops(job), aim)
     };
-    JOBS.iter().map(check).collect()
+    jobs.iter().map(check).collect()
 }
 
-/// Runs the part of a layout, `alone` or `ssd`.
+/// Runs the part of a layout: `alone`, `ssd` or `busy`.
 pub(super) fn measure(run: &Run, layout: &str) -> anyhow::Result<Report> {
     packages::ensure(packages::SLOW_DISK)?;
     let mut all: [Lines; 2] = Default::default();
@@ -77,7 +85,11 @@ pub(super) fn measure(run: &Run, layout: &str) -> anyhow::Result<Report> {
         return Ok(Report::default());
     }
 
-    Ok(Report { tables: table(stock, ours), checks: checks(stock, ours), ..Report::default() })
+    let (tables, judged) = match layout {
+        "busy" => (jobs_table(&BUSY_JOBS, stock, ours), &BUSY_JOBS[2..]),
+        _ => (table(stock, ours), JOBS),
+    };
+    Ok(Report { tables, checks: checks(judged, stock, ours), ..Report::default() })
 }
 
 #[cfg(test)]
@@ -92,6 +104,6 @@ mod tests {
             Lines::read(&format!("{judged}{WORN} {worn} 1 1 1")).unwrap()
         });
         let missed = ["q1", "q32"].map(|depth| format!("randwrite-4k-{depth}: IOPS, times stock's"));
-        assert_eq!(verdict::missed(&checks(&stock, &ours)), missed);
+        assert_eq!(verdict::missed(&checks(JOBS, &stock, &ours)), missed);
     }
 }

@@ -24,7 +24,7 @@ mod verdict;
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, output_of};
-use crate::{client_lib, page, procfs, releases, util};
+use crate::{client_lib, packages, page, procfs, releases, util};
 use anyhow::{Context, ensure};
 use part::{Report, Role, Run, Subject};
 use runs::{Lines, run_script};
@@ -33,7 +33,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use verdict::{Bound, Check};
 
-const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,hdd,hdd-ssd,erasure,paired] [--seconds N] [--rounds N] \
+const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,hdd,hdd-ssd,hdd-busy,erasure,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM|RELEASE]";
 
 /// The benchmarks that a flag selects. Each has options of its own.
@@ -44,6 +44,9 @@ const TASKS: &[(&str, util::TaskFn)] = &[
     ("--backups", |args| scripted::task("backups", &["restic", "ceph-common"], args)),
     ("--distant-store", |args| scripted::task("distant-store", &["qemu-utils", "qemu-block-extra"], args)),
     ("--import", |args| scripted::task("import", &["python3-bcrypt", "python3-rados"], args)),
+    ("--compression", |args| {
+        scripted::task("compression", &[packages::CLIENTS, packages::STOCK].concat(), args)
+    }),
     ("--fs", file_system::task),
     ("--s3", s3::task),
     ("--iscsi", iscsi::task),
@@ -59,6 +62,7 @@ const PARTS: &[(&str, Measure)] = &[
     ("cold", cold::measure),
     ("hdd", |run| hard_disk::measure(run, "alone")),
     ("hdd-ssd", |run| hard_disk::measure(run, "ssd")),
+    ("hdd-busy", |run| hard_disk::measure(run, "busy")),
     ("erasure", erasure::measure),
     ("paired", paired::measure),
 ];

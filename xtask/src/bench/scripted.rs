@@ -26,6 +26,11 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("distant-store", "a night of 32 disks, times as fast as 0.4", AtLeast(3.0)),
     ("distant-store", "one disk of 1 GiB, times as fast as 0.4", AtLeast(3.0)),
     ("distant-store", "memory for 1 GiB, times that for 256 MiB", AtMost(1.25)),
+    ("compression", "snappy: saving, times stock's best", AtLeast(0.9)),
+    ("compression", "lz4: saving, times stock's best", AtLeast(0.9)),
+    ("compression", "zstd: saving, times stock's best", AtLeast(0.9)),
+    ("compression", "zlib: saving, times stock's best", AtLeast(0.9)),
+    ("compression", "random data: speed with compression, times without", AtLeast(0.85)),
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
 

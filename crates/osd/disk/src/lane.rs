@@ -6,15 +6,16 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use store_core::{IoBatch, IoDone, ReadDone};
+use store_core::{CompressionDone, IoBatch, IoDone, ReadDone};
 
 /// Called, from another thread, when a batch or a read has ended.
 pub type WakeHook = Arc<dyn Fn() + Send + Sync>;
 
-/// The end of a batch or a read, and how long it took.
+/// The end of a batch or a read, and how long it took; or the end of a compression.
 pub enum Ending {
     Batch { done: IoDone, lane: store_core::Lane, took: Duration },
     Read { done: ReadDone, took: Duration },
+    Compression(CompressionDone),
 }
 
 /// Endings that the owner has not taken yet.

@@ -3,7 +3,7 @@
 //! The store itself stays on its owner's thread (the OSD's shard). One thread writes the journal, one the
 //! checkpoints; each gets whole batches and reports whole batches, so a commit costs one wake-up each way; a
 //! short record for a fast journal is written by the owner itself (`pace`). Reads that miss the page cache
-//! run many at once (`reader`).
+//! run many at once (`reader`), and long writes are compressed on threads of their own (`compressors`).
 //!
 //! The owner calls [`DiskStore::poll_commits`] and [`DiskStore::take_fetched`] when the wake hook given to
 //! [`DiskStore::open`] was called, and when [`DiskStore::completion_fd`] is readable.
@@ -14,6 +14,7 @@
 
 mod admission;
 mod claim;
+mod compressors;
 mod device;
 mod drives;
 mod error;
@@ -33,5 +34,5 @@ pub use drives::{Drive, drives_below};
 pub use error::DiskError;
 pub use rotation::is_rotational;
 pub use store::{DiskOptions, DiskStore, WakeHook, is_device};
-pub use store_core::{Dev, Fault, Progress, StoreConfig};
+pub use store_core::{BlobSizes, CompressionConfig, Dev, Fault, Progress, StoreConfig};
 pub use watch::{IoWatch, Operation, Pending};

@@ -416,7 +416,7 @@ mod tests {
             reader.reap(&mut endings);
             all.extend(endings.into_iter().map(|ending| match ending {
                 Ending::Read { done, .. } => done,
-                Ending::Batch { .. } => unreachable!(),
+                Ending::Batch { .. } | Ending::Compression(_) => unreachable!(),
             }));
         }
     }

@@ -1,5 +1,6 @@
 //! [`DiskStore`]: the store for the OSD program.
 
+use crate::compressors::Compressors;
 use crate::device::{FileDevice, create_file, sync_dir};
 use crate::error::{DiskError, io_error};
 use crate::free_clock::FreeClock;
@@ -12,8 +13,8 @@ use crate::writer::{WriteOptions, Writer};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CommitToken, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError,
-    StoreStatfs, Transaction,
+    CollId, CommitToken, CompressionPolicy, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry,
+    PoolUsage, StoreError, StoreStatfs, Transaction,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -133,6 +134,7 @@ pub struct DiskStore {
     commit: Lane,
     background: Lane,
     reader: Reader,
+    compressors: Compressors,
     ended: Arc<Ended>,
     wake: WakeHook,
     dev: FileDevice,
@@ -253,6 +255,7 @@ impl DiskStore {
             reader: Reader::open(&block, opts.db().as_deref(), opts.io_uring, ended.clone(), dev.watch())
                 .map_err(io_error("open", &block))?,
             writer: writer(false)?,
+            compressors: Compressors::new(ended.clone()),
             inject_delay_ns,
             ended,
             wake,
@@ -310,6 +313,9 @@ impl DiskStore {
         }
 
         self.reader.start(|| self.store.poll_read());
+        while let Some(job) = self.store.poll_compression() {
+            self.compressors.start(job);
+        }
         self.fetched.extend(std::iter::from_fn(|| self.store.poll_fetched()));
     }
 
@@ -374,6 +380,7 @@ impl DiskStore {
                     self.times.data.note(nanos(took));
                     self.store.handle_io_done(done);
                 }
+                Ending::Compression(done) => self.store.handle_compression_done(done),
                 Ending::Read { done, took } => {
                     self.times.read.note(nanos(took));
                     self.store.handle_read_done(done);
@@ -632,12 +639,16 @@ impl ObjectStore for DiskStore {
         self.store.reclaim_space();
     }
 
+    fn set_compression(&mut self, policy: CompressionPolicy) {
+        self.store.set_compression(policy);
+    }
+
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         self.store.pool_usage()
     }
 
     fn device_times(&self) -> DeviceTimes {
-        let StoreCounters { blocking_reads, untidy_stretches, db_bytes, db_used_bytes, .. } =
+        let StoreCounters { blocking_reads, untidy_stretches, db_bytes, db_used_bytes, compression, .. } =
             self.store.counters();
         DeviceTimes {
             reads_in_flight: self.reader.in_flight() as u64,
@@ -645,6 +656,7 @@ impl ObjectStore for DiskStore {
             untidy_stretches,
             db_bytes,
             db_used_bytes,
+            compression,
             ..self.times
         }
     }

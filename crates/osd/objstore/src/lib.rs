@@ -5,11 +5,16 @@
 //! does not know PGs. The meaning is that of Ceph's `ObjectStore::Transaction`. The encoding is private to
 //! loligo: it is used in our journal and between our OSDs.
 
+mod compression;
 mod fetch;
 mod read;
 mod times;
 mod txn;
 
+pub use compression::{
+    Algorithm, CompressedUsage, CompressionCounters, CompressionHint, CompressionMode, CompressionPolicy,
+    PoolCompression,
+};
 pub use fetch::{Fetch, FetchReads, attempt};
 pub use read::{
     CommitToken, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs, UNIT_BYTES,

@@ -1,5 +1,6 @@
 //! The reading half. [`ObjectStore`] answers from all transactions that have been applied, synced or not.
 
+use crate::compression::{CompressedUsage, CompressionPolicy};
 use crate::{CollId, DeviceTimes, Fetch, Transaction};
 use bytes::Bytes;
 use levels::{Level, StorageLevel};
@@ -122,7 +123,7 @@ pub trait ObjectStore {
 
     /// Reads all that [`ObjectStore::queue`] will read for `txn`. After an attempt in which this did not
     /// miss, `queue` does not wait for the device. It also misses while a full store needs its next
-    /// checkpoint before it can take more.
+    /// checkpoint before it can take more, and while a worker compresses the data.
     fn prepare(&self, _txn: &Transaction) {}
     /// Starts a paced check of all pages of the index, unless one is under way. Bad pages are repaired.
     fn scrub_index(&mut self) {}
@@ -145,6 +146,9 @@ pub trait ObjectStore {
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         BTreeMap::new()
     }
+
+    /// Says which writes to compress from now on. Stored data stays as it is.
+    fn set_compression(&mut self, _policy: CompressionPolicy) {}
 
     /// How long its devices' writes have taken; nothing when it has none.
     fn device_times(&self) -> DeviceTimes {
@@ -208,4 +212,6 @@ pub struct PoolUsage {
     pub allocated: u64,
     /// Stored by users: sizes minus holes, of clones, too.
     pub stored: u64,
+    /// The part of both that is compressed.
+    pub compressed: CompressedUsage,
 }

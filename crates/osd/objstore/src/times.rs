@@ -3,6 +3,8 @@
 //!
 //! There are four steps to each doubling, from a microsecond up. So a percentile is right within a fifth.
 
+use crate::compression::CompressionCounters;
+
 /// Steps of the histogram.
 const STEPS: usize = 128;
 /// Shorter times are counted as this one.
@@ -98,6 +100,7 @@ pub struct DeviceTimes {
     pub db_bytes: u64,
     /// What the index takes of it.
     pub db_used_bytes: u64,
+    pub compression: CompressionCounters,
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ mod boot;
 mod client_ops;
 mod cluster_log;
 mod commands;
+pub mod compression;
 pub mod config;
 mod copies;
 mod core;

@@ -127,6 +127,8 @@ impl OsdCore {
         self.log(LogLevel::Info, format!("osdmap e{} -> e{}", old.epoch, newest.epoch));
         self.mark_down_gone(&old, &newest);
         self.space.retain(|osd| newest.is_up(osd));
+        // An OSD boots with a new map, so this comes before its first write.
+        store.set_compression(crate::compression::policy(&newest));
         for map in &maps {
             self.advance_to(map, store);
         }

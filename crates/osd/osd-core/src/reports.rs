@@ -175,6 +175,9 @@ impl OsdCore {
     }
 
     fn statfs(&self, store: &dyn ObjectStore) -> StoreStatfs {
+        let mut of_pools = StoreStatfs::default();
+        self.pool_statfs(store).values().for_each(|pool| of_pools.add(pool));
+
         let s = store.statfs();
         StoreStatfs {
             total: s.total,
@@ -183,7 +186,8 @@ impl OsdCore {
             data_stored: s.data_stored as i64,
             omap_allocated: s.omap_allocated as i64,
             internal_metadata: s.internal_metadata as i64,
-            ..StoreStatfs::default()
+            // The figures of compression.
+            ..of_pools
         }
     }
 
@@ -192,6 +196,9 @@ impl OsdCore {
         let statfs = |u: objstore::PoolUsage| StoreStatfs {
             allocated: u.allocated as i64,
             data_stored: u.stored as i64,
+            data_compressed: u.compressed.compressed as i64,
+            data_compressed_allocated: u.compressed.allocated as i64,
+            data_compressed_original: u.compressed.original as i64,
             ..StoreStatfs::default()
         };
         store.pool_usage().into_iter().map(|(pool, usage)| (pool, statfs(usage))).collect()

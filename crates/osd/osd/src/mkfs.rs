@@ -2,8 +2,8 @@
 
 use anyhow::{Context, ensure};
 use cephx::{AuthName, CryptoKey, KeyType};
-use disk::{DiskOptions, DiskStore};
-use objstore::{CommitToken, ObjectStore};
+use disk::{BlobSizes, CompressionConfig, DiskOptions, DiskStore};
+use objstore::{Algorithm, CommitToken, CompressionMode, ObjectStore};
 use osd_core::Superblock;
 use runtime::{Config, DaemonArgs, System};
 use std::fs;
@@ -18,10 +18,37 @@ use types::{EntityType, Fsid, OsdId};
 pub fn disk_options(config: &Config) -> DiskOptions {
     let mut opts = DiskOptions::new(config.str("osd_data"));
     opts.config = disk::StoreConfig::with_memory(store_memory(config.uint("osd_memory_target")));
+    opts.config.compression = compression_config(config);
     opts.inject_delay = config.secs("osd_journal_inject_delay");
     opts.discard = config.bool("bdev_enable_discard");
     opts.io_uring = config.bool("bdev_ioring");
     opts
+}
+
+fn compression_config(config: &Config) -> CompressionConfig {
+    let size = |for_all: &str, for_device: &str| match config.uint(for_all) {
+        0 => config.uint(for_device),
+        bytes => bytes,
+    };
+    let sizes = |min: &str, max: &str| BlobSizes {
+        min_bytes: size("bluestore_compression_min_blob_size", min),
+        max_bytes: size("bluestore_compression_max_blob_size", max),
+    };
+    let level = |name: &str| config.int(name).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
+
+    CompressionConfig {
+        mode: CompressionMode::parse(&config.str("bluestore_compression_mode"))
+            .unwrap_or(CompressionMode::None),
+        algorithm: Algorithm::parse(&config.str("bluestore_compression_algorithm")),
+        required_ratio: config.float("bluestore_compression_required_ratio"),
+        on_flash: sizes("bluestore_compression_min_blob_size_ssd", "bluestore_compression_max_blob_size_ssd"),
+        on_hard_disk: sizes(
+            "bluestore_compression_min_blob_size_hdd",
+            "bluestore_compression_max_blob_size_hdd",
+        ),
+        zlib_level: level("compressor_zlib_level"),
+        zstd_level: level("compressor_zstd_level"),
+    }
 }
 
 /// The store's share of `osd_memory_target`. The rest is for sessions, PG logs, messages and the allocator's

@@ -6,11 +6,12 @@
 //! from the device, where nothing is overwritten. From level 2 on they are in the record.
 
 use crate::bitmap::{Run, units_of};
-use crate::device::{UNIT_BYTES, UnitWrite};
+use crate::blob::Blob;
+use crate::codec::StoredPart;
+use crate::device::{UNIT_BYTES, UnitWrite, whole_units};
 use crate::journal::{JournalOp, Seg, TxnWriter};
 use crate::node::{CHUNK_UNITS, Chunk, Node, Slot, UnitLocation};
 use crate::omap_key::OmapKey;
-use crate::space::Purpose;
 use crate::state::{Bases, Name, State, UnitData, Waiting, chunk_of, split_unit};
 use crate::usage::Usage;
 use bytes::{Bytes, BytesMut};
@@ -50,11 +51,13 @@ impl State {
         let mut record = TxnWriter::default();
         let mut extent_writes = Vec::new();
         let read_soon = txn.will_read;
+        let mut compressed = self.compress_writes(&txn);
 
-        for op in txn.ops {
+        for (index, op) in txn.ops.into_iter().enumerate() {
             match op {
                 TxnOp::Write { coll, oid, off, data } => {
-                    let segments = self.place_write(off, &data, read_soon, &mut extent_writes);
+                    let parts = compressed.remove(&index);
+                    let segments = self.place_write(off, &data, parts, read_soon, &mut extent_writes);
                     record.write(coll, &oid, off, &segments);
                     self.write(coll, &oid, off, segments, read_soon)?;
                 }
@@ -98,43 +101,30 @@ impl State {
     }
 
     /// Decides where a write's bytes go. A small write lies in the journal's record, and a checkpoint writes
-    /// it again. The whole units of a big one are written only once, to fresh extents that the record names.
+    /// it again. The whole units of a big or compressed one are written only once, to fresh extents that the
+    /// record names.
     fn place_write(
         &mut self,
         offset: u64,
         data: &Bytes,
+        compressed: Option<Vec<StoredPart>>,
         read_soon: bool,
         extent_writes: &mut Vec<UnitWrite>,
     ) -> Vec<Seg> {
-        let end = offset + data.len() as u64;
-        let aligned_start = offset.next_multiple_of(UNIT_BYTES);
-        let aligned_end = end - end % UNIT_BYTES;
-        if aligned_end < aligned_start || aligned_end - aligned_start < self.config.big_write_bytes {
-            return vec![Seg::Inline(data.clone())];
-        }
-
-        let units = ((aligned_end - aligned_start) / UNIT_BYTES) as u32;
-        let Some(runs) = self.space.take(&mut self.io, units, Purpose::Transaction) else {
-            return vec![Seg::Inline(data.clone())];
+        let inline = || vec![Seg::Inline(data.clone())];
+        let Some(body) = whole_units(offset, data.len()) else { return inline() };
+        let parts = match compressed {
+            Some(parts) => parts,
+            None if (body.len() as u64) < self.config.big_write_bytes => return inline(),
+            None => vec![StoredPart { header: None, bytes: data.slice(body.clone()) }],
         };
 
-        let body_start = (aligned_start - offset) as usize;
-        let body_end = (aligned_end - offset) as usize;
-        let body = data.slice(body_start..body_end);
-        let crcs = body.chunks_exact(UNIT_BYTES as usize).map(crc32c::crc32c).collect();
-        for write in UnitWrite::over(&runs, &body, read_soon) {
-            // Until the device has these bytes, reads find them here.
-            self.unwritten.insert(write.unit, write.bytes.clone());
-            extent_writes.push(write);
+        let Some(mut segments) = self.place_parts(&parts, read_soon, extent_writes) else { return inline() };
+        if body.start > 0 {
+            segments.insert(0, Seg::Inline(data.slice(..body.start)));
         }
-
-        let mut segments = Vec::with_capacity(3);
-        if body_start > 0 {
-            segments.push(Seg::Inline(data.slice(..body_start)));
-        }
-        segments.push(Seg::Extent { runs, crcs });
-        if body_end < data.len() {
-            segments.push(Seg::Inline(data.slice(body_end..)));
+        if body.end < data.len() {
+            segments.push(Seg::Inline(data.slice(body.end..)));
         }
         segments
     }
@@ -164,6 +154,7 @@ impl State {
             match seg {
                 Seg::Inline(bytes) => self.write_bytes(object_id, at, bytes)?,
                 Seg::Extent { runs, crcs } => self.write_units(object_id, at / UNIT_BYTES, &runs, &crcs)?,
+                Seg::Blob(blob) => self.write_blob(object_id, at / UNIT_BYTES, &blob)?,
             }
             at += len;
         }
@@ -389,14 +380,19 @@ impl State {
         let mut change = Usage { slack: -slack, ..Usage::default() };
         for chunk in node.chunks.values().filter_map(|slot| slot.chunk.as_ref()) {
             self.deferred_units -= chunk.mem_units().len() as u64;
-            self.data_units -= chunk.allocated();
             change.units -= chunk.allocated() as i64;
             for at in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
                 change.shared -= i64::from(self.unshare(at)?);
             }
+
+            change.blobs.original -= chunk.compressed_units();
+            self.cached_blobs -= chunk.blobs().len() as u64;
+            for used in chunk.blobs() {
+                self.release_blob(coll, &used.blob)?;
+            }
         }
 
-        self.coll_mut(coll).usage.add(change);
+        self.count_in(coll, change);
         if node.in_tree {
             self.killed.push(object_id);
         }
@@ -470,6 +466,12 @@ impl State {
                     Rc::make_mut(chunk).set_location(i, location);
                 }
             }
+
+            new.blobs.original += chunk.compressed_units();
+            self.cached_blobs += chunk.blobs().len() as u64;
+            for used in chunk.blobs() {
+                self.share_blob(coll, &used.blob)?;
+            }
         }
 
         self.count(to, new);
@@ -518,10 +520,19 @@ impl State {
             at += n;
         }
 
+        // An overlapping target may drop a blob before it takes other units of it. So the copy itself is an
+        // owner while it lasts.
+        let mut pinned: Vec<Rc<Blob>> = parts.iter().filter_map(|(_, part)| part.blob().cloned()).collect();
+        pinned.dedup_by_key(|blob| blob.id());
+        pinned.iter().try_for_each(|blob| self.share_blob(coll, blob))?;
+
         self.resizing(to, |s| {
             for (d, part) in parts {
                 match part {
                     Part::Unit(location, mem) => s.set_unit(to, d / UNIT_BYTES, location, mem)?,
+                    Part::Compressed(blob, position) => {
+                        s.set_blob_unit(to, d / UNIT_BYTES, &blob, position)?
+                    }
                     Part::Bytes(b) => {
                         s.patch_unit(to, d / UNIT_BYTES, (d % UNIT_BYTES) as usize, &b)?;
                     }
@@ -531,15 +542,21 @@ impl State {
 
             s.grow(to, dst_off + len);
             Ok(())
-        })
+        })?;
+
+        pinned.iter().try_for_each(|blob| self.release_blob(coll, blob))
     }
 
-    /// A whole unit with one more reference to it.
+    /// A whole unit with one more reference to it, unless it is compressed.
     fn share_unit(&mut self, object_id: u64, unit: u64) -> Result<Part, StoreError> {
         let (idx, i) = split_unit(unit);
         let Some(chunk) = self.chunk(object_id, idx)? else {
             return Ok(Part::Unit(UnitLocation::Hole, None));
         };
+        if let UnitLocation::Compressed(id, position) = chunk.location(i) {
+            return Ok(Part::Compressed(chunk.blob(id).clone(), position));
+        }
+
         let location = self.clone_location(object_id, idx, &chunk, i)?;
         self.count(object_id, Usage { shared: location.unit().is_some().into(), ..Usage::default() });
         Ok(Part::Unit(location, chunk.mem(i).cloned()))
@@ -579,6 +596,13 @@ impl State {
 
 enum Part {
     Unit(UnitLocation, Option<Bytes>),
+    Compressed(Rc<Blob>, u8),
     Bytes(Bytes),
     Bad,
+}
+
+impl Part {
+    fn blob(&self) -> Option<&Rc<Blob>> {
+        if let Part::Compressed(blob, _) = self { Some(blob) } else { None }
+    }
 }

@@ -75,9 +75,14 @@ impl State {
     pub fn count(&mut self, object_id: u64, change: Usage) {
         if change != Usage::default() {
             let coll = self.node(object_id).coll;
-            self.coll_mut(coll).usage.add(change);
-            self.data_units = self.data_units.saturating_add_signed(change.units);
+            self.count_in(coll, change);
         }
+    }
+
+    pub fn count_in(&mut self, coll: CollId, change: Usage) {
+        self.coll_mut(coll).usage.add(change);
+        self.data_units = self.data_units.saturating_add_signed(change.units);
+        self.saved_units += change.blobs.saved_units();
     }
 
     /// Bytes of the object's last unit behind its end.

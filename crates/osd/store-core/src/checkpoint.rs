@@ -167,6 +167,7 @@ impl State {
         self.freeze_need();
         self.dirty_cost = 0;
         self.tidy.has_moved = false;
+        self.waste.moved_units = 0;
         self.space.freeze();
         // A record may name the new space only when a superblock does.
         let grown = self.grow_to.take().inspect(|units| self.space.grow(&mut self.io, *units)).is_some();

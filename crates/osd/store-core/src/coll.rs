@@ -7,7 +7,7 @@
 //! Invariant: no two collections name the same key space for the same hash.
 
 use crate::keys::KeySpace;
-use crate::usage::Usage;
+use crate::usage::{BlobUsage, Usage};
 use bytes::Bytes;
 use denc::{Decoder, DencError, Encoder, Features};
 use objstore::CollId;
@@ -51,12 +51,18 @@ impl Coll {
         self.ranges.dedup_by_key(|r| r.1);
     }
 
-    /// The value of its key. One that was never split or merged has the form of format level 1.
+    /// The value of its key. One that was never split or merged, and has no blobs, has the form of format
+    /// level 1.
     pub fn to_value(&self, id: CollId) -> Bytes {
         let mut e = Encoder::new(Features::ALL);
         e.put(&self.usage);
-        if self.ranges != [(0, KeySpace::Named(id))] {
+
+        let has_blobs = self.usage.blobs != BlobUsage::default();
+        if has_blobs || self.ranges != [(0, KeySpace::Named(id))] {
             e.put(&self.ranges);
+        }
+        if has_blobs {
+            e.put(&self.usage.blobs);
         }
         e.finish()
     }
@@ -71,6 +77,10 @@ impl Coll {
 
         if !d.is_empty() {
             coll.ranges = d.get()?;
+        }
+
+        if !d.is_empty() {
+            coll.usage.blobs = d.get()?;
         }
 
         d.expect_end("collection")?;

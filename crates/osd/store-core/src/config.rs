@@ -1,7 +1,9 @@
-//! [`StoreConfig`]: how much memory a store takes, and which writes bypass the journal.
+//! [`StoreConfig`]: how much memory a store takes, which writes bypass the journal, and which are compressed.
+
+use objstore::{Algorithm, CompressionMode};
 
 /// Bounds of a store.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct StoreConfig {
     /// Writes with at least this many bytes of whole units bypass the journal
     /// (`bluestore_prefer_deferred_size` + 1).
@@ -23,12 +25,48 @@ pub struct StoreConfig {
     pub page_cache_bytes: usize,
     /// Bits of the space map that are kept.
     pub space_cache_bytes: u64,
+    pub compression: CompressionConfig,
     /// Count space, references and sums again at a mount, and panic when that is not what was written down
     /// (tests).
     pub recount: bool,
     /// A bug that the simulation must find.
     #[cfg(feature = "testing")]
     pub planted: Option<Planted>,
+}
+
+/// The OSD's options `bluestore_compression_*` and `compressor_*`. A pool's own settings go before them.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CompressionConfig {
+    pub mode: CompressionMode,
+    pub algorithm: Option<Algorithm>,
+    pub required_ratio: f64,
+    pub on_flash: BlobSizes,
+    pub on_hard_disk: BlobSizes,
+    pub zlib_level: i32,
+    pub zstd_level: i32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BlobSizes {
+    /// A write with fewer bytes of whole units is not compressed.
+    pub min_bytes: u64,
+    /// A longer write is cut into blobs of this size.
+    pub max_bytes: u64,
+}
+
+impl Default for CompressionConfig {
+    fn default() -> Self {
+        let sizes = BlobSizes { min_bytes: 8 << 10, max_bytes: 64 << 10 };
+        CompressionConfig {
+            mode: CompressionMode::None,
+            algorithm: Some(Algorithm::Snappy),
+            required_ratio: 0.875,
+            on_flash: sizes,
+            on_hard_disk: sizes,
+            zlib_level: 5,
+            zstd_level: 1,
+        }
+    }
 }
 
 /// Bugs that the simulation must find.
@@ -63,6 +101,7 @@ impl StoreConfig {
             object_cache_bytes: (bytes / 4).max(256 << 10),
             page_cache_bytes: (bytes / 16 * 3).max(256 << 10) as usize,
             space_cache_bytes: (bytes / 16).max(256 << 10),
+            compression: CompressionConfig::default(),
             recount: false,
             #[cfg(feature = "testing")]
             planted: None,

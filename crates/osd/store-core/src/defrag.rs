@@ -2,7 +2,7 @@
 //!
 //! Three things scatter a chunk: first writes in random order, overwrites while a clone shares it, and
 //! overwrites that come too fast to be done in place. A deep scrub reads everything, so it finds them all.
-//! On a hard disk that would slow the reader down, so there it is left to [`crate::tidy`].
+//! A hard disk needs longer runs than a chunk, so there it is left to [`crate::tidy`]. Blobs never move.
 //!
 //! The bytes stay in memory like those of a small write, and the next checkpoint gives them one run. Nothing
 //! is journaled: until that checkpoint is durable, the old units are not reused.

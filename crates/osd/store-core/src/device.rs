@@ -11,6 +11,7 @@
 
 use bytes::Bytes;
 pub use objstore::UNIT_BYTES;
+use std::ops::Range;
 use thiserror::Error;
 
 /// Which device.
@@ -30,6 +31,13 @@ pub const DB_BASE: u64 = 1 << 48;
 /// The device of a byte offset in the store's units, and the offset there.
 pub fn resolve(off: u64) -> (Dev, u64) {
     off.checked_sub(DB_BASE * UNIT_BYTES).map_or((Dev::Data, off), |off| (Dev::Db, off))
+}
+
+/// The bytes of a write at `offset` that fill whole units, if any do.
+pub fn whole_units(offset: u64, len: usize) -> Option<Range<usize>> {
+    let start = (offset.next_multiple_of(UNIT_BYTES) - offset) as usize;
+    let units = len.checked_sub(start)? / UNIT_BYTES as usize;
+    (units > 0).then(|| start..start + units * UNIT_BYTES as usize)
 }
 
 /// A device failed. The text is the operating system's.

@@ -154,9 +154,16 @@ impl State {
             let name = pool.map_or("the OSD".into(), |pool| format!("pool {}", pool.0));
             compare(&format!("units of {name}"), stored[&pool].units, counted.units);
             compare(&format!("unused bytes in units of {name}"), stored[&pool].slack, counted.slack);
+
+            let blobs = stored[&pool].blobs;
+            compare(&format!("compressed units of {name}"), blobs.original, counted.blobs.original);
+            compare(&format!("units of blobs of {name}"), blobs.units, counted.blobs.units);
+            compare(&format!("bytes of blobs of {name}"), blobs.bytes, counted.blobs.bytes);
         }
         compare("units of all extents", self.data_units as i64, walk.data_units as i64);
         compare("shared units", stored.values().map(|u| u.shared).sum(), walk.shared_units as i64);
+        let shared_blob_units = stored.values().map(|u| u.blobs.shared).sum();
+        compare("shared units of blobs", shared_blob_units, walk.shared_blob_units as i64);
         compare("units of the index", self.index_units as i64, walk.index_units as i64);
         compare("units of mirrors", self.mirror_units as i64, walk.mirror_units as i64);
         Ok(faults)
@@ -234,12 +241,23 @@ impl State {
             for (key, value) in s.index_scan(&first, &end, usize::MAX)? {
                 let chunk: Chunk = s.decode(&value)?;
                 usage.units += chunk.allocated() as i64;
+                usage.blobs.original += chunk.compressed_units();
+                for used in chunk.blobs() {
+                    usage.blobs.units += i64::from(used.blob.header.stored_units());
+                    usage.blobs.bytes += i64::from(used.blob.header.compressed_bytes);
+                }
+
                 if key == keys::chunk(object_id, last.0) && chunk.is_allocated(last.1) {
                     usage.slack += (size.next_multiple_of(UNIT_BYTES) - size) as i64;
                 }
                 let Some(seen) = &mut seen else { continue };
                 for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
                     usage.shared += i64::from(s.sharers(unit)? > 0 && !seen.insert(unit));
+                }
+                for unit in chunk.blob_units() {
+                    let shared = i64::from(s.sharers(unit)? > 0 && !seen.insert(unit));
+                    usage.shared += shared;
+                    usage.blobs.shared += shared;
                 }
             }
 

@@ -1,6 +1,7 @@
 //! Decoders of bytes from the disk as plain functions, for fuzzing. None may panic, or take more memory than
 //! its input justifies.
 
+use crate::codec::{Input, Method, decompress_unverified};
 use crate::coll::Coll;
 use crate::journal::{Header, decode_record};
 use crate::node::{Chunk, Rec};
@@ -9,7 +10,10 @@ use crate::refs::Extents;
 use crate::space_map::{Layout, decode_directory};
 use crate::superblock::Superblock;
 use bytes::Bytes;
-use objstore::CollId;
+use objstore::{Algorithm, CollId};
+
+/// The original size of the blobs that are fuzzed.
+const BLOB_BYTES: usize = 8192;
 
 pub fn fuzz_journal_record(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
@@ -56,4 +60,25 @@ pub fn fuzz_values(data: &[u8]) {
         let again = denc::to_bytes(&chunk, denc::Features::ALL);
         assert_eq!(denc::from_bytes_exact::<Chunk>(&again).as_ref(), Ok(&chunk));
     }
+}
+
+/// A blob's compressed bytes, for each algorithm, as if their checksum were right.
+pub fn fuzz_blob(data: &[u8]) {
+    let mut out = [0; BLOB_BYTES];
+    for algorithm in Algorithm::ALL {
+        assert!(decompress_unverified(algorithm, data, &mut out).is_none_or(|len| len <= BLOB_BYTES));
+    }
+}
+
+/// Samples for [`fuzz_blob`].
+pub fn blob_samples() -> Vec<Vec<u8>> {
+    let lines = (0..).flat_map(|n| format!("line {} of a text\n", n * n % 61).into_bytes());
+    let text: Bytes = lines.take(BLOB_BYTES).collect();
+
+    let sample = |algorithm| {
+        let method = Method { algorithm, level: 1, required_ratio: 1.0, blob_units: 2 };
+        let part = Input { method, first_unit: 0, bytes: text.clone() }.compress().remove(0);
+        part.bytes[..part.header.expect("text compresses").compressed_bytes as usize].to_vec()
+    };
+    Algorithm::ALL.map(sample).into()
 }

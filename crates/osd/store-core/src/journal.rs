@@ -15,11 +15,13 @@
 //! torn one.
 
 use crate::bitmap::Run;
+use crate::blob::Blob;
 use crate::device::{Dev, DeviceError, ReadDevice, UNIT_BYTES};
 use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, DencError, Encoder, Features};
 use levels::{Level, StorageLevel, Unsupported};
 use objstore::{CollId, TxnOp};
+use std::rc::Rc;
 use thiserror::Error;
 use types::{Fsid, HObject};
 
@@ -83,6 +85,8 @@ pub enum Seg {
         /// CRC32C of each.
         crcs: Vec<u32>,
     },
+    /// The same, compressed. From format level 4 on.
+    Blob(Rc<Blob>),
 }
 
 impl Seg {
@@ -91,6 +95,16 @@ impl Seg {
         match self {
             Seg::Inline(b) => b.len() as u64,
             Seg::Extent { crcs, .. } => crcs.len() as u64 * UNIT_BYTES,
+            Seg::Blob(blob) => blob.header.original_bytes() as u64,
+        }
+    }
+
+    /// What it takes of the data device.
+    pub fn runs(&self) -> &[Run] {
+        match self {
+            Seg::Inline(_) => &[],
+            Seg::Extent { runs, .. } => runs,
+            Seg::Blob(blob) => &blob.runs,
         }
     }
 }
@@ -168,6 +182,10 @@ impl TxnWriter {
                     for crc in crcs {
                         e.u32(*crc);
                     }
+                }
+                Seg::Blob(blob) => {
+                    e.u8(2);
+                    e.put(&**blob);
                 }
             }
         }
@@ -400,6 +418,7 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
                     let crcs = (0..units).map(|_| d.u32()).collect::<Result<_, _>>()?;
                     Seg::Extent { runs, crcs }
                 }
+                2 => Seg::Blob(Rc::new(d.get()?)),
                 other => return Err(DencError::Invalid { what: "piece of a write", value: other.into() }),
             });
         }

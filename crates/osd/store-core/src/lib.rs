@@ -2,7 +2,8 @@
 //!
 //! [`Store`] implements [`objstore::ObjectStore`]. A shell runs the [`IoBatch`]es of [`Store::poll_io`], each
 //! lane in order, and reports them by [`Store::handle_io_done`]. [`Store::poll_commit`] tells it which
-//! transactions have become durable. Reads that must not wait leave by [`Store::poll_read`].
+//! transactions have become durable. Reads that must not wait leave by [`Store::poll_read`], and work for
+//! other processors by [`Store::poll_compression`].
 //!
 //! The same code runs in `sim` on [`simdev::SimDevice`], which forgets and tears writes that were not synced.
 //! `docs/design/formats/store.md` describes the format, and why a crash between any two writes is safe.
@@ -30,8 +31,15 @@ macro_rules! planted {
 mod apply;
 mod apply_colls;
 mod bitmap;
+mod blob;
+mod blob_gc;
+mod blob_read;
+mod blob_refs;
 mod checkpoint;
+mod codec;
 mod coll;
+mod compress;
+mod compression_jobs;
 mod config;
 mod crc;
 mod db;
@@ -72,10 +80,12 @@ mod tree;
 mod tree_write;
 mod usage;
 mod walk;
+mod waste;
 
+pub use compression_jobs::{CompressionDone, CompressionJob};
 #[cfg(feature = "testing")]
 pub use config::Planted;
-pub use config::StoreConfig;
+pub use config::{BlobSizes, CompressionConfig, StoreConfig};
 pub use device::{
     Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES, resolve,
 };
@@ -90,8 +100,8 @@ use device::Dev::Journal;
 use journal::{GROUP_BYTES_MAX, encode_record, record_len};
 use levels::StorageLevel;
 use objstore::{
-    CollId, CommitToken, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs,
-    Transaction,
+    CollId, CommitToken, CompressionCounters, CompressionPolicy, Fetch, ObjectStat, ObjectStore, OmapEntry,
+    PoolUsage, StoreError, StoreStatfs, Transaction,
 };
 use state::{InFlight, State};
 use std::any::Any;
@@ -132,6 +142,7 @@ pub struct StoreCounters {
     pub db_bytes: u64,
     /// Those of them that are in use.
     pub db_used_bytes: u64,
+    pub compression: CompressionCounters,
 }
 
 /// Where an object lies, as byte offsets for [`resolve`]. Tests damage it there.
@@ -189,6 +200,7 @@ impl Store {
         let s = self.state.get_mut();
         s.step_index_scrub();
         s.step_tidy();
+        s.step_blob_gc();
         if s.failed.is_some() {
             return None;
         }
@@ -248,6 +260,17 @@ impl Store {
         self.state.get_mut().io.read_done(done);
     }
 
+    /// The next job to run on any thread; to be asked like [`Store::poll_read`].
+    pub fn poll_compression(&mut self) -> Option<CompressionJob> {
+        self.state.get_mut().compression_jobs.requests.pop_front()
+    }
+
+    /// Takes a job's result. [`Store::poll_fetched`] may have results then.
+    pub fn handle_compression_done(&mut self, done: CompressionDone) {
+        let s = self.state.get_mut();
+        s.compression_jobs.finish(done, &mut s.io.woken);
+    }
+
     /// The next collection of which a [`objstore::Fetch`] is no longer pending.
     pub fn poll_fetched(&mut self) -> Option<CollId> {
         self.state.get_mut().io.woken.pop_front()
@@ -258,6 +281,7 @@ impl Store {
         let s = self.state.get_mut();
         s.overwrites.tick(s.config.in_place_units_per_sec);
         s.tidy.tick(s.overwrites.are_too_fast());
+        s.waste.tick();
         s.tick_index_scrub();
     }
 
@@ -327,6 +351,7 @@ impl Store {
             untidy_stretches: s.tidy.waiting() as u64,
             db_bytes: s.db.as_ref().map_or(0, |db| db.units() * UNIT_BYTES),
             db_used_bytes: s.db.as_ref().map_or(0, |db| (db.units() - db.free_now()) * UNIT_BYTES),
+            compression: s.compression_counters,
             freed_bytes: s.space.pending_units() * UNIT_BYTES,
         }
     }
@@ -374,7 +399,10 @@ impl State {
             // What is being discarded cannot be taken, so it must be a small part of the reserve.
             let most = (self.reserve_units() / 8) as u32;
             let steps = self.space.discard_steps(&mut self.io, most);
-            (!steps.is_empty()).then(|| self.background_batch(steps))
+
+            // A batch without steps brings the shell back at once, for more blobs or for their checkpoint.
+            let goes_on = std::mem::take(&mut self.waste.has_stepped);
+            (goes_on || !steps.is_empty()).then(|| self.background_batch(steps))
         })
     }
 
@@ -590,6 +618,10 @@ impl ObjectStore for Store {
 
     fn reclaim_space(&mut self) {
         self.state.get_mut().reclaim_space();
+    }
+
+    fn set_compression(&mut self, policy: CompressionPolicy) {
+        self.state.get_mut().compression = policy;
     }
 
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {

@@ -4,6 +4,7 @@
 //! All three sit behind `Rc`. So a checkpoint freezes them by taking a reference. The first change after that
 //! copies one chunk or one record, not the object.
 
+use crate::blob::Blob;
 use crate::device::UNIT_BYTES;
 use crate::keys::KeySpace;
 use crate::omap_key::OmapKey;
@@ -31,12 +32,18 @@ pub enum UnitLocation {
     Bad,
     /// In this unit of the data device, with this CRC32C.
     Disk(u64, u32),
+    /// In the blob with this id, at this position among its original units.
+    Compressed(u64, u8),
 }
 
 impl UnitLocation {
-    /// Its unit of the data device.
+    /// Its unit of the data device. A compressed unit has none of its own.
     pub fn unit(self) -> Option<u64> {
         if let UnitLocation::Disk(unit, _) = self { Some(unit) } else { None }
+    }
+
+    pub fn is_compressed(self) -> bool {
+        matches!(self, UnitLocation::Compressed(..))
     }
 }
 
@@ -50,6 +57,23 @@ struct Unit {
 
 const HOLE: Unit = Unit { lo: 0, hi: 0, crc: 0 };
 const BAD: Unit = Unit { lo: u32::MAX, hi: u32::MAX, crc: 0 };
+/// Set in `hi` for a compressed unit, whose `crc` is its position.
+const COMPRESSED: u32 = 1 << 31;
+
+/// A blob that a chunk owns.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlobUse {
+    pub blob: Rc<Blob>,
+    /// The chunk's units that lie in it.
+    units: u8,
+}
+
+impl BlobUse {
+    /// True if these units would take less space uncompressed than the chunk's share of the blob does.
+    pub fn is_wasteful(&self, owners: u64) -> bool {
+        u64::from(self.units) * owners < u64::from(self.blob.header.stored_units())
+    }
+}
 
 /// 64 neighbouring units of an object. A unit's newest bytes are in `mem` when they have not been written
 /// home. If it has a location then, no clone shares that, and the next checkpoint overwrites it.
@@ -57,11 +81,12 @@ const BAD: Unit = Unit { lo: u32::MAX, hi: u32::MAX, crc: 0 };
 pub struct Chunk {
     units: [Unit; CHUNK_UNITS],
     mem: Vec<(u8, Bytes)>,
+    blobs: Vec<BlobUse>,
 }
 
 impl Default for Chunk {
     fn default() -> Self {
-        Chunk { units: [HOLE; CHUNK_UNITS], mem: Vec::new() }
+        Chunk { units: [HOLE; CHUNK_UNITS], mem: Vec::new(), blobs: Vec::new() }
     }
 }
 
@@ -71,19 +96,75 @@ impl Chunk {
         match self.units[i] {
             HOLE => UnitLocation::Hole,
             BAD => UnitLocation::Bad,
+            u if u.hi & COMPRESSED != 0 => {
+                UnitLocation::Compressed(u64::from(u.hi ^ COMPRESSED) << 32 | u64::from(u.lo), u.crc as u8)
+            }
             u => UnitLocation::Disk(u64::from(u.hi) << 32 | u64::from(u.lo), u.crc),
         }
     }
 
-    /// Sets the unit's home; answers the old one.
+    /// Sets the unit's home; answers the old one. A blob must have been added before.
     pub fn set_location(&mut self, i: usize, location: UnitLocation) -> UnitLocation {
         let old = self.location(i);
         self.units[i] = match location {
             UnitLocation::Hole => HOLE,
             UnitLocation::Bad => BAD,
             UnitLocation::Disk(unit, crc) => Unit { lo: unit as u32, hi: (unit >> 32) as u32, crc },
+            UnitLocation::Compressed(id, position) => {
+                let index = self.blob_index(id);
+                self.blobs[index].units += 1;
+                Unit { lo: id as u32, hi: (id >> 32) as u32 | COMPRESSED, crc: position.into() }
+            }
         };
+
+        if let UnitLocation::Compressed(id, _) = old {
+            let index = self.blob_index(id);
+            self.blobs[index].units -= 1;
+        }
         old
+    }
+
+    fn blob_index(&self, id: u64) -> usize {
+        self.blobs.iter().position(|used| used.blob.id() == id).expect("a chunk has the blobs of its units")
+    }
+
+    /// The blob of one of its compressed units.
+    pub fn blob(&self, id: u64) -> &Rc<Blob> {
+        &self.blobs[self.blob_index(id)].blob
+    }
+
+    pub fn blobs(&self) -> &[BlobUse] {
+        &self.blobs
+    }
+
+    /// False if it has the blob already.
+    pub fn add_blob(&mut self, blob: &Rc<Blob>) -> bool {
+        let is_new = self.blobs.iter().all(|used| used.blob.id() != blob.id());
+        if is_new {
+            self.blobs.push(BlobUse { blob: blob.clone(), units: 0 });
+        }
+        is_new
+    }
+
+    /// Removes a blob in which none of its units lies.
+    pub fn take_unused_blob(&mut self) -> Option<Rc<Blob>> {
+        let index = self.blobs.iter().position(|used| used.units == 0)?;
+        Some(self.blobs.remove(index).blob)
+    }
+
+    /// True if a blob is wasteful, or would be without its other owners.
+    pub fn has_wasteful_blob(&self) -> bool {
+        self.blobs.iter().any(|used| used.is_wasteful(1))
+    }
+
+    /// Number of units that lie in blobs.
+    pub fn compressed_units(&self) -> i64 {
+        self.blobs.iter().map(|used| i64::from(used.units)).sum()
+    }
+
+    /// The units of the device that its blobs take.
+    pub fn blob_units(&self) -> impl Iterator<Item = u64> {
+        self.blobs.iter().flat_map(|used| used.blob.device_units())
     }
 
     /// The unit's bytes when they are not home yet.
@@ -127,11 +208,18 @@ impl Chunk {
 }
 
 impl Encode for Chunk {
-    /// Runs of units: `start u8, count u8, kind u8` (1 = disk: `first unit u64, crc u32 * count`; 2 = bad).
+    /// Runs of units: `start u8, count u8, kind u8` (1 = disk: `first unit u64, crc u32 * count`; 2 = bad;
+    /// 3 = compressed: `blob u8, first position u8`). Version 2 has the blobs before them.
     /// All units must have a home on the device by now, none only bytes in memory.
     fn encode(&self, e: &mut Encoder) {
         assert!(self.mem.is_empty(), "a chunk goes to the index when all of it is home");
-        e.u8(1);
+        if self.blobs.is_empty() {
+            e.u8(1);
+        } else {
+            e.raw(&[2, self.blobs.len() as u8]);
+            self.blobs.iter().for_each(|used| e.put(&*used.blob));
+        }
+
         let mut i = 0;
         while i < CHUNK_UNITS {
             let start = i;
@@ -143,6 +231,13 @@ impl Encode for Chunk {
                         i += 1;
                     }
                     e.raw(&[start as u8, (i - start) as u8, 2]);
+                }
+                UnitLocation::Compressed(id, position) => {
+                    let next = |i: usize| UnitLocation::Compressed(id, position + (i - start) as u8);
+                    while i < CHUNK_UNITS && self.location(i) == next(i) {
+                        i += 1;
+                    }
+                    e.raw(&[start as u8, (i - start) as u8, 3, self.blob_index(id) as u8, position]);
                 }
                 UnitLocation::Disk(unit, _) => {
                     let next = |i: usize| matches!(self.location(i), UnitLocation::Disk(u, _) if u == unit + (i - start) as u64);
@@ -163,12 +258,20 @@ impl Encode for Chunk {
 impl Decode for Chunk {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let bad = |value: u64| DencError::Invalid { what: "extent chunk", value };
-        let version = d.u8()?;
-        if version != 1 {
-            return Err(bad(version.into()));
-        }
+        let blobs = match d.u8()? {
+            1 => 0,
+            2 => d.u8()?,
+            version => return Err(bad(version.into())),
+        };
 
         let mut c = Chunk::default();
+        for _ in 0..blobs {
+            let blob: Rc<Blob> = Rc::new(d.get()?);
+            if !c.add_blob(&blob) {
+                return Err(bad(blob.id()));
+            }
+        }
+
         let mut at = 0;
         while !d.is_empty() {
             let start = d.u8()? as usize;
@@ -192,11 +295,27 @@ impl Decode for Chunk {
                 2 => (start..at).for_each(|k| {
                     c.set_location(k, UnitLocation::Bad);
                 }),
+                3 => {
+                    let index = d.u8()?;
+                    let position = d.u8()?;
+                    let blob = &c.blobs.get(usize::from(index)).ok_or(bad(index.into()))?.blob;
+                    if usize::from(position) + n > usize::from(blob.header.original_units) {
+                        return Err(bad(position.into()));
+                    }
+
+                    let id = blob.id();
+                    for k in 0..n {
+                        c.set_location(start + k, UnitLocation::Compressed(id, position + k as u8));
+                    }
+                }
                 other => return Err(bad(other.into())),
             }
         }
 
-        Ok(c)
+        match c.take_unused_blob() {
+            Some(unused) => Err(bad(unused.id())),
+            None => Ok(c),
+        }
     }
 }
 

@@ -244,6 +244,13 @@ pub fn open_checkpoint(
         keep_intact: BTreeSet::new(),
         unwritten: BTreeMap::new(),
         slots: 0,
+        cached_blobs: 0,
+        saved_units: 0,
+        compression: Default::default(),
+        compression_jobs: Default::default(),
+        compression_counters: Default::default(),
+        decompressed: VecDeque::new(),
+        waste: Default::default(),
         ring: Ring { size: journal_bytes, pos: journal_pos, seq: journal_seq, head: 0, tail: 0 },
         waiting: VecDeque::new(),
         waiting_bytes: 0,
@@ -280,6 +287,7 @@ pub fn open_checkpoint(
     }
 
     state.data_units = state.colls.values().map(|c| c.usage.units).sum::<i64>() as u64;
+    state.saved_units = state.colls.values().map(|c| c.usage.blobs.saved_units()).sum();
     let stored_shared = state.colls.values().map(|c| c.usage.shared).sum::<i64>() as u64;
     state.shared_units = walked_shared.unwrap_or(stored_shared);
     Ok(state)

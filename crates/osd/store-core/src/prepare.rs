@@ -24,6 +24,7 @@ impl State {
     pub fn prepare(&mut self, txn: &Transaction) {
         let _ = self.check_alive().and_then(|()| all(txn.ops.iter().map(|op| self.prepare_op(op))));
         self.protect_reserve();
+        self.prepare_compression(txn);
     }
 
     pub fn prepare_op(&mut self, op: &TxnOp) -> Result<(), StoreError> {
@@ -101,8 +102,13 @@ impl State {
 
     fn prepare_unit(&mut self, object_id: u64, unit: u64) -> Result<(), StoreError> {
         let (idx, i) = split_unit(unit);
-        if let Some(chunk) = self.chunk(object_id, idx)?.filter(|c| c.mem(i).is_none())
-            && let UnitLocation::Disk(at, _) = chunk.location(i)
+        let Some(chunk) = self.chunk(object_id, idx)?.filter(|c| c.mem(i).is_none()) else { return Ok(()) };
+        if chunk.location(i).is_compressed() {
+            // Its blob stays decompressed for a while.
+            return self.unit_data(object_id, unit).map(drop);
+        }
+
+        if let UnitLocation::Disk(at, _) = chunk.location(i)
             && self.unwritten_unit(at).is_none()
             && let UnitData::Bytes(bytes) = self.unit_data(object_id, unit)?
         {
@@ -123,6 +129,7 @@ impl State {
             let first = (off.saturating_sub(base) / UNIT_BYTES) as usize;
             let last = CHUNK_UNITS.min((end - base).div_ceil(UNIT_BYTES) as usize);
             units.extend((first..last).filter_map(|i| chunk.location(i).unit()));
+            units.extend(chunk.blob_units());
         }
 
         units.dedup_by_key(|unit| *unit / crate::refs::REGION_UNITS);

@@ -1,7 +1,8 @@
 //! Reads of objects and omap. Every answer is the durable index with the newer layers in
 //! memory over it.
 
-use crate::bitmap::Run;
+use crate::blob::Blob;
+use crate::blob_read::BlobError;
 use crate::crc::RunCrc;
 use crate::device::UNIT_BYTES;
 use crate::keys;
@@ -42,6 +43,24 @@ enum Piece {
     Mem(Bytes),
     /// Neighbouring units of the device: first one, checksums.
     Disk(u64, Vec<u32>),
+    /// Neighbouring original units of a blob.
+    Compressed(Rc<Blob>, std::ops::Range<u8>),
+}
+
+impl Piece {
+    /// Adds the checksums of its units, which were read as `bytes`.
+    fn add_crcs(&self, bytes: &[u8], sum: &mut RunCrc) {
+        match self {
+            Piece::Zeros(count) => {
+                let of_zeros = crc32c::crc32c(&bytes[..UNIT_BYTES as usize]);
+                (0..*count).for_each(|_| sum.push(of_zeros));
+            }
+            Piece::Disk(_, crcs) => crcs.iter().for_each(|crc| sum.push(*crc)),
+            Piece::Mem(_) | Piece::Compressed(..) => {
+                bytes.chunks_exact(UNIT_BYTES as usize).for_each(|unit| sum.push(crc32c::crc32c(unit)));
+            }
+        }
+    }
 }
 
 impl State {
@@ -109,6 +128,9 @@ impl State {
             if loaded_index != Some(chunk_index) {
                 chunk = self.chunk(object_id, chunk_index)?;
                 loaded_index = Some(chunk_index);
+                if chunk.as_ref().is_some_and(|chunk| chunk.has_wasteful_blob()) {
+                    self.note_waste(object_id, chunk_index);
+                }
             }
 
             // Memory is newer than the device: small writes wait there for a checkpoint, and big ones until
@@ -135,6 +157,15 @@ impl State {
                     crcs.push(crc);
                 }
                 (UnitLocation::Disk(device_unit, crc), _) => pieces.push(Piece::Disk(device_unit, vec![crc])),
+                (UnitLocation::Compressed(id, position), Some(Piece::Compressed(blob, units)))
+                    if blob.id() == id && units.end == position =>
+                {
+                    units.end += 1;
+                }
+                (UnitLocation::Compressed(id, position), _) => {
+                    let blob = chunk.as_ref().expect("a location other than a hole has a chunk").blob(id);
+                    pieces.push(Piece::Compressed(blob.clone(), position..position + 1));
+                }
             }
         }
         Ok(pieces)
@@ -153,61 +184,66 @@ impl State {
         let device_reads = pieces.iter().filter(|piece| matches!(piece, Piece::Disk(..))).count();
         self.note_use(object_id, range.first * UNIT_BYTES..(range.last + 1) * UNIT_BYTES, device_reads > 2);
 
-        let mut pieces = pieces.into_iter();
-        while let Some(piece) = pieces.next() {
-            let unit = range.first + (out.len() - start) as u64 / UNIT_BYTES;
-            match piece {
-                Piece::Zeros(count) => {
-                    let from = out.len();
-                    out.resize(from + (count * UNIT_BYTES) as usize, 0);
-                    if let Some(sum) = &mut crc {
-                        let of_zeros = crc32c::crc32c(&out[from..from + UNIT_BYTES as usize]);
-                        for _ in 0..count {
-                            sum.push(of_zeros);
-                        }
-                    }
+        for (index, piece) in pieces.iter().enumerate() {
+            let from = out.len();
+            let unit = range.first + (from - start) as u64 / UNIT_BYTES;
+            if let Err(error) = self.read_piece(object_id, unit, piece, out) {
+                out.truncate(start);
+                // The op will run again. All the rest is fetched now, so that it waits only once.
+                if error == StoreError::NotCached {
+                    self.request_all(&pieces[index..]);
                 }
-                Piece::Mem(bytes) => {
-                    if let Some(sum) = &mut crc {
-                        sum.push(crc32c::crc32c(&bytes));
-                    }
-                    out.extend_from_slice(&bytes);
-                }
-                Piece::Disk(device_unit, crcs) => {
-                    if let Err(error) = self.read_units(object_id, unit, device_unit, &crcs, out) {
-                        out.truncate(start);
-                        // The op will run again. All the rest is fetched now, so that it waits only once.
-                        if error == StoreError::NotCached {
-                            self.request_all((device_unit, crcs.len() as u32), pieces);
-                        }
-                        return Err(error);
-                    }
+                return Err(error);
+            }
 
-                    if let Some(sum) = &mut crc {
-                        for unit_crc in crcs {
-                            sum.push(unit_crc);
-                        }
-                    }
-                }
+            if let Some(sum) = &mut crc {
+                piece.add_crcs(&out[from..], sum);
             }
         }
 
-        if device_reads > crate::defrag::READS_MAX
-            && !self.config.is_rotational
-            && let Err(error) = self.defragment(object_id, range.first, &out[start..])
-        {
-            out.truncate(start);
-            return Err(error);
+        let moved = if self.config.is_rotational && device_reads > 2 {
+            self.tidy_after_read(object_id, range.first, &out[start..])
+        } else if device_reads > crate::defrag::READS_MAX {
+            self.defragment(object_id, range.first, &out[start..])
+        } else {
+            Ok(())
+        };
+        moved.inspect_err(|_| out.truncate(start))
+    }
+
+    /// Appends a piece to `out`. `unit` is the number of its first unit in the object.
+    fn read_piece(
+        &mut self,
+        object_id: u64,
+        unit: u64,
+        piece: &Piece,
+        out: &mut Vec<u8>,
+    ) -> Result<(), StoreError> {
+        match piece {
+            Piece::Zeros(count) => out.resize(out.len() + (count * UNIT_BYTES) as usize, 0),
+            Piece::Mem(bytes) => out.extend_from_slice(bytes),
+            Piece::Disk(device_unit, crcs) => self.read_units(object_id, unit, *device_unit, crcs, out)?,
+            Piece::Compressed(blob, units) => {
+                self.read_blob(blob, units.clone(), self.io.data_source(), out).map_err(
+                    |error| match error {
+                        BlobError::NotCached => StoreError::NotCached,
+                        BlobError::Damaged => self.corrupt(object_id, unit),
+                    },
+                )?;
+            }
         }
         Ok(())
     }
 
-    fn request_all(&mut self, missed: Run, rest: impl Iterator<Item = Piece>) {
-        let later_runs = rest.filter_map(|piece| match piece {
-            Piece::Disk(device_unit, crcs) => Some((device_unit, crcs.len() as u32)),
-            Piece::Zeros(_) | Piece::Mem(_) => None,
-        });
-        let runs = [missed].into_iter().chain(later_runs).collect();
+    fn request_all(&mut self, pieces: &[Piece]) {
+        let mut runs = Vec::new();
+        for piece in pieces {
+            match piece {
+                Piece::Disk(device_unit, crcs) => runs.push((*device_unit, crcs.len() as u32)),
+                Piece::Compressed(blob, _) => runs.extend(self.runs_to_fetch(blob)),
+                Piece::Zeros(_) | Piece::Mem(_) => {}
+            }
+        }
 
         self.io.request(runs, self.io.data_source());
     }
@@ -277,7 +313,10 @@ impl State {
         let node = &self.nodes[object_id];
         let chunks = node.chunks.values().filter_map(|slot| slot.chunk.as_deref());
         let units = chunks.flat_map(|c| {
-            (0..CHUNK_UNITS).filter(|i| c.mem(*i).is_none()).filter_map(|i| c.location(i).unit())
+            (0..CHUNK_UNITS)
+                .filter(|i| c.mem(*i).is_none())
+                .filter_map(|i| c.location(i).unit())
+                .chain(c.blob_units())
         });
         let data =
             units.filter(|unit| self.unwritten_unit(*unit).is_none()).map(|unit| unit * UNIT_BYTES).collect();
@@ -385,7 +424,11 @@ impl State {
             reserve: self.reserve_units() * UNIT_BYTES,
             spare: self.spare() * UNIT_BYTES,
             collections: self.colls.len() as u64,
-            allocated: self.data_units.saturating_sub(self.shared_units) * UNIT_BYTES,
+            allocated: self
+                .data_units
+                .saturating_add_signed(-self.saved_units)
+                .saturating_sub(self.shared_units)
+                * UNIT_BYTES,
             data_stored: self.data_units * UNIT_BYTES,
             omap_allocated: self.omap_bytes,
             internal_metadata: ((self.index_units + self.space.layout.units()) * UNIT_BYTES)

@@ -255,6 +255,17 @@ impl Reader {
         self.checkpoint_waiters.push(Rc::downgrade(reads));
     }
 
+    /// The current attempt's fetch, for other work than reads that it may have to wait for.
+    pub fn fetch_unless_missed(&mut self) -> Option<Rc<FetchReads>> {
+        let attempt = self.attempts.last_mut()?.as_mut()?;
+        (!attempt.missed).then(|| attempt.fetch.reads().clone())
+    }
+
+    /// The current attempt waits for such work.
+    pub fn note_miss(&mut self) {
+        self.attempts.last_mut().and_then(Option::as_mut).expect("only attempts miss").missed = true;
+    }
+
     pub fn is_checkpoint_awaited(&self) -> bool {
         !self.checkpoint_waiters.is_empty()
     }

@@ -128,8 +128,7 @@ impl State {
         for op in ops {
             let JournalOp::Write { segs, .. } = op else { continue };
             for seg in segs {
-                let Seg::Extent { runs, .. } = seg else { continue };
-                if let Some(run) = runs.iter().find(|run| !self.space.claim(&mut self.io, **run)) {
+                if let Some(run) = seg.runs().iter().find(|run| !self.space.claim(&mut self.io, **run)) {
                     return Err(OpenError::Inconsistent { what: "journal extent in use", unit: run.0 });
                 }
             }

@@ -9,6 +9,7 @@
 use crate::StoreConfig;
 use crate::checkpoint::{Checkpoint, Retired};
 use crate::coll::Coll;
+use crate::compression_jobs::CompressionJobs;
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::TxnBytes;
 use crate::keys::{self, KeySpace};
@@ -21,11 +22,12 @@ use crate::space::Space;
 use crate::stretches::Stretches;
 use crate::superblock::Superblock;
 use crate::tree::{Tree, TreeError, load_range};
-use crate::usage::Usage;
+use crate::usage::{BlobUsage, Usage};
+use crate::waste::Waste;
 use bytes::Bytes;
 use denc::DencError;
 use levels::StorageLevel;
-use objstore::{CollId, CommitToken, Fetch, StoreError};
+use objstore::{CollId, CommitToken, CompressionCounters, CompressionPolicy, Fetch, StoreError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use types::{Fsid, HObject};
@@ -124,6 +126,8 @@ pub struct State {
     pub data_units: u64,
     /// References to units beyond their first.
     pub shared_units: u64,
+    /// See [`BlobUsage::saved_units`].
+    pub saved_units: i64,
     pub omap_bytes: u64,
     pub index_units: u64,
     pub mirror_units: u64,
@@ -138,6 +142,15 @@ pub struct State {
     /// Extents of transactions that are queued but not written yet, by first unit: reads must see them.
     pub unwritten: BTreeMap<u64, Bytes>,
     pub slots: u64,
+    /// Records of blobs in the chunks of those slots.
+    pub cached_blobs: u64,
+
+    pub compression: CompressionPolicy,
+    pub compression_jobs: CompressionJobs,
+    pub compression_counters: CompressionCounters,
+    /// The original bytes of the blobs that were read last, by their ids. The newest is first.
+    pub decompressed: VecDeque<(u64, Vec<u8>)>,
+    pub waste: Waste,
 
     pub ring: Ring,
     pub waiting: VecDeque<Waiting>,
@@ -329,6 +342,7 @@ impl State {
             None => None,
         };
         self.slots += 1;
+        self.cached_blobs += chunk.as_ref().map_or(0, |chunk| chunk.blobs().len() as u64);
         self.node(object_id).chunks.insert(idx, Slot { chunk, generation: 0 });
         Ok(())
     }
@@ -401,6 +415,9 @@ impl State {
             }),
             (None, Some(bytes), _) => Some(bytes.clone()),
             (None, None, UnitLocation::Disk(at, crc)) => self.read_unit(at, crc)?,
+            (None, None, UnitLocation::Compressed(id, position)) => {
+                self.read_blob_unit(chunk.blob(id), position)?
+            }
             (None, None, UnitLocation::Bad | UnitLocation::Hole) => None,
         };
 
@@ -463,10 +480,15 @@ impl State {
         if let Some(at) = old.unit().filter(|_| !in_place) {
             shared = self.unshare(at)?;
         }
+        if old.is_compressed() {
+            self.unit_left_blob(object_id, idx)?;
+        }
 
         self.deferred_units = self.deferred_units + u64::from(new_mem) - u64::from(old_mem);
         let units = i64::from(now) - i64::from(old_mem || old != UnitLocation::Hole);
-        self.count(object_id, Usage { units, shared: -i64::from(shared), slack: 0 });
+        let original = i64::from(location.is_compressed()) - i64::from(old.is_compressed());
+        let blobs = BlobUsage { original, ..BlobUsage::default() };
+        self.count(object_id, Usage { units, shared: -i64::from(shared), slack: 0, blobs });
         Ok(())
     }
 
@@ -474,7 +496,9 @@ impl State {
     /// numbers that were looked up must stay.
     pub fn evict(&mut self) {
         let mut steps = 64;
-        let bytes = |s: &Self| s.nodes.len() as u64 * 768 + s.nodes.record_bytes() + s.slots * 900;
+        let bytes = |s: &Self| {
+            s.nodes.len() as u64 * 768 + s.nodes.record_bytes() + s.slots * 900 + s.cached_blobs * 112
+        };
         while steps > 0 && bytes(self) > self.config.object_cache_bytes {
             steps -= 1;
             let may_go =
@@ -482,6 +506,8 @@ impl State {
             let Some(node) = self.nodes.evict_one(may_go) else { continue };
             debug_assert!(node.active.is_empty());
             self.slots -= node.chunks.len() as u64;
+            let chunks = node.chunks.values().filter_map(|slot| slot.chunk.as_ref());
+            self.cached_blobs -= chunks.map(|chunk| chunk.blobs().len() as u64).sum::<u64>();
 
             if let Some(names) = self.names.get_mut(&node.space) {
                 names.remove(&node.oid);

@@ -5,7 +5,7 @@
 
 use crate::device::UNIT_BYTES;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
-use objstore::{CollId, PoolUsage};
+use objstore::{CollId, CompressedUsage, PoolUsage};
 use std::collections::BTreeMap;
 use types::PoolId;
 
@@ -14,10 +14,51 @@ use types::PoolId;
 pub struct Usage {
     /// Units that are not holes, of each object.
     pub units: i64,
-    /// How many of these are a unit that another object has, too, and was counted there.
+    /// Units of the device that another owner has, too, and that were counted there.
     pub shared: i64,
     /// Bytes of last units that lie behind the ends of their objects.
     pub slack: i64,
+    /// It is encoded apart, at the end of a collection's value.
+    pub blobs: BlobUsage,
+}
+
+/// Sums over the blobs of each extent chunk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct BlobUsage {
+    /// The part of [`Usage::units`] that lies in blobs.
+    pub original: i64,
+    /// Units of the device that the blobs take.
+    pub units: i64,
+    /// Their part of [`Usage::shared`].
+    pub shared: i64,
+    /// Compressed bytes.
+    pub bytes: i64,
+}
+
+impl BlobUsage {
+    /// Units that compression saves, if nothing were shared.
+    pub fn saved_units(&self) -> i64 {
+        self.original.saturating_sub(self.units)
+    }
+
+    fn add(&mut self, other: BlobUsage) {
+        self.original = self.original.saturating_add(other.original);
+        self.units = self.units.saturating_add(other.units);
+        self.shared = self.shared.saturating_add(other.shared);
+        self.bytes = self.bytes.saturating_add(other.bytes);
+    }
+}
+
+impl Encode for BlobUsage {
+    fn encode(&self, e: &mut Encoder) {
+        [self.original, self.units, self.shared, self.bytes].iter().for_each(|n| e.put(n));
+    }
+}
+
+impl Decode for BlobUsage {
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+        Ok(BlobUsage { original: d.get()?, units: d.get()?, shared: d.get()?, bytes: d.get()? })
+    }
 }
 
 impl Usage {
@@ -25,14 +66,21 @@ impl Usage {
         self.units = self.units.saturating_add(other.units);
         self.shared = self.shared.saturating_add(other.shared);
         self.slack = self.slack.saturating_add(other.slack);
+        self.blobs.add(other.blobs);
     }
 
     /// In bytes.
     pub fn bytes(&self) -> PoolUsage {
-        let [units, shared, slack] = [self.units, self.shared, self.slack].map(|n| n.max(0) as u64);
+        let in_bytes = |units: i64| (units.max(0) as u64).saturating_mul(UNIT_BYTES);
+        let device_units = self.units.saturating_sub(self.blobs.saved_units());
         PoolUsage {
-            allocated: units.saturating_sub(shared).saturating_mul(UNIT_BYTES),
-            stored: units.saturating_mul(UNIT_BYTES).saturating_sub(slack),
+            allocated: in_bytes(device_units).saturating_sub(in_bytes(self.shared)),
+            stored: in_bytes(self.units).saturating_sub(self.slack.max(0) as u64),
+            compressed: CompressedUsage {
+                original: in_bytes(self.blobs.original),
+                compressed: self.blobs.bytes.max(0) as u64,
+                allocated: in_bytes(self.blobs.units).saturating_sub(in_bytes(self.blobs.shared)),
+            },
         }
     }
 }
@@ -47,7 +95,7 @@ impl Decode for Usage {
     const MIN_SIZE: usize = 24;
 
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        Ok(Usage { units: d.get()?, shared: d.get()?, slack: d.get()? })
+        Ok(Usage { units: d.get()?, shared: d.get()?, slack: d.get()?, blobs: BlobUsage::default() })
     }
 }
 

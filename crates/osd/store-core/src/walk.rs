@@ -33,6 +33,8 @@ pub struct Walk {
     pub refs: Refs,
     pub data_units: u64,
     pub shared_units: u64,
+    /// The blobs' part of them.
+    pub shared_blob_units: u64,
     pub index_units: u64,
     pub mirror_units: u64,
 }
@@ -57,6 +59,7 @@ impl Walk {
             refs,
             data_units: 0,
             shared_units: 0,
+            shared_blob_units: 0,
             index_units: 0,
             mirror_units: 0,
         };
@@ -114,16 +117,27 @@ impl Walk {
     fn chunk(&mut self, chunk: &Chunk) -> Result<(), OpenError> {
         self.data_units += chunk.allocated();
         for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
-            if unit >= self.used.units() {
-                return Err(OpenError::Inconsistent { what: "extent behind the end", unit });
-            }
-            if self.used.fill((unit, 1), true) == 0 {
-                self.refs.found(unit);
-                self.shared_units += 1;
-            }
+            self.add_owner(unit)?;
+        }
+        for unit in chunk.blob_units() {
+            self.shared_blob_units += u64::from(self.add_owner(unit)?);
         }
 
         Ok(())
+    }
+
+    /// True if the unit had an owner before.
+    fn add_owner(&mut self, unit: u64) -> Result<bool, OpenError> {
+        if unit >= self.used.units() {
+            return Err(OpenError::Inconsistent { what: "extent behind the end", unit });
+        }
+
+        let is_shared = self.used.fill((unit, 1), true) == 0;
+        if is_shared {
+            self.refs.found(unit);
+            self.shared_units += 1;
+        }
+        Ok(is_shared)
     }
 
     fn claim_page(&mut self, at: &PageRef) -> Result<(), OpenError> {

@@ -22,6 +22,8 @@ impl World {
 
         let wait = self.nemesis.rng.below(self.nemesis.gap) + 100 * MS;
         self.after(wait, Ev::Fault);
+        self.maybe_change_compression();
+
         let kinds = self.nemesis.kinds.clone();
         let kind = *self.nemesis.rng.pick(&kinds);
         *self.stats.faults.entry(kind.name()).or_default() += 1;

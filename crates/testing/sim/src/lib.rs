@@ -6,6 +6,7 @@
 pub mod client;
 pub mod client_shell;
 pub mod clock;
+mod compression;
 pub mod faults;
 pub mod guard;
 pub mod links;

@@ -4,8 +4,8 @@
 use crate::net::Sid;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CommitToken, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs,
-    Transaction,
+    CollId, CommitToken, CompressionPolicy, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError,
+    StoreStatfs, Transaction,
 };
 use osd_core::{Net, OsdCore};
 use std::any::Any;
@@ -180,6 +180,10 @@ impl ObjectStore for TapStore {
 
     fn reclaim_space(&mut self) {
         self.store.reclaim_space();
+    }
+
+    fn set_compression(&mut self, policy: CompressionPolicy) {
+        self.store.set_compression(policy);
     }
 
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {

@@ -14,7 +14,9 @@ use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store_core::simdev::SimDevice;
-use store_core::{DATA_BYTES_MIN, Dev, IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig};
+use store_core::{
+    CompressionDone, DATA_BYTES_MIN, Dev, IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig,
+};
 use types::{AddrVec, EntityAddr, EntityName, Epoch, Fsid, OsdId};
 
 const JOURNAL_BYTES: u64 = 4 << 20;
@@ -512,6 +514,12 @@ impl World {
         }
 
         let reads: Vec<ReadRequest> = std::iter::from_fn(|| run.store.store.poll_read()).collect();
+        let jobs: Vec<_> = std::iter::from_fn(|| run.store.store.poll_compression()).collect();
+        for job in jobs {
+            let cost = 50 * US + self.rng.below(20 * MS);
+            self.after(cost, Ev::OsdCompressed(i, self.osds[i].inc, job.run()));
+        }
+
         for request in reads {
             // Now and then a sector is slow.
             let most = if self.rng.below(200) == 0 { 300 * MS } else { 2 * MS };
@@ -536,7 +544,18 @@ impl World {
         self.kick_disk(i);
     }
 
-    /// Fetches end with a read, or with a checkpoint.
+    pub(crate) fn on_osd_compressed(&mut self, i: usize, inc: u32, done: CompressionDone) {
+        if !self.alive(Node::Osd(i), inc) {
+            return;
+        }
+
+        let Some(run) = self.osds[i].run.as_mut() else { return };
+        run.store.store.handle_compression_done(done);
+        self.report_fetched(i);
+        self.kick_disk(i);
+    }
+
+    /// Fetches end with a read, a compression or a checkpoint.
     fn report_fetched(&mut self, i: usize) {
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let colls: Vec<_> = std::iter::from_fn(|| run.store.store.poll_fetched()).collect();

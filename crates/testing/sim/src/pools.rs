@@ -23,6 +23,7 @@ impl World {
         }
 
         self.set_pool(name, "min_size", min_size);
+        self.set_up_compression(name);
     }
 
     pub(crate) fn set_pool(&mut self, name: &str, var: &str, value: impl std::fmt::Display) {

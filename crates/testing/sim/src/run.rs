@@ -34,6 +34,7 @@ pub struct Outcome {
 pub fn run(seed: u64, opts: Options) -> Outcome {
     let mut w = World::new(seed, opts);
     w.whole_run();
+    w.count_compression();
     w.stats.epochs = u64::from(w.newest_epoch().0);
     w.stats.resends = w.clients.iter().map(|c| c.core.resends()).sum();
 

@@ -7,8 +7,13 @@ use bytes::Bytes;
 use rng::Rng;
 use types::PoolId;
 
-/// Objects stay below this.
+/// Appends keep objects below this.
 const SIZE_MAX: usize = 48 << 10;
+
+/// True when the pools of this seed are compressed.
+pub fn compresses(seed: u64) -> bool {
+    Rng::stream(seed, 70).chance(400)
+}
 
 /// The load's state.
 pub struct Workload {
@@ -25,6 +30,8 @@ pub struct Workload {
     pub running: bool,
     /// Some objects are so large that small disks fill up.
     pub large: bool,
+    /// The pools are compressed. Some writes are longer then, and some have noise.
+    pub compresses: bool,
     /// The pools have no omap.
     is_erasure: bool,
     pub(crate) snaps_on: bool,
@@ -46,6 +53,7 @@ impl Workload {
             next_id: 0,
             objects: rng.range(8, 40) + if large { 24 } else { 0 },
             large,
+            compresses: compresses(seed),
             is_erasure,
             depth: rng.range(1, 6) as usize,
             think: *rng.pick(&[60 * MS, 150 * MS, 400 * MS]),
@@ -77,6 +85,11 @@ impl Workload {
         }
 
         v.truncate(len);
+        // Small disks must still fill up.
+        if self.compresses && self.rng.chance(if self.large { 900 } else { 300 }) {
+            let start = self.rng.below(len as u64 / 2 + 1) as usize;
+            self.rng.fill(&mut v[start..]);
+        }
         v.into()
     }
 
@@ -88,6 +101,10 @@ impl Workload {
     }
 
     fn len(&mut self) -> usize {
+        if self.compresses && self.rng.chance(500) {
+            return self.rng.range(20_000, 160_000) as usize;
+        }
+
         match self.rng.below(6) {
             0 => self.rng.range(1, 200) as usize,
             1 | 2 => 4096,

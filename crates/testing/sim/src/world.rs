@@ -136,6 +136,8 @@ pub enum Ev {
     OsdIo(usize, u32, usize),
     /// A read of an OSD's disk ends.
     OsdRead(usize, u32, store_core::ReadRequest),
+    /// A worker of an OSD has compressed a write.
+    OsdCompressed(usize, u32, store_core::CompressionDone),
     /// An OSD's process starts.
     OsdStart(usize),
     /// An OSD opens its session with the monitor.
@@ -189,6 +191,10 @@ pub struct Stats {
     pub faults: BTreeMap<&'static str, u64>,
     /// Reads for which an OSD's thread waited after its start, by the kind of event.
     pub blocking_reads: BTreeMap<&'static str, u64>,
+    /// Blobs that the OSDs' last processes have stored.
+    pub blobs: u64,
+    /// Long writes that these compressed without a worker.
+    pub blocking_compressions: u64,
     /// Newest map.
     pub epochs: u64,
     /// Objects compared between replicas.
@@ -334,6 +340,7 @@ impl World {
             Ev::EndOf(sid, end) => self.on_end(sid, end),
             Ev::Break(sid) => self.break_session(sid),
             Ev::OsdTick(i, inc) => self.on_osd_tick(i, inc),
+            Ev::OsdCompressed(i, inc, done) => self.on_osd_compressed(i, inc, done),
             Ev::OsdRead(i, inc, request) => self.on_osd_read(i, inc, request),
             Ev::OsdIo(i, inc, lane) => self.on_osd_io(i, inc, lane),
             Ev::OsdStart(i) => self.start_osd(i),

@@ -101,6 +101,7 @@ fn behaviour(mut model: Model) -> String {
     in_osd.flags = 0;
     let placements: Vec<_> = (0..PG_NUM).map(|seed| map.placement(PgId { pool: id, seed })).collect();
     let scrubs = map.scrub_policy(id);
+    let compression = osd_core::compression::policy(model.world.core.osdmap()).pools;
 
     let advice = model.json(Role::Mgr, "osd pool autoscale-status");
     let pool = model.pool(POOL);
@@ -112,7 +113,8 @@ fn behaviour(mut model: Model) -> String {
         "prefix": "osd pool rm", "pool": POOL, "pool2": POOL, "yes_i_really_really_mean_it": true,
     }));
 
-    format!("{in_osd:?} {placements:?} {scrubs:?} {advice} {targets:?} {change_codes:?} {delete_code}")
+    let of_osd = format!("{in_osd:?} {placements:?} {scrubs:?} {compression:?}");
+    format!("{of_osd} {advice} {targets:?} {change_codes:?} {delete_code}")
 }
 
 #[test]
@@ -155,6 +157,8 @@ fn a_value_that_its_reader_would_drop_is_refused() {
         ("target_size_ratio", "inf"),
         ("scrub_priority", "-1"),
         ("pg_num_min", "-1"),
+        ("compression_min_blob_size", "-1"),
+        ("compression_max_blob_size", "-1"),
     ];
     for (setting, value) in values {
         assert_eq!(model.try_set(POOL, setting, value).0, -22, "{setting} {value}");

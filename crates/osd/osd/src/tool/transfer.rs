@@ -184,6 +184,7 @@ pub(super) fn import(args: &Args) -> anyhow::Result<()> {
 fn copy_records(reader: &mut ExportReader<impl Read>, osd: &mut WritableOsd) -> anyhow::Result<Progress> {
     let mut progress = Progress::new(reader.header().info.counters.num_objects);
     let (mut import, first) = Import::begin(reader.header().clone());
+    osd.enable_compression()?;
     osd.queue(first)?;
 
     let mut txn = Transaction::new();

@@ -61,6 +61,11 @@ impl WritableOsd {
         &self.store
     }
 
+    /// From now on, writes are compressed as their pools' settings say.
+    pub fn enable_compression(&mut self) -> anyhow::Result<()> {
+        Ok(osd_core::compression::follow_stored_map(&mut self.store, &self.superblock)?)
+    }
+
     /// Applies a transaction, and waits while too many are not durable.
     pub fn queue(&mut self, txn: Transaction) -> anyhow::Result<()> {
         if self.dry_run || txn.is_empty() {

@@ -350,6 +350,7 @@ pub fn small_config() -> StoreConfig {
         object_cache_bytes: 16 << 10,
         page_cache_bytes: 32 << 10,
         space_cache_bytes: 8 << 10,
+        compression: Default::default(),
         recount: true,
         #[cfg(feature = "testing")]
         planted: None,
@@ -477,6 +478,11 @@ impl World {
     /// Runs one step of one lane. False when there is nothing to do.
     pub fn step(&mut self, rng: &mut Rng) -> bool {
         self.poll();
+        if let Some(job) = self.store.poll_compression() {
+            self.store.handle_compression_done(job.run());
+            return true;
+        }
+
         if !self.reads.is_empty() && (rng.one_in(2) || self.lanes.iter().all(Option::is_none)) {
             let request = self.reads.swap_remove(rng.below(self.reads.len() as u64) as usize);
             self.store.handle_read_done(self.dev.read(&request));

@@ -1,9 +1,9 @@
 //! What a store does for a hard disk: tidying, the index on a db device, and a replay that reads ahead.
 
-use crate::common::{World, noise, object, pg, random_txn, small_config};
+use crate::common::{World, noise, object, pg, random_txn, seeds, small_config};
 use bytes::Bytes;
 use levels::StorageLevel;
-use objstore::{ObjectStore, Transaction, TxnOp};
+use objstore::{Fetch, ObjectStore, Transaction, TxnOp};
 use rng::Rng;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,12 +22,16 @@ fn runs(w: &World, n: u64) -> usize {
     1 + units.windows(2).filter(|pair| pair[1].wrapping_sub(pair[0]) > 16 * 4096).count()
 }
 
-/// An object of 512 KiB whose fast overwrites lie in three places, far from each other.
 fn scattered(rng: &mut Rng) -> World {
+    scattered_of(512 << 10, rng)
+}
+
+/// An object whose fast overwrites lie in three places, far from each other.
+fn scattered_of(bytes: u64, rng: &mut Rng) -> World {
     let config = StoreConfig { deferred_bytes_max: 8 * MIB, ..small_config().on_hard_disk() };
     let mut w =
         World::new(64 * MIB, 2 * MIB, StoreConfig { in_place_units_per_sec: 0, ..config }).raised(rng);
-    w.queue(write(1, 0, noise(rng, 512 << 10))).unwrap();
+    w.queue(write(1, 0, noise(rng, bytes))).unwrap();
 
     for round in 0..3 {
         w.queue(write(2, 0, vec![0; 2 * MIB as usize].into())).unwrap();
@@ -74,6 +78,61 @@ fn a_busy_disk_tidies_slowly_what_a_read_finds_after_a_restart() {
     assert_eq!(moved, [0, 0, 512 << 10]);
     w.checkpoint(&mut rng);
     assert_eq!(runs(&w, 1), 1);
+}
+
+#[test]
+fn a_long_read_tidies_a_busy_disk_without_another_read_and_a_power_loss_at_any_step_loses_nothing() {
+    let mut rng = Rng::new(8);
+    let mut w = scattered_of(MIB, &mut rng);
+    w.store = Store::open(Box::new(w.dev.clone()), w.config.clone()).unwrap();
+
+    let read = |store: &Store| store.read(pg(0), &object(1), 0, u64::MAX);
+    w.fetch(&mut Fetch::new(pg(0)), &mut rng, read).0.unwrap();
+    assert_eq!(w.store.counters().deferred_bytes, MIB);
+
+    // A client's write meets the moved bytes.
+    let (_, bytes_read) = w.dev.reads();
+    w.queue(write(1, 300_000, noise(&mut rng, 5000))).unwrap();
+    w.store.request_checkpoint();
+    while w.step(&mut rng) {
+        w.check_crash(&mut rng);
+    }
+    assert!(w.dev.reads().1 - bytes_read < MIB / 4);
+
+    w.crash(&mut rng);
+    assert_eq!(runs(&w, 1), 1);
+    assert_eq!(w.store.counters().deferred_bytes, 0, "a tidy object stays where it is");
+}
+
+#[test]
+fn long_reads_amid_writes_clones_and_checkpoints_agree_with_the_model() {
+    let mut tidying_reads = 0;
+    for seed in seeds(0..4) {
+        let mut rng = Rng::new(seed);
+        let mut w = scattered_of(MIB, &mut rng);
+
+        for _ in 0..150 {
+            let coll = pg(0);
+            match rng.below(12) {
+                0..=2 => w.queue(write(1, rng.below(MIB), noise(&mut rng, 6000))).unwrap(),
+                3 => w.queue(write(1, rng.below(MIB), noise(&mut rng, 140_000))).unwrap(),
+                4 => w.queue(vec![TxnOp::Clone { coll, src: object(1), dst: object(3) }].into()).unwrap(),
+                5 | 6 => w.queue(vec![TxnOp::Remove { coll, oid: object(3) }].into()).unwrap(),
+                7 | 8 => w.store.request_checkpoint(),
+                9 => w.crash(&mut rng),
+                _ => {
+                    let before = w.store.counters().deferred_bytes;
+                    w.now().check(&w.store, &mut rng);
+                    tidying_reads += u32::from(w.store.counters().deferred_bytes > before);
+                }
+            }
+            for _ in 0..rng.below(20) {
+                w.step(&mut rng);
+            }
+        }
+        w.crash(&mut rng);
+    }
+    assert!(tidying_reads > 0);
 }
 
 #[test]

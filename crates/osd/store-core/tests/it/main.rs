@@ -1,6 +1,7 @@
 //! The store on devices in memory. One program, since each compiles the store again with optimization.
 
 mod common;
+mod compression;
 mod crash;
 mod faults;
 mod free_space;

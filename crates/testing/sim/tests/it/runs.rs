@@ -43,6 +43,19 @@ fn erasure_coded_pools_serve_through_faults() {
 }
 
 #[test]
+fn compressed_pools_serve_and_leave_long_writes_to_workers() {
+    let seed =
+        (1..100).find(|seed| sim::workload::compresses(*seed) && !sim::tight::is_tight(*seed)).unwrap();
+    for erasure in [false, true].into_iter().step_by(testkit::stride(2)) {
+        let o = guard(seed, Options { healthy: true, erasure, ..Options::default() });
+        assert_eq!(o.violation, None, "seed {seed}");
+        assert!(o.stats.blobs > 20, "{:?}", o.stats);
+        assert_eq!(o.stats.blocking_compressions, 0);
+        assert_eq!(o.stats.blocking_reads.get("client message"), None);
+    }
+}
+
+#[test]
 fn acknowledging_before_the_journal_has_synced_is_found() {
     let bug = Options { inject: Some(Inject::AckBeforeSync), ..Options::default() };
     let found = (1..=40).find(|seed| guard(*seed, bug.clone()).violation.is_some());
