@@ -16,14 +16,14 @@ counter() { ceph daemon "$D/run/osd.$1.asok" perf dump | jq ".store.compress_$2_
 blobs_on_each_osd() { local id; for id in 0 1 2; do counter $id success; done | xargs; }
 wait_for_stat() { wait_until $((60 * PATIENCE)) "$2 of $1 is not $3" pool_stat_is "$@"; }
 
-# verify IMAGE FLAG...: fio writes blocks that compress to a half, and reads them back.
+# verify IMAGE FLAG...: fio writes blocks whose second half is zeros, and reads them back.
 verify() {
   CEPH_ARGS=--rbd_cache=false timeout $((60 * PATIENCE)) fio --thread --name=verify --ioengine=rbd --pool=rbd --rbdname="$1" \
     --iodepth=8 --verify=crc32c --verify_state_save=0 --buffer_compress_percentage=50 --refill_buffers "${@:2}" >"$T/fio" 2>&1 ||
     die "fio on $*: $(cat "$T/fio")"
 }
 # Each KiB has a header of its own, so that a whole image can be verified after writes of any size.
-fill() { verify "$1" --verify_interval=1k --rw=write --bs=1m; }
+fill() { verify "$1" --verify_interval=1k --rw=write --bs=64k; }
 overwrite() { verify "$1" --verify_interval=1k --rw=randwrite --bsrange=1k-96k --io_size=$((IMAGE_MIB / 2))m --randseed="$2"; }
 verify_whole() { verify "$1" --verify_interval=1k --rw=read --bs=1m; }
 sum_of() { our rbd export --no-progress "$1" - | stdin_sum "$1"; }
