@@ -4,6 +4,7 @@
 //! address until that fails, and then takes the first that answers. A member of a superseded cloud counts as
 //! failed.
 
+use crate::state_file::StateFile;
 use crate::superseded::SupersededClouds;
 use crate::trust::Trust;
 use anyhow::{Context, bail, ensure};
@@ -33,9 +34,8 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 struct Link {
     /// The URLs of `--cloud`.
     given: Vec<String>,
-    /// The value of [`MEMBERS_HEADER`] that came last, and the file that keeps it.
-    members: String,
-    file: PathBuf,
+    /// The value of [`MEMBERS_HEADER`] that came last.
+    members: StateFile,
     /// The URL in use, with its client.
     current: (String, Client),
     superseded: SupersededClouds,
@@ -52,7 +52,8 @@ impl Link {
     /// The given URLs, and those of all members.
     fn urls(&self) -> Vec<String> {
         let scheme = self.given[0].split_once("://").map_or("http", |(scheme, _)| scheme);
-        let members = self.members.split(',').filter_map(|address| address.trim().parse::<SocketAddr>().ok());
+        let members =
+            self.members.text().split(',').filter_map(|address| address.trim().parse::<SocketAddr>().ok());
         let members = members.map(|address| format!("{scheme}://{address}/compute"));
         self.given.iter().cloned().chain(members.filter(|url| !self.given.contains(url))).collect()
     }
@@ -67,15 +68,6 @@ impl Link {
             "{url} is not obeyed: a restored or recovered cloud has superseded it"
         );
         Ok(Some(sender))
-    }
-
-    fn learn(&mut self, members: &str) {
-        if members != self.members {
-            members.clone_into(&mut self.members);
-            if let Err(e) = runtime::write_secret(&self.file, members) {
-                tracing::warn!("the cloud's members are not kept for the next start: {e:#}");
-            }
-        }
     }
 }
 
@@ -93,10 +85,9 @@ impl Cloud {
     pub fn new(urls: &str, file: PathBuf, host: &str, trust: Trust) -> anyhow::Result<Cloud> {
         let given: Vec<String> = urls.split(',').map(|url| url.trim_end_matches('/').to_owned()).collect();
         let mut clients = given.iter().map(|url| Link::client(url)).collect::<anyhow::Result<Vec<_>>>()?;
-        let members = std::fs::read_to_string(&file).unwrap_or_default();
         let superseded = SupersededClouds::load(file.with_file_name("superseded-clouds"));
-        let link =
-            Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, file, superseded };
+        let members = StateFile::load(file);
+        let link = Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, superseded };
         Ok(Cloud { link: Arc::new(Mutex::new(link)), host: host.to_owned(), trust: Arc::new(trust) })
     }
 
@@ -139,7 +130,8 @@ impl Cloud {
     /// `HOST:PORT` of each member.
     pub fn member_addresses(&self) -> Vec<String> {
         let link = self.link();
-        let members: Vec<&str> = link.members.split(',').map(str::trim).filter(|m| !m.is_empty()).collect();
+        let members: Vec<&str> =
+            link.members.text().split(',').map(str::trim).filter(|m| !m.is_empty()).collect();
         if !members.is_empty() {
             return members.into_iter().map(str::to_owned).collect();
         }
@@ -180,7 +172,7 @@ impl Cloud {
         }
 
         if let Some(members) = answer.header(MEMBERS_HEADER) {
-            self.link().learn(members);
+            self.link().members.save(members);
         }
 
         Ok((answer.status, answer.body))
@@ -241,6 +233,7 @@ mod tests {
     async fn member(name: &'static str, incarnation: Rc<Cell<&'static str>>) -> (Server, String) {
         let handler: Handler = Rc::new(move |_, _| {
             let answer = Answer::json(200, &name.into()).with(INCARNATION_HEADER, incarnation.get());
+            let answer = answer.with(MEMBERS_HEADER, name);
             Box::pin(async move { answer.into() })
         });
 
@@ -250,6 +243,24 @@ mod tests {
             Server::serve(listener, "compute", Limits::default(), |_| false, handler, &plain).unwrap();
         let url = format!("http://{}/compute", server.addr());
         (server, url)
+    }
+
+    #[tokio::test]
+    async fn failed_writes_are_repeated_with_the_next_response() {
+        let test = async {
+            let dir = tempfile::tempdir().unwrap();
+            let missing = dir.path().join("missing");
+            let (_server, url) = member("new", Rc::new(Cell::new("b,a"))).await;
+            let trust = Trust::open(dir.path(), "h", "secret", false).unwrap();
+            let cloud = Cloud::new(&url, missing.join("members"), "h", trust).unwrap();
+            cloud.get("/state").await.unwrap();
+
+            std::fs::create_dir(&missing).unwrap();
+            cloud.get("/state").await.unwrap();
+            let read = |name| std::fs::read_to_string(missing.join(name)).unwrap_or_default();
+            assert_eq!(["members", "superseded-clouds"].map(read), ["new", "a\n"]);
+        };
+        tokio::task::LocalSet::new().run_until(test).await;
     }
 
     #[tokio::test]

@@ -2,6 +2,7 @@
 //! cut off closes itself.
 
 use crate::cloud::Cloud;
+use crate::state_file::StateFile;
 use agent_core::{Closing, Contact};
 use futures_util::future::{join, join_all};
 use host_state::DesiredHostState;
@@ -24,14 +25,15 @@ pub struct Isolation {
     core: Rc<RefCell<agent_core::Isolation>>,
     heartbeats: Rc<Notify>,
     /// Keeps the peers for the next agent.
-    peers_file: PathBuf,
+    peers_file: Rc<RefCell<StateFile>>,
 }
 
 impl Isolation {
     pub fn new(cloud: Cloud, peers_file: PathBuf) -> Isolation {
-        let text = std::fs::read_to_string(&peers_file).unwrap_or_default();
-        let peers = text.lines().filter_map(|line| line.trim().parse().ok()).collect();
+        let file = StateFile::load(peers_file);
+        let peers = file.text().lines().filter_map(|line| line.trim().parse().ok()).collect();
         let core = Rc::new(RefCell::new(agent_core::Isolation::new(peers)));
+        let peers_file = Rc::new(RefCell::new(file));
         Isolation { cloud, began: Instant::now(), core, heartbeats: Rc::default(), peers_file }
     }
 
@@ -39,6 +41,9 @@ impl Isolation {
     pub fn acknowledged(&self, sent: Instant) {
         self.core.borrow_mut().acknowledged(sent - self.began);
         self.heartbeats.notify_one();
+
+        // This repeats a failed write. The next desired state may be days away.
+        self.save_peers();
     }
 
     /// Waits briefly while the agent starts. A state with routers that it asks for earlier is not admitted.
@@ -52,17 +57,14 @@ impl Isolation {
 
     /// True if the host may apply this state.
     pub fn admit(&self, at_request: Contact, desired: &DesiredHostState) -> bool {
-        let mut core = self.core.borrow_mut();
-        let former_peers = core.known_peers().to_vec();
-        let is_admitted = core.admit(self.began.elapsed(), at_request, desired);
-
-        if core.known_peers() != former_peers {
-            let text: String = core.known_peers().iter().map(|peer| format!("{peer}\n")).collect();
-            if let Err(e) = runtime::write_secret(&self.peers_file, &text) {
-                tracing::warn!("the other hosts are not kept for the next start: {e:#}");
-            }
-        }
+        let is_admitted = self.core.borrow_mut().admit(self.began.elapsed(), at_request, desired);
+        self.save_peers();
         is_admitted
+    }
+
+    fn save_peers(&self) {
+        let text: String = self.core.borrow().known_peers().iter().map(|peer| format!("{peer}\n")).collect();
+        self.peers_file.borrow_mut().save(&text);
     }
 
     /// Probes at once. Says how the host must close if it has been cut off.
@@ -98,5 +100,28 @@ impl Isolation {
                 return closing;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trust::Trust;
+
+    #[test]
+    fn a_failed_write_of_the_peers_is_repeated_at_the_next_heartbeat() {
+        let dir = tempfile::tempdir().unwrap();
+        let missing = dir.path().join("missing");
+        let trust = Trust::open(dir.path(), "h", "secret", false).unwrap();
+        let cloud = Cloud::new("http://127.0.0.1:1/compute", dir.path().join("members"), "h", trust).unwrap();
+        let isolation = Isolation::new(cloud, missing.join("peers"));
+
+        let mut desired = DesiredHostState::default();
+        desired.network.hosts = vec![[192, 0, 2, 7].into()];
+        assert!(isolation.admit(isolation.contact(), &desired));
+
+        std::fs::create_dir(&missing).unwrap();
+        isolation.acknowledged(Instant::now());
+        assert_eq!(std::fs::read_to_string(missing.join("peers")).unwrap(), "192.0.2.7\n");
     }
 }

@@ -25,6 +25,7 @@ mod peers;
 mod poll;
 mod run;
 mod serial;
+mod state_file;
 mod superseded;
 mod tpm;
 mod trust;

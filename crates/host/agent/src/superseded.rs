@@ -1,5 +1,6 @@
 //! [`SupersededClouds`]: the incarnations of the cloud that this host obeys no more.
 
+use crate::state_file::StateFile;
 use host_state::incarnation::Incarnation;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -8,13 +9,13 @@ use std::path::PathBuf;
 #[derive(Debug)]
 pub struct SupersededClouds {
     ids: BTreeSet<u64>,
-    file: PathBuf,
+    file: StateFile,
 }
 
 impl SupersededClouds {
     pub fn load(file: PathBuf) -> SupersededClouds {
-        let text = std::fs::read_to_string(&file).unwrap_or_default();
-        let ids = text.lines().filter_map(|id| u64::from_str_radix(id.trim(), 16).ok()).collect();
+        let file = StateFile::load(file);
+        let ids = file.text().lines().filter_map(|id| u64::from_str_radix(id.trim(), 16).ok()).collect();
         SupersededClouds { ids, file }
     }
 
@@ -28,10 +29,9 @@ impl SupersededClouds {
         if !incarnation.former.is_subset(&self.ids) {
             self.ids.extend(&incarnation.former);
             tracing::info!("the cloud was restored or recovered; its former members are not obeyed any more");
-            let text: String = self.ids.iter().map(|id| format!("{id:x}\n")).collect();
-            if let Err(e) = runtime::write_secret(&self.file, &text) {
-                tracing::warn!("the superseded clouds are not kept for the next start: {e:#}");
-            }
         }
+
+        let text: String = self.ids.iter().map(|id| format!("{id:x}\n")).collect();
+        self.file.save(&text);
     }
 }

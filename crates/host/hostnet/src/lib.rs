@@ -18,7 +18,7 @@ mod netns;
 pub mod probe;
 mod program;
 pub mod resolver;
-mod saved;
+pub mod saved;
 mod services;
 mod tool;
 pub mod virtual_ip;

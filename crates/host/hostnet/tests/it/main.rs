@@ -2,4 +2,5 @@
 
 mod probes;
 mod resolver;
+mod saved;
 mod virtual_ip;
