@@ -10,7 +10,7 @@ use crate::calls::{
 use crate::command::{Fault, State};
 use crate::refusal::ErrorNumber;
 use crate::values::DomainRef;
-use crate::xml::{Device, DeviceName, Mirror, ObservedDomain};
+use crate::xml::{Device, DeviceName, IoThreads, Mirror, ObservedDomain};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -88,7 +88,8 @@ pub(super) async fn step(ctx: &JobContext, uuid: Uuid, copy: &DiskCopy) -> Resul
 async fn start(ctx: &JobContext, disk: Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
     // Without the second flag libvirt copies only the disks of domains that have no definition.
     let flags = COPY_REUSE_EXT | COPY_TRANSIENT_JOB;
-    let xml = Device::Disk(copy.to.clone()).element().to_xml();
+    // libvirt takes only the source and its format from this. The disk keeps its thread.
+    let xml = Device::Disk(copy.to.clone()).element(IoThreads::NONE).to_xml();
     ctx.call(BlockCopy { domain: disk.domain, disk: disk.target, xml, params: Vec::new(), flags }).await?;
     Ok(CopyState::Copying)
 }

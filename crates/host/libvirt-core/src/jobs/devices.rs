@@ -35,11 +35,12 @@ pub(super) async fn attach(ctx: &JobContext, uuid: Uuid, device: &Device) -> Res
             continue;
         }
 
-        match read_domain(ctx, &domain, view).await?.device(&device.name()) {
+        let observed = read_domain(ctx, &domain, view).await?;
+        match observed.device(&device.name()) {
             Some(there) if there.source == device.source() => {}
             Some(_) => return Err(Fault::Taken(device.name())),
             None => {
-                let xml = device.element().to_xml();
+                let xml = device.element(observed.io_threads).to_xml();
                 ctx.call(Attach { domain: domain.clone(), xml, flags: part }).await?;
             }
         }

@@ -1,6 +1,6 @@
 //! Devices that can be plugged in and out: [`Disk`] and [`Interface`].
 
-use super::{Element, machine};
+use super::{Element, IoThreads, machine};
 use core::net::SocketAddr;
 use host_state::hardware::{DISK_LIMITS, DiskOptions, Limits, NIC_LIMITS, Nic};
 use std::fmt;
@@ -129,10 +129,10 @@ impl Device {
         }
     }
 
-    /// For libvirt.
-    pub fn element(&self) -> Element {
+    /// Its description for a domain with these threads. libvirt refuses a disk that names any other.
+    pub fn element(&self, io_threads: IoThreads) -> Element {
         match self {
-            Device::Disk(d) => d.element(),
+            Device::Disk(d) => d.element(io_threads),
             Device::Interface(i) => i.element(),
         }
     }
@@ -150,16 +150,19 @@ impl Source {
 }
 
 impl Disk {
-    pub(super) fn element(&self) -> Element {
+    pub(super) fn element(&self, io_threads: IoThreads) -> Element {
         let kind = if matches!(self.source, Source::File(_)) { "file" } else { "network" };
         let options = &self.options;
 
         // (The guest's flushes reach the disk, so nothing that it may rely on stays in the cache.)
-        let driver = Element::new("driver")
+        let mut driver = Element::new("driver")
             .with("name", "qemu")
             .with("type", "raw")
             .with("cache", if options.shared { "none" } else { options.cache.name() })
             .with("discard", if options.ignores_discard { "ignore" } else { "unmap" });
+        if let Some(thread) = io_threads.of_disk(&self.bus, &self.target) {
+            driver = driver.with("iothread", thread);
+        }
 
         Element::new("disk")
             .with("type", kind)

@@ -2,7 +2,7 @@
 //!
 //! libvirt fills in the rest: addresses on buses, controllers, aliases, the path of QEMU.
 
-use super::{Disk, Element, Interface, Listen, NovaMetadata, cpu, machine};
+use super::{Disk, Element, Interface, IoThreads, Listen, NovaMetadata, cpu, machine};
 use host_state::hardware::{Hardware, Topology};
 use uuid::Uuid;
 
@@ -37,11 +37,14 @@ impl Domain {
     pub fn element(&self) -> Element {
         let kib = self.memory_mib.saturating_mul(1024);
         let has_boot_order = self.disks.iter().any(|d| d.options.boot_order.is_some());
+        let io_threads = IoThreads::for_vcpus(self.vcpus);
+
         Element::new("domain")
             .with("type", if self.accelerated { "kvm" } else { "qemu" })
             .holding([Element::text("name", &self.name), Element::text("uuid", self.uuid)])
             .holding(self.about.iter().map(|a| Element::new("metadata").holding([a.element()])))
             .holding([Element::text("memory", kib).with("unit", "KiB"), Element::text("vcpu", self.vcpus)])
+            .holding([io_threads.element()])
             .holding(machine::cputune(&self.hardware))
             .holding([
                 self.smbios(),
@@ -49,7 +52,7 @@ impl Domain {
                 machine::features(&self.hardware, self.accelerated),
                 self.cpu(),
                 machine::clock(&self.hardware, self.accelerated),
-                self.devices(),
+                self.devices(io_threads),
             ])
             .holding(self.library_path.as_deref().map(library_path))
     }
@@ -73,13 +76,13 @@ impl Domain {
         cpu.holding([topology.with("cores", cores).with("threads", threads)])
     }
 
-    fn devices(&self) -> Element {
+    fn devices(&self, io_threads: IoThreads) -> Element {
         let serial = |path: &String| {
             let log = Element::new("log").with("file", path).with("append", "off");
             Element::new("serial").with("type", "pty").holding([log])
         };
         Element::new("devices")
-            .holding(self.disks.iter().map(Disk::element))
+            .holding(self.disks.iter().map(|disk| disk.element(io_threads)))
             .holding(machine::controllers(&self.hardware, self.disks.len() + self.interfaces.len()))
             .holding(self.interfaces.iter().map(Interface::element))
             .holding(self.console_log.iter().map(serial))

@@ -1,11 +1,12 @@
 //! [`ObservedDomain`]: the little that is read back from libvirt's description of a domain.
 
-use super::{BadXml, DeviceName, Element, Vnc};
+use super::{BadXml, DeviceName, Element, IoThreads, Vnc};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedDomain {
     /// Disks and network cards.
     pub devices: Vec<ObservedDevice>,
+    pub io_threads: IoThreads,
     /// The VNC console, while the domain runs.
     pub vnc: Option<Vnc>,
     /// The file that gets what the guest writes to its serial port.
@@ -55,6 +56,7 @@ impl ObservedDomain {
         let pty = |d: &Element| Some(d.inside("source", "path")?.to_owned());
         ObservedDomain {
             devices: devices.iter().filter_map(ObservedDevice::of).collect(),
+            io_threads: IoThreads::of(domain),
             vnc: devices.iter().find_map(Vnc::of),
             console_log: devices.iter().filter(|d| d.name == "serial").find_map(log),
             serial_pty: devices.iter().filter(|d| d.name == "serial").find_map(pty),

@@ -3,8 +3,8 @@
 //! Elements are compared one by one. [`DIFFERENCES`] has all that is not equal, with its reason.
 
 use libvirt_core::xml::{
-    DeviceName, Disk, DiskOptions, Domain, Element, Flavor, Hardware, Interface, Listen, Nic, NovaMetadata,
-    ObservedDomain, Port, Rbd, Source, Vnc,
+    Device, DeviceName, Disk, DiskOptions, Domain, Element, Flavor, Hardware, Interface, Listen, Nic,
+    NovaMetadata, ObservedDomain, Port, Rbd, Source, Vnc,
 };
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -69,6 +69,10 @@ const DIFFERENCES: &[(&str, &[&str])] = &[
     (
         "Nova names QEMU's own network code, which libvirt takes anyway where there is no KVM",
         &["- /domain/devices/interface/driver"],
+    ),
+    (
+        "Nova leaves all disks to QEMU's main loop",
+        &["+ /domain/iothreads", "+ /domain/devices/disk/driver@iothread"],
     ),
     (
         "the recorder's placeholder for a date left the old text behind it",
@@ -372,4 +376,34 @@ fn an_incoming_guest_keeps_its_hardware_and_gets_the_targets_paths_and_secrets()
     assert!(refusal(|d| d.interfaces.clear()).contains("interface"));
     assert!(refusal(|d| d.uuid = id(9)).contains("another uuid"));
     assert!(refusal(|d| d.accelerated ^= true).contains("KVM"));
+}
+
+/// The I/O thread of each disk, or `-`.
+fn threads_of_disks(domain: &Element) -> String {
+    let disks = domain.child("devices").unwrap().children.iter().filter(|device| device.name == "disk");
+    disks.map(|disk| disk.inside("driver", "iothread").unwrap_or("-")).collect()
+}
+
+#[test]
+fn virtio_disks_take_the_io_threads_in_turn() {
+    for (vcpus, count, threads) in [(1, "1", "1111-"), (3, "3", "1231-"), (64, "4", "1234-")] {
+        let domain = Domain { vcpus, ..many_disks() }.element();
+        assert_eq!(domain.child("iothreads").unwrap().text, count);
+        assert_eq!(threads_of_disks(&domain), threads);
+    }
+}
+
+#[test]
+fn a_running_guest_keeps_its_io_threads_or_their_lack() {
+    let own = Domain { vcpus: 2, ..image_and_volume() };
+    let without_threads = Element::parse(RECORDED[0].0).unwrap();
+
+    for (running, threads, plugged) in [(without_threads, "--", None), (own.element(), "12", Some("1"))] {
+        let moved = own.incoming(running.clone()).unwrap();
+        assert_eq!(moved.child("iothreads"), running.child("iothreads"));
+        assert_eq!(threads_of_disks(&moved), threads);
+
+        let disk = Device::Disk(volume("vdc", 9, 4)).element(ObservedDomain::of(&moved).io_threads);
+        assert_eq!(disk.inside("driver", "iothread"), plugged);
+    }
 }
