@@ -25,10 +25,13 @@ def story(lab):
     boot(ceph1, ceph2)
     spread_over_osds(ceph1, size=2)
     describe(ceph1, 3)
-    ceph1(APPLY)
+    # Both replicas could lie on the divided disk. Only the command for single OSDs allows that.
+    ceph1(APPLY, "could hold several copies", "osd_crush_chooseleaf_type", code=1)
+    ceph1("sed /hosts.ceph2/Q cluster.toml >first.toml; loligo deploy apply first.toml; ceph-deploy install ceph2")
+    ceph1("ceph-deploy osd create ceph2:sdb --osds-per-device 3", "could hold several copies")
     store_data(ceph1)
     healthy(ceph1, 4, MON)
-    assert "prepare" not in ceph1(APPLY), "the second run has work"
+    assert "prepare" not in ceph1(APPLY, "several OSDs, and the pool"), "the second run has work"
     [single], [first, middle, last] = tree(ceph1)["ceph1"], tree(ceph1)["ceph2"]
     assert len({osd["kb"] for osd in ceph1.ceph("osd df")["nodes"] if osd["id"] != single}) == 1, "the shares differ"
 

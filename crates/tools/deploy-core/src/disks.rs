@@ -122,7 +122,8 @@ struct OsdTable {
     /// Whether data, journal and index are encrypted with LUKS.
     #[serde(default)]
     dmcrypt: bool,
-    /// The number of OSDs that share the data's disk, up to 16. [default: 1]
+    /// The number of OSDs that share the data's disk, up to 16. `apply --dry-run` proposes a number for NVMe
+    /// drives. See `docs/operate/sizing.md#fast-drives`. [default: 1]
     osds_per_device: Option<i64>,
 }
 

@@ -81,6 +81,12 @@ pub struct Host {
     /// It takes the web page's jobs for its disks.
     #[serde(default)]
     pub serves_disks: bool,
+    /// Its package has loligo's librbd, or will have it when it is first installed.
+    #[serde(default)]
+    pub has_client_lib: bool,
+    /// Whether its agent gives that library to guests. `None` without an agent that runs guests.
+    #[serde(default)]
+    pub uses_client_lib: Option<bool>,
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.
     pub lost: BTreeSet<u32>,
@@ -144,6 +150,16 @@ pub struct Osd {
     pub host: Option<String>,
     /// It serves.
     pub is_up: bool,
+    #[serde(default)]
+    pub device_class: Option<String>,
+}
+
+/// A pool whose failure domain is the OSD: its rule may choose several OSDs of one host for a PG.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OsdDomainPool {
+    pub name: String,
+    /// The class to which the rule is limited.
+    pub device_class: Option<String>,
 }
 
 /// An option in the monitors' database, as `ceph config dump` has it.
@@ -172,6 +188,8 @@ pub struct Cluster {
     pub osds: Vec<Osd>,
     /// Its entries for [`crate::reserved::MEMORY_OPTIONS`].
     pub memory_options: Vec<ConfigEntry>,
+    #[serde(default)]
+    pub osd_domain_pools: Vec<OsdDomainPool>,
 }
 
 #[derive(Clone, Debug, Default)]

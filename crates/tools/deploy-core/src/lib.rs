@@ -14,6 +14,7 @@ pub mod files;
 pub mod initial;
 pub mod layout;
 pub mod openid;
+mod overlaps;
 pub mod path_info;
 mod plan;
 pub mod proxy;

@@ -53,6 +53,12 @@ pub struct PathInfo {
     pub kind: PathKind,
     /// A device's size, or that of a folder's file system.
     pub bytes: u64,
+    /// The node of a device's whole disk.
+    #[serde(default)]
+    pub drive: Option<String>,
+    /// It is a hard disk, or a partition of one.
+    #[serde(default)]
+    pub is_rotational: bool,
     /// Its user at this moment, in words: `mounted on /`.
     pub user: Option<String>,
     /// Its content in words, unless it is blank: `Has a FileSystem`.
@@ -74,6 +80,11 @@ impl PathInfo {
     /// True for disks and partitions.
     pub fn is_device(&self) -> bool {
         matches!(self.kind, PathKind::Disk | PathKind::Partition)
+    }
+
+    /// The CRUSH class that a new OSD gets here.
+    pub(crate) fn device_class(&self) -> &'static str {
+        if self.is_rotational { "hdd" } else { "ssd" }
     }
 
     /// The OSD that has its home in one share of this device.
@@ -175,8 +186,8 @@ impl PathInfo {
 
     /// The path's state as it will be after a zap.
     pub fn zapped(&self) -> PathInfo {
-        let PathInfo { path, real, kind, bytes, .. } = self.clone();
-        PathInfo { path, real, kind, bytes, ..PathInfo::default() }
+        let PathInfo { path, real, kind, bytes, drive, is_rotational, .. } = self.clone();
+        PathInfo { path, real, kind, bytes, drive, is_rotational, ..PathInfo::default() }
     }
 }
 

@@ -67,7 +67,7 @@ impl Config<'_> {
 }
 
 /// The MiB and the processors that a host's daemons need. `osds` has the numbers of those that exist.
-fn of_daemons(
+pub(crate) fn of_daemons(
     name: &str,
     spec: &HostSpec,
     host: &Host,

@@ -7,6 +7,7 @@ use crate::cpu::{self, CpuChoice};
 use crate::disks::{Disks, Item};
 use crate::erasure::ErasureCode;
 use crate::initial::{Initial, PUBLIC};
+use crate::overlaps;
 use crate::s3::S3;
 use crate::target::Target;
 use crate::text;
@@ -72,9 +73,9 @@ pub struct HostSpec {
     pub osds: Vec<Disks>,
     /// How a compute host runs its guests.
     pub hypervisor: Hypervisor,
-    /// Its guests load loligo's librbd in place of Ceph's. See
-    /// `docs/operate/deploying.md#the-client-libraries`.
-    pub client_lib: bool,
+    /// Whether its guests load loligo's librbd in place of Ceph's. Without this key, a host keeps what it
+    /// has. See `docs/operate/deploying.md#the-client-libraries`. [default: `true` for a new cloud]
+    pub client_lib: Option<bool>,
     /// The address for VXLAN tunnels between compute hosts. [default: the address by which it reaches the
     /// cloud]
     pub tunnel_address: Option<IpAddr>,
@@ -247,6 +248,10 @@ impl Spec {
             return Err("the role \"iscsi\" and iscsi_pools, the pools of its images, need each other".into());
         }
 
+        for (name, host) in &spec.hosts {
+            overlaps::check(&host.osds).map_err(|why| format!("hosts.{name}.osds: {why}"))?;
+        }
+
         let osds = |host: &HostSpec| host.osds.iter().map(|disks| disks.osds_per_device as usize).sum();
         let osds: Vec<usize> = spec.hosts.values().map(osds).filter(|count| *count > 0).collect();
         for (pool, code) in &spec.erasure_codes {
@@ -305,7 +310,7 @@ impl Spec {
     /// Checks the keys of a host that concern its guests.
     fn check_guests(&self, name: &str, host: &HostSpec) -> Result<(), String> {
         let keys = [
-            ("client_lib", host.client_lib),
+            ("client_lib", host.client_lib == Some(true)),
             ("tunnel_address", host.tunnel_address.is_some()),
             ("console_address", host.console_address.is_some()),
         ];

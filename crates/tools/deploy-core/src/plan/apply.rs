@@ -79,6 +79,8 @@ impl Planner<'_> {
         }
 
         spec.hosts.iter().try_for_each(|(name, host)| self.grow(name, host))?;
+        self.check_shared_drives(spec)?;
+        self.propose_osds(spec)?;
         self.gateways(spec)?;
 
         // A cloud makes them between its users and its start.

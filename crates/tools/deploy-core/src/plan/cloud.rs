@@ -6,7 +6,7 @@ use crate::backends::Backends;
 use crate::facts::{Host, Package};
 use crate::failure::Failure;
 use crate::files;
-use crate::reserved::{Config, reservation};
+use crate::reserved::reservation;
 use crate::spec::{CLIENT_LIB, Hypervisor, NOVNC, Role, Spec};
 use crate::step::{Daemon, Step};
 use core::net::{IpAddr, SocketAddr};
@@ -139,9 +139,7 @@ impl<'w> Planner<'w> {
         for (name, desired) in spec.with(Role::Compute) {
             let host = self.world.host(name)?;
             let osds: Vec<_> = desired.osds.iter().flat_map(|disks| Line::new(host, disks).ids()).collect();
-            let database = self.world.cluster().map_or(&[][..], |cluster| &cluster.memory_options);
-            let (reserved, warnings) =
-                reservation(name, desired, host, &osds, Config { file: self.conf()?, database });
+            let (reserved, warnings) = reservation(name, desired, host, &osds, self.memory_config()?);
 
             let is_too_much = |key, has| {
                 let next = format!("lower {key}");
@@ -201,6 +199,28 @@ impl<'w> Planner<'w> {
         }
     }
 
+    /// Whether a host's guests load loligo's librbd. Only the file changes that for a host that has an agent.
+    fn gets_client_lib(&self, spec: &Spec, name: &str) -> Result<bool, Failure> {
+        let desired = &spec.hosts[name];
+        let host = self.world.host(name)?;
+        if !desired.runs_guests() {
+            return Ok(false);
+        }
+        if let Some(chosen) = desired.client_lib.or(host.uses_client_lib) {
+            return Ok(chosen);
+        }
+
+        // A new host follows the others, of which a new cloud has none. Those with the key count as
+        // exceptions, unless all have it.
+        let (with_key, without_key): (Vec<_>, Vec<_>) = self
+            .world
+            .members()
+            .filter_map(|(name, other)| Some((name, other.uses_client_lib?)))
+            .partition(|(name, _)| spec.hosts.get(*name).is_some_and(|other| other.client_lib.is_some()));
+        let others = if without_key.is_empty() { with_key } else { without_key };
+        Ok(host.has_client_lib && others.iter().all(|(_, uses_it)| *uses_it))
+    }
+
     fn agents(&mut self, spec: &Spec, urls: &str, has_tls: bool) -> Result<(), Failure> {
         for (agent, host) in spec.with(Role::Compute) {
             let hypervisor = match host.hypervisor {
@@ -211,7 +231,9 @@ impl<'w> Planner<'w> {
 
             let mut flags = vec![format!("--cloud={urls}"), format!("--host={agent}"), hypervisor.into()];
             flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
-            flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
+            if self.gets_client_lib(spec, agent)? {
+                flags.push(format!("--client-lib={CLIENT_LIB}"));
+            }
             if let Some(address) = host.tunnel_address {
                 self.check_address(agent, "tunnel_address", address)?;
                 flags.push(format!("--tunnel-address={address}"));

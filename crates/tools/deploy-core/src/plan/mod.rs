@@ -2,6 +2,7 @@
 
 mod apply;
 mod cloud;
+mod drives;
 mod hosts;
 mod line;
 mod monitors;

@@ -72,6 +72,7 @@ impl Planner<'_> {
 
     /// `osd prepare`.
     pub fn prepare(&mut self, host: &str, disks: &Disks, fs_type: Option<&str>) -> Result<(), Failure> {
+        self.warn_of_division(host, disks)?;
         self.prepare_as(host, disks, &disks.shares().collect::<Vec<_>>(), fs_type, None)
     }
 
@@ -182,7 +183,7 @@ impl Planner<'_> {
     /// Empties OSDs, and stops those whose hosts answer.
     fn take_out(&mut self, osds: &[&Osd]) -> Result<(), Failure> {
         self.at_monitor(Step::Drain(osds.iter().map(|o| o.id).collect()))?;
-        for Osd { id, uuid, host, is_up } in osds {
+        for Osd { id, uuid, host, is_up, .. } in osds {
             let host = host.as_deref().unwrap_or("no host");
             match self.world.keeper(uuid) {
                 Some(name) => {
@@ -343,6 +344,7 @@ impl Planner<'_> {
             share
         };
 
+        self.warn_of_division(host, disks)?;
         self.prepare_as(host, disks, &[share], None, Some(id))?;
         self.activate(host, &disks.data)?;
         self.at_monitor(Step::Weigh(id))

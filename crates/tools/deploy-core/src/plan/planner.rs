@@ -5,6 +5,7 @@ use crate::facts::{Cluster, World};
 use crate::failure::Failure;
 use crate::files;
 use crate::initial::Resource;
+use crate::reserved::Config;
 use crate::step::Step;
 use crate::vlans::VlanRanges;
 use core::net::IpAddr;
@@ -164,6 +165,11 @@ impl<'w> Planner<'w> {
         let why = "Cannot load config: no ceph.conf with an fsid; has `ceph-deploy new` been run in this directory?";
         let conf = self.conf.as_ref().filter(|c| c.fsid().is_some());
         conf.ok_or_else(|| Failure::new(why, "ceph-deploy new HOST..."))
+    }
+
+    pub(super) fn memory_config(&self) -> Result<Config<'_>, Failure> {
+        let database = self.world.cluster().map_or(&[][..], |cluster| &cluster.memory_options);
+        Ok(Config { file: self.conf()?, database })
     }
 
     pub(super) fn write_conf(&mut self, conf: Conf) {

@@ -1,5 +1,7 @@
 //! Plans and refusals for a cluster of three hosts. `tests/deploy` runs such plans on real ones.
 
+mod client_lib;
+mod drives;
 mod osds;
 
 use deploy_core::conf::Conf;
@@ -20,6 +22,7 @@ fn blank(path: &str) -> PathInfo {
     PathInfo {
         path: path.into(),
         real: path.into(),
+        drive: Some(path.into()),
         kind: PathKind::Disk,
         bytes: 1 << 40,
         ..PathInfo::default()
@@ -66,7 +69,13 @@ fn running() -> World {
         };
 
         cluster.mons.push((name.clone(), ip));
-        cluster.osds.push(Osd { id, uuid: name.clone(), host: Some(name.clone()), is_up: true });
+        cluster.osds.push(Osd {
+            id,
+            uuid: name.clone(),
+            host: Some(name.clone()),
+            is_up: true,
+            device_class: None,
+        });
         cluster.buckets.insert(name.clone());
         world.hosts.insert(name, Ok(host));
     }
@@ -286,10 +295,11 @@ fn nothing_but_a_blank_and_idle_path_is_written() {
         assert_eq!(plan(&world, |p| p.zap("a", "/dev/sdc")) == "a: wipe /dev/sdc; ", may_be_zapped, "{why}");
     }
 
-    has_in_order(
-        &apply(&running(), &SPEC.replace("'sdb'", "'sdb', 'sdc', 'sdd:sdc'")),
-        &["refused", "two OSDs"],
-    );
+    let mut world = running();
+    host(&mut world, "a").paths.push(PathInfo { path: "/dev/link".into(), ..blank("/dev/sdc") });
+    for item in ["'link'", "'sdd:link'", "{ data = 'sdd', block_db = 'link' }"] {
+        has_in_order(&apply(&world, &osds::with(&format!("'sdc', {item}"))), &["refused", "two OSDs"]);
+    }
 }
 
 #[test]

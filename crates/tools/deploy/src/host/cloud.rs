@@ -177,6 +177,13 @@ pub fn require_hypervisor() -> anyhow::Result<()> {
     setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())
 }
 
+/// Whether this host's agent gives guests loligo's librbd. `None` without an agent that runs guests.
+pub fn uses_client_lib() -> Option<bool> {
+    let flags = read_trimmed(units::home(&Daemon::Agent) + ".flags").ok()?;
+    let has = |name: &str| flags.split([' ', '=']).any(|flag| flag == name);
+    (!has("--fake")).then(|| has("--client-lib"))
+}
+
 pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Result<()> {
     if flags.iter().any(|flag| flag.starts_with("--client-lib")) && !setup::has_client_lib() {
         let next = "install a package of `cargo xtask package` here, then: loligo deploy upgrade";

@@ -5,7 +5,7 @@ use super::units;
 use crate::package::THIS_PROGRAM;
 use crate::wire::Level;
 use anyhow::{Context, ensure};
-use deploy_core::facts::{Cluster, ConfigEntry, Osd};
+use deploy_core::facts::{Cluster, ConfigEntry, Osd, OsdDomainPool};
 use deploy_core::reserved::MEMORY_OPTIONS;
 use deploy_core::{Daemon, Failure, Step};
 use serde_json::Value;
@@ -127,11 +127,13 @@ impl Ceph {
         let osd = |o: &Value| {
             let host =
                 hosts().find(|h| list(&h["children"]).contains(&o["osd"])).map(|h| text(&h["name"]).into());
+            let node = list(&tree["nodes"]).iter().find(|node| node["id"] == o["osd"]);
             Some(Osd {
                 id: o["osd"].as_u64()?.try_into().ok()?,
                 uuid: text(&o["uuid"]).into(),
                 host,
                 is_up: o["up"] == 1,
+                device_class: node.and_then(|node| node["device_class"].as_str()).map(str::to_owned),
             })
         };
 
@@ -144,6 +146,7 @@ impl Ceph {
         };
 
         Ok(Cluster {
+            osd_domain_pools: osd_domain_pools(&osds, &self.json(&["osd", "crush", "rule", "dump"])?),
             memory_options: list(&config)
                 .iter()
                 .map(entry)
@@ -318,6 +321,29 @@ impl Ceph {
         say(Level::Info, "to roll back before that: deploy upgrade, with the previous release's program");
         Ok(())
     }
+}
+
+/// The pools of `osd dump` that have several copies, and whose rule chooses them among single OSDs.
+pub fn osd_domain_pools(map: &Value, rules: &Value) -> Vec<OsdDomainPool> {
+    let mut found = Vec::new();
+    for pool in list(&map["pools"]).iter().filter(|pool| pool["size"] != 1) {
+        let Some(rule) = list(rules).iter().find(|rule| rule["rule_id"] == pool["crush_rule"]) else {
+            continue;
+        };
+
+        let mut class = None;
+        for step in list(&rule["steps"]) {
+            if step["op"] == "take" {
+                // CRUSH names the tree of one class as in `default~ssd`.
+                class = text(&step["item_name"]).split_once('~').map(|(_, class)| class);
+            } else if step["type"] == "osd" && step["num"] != 1 {
+                let name = text(&pool["pool_name"]).to_owned();
+                found.push(OsdDomainPool { name, device_class: class.map(str::to_owned) });
+            }
+        }
+    }
+
+    found
 }
 
 /// A PG's report counts only if all its OSDs are up, and have not started anew since.

@@ -90,7 +90,7 @@ impl Device {
         read_trimmed(self.sys.join("partition")).ok()
     }
 
-    fn disk(&self) -> Device {
+    pub fn disk(&self) -> Device {
         Device::in_sys(self.sys.parent().filter(|_| self.number().is_some()).unwrap_or(&self.sys).into())
     }
 

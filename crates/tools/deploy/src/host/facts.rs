@@ -33,6 +33,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
     daemons.sort();
 
     let paths = paths.unwrap_or_else(devices::all);
+    let package = setup::package()?;
     Ok(Host {
         cluster: cluster()?,
         hostname: runtime::short_host(),
@@ -40,7 +41,9 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         resolved: vec![],
         memory_mib: memory_mib()?,
         cpus: std::thread::available_parallelism()?.get().try_into()?,
-        package: setup::package()?,
+        package,
+        has_client_lib: setup::will_have_client_lib(package),
+        uses_client_lib: cloud::uses_client_lib().filter(|_| daemons.contains(&Daemon::Agent)),
         conf: setup::conf_text()?,
         pushed: setup::pushed(),
         stock_mds: daemons.iter().filter(|d| units::is_stock_mds(d)).cloned().collect(),

@@ -64,6 +64,9 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
     };
 
     path_info.bytes = device.bytes()?;
+    path_info.drive = Some(device.disk().path);
+    path_info.is_rotational = disk::is_rotational(Path::new(&device.path));
+
     let head = device.head()?;
     let table = device.entries();
     let signs = device.signatures()?;

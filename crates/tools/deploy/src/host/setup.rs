@@ -58,6 +58,11 @@ pub fn has_client_lib() -> bool {
     exists(&format!("{CLIENT_LIB}/{}", client_lib::FILE))
 }
 
+/// Whether guests can have the library after an `apply`, which installs only a missing package.
+pub fn will_have_client_lib(package: Package) -> bool {
+    has_client_lib() || (package == Package::Missing && env::var_os(SENT_LIBRARY).is_some())
+}
+
 /// A deployer without a client library leaves the host's in place, because guests may need it to start.
 pub fn install() -> anyhow::Result<()> {
     let mut command = vec![THIS_PROGRAM, "package", "--uncompressed", "--out", WORK];

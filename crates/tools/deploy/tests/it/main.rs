@@ -1,6 +1,7 @@
 //! Tests of the parts of `deploy` that need no cluster.
 
 mod client_lib;
+mod failure_domains;
 mod initial;
 mod passphrases;
 mod pg_reports;

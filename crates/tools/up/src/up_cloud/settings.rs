@@ -54,10 +54,11 @@ pub struct CloudArgs {
     /// Memory of each fake host, such as 256G; by default this machine's
     #[arg(long, requires = "has_cloud", value_name = "SIZE", value_parser = agent::parse_fake_memory)]
     fake_memory: Option<u64>,
-    /// Guests that start from now on load loligo's librbd: the installed one, or that in FOLDER
+    /// Guests that start from now on load loligo's librbd: the installed one, as in a new cloud, or that
+    /// in FOLDER
     #[arg(long, requires = "has_cloud", value_name = "FOLDER")]
     client_lib: Option<Option<PathBuf>>,
-    /// Guests that start from now on load stock's librbd again
+    /// Guests that start from now on load Ceph's librbd
     #[arg(long, requires = "has_cloud", conflicts_with = "client_lib")]
     no_client_lib: bool,
 }
@@ -144,6 +145,27 @@ fn free_address(taken: &[SocketAddr]) -> anyhow::Result<SocketAddr> {
         .context("no port is free: name one by --listen")
 }
 
+/// Returns the folder's canonical path, if the guests of this hypervisor can load the library from it.
+fn check_client_lib(folder: &Path, hypervisor: Hypervisor) -> anyhow::Result<PathBuf> {
+    let folder = agent::client_lib::check(folder)?;
+    if hypervisor == Hypervisor::System {
+        agent::client_lib::check_apparmor(&folder)?;
+    }
+    Ok(folder)
+}
+
+/// The installed library, for a new cloud whose flags choose none. Nobody has asked for it, so one that
+/// guests cannot load is no error.
+fn default_client_lib(args: &CloudArgs, hypervisor: Hypervisor) -> Option<PathBuf> {
+    if hypervisor == Hypervisor::Fake || args.client_lib.is_some() || args.no_client_lib {
+        return None;
+    }
+
+    check_client_lib(&deploy::client_lib::installed()?, hypervisor)
+        .inspect_err(|e| runtime::say::aside(&format!("guests will use Ceph's librbd: {e:#}")))
+        .ok()
+}
+
 impl Settings {
     /// The settings of the folder's cloud, if it has one.
     pub fn load(layout: &Layout) -> anyhow::Result<Option<Settings>> {
@@ -178,11 +200,8 @@ impl Settings {
         }
 
         if let Some(folder) = &mut settings.client_lib {
-            *folder =
-                agent::client_lib::check(folder).context("--client-lib (--no-client-lib turns it off)")?;
-            if settings.hypervisor == Hypervisor::System {
-                agent::client_lib::check_apparmor(folder)?;
-            }
+            *folder = check_client_lib(folder, settings.hypervisor)
+                .context("--client-lib (--no-client-lib turns it off)")?;
         }
 
         Ok(Some(settings))
@@ -308,7 +327,7 @@ impl Settings {
             is_furnished: false,
             is_empty: false,
             other_hosts: Vec::new(),
-            client_lib: None,
+            client_lib: default_client_lib(args, hypervisor),
             tls: args.tls,
             members: Vec::new(),
             more_members: None,

@@ -7,23 +7,23 @@ use deploy_core::layout::{Layout, share_mib};
 use deploy_core::path_info::{OsdPaths, Stray};
 
 /// The file, with more items for the host `a`.
-fn with(items: &str) -> String {
+pub fn with(items: &str) -> String {
     SPEC.replacen("'sdb'", &format!("'sdb', {items}"), 1)
 }
 
-fn disks(item: &str) -> Disks {
-    Spec::parse(&with(item)).unwrap().hosts["a"].osds[1].clone()
+pub fn disks(item: &str) -> Disks {
+    Spec::parse(&SPEC.replacen("'sdb'", item, 1)).unwrap().hosts["a"].osds[0].clone()
 }
 
-const THREE: &str = "{ data = 'sdc', osds_per_device = 3 }";
+pub const THREE: &str = "{ data = 'sdc', osds_per_device = 3 }";
 
 /// The host `a` has an OSD in each of these shares of sdc. Its number is the share's plus 10.
-fn divided(shares: &[u32]) -> World {
+pub fn divided(shares: &[u32]) -> World {
     let mut world = running();
     for &share in shares {
         let id = 10 + share;
         let uuid = format!("share{share}");
-        let osd = Osd { id, uuid: uuid.clone(), host: Some("a".into()), is_up: true };
+        let osd = Osd { id, uuid: uuid.clone(), host: Some("a".into()), is_up: true, device_class: None };
         world
             .hosts
             .values_mut()
@@ -88,6 +88,37 @@ fn a_slip_in_such_a_table_is_refused_with_its_cause() {
 }
 
 #[test]
+fn a_file_that_names_a_disk_twice_is_refused() {
+    for (items, cause) in [
+        ("'sdb'", "/dev/sdb is named twice, as data and as data"),
+        ("'/dev//./sdb/'", "/dev/sdb is named twice"),
+        ("'/srv/osd', '/srv/osd/'", "/srv/osd is named twice"),
+        ("'sdc:sdb'", "as data and as journal"),
+        ("'sdc:sdd', 'sdd'", "as journal and as data"),
+        ("{ data = 'sdc', block_db = 'sdb' }", "as data and as block_db"),
+        ("{ data = 'sdc', block_db = 'sdc' }", "as data and as block_db"),
+        ("'sdc:sde1', 'sdd:sde1'", "only a whole disk"),
+        ("'sdc:/srv/journal', 'sdd:/srv/journal'", "only a whole disk"),
+        ("'sdc:/dev/disk/by-partlabel/j', 'sdd:/dev/disk/by-partlabel/j'", "only a whole disk"),
+        ("{ data = 'sdc:nvme0n1p1', block_db = 'nvme0n1p1' }", "as journal and as block_db"),
+        ("'sdb1'", "by its partition /dev/sdb1"),
+        ("'sdc:nvme0n1p12', 'nvme0n1'", "by its partition /dev/nvme0n1p12"),
+        ("'/dev/disk/by-id/x1', '/dev/disk/by-id/x1-part2'", "by its partition"),
+    ] {
+        has_in_order(&Spec::parse(&with(items)).unwrap_err(), &["hosts.a.osds", cause]);
+    }
+
+    for items in [
+        "'sdc:nvme0n1', { data = 'sdd:nvme0n1', block_db = 'nvme0n1' }",
+        "'sdc:loop1', 'sdd:loop1'",
+        "'sdc:sde', 'sdd:sde1'",
+        "'sdc1:sdc2', 'sdba', 'nvme0n1', 'nvme0n11', '/srv/1', '/srv/1p1'",
+    ] {
+        assert_eq!(Spec::parse(&with(items)).err(), None);
+    }
+}
+
+#[test]
 fn a_record_of_an_earlier_release_means_one_plain_osd() {
     let text = "uuid = 'u'\nid = 1\nis_ready = true\nhome = 'h'\nblock = 'b'\nasked = { data = '/dev/sdc' }";
     let record: Record = toml::from_str(text).unwrap();
@@ -143,15 +174,20 @@ fn each_part_needs_a_path_of_the_right_kind() {
             "cannot serve several",
         ),
         (PathKind::Partition, "{ data = 'sdc:sdd', block_db = 'sdd' }", "the place of the journal"),
-        (PathKind::Disk, "{ data = 'sdd', block_db = 'sdd' }", "the place of the data"),
-        (PathKind::Disk, "{ data = 'sdc', block_db = 'sdb' }", "in use by osd.0"),
-        (PathKind::Disk, "{ data = 'sdc', block_db = 'sdd' }, 'sdd'", "named for two OSDs"),
-        (PathKind::Disk, &format!("{THREE}, {THREE}"), "named for two OSDs"),
+        (PathKind::Disk, "{ data = 'sdd', block_db = 'sdd-link' }", "the place of the data"),
+        (PathKind::Disk, "{ data = 'sdc', block_db = 'sdb-link' }", "in use by osd.0"),
+        (PathKind::Disk, "{ data = 'sdc', block_db = 'sdd' }, 'sdd-link'", "named for two OSDs"),
+        (PathKind::Disk, &format!("{THREE}, {}", THREE.replace("sdc", "sdc-link")), "named for two OSDs"),
         (PathKind::NewFile, "{ data = 'sdc', block_db = 'sdd' }", "is no disk and no partition"),
         (PathKind::Missing, "{ data = 'sdc', block_db = 'sdd' }", "does not exist"),
     ] {
         let mut world = running();
-        host(&mut world, "a").paths[2].kind = kind;
+        let paths = &mut host(&mut world, "a").paths;
+        paths[2].kind = kind;
+        for target in paths.clone() {
+            paths.push(PathInfo { path: format!("{}-link", target.path), ..target });
+        }
+
         has_in_order(&apply(&world, &with(item)), &["refused", why]);
     }
 
