@@ -12,10 +12,14 @@ import shlex
 import shutil
 import ssl
 import subprocess
+import sys
 import time
 import urllib.parse
 
 from lab import PUBLIC_GATEWAY, ROOT, WORK, sh, until, write
+
+sys.path.append("tests/clients/cloud/support")
+from qemu_process import Qemu  # noqa: E402
 
 STORAGE_HOSTS = ["ceph1", "ceph2", "ceph3"]
 SHARED_ADDRESS = "10.77.0.100"
@@ -104,6 +108,9 @@ class Guest:
         found = {host.name: host.answer(f"grep -las 'qemu-system-x86_6[4].*{self.id}' /proc/[0-9]*/cmdline")[0] for host in hosts}
         return {name: int(file.split("/")[2]) for name, file in found.items() if file}
 
+    def qemu(self):
+        return Qemu(self.id, self.host())
+
     def start(self, line):
         """Starts a shell line. Its stdout and stderr come as one."""
         words = [*SSH, f"-oConnectTimeout={self.CONNECT_SECONDS}", f"root@{self.floating}", f"sh -ec {shlex.quote(line)}"]
@@ -163,14 +170,15 @@ class Cloud:
         shutil.copy(os.environ["GUEST_DISK"], WORK / "shared/tiny.raw")
         self.apply(program, **options)
 
-    def describe(self, members=3, osds=("sdb",), client_lib=False, compute_keys="", initial=True):
+    def describe(self, members=3, osds=("sdb",), client_lib=None, compute_keys="", initial=True):
         """The text of cluster.toml."""
         text = f'cloud_address = "{SHARED_ADDRESS}"\n' if members > 1 else ""
         text += INITIAL * initial
         for name, host in self.hosts.items():
             if host.is_compute:
                 keys = 'roles = ["compute"]\nhypervisor = "qemu"\nbridges = { public = "br-public" }\n'
-                keys += "client_lib = true\n" * client_lib + compute_keys
+                keys += "" if client_lib is None else f"client_lib = {json.dumps(client_lib)}\n"
+                keys += compute_keys
             else:
                 roles = ["mon"] + ["admin"] * (host is self.admin) + ["cloud"] * (name in STORAGE_HOSTS[:members])
                 keys = f"roles = {json.dumps(roles)}\nosds = {json.dumps(osds)}\n"

@@ -1,4 +1,4 @@
-"""The steps of guest_life.sh: CLOUD-FOLDER LOLIGO."""
+"""The steps of guest_life.sh: CLOUD-FOLDER LOLIGO SCRATCH-FOLDER."""
 
 import base64
 import json
@@ -13,8 +13,9 @@ import urllib.parse
 from pathlib import Path
 
 from o_http import IMAGES, LIMIT, Cloud, same, wait
+from qemu_process import Qemu
 
-folder, loligo = sys.argv[1:3]
+folder, loligo, scratch = sys.argv[1:4]
 cloud = Cloud(folder)
 SERVERS, VOLUMES, TYPES = cloud.paths["server"], cloud.paths["volume"], f"/volume/v3/{cloud.project}/types"
 READ_DATA = "dd if=/dev/vdb bs=4096 count=1 iflag=direct 2>/dev/null | head -n1"
@@ -122,7 +123,7 @@ cloud.until("volume", data, "in-use")
 say("by the serial console it writes plain text, and Ceph stores none")
 wait("the volume's sectors", lambda: shell(one, "cat /sys/block/vdb/size 2>/dev/null"), str(1 << 21))
 shell(one, "echo confidential | dd of=/dev/vdb bs=4096 conv=sync,fsync 2>/dev/null; echo letter >/root/letter; sync")
-same(shell(one, READ_DATA), "confidential")
+Qemu(one).check_disks(lambda: same(shell(one, READ_DATA), "confidential"))
 stored = output("sh", "-c", f"{loligo} rbd export --no-progress volumes/volume-{data} - 2>/dev/null | head -c 8M")
 same((stored[:4], len(stored), b"confidential" in stored, any(stored[4 << 20 :])), (b"LUKS", 8 << 20, False, True))
 
@@ -164,6 +165,22 @@ same((shown["status"], shown["size"], len(json.loads(shown["block_device_mapping
 two = boot(imageRef=image)
 same([shell(two, "cat /root/letter"), shell(two, READ_DATA)], ["letter", "confidential"])
 compute("DELETE", f"/{two}")
+
+say("it is backed up while it runs, and the second backup has what it wrote after the first")
+output(loligo, "backup", "store", "add", "here", "--url", f"{scratch}/store", "--key-file", f"{scratch}/key", "--dir", folder)
+# Without this file, the restored guest runs its user data again, and so has the shell.
+shell(one, "rm /etc/instance-id")
+for word in ["first", "second"]:
+    shell(one, f"echo {word} >>/root/saved; sync")
+    output(loligo, "backup", "create", f"server:{one}", "--dir", folder)
+Qemu(one).check_disks(lambda: shell(one, "echo unsaved | tee /root/saved >/dev/vdb; sync"))
+
+newest = json.loads(output(loligo, "backup", "list", "--json", f"server:{one}", "--dir", folder))[-1]["id"]
+act(one, {"os-stop": None}, "SHUTOFF")
+output(loligo, "backup", "restore", newest, "--in-place", "--dir", folder)
+act(one, {"os-start": None}, "ACTIVE")
+await_boot(one)
+same([shell(one, "xargs </root/saved"), shell(one, READ_DATA)], ["first second", "confidential"])
 
 say("a rebuild writes the root volume anew, and leaves the other one")
 act(one, {"rebuild": {"imageRef": tiny}}, "ACTIVE")

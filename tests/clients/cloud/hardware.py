@@ -10,6 +10,7 @@ import uuid
 import xml.etree.ElementTree as ET
 
 from o_http import IMAGES, Cloud, same, wait
+from qemu_process import Qemu
 
 folder, loligo = sys.argv[1:3]
 cloud = Cloud(folder)
@@ -204,6 +205,7 @@ echo "flags: $(grep -m1 ^flags /proc/cpuinfo | tr ' ' '\\n' | grep -cxE 'cx16|la
 echo "cores: $(cat /sys/devices/system/cpu/cpu0/topology/core_siblings_list)"
 echo "queues: $(ls /sys/class/net/eth0/queues | xargs)"
 until [ -b /dev/vde ] && [ -e /sys/class/net/eth1 ]; do sleep 1; done
+echo "disk queues: $(ls /sys/block/vda/mq | xargs), $(ls /sys/block/vde/mq | xargs)."
 for disk in vdb vde; do
   if dd if=/dev/zero of=/dev/$disk bs=4k count=1 oflag=direct; then echo "$disk is written"; else echo "$disk refuses"; fi
 done
@@ -230,6 +232,9 @@ def guest():
     add_port(one)
     console_has(one, "vdb refuses")
     console_has(one, "vde is written")
+    console_has(one, "disk queues: 0 1, 0 1.")
+    threads = Qemu(one).io_threads()
+    same([threads.index(thread) for thread in threads if thread], [0, 1, 0, 1, 0])
     detach(one, volumes[3])
     has(one, "iotune[total_iops_sec='5000']", "rng/rate[@bytes='4096']")
     delete(one)

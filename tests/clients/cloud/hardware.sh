@@ -20,6 +20,6 @@ trap finish EXIT
 # An earlier script may have left these users, with other rights.
 for user in cinder glance; do ceph auth rm client.$user >/dev/null 2>&1 || :; done
 "$LOLIGO" up --dir "$D" --cloud --ceph-conf "$CEPH_CONF" >"$T/next"
-LIBVIRT_DEFAULT_URI=$(sed -n "s/.*virsh --connect '\(.*\)' list.*/\1/p" "$T/next") PYTHONPATH=$HERE/.. \
+LIBVIRT_DEFAULT_URI=$(sed -n "s/.*virsh --connect '\(.*\)' list.*/\1/p" "$T/next") PYTHONPATH=$HERE/..:$HERE/support \
   /usr/bin/python3 -B "$HERE/hardware.py" "$D" "$LOLIGO"
 say "ok"

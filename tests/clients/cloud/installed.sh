@@ -44,11 +44,10 @@ say "up"
 if [ -n "${PACKAGE:-}" ]; then
   same "$(cd root && find . -name 'librbd*' -o -name 'librados*' -o -name 'ld.so*' | sort | xargs)" \
     "./usr/lib/loligo/librados.so.2 ./usr/lib/loligo/librbd.so.1" "libraries in the package"
-  up --client-lib
 else
   expect_fail 1 'no client library is installed' up --client-lib
-  up
 fi
+up
 # shellcheck source=/dev/null
 . "$CLOUD/openrc"
 export CEPH_CONF=$CLOUD/ceph.conf
@@ -78,6 +77,9 @@ grep -q 'guests cannot load the client library' "$CLOUD/log/agent.log" || die "t
 
 say "with the setting off, the guest gets stock's library"
 up --no-client-lib
+# Only a new cloud gets the library without asking.
+mv "$T/${LIBRARY##*/}" "$LIBRARY"
+up
 ! grep client_lib "$CLOUD/cloud.json" || die "cloud.json still has the setting"
 wait_until $((60 * PATIENCE)) "the server is active" status_is ACTIVE
 has_stock_library || die "QEMU has mapped: $(mapped)"

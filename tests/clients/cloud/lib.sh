@@ -94,5 +94,5 @@ backends_down() {
   [ $status = 0 ] || { tail -n 20 "$D"/log/{cloud,agent}*.log; echo "FAILED: $0 (exit $status)"; }
   "$LOLIGO" down --dir "$D" >/dev/null 2>&1
   for file in "$STOCK"/*.pid; do [ -s "$file" ] && kill -9 "$(cat "$file")"; done
-  rm -rf "$T" "$D" "$STOCK"
+  rm -rf "$T" "$D" "$STOCK" "${GUEST_LIB:-}"
 }

@@ -11,6 +11,7 @@ from pathlib import Path
 from moving import VOLUMES, await_end, check_one_image_each, create, folder, image, kill, migration_status, place, retype, up
 from o_http import same, wait
 from o_lib import cloud, get, ok, say, until
+from qemu_process import Qemu
 
 # Most blocks begin a new RADOS object. Each is read back, with an older one, before its number is printed.
 WRITER = """
@@ -99,7 +100,7 @@ def move(volume, backend):
     events = subprocess.Popen(["stdbuf", "-oL", *words], stdout=subprocess.PIPE, text=True)
     retype(volume, backend)
     await_end(volume, backend)
-    writer.goes_on()
+    Qemu(server).check_disks(writer.goes_on)
     events.terminate()
     lines = events.communicate()[0].splitlines()
     times = [datetime.datetime.fromisoformat(line[:28]) for line in lines if "Suspended" in line or "Resumed" in line]

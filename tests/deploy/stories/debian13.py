@@ -58,6 +58,7 @@ def story(lab):
         until(f"the server is {status} on {host}", is_there, 300)
         guest.await_ssh()
         assert guest(UNSEAL) == "opensesame"
+        guest.qemu().check_disks(lambda: guest("date >/root/arrived; sync"))
 
     print("  it moves live", flush=True)
     boot = guest.boot_id()

@@ -37,11 +37,11 @@ def story(lab):
 
     one = cloud.create("one", "compute1")
     until("the first guest runs", one.copies)
-    cloud.apply(client_lib=True)
+    cloud.apply(client_lib=False)
     [two] = cloud.boot(two="compute2")
     one.await_ssh()
     assert (one.host().name, two.host().name) == ("compute1", "compute2")
-    assert (library(one), library(two)) == ("librbd", "libloligo-client")
+    assert (library(one), library(two)) == ("libloligo-client", "librbd")
     one(f"ping -c3 {two.address}")
     two(f"ping -c3 {one.address}")
     check_volume(one)

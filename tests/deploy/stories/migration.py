@@ -252,6 +252,35 @@ def move_paused(mover):
     mover.await_writes()
 
 
+def move_without_io_threads(mover):
+    """A guest as release 0.4 has started it takes a disk, and moves. Its next start brings the threads."""
+    guest, domain = mover.guest, mover.domain
+    guest("sync")
+    mover.here(f"""systemctl stop loligo-agent; virsh destroy {domain}
+        virsh dumpxml {domain} | sed -E "/<iothreads>/d; s/ iothread='[0-9]+'//; /LD_LIBRARY_PATH/d" >/tmp/domain.xml
+        virsh define /tmp/domain.xml; virsh start {domain}; systemctl start loligo-agent""")
+    guest.await_ssh()
+    boot = guest.boot_id()
+    _, device = guest.attach_volume()
+    guest(f"echo plugged | dd of={device} bs=4096 conv=sync,fsync")
+
+    # Paused, since this guest has no flusher.
+    guest.action({"pause": None})
+    mover.await_one_copy("PAUSED")
+    mover.begin()
+    mover.await_end("completed")
+    mover.await_one_copy("PAUSED")
+    guest.action({"unpause": None})
+    mover.await_one_copy()
+    assert guest(f"dd if={device} bs=4096 count=1 iflag=direct 2>/dev/null | head -n1") == "plugged"
+    assert guest.boot_id() == boot
+    assert guest.qemu().io_threads() == [None] * 3
+
+    guest.action({"reboot": {"type": "HARD"}})
+    mover.await_one_copy()
+    assert all(guest.qemu().io_threads())
+
+
 def move_other_hardware(mover):
     """q35 with UEFI and SCSI. The guest stays in its firmware."""
     cloud = mover.cloud
@@ -320,16 +349,20 @@ def story(lab):
     start_flusher(guest)
     boot = guest.boot_id()
 
-    assert mover.library() == "librbd"
+    # A new cloud has our library. The guest changes its library only when it moves.
+    cloud.apply(client_lib=False)
+    guest.qemu().check_disks(mover.await_writes)
+    # Without the key, the hosts keep what they have.
+    cloud.apply(client_lib=None)
     for _ in range(4):
         mover.move_live()
+    guest.qemu().check_disks(mover.await_writes, "librbd")
     assert "is ready" in guest.action({"os-getConsoleOutput": {}})["output"]
     mover.move_by_virsh()
-    # The guest changes its library on the way.
     cloud.apply(client_lib=True)
     for _ in range(3):
         mover.move_live()
-        assert mover.library() == "libloligo-client"
+        guest.qemu().check_disks(mover.await_writes)
 
     for case in (abort, lose_the_target_during_the_copy, lose_libvirt_during_the_copy, force_complete, move_paused):
         print(f"           {case.__name__}", flush=True)
@@ -346,4 +379,5 @@ def story(lab):
     cloud.api("POST", "/compute/v2.1/flavors", {"flavor": {"id": "big", "name": "big", "vcpus": 2, "ram": 768, "disk": 2}})
     move_cold(mover, {"resize": {"flavorRef": "big"}})
     assert guest("nproc; cat /sys/block/vda/size").split() == ["2", str(2 << 21)]
+    move_without_io_threads(mover)
     move_other_hardware(mover)
