@@ -53,7 +53,7 @@ wait_for_stat copies compress_under_bytes $((3 * IMAGE_MIB * MIB))
 wait_for_stat coded compress_under_bytes $((3 * IMAGE_MIB * MIB / 2))
 used=$(pool_stat copies compress_bytes_used)
 [ "$used" -lt $((9 * IMAGE_MIB * MIB / 4)) ] || die "the copies take $used bytes"
-same "$(pool_stat copies data_bytes_used)" "$used"
+same "$(pool_stat copies data_bytes_used)" $((used + 3 * 4096)) "the blobs and three copies of rbd_info"
 same "$(our rados df --format json | jq '.pools[] | select(.name == "copies").compress_bytes_used')" "$used"
 
 say "overwrites, snapshots and clones, with changing algorithms"

@@ -159,7 +159,7 @@ pub const SCRIPTS: &[Row] = &[
     ("o_guest", "cloud host web", Long, 110, 0.6),
     ("o_identity", "cloud host", Long, 15, 0.8),
     ("o_servers", "cloud host", Long, 25, 0.5),
-    ("osd/compression", "osd client", Both, 12, 0.6),
+    ("osd/compression", "osd client", Both, 20, 0.6),
     ("osd/device_claims", "osd", Short, 18, 0.1),
     ("osd/disk_deadline", "osd", Short, 8, 0.2),
     ("osd/frozen_disk", "osd", Long, 190, 0.1),

@@ -12,8 +12,11 @@ const UNIT: usize = UNIT_BYTES as usize;
 const WINDOW_BYTES: usize = 64 << 10;
 const SAMPLE_SPOTS: usize = 32;
 const SPOT_BYTES: usize = 16;
-/// A sample of random bytes has 511 pairs of equal ones, with a standard deviation of 23.
-const RANDOM_PAIRS_MAX: u32 = 620;
+/// A sample of random bytes has about 221 different values. Bytes of seven bits, which would just meet the usual
+/// required ratio, have 126. A slight bias, which saves less than a unit, must still count as random.
+const RANDOM_VALUES_MIN: usize = 190;
+/// Words of eight bytes that may repeat in a sample.
+const RANDOM_REPEATS_MAX: usize = 1;
 
 /// How a write is compressed.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -151,26 +154,32 @@ pub fn decompress_unverified(algorithm: Algorithm, compressed: &[u8], out: &mut 
     }
 }
 
-/// True if whole units seem to be encrypted or compressed already. It reads less than 1 % of a long write.
+/// True if whole units seem to be encrypted or compressed already. It reads 1 % of a long write.
 pub fn looks_random(units: &[u8]) -> bool {
-    units.chunks(WINDOW_BYTES).all(|window| equal_pairs_in_sample(window) <= RANDOM_PAIRS_MAX)
+    units.chunks(WINDOW_BYTES).all(window_looks_random)
 }
 
-fn equal_pairs_in_sample(window: &[u8]) -> u32 {
-    let mut counts = [0u16; 256];
-    let mut pairs = 0;
+/// Compressors gain from an uneven use of values, and from repeats. So the sample is searched for both.
+fn window_looks_random(window: &[u8]) -> bool {
+    let first_word =
+        |bytes: &[u8]| u64::from_le_bytes(*bytes.first_chunk().expect("spots and units are longer"));
+    let mut is_seen = [false; 256];
+    let mut words = Vec::with_capacity(SAMPLE_SPOTS + WINDOW_BYTES / UNIT);
 
-    for (spot, stride) in window.chunks_exact(window.len() / SAMPLE_SPOTS).enumerate() {
-        // Evenly spaced spots find blocks that repeat. The others find what lies between those spots.
-        let offset = if spot.is_multiple_of(2) { 0 } else { spot * 211 % (stride.len() - SPOT_BYTES) };
-        for byte in &stride[offset..offset + SPOT_BYTES] {
-            let count = &mut counts[usize::from(*byte)];
-            pairs += u32::from(*count);
-            *count += 1;
-        }
+    // The spots are spaced unevenly, so that they meet different fields of records.
+    for (index, stride) in window.chunks_exact(window.len() / SAMPLE_SPOTS).enumerate() {
+        let spot = &stride[index * 211 % (stride.len() - SPOT_BYTES)..][..SPOT_BYTES];
+        spot.iter().for_each(|byte| is_seen[usize::from(*byte)] = true);
+        words.push(first_word(spot));
     }
 
-    pairs
+    // Blocks that repeat show at the same offset of each unit.
+    words.extend(window.chunks_exact(UNIT).map(|unit| first_word(&unit[8..])));
+    words.sort_unstable();
+
+    let values = is_seen.iter().filter(|is_seen| **is_seen).count();
+    let repeats = words.windows(2).filter(|pair| pair[0] == pair[1]).count();
+    values >= RANDOM_VALUES_MIN && repeats <= RANDOM_REPEATS_MAX
 }
 
 #[cfg(test)]
@@ -198,6 +207,17 @@ mod tests {
             bytes.chunks_mut(period).for_each(|block| block[period / 4 * 3..].fill(0));
             assert!(!looks_random(&bytes), "a quarter of each {period} bytes is zeros");
         }
+    }
+
+    /// fio's random buffers have such a bias, and shrink by a few percent.
+    #[test]
+    fn a_slight_bias_looks_random_and_seven_bits_do_not() {
+        let mut bytes = noise(&mut Rng::new(3), 1 << 20);
+        bytes.iter_mut().step_by(8).for_each(|byte| *byte &= 0xc0);
+        assert!(looks_random(&bytes));
+
+        bytes.iter_mut().for_each(|byte| *byte &= 0x7f);
+        assert!(!looks_random(&bytes));
     }
 
     #[test]
