@@ -152,8 +152,8 @@ pub struct OsdOpInfo<'a> {
 
 impl OsdGrant {
     fn expand(&self) -> Vec<OsdGrant> {
-        let OsdGrant::Profile { name, matches, .. } = self else { return Vec::new() };
-        let allow = |matches: OsdMatch, spec| OsdGrant::Allow { matches, spec, network: None };
+        let OsdGrant::Profile { name, matches, network } = self else { return Vec::new() };
+        let allow = |matches: OsdMatch, spec| OsdGrant::Allow { matches, spec, network: network.clone() };
         let prefix = |m: &OsdMatch, p: &str| OsdMatch { object_prefix: p.into(), ..m.clone() };
         let any = OsdMatch::default();
 
@@ -191,9 +191,7 @@ impl OsdGrant {
 
     fn writes_in(&self, pool: &str, addr: &EntityAddr) -> bool {
         match self {
-            OsdGrant::Profile { network, .. } => {
-                admits(network, addr) && self.expand().iter().any(|g| g.writes_in(pool, addr))
-            }
+            OsdGrant::Profile { .. } => self.expand().iter().any(|g| g.writes_in(pool, addr)),
             OsdGrant::Allow { matches: m, spec, network } => {
                 admits(network, addr) && spec.bits() & W != 0 && (m.is_all() || m.pool == pool)
             }
@@ -203,9 +201,8 @@ impl OsdGrant {
     /// `class_ok` collects, over all grants, which class calls are covered.
     fn is_capable(&self, op: &OsdOpInfo<'_>, addr: &EntityAddr, class_ok: &mut [bool]) -> bool {
         let (m, spec) = match self {
-            OsdGrant::Profile { network, .. } => {
-                return admits(network, addr)
-                    && self.expand().iter().any(|g| g.is_capable(op, addr, class_ok));
+            OsdGrant::Profile { .. } => {
+                return self.expand().iter().any(|g| g.is_capable(op, addr, class_ok));
             }
             OsdGrant::Allow { matches, spec, network } => {
                 if !admits(network, addr) {
@@ -266,6 +263,16 @@ impl OsdCap {
     pub fn allow_all() -> OsdCap {
         let spec = OsdSpec::Rwx(ANY);
         OsdCap { grants: vec![OsdGrant::Allow { matches: OsdMatch::default(), spec, network: None }] }
+    }
+
+    /// The same rights, with each profile replaced by its grants. An OSD asks for each op, and so expands
+    /// them once.
+    pub fn expanded(self) -> OsdCap {
+        let expand = |grant: OsdGrant| match grant {
+            OsdGrant::Profile { .. } => grant.expand(),
+            OsdGrant::Allow { .. } => vec![grant],
+        };
+        OsdCap { grants: self.grants.into_iter().flat_map(expand).collect() }
     }
 
     /// True when some grant is `allow *` without a condition.

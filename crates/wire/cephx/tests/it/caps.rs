@@ -273,7 +273,10 @@ fn osd_may(
     let (pool, namespace, object, may_read, may_write) = op;
     let info =
         OsdOpInfo { pool, namespace, app_metadata: apps, object, may_read, may_write, classes: &classes };
-    OsdCap::parse(cap).unwrap().is_capable(&info, &addr("10.1.2.3"))
+    let cap = OsdCap::parse(cap).unwrap();
+    let is_capable = cap.is_capable(&info, &addr("10.1.2.3"));
+    assert_eq!(cap.expanded().is_capable(&info, &addr("10.1.2.3")), is_capable);
+    is_capable
 }
 
 #[test]
