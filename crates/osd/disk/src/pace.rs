@@ -4,7 +4,8 @@
 //! Handing a record to the journal's thread and its end back are four switches and two wake-ups: on a fast
 //! device that costs more than the write. So a short record for a device that has been fast is written by
 //! whoever queued it. On a slow device, after a write that took long, and when many transactions wait (the
-//! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it.
+//! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it. So it does
+//! while clients read, since they would wait for the record too.
 //!
 //! While clients write, a slice of a checkpoint runs right behind the replies of a commit. The next request
 //! is farthest away then.
@@ -20,6 +21,8 @@ const FAST: Duration = Duration::from_millis(1);
 const LONG: Duration = Duration::from_millis(20);
 /// So many of them.
 const REST: u32 = 128;
+/// So many records after a client's read are the journal thread's.
+const REST_AFTER_READ: u32 = 4;
 /// Records whose time is known before the first is written here.
 const KNOWN_MIN: u32 = 16;
 
@@ -46,6 +49,11 @@ impl Pace {
         self.rest = if took > LONG { REST } else { self.rest.saturating_sub(1) };
         self.last_record = Some(Instant::now());
         self.is_lull = false;
+    }
+
+    /// Clients have read, so more reads are likely to arrive during the next records.
+    pub fn note_reads(&mut self) {
+        self.rest = self.rest.max(REST_AFTER_READ);
     }
 
     /// Transactions were reported as durable.
@@ -96,6 +104,20 @@ mod tests {
         assert!(p.is_inline(&short));
         assert!(!p.is_inline(&record(Dev::Journal, 1 << 20)));
         assert!(!p.is_inline(&record(Dev::Data, 4096)), "data first: that takes long");
+    }
+
+    #[test]
+    fn while_clients_read_the_journals_thread_writes() {
+        let short = record(Dev::Journal, 4096);
+        let mut p = Pace::default();
+        (0..KNOWN_MIN).for_each(|_| p.note(FAST));
+
+        p.note_reads();
+        for _ in 0..REST_AFTER_READ {
+            assert!(!p.is_inline(&short));
+            p.note(FAST);
+        }
+        assert!(p.is_inline(&short));
     }
 
     #[test]

@@ -101,7 +101,7 @@ pub struct Reader {
     /// With a handle to ask the page cache by. `None` where hits come here, too, since the file system cannot
     /// tell them from misses.
     admission: Option<(Admission, File)>,
-    /// When each read in flight was started, by its id.
+    /// When each read in flight was started, by its id. Reads start in the order of their ids.
     in_flight: BTreeMap<u64, Instant>,
     /// For the oldest of these.
     oldest: Tracker,
@@ -170,7 +170,7 @@ impl Reader {
             }
         }
 
-        match self.in_flight.values().min() {
+        match self.in_flight.values().next() {
             Some(started) => self.oldest.read_in_flight(*started),
             None => self.oldest.end(),
         }
@@ -393,6 +393,7 @@ mod tests {
             off: id * 4096,
             len: len(id),
             direct: id % 3 == 0,
+            is_extent: false,
         })
     }
 
@@ -438,8 +439,14 @@ mod tests {
         let dir = folder_on_disk();
         for io_uring in [true, false] {
             let offsets = [(2 << 20) - 4096, 0].into_iter().zip(0..);
-            let requests =
-                offsets.map(|(off, id)| ReadRequest { id, dev: Dev::Data, off, len: 8192, direct: false });
+            let requests = offsets.map(|(off, id)| ReadRequest {
+                id,
+                dev: Dev::Data,
+                off,
+                len: 8192,
+                direct: false,
+                is_extent: false,
+            });
             let done = run(&cold_file(dir.path(), "data"), io_uring, requests);
             assert_eq!(done.iter().map(|d| d.result.is_ok()).collect::<Vec<_>>(), [false, true]);
         }

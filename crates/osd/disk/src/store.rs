@@ -13,12 +13,13 @@ use crate::writer::{WriteOptions, Writer};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CommitToken, CompressionPolicy, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry,
-    PoolUsage, StoreError, StoreStatfs, Transaction,
+    CollId, CommitToken, CompressionPolicy, DeviceTimes, ExtentRead, ExtentReadDone, Fetch, ObjectStat,
+    ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs, Transaction,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::{Path, PathBuf};
@@ -296,6 +297,11 @@ impl DiskStore {
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
 
+    /// Clients read. For a while this thread then writes no journal record, which would hold them up.
+    pub fn note_client_reads(&mut self) {
+        self.pace.note_reads();
+    }
+
     /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and
     /// [`DiskStore::end_turn`] after it.
     pub fn kick(&mut self) {
@@ -400,6 +406,11 @@ impl DiskStore {
         self.fetched.sort_unstable();
         self.fetched.dedup();
         std::mem::take(&mut self.fetched)
+    }
+
+    /// The extent reads that have ended, as of [`DiskStore::poll_commits`].
+    pub fn take_extent_reads(&mut self) -> Vec<ExtentReadDone> {
+        self.store.take_extent_reads()
     }
 
     /// Readable when reads have ended that do not call the wake hook. `None` without io_uring.
@@ -557,6 +568,10 @@ impl ObjectStore for DiskStore {
         seed: u32,
     ) -> Result<Option<u32>, StoreError> {
         self.store.read_into(coll, oid, off, len, out, seed)
+    }
+
+    fn read_extent(&self, coll: CollId, oid: &HObject, range: Range<u64>) -> Option<ExtentRead> {
+        self.store.read_extent(coll, oid, range)
     }
 
     fn extents(

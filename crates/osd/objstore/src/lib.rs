@@ -6,6 +6,7 @@
 //! loligo: it is used in our journal and between our OSDs.
 
 mod compression;
+mod extent_read;
 mod fetch;
 mod read;
 mod times;
@@ -15,6 +16,7 @@ pub use compression::{
     Algorithm, CompressedUsage, CompressionCounters, CompressionHint, CompressionMode, CompressionPolicy,
     PoolCompression,
 };
+pub use extent_read::{ExtentRead, ExtentReadDone, ReadId, VerifiedData};
 pub use fetch::{Fetch, FetchReads, attempt};
 pub use read::{
     CommitToken, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs, UNIT_BYTES,

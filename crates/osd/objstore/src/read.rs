@@ -1,11 +1,12 @@
 //! The reading half. [`ObjectStore`] answers from all transactions that have been applied, synced or not.
 
 use crate::compression::{CompressedUsage, CompressionPolicy};
-use crate::{CollId, DeviceTimes, Fetch, Transaction};
+use crate::{CollId, DeviceTimes, ExtentRead, Fetch, Transaction};
 use bytes::Bytes;
 use levels::{Level, StorageLevel};
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use thiserror::Error;
 use types::{HObject, PoolId};
@@ -73,6 +74,12 @@ pub trait ObjectStore {
     ) -> Result<Option<u32>, StoreError> {
         out.extend_from_slice(&self.read(coll, oid, off, len)?);
         Ok(None)
+    }
+
+    /// Reads a short range that lies in one piece, without waiting for the device. `None` for any other
+    /// range, and in the place of any error.
+    fn read_extent(&self, _coll: CollId, _oid: &HObject, _range: Range<u64>) -> Option<ExtentRead> {
+        None
     }
 
     /// Allocated ranges (offset, length) inside `off..off+len`, ascending, clipped to the object's size.

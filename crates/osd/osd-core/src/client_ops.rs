@@ -1,8 +1,9 @@
 //! Clients' operations on their way from the message to the PG. The OSD checks session, map epoch, blocklist
 //! and caps. An operation that came too early waits here.
 
-use crate::core::{OsdCore, WaitingOp};
+use crate::core::{OpPath, OsdCore, WaitingOp};
 use crate::event::{LogLevel, OsdEffect, SessionId};
+use crate::session::Session;
 use cephx::caps::{ClassCall, OsdOpInfo};
 use denc::Features;
 use messages::osd_op::OpReply;
@@ -23,92 +24,153 @@ fn is_misplaced(map: &OsdMap, pgid: SpgId, op: &ClientOp) -> bool {
     is_elsewhere && !op.ops.iter().any(|sub_op| sub_op.code.is_pg())
 }
 
+/// Why an op does not reach its PG.
+enum Refusal {
+    Error(Errno),
+    NoCaps,
+    Misplaced,
+    /// The PG was split or merged since the client's map. Every client sends again then.
+    Resized,
+}
+
+/// The op of a request. Its names are still slices of the message.
+fn client_op(session: SessionId, client: &Session, tid: u64, request: MOsdOp) -> ClientOp {
+    let reqid = request.request_id(client.peer.name, tid);
+
+    // A key that equals the name is no key, or one object would have two identities.
+    let locator = request.locator;
+    let oid = HObject {
+        key: if locator.key == request.oid { Default::default() } else { locator.key },
+        name: request.oid,
+        snap: request.snapid,
+        hash: request.hash,
+        max: false,
+        nspace: locator.nspace,
+        pool: locator.pool,
+    };
+
+    ClientOp {
+        session,
+        tid,
+        reqid,
+        addr: client.peer.addr,
+        features: client.peer.features,
+        oid,
+        epoch: request.epoch,
+        flags: request.flags.0,
+        mtime: request.mtime,
+        snapc: request.snapc,
+        retry_attempt: request.retry_attempt,
+        ops: request.ops,
+    }
+}
+
+/// An op for the general path. Its name lives on in the PG's log, and as a slice it would keep the message's
+/// whole buffer alive.
+fn detach(op: ClientOp) -> Arc<ClientOp> {
+    Arc::new(ClientOp { oid: op.oid.owned(), ..op })
+}
+
 impl OsdCore {
     pub(crate) fn session_features(&self, session: SessionId) -> Features {
         self.sessions.get(&session).map_or(Self::features(), |s| Features(s.peer.features))
     }
 
     /// Takes an `MOSDOp`: where each read and write of a client enters the OSD.
-    pub(crate) fn on_osd_op(&mut self, session: SessionId, msg: &Message, store: &mut dyn ObjectStore) {
-        let Some(request) = self.decoded::<MOsdOp>(msg) else { return self.refuse_unread(session, msg) };
-        // Without its session there is nobody to answer.
-        let Some(client) = self.sessions.get(&session) else { return };
-
-        // A key that equals the name is no key, or one object would have two identities.
-        let locator = &request.locator;
-        let key = if locator.key == request.oid { Default::default() } else { locator.key.clone() };
-        let oid = HObject {
-            key,
-            name: request.oid.clone(),
-            snap: request.snapid,
-            hash: request.hash,
-            max: false,
-            nspace: locator.nspace.clone(),
-            pool: locator.pool,
+    pub(crate) fn on_osd_op(
+        &mut self,
+        session: SessionId,
+        msg: &Message,
+        store: &mut dyn ObjectStore,
+    ) -> OpPath {
+        let Some(request) = self.decoded::<MOsdOp>(msg) else {
+            self.refuse_unread(session, msg);
+            return OpPath::General;
         };
-
-        let op = Arc::new(ClientOp {
-            session,
-            tid: msg.header.tid,
-            reqid: request.request_id(client.peer.name, msg.header.tid),
-            addr: client.peer.addr,
-            features: client.peer.features,
-            // The name lives on in the PG's log. As a slice it would keep the message's whole buffer alive.
-            oid: oid.owned(),
-            epoch: request.epoch,
-            flags: request.flags.0,
-            mtime: request.mtime,
-            snapc: request.snapc,
-            retry_attempt: request.retry_attempt,
-            ops: request.ops,
-        });
+        // Without its session there is nobody to answer.
+        let Some(client) = self.sessions.get(&session) else { return OpPath::General };
+        let pgid = request.pgid;
+        let op = client_op(session, client, msg.header.tid, request);
 
         // The client's newer map may move the PG, or blocklist somebody. Nothing is decided without it.
-        if request.epoch > self.map.epoch {
-            self.wait(request.epoch, request.pgid, op, self.now, store);
+        if op.epoch > self.map.epoch {
+            self.wait(op.epoch, pgid, detach(op), self.now, store);
             self.subscribe_maps();
-            return;
+            return OpPath::General;
+        }
+        self.share_map(session, op.epoch, store);
+
+        let pgid = self.shard_for(pgid.pg);
+        if let Err(refusal) = self.admit(pgid, &op) {
+            self.refuse(pgid, &op, refusal);
+            return OpPath::General;
         }
 
-        self.share_map(session, request.epoch, store);
-        self.run_op(request.pgid, op, self.now, store);
+        if let Some(read) = self.try_fast_read(pgid, &op, store) {
+            self.continue_fast_read(pgid, op, read);
+            return OpPath::Fast;
+        }
+        self.give_to_pg(pgid, detach(op), self.now, store);
+        OpPath::General
     }
 
-    /// Checks an op whose map we have, and gives it to its PG. It arrived at `since`.
-    fn run_op(&mut self, pgid: SpgId, op: Arc<ClientOp>, since: Utime, store: &mut dyn ObjectStore) {
+    /// Checks an op that has waited, and gives it to its PG. It arrived at `since`.
+    pub(crate) fn run_op(
+        &mut self,
+        pgid: SpgId,
+        op: Arc<ClientOp>,
+        since: Utime,
+        store: &mut dyn ObjectStore,
+    ) {
         let pgid = self.shard_for(pgid.pg);
+        match self.admit(pgid, &op) {
+            Ok(()) => self.give_to_pg(pgid, op, since, store),
+            Err(refusal) => self.refuse(pgid, &op, refusal),
+        }
+    }
 
+    /// The checks that both paths share, for an op whose map we have.
+    fn admit(&self, pgid: SpgId, op: &ClientOp) -> Result<(), Refusal> {
         // The blocklist also fences a replaced MDS or manager. OSDs read from each other whatever it says.
         if self.map.is_blocklisted(&op.addr) && !self.is_osd_session(op.session) {
-            return self.refuse_op(pgid, &op, Errno::ESHUTDOWN);
+            return Err(Refusal::Error(Errno::ESHUTDOWN));
         }
 
         // Caps are checked against the PG's pool, so the object must be of that pool.
         if op.oid.pool != pgid.pg.pool {
-            return self.refuse_op(pgid, &op, Errno::EINVAL);
+            return Err(Refusal::Error(Errno::EINVAL));
         }
-        match self.allowed(pgid, &op) {
-            Ok(true) => {}
-            Ok(false) => {
+        if !self.allowed(pgid, op).map_err(Refusal::Error)? {
+            return Err(Refusal::NoCaps);
+        }
+
+        if let Some(pool) = self.map.pool(pgid.pg.pool)
+            && (pgid.pg.seed >= pool.pg_num || is_misplaced(&self.map, pgid, op))
+        {
+            return Err(if op.epoch < pool.last_change { Refusal::Resized } else { Refusal::Misplaced });
+        }
+        Ok(())
+    }
+
+    fn refuse(&mut self, pgid: SpgId, op: &ClientOp, refusal: Refusal) {
+        match refusal {
+            Refusal::Error(errno) => self.refuse_op(pgid, op, errno),
+            Refusal::NoCaps => {
                 let client = self.sessions.get(&op.session);
                 let entity = client.map(|client| client.peer.entity.clone()).unwrap_or_default();
                 self.log(LogLevel::Debug, format!("{entity}: no caps for {} in {pgid}", op.oid));
-                return self.refuse_op(pgid, &op, Errno::EPERM);
+                self.refuse_op(pgid, op, Errno::EPERM);
             }
-            Err(errno) => return self.refuse_op(pgid, &op, errno),
+            Refusal::Misplaced => {
+                self.log(LogLevel::Debug, format!("{pgid} does not contain {}", op.oid));
+                self.refuse_op(pgid, op, Errno::ENXIO);
+            }
+            Refusal::Resized => self.out.push(OsdEffect::Dropped { session: op.session, tid: op.tid }),
         }
+    }
 
-        let pool = self.map.pool(pgid.pg.pool);
-        let is_beyond_pg_num = pool.is_some_and(|pool| pgid.pg.seed >= pool.pg_num);
-        if is_misplaced(&self.map, pgid, &op) || is_beyond_pg_num {
-            if pool.is_some_and(|pool| op.epoch < pool.last_change) {
-                // The PG was split or merged since the client's map: every client sends again then.
-                self.out.push(OsdEffect::Dropped { session: op.session, tid: op.tid });
-                return;
-            }
-            self.log(LogLevel::Debug, format!("{pgid} does not contain {}", op.oid));
-            return self.refuse_op(pgid, &op, Errno::ENXIO);
-        }
+    fn give_to_pg(&mut self, pgid: SpgId, op: Arc<ClientOp>, since: Utime, store: &mut dyn ObjectStore) {
+        self.requeue_cold_reads(&op, store);
 
         let has_pg = self.pgs.get(&pgid).is_some_and(|slot| slot.pg.state() != pg::PgState::Gone);
         if !has_pg {

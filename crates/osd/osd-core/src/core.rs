@@ -8,16 +8,16 @@
 
 use crate::config::OsdConfig;
 use crate::counters::{Declared, Window};
-use crate::event::{LogLevel, OsdEffect, OsdEvent, SessionId};
+use crate::event::{LogLevel, Net, OsdEffect, OsdEvent, SessionId};
 use crate::heartbeat::Heartbeats;
 use crate::mapstore::MapStore;
 use crate::session::Session;
 use crate::superblock::{LoadError, Superblock};
-use crate::tracker::OpTracker;
+use crate::tracker::{OpCounters, OpTracker};
 use denc::Features;
 use levels::StorageLevel;
-use messages::{MOsdMap, Message, Payload};
-use objstore::{CollId, CommitToken, Fetch, ObjectStore, Times};
+use messages::{MOsdMap, MOsdOp, Message, Payload};
+use objstore::{CollId, CommitToken, Fetch, ObjectStore, ReadId, Times};
 use pg::{ClientOp, Fullness, Leases, Pg};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -64,6 +64,25 @@ pub(crate) struct WaitingOp {
     pub since: Utime,
 }
 
+/// The way that a client's op has taken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OpPath {
+    /// It has changed only counters, so there is nothing to settle.
+    Fast,
+    General,
+}
+
+/// A read of the fast path that waits for the device.
+pub(crate) struct ColdRead {
+    pub pgid: SpgId,
+    pub op: Arc<ClientOp>,
+    /// When it came.
+    pub since: Utime,
+    /// The map by which it was admitted.
+    pub epoch: Epoch,
+    pub user_version: u64,
+}
+
 /// A PG and what the OSD keeps beside it.
 pub struct PgSlot {
     pub pg: Pg,
@@ -104,6 +123,7 @@ pub struct OsdCore {
     pub(crate) tokens: VecDeque<(CommitToken, TokenOwner)>,
     pub(crate) next_token: u64,
     pub(crate) waiting: VecDeque<WaitingOp>,
+    pub(crate) cold_reads: BTreeMap<ReadId, ColdRead>,
     /// Peers' messages for PGs that we do not have, until a newer map came.
     pub(crate) held: VecDeque<(OsdId, pg::PgMessage)>,
     /// Acknowledgements that this event made due: those for one OSD leave as one message.
@@ -267,6 +287,7 @@ impl OsdCore {
             tokens: VecDeque::new(),
             next_token: 0,
             waiting: VecDeque::new(),
+            cold_reads: BTreeMap::new(),
             held: VecDeque::new(),
             acks: BTreeMap::new(),
             loopback: VecDeque::new(),
@@ -316,6 +337,10 @@ impl OsdCore {
         self.phase
     }
 
+    pub fn op_counters(&self) -> &OpCounters {
+        &self.tracker.counters
+    }
+
     pub fn pgs(&self) -> impl Iterator<Item = &Pg> {
         self.pgs.values().map(|s| &s.pg)
     }
@@ -340,15 +365,27 @@ impl OsdCore {
         (self.now, self.mono) = (now, mono);
         self.tracker.event_begins();
         std::mem::swap(&mut self.out, effects);
-        self.dispatch(event, store);
-        self.settle(store);
+        match event {
+            OsdEvent::Message { session, net: Net::Public, msg } if msg.header.kind == MOsdOp::KIND => {
+                if self.on_osd_op(session, &msg, store) == OpPath::General {
+                    self.end_event(store);
+                }
+            }
+            event => {
+                self.dispatch(event, store);
+                self.end_event(store);
+            }
+        }
 
+        std::mem::swap(&mut self.out, effects);
+    }
+
+    fn end_event(&mut self, store: &mut dyn ObjectStore) {
+        self.settle(store);
         while let Some(msg) = self.loopback.pop_front().filter(|_| !self.stopped) {
             self.on_cluster_message(self.cfg.whoami, &msg, store);
             self.settle(store);
         }
-
-        std::mem::swap(&mut self.out, effects);
     }
 
     /// Does what an event has left for its end.
@@ -402,6 +439,11 @@ impl OsdCore {
                         CollId::Meta if !self.map_messages.is_empty() => self.tend_maps(store),
                         CollId::Meta => {}
                     }
+                }
+            }
+            OsdEvent::ExtentsRead(reads) => {
+                for done in reads {
+                    self.on_extent_read(done, store);
                 }
             }
             OsdEvent::Opened { session, peer, .. } => {
@@ -500,6 +542,7 @@ impl OsdCore {
         }
 
         self.waiting.retain(|w| w.op.session != session);
+        self.cold_reads.retain(|_, read| read.op.session != session);
         self.tracker.session_closed(session);
         let ids: Vec<SpgId> = self.pgs.keys().copied().collect();
         for pgid in ids {

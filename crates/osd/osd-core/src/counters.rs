@@ -64,6 +64,7 @@ const TABLE: &[Row] = &[
     ),
     ("osd.op_out_bytes", SUM, 8, |f| (f.all.out_bytes, 0), "Client operations total read size"),
     ("osd.op_r", COUNT, 5, |f| (f.ops.r.count, 0), "Client read operations"),
+    ("osd.op_r_fast", COUNT, 0, |f| (f.ops.fast_reads, 0), "Client read operations that took the fast path"),
     (
         "osd.op_r_latency",
         LATENCY,

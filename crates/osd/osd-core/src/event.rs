@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use messages::Message;
 use messages::stall::DiskStall;
-use objstore::{CollId, CommitToken};
+use objstore::{CollId, CommitToken, ExtentReadDone};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{AddrVec, EntityAddr, EntityName, OsdId};
@@ -85,6 +85,8 @@ pub enum OsdEvent {
     Committed(Vec<CommitToken>),
     /// An [`objstore::Fetch`] of each of these collections is no longer pending.
     Fetched(Vec<CollId>),
+    /// Reads of the fast path have ended.
+    ExtentsRead(Vec<ExtentReadDone>),
     /// The store's device failed.
     StoreFailed(String),
     /// An operation on a device is past its deadline.

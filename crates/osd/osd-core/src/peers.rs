@@ -6,8 +6,8 @@ use crate::event::{LogLevel, Net, OsdEffect, SessionId};
 use crate::heartbeat::{HbAction, HbNet};
 use messages::{
     MCommand, MConfig, MFormatLevel, MMgrMap, MMonCommandAck, MMonGetVersionReply, MOsdBackoff, MOsdFailure,
-    MOsdMap, MOsdMarkMeDown, MOsdOp, MOsdOpReply, MOsdPgCreate2, MOsdPing, MPing, Message, PaxosHeader,
-    Payload, failure_flags, ping_op,
+    MOsdMap, MOsdMarkMeDown, MOsdOpReply, MOsdPgCreate2, MOsdPing, MPing, Message, PaxosHeader, Payload,
+    failure_flags, ping_op,
 };
 use objstore::ObjectStore;
 use pg::{PgAcks, PgMessage};
@@ -32,7 +32,6 @@ impl OsdCore {
     ) {
         let from = msg.src;
         match msg.header.kind {
-            MOsdOp::KIND if net == Net::Public => self.on_osd_op(session, &msg, store),
             pg::MSG_LOLIGO_PG | pg::MSG_LOLIGO_ACKS | pg::MSG_LOLIGO_SPACE
                 if from.kind == EntityType::OSD && net == Net::Cluster =>
             {

@@ -23,6 +23,6 @@ impl Session {
         let caps =
             if peer.allow_all { OsdCap::allow_all() } else { OsdCap::parse(&peer.caps).unwrap_or_default() };
         let allow_all = caps.is_allow_all();
-        Session { peer, caps, allow_all, last_map: Epoch(0) }
+        Session { peer, caps: caps.expanded(), allow_all, last_map: Epoch(0) }
     }
 }

@@ -126,6 +126,8 @@ pub struct OpCounters {
     pub w: KindCounters,
     /// With both.
     pub rw: KindCounters,
+    /// The reads that the fast path has answered.
+    pub fast_reads: u64,
     /// Objects that were pushed to other OSDs.
     pub recovery_ops: u64,
     pub recovery_bytes: u64,
@@ -185,7 +187,12 @@ impl OpTracker {
     pub fn finished(&mut self, session: SessionId, tid: u64, out_bytes: u64, now: Utime) {
         let Some(t) = self.in_flight.remove(&(session, tid)) else { return };
         let Some(op) = t.op.upgrade() else { return };
-        let took = now.since(t.since);
+        self.count(&op, t.pgid, t.since, out_bytes, now);
+    }
+
+    /// Counts an answered op. One that is answered as it arrives needs no other call.
+    pub fn count(&mut self, op: &ClientOp, pgid: SpgId, since: Utime, out_bytes: u64, now: Utime) {
+        let took = now.since(since);
         let ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
 
         let in_bytes = op.ops.iter().map(|o| o.data.len() as u64).sum();
@@ -199,11 +206,11 @@ impl OpTracker {
         kind.add(in_bytes, out_bytes, ns);
         *at_once += u64::from(took.is_zero());
         if !self.loads.is_idle() {
-            self.loads.add(&op, t.pgid, (in_bytes, out_bytes), took);
+            self.loads.add(op, pgid, (in_bytes, out_bytes), took);
         }
 
         if took > self.bar {
-            self.remember(&op, &t, took, now);
+            self.remember(op, pgid, since, now);
         }
     }
 
@@ -232,9 +239,10 @@ impl OpTracker {
         self.loads.event_begins();
     }
 
-    fn remember(&mut self, op: &ClientOp, t: &Tracked, took: Duration, now: Utime) {
+    fn remember(&mut self, op: &ClientOp, pgid: SpgId, since: Utime, now: Utime) {
+        let took = now.since(since);
         let h = self.history;
-        let past = || Past { since: t.since, took, shown: show(op, t.pgid, t.since, "commit sent") };
+        let past = || Past { since, took, shown: show(op, pgid, since, "commit sent") };
         if took >= h.slow_threshold && h.slow_size > 0 {
             if self.slow.len() >= h.slow_size.min(HISTORY_MAX) {
                 self.slow.remove(0);

@@ -17,6 +17,22 @@ pub(crate) fn kib(n: u64) -> i64 {
     n.div_ceil(1024) as i64
 }
 
+/// The range that a read covers after clipping to the size and to a truncation that the object has not
+/// seen yet.
+pub(crate) fn clip_read(info: &ObjectInfo, extent: &Extent) -> (u64, u64) {
+    let has_newer_truncation = info.truncate_seq < extent.truncate_seq;
+    let reaches_beyond_it = extent.offset.saturating_add(extent.length) > extent.truncate_size;
+    let size = if has_newer_truncation && reaches_beyond_it {
+        info.size.min(extent.truncate_size)
+    } else {
+        info.size
+    };
+
+    // A length of zero means the whole object.
+    let wanted = if extent.length == 0 { size } else { extent.length };
+    (extent.offset, wanted.min(size.saturating_sub(extent.offset)))
+}
+
 pub(crate) struct Exec<'e, 'a> {
     pub(crate) env: &'e mut OpEnv<'a>,
     /// The state before.
@@ -126,25 +142,9 @@ impl<'e, 'a> Exec<'e, 'a> {
         Ok((self.info.size, self.info.mtime))
     }
 
-    /// The range that a read covers after clipping to the size and to a truncation that the object has not
-    /// seen yet.
-    pub(crate) fn clip_read(&self, extent: &Extent) -> (u64, u64) {
-        let has_newer_truncation = self.info.truncate_seq < extent.truncate_seq;
-        let reaches_beyond_it = extent.offset.saturating_add(extent.length) > extent.truncate_size;
-        let size = if has_newer_truncation && reaches_beyond_it {
-            self.info.size.min(extent.truncate_size)
-        } else {
-            self.info.size
-        };
-
-        // A length of zero means the whole object.
-        let wanted = if extent.length == 0 { size } else { extent.length };
-        (extent.offset, wanted.min(size.saturating_sub(extent.offset)))
-    }
-
     /// `CEPH_OSD_OP_READ`. A read beyond the end is short or empty, and no error.
     pub(crate) fn read(&mut self, extent: &Extent) -> Result<Bytes, Errno> {
-        let (offset, length) = self.clip_read(extent);
+        let (offset, length) = clip_read(&self.info, extent);
         self.count_read(length);
 
         if length == 0 {

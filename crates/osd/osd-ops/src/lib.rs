@@ -31,6 +31,7 @@ mod exec;
 mod execute;
 mod ops;
 pub mod pgls;
+mod plain_read;
 pub mod snap;
 mod snap_mapper;
 mod work;
@@ -42,6 +43,7 @@ pub use exec::rollback_target;
 pub use execute::{execute, needs_copy, remove_watches};
 pub use info::{ObjectInfo, SnapSet, WatchInfo, WatchKey};
 pub use messages::{OpCode, OpFlags, OsdFlags, OsdOp};
+pub use plain_read::PlainRead;
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use crate::api::{CopyRequest, WatchEffect};
 use crate::classify::method_of;
 use crate::cls_ctx::ClsExec;
 use crate::copy::{CopyCursor, CopyData};
-use crate::exec::{Exec, kib};
+use crate::exec::{Exec, clip_read, kib};
 use crate::info::{WatchInfo, oi_flag};
 use crate::work::ScanFrom;
 use bytes::{Bytes, BytesMut};
@@ -290,7 +290,7 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
 }
 
 /// The extent, with the "truncate to -1 at seq 1" of old CephFS clients taken for none.
-fn munged(op: &OsdOp) -> Extent {
+pub(crate) fn munged(op: &OsdOp) -> Extent {
     let mut x = op.extent();
     if x.truncate_seq == 1 && x.truncate_size == u64::MAX {
         x.truncate_seq = 0;
@@ -347,7 +347,7 @@ fn sparse_read(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
         return Err(Errno::EINVAL);
     }
 
-    let (off, len) = x.clip_read(&r);
+    let (off, len) = clip_read(&x.info, &r);
     let set = if x.visible() && len > 0 { x.work.extents(off, len)? } else { Default::default() };
     let total = set.size();
     x.stats.num_rd += 1;

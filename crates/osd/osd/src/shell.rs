@@ -278,9 +278,13 @@ impl Shell {
             {
                 let mut store = self.store.borrow_mut();
                 let mut core = core.borrow_mut();
+                let reads_before = core.op_counters().r.count;
                 core.handle((self.env.now(), System::mono()), event, &mut *store, &mut effects);
                 if core.wants_end() {
                     core.handled(self.env.now());
+                }
+                if core.op_counters().r.count > reads_before {
+                    store.note_client_reads();
                 }
             }
 
@@ -472,10 +476,10 @@ impl Shell {
     /// Tells the core of transactions that became durable, and of reads that have arrived.
     fn gather_from_store(&self) {
         let mut tokens = Vec::new();
-        let (fetched, failure) = {
+        let (extents, fetched, failure) = {
             let mut store = self.store.borrow_mut();
             store.poll_commits(&mut tokens);
-            (store.take_fetched(), store.failure())
+            (store.take_extent_reads(), store.take_fetched(), store.failure())
         };
 
         if !tokens.is_empty() {
@@ -484,6 +488,10 @@ impl Shell {
             self.keep_memory_until.set(now + KEEP_MEMORY);
             self.idle_poll.borrow_mut().committed(now, tokens.len());
             self.gather(OsdEvent::Committed(tokens));
+        }
+
+        if !extents.is_empty() {
+            self.gather(OsdEvent::ExtentsRead(extents));
         }
 
         if !fetched.is_empty() {

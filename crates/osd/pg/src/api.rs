@@ -341,6 +341,7 @@ pub enum Planted {
     IgnoreReservations,
     LeakReservation,
     OvertakeFetch,
+    FastReadPassesQueue,
     NoUndo,
     UndoDroppedEarly,
     UndoForgetsData,

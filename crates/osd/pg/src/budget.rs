@@ -122,7 +122,7 @@ impl Budget {
         (!self.waiters.is_empty()).then_some(self.earliest)
     }
 
-    pub(crate) fn note_client(&mut self, mono: Duration) {
+    pub fn note_client(&mut self, mono: Duration) {
         self.clients_active_until = mono + IDLE_AFTER;
         self.pace_until(mono);
     }

@@ -14,7 +14,7 @@ use osd_ops::info::OI_ATTR;
 use osd_ops::pgls::{PgOpEnv, execute_pg_ops, pg_bounds};
 use osd_ops::snap::SnapMapper;
 use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
-use osd_ops::{ErasureEnv, Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchKey};
+use osd_ops::{ErasureEnv, Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PlainRead, PoolFull, WatchKey};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::{EVersion, EntityAddr, Errno, HObject, OsdId, SnapContext, SnapId, Utime};
@@ -210,6 +210,10 @@ impl Engine {
             plain_read: copy_source || !is_ordered,
             copy_source,
         })
+    }
+
+    pub fn plain_read(&self, op: &ClientOp) -> Option<PlainRead> {
+        PlainRead::of(&op.oid, OsdFlags(op.flags), &op.ops, &self.limits)
     }
 
     /// Finds the head or clone that an op is for, and runs the op on it. It changes nothing, so its outcome

@@ -7,7 +7,7 @@
 //! clean while it waits.
 
 use crate::api::{PgCtx, PgEffect};
-use crate::lease::{RemainingLease, RemainingLeases, bound, millis};
+use crate::lease::{Leases, RemainingLease, RemainingLeases, bound, millis};
 use crate::map::members;
 use crate::msg::PgMsg;
 use crate::pg::Pg;
@@ -21,7 +21,7 @@ impl Pg {
         if self.reset_due || ctx.leases.is_closed() || !self.waited(ctx) {
             return false;
         }
-        if ctx.mono < self.primary.serving.lease_until || ctx.leases.is_off() {
+        if self.holds_lease(ctx.leases, ctx.mono) {
             return true;
         }
         if planted!(self.cfg, ServeWithoutLease) {
@@ -47,6 +47,12 @@ impl Pg {
         }
 
         !self.primary.serving.laggy
+    }
+
+    /// True while the leases last that [`Pg::may_answer`] has found.
+    pub(crate) fn holds_lease(&self, leases: &Leases, mono: Duration) -> bool {
+        let serving = &self.primary.serving;
+        !leases.is_closed() && !serving.waiting && (mono < serving.lease_until || leases.is_off())
     }
 
     /// The time of older primaries is over.

@@ -32,16 +32,11 @@ impl Pg {
             return self.op_at_member(ctx, &op);
         }
 
-        // The OSD has sent our map to this client. On its way there the client sees the primary change, or
-        // the signal to resend, and then sends the op again by itself.
-        let force_resend_since = self.pool.as_ref().map_or(Epoch(0), |pool| pool.last_force_op_resend);
-        if op.epoch < self.info.history.same_primary_since || op.epoch < force_resend_since {
+        if self.will_be_resent(&op) {
             return;
         }
 
-        // An op never passes those that wait for the PG already.
-        let must_wait = self.reset_due || !self.serves() || !self.waiting_for_active.is_empty();
-        if must_wait || !self.may_answer(ctx) {
+        if !self.takes_ops() || !self.may_answer(ctx) {
             // The queue has no limit, since a client does not resend while the primary stays the same. The
             // shell bounds it: it stops reading from clients when too much is unanswered.
             self.waiting_for_active.push_back(op);
@@ -49,6 +44,18 @@ impl Pg {
         }
 
         self.do_op(ctx, op);
+    }
+
+    /// The OSD has sent our map to this op's client. On its way there the client sees the primary change, or
+    /// the signal to resend, and then sends the op again by itself.
+    pub(crate) fn will_be_resent(&self, op: &ClientOp) -> bool {
+        let force_resend_since = self.pool.as_ref().map_or(Epoch(0), |pool| pool.last_force_op_resend);
+        op.epoch < self.info.history.same_primary_since || op.epoch < force_resend_since
+    }
+
+    /// True if a new op need not wait for the PG. It never passes those that wait already.
+    pub(crate) fn takes_ops(&self) -> bool {
+        !self.reset_due && self.serves() && self.waiting_for_active.is_empty()
     }
 
     /// Runs what waited for the PG to serve. The caller has made sure that clients may be answered.

@@ -49,7 +49,11 @@ impl Request {
     }
 
     pub fn may_pass(&self, other: &Request) -> bool {
-        self.class.plain_read && other.class.plain_read && other.wait == Wait::Device
+        self.class.plain_read && other.lets_reads_pass()
+    }
+
+    pub fn lets_reads_pass(&self) -> bool {
+        self.class.plain_read && self.wait == Wait::Device
     }
 
     pub fn needs_prefetch(&self) -> bool {

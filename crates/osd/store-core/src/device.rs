@@ -113,6 +113,8 @@ pub struct ReadRequest {
     pub len: usize,
     /// From the device itself, past the kernel's cache.
     pub direct: bool,
+    /// It is for a client alone: unlike a page of the index, the store itself will not need it again.
+    pub is_extent: bool,
 }
 
 /// The shell's answer to a [`ReadRequest`].

@@ -45,6 +45,7 @@ mod crc;
 mod db;
 mod defrag;
 mod device;
+mod extent;
 mod free_space;
 mod fsck;
 pub mod fuzz;
@@ -62,6 +63,7 @@ mod page;
 mod prepare;
 mod raise;
 mod read;
+mod read_extent;
 mod reader;
 mod refs;
 mod replay;
@@ -100,13 +102,14 @@ use device::Dev::Journal;
 use journal::{GROUP_BYTES_MAX, encode_record, record_len};
 use levels::StorageLevel;
 use objstore::{
-    CollId, CommitToken, CompressionCounters, CompressionPolicy, Fetch, ObjectStat, ObjectStore, OmapEntry,
-    PoolUsage, StoreError, StoreStatfs, Transaction,
+    CollId, CommitToken, CompressionCounters, CompressionPolicy, ExtentRead, ExtentReadDone, Fetch,
+    ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs, Transaction,
 };
 use state::{InFlight, State};
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use types::{Fsid, HObject, PoolId};
 
@@ -274,6 +277,11 @@ impl Store {
     /// The next collection of which a [`objstore::Fetch`] is no longer pending.
     pub fn poll_fetched(&mut self) -> Option<CollId> {
         self.state.get_mut().io.woken.pop_front()
+    }
+
+    /// The reads of [`ObjectStore::read_extent`] that have ended.
+    pub fn take_extent_reads(&mut self) -> Vec<ExtentReadDone> {
+        std::mem::take(&mut self.state.get_mut().io.extents.done)
     }
 
     /// To be called each second: it paces overwrites in place, tidying, and the scrub of the index.
@@ -534,6 +542,10 @@ impl ObjectStore for Store {
         seed: u32,
     ) -> Result<Option<u32>, StoreError> {
         self.read_state(coll, oid, |s, object_id| s.read_into(object_id, off, len, out, seed))
+    }
+
+    fn read_extent(&self, coll: CollId, oid: &HObject, range: Range<u64>) -> Option<ExtentRead> {
+        self.read_state(coll, oid, |s, object_id| Ok(s.read_extent(object_id, range))).ok()?
     }
 
     fn extents(

@@ -9,8 +9,9 @@
 
 use crate::bitmap::Run;
 use crate::device::{Dev, DeviceError, IoStep, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES, resolve};
+use crate::extent::{Extent, ExtentReads};
 use bytes::Bytes;
-use objstore::{CollId, Fetch, FetchReads};
+use objstore::{CollId, Fetch, FetchReads, ReadId};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
@@ -69,6 +70,7 @@ pub struct Reader {
     /// The last merged requests that have failed.
     failed: VecDeque<Run>,
     next_id: u64,
+    pub extents: ExtentReads,
     pub requests: VecDeque<ReadRequest>,
     /// Owners of fetches that have ended.
     pub woken: VecDeque<CollId>,
@@ -111,6 +113,7 @@ impl Reader {
             kept: VecDeque::new(),
             failed: VecDeque::new(),
             next_id: 0,
+            extents: ExtentReads::default(),
             requests: VecDeque::new(),
             woken: VecDeque::new(),
             blocking_reads: 0,
@@ -226,6 +229,7 @@ impl Reader {
                 off,
                 len,
                 direct: source == Source::Device,
+                is_extent: false,
             });
 
             self.in_flight.insert(buffer.id, (buffer.clone(), Vec::new()));
@@ -244,6 +248,22 @@ impl Reader {
             }
             reads.held.borrow_mut().push(buffer);
         }
+    }
+
+    /// Starts a read that belongs to no attempt.
+    pub fn request_extent(&mut self, extent: Extent) -> ReadId {
+        self.next_id += 1;
+        self.requests.push_back(ReadRequest {
+            id: self.next_id,
+            dev: Dev::Data,
+            off: extent.device_offset(),
+            len: extent.device_bytes(),
+            direct: false,
+            is_extent: true,
+        });
+
+        self.extents.started(self.next_id, extent);
+        ReadId(self.next_id)
     }
 
     /// Has the current attempt, if there is one, wait for [`Reader::checkpoint_ended`].
@@ -324,7 +344,9 @@ impl Reader {
     }
 
     pub fn read_done(&mut self, done: ReadDone) {
-        let Some((buffer, waiters)) = self.in_flight.remove(&done.id) else { return };
+        let Some((buffer, waiters)) = self.in_flight.remove(&done.id) else {
+            return self.extents.read_done(done);
+        };
         if done.result.is_err() && buffer.merged {
             self.failed.push_front(buffer.run);
             self.failed.truncate(FAILED_REQUESTS);
@@ -341,7 +363,7 @@ impl Reader {
 
     /// Forgets the buffers that these steps outdate.
     pub fn invalidate(&mut self, steps: &[IoStep]) {
-        if self.buffers.is_empty() {
+        if self.buffers.is_empty() && self.extents.is_idle() {
             return;
         }
 
@@ -356,6 +378,8 @@ impl Reader {
 
             let first = off / UNIT_BYTES;
             let behind = (off + len) / UNIT_BYTES;
+            self.extents.invalidate(first..behind);
+
             let near = (first.saturating_sub(READ_UNITS_MAX.into()), 0)..(behind, 0);
             let outdated = self.buffers.range(near).filter(|((start, _), (n, _))| end((*start, *n)) > first);
             for key in outdated.map(|(key, _)| *key).collect::<Vec<_>>() {

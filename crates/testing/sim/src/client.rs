@@ -17,6 +17,8 @@ pub struct Op {
     /// Object.
     pub name: String,
     pub write: bool,
+    /// A plain read. Those come on top of the workload, and do not count for its depth.
+    pub is_plain: bool,
     /// Snapshot to read.
     pub snap: Option<u64>,
     /// Range of a read's data.
@@ -39,6 +41,10 @@ pub struct Client {
 }
 
 impl Client {
+    pub(crate) fn depth(&self) -> usize {
+        self.ops.values().filter(|op| !op.is_plain).count()
+    }
+
     /// A client that knows nothing yet.
     pub fn new(seed: u64, c: usize) -> Client {
         Client {

@@ -191,11 +191,11 @@ impl World {
 /// What a read's answer shows. Error -1000: it does not decode.
 fn read_result(answer: &Answer, range: (u64, u64)) -> Result<ReadResult, i32> {
     let mut out =
-        ReadResult { range, size: 0, data: Bytes::new(), xattrs: BTreeMap::new(), omap: BTreeMap::new() };
+        ReadResult { range, size: None, data: Bytes::new(), xattrs: BTreeMap::new(), omap: BTreeMap::new() };
     for r in &answer.ops {
         let d = &mut Decoder::new(&r.op.data);
         match r.op.code {
-            OpCode::STAT => out.size = d.u64().map_err(|_| -1000)?,
+            OpCode::STAT => out.size = Some(d.u64().map_err(|_| -1000)?),
             OpCode::READ | OpCode::SPARSE_READ => out.data = r.op.data.clone(),
             OpCode::GETXATTRS => out.xattrs = d.get().map_err(|_| -1000)?,
             OpCode::OMAP_GET_VALS => {

@@ -29,6 +29,7 @@ pub mod scrubs;
 pub mod show;
 pub mod tight;
 pub mod trace;
+pub mod twins;
 mod upgrade;
 pub mod workload;
 pub mod world;

@@ -18,7 +18,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  serve-without-lease, no-wait-for-leases, replica-shows-uncommitted, replica-without-lease,
                  no-wait-for-replicas, ignore-reservations, leak-reservation, logs-ignore-space,
                  overtake-fetch, overwrite-shared-unit, stale-space-map, lose-references,
-                 scrub-ignores-writes, repair-skips-members,
+                 scrub-ignores-writes, repair-skips-members, fast-read-passes-queue,
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy,
                  no-undo, undo-dropped-early, undo-forgets-data, longest-shard-log-wins, delta-forgets-old-data
 --only FAULT     only this kind of fault, named as in the summary
@@ -135,6 +135,8 @@ fn main() -> ExitCode {
     let mut messages = 0;
     let mut compared = 0;
 
+    let mut fast_reads = 0;
+    let mut twins = 0;
     let mut scrubs = 0;
     let mut repairs = 0;
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
@@ -164,6 +166,8 @@ fn main() -> ExitCode {
             ops += o.stats.ops;
             reads += o.stats.reads;
             replicas += o.stats.replica_reads;
+            fast_reads += o.stats.fast_reads;
+            twins += o.stats.twins_compared;
             resends += o.stats.resends;
 
             messages += o.stats.messages;
@@ -225,6 +229,9 @@ fn main() -> ExitCode {
 
     let list: Vec<String> = faults.iter().map(|(k, n)| format!("{k} {n}")).collect();
     println!("faults: {}", if list.is_empty() { "none".to_owned() } else { list.join(", ") });
+    println!(
+        "{fast_reads} reads took the fast path; {twins} plain reads were compared with the general path"
+    );
     println!("blocking reads after the mount: {blocking:?}");
     failed.sort_by_key(|o| o.seed);
 

@@ -209,8 +209,8 @@ impl Act {
 pub struct ReadResult {
     /// Offset and length that were asked for; length 0 is the whole object.
     pub range: (u64, u64),
-    /// Size of the object.
-    pub size: u64,
+    /// Size of the object. `None` for a plain read, which sees nothing but `data`.
+    pub size: Option<u64>,
     /// Its bytes in the range.
     pub data: Bytes,
     /// All user xattrs.
@@ -225,10 +225,9 @@ impl ReadResult {
         let (off, len) = self.range;
         let end = if len == 0 { o.data.len() } else { o.data.len().min((off + len) as usize) };
         let start = end.min(off as usize);
-        self.size == o.data.len() as u64
-            && self.data == o.data[start..end]
-            && self.xattrs == o.xattrs
-            && self.omap == o.omap
+        let has_metadata =
+            |size| size == o.data.len() as u64 && self.xattrs == o.xattrs && self.omap == o.omap;
+        self.data == o.data[start..end] && self.size.is_none_or(has_metadata)
     }
 
     /// For people.
@@ -236,7 +235,7 @@ impl ReadResult {
         let v =
             |m: &BTreeMap<Bytes, Bytes>| m.get(&b"v"[..]).map(|v| String::from_utf8_lossy(v).into_owned());
         format!(
-            "{:?}: {} of {} bytes ({}) xattr v={:?} omap v={:?} of {} keys",
+            "{:?}: {} of {:?} bytes ({}) xattr v={:?} omap v={:?} of {} keys",
             self.range,
             self.data.len(),
             self.size,

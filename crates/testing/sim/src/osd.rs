@@ -2,14 +2,16 @@
 //! played here.
 
 use crate::net::Sid;
+use crate::twins::Twins;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CommitToken, CompressionPolicy, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError,
-    StoreStatfs, Transaction,
+    CollId, CommitToken, CompressionPolicy, ExtentRead, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage,
+    StoreError, StoreStatfs, Transaction,
 };
 use osd_core::{Net, OsdCore};
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::rc::Rc;
 use store_core::simdev::SimDevice;
 use store_core::{IoBatch, Store};
@@ -62,6 +64,7 @@ pub struct OsdRun {
     pub wake_at: u64,
     /// When the store last heard that a second had passed.
     pub store_ticked_at: u64,
+    pub twins: Twins,
 }
 
 /// The store as the core sees it; remembers what was queued, for the injected fault.
@@ -100,6 +103,10 @@ impl ObjectStore for TapStore {
         seed: u32,
     ) -> Result<Option<u32>, StoreError> {
         self.store.read_into(coll, oid, off, len, out, seed)
+    }
+
+    fn read_extent(&self, coll: CollId, oid: &HObject, range: Range<u64>) -> Option<ExtentRead> {
+        self.store.read_extent(coll, oid, range)
     }
 
     fn extents(

@@ -4,6 +4,7 @@ use crate::clock::{MS, SEC, US};
 use crate::mon::mon_address;
 use crate::net::{Chan, End, Listener, Node, Sid, address};
 use crate::osd::{LaneWork, OsdNode, OsdRun, TapStore};
+use crate::twins::{Twins, is_twin};
 use crate::world::{Ev, Inject, World};
 use messages::Message;
 use objstore::{CommitToken, ObjectStore};
@@ -71,7 +72,7 @@ fn event_kind(event: &OsdEvent) -> &'static str {
         OsdEvent::Message { net: Net::Cluster, .. } => "peer message",
         OsdEvent::MonMessage(_) => "monitor message",
         OsdEvent::Committed(_) => "commit",
-        OsdEvent::Fetched(_) => "fetch",
+        OsdEvent::Fetched(_) | OsdEvent::ExtentsRead(_) => "fetch",
         OsdEvent::Tick => "tick",
         _ => "other",
     }
@@ -155,6 +156,7 @@ impl World {
             Some(Inject::IgnoreReservations) => Some(pg::Planted::IgnoreReservations),
             Some(Inject::LeakReservation) => Some(pg::Planted::LeakReservation),
             Some(Inject::OvertakeFetch) => Some(pg::Planted::OvertakeFetch),
+            Some(Inject::FastReadPassesQueue) => Some(pg::Planted::FastReadPassesQueue),
             Some(Inject::LogsIgnoreSpace) => Some(pg::Planted::LogsIgnoreSpace),
             Some(Inject::Shards(bug)) => Some(bug),
             Some(Inject::AckBeforeSync | Inject::Store(_)) | None => None,
@@ -192,6 +194,7 @@ impl World {
             mgr: None,
             wake_at: self.now,
             store_ticked_at: self.now,
+            twins: Twins::default(),
         });
 
         self.kick_disk(i);
@@ -224,7 +227,9 @@ impl World {
         let level = run.store.level();
         let kind = event_kind(&event);
         let before = run.store.store.counters().blocking_reads;
+        let fast_reads = run.core.op_counters().fast_reads;
         run.core.handle(now, event, &mut run.store, &mut effects);
+        self.stats.fast_reads += run.core.op_counters().fast_reads - fast_reads;
 
         let blocked = run.store.store.counters().blocking_reads - before;
         if run.store.level() != level {
@@ -251,6 +256,14 @@ impl World {
         match effect {
             OsdEffect::Send { session, msg } => {
                 let sid = session.0;
+                match run.twins.compare(sid, &msg, self.now) {
+                    Ok(is_compared) => self.stats.twins_compared += u64::from(is_compared),
+                    Err(difference) => self.fail(format!("osd.{i}: {difference}")),
+                }
+                if is_twin(&msg) {
+                    return;
+                }
+
                 let end = self.end_of(sid, Node::Osd(i));
                 self.send(sid, end, msg);
             }
@@ -418,12 +431,16 @@ impl World {
     }
 
     pub(crate) fn osd_message(&mut self, i: usize, sid: Sid, chan: Chan, msg: Message) {
-        let event = match chan {
-            Chan::Mon => OsdEvent::MonMessage(msg),
-            Chan::Mgr => OsdEvent::MgrMessage(msg),
-            Chan::Osd(net) => OsdEvent::Message { session: SessionId(sid), net, msg },
+        let net = match chan {
+            Chan::Mon => return self.osd_event(i, OsdEvent::MonMessage(msg)),
+            Chan::Mgr => return self.osd_event(i, OsdEvent::MgrMessage(msg)),
+            Chan::Osd(net) => net,
         };
-        self.osd_event(i, event);
+
+        let twin = self.osds[i].run.as_mut().and_then(|run| run.twins.make(sid, &msg, self.now));
+        for msg in [msg].into_iter().chain(twin) {
+            self.osd_event(i, OsdEvent::Message { session: SessionId(sid), net, msg });
+        }
     }
 
     pub(crate) fn osd_session_ended(&mut self, i: usize, sid: Sid, chan: Chan, end: usize) {
@@ -540,6 +557,11 @@ impl World {
         let node = &mut self.osds[i];
         let Some(run) = node.run.as_mut() else { return };
         run.store.store.handle_read_done(node.dev.read(&request));
+
+        let extents = run.store.store.take_extent_reads();
+        if !extents.is_empty() {
+            self.osd_event(i, OsdEvent::ExtentsRead(extents));
+        }
         self.report_fetched(i);
         self.kick_disk(i);
     }

@@ -77,7 +77,7 @@ impl World {
             return;
         }
 
-        if self.clients[c].ops.len() >= self.work.depth {
+        if self.clients[c].depth() >= self.work.depth {
             return self.read_behind_cut(c);
         }
         if self.work.snaps_on && self.work.rng.chance(15) && self.clients[c].pool_ops.is_empty() {
@@ -105,6 +105,7 @@ impl World {
                 1 | 2 => OsdFlags::BALANCE_READS,
                 _ => OsdFlags(0),
             };
+            self.maybe_plain_read(c, pool, &name, snap);
             return self.submit_read(c, pool, name, snap, range, any);
         }
 
@@ -112,7 +113,9 @@ impl World {
             return;
         }
 
-        self.submit_write(c, pool, name);
+        self.maybe_plain_read(c, pool, &name, None);
+        self.submit_write(c, pool, name.clone());
+        self.maybe_plain_read(c, pool, &name, None);
     }
 
     /// A client whose requests hang because it is cut off from some goes on to read where it still reaches
@@ -120,7 +123,7 @@ impl World {
     fn read_behind_cut(&mut self, c: usize) {
         let me = Node::Client(c);
         let cut = self.net.blocked.iter().any(|(a, b)| *a == me || *b == me);
-        if !cut || self.clients[c].ops.len() > 30 {
+        if !cut || self.clients[c].depth() > 30 {
             return;
         }
 
@@ -128,6 +131,7 @@ impl World {
         let Some(ua) = self.osds_of(c, pool, &name) else { return };
         let near = |o: &OsdId| self.net.reaches(me, Node::Osd(o.0 as usize));
         if ua.acting_primary.iter().any(near) {
+            self.maybe_plain_read(c, pool, &name, None);
             self.submit_read(c, pool, name, None, (0, 0), OsdFlags(0));
         } else if ua.acting.iter().any(near) {
             self.submit_read(c, pool, name, None, (0, 0), OsdFlags::LOCALIZE_READS);
@@ -168,7 +172,16 @@ impl World {
         let request = Ask { snapc, ..Ask::new(object, OsdFlags::WRITE | force, ops) };
         self.oracle.begin_write(&name, request_id, Rc::new(req));
 
-        let op = Op { request_id, pool, name, write: true, snap: None, range: (0, 0), since: self.now };
+        let op = Op {
+            request_id,
+            pool,
+            name,
+            write: true,
+            is_plain: false,
+            snap: None,
+            range: (0, 0),
+            since: self.now,
+        };
         self.client_submit(c, op, request);
     }
 
@@ -182,16 +195,39 @@ impl World {
         range: (u64, u64),
         any: OsdFlags,
     ) {
-        let request = self.work.next_request_id();
-        self.oracle.begin_read(&name, request, snap);
+        let request = Ask::new(Object::new(pool, name.clone()), OsdFlags::READ | any, read_ops(range));
+        let op = self.read_op(pool, name, snap, range);
+        self.begin_read(c, op, request);
+    }
 
-        let object = Object::new(pool, name.clone());
-        let rados_request = Ask {
-            snap: snap.map_or(SnapId::HEAD, SnapId),
-            ..Ask::new(object, OsdFlags::READ | any, read_ops(range))
+    /// Now and then adds a read that may take the OSD's fast path. Erasure coded pools have none.
+    fn maybe_plain_read(&mut self, c: usize, pool: PoolId, name: &str, snap: Option<u64>) {
+        let rng = &mut self.work.rng;
+        if self.redundancy.profile.is_some() || !rng.chance(200) {
+            return;
+        }
+
+        let range = match rng.below(3) {
+            0 => (0, 0),
+            1 => (rng.below(3) * 4096, 4096),
+            _ => (rng.below(6000), rng.range(1, 6000)),
         };
-        let op = Op { request_id: request, pool, name, write: false, snap, range, since: self.now };
-        self.client_submit(c, op, rados_request);
+        let ops = vec![OsdOp::read(range.0, range.1)];
+        let request = Ask::new(Object::new(pool, name.to_owned()), OsdFlags::READ, ops);
+        let op = Op { is_plain: true, ..self.read_op(pool, name.to_owned(), snap, range) };
+        self.begin_read(c, op, request);
+    }
+
+    fn read_op(&mut self, pool: PoolId, name: String, snap: Option<u64>, range: (u64, u64)) -> Op {
+        let request_id = self.work.next_request_id();
+        Op { request_id, pool, name, write: false, is_plain: false, snap, range, since: self.now }
+    }
+
+    fn begin_read(&mut self, c: usize, op: Op, request: Ask) {
+        self.oracle.begin_read(&op.name, op.request_id, op.snap);
+
+        let snap = op.snap.map_or(SnapId::HEAD, SnapId);
+        self.client_submit(c, op, Ask { snap, ..request });
     }
 
     fn snap_next(&mut self, c: usize) {

@@ -81,6 +81,8 @@ pub enum Inject {
     LeakReservation,
     /// An operation overtakes one of its object that waits for the disk.
     OvertakeFetch,
+    /// A read of the fast path overtakes the writes that wait for its object.
+    FastReadPassesQueue,
     /// Logs grow although their OSD is full.
     LogsIgnoreSpace,
     /// A bug of erasure coded pools. The run has such pools.
@@ -91,7 +93,7 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 24] = [
+    pub const ALL: [(&'static str, Inject); 25] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -107,6 +109,7 @@ impl Inject {
         ("ignore-reservations", Inject::IgnoreReservations),
         ("leak-reservation", Inject::LeakReservation),
         ("overtake-fetch", Inject::OvertakeFetch),
+        ("fast-read-passes-queue", Inject::FastReadPassesQueue),
         ("logs-ignore-space", Inject::LogsIgnoreSpace),
         ("no-undo", Inject::Shards(pg::Planted::NoUndo)),
         ("undo-dropped-early", Inject::Shards(pg::Planted::UndoDroppedEarly)),
@@ -179,6 +182,10 @@ pub struct Stats {
     pub reads: u64,
     /// Of them answered by a replica.
     pub replica_reads: u64,
+    /// Replies of the OSDs' fast path.
+    pub fast_reads: u64,
+    /// Plain reads whose reply was compared with that of the general path.
+    pub twins_compared: u64,
     /// Scrubs that found nothing.
     pub scrubs: u64,
     /// Copies that were repaired.

@@ -13,18 +13,18 @@ use types::pgstat::PgShard;
 use types::pool::PgPool;
 use types::{Epoch, Fsid, OsdId, PgId, SpgId, Utime};
 
-const FEATURES: Features = Features(types::features::SUPPORTED);
-const FSID: Fsid = Fsid([1; 16]);
-const OSD_FSID: Fsid = Fsid([2; 16]);
-const PGID: SpgId = SpgId::replicated(PgId::new(1, 0));
+pub const FEATURES: Features = Features(types::features::SUPPORTED);
+pub const FSID: Fsid = Fsid([1; 16]);
+pub const OSD_FSID: Fsid = Fsid([2; 16]);
+pub const PGID: SpgId = SpgId::replicated(PgId::new(1, 0));
 const CREATED: Epoch = Epoch(10);
 /// From this epoch on, osd.0 leads the PG.
 const MOVED: Epoch = Epoch(20);
 /// The only map that osd.0 has.
-const NOW: Epoch = Epoch(50);
+pub const NOW: Epoch = Epoch(50);
 
 /// osd.0 is up and has the PG to itself. osd.1 is down.
-fn map() -> OsdMap {
+pub fn map() -> OsdMap {
     let mut map = NewMap::new(FSID, Utime::from_secs(1)).build();
     map.epoch = NOW;
     map.set_max_osd(2);

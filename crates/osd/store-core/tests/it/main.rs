@@ -3,6 +3,7 @@
 mod common;
 mod compression;
 mod crash;
+mod extent_reads;
 mod faults;
 mod free_space;
 mod hard_disk;

@@ -17,7 +17,7 @@ fn full(text: &'static str) -> Rc<WriteReq> {
 fn saw(text: &'static str) -> ReadAnswer {
     Ok(ReadResult {
         range: (0, 0),
-        size: text.len() as u64,
+        size: Some(text.len() as u64),
         data: Bytes::from_static(text.as_bytes()),
         xattrs: BTreeMap::new(),
         omap: BTreeMap::new(),

@@ -27,6 +27,8 @@ fn a_healthy_cluster_serves() {
         assert_eq!(o.violation, None, "seed {seed}");
         assert!(o.stats.ops > 100 && o.stats.objects_compared > 0);
         assert!(o.stats.replica_reads > 10, "replicas read for clients: {:?}", o.stats);
+        assert!(o.stats.fast_reads > 5, "{:?}", o.stats);
+        assert!(o.stats.twins_compared > 5, "{:?}", o.stats);
         let blocked = &o.stats.blocking_reads;
         assert!(!blocked.contains_key("client message"), "no client makes an OSD wait: {blocked:?}");
     }
@@ -84,6 +86,15 @@ fn bugs_in_the_stores_references_and_space_map_are_found() {
         let opts = Options { inject: Some(Inject::Store(bug)), ..Options::default() };
         assert!((1..=40).any(|seed| guard(seed, opts.clone()).violation.is_some()), "{bug:?}");
     }
+}
+
+#[test]
+#[ignore = "the long tier's job sim-planted"]
+fn a_fast_read_that_passes_a_waiting_write_is_found() {
+    let opts = Options { inject: Some(Inject::FastReadPassesQueue), ..Options::default() };
+    let (text, _) =
+        (1..=40).find_map(|seed| guard(seed, opts.clone()).violation).expect("40 seeds must find it");
+    assert!(text.contains("the two paths of a read differ"), "{text}");
 }
 
 fn islands_find(bug: Inject) {

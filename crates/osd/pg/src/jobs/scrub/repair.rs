@@ -125,6 +125,11 @@ impl Pg {
         }
     }
 
+    /// True if a scrub has found that our copy of the object is not its newest.
+    pub(crate) fn has_gap(&self, head: &HObject) -> bool {
+        self.scrub.gaps.contains_key(head)
+    }
+
     /// What a repair could not restore becomes unfound. That waits for its end, since no scrub goes on in a
     /// PG with unfound objects.
     pub(super) fn mark_all_gaps_missing(&mut self, ctx: &mut PgCtx<'_>) {
