@@ -80,3 +80,7 @@ def story(lab):
     login = login.replace("ssh", SSH, 1)
     until("the PC logs in", lambda: sh(f"cd {WORKSTATION}; {ON_PC} timeout 60 {login} || true") == "intranet", 300)
     sh(f"{ON_PC} {ping}")
+
+    # This makes the bridge anew, without its guests.
+    host("ifdown br-office; ifup br-office")
+    until("the guest is plugged in again", lambda: " 0% packet loss" in sh(f"{ON_PC} {ping} || true"), 120)

@@ -139,8 +139,8 @@ pub async fn listen(
 
         let desired = desired.context("no desired state came")?;
         let Some(Desired { state: desired_state, has_local_changes }) = desired else {
-            // Nothing has changed for a while. What failed gets another try.
-            if !is_whole {
+            // Nothing has changed for a while. What has failed or was removed gets another try.
+            if !is_whole || networks.notice_lost_devices() {
                 version.clear();
             }
             return Ok(());

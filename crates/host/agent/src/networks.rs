@@ -83,6 +83,11 @@ impl HostNetworks {
         Ok(removed?)
     }
 
+    /// See [`Kernel::notice_lost_devices`].
+    pub fn notice_lost_devices(&mut self) -> bool {
+        self.kernel.as_mut().is_some_and(Kernel::notice_lost_devices)
+    }
+
     /// Brings them to their desired state.
     pub async fn update(&mut self, desired: &DesiredHostState) -> anyhow::Result<Wiring> {
         self.peers.await_exports().await;

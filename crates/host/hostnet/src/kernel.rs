@@ -189,14 +189,21 @@ impl Kernel {
     /// # Errors
     /// When the host as a whole fails, such as without `nft`.
     pub fn apply(&mut self, plan: &Plan) -> Result<Applied, Failure> {
-        // Somebody else has removed a device, as a restart of the host's network does.
-        if self.links.take_loss() {
-            self.last = None;
-        }
+        self.notice_lost_devices();
 
         let applied = self.reconcile(plan);
         self.links.take_loss();
         applied
+    }
+
+    /// True if somebody else has removed a device since the last call, as a restart of the host's network
+    /// does. The next [`Kernel::apply`] then compares all of its plan with the kernel.
+    pub fn notice_lost_devices(&mut self) -> bool {
+        let has_lost = self.links.take_loss();
+        if has_lost {
+            self.last = None;
+        }
+        has_lost
     }
 
     /// True for a network of the last plan whose devices could have cut the host off.
