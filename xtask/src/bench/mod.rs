@@ -47,6 +47,8 @@ const TASKS: &[(&str, util::TaskFn)] = &[
     ("--compression", |args| {
         scripted::task("compression", &[packages::CLIENTS, packages::STOCK].concat(), args)
     }),
+    ("--reads", |args| scripted::task("reads", &[packages::CLIENTS, packages::SLOW_DISK].concat(), args)),
+    ("--scaling", |args| scripted::task("scaling", packages::CLIENTS, args)),
     ("--fs", file_system::task),
     ("--s3", s3::task),
     ("--iscsi", iscsi::task),

@@ -5,7 +5,7 @@ use super::verdict::Bound::{self, AtLeast, AtMost};
 use super::verdict::{self, Check};
 use crate::build::{self, Profile};
 use crate::page::machine;
-use crate::{packages, page, releases, util};
+use crate::{client_lib, packages, page, releases, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::process::Command;
@@ -31,11 +31,17 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("compression", "zstd: saving, times stock's best", AtLeast(0.9)),
     ("compression", "zlib: saving, times stock's best", AtLeast(0.9)),
     ("compression", "random data: speed with compression, times without", AtLeast(0.85)),
+    ("reads", "randread-4k-q32: OSD CPU us, times 0.4", AtMost(0.8)),
+    ("reads", "slow-disk-randread-4k-q32: OSD CPU us, times 0.4", AtMost(0.8)),
+    ("reads", "randread-4k-q32: OSD CPU us", AtMost(15.0)),
+    ("reads", "randread-4k-q256: OSD CPU us", AtMost(10.0)),
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
 
 /// The benchmarks that also run a release's program, `$RELEASED`.
-const BASELINES: &[(&str, &str)] = &[("distant-store", "0.4")];
+const BASELINES: &[(&str, &str)] = &[("distant-store", "0.4"), ("reads", "0.4")];
+/// The benchmarks whose load uses our librbd, in the folder `$CLIENT_LIB`.
+const WITH_CLIENT_LIB: &[&str] = &["reads", "scaling"];
 
 /// A Python script in a network of its own. None of its processes outlives it.
 pub fn isolated(script: &str) -> Command {
@@ -63,6 +69,9 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     let mut command = isolated(&script);
     command.arg(&dir);
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
+    if WITH_CLIENT_LIB.contains(&name) {
+        command.env("CLIENT_LIB", client_lib::build(profile)?);
+    }
     if let Some((_, number)) = BASELINES.iter().find(|row| row.0 == name) {
         let release = releases::find(number)?.with_context(|| format!("{number} is no release"))?;
         command.env("RELEASED", build::released(&release.commit, profile)?);

@@ -11,6 +11,8 @@ const REPORTS: &[(&str, &str, &str, u32)] = &[
     ("cold", "osd", "--parts cold", 450),
     ("hard-disk", "osd", "--parts hdd,hdd-ssd,hdd-busy", 2500),
     ("compression", "osd", "--compression", 300),
+    ("reads", "osd", "--reads", 400),
+    ("scaling", "osd", "--scaling", 300),
     ("erasure", "osd", "--parts erasure", 1800),
     ("fs", "fs", "--fs", 900),
     ("filters", "host", "--filters", 40),
