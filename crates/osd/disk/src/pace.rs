@@ -4,8 +4,11 @@
 //! Handing a record to the journal's thread and its end back are four switches and two wake-ups: on a fast
 //! device that costs more than the write. So a short record for a device that has been fast is written by
 //! whoever queued it. On a slow device, after a write that took long, and when many transactions wait (the
-//! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it. So it does
-//! while clients read, since they would wait for the record too.
+//! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it.
+//!
+//! So it does while clients' reads arrive during records, since those would wait too. Only a record of the
+//! journal's thread can show that, so while clients read, one in a few is handed over as a probe. A single
+//! client that reads and writes in turn thus keeps most of its speed.
 //!
 //! While clients write, a slice of a checkpoint runs right behind the replies of a commit. The next request
 //! is farthest away then.
@@ -21,8 +24,10 @@ const FAST: Duration = Duration::from_millis(1);
 const LONG: Duration = Duration::from_millis(20);
 /// So many of them.
 const REST: u32 = 128;
-/// So many records after a client's read are the journal thread's.
-const REST_AFTER_READ: u32 = 4;
+/// So many records are the journal thread's after a read has arrived during one.
+const REST_AFTER_OVERLAP: u32 = 32;
+/// Records from one probe to the next.
+const PROBE_INTERVAL: u32 = 16;
 /// Records whose time is known before the first is written here.
 const KNOWN_MIN: u32 = 16;
 
@@ -36,6 +41,9 @@ pub struct Pace {
     mean: Duration,
     known: u32,
     rest: u32,
+    until_probe: u32,
+    /// The journal's thread has a record.
+    is_handed_over: bool,
     last_record: Option<Instant>,
     /// A commit was reported, and neither a record nor background work has followed.
     is_lull: bool,
@@ -47,13 +55,24 @@ impl Pace {
         self.mean = if self.known == 0 { took } else { (self.mean * 15 + took) / 16 };
         self.known = self.known.saturating_add(1);
         self.rest = if took > LONG { REST } else { self.rest.saturating_sub(1) };
+        self.until_probe = self.until_probe.saturating_sub(1);
+        self.is_handed_over = false;
         self.last_record = Some(Instant::now());
         self.is_lull = false;
     }
 
-    /// Clients have read, so more reads are likely to arrive during the next records.
-    pub fn note_reads(&mut self) {
-        self.rest = self.rest.max(REST_AFTER_READ);
+    pub fn note_hand_over(&mut self) {
+        self.is_handed_over = true;
+    }
+
+    /// A client's read was answered.
+    pub fn note_read(&mut self) {
+        if self.is_handed_over {
+            self.rest = self.rest.max(REST_AFTER_OVERLAP);
+        } else if self.until_probe == 0 {
+            self.rest = self.rest.max(1);
+            self.until_probe = PROBE_INTERVAL;
+        }
     }
 
     /// Transactions were reported as durable.
@@ -106,18 +125,29 @@ mod tests {
         assert!(!p.is_inline(&record(Dev::Data, 4096)), "data first: that takes long");
     }
 
-    #[test]
-    fn while_clients_read_the_journals_thread_writes() {
-        let short = record(Dev::Journal, 4096);
+    /// Of 160 records with a read before each, those that the journal's thread writes.
+    fn hand_overs(reads_overlap: bool) -> usize {
         let mut p = Pace::default();
         (0..KNOWN_MIN).for_each(|_| p.note(FAST));
 
-        p.note_reads();
-        for _ in 0..REST_AFTER_READ {
-            assert!(!p.is_inline(&short));
+        let mut count = 0;
+        for _ in 0..160 {
+            p.note_read();
+            if !p.is_inline(&record(Dev::Journal, 4096)) {
+                count += 1;
+                p.note_hand_over();
+                if reads_overlap {
+                    p.note_read();
+                }
+            }
             p.note(FAST);
         }
-        assert!(p.is_inline(&short));
+        count
+    }
+
+    #[test]
+    fn the_journals_thread_writes_while_reads_arrive_during_records() {
+        assert_eq!([hand_overs(true), hand_overs(false)], [160, 10]);
     }
 
     #[test]

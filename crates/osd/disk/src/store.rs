@@ -297,9 +297,9 @@ impl DiskStore {
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
 
-    /// Clients read. For a while this thread then writes no journal record, which would hold them up.
+    /// Clients' reads were answered. This thread writes no journal record that is likely to hold such up.
     pub fn note_client_reads(&mut self) {
-        self.pace.note_reads();
+        self.pace.note_read();
     }
 
     /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and
@@ -314,7 +314,10 @@ impl DiskStore {
     fn start_io(&mut self) {
         match self.store.poll_record().inspect(|batch| self.trim_clock.note(batch.bytes())) {
             Some(batch) if self.pace.is_inline(&batch) => self.due = Some(batch),
-            Some(batch) => self.commit.send(batch),
+            Some(batch) => {
+                self.pace.note_hand_over();
+                self.commit.send(batch);
+            }
             None => {}
         }
 
