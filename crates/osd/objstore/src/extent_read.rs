@@ -1,7 +1,8 @@
 //! Reads of one extent, for the OSD's fast path.
 //!
 //! After a miss in an [`attempt`](crate::attempt), the work runs again. An extent read does not: the store
-//! notes the place and the checksums at its start, and later hands over the buffer that the device has filled.
+//! notes the place and the checksums at its start, and later hands over the buffer that the device has
+//! filled.
 
 use bytes::Bytes;
 

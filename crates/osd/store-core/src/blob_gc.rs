@@ -4,8 +4,9 @@
 //! of that space, these are decompressed, and stay in memory like those of a small write. So compressed data
 //! ends up taking no more space than its original size.
 //!
-//! Nothing is journaled: until the next checkpoint is durable, the blob's space is not reused. Writes and reads
-//! note the chunks in memory alone. A deep scrub reads everything, so it finds what a restart has forgotten.
+//! Nothing is journaled: until the next checkpoint is durable, the blob's space is not reused. Writes and
+//! reads note the chunks in memory alone. A deep scrub reads everything, so it finds what a restart has
+//! forgotten.
 
 use crate::device::UNIT_BYTES;
 use crate::node::{BlobUse, CHUNK_UNITS, Chunk, UnitLocation};
@@ -35,8 +36,8 @@ impl State {
             && self.available() > self.reserve_units()
     }
 
-    /// The moved units take space before their blobs are free. That space may be promised to writes, so it must
-    /// be a small part of the reserve.
+    /// The moved units take space before their blobs are free. That space may be promised to writes, so it
+    /// must be a small part of the reserve.
     fn has_blob_gc_budget(&self) -> bool {
         self.waste.moved_units < self.reserve_units() / 8
     }

@@ -135,8 +135,8 @@ impl State {
         Ok(())
     }
 
-    /// Those of an object's `units` that are worth moving together. Blobs, and units that a clone shares, stay
-    /// where they are.
+    /// Those of an object's `units` that are worth moving together. Blobs, and units that a clone shares,
+    /// stay where they are.
     fn scattered_units(&mut self, object_id: u64, units: Range<u64>) -> Result<Vec<u64>, StoreError> {
         let indices = split_unit(units.start).0..=split_unit(units.end - 1).0;
         self.load_chunks(object_id, *indices.start(), *indices.end())?;
