@@ -36,6 +36,7 @@ impl State {
             self.io.end_attempt(&mut scrub.fetch);
             self.index_scrub = match next {
                 Ok(next) => {
+                    self.tree.cache.is_filling_db &= next.is_some();
                     next.map(|at| IndexScrub { at, fetch: Fetch::new(CollId::Meta), quota: scrub.quota - 1 })
                 }
                 Err(TreeError::NotCached) => Some(scrub),

@@ -139,7 +139,9 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig, mode: Mode) -> Result
     state.replay_journal(mode)?;
     state.want_checkpoint |= state.level >= StorageLevel::V2 && !state.space.is_stored();
     if state.db.as_ref().is_some_and(|db| db.rebuilt) {
-        // It may be a blank one: this fills it again.
+        // It may be a blank one: this fills it again. Its lost space map is the one repair that is reported.
+        state.tree.cache.is_filling_db = true;
+        state.tree.cache.repaired = 0;
         state.start_index_scrub();
         state.want_checkpoint = true;
     }

@@ -4,7 +4,7 @@
 //! written stay in the cache.
 
 use crate::bitmap::units_of;
-use crate::device::{DeviceError, UNIT_BYTES};
+use crate::device::{DB_BASE, DeviceError, UNIT_BYTES};
 use crate::page::{Page, PageCopy, PageRef, child_index};
 use crate::reader::{ReadError, Reader, Source};
 use bytes::Bytes;
@@ -76,6 +76,8 @@ pub struct PageCache {
     pub repairs: BTreeMap<u64, Bytes>,
     /// Copies of pages that were found damaged.
     pub repaired: u64,
+    /// The db device is a new one, and is being filled from the mirrors. What it lacks is no damage.
+    pub is_filling_db: bool,
 }
 
 impl PageCache {
@@ -130,7 +132,8 @@ impl PageCache {
     /// Notes that a copy of a page has to be written again.
     pub fn repair(&mut self, page: &PageRef, copy: PageCopy, bytes: &[u8]) {
         let runs = page.runs_of(copy);
-        self.repaired += u64::from(!self.repairs.contains_key(&runs[0].0));
+        let is_expected = self.is_filling_db && runs[0].0 >= DB_BASE;
+        self.repaired += u64::from(!is_expected && !self.repairs.contains_key(&runs[0].0));
         if self.repairs.len() >= REPAIRS_MAX {
             return;
         }

@@ -228,6 +228,7 @@ fn a_lost_db_device_loses_nothing_and_only_a_blank_one_takes_its_place() {
         w.check_crash(&mut rng);
     }
     assert_eq!(faults(&w.dev), []);
+    assert_eq!(w.store.repairs(), 1, "filling it raises no warning of a failing disk");
 }
 
 /// A device without a cache, which notes where its data is read.
