@@ -3,7 +3,7 @@
 usage: CEPH_CONF=DIR/ceph.conf hard_disk.py alone|ssd|busy SECONDS OSD_PROGRAM...
 
 alone: all of the OSD is on the hard disk. ssd: journal and index (stock: DB and WAL) are on this machine's disk.
-busy: as alone, but it only reads the aged image three times, without a rest after the aging.
+busy: as alone, but it only reads the aged image ten times, without a rest after the aging.
 The page cache is dropped ten times a second, as for an OSD with far more data than memory.
 One line per job: name, IOPS, p99 in ms, and the head's jumps and the disk's KiB for each operation.
 The lines "rest" and "crash" have seconds.
@@ -38,7 +38,7 @@ JOBS = {
     "mixed-16k-q16": (4, "--rbdname=fresh --rw=randrw --rwmixread=70 --bs=16k --iodepth=16"),
     "worn-seqread-4m-q4": (2, "--rbdname=fresh --rw=read --bs=4m --iodepth=4"),
 }
-BUSY_JOBS = [f"unrested-seqread-4m-q4-pass{number}" for number in (1, 2, 3)]
+BUSY_JOBS = [f"unrested-seqread-4m-q4-pass{number}" for number in range(1, 11)]
 FIO = "fio --thread --name=j --output-format=json --unified_rw_reporting=1 --randrepeat=0 --ioengine=rbd --pool=p"
 os.environ["CEPH_ARGS"] = "--rbd_cache=false"
 

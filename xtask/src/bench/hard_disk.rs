@@ -20,9 +20,13 @@ const JOBS: &[&str] = &[
 ];
 /// It is not judged: the side with the faster writes has worn its image more.
 const WORN: &str = "worn-seqread-4m-q4";
-/// The first pass pays for the tidying, so only the last one is judged.
-const BUSY_JOBS: [&str; 3] =
-    ["unrested-seqread-4m-q4-pass1", "unrested-seqread-4m-q4-pass2", "unrested-seqread-4m-q4-pass3"];
+/// The first two passes pay for the tidying, so only the later ones are judged.
+const BUSY_JOBS: [&str; 4] = [
+    "unrested-seqread-4m-q4-pass1",
+    "unrested-seqread-4m-q4-pass2",
+    "unrested-seqread-4m-q4-pass3",
+    "unrested-seqread-4m-q4-pass10",
+];
 
 fn one_round(subject: &Subject, layout: &str, seconds: u64) -> anyhow::Result<String> {
     let mut cluster =
