@@ -12,8 +12,8 @@ const UNIT: usize = UNIT_BYTES as usize;
 const WINDOW_BYTES: usize = 64 << 10;
 const SAMPLE_SPOTS: usize = 32;
 const SPOT_BYTES: usize = 16;
-/// A sample of random bytes has about 221 different values. Bytes of seven bits, which would just meet the usual
-/// required ratio, have 126. A slight bias, which saves less than a unit, must still count as random.
+/// A sample of random bytes has about 221 different values. Bytes of seven bits, which would just meet the
+/// usual required ratio, have 126. A slight bias, which saves less than a unit, must still count as random.
 const RANDOM_VALUES_MIN: usize = 190;
 /// Words of eight bytes that may repeat in a sample.
 const RANDOM_REPEATS_MAX: usize = 1;
