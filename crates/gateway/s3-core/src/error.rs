@@ -181,6 +181,7 @@ impl From<Store> for Error {
             Store::PreconditionFailed => Code::PreconditionFailed,
             Store::Locked => Code::AccessDenied,
             Store::QuotaExceeded => Code::QuotaExceeded,
+            Store::NotFinalized(_) => Code::NotImplemented,
             Store::Full => Code::InsufficientCapacity,
             Store::NoSuchClass(_) => Code::InvalidStorageClass,
             Store::LeaseExpired | Store::DataGone | Store::Unprepared => Code::ServiceUnavailable,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use messages::OsdFlags;
-use rados_core::{Answer, Ask, Host, Object, Op};
+use rados_core::{Answer, Ask, Host, Object, Op, monitors};
 use std::cell::Cell;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -20,6 +20,9 @@ pub trait Io {
 
     /// Whether a pool takes no more data.
     fn is_full(&self, pool: PoolId) -> bool;
+
+    /// Asks the monitors for the format level in use.
+    fn storage_level(&self) -> LocalFuture<'_, Result<u16, Errno>>;
 
     fn time(&self) -> Utime;
 
@@ -41,6 +44,15 @@ impl<H: Host> Io for H {
     fn is_full(&self, id: PoolId) -> bool {
         let map = self.map();
         map.has_flag(osdmap::flag::FULL) || map.pool(id).is_some_and(|pool| pool.has_flag(pool::flag::FULL))
+    }
+
+    fn storage_level(&self) -> LocalFuture<'_, Result<u16, Errno>> {
+        Box::pin(async move {
+            let command = r#"{"prefix": "format-level status", "format": "json"}"#;
+            let answer = monitors::command(self, command, Bytes::new()).await;
+            let status = serde_json::from_slice::<levels::Status>(&answer.output);
+            status.map(|status| status.in_use).map_err(|_| Errno::EIO)
+        })
     }
 
     fn time(&self) -> Utime {

@@ -14,6 +14,7 @@ mod import;
 mod index;
 mod io;
 mod lease;
+mod level;
 mod lifecycle;
 mod listing;
 mod objects;

@@ -14,8 +14,10 @@ macro_rules! records {
     )*};
 }
 
-/// The version of the stored format.
+/// The format with which a store begins.
 pub const FORMAT: u32 = 1;
+/// The format of a store that has used storage level 4: see [`crate::Store::require_level_4`].
+pub const LEVEL_4_FORMAT: u32 = 2;
 /// The storage class of objects that name none.
 pub const STANDARD: &str = "STANDARD";
 /// The ownership by which a bucket's owner owns all its objects, and ACLs have no effect.
@@ -26,7 +28,7 @@ pub const BUCKETS_DEFAULT: i64 = 1000;
 records! {
     /// What all gateways of a cluster share.
     pub struct Config {
-        /// [`FORMAT`].
+        /// [`FORMAT`] or [`LEVEL_4_FORMAT`].
         format: u32,
         /// The fingerprint of the master key.
         master_key: String,

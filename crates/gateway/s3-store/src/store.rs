@@ -2,7 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::io::{Io, Pending, request};
-use crate::records::{Bucket, Config, FORMAT, User};
+use crate::records::{Bucket, Config, FORMAT, LEVEL_4_FORMAT, User};
 use crate::registry::{Registry, key};
 use bytes::Bytes;
 use rados_core::{Object, Op};
@@ -180,7 +180,8 @@ impl Store {
     /// The gateways' settings.
     pub async fn config(&self) -> Result<Rc<Config>> {
         let config = self.registry.get::<Config>(key::CONFIG).await?.ok_or(Error::Unprepared)?;
-        if config.format == FORMAT { Ok(config) } else { Err(Error::Damaged("The version of the format")) }
+        let is_known = (FORMAT..=LEVEL_4_FORMAT).contains(&config.format);
+        if is_known { Ok(config) } else { Err(Error::Damaged("The version of the format")) }
     }
 
     /// A bucket by its full name.

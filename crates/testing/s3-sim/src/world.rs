@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 use testkit::Agenda;
-use types::{HObject, PoolId, Utime};
+use types::{Errno, HObject, PoolId, Utime};
 
 /// Of the registry and the indexes.
 pub const INDEX_POOL: PoolId = PoolId(1);
@@ -57,6 +57,8 @@ pub struct World {
     pub(crate) has_faults: Cell<bool>,
     /// Every pool says that it is full.
     pub is_full: Cell<bool>,
+    /// The format level in use.
+    pub storage_level: Cell<u16>,
     agenda: RefCell<Agenda<Event>>,
     /// With their processes.
     tasks: RefCell<BTreeMap<u64, (u64, LocalFuture<'static, ()>)>>,
@@ -75,6 +77,7 @@ impl World {
             rng: Rng::new(seed).into(),
             has_faults,
             is_full,
+            storage_level: 4.into(),
             agenda,
             tasks,
             ready,
@@ -255,6 +258,10 @@ impl Io for Handle {
 
     fn is_full(&self, _: PoolId) -> bool {
         self.world().is_full.get()
+    }
+
+    fn storage_level(&self) -> LocalFuture<'_, Result<u16, Errno>> {
+        Box::pin(std::future::ready(Ok(self.world().storage_level.get())))
     }
 
     fn time(&self) -> Utime {
