@@ -28,6 +28,8 @@ const BOUNDS: Bounds = Bounds {
     connections: 2048,
     parked_connections: 0,
     buffer_bytes: 256 << 10,
+    // So many of the smallest entries fill an object's 8 KiB of metadata, beside the other headers.
+    headers: Some(700),
     head_time: Duration::from_secs(75),
     body_time: Duration::from_secs(60),
     linger: DiscardLimit { bytes: 64 << 20, time: Duration::from_secs(10) },

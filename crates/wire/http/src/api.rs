@@ -105,6 +105,7 @@ impl Server {
             connections,
             parked_connections: agent_connections,
             buffer_bytes: HEAD_BYTES_MAX,
+            headers: None,
             head_time,
             body_time,
             linger,

@@ -55,6 +55,8 @@ pub struct Bounds {
     pub parked_connections: usize,
     /// The longest head of a request, and the largest piece of a body.
     pub buffer_bytes: usize,
+    /// The most headers of a request, if that is not hyper's 100.
+    pub headers: Option<usize>,
     /// From the end of one request to the end of the next one's head.
     pub head_time: Duration,
     /// For each piece of a body.
@@ -302,6 +304,9 @@ async fn connection(
 
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(context.limits.buffer_bytes);
+    if let Some(headers) = context.limits.headers {
+        http.max_headers(headers);
+    }
 
     // A new connection's first request is on its way.
     let may_close = async {
