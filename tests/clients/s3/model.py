@@ -23,8 +23,6 @@ HARMLESS = {
     "x-amz-request-payer": "no bucket charges for requests",
     "x-amz-bucket-object-lock-token": "object lock needs no token",
     "x-amz-server-side-encryption-bucket-key-enabled": "it concerns only SSE-KMS",
-    "Rule/BucketKeyEnabled": "it concerns only SSE-KMS",
-    "x-amz-transition-default-minimum-object-size": "transitions are refused",
     "x-amz-optional-object-attributes": "no object has a status of restoration",
     "x-amz-object-annotation-directive": "no object has annotations",
     "Owner/DisplayName": "a user's name comes from its record",

@@ -96,11 +96,20 @@ records! {
         ownership: Option<String>,
         /// New objects get SSE-S3 by default.
         is_encrypted: bool,
+        /// `BucketKeyEnabled`. It concerns only SSE-KMS, and is kept for clients that read it back.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        has_bucket_key: Option<bool>,
+        /// New objects with SSE-C are refused.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        blocks_customer_keys: Option<bool>,
         tags: Vec<(String, String)>,
         /// Its rules for browsers.
         cors: Vec<CorsRule>,
         /// Its rules of expiry.
         lifecycle: Vec<LifecycleRule>,
+        /// The smallest object of a transition, unless it is S3's default. It is only read back.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        transition_minimum: Option<String>,
         /// Its own limits.
         quota: Quota,
         /// Of it as a Swift container.

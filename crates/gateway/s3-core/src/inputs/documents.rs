@@ -42,8 +42,8 @@ const CHILDREN: &[(&str, &[&str])] = &[
     ("OwnershipControls/Rule", &["ObjectOwnership"]),
 
     ("ServerSideEncryptionConfiguration", &["Rule"]),
-    // BucketKeyEnabled is harmless: it concerns only SSE-KMS.
-    ("ServerSideEncryptionConfiguration/Rule", &["ApplyServerSideEncryptionByDefault", "BucketKeyEnabled"]),
+    ("ServerSideEncryptionConfiguration/Rule", &["ApplyServerSideEncryptionByDefault", "BucketKeyEnabled", "BlockedEncryptionTypes"]),
+    ("BlockedEncryptionTypes", &["EncryptionType"]),
     ("ApplyServerSideEncryptionByDefault", &["SSEAlgorithm", "KMSMasterKeyID"]),
 
     ("CORSConfiguration", &["CORSRule*"]),

@@ -19,6 +19,9 @@ const LARGER: &str = "ObjectSizeGreaterThan";
 const SMALLER: &str = "ObjectSizeLessThan";
 const NONCURRENT: &str = "NoncurrentVersionExpiration";
 const UPLOADS: &str = "AbortIncompleteMultipartUpload";
+/// Terraform waits until it reads back what it has sent in this header.
+const MINIMUM: &str = "x-amz-transition-default-minimum-object-size";
+const MINIMUM_DEFAULT: &str = "all_storage_classes_128K";
 
 fn days(parent: &Element, name: &'static str) -> Result<Option<u32>> {
     match parent.value::<i32>(name)? {
@@ -138,7 +141,12 @@ fn to_xml(rules: &[LifecycleRule]) -> Response {
 
 pub async fn get(call: &mut Call) -> Result<Response> {
     let rules = &call.bucket().lifecycle;
-    if rules.is_empty() { Err(unset(Code::NoSuchLifecycleConfiguration)) } else { Ok(to_xml(rules)) }
+    if rules.is_empty() {
+        return Err(unset(Code::NoSuchLifecycleConfiguration));
+    }
+
+    let minimum = call.bucket().transition_minimum.as_deref().unwrap_or(MINIMUM_DEFAULT);
+    Ok(to_xml(rules).with(MINIMUM, minimum))
 }
 
 pub async fn put(call: &mut Call) -> Result<Response> {
@@ -152,7 +160,18 @@ pub async fn put(call: &mut Call) -> Result<Response> {
         return Err(Error::invalid("Two rules have one ID."));
     }
 
-    set(call, 200, &|bucket| bucket.lifecycle.clone_from(&rules)).await
+    let minimum = match call.head.header(MINIMUM) {
+        None | Some("" | MINIMUM_DEFAULT) => None,
+        Some(other @ "varies_by_storage_class") => call.store.has_level_4().await?.then_some(other),
+        Some(other) => return Err(Error::invalid(format!("{MINIMUM} cannot be {other:?}."))),
+    };
+
+    let change = |bucket: &mut Bucket| {
+        bucket.lifecycle.clone_from(&rules);
+        bucket.transition_minimum = minimum.map(str::to_owned);
+    };
+    let response = set(call, 200, &change).await?;
+    Ok(response.with(MINIMUM, minimum.unwrap_or(MINIMUM_DEFAULT)))
 }
 
 pub async fn delete(call: &mut Call) -> Result<Response> {

@@ -5,7 +5,7 @@ use crate::call::{Call, Right, Subject, acls_disabled, versioned};
 use crate::error::{Code, Error, Result};
 use crate::policy::{POLICY_BYTES_MAX, Policy};
 use crate::response::Response;
-use crate::xml::Xml;
+use crate::xml::{Element, Xml};
 use s3_store::records::{Bucket, ENFORCED, PublicAccessBlock};
 use s3_store::{Attributes, Owner, Version};
 
@@ -232,27 +232,70 @@ pub async fn delete_ownership(call: &mut Call) -> Result<Response> {
 }
 
 const BY_DEFAULT: &str = "ApplyServerSideEncryptionByDefault";
+const BLOCKED: &str = "BlockedEncryptionTypes";
 
 pub async fn get_encryption(call: &mut Call) -> Result<Response> {
-    if !call.bucket().is_encrypted {
+    let bucket = call.bucket();
+    if !bucket.is_encrypted && bucket.blocks_customer_keys.is_none() {
         return Err(unset(Code::ServerSideEncryptionConfigurationNotFoundError));
     }
+
+    let algorithm = bucket.is_encrypted.then_some("AES256");
+    let blocked = bucket.blocks_customer_keys.map(|blocks| if blocks { "SSE-C" } else { "NONE" });
     let mut xml = Xml::new("ServerSideEncryptionConfiguration");
-    Ok(xml.nest("Rule", |xml| xml.nest(BY_DEFAULT, |xml| xml.put("SSEAlgorithm", "AES256"))).into())
+    xml.nest("Rule", |xml| {
+        xml.list(BY_DEFAULT, algorithm, |xml, name| xml.put("SSEAlgorithm", name))
+            .each("BucketKeyEnabled", bucket.has_bucket_key)
+            .list(BLOCKED, blocked, |xml, name| xml.put("EncryptionType", name))
+    });
+    Ok((&mut xml).into())
 }
 
-pub async fn put_encryption(call: &mut Call) -> Result<Response> {
-    let default = call.document.need("Rule")?.need(BY_DEFAULT)?;
+fn check_default_encryption(default: &Element) -> Result<()> {
     match default.trimmed_text("SSEAlgorithm") {
         Some("AES256") if default.trimmed_text("KMSMasterKeyID").is_some_and(|id| !id.is_empty()) => {
             Err(Error::invalid("AES256 takes no KMSMasterKeyID."))
         }
-        Some("AES256") => set(call, 200, &|bucket| bucket.is_encrypted = true).await,
+        Some("AES256") => Ok(()),
         Some("aws:kms" | "aws:kms:dsse") => Err(Error::not_implemented("SSE-KMS")),
         _ => Err(Error::malformed("SSEAlgorithm is AES256.")),
     }
 }
 
+pub async fn put_encryption(call: &mut Call) -> Result<Response> {
+    let rule = call.document.need("Rule")?;
+    let blocks_customer_keys = match rule.child(BLOCKED).and_then(|all| all.trimmed_text("EncryptionType")) {
+        None => None,
+        Some(name @ ("SSE-C" | "NONE")) => Some(name == "SSE-C"),
+        Some(_) => return Err(Error::malformed("EncryptionType is SSE-C or NONE.")),
+    };
+
+    let is_encrypted = rule.child(BY_DEFAULT).is_some();
+    if is_encrypted || blocks_customer_keys.is_none() {
+        check_default_encryption(rule.need(BY_DEFAULT)?)?;
+    }
+
+    if blocks_customer_keys.is_some() {
+        call.store.require_level_4(BLOCKED).await?;
+    }
+    let mut has_bucket_key = rule.flag("BucketKeyEnabled")?;
+    if has_bucket_key.is_some() && !call.store.has_level_4().await? {
+        has_bucket_key = None;
+    }
+
+    let change = |bucket: &mut Bucket| {
+        bucket.is_encrypted = is_encrypted;
+        bucket.has_bucket_key = has_bucket_key;
+        bucket.blocks_customer_keys = blocks_customer_keys;
+    };
+    set(call, 200, &change).await
+}
+
 pub async fn delete_encryption(call: &mut Call) -> Result<Response> {
-    set(call, 204, &|bucket| bucket.is_encrypted = false).await
+    let change = |bucket: &mut Bucket| {
+        bucket.is_encrypted = false;
+        bucket.has_bucket_key = None;
+        bucket.blocks_customer_keys = None;
+    };
+    set(call, 204, &change).await
 }

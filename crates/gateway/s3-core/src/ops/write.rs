@@ -132,6 +132,10 @@ pub async fn attributes(call: &Call) -> Result<(Attributes, Option<DataKey>)> {
 
     let (encryption, key) =
         DataKey::create(&*call.store.io, &call.master, head, bucket.is_encrypted)?.unzip();
+    if bucket.blocks_customer_keys == Some(true) && encryption.as_ref().is_some_and(|kind| kind.is_customers)
+    {
+        return Err(Error::denied("The bucket blocks new objects with SSE-C."));
+    }
 
     let headers = kept_headers(head)?;
     let tags = tags::checked(call.request_tags()?, tags::OF_OBJECT_MAX)?;
