@@ -23,7 +23,8 @@ pub const RULES: &[Rule] = &[
     ("update_domain", ADMIN),
     ("delete_domain", ADMIN),
     ("list_projects", DOMAINS_READER),
-    ("get_project", &[Admin, SystemReader, DomainReader, InProject]),
+    // (S3's gateways ask whether the owners of their buckets still exist.)
+    ("get_project", &[Admin, SystemReader, Service, DomainReader, InProject]),
     ("list_user_projects", &[Admin, SystemReader, DomainReader, Owner]),
     ("create_project", ADMIN),
     ("update_project", ADMIN),
