@@ -51,6 +51,7 @@ const TASKS: &[(&str, util::TaskFn)] = &[
     ("--scaling", |args| scripted::task("scaling", packages::CLIENTS, args)),
     ("--fs", file_system::task),
     ("--s3", s3::task),
+    ("--s3-peers", |args| scripted::task("s3-peers", &[], args)),
     ("--iscsi", iscsi::task),
     ("--recovery", recovery::task),
     ("--short-tier", short_tier::task),

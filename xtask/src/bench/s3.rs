@@ -7,6 +7,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::page::ROUNDS;
 use crate::{packages, page, util};
 use anyhow::ensure;
+use std::path::PathBuf;
 use std::time::Duration;
 
 const USAGE: &str = "usage: cargo xtask bench --s3 [--rounds N]";
@@ -36,6 +37,30 @@ fn report(lines: &Lines) -> String {
     format!("{text}\n{}", verdict::table(&checks))
 }
 
+/// Builds the program that makes the load.
+pub fn load_program(profile: Profile) -> anyhow::Result<PathBuf> {
+    let program = profile.dir().join("examples/s3_load");
+    if !crate::build::is_built() || !program.exists() {
+        let mut args = profile.cargo_args();
+        args.extend(["-p", "loligo", "-p", "s3", "--example", "s3_load"]);
+        util::run("cargo", &args)?;
+    }
+    Ok(program)
+}
+
+/// Installs MinIO and Garage from conda-forge, and answers the folder of their programs.
+pub fn peers() -> anyhow::Result<PathBuf> {
+    let prefix = util::root().join("target/tools/s3-peers");
+    if !prefix.join("bin/garage").exists() {
+        let prefix = prefix.to_string_lossy();
+        util::run(
+            "micromamba",
+            &["create", "-qy", "-p", &prefix, "-c", "conda-forge", "minio-server", "garage"],
+        )?;
+    }
+    Ok(prefix.join("bin"))
+}
+
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let rounds = util::take_number(&mut args, "--rounds")?.unwrap_or(ROUNDS);
     ensure!(args.is_empty() && rounds > 0, USAGE);
@@ -43,16 +68,11 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 
     let profile = Profile::Dist.unless_chosen()?;
     let loligo = profile.loligo()?;
-    if !crate::build::is_built() || !profile.dir().join("examples/s3_load").exists() {
-        let mut args = profile.cargo_args();
-        args.extend(["-p", "loligo", "-p", "s3", "--example", "s3_load"]);
-        util::run("cargo", &args)?;
-    }
+    let load = load_program(profile)?;
 
     let stock = Cluster::fresh(Kind::Stock, "bench-stock", 3)?;
     let mut ours = Cluster::fresh_of(Kind::Loligo, loligo.clone(), "bench", 0)?;
-    let paths =
-        [loligo, profile.dir().join("examples/s3_load"), stock.conf()].map(|path| path.display().to_string());
+    let paths = [loligo, load, stock.conf()].map(|path| path.display().to_string());
 
     let numbers = [rounds.to_string(), util::free_ports(2)?.to_string()];
     let printed = run_script(&mut ours, "s3.sh", &[&paths[..], &numbers].concat(), None, LIMIT)?;

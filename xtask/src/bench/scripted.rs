@@ -35,11 +35,16 @@ const AIMS: &[(&str, &str, Bound)] = &[
     ("reads", "slow-disk-randread-4k-q32: OSD CPU us, times 0.4", AtMost(0.8)),
     ("reads", "randread-4k-q32: OSD CPU us", AtMost(15.0)),
     ("reads", "randread-4k-q256: OSD CPU us", AtMost(10.0)),
+    ("s3-peers", "put-4k, times 0.4", AtLeast(0.9)),
+    ("s3-peers", "get-4k, times 0.4", AtLeast(0.9)),
+    ("s3-peers", "list, times 0.4", AtLeast(0.9)),
+    ("s3-peers", "put-64m, times 0.4", AtLeast(0.9)),
+    ("s3-peers", "get-64m, times 0.4", AtLeast(0.9)),
     ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
 
 /// The benchmarks that also run a release's program, `$RELEASED`.
-const BASELINES: &[(&str, &str)] = &[("distant-store", "0.4"), ("reads", "0.4")];
+const BASELINES: &[(&str, &str)] = &[("distant-store", "0.4"), ("reads", "0.4"), ("s3-peers", "0.4")];
 /// The benchmarks whose load uses our librbd, in the folder `$CLIENT_LIB`.
 const WITH_CLIENT_LIB: &[&str] = &["reads", "scaling"];
 
@@ -71,6 +76,9 @@ pub fn task(name: &str, tools: &[&str], mut args: Vec<String>) -> anyhow::Result
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
     if WITH_CLIENT_LIB.contains(&name) {
         command.env("CLIENT_LIB", client_lib::build(profile)?);
+    }
+    if name == "s3-peers" {
+        command.env("S3_LOAD", super::s3::load_program(profile)?).env("PEERS", super::s3::peers()?);
     }
     if let Some((_, number)) = BASELINES.iter().find(|row| row.0 == name) {
         let release = releases::find(number)?.with_context(|| format!("{number} is no release"))?;

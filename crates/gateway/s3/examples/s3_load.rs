@@ -55,12 +55,14 @@ impl Load {
         let mut piece = vec![0; PIECE];
         runtime::System::random(&mut piece);
 
-        let data = piece.clone();
+        let mut data = piece.clone();
         while let Some(at) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|at| *at < requests) {
             let mut left = if self.job == "put" { self.bytes as usize } else { 0 };
+            make_unique(&mut data);
             socket.write_all(&[self.head(at)?.as_bytes(), &data[..left.min(PIECE)]].concat())?;
             while left > PIECE {
                 left -= PIECE;
+                make_unique(&mut data);
                 socket.write_all(&data[..left.min(PIECE)])?;
             }
 
@@ -74,6 +76,13 @@ impl Load {
         }
 
         Ok(())
+    }
+}
+
+/// Counts up its first bytes, since some servers store equal blocks once.
+fn make_unique(data: &mut [u8]) {
+    if let Some(counter) = data.first_chunk_mut() {
+        *counter = u64::from_le_bytes(*counter).wrapping_add(1).to_le_bytes();
     }
 }
 

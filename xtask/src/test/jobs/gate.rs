@@ -18,6 +18,7 @@ const REPORTS: &[(&str, &str, &str, u32)] = &[
     ("filters", "host", "--filters", 40),
     ("iscsi", "gateway", "--iscsi", 200),
     ("s3", "gateway", "--s3", 420),
+    ("s3-peers", "gateway", "--s3-peers", 400),
     ("cloud", "cloud host", "--cloud", 120),
     ("balancers", "host cloud", "--balancers", 150),
     ("backups", "ops client", "--backups", 200),
