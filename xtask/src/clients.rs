@@ -6,7 +6,7 @@
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::releases::{self, Release};
-use crate::{client_lib, deploy, packages, util, workspace};
+use crate::{client_lib, deploy, image, packages, util, workspace};
 use anyhow::{Context, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -64,6 +64,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-debian-13` | enters `$DEBIAN_13`, a root with its Ceph; `$XTASK` is this program |
 /// | `needs-guest-disk` | boots the demo's disk, `$GUEST_DISK` |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
+/// | `needs-image` | runs the container image `$IMAGE` |
 pub struct Script {
     /// Its path below `tests/clients`, without the ending.
     pub name: String,
@@ -177,6 +178,10 @@ impl Script {
 
         if self.has_directive("needs-package") && std::env::var_os("PROGRAM").is_none() {
             variables.push(("PACKAGE", deploy::build_package(&loligo, &client_lib::build(profile)?)?));
+        }
+
+        if self.has_directive("needs-image") {
+            variables.push(("IMAGE", image::build(&loligo)?));
         }
 
         let code = ("UNOPTIMIZED_CODE_MIB", profile.unoptimized_code_mib().to_string().into());

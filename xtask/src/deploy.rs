@@ -1,6 +1,6 @@
 //! `cargo xtask package`, `deploy` and `soak`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{build, client_lib, guest, packages, releases, repository, util};
+use crate::{build, client_lib, guest, image, packages, releases, repository, util};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -24,7 +24,8 @@ pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> 
     Ok(util::root().join(path.trim()))
 }
 
-/// Builds `target/package/loligo_VERSION_ARCH.deb` of the program and the library, and its repository.
+/// Builds `target/package/loligo_VERSION_ARCH.deb` of the program and the library, its repository, and the
+/// container image.
 pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     let program = util::take_value(&mut args, "--loligo")?;
     let library = util::take_value(&mut args, "--client-lib")?;
@@ -39,6 +40,7 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
     let program = program.map_or_else(|| build::Profile::Dist.loligo(), |path| Ok(path.into()))?;
     let package = build_package(&program, &library)?;
     eprintln!("the apt repository is {}", repository::build(&package, key.as_deref())?.display());
+    eprintln!("the container image is {}", image::build(&program)?.display());
     println!("{}", package.display());
     Ok(())
 }

@@ -14,6 +14,7 @@ mod deploy;
 mod fuzz;
 mod git;
 mod guest;
+mod image;
 mod packages;
 mod page;
 mod prepare;
@@ -69,7 +70,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --filters | --recovery | --fs | --iscsi | --s3 | --balancers | --backups | --distant-store | --compression | --reads | --scaling | --import | --short-tier",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --filters | --recovery | --fs | --iscsi | --s3 | --s3-peers | --balancers | --backups | --distant-store | --compression | --reads | --scaling | --import | --short-tier",
         run: bench::task,
     },
     Task {
@@ -89,7 +90,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "package",
-        about: "the Debian package and a signed apt repository, in target/package [--sign-key ID]",
+        about: "the Debian package, a signed apt repository and the container image, in target/package [--sign-key ID]",
         run: deploy::package,
     },
     Task {

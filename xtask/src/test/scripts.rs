@@ -218,6 +218,7 @@ pub const SCRIPTS: &[Row] = &[
     ("t_takeover", "mon", Long, 20, 0.6),
     ("t_tasks", "mon", Long, 65, 0.2),
     ("tools/command_line", "tools ops cloud host gateway", Short, 10, 0.7),
+    ("tools/container", "tools gateway", Long, 60, 0.6),
     ("tools/daemons", "tools ops cloud host fs gateway web client", Both, 45, 0.3),
     ("tools/interruptions", "tools", Long, 50, 0.8),
     ("tools/overwrites", "tools", Short, 10, 0.6),

@@ -111,7 +111,8 @@ impl Session {
         Ok(Some(serde_json::from_str(&self.master.open(name, &sealed)?)?))
     }
 
-    pub(crate) async fn ca(&self) -> anyhow::Result<Identity> {
+    /// The CA that signs the gateways' certificates.
+    pub async fn ca(&self) -> anyhow::Result<Identity> {
         let ca = self.secret(CA_SECRET).await?.context("the gateways have no CA")?;
         let text = |name: &str| ca[name].as_str().unwrap_or_default().to_owned();
         Ok(Identity { chain: text("chain"), key: text("key") })

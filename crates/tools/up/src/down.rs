@@ -60,6 +60,29 @@ fn daemons(layout: &Layout) -> Vec<String> {
     optional.chain(["mds", "osd", "mon"].into_iter().flat_map(of_kind)).collect()
 }
 
+/// The daemons of the folder's cloud and storage.
+pub(crate) fn all_daemons(layout: &Layout) -> anyhow::Result<Vec<String>> {
+    let cloud = Settings::load(layout)?;
+    Ok(cloud.iter().flat_map(up_cloud::daemons).chain(daemons(layout)).collect())
+}
+
+/// Stops everything, and answers how many daemons ran.
+pub(crate) async fn stop_all(layout: &Layout) -> anyhow::Result<usize> {
+    // It would report all that follows.
+    let mut stopped = usize::from(process::stop(layout, STEWARD));
+    process::stop(layout, DASHBOARD);
+    stopped += match Settings::load(layout)? {
+        Some(cloud) => up_cloud::down(layout, &Progress::start(), &cloud).await?,
+        None => 0,
+    };
+
+    for daemon in daemons(layout) {
+        stopped += usize::from(process::stop(layout, &daemon));
+    }
+
+    Ok(stopped)
+}
+
 /// Shuts down the servers of a cloud, and stops every daemon.
 pub fn down(args: DirArgs) -> anyhow::Result<()> {
     runtime::block_on(run(args))
@@ -74,18 +97,7 @@ async fn run(args: DirArgs) -> anyhow::Result<()> {
         layout.dir.display()
     );
 
-    // It would report all that follows.
-    let mut stopped = usize::from(process::stop(&layout, STEWARD));
-    process::stop(&layout, DASHBOARD);
-    stopped += match Settings::load(&layout)? {
-        Some(cloud) => up_cloud::down(&layout, &Progress::start(), &cloud).await?,
-        None => 0,
-    };
-
-    for daemon in daemons(&layout) {
-        stopped += usize::from(process::stop(&layout, &daemon));
-    }
-
+    let stopped = stop_all(&layout).await?;
     args.output.line(&format!("{stopped} daemons stopped"))?;
     args.output.document(&Stopped { stopped })
 }
@@ -97,8 +109,7 @@ pub fn status(DirArgs { dir, output }: DirArgs) -> anyhow::Result<()> {
         return deploy::status(&layout.dir, output);
     }
 
-    let cloud = Settings::load(&layout)?;
-    let names = cloud.iter().flat_map(up_cloud::daemons).chain(daemons(&layout));
+    let names = all_daemons(&layout)?.into_iter();
     let status = Status { daemons: names.map(|name| DaemonStatus::of(&layout, name)).collect() };
     status.daemons.iter().try_for_each(|daemon| output.line(&daemon.line()))?;
     output.document(&status)?;

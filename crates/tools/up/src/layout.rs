@@ -5,6 +5,7 @@
 
 use anyhow::{Context, bail};
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 /// Folders of a cluster.
@@ -221,6 +222,13 @@ impl Layout {
         Ok(())
     }
 
+    /// The address that [`Layout::conf_text`] has given the daemons.
+    pub fn address(&self) -> anyhow::Result<Ipv4Addr> {
+        let conf = fs::read_to_string(self.conf())?;
+        let address = conf.lines().find_map(|line| line.strip_prefix("public addr = ")?.parse().ok());
+        Ok(address.unwrap_or(Ipv4Addr::LOCALHOST))
+    }
+
     /// What `up --fs` adds to `ceph.conf`.
     pub fn mds_section(&self) -> String {
         let d = self.dir.display();
@@ -236,11 +244,11 @@ admin socket = {d}/run/$name.asok
     }
 
     /// The text of `ceph.conf`.
-    pub fn conf_text(&self, fsid: &str, mons: &[(String, u16, u16)], osds: usize) -> String {
+    pub fn conf_text(&self, fsid: &str, ip: Ipv4Addr, mons: &[(String, u16, u16)], osds: usize) -> String {
         let d = self.dir.display();
         let names: Vec<&str> = mons.iter().map(|(n, _, _)| n.as_str()).collect();
         let addrs: Vec<String> =
-            mons.iter().map(|(_, v2, v1)| format!("[v2:127.0.0.1:{v2},v1:127.0.0.1:{v1}]")).collect();
+            mons.iter().map(|(_, v2, v1)| format!("[v2:{ip}:{v2},v1:{ip}:{v1}]")).collect();
 
         // Without OSDs yet (their owner will add some), stock's sizes.
         let size = if osds == 0 { 3 } else { osds.min(3) };
@@ -254,8 +262,8 @@ auth cluster required = cephx
 auth service required = cephx
 auth client required = cephx
 keyring = {d}/ceph.$name.keyring
-public addr = 127.0.0.1
-cluster addr = 127.0.0.1
+public addr = {ip}
+cluster addr = {ip}
 osd pool default size = {size}
 osd pool default min size = {min_size}
 osd crush chooseleaf type = 0

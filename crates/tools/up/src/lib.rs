@@ -3,6 +3,7 @@
 
 mod down;
 mod finalize;
+mod foreground;
 mod layout;
 mod monitors;
 mod process;

@@ -168,7 +168,7 @@ pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Co
     let pid = command.spawn().with_context(|| format!("cannot start {daemon}"))?.id();
     fs::write(layout.pid_file(daemon), format!("{pid}\n"))?;
 
-    // The child is never reaped, so the pid is still its own, even if it has ended already.
+    // The child is not reaped yet, so the pid is still its own, even if it has ended already.
     let process = ProcessId::of(pid).with_context(|| format!("/proc does not show {daemon} (pid {pid})"))?;
     StartRecord::new(layout, process).save(layout, daemon)?;
     progress.step(&format!("{daemon} started (pid {pid})"));
@@ -226,6 +226,13 @@ pub fn log_tail(layout: &Layout, daemon: &str) -> String {
     tail(layout.dir.join("log").join(format!("{daemon}.out")))
         .or_else(|| tail(layout.log(daemon)))
         .unwrap_or_else(|| "(it left no log)".to_owned())
+}
+
+/// Lets a daemon open its log anew.
+pub fn reopen_log(layout: &Layout, daemon: &str) {
+    if let Some(process) = find(layout, daemon) {
+        process.signal(Signal::HUP);
+    }
 }
 
 /// Stops a daemon: SIGTERM, and after [`GRACE`] SIGKILL. Answers whether one was running.

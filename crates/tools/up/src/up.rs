@@ -3,6 +3,7 @@
 //! Order: keys, `ceph.conf` and monmap; monitors (`--mkfs`, then run); for each OSD `osd new`, `--mkfs`, run;
 //! wait until `health` is good. Every step is repeatable: what exists is kept, what runs is left alone.
 
+use crate::foreground::Supervisor;
 use crate::layout::{DASHBOARD, Layout, S3};
 use crate::monitors;
 use crate::process::{self, TIMEOUT};
@@ -21,7 +22,7 @@ use runtime::write_secret;
 use serde::Serialize;
 use std::ffi::OsStr;
 use std::fs;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use types::{AddrType, AddrVec, EntityAddr, Fsid};
@@ -58,8 +59,14 @@ pub struct UpArgs {
     #[arg(long)]
     osd_size: Option<String>,
     /// First port of a new cluster's monitors (v2, then v1); by default free ones
-    #[arg(long)]
+    #[arg(long, overrides_with = "port")]
     port: Option<u16>,
+    /// IPv4 address of this machine at which a new cluster serves others, and S3 by TLS [default: 127.0.0.1]
+    #[arg(long, conflicts_with_all = ["cloud", "url"])]
+    address: Option<Ipv4Addr>,
+    /// Stay, restart daemons that end, and stop them all at SIGTERM: for containers and service managers
+    #[arg(long, conflicts_with_all = ["cloud", "url"])]
+    foreground: bool,
     /// Return as soon as the daemons run, without waiting for HEALTH_OK
     #[arg(long)]
     no_wait: bool,
@@ -69,6 +76,9 @@ pub struct UpArgs {
     /// Also start an S3 gateway, and write the keys of its first user into DIR/s3rc
     #[arg(long, conflicts_with = "ceph_conf")]
     s3: bool,
+    /// Port of a new S3 gateway; by default a free one
+    #[arg(long, requires = "s3", overrides_with = "s3_port", value_parser = clap::value_parser!(u16).range(1..))]
+    s3_port: Option<u16>,
     #[command(flatten)]
     output: Output,
     #[command(flatten)]
@@ -112,6 +122,11 @@ impl UpArgs {
             ensure!(p > 0 && last <= usize::from(u16::MAX), "--port {p}: {mons} monitors need {p} to {last}");
         }
 
+        if let Some(ip) = self.address {
+            let is_one_host = !(ip.is_unspecified() || ip.is_multicast() || ip.is_broadcast());
+            ensure!(is_one_host, "--address {ip}: name the address at which clients reach this machine");
+        }
+
         if let Some(j) = &self.journal {
             let bad = j.as_os_str().is_empty() || (j.exists() && !j.is_dir());
             ensure!(!bad, "--journal {:?} is no folder", j.display().to_string());
@@ -135,6 +150,14 @@ impl UpArgs {
         if let Some(p) = self.port {
             let conf = fs::read_to_string(layout.conf())?;
             ensure!(conf.contains(&format!(":{p},")), "--port {p}: the cluster has other ports already");
+        }
+
+        let address = layout.address()?;
+        if let Some(ip) = self.address {
+            ensure!(
+                ip == address,
+                "--address {ip}: the cluster has {address}, and `up` does not change that"
+            );
         }
 
         Ok(())
@@ -169,13 +192,14 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     runtime::System::random(&mut random);
 
     let fsid = Fsid::from_random(random);
+    let ip = args.address.unwrap_or(Ipv4Addr::LOCALHOST);
     let mut mons = Vec::new();
     let first = args.port.map_or_else(|| free_ports(2 * args.new_mons() as u16), Ok)?;
     for n in 0..args.new_mons() {
         let v2 = first + 2 * n as u16;
         let v1 = first + 2 * n as u16 + 1;
         for port in [v2, v1] {
-            TcpListener::bind(("127.0.0.1", port)).with_context(|| format!("port {port} cannot be used"))?;
+            TcpListener::bind((ip, port)).with_context(|| format!("port {port} cannot be used at {ip}"))?;
         }
         mons.push((mon_name(n), v2, v1));
     }
@@ -190,7 +214,7 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     let mon = keyring_section("mon.", &mon_key, &[("mon", "allow *")]);
     write_secret(&layout.mon_keyring(), &format!("{mon}{admin}"))?;
 
-    let at = |kind, port| EntityAddr::new(kind, ([127, 0, 0, 1], port).into(), 0);
+    let at = |kind, port| EntityAddr::new(kind, (ip, port).into(), 0);
     let members = mons.iter().map(|(name, v2, v1)| {
         (name.clone(), AddrVec(vec![at(AddrType::Msgr2, *v2), at(AddrType::Legacy, *v1)]))
     });
@@ -198,7 +222,7 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     fs::write(layout.monmap(), denc::to_bytes(&map, denc::Features::ALL))?;
 
     // The configuration comes last: where it exists, the cluster was laid down whole.
-    layout.write_conf(&layout.conf_text(&fsid.to_string(), &mons, osds))?;
+    layout.write_conf(&layout.conf_text(&fsid.to_string(), ip, &mons, osds))?;
     for (name, _, _) in &mons {
         let data = layout.data("mon", name);
         fs::create_dir_all(&data)?;
@@ -366,9 +390,22 @@ pub fn main(args: UpArgs) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }
 
-async fn run(args: UpArgs) -> anyhow::Result<()> {
-    let progress = Progress::start();
+async fn run(mut args: UpArgs) -> anyhow::Result<()> {
     args.check()?;
+    if !args.foreground {
+        return start(&args).await;
+    }
+
+    let supervisor = Supervisor::claim(Layout::create(&args.dir)?)?;
+    start(&args).await?;
+
+    // One OSD that cannot start must not hold up the restart of other daemons.
+    args.no_wait = true;
+    supervisor.run(async || start(&args).await).await
+}
+
+async fn start(args: &UpArgs) -> anyhow::Result<()> {
+    let progress = Progress::start();
     let mut restore = Restore::check(&args.dir, &args.restore, &args.cloud, args.output).await?;
     let layout = Layout::create(&args.dir)?;
     if let Some(restore) = &mut restore {
@@ -399,7 +436,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
     }
 
     if other_cluster.is_none() {
-        storage(&layout, &progress, &args).await?;
+        storage(&layout, &progress, args).await?;
         if let Some(restore) = &restore {
             restore.keep_storage(&layout)?;
         }
@@ -415,7 +452,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
 
     let mut gateway = None;
     if args.s3 || up_s3::is_enabled(&layout) {
-        gateway = Some(up_s3::start(&layout, &progress, cloud.is_some()).await?);
+        gateway = Some(up_s3::start(&layout, &progress, args.s3_port, cloud.is_some()).await?);
     }
 
     let mut page = None;
@@ -467,7 +504,9 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         say::line(&format!("  # in a browser: {url} {login}"))?;
     }
 
-    say::line(&format!("  loligo down --dir {}", shell::quote(relative(&layout.dir))))?;
+    if !args.foreground {
+        say::line(&format!("  loligo down --dir {}", shell::quote(relative(&layout.dir))))?;
+    }
     Ok(())
 }
 
@@ -509,6 +548,7 @@ mod tests {
             "--restore-from /store --key-file k --fake-hypervisor --no-steward",
             "--cloud --restore-from /store --key-file k --backup 5be0a1c7",
             "--port 65534",
+            "--foreground --s3 --port 3300 --s3-port 7480 --port 4300 --s3-port 443 --address 192.0.2.1",
             "--osd-size 1073741824",
             "--journal /nowhere/j",
         ] {
@@ -532,6 +572,8 @@ mod tests {
             ("--osd-size 0", "at least 256M"),
             ("--osd-size 20Q", "is no size"),
             ("--osd-size 99999999999999999999G", "is no size"),
+            ("--address 0.0.0.0", "at which clients reach"),
+            ("--s3-port 7480", "--s3"),
             ("--port 0", "--port 0"),
             ("--port 65533 --mons 2", "need 65533 to 65536"),
             ("--port 70000", "invalid value"),

@@ -1,4 +1,4 @@
-//! `loligo up --s3`: the pools, a gateway at a port of loopback that stays, and a first user. Every step is
+//! `loligo up --s3`: the pools, a gateway at a port that stays, and a first user. Every step is
 //! repeatable.
 
 use crate::layout::{Layout, S3};
@@ -9,6 +9,7 @@ use runtime::say::{self, Progress};
 use runtime::write_secret;
 use serde_json::json;
 use std::fs;
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,10 @@ const USER: &str = "admin";
 
 pub fn rc(layout: &Layout) -> PathBuf {
     layout.dir.join("s3rc")
+}
+
+fn ca_file(layout: &Layout) -> PathBuf {
+    layout.dir.join("s3-ca.pem")
 }
 
 fn master_key_file(layout: &Layout) -> PathBuf {
@@ -45,7 +50,11 @@ pub fn is_enabled(layout: &Layout) -> bool {
     layout.home(S3).is_dir()
 }
 
-async fn create(layout: &Layout, cluster: &s3::Cluster) -> anyhow::Result<()> {
+async fn create(layout: &Layout, cluster: &s3::Cluster, port: Option<u16>) -> anyhow::Result<()> {
+    let ip = layout.address()?;
+    let port = port.map_or_else(|| crate::up::free_ports(1), Ok)?;
+    TcpListener::bind((ip, port)).with_context(|| format!("S3's port {port} cannot be used at {ip}"))?;
+
     let session = cluster.init(None, None).await?;
     write_secret(&master_key_file(layout), &session.master_key())?;
     let mon = monitors::connect(layout, &layout.conf()).await?;
@@ -58,23 +67,35 @@ async fn create(layout: &Layout, cluster: &s3::Cluster) -> anyhow::Result<()> {
         Err(_) => session.admin("user create", &[("uid", USER), ("display-name", USER)]).await?,
     };
     let key = |name: &str| user["keys"][0][name].as_str().context("the S3 user admin has no key");
+    let scheme = if ip.is_loopback() { "http" } else { "https" };
     let variables = [
-        ("AWS_ENDPOINT_URL", &*format!("http://127.0.0.1:{}", crate::up::free_ports(1)?)),
+        ("AWS_ENDPOINT_URL", &*format!("{scheme}://{ip}:{port}")),
         ("AWS_ACCESS_KEY_ID", key("access_key")?),
         ("AWS_SECRET_ACCESS_KEY", key("secret_key")?),
         ("AWS_DEFAULT_REGION", "us-east-1"),
     ];
-    write_secret(&rc(layout), &variables.map(|(name, value)| format!("export {name}={value}\n")).concat())
+    let mut text = variables.map(|(name, value)| format!("export {name}={value}\n")).concat();
+
+    if !ip.is_loopback() {
+        write_secret(&ca_file(layout), &session.ca().await?.chain)?;
+        text += &format!("export AWS_CA_BUNDLE={}\n", shell::quote(ca_file(layout)));
+    }
+    write_secret(&rc(layout), &text)
 }
 
 /// Starts the gateway unless it runs, lets a cloud's users in, and gives its URL.
-pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> anyhow::Result<String> {
+pub async fn start(
+    layout: &Layout,
+    progress: &Progress,
+    port: Option<u16>,
+    has_cloud: bool,
+) -> anyhow::Result<String> {
     let home = layout.home(S3);
     let cluster = s3::Cluster::of(&layout.conf());
     fs::create_dir_all(&home)?;
 
     if !rc(layout).exists() {
-        create(layout, &cluster).await?;
+        create(layout, &cluster, port).await?;
         progress.step("S3 has its pools and its first user");
         progress.step(&format!("a copy of S3's master key is in {}", master_key_file(layout).display()));
     } else if process::running(layout, S3).is_none() {
@@ -84,7 +105,14 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
     let text = fs::read_to_string(rc(layout))?;
     let url =
         tls::client_files::variable(&text, "AWS_ENDPOINT_URL").context("s3rc exports no AWS_ENDPOINT_URL")?;
-    let address = url.trim_start_matches("http://");
+    let address = url.trim_start_matches("http://").trim_start_matches("https://");
+    if let Some(port) = port {
+        ensure!(
+            address.ends_with(&format!(":{port}")),
+            "--s3-port {port}: the gateway has {address} already"
+        );
+    }
+
     if process::running(layout, S3).is_none() {
         process::wait_for_end(layout, S3, TIMEOUT);
         layout.link_former_pid_file(S3)?;
@@ -96,7 +124,8 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         process::start_service(layout, progress, S3, command)?;
     }
 
-    let client = http::Client::new(url, TIMEOUT).context("s3rc names no port")?;
+    // A gateway with TLS answers this, too: with a refusal.
+    let client = http::Client::new(&format!("http://{address}"), TIMEOUT).context("s3rc names no port")?;
     let deadline = Instant::now() + TIMEOUT;
     while client.request("HEAD", "/", &[], Vec::new().into()).await.is_err() {
         ensure!(!process::gone(layout, S3), "the S3 gateway died:\n{}", process::log_tail(layout, S3));

@@ -78,7 +78,7 @@ pub async fn join_cloud(layout: &Layout, cluster: &Cluster) -> anyhow::Result<()
 }
 
 fn address_of(url: &str) -> Option<SocketAddr> {
-    url.strip_prefix("http://")?.split('/').next()?.parse().ok()
+    url.split_once("://")?.1.split('/').next()?.parse().ok()
 }
 
 /// Starts it unless it runs, and waits until one leads. It watches `servers`: each is a daemon's name, with
