@@ -66,6 +66,8 @@ BODIES = {
     "PutBucketPolicy": '{"Statement": {"Effect": "Allow", "Principal": {"AWS": "admin"}, "Action": "*", "Resource": "*"}}',
     "PutBucketTagging": f"<Tagging><TagSet>{TAG}</TagSet></Tagging>",
     "PutBucketVersioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+    "PutBucketWebsite": """<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument><RoutingRules>
+        <RoutingRule><Redirect><HostName>a</HostName></Redirect></RoutingRule></RoutingRules></WebsiteConfiguration>""",
     "PutObject": "payload",
     "PutObjectAcl": ACL,
     "PutObjectLegalHold": "<LegalHold><Status>OFF</Status></LegalHold>",

@@ -42,6 +42,12 @@ impl Api {
         call.within("token").returning::<Token>()
     }
 
+    /// What a token that a service was shown is for. The service must enforce its access rules.
+    pub fn validate_subject_token(&self, token: &str) -> Call<'_, Token> {
+        let call = self.prepare(Method::Get, TOKENS).header(SUBJECT_TOKEN, token);
+        call.header("openstack-identity-access-rules", "1").within("token").returning::<Token>()
+    }
+
     /// Ends the session's token.
     pub fn revoke_token(&self) -> Call<'_, ()> {
         self.prepare(Method::Delete, TOKENS).header(SUBJECT_TOKEN, &self.token()).returning_nothing()

@@ -9,6 +9,7 @@ use crate::payload::Payload;
 use crate::policy::{Budget, Policy, PolicyRequest};
 use crate::request::{Head, parse_query};
 use crate::xml::Element;
+use crate::{container_acl, names};
 use bytes::Bytes;
 use s3_store::records::{Bucket, ENFORCED, User, bucket_name, tenant_of};
 use s3_store::{Attributes, Object, Owner, Store, Version, VersionId};
@@ -78,6 +79,17 @@ pub struct Subject<'a> {
     pub prefix: Option<&'a str>,
 }
 
+/// What only a request of Swift has.
+#[derive(Default)]
+pub struct SwiftScope {
+    /// The user whose containers the path names. The sender may be another.
+    pub account: String,
+    /// It is signed with a container's key, and reaches no other container.
+    pub is_confined: bool,
+    /// Its token allows only certain requests, so it must not learn keys that allow more.
+    pub has_access_rules: bool,
+}
+
 pub struct Call {
     pub store: Store,
     pub master: Rc<Vault>,
@@ -85,6 +97,7 @@ pub struct Call {
     pub payload: Payload,
     pub who: Identity,
     pub is_swift: bool,
+    pub swift: SwiftScope,
     /// As the request names it; empty for none.
     pub bucket_name: String,
     pub target: Guarded,
@@ -148,9 +161,30 @@ impl Call {
         bucket_name(tenant, name)
     }
 
+    /// The container that hides S3's bucket of this name from the user's project: see `names`.
+    pub async fn scoped_bucket(&self, name: &str) -> Result<Option<Rc<Bucket>>> {
+        match &self.who.user {
+            Some(user) if user.is_project => Ok(names::scoped(&self.store, &user.id, name).await?),
+            _ => Ok(None),
+        }
+    }
+
+    /// Whether Swift's ACLs of a container allow an action. They do not count in S3.
+    pub fn container_acl_allows(&self, bucket: &Bucket, action: &str) -> bool {
+        let member = self.user_id().zip(self.who.member.as_deref());
+        self.is_swift && container_acl::allows(bucket, member, self.head.header("referer"), action)
+    }
+
     /// `expected` is the header that may name its owner.
     pub async fn open_bucket(&self, name: &str, expected: &str) -> Result<Guarded> {
-        let bucket = self.store.bucket(&self.full_name(name)).await?;
+        let bucket = if self.is_swift {
+            names::container(&self.store, &self.swift.account, name).await?
+        } else if let Some(scoped) = self.scoped_bucket(name).await? {
+            scoped
+        } else {
+            self.store.bucket(&self.full_name(name)).await?
+        };
+
         if self.store.user(&bucket.owner).await?.is_suspended {
             return Err(Error::new(Code::UserSuspended, "The bucket's owner is suspended."));
         } else if self.head.header(expected).is_some_and(|owner| owner != bucket.owner) {
@@ -326,6 +360,10 @@ impl Call {
             .filter(|_| !(owns_bucket && action.ends_with("BucketPolicy")))
         {
             return verdict;
+        }
+
+        if self.container_acl_allows(bucket, action) {
+            return true;
         }
 
         let ignores_public = bucket.public_access.as_ref().is_some_and(|block| block.ignores_acls);

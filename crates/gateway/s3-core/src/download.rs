@@ -32,6 +32,8 @@ pub struct Download {
     spans: VecDeque<Span>,
     /// It was read ahead.
     first: Option<Bytes>,
+    /// Of a large object. They are read in place of its manifest.
+    segments: Option<Box<dyn Body>>,
     pub(crate) permit: Option<Permit>,
 }
 
@@ -86,7 +88,20 @@ impl Download {
         }
 
         let reader = store.reader(bucket, name, &object.version, blobs);
-        Download { length: range.end - range.start, reader, input, key, spans, first: None, permit: None }
+        Download {
+            length: range.end - range.start,
+            reader,
+            input,
+            key,
+            spans,
+            first: None,
+            segments: None,
+            permit: None,
+        }
+    }
+
+    pub(crate) fn with_segments(self, length: u64, segments: Box<dyn Body>) -> Download {
+        Download { length, segments: Some(segments), ..self }
     }
 
     /// Its bytes in all.
@@ -108,6 +123,9 @@ impl Download {
         let ready = self.first.take().or_else(|| self.key.is_none().then(|| std::mem::take(&mut self.input)));
         if let Some(ready) = ready.filter(|bytes| !bytes.is_empty()) {
             return Ok(Some(ready));
+        }
+        if let Some(segments) = &mut self.segments {
+            return segments.next().await;
         }
         let (Some(key), Some(span)) = (&self.key, self.spans.front_mut()) else {
             return Ok(self.reader.next().await?);

@@ -6,6 +6,7 @@ use crate::policy::{Policy, PolicyRequest};
 use crate::request::{Body, Head, Request};
 use crate::signature::Claim;
 use crate::xml::Element;
+use crate::{container_acl, swift};
 use base64::Engine;
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -22,9 +23,29 @@ pub fn samples() -> Vec<Vec<u8>> {
         "--b\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nk\r\n--b\r\nContent-Disposition: form-data; name=file\r\n\r\nabc\r\n--b--",
         "/b/k?acl\nauthorization:AWS4-HMAC-SHA256 Credential=K/20130524/r/s3/aws4_request,SignedHeaders=x-amz-date,Signature=0\nx-amz-date:20130524T000000Z",
         "/b?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=K/20130524/r/s3/aws4_request&X-Amz-Date=20130524T000000Z&X-Amz-Expires=9&X-Amz-SignedHeaders=host&X-Amz-Signature=0",
+        r#"[{"path":"/c/1","etag":null,"size_bytes":1}]"#,
+        ".r:*.example.com,.r:-a,.rlistings,p:*",
+        "/k?temp_url_sig=sha1:AAAAAAAAAAAAAAAAAAAAAAAAAAA=&temp_url_expires=2030-01-01T00:00:00Z&temp_url_ip_range=127.0.0.0/8",
+        "<W><IndexDocument><Suffix>i</Suffix></IndexDocument><RoutingRules><RoutingRule><Redirect><HostName>h</HostName></Redirect></RoutingRule></RoutingRules></W>",
         "/b?uploads\nauthorization:AWS K:AAAA\ndate:Fri, 24 May 2013 00:00:00 +0000\nrange:bytes=1-2",
     ];
     samples.map(|sample| sample.as_bytes().to_vec()).into()
+}
+
+fn fuzz_swift(data: &[u8], text: &str) {
+    _ = swift::manifest::parse(data);
+    _ = swift::delete::parse_paths(data);
+    if let Ok(head) = Head::new(Request::new("GET", text)) {
+        swift::temp_url::Claim::of(&head, "AUTH_p/c", "k", NOW);
+    }
+
+    if let Ok(acl) = container_acl::normalize("x-container-read", text) {
+        let mut bucket = s3_store::records::Bucket::default();
+        bucket.container.read_acl.clone_from(&acl);
+        if container_acl::allows(&bucket, None, Some(text), "GetObject") {
+            assert!(container_acl::is_public(&acl), "the public access block would miss {acl:?}");
+        }
+    }
 }
 
 /// Gives the input to every parser.
@@ -33,6 +54,7 @@ pub fn fuzz_parsers(data: &[u8]) {
     let bytes = Bytes::copy_from_slice(data);
     if let Ok(document) = Element::parse(data) {
         _ = crate::inputs::check_document(&document, &document.name);
+        _ = crate::website::config::parse(&document);
     }
     if let Ok(policy) = Policy::parse(&text) {
         policy.allows(&PolicyRequest {
@@ -50,6 +72,8 @@ pub fn fuzz_parsers(data: &[u8]) {
         &vec![("key".into(), "a".into())],
         NOW,
     );
+
+    fuzz_swift(data, &text);
 
     let mut decoder = Decoder::new(None);
     let mut input = bytes.clone();

@@ -16,8 +16,10 @@ use crate::payload::Payload;
 use crate::request::{Body, Head, Request, check_key, decode};
 use crate::response::Response;
 use crate::signature::{Claim, SigningKey};
-use crate::swift::{self, SWIFT_ROOT};
+use crate::swift::wire::SWIFT_ROOT;
+use crate::swift::{self, temp_url};
 use crate::throttle::{Client, Permit, Rates, Throttle};
+use crate::website;
 use crate::xml::{Element, Xml};
 use bytes::Bytes;
 use s3_store::records::{BUCKETS_DEFAULT, User, tenant_of};
@@ -37,6 +39,8 @@ type AccessLog = Arc<dyn Fn(&str) + Send + Sync>;
 pub struct Settings {
     /// `BUCKET.DOMAIN` names a bucket.
     pub domains: Vec<String>,
+    /// `BUCKET.DOMAIN` is a bucket's website. No API answers under these.
+    pub website_domains: Vec<String>,
     /// What one client may ask.
     pub rates: Rates,
     /// Takes a line of JSON for each request.
@@ -66,6 +70,7 @@ impl Shared {
 enum Api {
     S3,
     Swift,
+    Website,
     Admin,
 }
 
@@ -159,6 +164,7 @@ impl Gateway {
             payload: Payload::plain(body, length, trace.received.clone()),
             who: Identity::default(),
             is_swift: false,
+            swift: Default::default(),
             bucket_name: String::new(),
             target: Default::default(),
             key: String::new(),
@@ -172,13 +178,19 @@ impl Gateway {
 
         let (mut response, error_code) = match self.run(&mut call, &mut trace, user).await {
             Ok(response) => (response, None),
-            Err(error) => {
+            Err(mut error) => {
+                if call.is_swift {
+                    error = swift::wire::translate_error(&call, error);
+                }
                 let code = error.code.name();
                 (refusal(error, trace.api, &call.head, &id), Some(code))
             }
         };
 
         response = response.with("x-amz-request-id", &id);
+        if trace.api == Api::Swift {
+            response = swift::wire::finish(response, &id, call.began);
+        }
         // No "100 Continue" goes out for an empty body. Debian 12's botocore then misreads the next answer on
         // that connection, and waits for its timeout.
         if length == Some(0) && call.head.header("expect").is_some() {
@@ -267,9 +279,19 @@ impl Gateway {
 
     /// Finds the operation, authenticates its sender, checks input and rights, and calls the handler.
     async fn run(&self, call: &mut Call, trace: &mut Trace, vouched: Option<&str>) -> Result<Response> {
+        if let Some(bucket) = website::endpoint::bucket_of(&call.head, &self.settings.website_domains) {
+            return Box::pin(self.serve_website(call, trace, bucket)).await;
+        }
+
         call.head.parameters = crate::request::parse_query(&call.head.query)?;
         let hosted = self.hosted_bucket(&call.head);
         let path = decode(&call.head.path)?;
+
+        if hosted.is_none() && path == swift::info::PATH {
+            trace.api = Api::Swift;
+            trace.operation = "SwiftInfo";
+            return swift::info::get(&call.head.method);
+        }
 
         let resource = Resource::parse(&path, hosted.as_deref());
         let level = resource.level();
@@ -290,7 +312,7 @@ impl Gateway {
         trace.operation = operation.name;
 
         if operation.is_swift() {
-            Box::pin(self.authenticate_swift(call, trace, resource.account, vouched)).await?;
+            Box::pin(self.authenticate_swift(call, trace, resource.account, &path, vouched)).await?;
         } else if operation.name == "PostObject" {
             Box::pin(self.read_form(call, trace)).await?;
         } else if operation.method == "OPTIONS" {
@@ -317,11 +339,21 @@ impl Gateway {
         inputs::check(&call.head, operation)?;
         if operation.is_swift() {
             call.is_swift = true;
-            swift::translate(&mut call.head)?;
+            swift::wire::translate(call)?;
         }
         prepare(call, operation).await?;
 
         (operation.run)(call).await
+    }
+
+    async fn serve_website(&self, call: &mut Call, trace: &mut Trace, bucket: String) -> Result<Response> {
+        trace.api = Api::Website;
+        trace.operation = "Website";
+        trace.permit = Some(self.admit(Client::at(call.head.client))?);
+        call.bucket_name = bucket;
+
+        self.store.registry.refresh().await?;
+        website::endpoint::serve(call).await
     }
 
     fn admit(&self, client: Client) -> Result<Permit> {
@@ -434,14 +466,31 @@ impl Gateway {
         call: &mut Call,
         trace: &mut Trace,
         account: &str,
+        path: &str,
         vouched: Option<&str>,
     ) -> Result<()> {
         if let Some(user) = vouched {
+            call.swift.account = user.to_owned();
             return self.sign_in(call, trace, self.store.user(user).await?, false);
         }
 
-        let refusal = || Error::new(Code::Unauthorized, "Swift needs a token of the cloud in X-Auth-Token.");
-        let token = call.head.header("x-auth-token").ok_or_else(refusal)?;
+        let refusal = swift::wire::needs_token;
+        let account = account.strip_prefix("AUTH_").filter(|id| !id.is_empty());
+        let account = account.ok_or_else(|| Error::denied("An account is AUTH_ and a project's id."))?;
+        call.swift.account = account.to_owned();
+        // ACLs let others into a container, but never into its account.
+        let is_about_account = call.bucket_name.is_empty() || trace.operation == "SwiftPutContainer";
+
+        if temp_url::is_used(&call.head) {
+            let _permit = self.admit(Client::at(call.head.client))?;
+            let user = temp_url::verify(call).await?;
+            return self.sign_in(call, trace, user, false);
+        }
+
+        let Some(token) = call.head.header("x-auth-token") else {
+            trace.permit = Some(self.admit(Client::at(call.head.client))?);
+            return if is_about_account { Err(refusal()) } else { Ok(()) };
+        };
         let member = match self.keystone.known_holder(token, self.store.now()) {
             Some(member) => member,
             None => {
@@ -451,7 +500,19 @@ impl Gateway {
             }
         };
 
-        if account.strip_prefix("AUTH_") != Some(&member.project) {
+        if let Some(allows) = &member.access_rules {
+            // Rules that were written for Swift itself begin with the version.
+            let paths = [path, path.trim_start_matches("/swift")];
+            if !paths.iter().any(|path| allows(&call.head.method, path)) {
+                return Err(Error::new(
+                    Code::Unauthorized,
+                    "No access rule of the token allows this request.",
+                ));
+            }
+            swift::wire::check_stays_at_path(&call.head, "A token with access rules")?;
+            call.swift.has_access_rules = true;
+        }
+        if is_about_account && account != member.project {
             return Err(Error::denied("The token is of another project than the account."));
         }
 
@@ -552,6 +613,7 @@ fn refusal(error: Error, api: Api, request: &Request, id: &str) -> Response {
             Response::text(status, "application/xml", xml.finish())
         }
         Api::Swift => Response::text(status, "text/plain; charset=utf-8", message),
+        Api::Website => website::endpoint::error_page(code, &message, id),
         Api::Admin => {
             let body = json!({"Code": code.name(), "Message": message, "RequestId": id});
             Response::text(status, "application/json", body.to_string())

@@ -9,6 +9,7 @@ use s3_store::{LocalFuture, Store};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// The name of the sealed [`CloudLink`] among the gateways' secrets.
 pub const CLOUD_SECRET: &str = "cloud";
@@ -40,6 +41,9 @@ pub struct SignedText<'a> {
     pub scope: Option<&'a str>,
 }
 
+/// Whether an application credential's access rules allow a method at a path of `object-store`.
+pub type AccessRules = Rc<dyn Fn(&str, &str) -> bool>;
+
 /// What the cloud says about a key or a token that it knows.
 #[derive(Default)]
 pub struct CloudUser {
@@ -53,6 +57,8 @@ pub struct CloudUser {
     pub roles: Vec<String>,
     /// In base64. It checks further signatures of the same scope.
     pub signing_key: Option<String>,
+    /// Of a token that is confined to certain requests.
+    pub access_rules: Option<AccessRules>,
 }
 
 /// Why the cloud has named no user.
@@ -88,6 +94,8 @@ pub struct Member {
     pub user: String,
     pub may_write: bool,
     pub signing_key: Option<SigningKey>,
+    /// Whoever accepts a token must enforce these.
+    pub access_rules: Option<AccessRules>,
 }
 
 impl Member {
@@ -100,7 +108,14 @@ impl Member {
             return Err(Error::denied("The user is no member or reader of a project."));
         };
         let signing_key = user.signing_key.and_then(|key| STANDARD.decode(key).ok()).map(SigningKey);
-        Ok(Member { project, project_name: user.project_name, user: user.id, may_write, signing_key })
+        Ok(Member {
+            project,
+            project_name: user.project_name,
+            user: user.id,
+            may_write,
+            signing_key,
+            access_rules: user.access_rules,
+        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! The S3 protocol, the part of Swift that `openstack` uses, and RADOS Gateway's admin API, on `s3-store`.
+//! The S3 protocol, Swift, static websites and RADOS Gateway's admin API, on `s3-store`.
 //!
 //! Ring 2. A [`Gateway`] turns a [`Request`] into a [`Response`], and keeps only caches. Each operation is a
 //! row of [`OPERATIONS`], which also names the right that it needs, and `inputs` lists what it may
@@ -12,6 +12,7 @@ mod call;
 mod checksum;
 mod chunked;
 mod clock;
+mod container_acl;
 mod crypto;
 mod download;
 mod error;
@@ -20,7 +21,9 @@ pub mod fuzz;
 mod gateway;
 mod inputs;
 mod keystone;
+mod large_objects;
 mod metrics;
+mod names;
 mod operations;
 mod ops;
 mod payload;
@@ -30,17 +33,20 @@ mod response;
 mod signature;
 mod swift;
 mod throttle;
+mod website;
 mod xml;
 
 pub use crypto::Vault;
 pub use download::Download;
 pub use error::{Code, Error, Result};
 pub use gateway::{Gateway, Settings, Shared};
-pub use keystone::{CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SignedText, Transport};
+pub use keystone::{
+    AccessRules, CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SignedText, Transport,
+};
 pub use operations::{Level, OPERATIONS, Operation};
 pub use ops::buckets::check_name as check_bucket_name;
 pub use request::{Body, Request, encode_path};
 pub use response::Response;
 pub use signature::sign;
-pub use swift::SWIFT_ROOT;
+pub use swift::wire::SWIFT_ROOT;
 pub use throttle::Rates;

@@ -9,7 +9,7 @@ use crate::ops::{
 };
 use crate::request::Head;
 use crate::response::Response;
-use crate::swift;
+use crate::{swift, website};
 use s3_store::LocalFuture;
 
 /// What a path names.
@@ -128,25 +128,33 @@ operations! {
     GetBucketCors: GET Bucket "cors" "", Name("GetBucketCORS", Owner), cors::get;
     PutBucketCors: PUT Bucket "cors" "CORSConfiguration", Name("PutBucketCORS", Owner), cors::put;
     DeleteBucketCors: DELETE Bucket "cors" "", Name("PutBucketCORS", Owner), cors::delete;
+    GetBucketWebsite: GET Bucket "website" "", Name("GetBucketWebsite", Owner), website::config::get;
+    PutBucketWebsite: PUT Bucket "website" "WebsiteConfiguration", Name("PutBucketWebsite", Owner), website::config::put;
+    DeleteBucketWebsite: DELETE Bucket "website" "", Name("DeleteBucketWebsite", Owner), website::config::delete;
     GetBucketLifecycle: GET Bucket "lifecycle" "", Name("GetLifecycleConfiguration", Owner), lifecycle::get;
     PutBucketLifecycle: PUT Bucket "lifecycle" "LifecycleConfiguration", Name("PutLifecycleConfiguration", Owner), lifecycle::put;
     DeleteBucketLifecycle: DELETE Bucket "lifecycle" "", Name("PutLifecycleConfiguration", Owner), lifecycle::delete;
     GetObjectLockConfiguration: GET Bucket "object-lock" "", Name("GetBucketObjectLockConfiguration", Owner), lock::get_default;
     PutObjectLockConfiguration: PUT Bucket "object-lock" "ObjectLockConfiguration", Name("PutBucketObjectLockConfiguration", Owner), lock::put_default;
 
-    SwiftGetAccount: GET Service "" "", User("ListAllMyBuckets"), swift::get_account;
-    SwiftHeadAccount: HEAD Service "" "", User("GetUsage"), swift::head_account;
-    SwiftPostAccount: POST Service "" "", User("PutAccountMetadata"), swift::post_account;
-    SwiftPutContainer: PUT Bucket "" "", User("CreateBucket"), swift::put_container;
-    SwiftGetContainer: GET Bucket "" "", Name("ListBucket", Acl("READ")), swift::get_container;
-    SwiftHeadContainer: HEAD Bucket "" "", Name("ListBucket", Acl("READ")), swift::head_container;
-    SwiftPostContainer: POST Bucket "" "", Name("PutBucketTagging", Owner), swift::post_container;
+    SwiftGetAccount: GET Service "" "", User("ListAllMyBuckets"), swift::accounts::get;
+    SwiftHeadAccount: HEAD Service "" "", User("GetUsage"), swift::accounts::head;
+    SwiftPostAccount: POST Service "" "", User("PutAccountMetadata"), swift::accounts::post;
+    SwiftPutContainer: PUT Bucket "" "", User("CreateBucket"), swift::containers::put;
+    SwiftGetContainer: GET Bucket "" "", Name("ListBucket", Acl("READ")), swift::containers::get;
+    SwiftHeadContainer: HEAD Bucket "" "", Name("ListBucket", Acl("READ")), swift::containers::head;
+    SwiftPostContainer: POST Bucket "" "", Name("PutBucketTagging", Owner), swift::containers::post;
     SwiftDeleteContainer: DELETE Bucket "" "", Name("DeleteBucket", Owner), buckets::delete;
-    SwiftPutObject: PUT Object "" "", Name("PutObject", Acl("WRITE")), swift::put_object;
-    SwiftGetObject: GET Object "" "", Version("GetObject", ObjectAcl("READ")), swift::get_object;
-    SwiftHeadObject: HEAD Object "" "", Version("GetObject", ObjectAcl("READ")), swift::get_object;
-    SwiftPostObject: POST Object "" "", Version("PutObject", Acl("WRITE")), swift::post_object;
-    SwiftDeleteObject: DELETE Object "" "", Handler, swift::delete_object;
+    SwiftPutObject: PUT Object "" "", Name("PutObject", Acl("WRITE")), swift::objects::put;
+    SwiftGetObject: GET Object "" "", Version("GetObject", ObjectAcl("READ")), swift::objects::get;
+    SwiftHeadObject: HEAD Object "" "", Version("GetObject", ObjectAcl("READ")), swift::objects::get;
+    SwiftPostObject: POST Object "" "", Version("PutObject", Acl("WRITE")), swift::objects::post;
+    SwiftDeleteObject: DELETE Object "" "", Handler, swift::delete::object;
+    SwiftCopyObject: COPY Object "" "", Name("PutObject", Acl("WRITE")), swift::objects::copy;
+    SwiftPutManifest: PUT Object "multipart-manifest" "", Name("PutObject", Acl("WRITE")), swift::objects::put_manifest;
+    SwiftDeleteLargeObject: DELETE Object "multipart-manifest" "", Name("DeleteObject", Acl("WRITE")), swift::delete::large_object;
+    SwiftBulkDelete: DELETE Service "bulk-delete" "", Nothing, swift::delete::bulk;
+    SwiftPostBulkDelete: POST Service "bulk-delete" "", Nothing, swift::delete::bulk;
 }
 
 impl Operation {
@@ -156,7 +164,7 @@ impl Operation {
 
     /// It has `x-amz-copy-source`.
     pub fn is_copy(&self) -> bool {
-        self.name.contains("Copy")
+        self.name.contains("Copy") && !self.is_swift()
     }
 
     /// It changes nothing.

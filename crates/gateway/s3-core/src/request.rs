@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
-const KEY_BYTES_MAX: usize = 1024;
+pub(crate) const KEY_BYTES_MAX: usize = 1024;
 const PARAMETERS_MAX: usize = 200;
 /// HTTP's own headers that the query of a signed URL may set for an upload.
 const CONTENT_HEADERS: [&str; 6] = [

@@ -24,6 +24,8 @@ pub const STANDARD: &str = "STANDARD";
 pub const ENFORCED: &str = "BucketOwnerEnforced";
 /// A new user may have so many buckets.
 pub const BUCKETS_DEFAULT: i64 = 1000;
+/// The names of the keys of temporary URLs. Each is also the purpose for which its key is sealed.
+pub const TEMP_URL_KEYS: [&str; 2] = ["temp-url-key", "temp-url-key-2"];
 
 records! {
     /// What all gateways of a cluster share.
@@ -68,6 +70,9 @@ records! {
         user_quota: Quota,
         /// Of each of its buckets that has none of its own.
         bucket_quota: Quota,
+        /// Sealed, by their names in [`TEMP_URL_KEYS`].
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        temp_url_keys: BTreeMap<String, String>,
         /// Of its Swift account.
         metadata: BTreeMap<String, String>,
     }
@@ -112,6 +117,10 @@ records! {
         transition_minimum: Option<String>,
         /// Its own limits.
         quota: Quota,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        website: Option<Website>,
+        #[serde(skip_serializing_if = "ContainerAccess::is_private")]
+        container: ContainerAccess,
         /// Of it as a Swift container.
         metadata: BTreeMap<String, String>,
         /// The attempt to delete it that may still succeed.
@@ -144,6 +153,39 @@ records! {
         blocks_policy: bool,
         /// They allow nothing.
         restricts: bool,
+    }
+    /// Whom Swift lets into a container, beside its owner.
+    pub struct ContainerAccess {
+        /// As in `X-Container-Read`.
+        read_acl: String,
+        write_acl: String,
+        /// Sealed, by their names in [`TEMP_URL_KEYS`].
+        temp_url_keys: BTreeMap<String, String>,
+    }
+    /// How a bucket is served as a static website.
+    pub struct Website {
+        /// With this, the other fields are empty.
+        redirect_all: Option<Redirect>,
+        index_suffix: String,
+        error_key: Option<String>,
+        rules: Vec<RoutingRule>,
+    }
+    /// A redirect for the keys with a prefix.
+    pub struct RoutingRule {
+        prefix: Option<String>,
+        /// It holds only after a read has failed with this status.
+        error_status: Option<u16>,
+        redirect: Redirect,
+    }
+    /// The parts of a URL that a redirect replaces.
+    pub struct Redirect {
+        protocol: Option<String>,
+        host: Option<String>,
+        /// In place of the rule's prefix.
+        key_prefix: Option<String>,
+        key: Option<String>,
+        /// 301 by default.
+        status: Option<u16>,
     }
     /// Requests that pages of other origins may make.
     pub struct CorsRule {
@@ -197,6 +239,12 @@ pub fn tenant_of(user: &str) -> &str {
 /// The full name of a tenant's bucket.
 pub fn bucket_name(tenant: &str, name: &str) -> String {
     if tenant.is_empty() { name.to_owned() } else { format!("{tenant}/{name}") }
+}
+
+impl ContainerAccess {
+    fn is_private(&self) -> bool {
+        *self == ContainerAccess::default()
+    }
 }
 
 impl Bucket {

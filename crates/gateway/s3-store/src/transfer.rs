@@ -33,6 +33,7 @@ impl Store {
             let mut new = Bucket {
                 owner: owner.to_owned(),
                 name: name.to_owned(),
+                container: Default::default(),
                 grants: None,
                 policy: None,
                 ..old.clone()

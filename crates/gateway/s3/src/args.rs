@@ -83,6 +83,9 @@ pub struct Serve {
     /// A name or address under which clients reach it; BUCKET.NAME then names a bucket
     #[arg(long, value_name = "NAME", default_value = "localhost")]
     pub domain: Vec<String>,
+    /// Serve each bucket's static website at BUCKET.NAME; no API answers there
+    #[arg(long, value_name = "NAME")]
+    pub website_domain: Vec<String>,
     /// Your own chain and key as PEM, for clients that ask for its names; read again daily and at SIGHUP
     #[arg(long, value_name = "FILE")]
     pub certificate: Option<PathBuf>,

@@ -10,8 +10,10 @@ use cloud_api::identity::{
 };
 use cloud_api::object::Object;
 use cloud_client::{Api, Auth, Error, Named, Openrc, connect};
+use cloud_state::identity::path_fits;
 use s3_core::{
-    CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SWIFT_ROOT, SignedText, Transport,
+    AccessRules, CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SWIFT_ROOT, SignedText,
+    Transport,
 };
 use s3_store::LocalFuture;
 use serde_json::Value;
@@ -52,6 +54,17 @@ impl Connections {
     }
 }
 
+fn access_rules(token: &Token) -> Option<AccessRules> {
+    let rules = token.application_credential.as_ref()?.access_rules.as_ref()?;
+    let ours = rules.iter().filter(|rule| rule.service == "object-store");
+    let allowed: Vec<_> = ours.map(|rule| (rule.method.clone(), rule.path.clone())).collect();
+
+    Some(Rc::new(move |method, path| {
+        let is_method = |named: &str| named == method || (named == "GET" && method == "HEAD");
+        allowed.iter().any(|(named, pattern)| is_method(named) && path_fits(pattern, path))
+    }))
+}
+
 fn cloud_result(result: Result<Token, Error>) -> CloudResult {
     let token = result.map_err(|error| match error {
         Error::Refused { response, .. } => CloudError::Refused(response.status),
@@ -62,6 +75,7 @@ fn cloud_result(result: Result<Token, Error>) -> CloudResult {
     })?;
 
     Ok(CloudUser {
+        access_rules: access_rules(&token),
         id: token.user.id.to_string(),
         project: token.project.as_ref().map(|project| project.id.to_string()),
         project_name: token.project.and_then(|project| project.name).unwrap_or_default(),
@@ -90,8 +104,8 @@ impl Transport for Connections {
 
     fn validate_token<'a>(&'a self, link: &'a CloudLink, token: &'a str) -> LocalFuture<'a, CloudResult> {
         Box::pin(async move {
-            let holder = self.session(link)?.for_token(token);
-            let result = holder.validate_token().await;
+            let api = self.session(link)?;
+            let result = api.validate_subject_token(token).await;
             cloud_result(result)
         })
     }

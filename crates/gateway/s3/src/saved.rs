@@ -119,6 +119,12 @@ impl SavedStore {
             let secret = former.open(access, sealed).with_context(|| format!("the key {access}"))?;
             *sealed = session.master.seal(&session.rados, access, &secret);
         }
+        for (name, sealed) in &mut user.temp_url_keys {
+            // One that cannot be opened has signed nothing before, either.
+            if let Ok(key) = former.open(name, sealed) {
+                *sealed = session.master.seal(&session.rados, name, &key);
+            }
+        }
         Ok(user)
     }
 }

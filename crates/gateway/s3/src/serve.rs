@@ -76,6 +76,7 @@ impl Worker {
             .iter()
             .cloned()
             .chain(wildcards)
+            .chain(self.settings.website_domains.iter().map(|name| format!("*.{name}")))
             .chain(address)
             .chain([tls::INTERNAL_NAME.to_owned()])
             .collect();
@@ -174,7 +175,30 @@ async fn serve_metrics(at: std::net::SocketAddr, shared: Shared) -> anyhow::Resu
         .with_context(|| format!("cannot listen on {at}"))
 }
 
+/// Refuses a domain under which the API's own name would be some tenant's website.
+fn website_domains(args: &Serve) -> anyhow::Result<Vec<String>> {
+    let domains: Vec<String> = args.website_domain.iter().map(|name| name.to_ascii_lowercase()).collect();
+    let is_label = |label: &str| {
+        !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+    };
+
+    for domain in &domains {
+        let is_name = domain.split('.').all(is_label) && domain.parse::<IpAddr>().is_err();
+        anyhow::ensure!(is_name, "--website-domain {domain:?} is no DNS name");
+
+        for api in &args.domain {
+            let is_covered = format!(".{}", api.to_ascii_lowercase()).ends_with(&format!(".{domain}"));
+            anyhow::ensure!(
+                !is_covered,
+                "--domain {api} lies in --website-domain {domain}, where no API answers"
+            );
+        }
+    }
+    Ok(domains)
+}
+
 pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
+    let website_domains = website_domains(&args)?;
     let conf = cluster.conf()?;
     let mut service = Service::start(&conf.config(), args.log_file.as_deref(), args.pid_file.as_deref())?;
     daemon::abort_on_panic();
@@ -192,6 +216,7 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
 
     let settings = Settings {
         domains: args.domain.iter().map(|name| name.to_ascii_lowercase()).collect(),
+        website_domains,
         rates: Rates { user: args.user_rate, anonymous: args.anonymous_rate, concurrent: args.concurrent },
         access_log: access_log.clone().map(|log| Arc::new(move |line: &str| log.add(line)) as _),
     };

@@ -134,7 +134,7 @@ pub enum Step {
     StartIscsi(IpAddr),
     /// Makes S3's pools, unless one for the data is named, and fetches its keys and its CA.
     PrepareS3(Option<String>),
-    /// Starts the S3 gateway at an address, for these domains.
+    /// Starts the S3 gateway at an address, with these further flags of `s3 serve`.
     StartS3(SocketAddr, Vec<String>),
     /// Lets the cloud's users into S3, and puts this endpoint into its catalog.
     JoinS3(String),

@@ -14,6 +14,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const USER: &str = "admin";
+/// Browsers and curl take each name below `localhost` for loopback.
+const WEBSITE_DOMAIN: &str = "s3-website.localhost";
 
 pub fn rc(layout: &Layout) -> PathBuf {
     layout.dir.join("s3rc")
@@ -121,6 +123,7 @@ pub async fn start(
             .args([S3, "serve", "--listen", address, "--name", s3::GATEWAY_USER, "--conf"])
             .arg(layout.conf());
         command.arg("--keyring").arg(home.join("keyring")).arg("--access-log").arg(layout.log("s3-access"));
+        command.args(["--website-domain", WEBSITE_DOMAIN]);
         process::start_service(layout, progress, S3, command)?;
     }
 

@@ -120,9 +120,13 @@ impl Buckets<'_> {
         let fields = [Field::text("name", "Name").hint("3 to 63 small letters, digits, dots and hyphens.")];
         let form = Form::new(visit, "Create bucket", fields).cancel(self.root);
         submit(Page::new("Create bucket").under("Buckets", self.root), form, async |form| {
+            // Swift takes nearly any name, but S3's clients do not.
+            let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-');
             let name = Some(form.get("name"))
-                .filter(|name| !name.contains('/'))
-                .ok_or(Fault::bad_request("A bucket's name has no slash."))?;
+                .filter(|name| (3..=63).contains(&name.len()) && name.bytes().all(is_allowed))
+                .ok_or(Fault::bad_request(
+                    "A bucket's name has 3 to 63 small letters, digits, dots and hyphens.",
+                ))?;
             self.call("PUT", &format!("/{}", escape(name)), None).await.map(|_| self.url(name))
         })
         .await

@@ -49,6 +49,15 @@ const CHILDREN: &[(&str, &[&str])] = &[
     ("CORSConfiguration", &["CORSRule*"]),
     ("CORSRule", &["ID", "AllowedOrigin*", "AllowedMethod*", "AllowedHeader*", "ExposeHeader*", "MaxAgeSeconds"]),
 
+    ("WebsiteConfiguration", &["IndexDocument", "ErrorDocument", "RedirectAllRequestsTo", "RoutingRules"]),
+    ("IndexDocument", &["Suffix"]),
+    ("ErrorDocument", &["Key"]),
+    ("RedirectAllRequestsTo", &["HostName", "Protocol"]),
+    ("RoutingRules", &["RoutingRule*"]),
+    ("RoutingRule", &["Condition", "Redirect"]),
+    ("Condition", &["KeyPrefixEquals", "HttpErrorCodeReturnedEquals"]),
+    ("Redirect", &["Protocol", "HostName", "HttpRedirectCode", "ReplaceKeyPrefixWith", "ReplaceKeyWith"]),
+
     ("LifecycleConfiguration", &["Rule*"]),
     ("LifecycleConfiguration/Rule", &[
         "ID", "Status", "Prefix", "Filter", "Expiration", "NoncurrentVersionExpiration",

@@ -46,8 +46,8 @@ pub fn foreign_subresource<'a>(head: &'a Head, operation: &Operation) -> Option<
     // Links to objects and health checks carry arbitrary parameters in their queries, to get past caches.
     let takes_any_parameter = operation.level != Level::Bucket && operation.is_read();
     let is_foreign = |name: &str, value: &str| {
-        let is_selector =
-            ABSENT_IN_S3.contains(&name) || OPERATIONS.iter().any(|other| other.selector == name);
+        let is_selector = ABSENT_IN_S3.contains(&name)
+            || OPERATIONS.iter().any(|other| other.selector == name && !other.is_swift());
         let is_unknown_parameter =
             value.is_empty() && !is_known(PARAMETERS, name) && !name.to_ascii_lowercase().starts_with("x-");
         name != operation.selector

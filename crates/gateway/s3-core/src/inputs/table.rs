@@ -41,8 +41,8 @@ pub const SWIFT_HEADERS: Names = &[
 /// Metadata by which Swift switches on a feature that is absent here. It can still be removed.
 #[rustfmt::skip]
 pub const ABSENT_SWIFT_METADATA: Names = &[
-    "x-account-meta-quota-*", "x-account-meta-temp-url-key*", "x-container-meta-quota-*",
-    "x-container-meta-temp-url-key*", "x-container-meta-access-control-*", "x-container-meta-web-*",
+    "x-account-meta-quota-*", "x-container-meta-quota-*", "x-container-meta-access-control-*",
+    "x-container-meta-web-*",
 ];
 
 /// Parameters that select an operation or a filter that is absent here.
@@ -51,7 +51,7 @@ pub const ABSENT_IN_S3: Names = &[
     "abac", "accelerate", "analytics", "annotation", "bucket-region", "default-storage-class",
     "intelligent-tiering", "inventory", "logging", "metadataConfiguration", "metadataTable", "metrics",
     "notification", "part", "renameObject", "replication", "requestPayment", "restore", "select", "session",
-    "torrent", "website",
+    "torrent",
 ];
 
 /// Headers that each operation accepts.
@@ -84,6 +84,8 @@ const NEW_OBJECT: Names =
 const READ: Names = &["GetObject", "HeadObject", "SwiftGetObject", "SwiftHeadObject"];
 const COPY: Names = &["CopyObject", "UploadPartCopy"];
 const UPLOAD: Names = &["UploadPart", "UploadPartCopy", "CompleteMultipartUpload"];
+const SWIFT_CONTAINER: Names = &["SwiftPutContainer", "SwiftPostContainer"];
+const SWIFT_OBJECT: Names = &["SwiftPutObject", "SwiftPostObject", "SwiftCopyObject", "SwiftPutManifest"];
 const LISTING: Names = &["ListObjects", "ListObjectVersions", "ListMultipartUploads"];
 
 #[rustfmt::skip]
@@ -91,7 +93,7 @@ const WITH_BODY: Names = &[
     "PutObject", "PostObject", "SwiftPutObject", "UploadPart", "CompleteMultipartUpload", "DeleteObjects",
     "PutObjectAcl", "PutObjectTagging", "PutObjectRetention", "PutObjectLegalHold", "CreateBucket",
     "PutBucketAcl", "PutBucketVersioning", "PutBucketPolicy", "PutPublicAccessBlock", "PutBucketTagging",
-    "PutBucketOwnershipControls", "PutBucketEncryption", "PutBucketCors", "PutBucketLifecycle",
+    "PutBucketOwnershipControls", "PutBucketEncryption", "PutBucketCors", "PutBucketWebsite", "PutBucketLifecycle",
     "PutObjectLockConfiguration",
 ];
 
@@ -108,8 +110,13 @@ const ACL: Names = &[
     "x-amz-grant-full-control",
 ];
 
-const ATTRIBUTES: Names =
-    &["x-amz-meta-*", "x-amz-tagging", "x-amz-storage-class", "x-amz-server-side-encryption"];
+const ATTRIBUTES: Names = &[
+    "x-amz-meta-*",
+    "x-amz-website-redirect-location",
+    "x-amz-tagging",
+    "x-amz-storage-class",
+    "x-amz-server-side-encryption",
+];
 
 const CUSTOMER_KEY: Names = &[
     "x-amz-server-side-encryption-customer-algorithm",
@@ -176,11 +183,19 @@ pub const HEADERS: &[Input] = &[
     one_of(FLAG, &["x-amz-confirm-remove-self-bucket-access"], &["PutBucketPolicy"]),
 
     used(&["x-account-meta-*", "x-remove-account-meta-*"], &["SwiftPostAccount"]),
-    used(&["x-container-meta-*", "x-remove-container-meta-*"], &["SwiftPutContainer", "SwiftPostContainer"]),
-    one_of(&["false"], &["x-versions-enabled"], &["SwiftPutContainer", "SwiftPostContainer"]),
-    // Both requests replace all of an object's metadata, which removes the rest.
-    used(&["x-object-meta-*", "x-remove-object-meta-*", "x-amz-meta-*"], &["SwiftPutObject", "SwiftPostObject"]),
-    one_of(&["false"], &["x-detect-content-type"], &["SwiftPutObject", "SwiftPostObject"]),
+    used(&["x-container-meta-*", "x-remove-container-meta-*"], SWIFT_CONTAINER),
+    used(&["x-container-read", "x-container-write", "x-remove-container-read", "x-remove-container-write"], SWIFT_CONTAINER),
+    one_of(&["false"], &["x-versions-enabled"], SWIFT_CONTAINER),
+    one_of(&["default"], &["x-storage-policy"], SWIFT_CONTAINER),
+    // Only a copy keeps metadata. The other requests replace all of it, which removes the rest.
+    used(&["x-object-meta-*", "x-remove-object-meta-*", "x-amz-meta-*"], SWIFT_OBJECT),
+    one_of(FLAG, &["x-fresh-metadata"], SWIFT_OBJECT),
+    one_of(&["false"], &["x-detect-content-type"], SWIFT_OBJECT),
+    used(&["x-object-manifest"], &["SwiftPutObject", "SwiftPostObject"]),
+    one_of(&["true"], &["x-static-large-object"], &["SwiftPutManifest"]),
+    one_of(&["*"], &["if-none-match"], &["SwiftPutManifest", "SwiftCopyObject"]),
+    used(&["x-copy-from"], &["SwiftPutObject"]),
+    used(&["destination"], &["SwiftCopyObject"]),
 ];
 
 /// Of S3, beside the parameter that selects an operation.
@@ -202,13 +217,24 @@ pub const PARAMETERS: &[Input] = &[
 
 #[rustfmt::skip]
 pub const SWIFT_PARAMETERS: &[Input] = &[
-    one_of(&["json", "plain"], &["format"], &["SwiftGetAccount", "SwiftGetContainer"]),
+    one_of(&["json", "xml", "plain", "txt"], &["format"], &["SwiftGetAccount", "SwiftGetContainer"]),
+    one_of(&["json", "plain"], &["format"], &["SwiftBulkDelete", "SwiftPostBulkDelete", "SwiftDeleteLargeObject"]),
+    used(&["versions"], &["SwiftGetContainer"]),
+    one_of(FLAG, &["reverse"], &["SwiftGetAccount"]),
+    one_of(&["false"], &["reverse"], &["SwiftGetContainer"]),
     used(&["limit", "marker", "end_marker", "prefix", "delimiter"], &["SwiftGetAccount", "SwiftGetContainer"]),
     // Harmless: these responses have no body.
     used(&["format"], &[
         "SwiftPostAccount", "SwiftPutContainer", "SwiftPostContainer", "SwiftDeleteContainer", "SwiftPutObject",
-        "SwiftPostObject", "SwiftDeleteObject",
+        "SwiftPostObject", "SwiftDeleteObject", "SwiftCopyObject", "SwiftPutManifest",
     ]),
-    // Harmless: no object is a link or a manifest, so each stands for itself.
-    one_of(&["get"], &["symlink", "multipart-manifest"], &["SwiftGetObject", "SwiftHeadObject"]),
+    // Harmless: no object is a link, so each stands for itself.
+    one_of(&["get"], &["symlink"], &["SwiftGetObject", "SwiftHeadObject"]),
+    one_of(&["get"], &["multipart-manifest"], &["SwiftGetObject", "SwiftHeadObject"]),
+    one_of(&["put"], &["multipart-manifest"], &["SwiftPutManifest"]),
+    one_of(&["delete"], &["multipart-manifest"], &["SwiftDeleteLargeObject"]),
+    used(&["temp_url_sig", "temp_url_expires", "temp_url_prefix", "temp_url_ip_range"], &[
+        "SwiftGetObject", "SwiftHeadObject", "SwiftPutObject", "SwiftPostObject", "SwiftDeleteObject",
+    ]),
+    used(&["filename", "inline"], &["SwiftGetObject", "SwiftHeadObject"]),
 ];

@@ -4,6 +4,7 @@ use crate::acl;
 use crate::call::{Call, parse_tag};
 use crate::clock;
 use crate::error::{Code, Error, Result};
+use crate::names;
 use crate::ops::settings;
 use crate::response::Response;
 use crate::xml::Xml;
@@ -39,8 +40,15 @@ pub fn check_name(name: &str) -> Result<()> {
 /// False if the user has that bucket already, with the same ACL.
 pub async fn make(call: &Call, template: Bucket) -> Result<bool> {
     let owner = call.requester().id;
-    check_name(&call.bucket_name)?;
-    let template = Bucket { name: bucket_name(tenant_of(&owner), &call.bucket_name), owner, ..template };
+    let name = match call.scoped_bucket(&call.bucket_name).await? {
+        Some(container) => container.name.clone(),
+        None => {
+            check_name(&call.bucket_name)?;
+            bucket_name(tenant_of(&owner), &call.bucket_name)
+        }
+    };
+
+    let template = Bucket { name, owner, ..template };
     match call.store.create_bucket(template.clone()).await {
         Err(s3_store::Error::BucketExists) => {
             call.store.registry.refresh().await?;
@@ -117,11 +125,7 @@ pub async fn head(call: &mut Call) -> Result<Response> {
 /// The names of the user's buckets without its tenant, with their times, and whether it has more.
 pub async fn page(call: &Call, prefix: &str, after: &str, max: usize) -> Result<(Vec<(String, u64)>, bool)> {
     let Some(user) = call.user_id() else { return Ok((Vec::new(), false)) };
-    let tenant = bucket_name(tenant_of(user), "");
-
-    // All are read: a user has a thousand by default.
-    let all = call.store.buckets_of(user, "", usize::MAX).await?.into_iter();
-    let names = all.filter_map(|(name, time)| Some((name.strip_prefix(&tenant)?.to_owned(), time)));
+    let names = names::owned(&call.store, user).await?.into_iter();
     let mut names = names.filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after);
     Ok((names.by_ref().take(max.min(BUCKETS_PAGE)).collect(), names.next().is_some()))
 }

@@ -6,9 +6,10 @@ use crate::clock;
 use crate::crypto::{COPY_SOURCE_SSE, DataKey, SSE};
 use crate::download::Download;
 use crate::error::{Code, Error, Result};
+use crate::large_objects::LargeObject;
 use crate::ops::multipart::open_part;
 use crate::ops::read::{self, quoted, with_encryption, write_checksum};
-use crate::ops::write::{self, Intake};
+use crate::ops::write::{self, Intake, REDIRECT_LOCATION};
 use crate::request::{check_key, decode, encode, hex};
 use crate::response::Response;
 use crate::xml::Xml;
@@ -17,17 +18,18 @@ use std::ops::Range;
 
 pub const SOURCE: &str = "x-amz-copy-source";
 
-struct Source {
+pub struct Source {
     of: Guarded,
     name: String,
-    object: Object,
+    pub object: Object,
+    large: Option<Box<LargeObject>>,
     key: Option<DataKey>,
     /// As the request names it.
     id: Option<VersionId>,
 }
 
 impl Source {
-    async fn open(call: &Call) -> Result<Source> {
+    pub async fn open(call: &Call) -> Result<Source> {
         let header = call.head.header(SOURCE).unwrap_or_default();
         let (path, id) =
             header.rsplit_once("?versionId=").map_or((header, None), |(path, id)| (path, Some(id)));
@@ -40,7 +42,8 @@ impl Source {
 
         let of = call.open_bucket(bucket, "x-amz-source-expected-bucket-owner").await?;
         let id = parse_version(id)?;
-        let object = call.open_object(&of, name, id, "GetObject", Right::Object("READ")).await?;
+        let mut object = call.open_object(&of, name, id, "GetObject", Right::Object("READ")).await?;
+        let large = LargeObject::open(call, &of.bucket, name, &mut object).await?;
         let key = DataKey::open(
             object.version.attributes.encryption.as_ref(),
             &call.master,
@@ -52,18 +55,21 @@ impl Source {
             return Err(s3_store::Error::PreconditionFailed.into());
         }
 
-        Ok(Source { of, name: name.to_owned(), object, key, id })
+        Ok(Source { of, name: name.to_owned(), object, large, key, id })
     }
 
-    fn download(&self, call: &Call, range: Range<u64>) -> Download {
-        Download::new(&call.store, &self.of.bucket, &self.name, &self.object, range, self.key.clone())
+    async fn download(&self, call: &Call, range: Range<u64>) -> Result<Download> {
+        if let Some(large) = &self.large {
+            return large.download(call, range).await;
+        }
+        Ok(Download::new(&call.store, &self.of.bucket, &self.name, &self.object, range, self.key.clone()))
     }
 
     /// A customer's key shall open nothing that another key has written, so such data is never shared.
     fn is_stored_like(&self, new: &Attributes) -> bool {
         let kind = |attributes: &Attributes| attributes.encryption.as_ref().map(|e| e.is_customers);
         let old = &self.object.version.attributes;
-        old.class == new.class && kind(old) == kind(new) && kind(new) != Some(true)
+        old.class == new.class && kind(old) == kind(new) && kind(new) != Some(true) && self.large.is_none()
     }
 
     fn with_version(&self, response: Response) -> Response {
@@ -105,15 +111,17 @@ fn adopt_tags(call: &mut Call, source: &Source) -> Result<()> {
     call.check(call.subject(), "PutObject", Right::Bucket("WRITE"))
 }
 
-pub async fn object(call: &mut Call) -> Result<Response> {
-    let source = Source::open(call).await?;
+/// Makes the source the latest version of the call's key.
+pub async fn write_copy(call: &mut Call, source: &Source) -> Result<Version> {
     if !replaces(call, "tagging")? {
-        adopt_tags(call, &source)?;
+        adopt_tags(call, source)?;
     }
 
     let (mut attributes, key) = write::attributes(call).await?;
     let old = &source.object.version;
     let changes = replaces(call, "metadata")?
+        || call.is_swift
+        || call.head.header(REDIRECT_LOCATION).is_some()
         || key.is_some()
         || source.key.is_some()
         || call.head.header("x-amz-storage-class").is_some();
@@ -123,7 +131,10 @@ pub async fn object(call: &mut Call) -> Result<Response> {
             "A copy onto itself must change the metadata, storage class or encryption.",
         ));
     } else if !replaces(call, "metadata")? {
-        attributes.headers.clone_from(&old.attributes.headers);
+        // As in S3, a redirect is never copied: only the request sets one.
+        let copied = old.attributes.headers.iter().filter(|(name, _)| name != REDIRECT_LOCATION);
+        attributes.headers.retain(|(name, _)| name == REDIRECT_LOCATION);
+        attributes.headers.extend(copied.cloned());
     }
     let had = old.attributes.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
     let algorithm = Algorithm::requested(&call.head)?.or(had);
@@ -143,7 +154,7 @@ pub async fn object(call: &mut Call) -> Result<Response> {
             )
         }
         None => {
-            let body = &mut source.download(call, 0..old.size);
+            let body = &mut source.download(call, 0..old.size).await?;
             let class = &attributes.class;
             let intake = Intake {
                 body,
@@ -158,7 +169,13 @@ pub async fn object(call: &mut Call) -> Result<Response> {
             (write::version_of(part, attributes), uncommitted)
         }
     };
-    let version = write::commit(call, version, uncommitted).await?;
+    write::commit(call, version, uncommitted).await
+}
+
+pub async fn object(call: &mut Call) -> Result<Response> {
+    let source = Source::open(call).await?;
+    let version = write_copy(call, &source).await?;
+
     let mut xml = Xml::new("CopyObjectResult");
     let sum = version.attributes.checksum.as_ref();
     xml.put("ETag", quoted(&version.etag)).put("LastModified", clock::iso(version.modified));
@@ -207,7 +224,7 @@ pub async fn part(call: &mut Call) -> Result<Response> {
         }
         None => {
             let length = Some(range.end - range.start);
-            let body = &mut source.download(call, range);
+            let body = &mut source.download(call, range).await?;
             let intake = Intake {
                 body,
                 length,

@@ -5,6 +5,7 @@ use crate::call::{Call, parse_version};
 use crate::checksum;
 use crate::clock;
 use crate::error::{Error, Result};
+use crate::large_objects::show_as_whole;
 use crate::request::{Head, encode_path};
 use crate::response::Response;
 use crate::xml::Xml;
@@ -94,7 +95,11 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
     };
 
     let page = Page::of(head, "max-keys", (&marker, None))?;
-    let listing = call.store.list_objects(call.bucket(), page.query).await?;
+    let mut listing = call.store.list_objects(call.bucket(), page.query).await?;
+    for version in listing.entries.iter_mut().filter_map(|entry| entry.item.as_mut()) {
+        show_as_whole(version, false);
+    }
+
     let mut xml = page.begin("ListBucketResult", &listing);
     xml.put("Name", call.bucket().split_name().1).put("MaxKeys", page.query.max);
 

@@ -59,7 +59,7 @@ async fn check_repeated(call: &Call, upload: &Upload) -> Result<()> {
                 acl::from_headers(&call.store, &call.head, &decided.owner, &bucket_owner).await?.flatten()
                     == decided.grants
             }
-            _ if name.starts_with(META) => {
+            _ if name.starts_with(META) || name == write::REDIRECT_LOCATION => {
                 decided.headers.iter().any(|kept| kept.0 == *name && kept.1 == *value)
             }
             _ => true,

@@ -6,6 +6,7 @@ use crate::clock;
 use crate::crypto::{DataKey, SSE};
 use crate::download::Download;
 use crate::error::{Code, Error, Result};
+use crate::large_objects::LargeObject;
 use crate::ops::lifecycle::with_expiration;
 use crate::ops::lock;
 use crate::ops::settings::with_version;
@@ -145,7 +146,8 @@ fn describe(call: &Call, mut response: Response, version: &Version) -> Response 
 }
 
 pub async fn get(call: &mut Call) -> Result<Response> {
-    let object = call.object.take().expect("the operation's row loads it");
+    let mut object = call.object.take().expect("the operation's row loads it");
+    let large = LargeObject::open(call, call.bucket(), &call.key, &mut object).await?;
     let head = &call.head;
     let version = &object.version;
     let overrides: Vec<_> = head
@@ -218,7 +220,10 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         return Ok(response.with("content-length", range.end - range.start));
     }
 
-    let mut download = Download::new(&call.store, call.bucket(), &call.key, &object, range, key);
+    let mut download = match large {
+        Some(large) => large.download(call, range).await?,
+        None => Download::new(&call.store, call.bucket(), &call.key, &object, range, key),
+    };
     match download.begin().await? {
         Some(all) => response.answer.body = all,
         None => response.download = Some(download),
@@ -228,7 +233,8 @@ pub async fn get(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn attributes(call: &mut Call) -> Result<Response> {
-    let object = call.object.take().expect("the operation's row loads it");
+    let mut object = call.object.take().expect("the operation's row loads it");
+    LargeObject::open(call, call.bucket(), &call.key, &mut object).await?;
     let head = &call.head;
     let version = &object.version;
     let subject = Subject { version: Some(version), ..call.subject() };

@@ -2,6 +2,7 @@
 
 use crate::acl::{self, Acl};
 use crate::call::{Call, Right, Subject, acls_disabled, versioned};
+use crate::container_acl;
 use crate::error::{Code, Error, Result};
 use crate::policy::{POLICY_BYTES_MAX, Policy};
 use crate::response::Response;
@@ -156,9 +157,12 @@ pub async fn delete_policy(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn policy_status(call: &mut Call) -> Result<Response> {
-    Ok(Xml::new("PolicyStatus")
-        .put("IsPublic", call.target.policy.is_public() || acl::is_public(&call.bucket().grants))
-        .into())
+    let container = &call.bucket().container;
+    let is_public = call.target.policy.is_public()
+        || acl::is_public(&call.bucket().grants)
+        || container_acl::is_public(&container.read_acl)
+        || container_acl::is_public(&container.write_acl);
+    Ok(Xml::new("PolicyStatus").put("IsPublic", is_public).into())
 }
 
 const BLOCKS: [&str; 4] =

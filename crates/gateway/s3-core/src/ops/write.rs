@@ -25,6 +25,8 @@ use std::rc::Rc;
 /// The most that one request may write.
 pub const BODY_BYTES_MAX: u64 = 5 << 30;
 pub const META: &str = "x-amz-meta-";
+/// Where a website sends those who ask for the object.
+pub const REDIRECT_LOCATION: &str = "x-amz-website-redirect-location";
 const HEADERS_BYTES_MAX: usize = 8 << 10;
 const SALT_BYTES: usize = 16;
 
@@ -33,7 +35,7 @@ pub fn kept_headers(request: &Request) -> Result<Vec<(String, String)>> {
     let mut kept: Vec<(String, String)> = Vec::new();
     for (name, value) in &request.headers {
         let is_user_metadata = name.starts_with(META);
-        if !is_user_metadata && !REPEATED.contains(&name.as_str()) {
+        if !is_user_metadata && !REPEATED.contains(&name.as_str()) && name != REDIRECT_LOCATION {
             continue;
         }
 
@@ -50,6 +52,11 @@ pub fn kept_headers(request: &Request) -> Result<Vec<(String, String)>> {
         }
         if value.is_empty() && !is_user_metadata {
             continue;
+        }
+        if name == REDIRECT_LOCATION
+            && !["/", "http://", "https://"].iter().any(|start| value.starts_with(start))
+        {
+            return Err(Error::invalid(format!("{name} begins with /, http:// or https://.")));
         }
 
         match kept.iter_mut().find(|(known, _)| known == name) {
@@ -107,6 +114,8 @@ fn owner_of_new_object(call: &Call, bucket_owner: &Owner) -> Result<Owner> {
             Ok(bucket_owner.clone())
         }
         Some("BucketOwnerPreferred") if is_for_bucket_owner => Ok(bucket_owner.clone()),
+        // In Swift an account owns all that is in its containers.
+        _ if call.container_acl_allows(call.bucket(), "PutObject") => Ok(bucket_owner.clone()),
         _ => Ok(call.requester()),
     }
 }

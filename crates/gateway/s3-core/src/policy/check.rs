@@ -18,7 +18,7 @@ use std::fmt;
 
 /// Words in S3's actions for what is absent here. A policy may name them, since nobody can do them.
 const ABSENT: &str = "accelerate accessgrant accesspoint account analytics inventory job logging metadata metrics \
-    notification objectowner replicat requestpayment restore session storagelens tiering torrent website";
+    notification objectowner replicat requestpayment restore session storagelens tiering torrent";
 
 /// The condition keys that have one of a few values, with all that S3 knows.
 const CHOICES: [(&str, &str); 8] = [
@@ -103,9 +103,7 @@ impl Statement {
 
         for Condition { key, .. } in &self.conditions {
             let header = key.strip_prefix("s3:").filter(|name| name.starts_with("x-amz-"));
-            // S3 has this key. The header is always refused, which is at least as strict as any policy.
-            let is_known = |name| inputs::is_known_header(name) || name == "x-amz-website-redirect-location";
-            if !header.is_none_or(is_known) {
+            if !header.is_none_or(inputs::is_known_header) {
                 return Err(bad(format!("The condition key {key} is not supported.")));
             }
         }

@@ -28,6 +28,7 @@ pub const OBJECT_ACTIONS: &str = "\
     PutObjectVersionAcl PutObjectVersionTagging";
 /// Those whose resource is the bucket.
 pub const BUCKET_ACTIONS: &str = "\
+    DeleteBucketWebsite GetBucketWebsite PutBucketWebsite \
     DeleteBucket DeleteBucketPolicy GetBucketAcl GetBucketCORS GetBucketLocation \
     GetBucketObjectLockConfiguration GetBucketOwnershipControls GetBucketPolicy GetBucketPolicyStatus \
     GetBucketPublicAccessBlock GetBucketTagging GetBucketVersioning GetEncryptionConfiguration \

@@ -45,9 +45,12 @@ impl Restorer<'_> {
     /// As a new bucket of its former owner.
     pub(super) async fn as_bucket(&self, backup: &Backup, name: &str) -> anyhow::Result<()> {
         let saved = self.repository.saved_bucket(backup).await?;
-        let (tenant, _) = saved.settings.bucket.split_name();
+        let (tenant, former_name) = saved.settings.bucket.split_name();
         let name = name.strip_prefix(&format!("{tenant}/")).unwrap_or(name);
-        s3_core::check_bucket_name(name).map_err(|error| anyhow!("{name:?} is no name: {error}"))?;
+        // A container of Swift may have had a name that S3 would refuse.
+        if name != former_name {
+            s3_core::check_bucket_name(name).map_err(|error| anyhow!("{name:?} is no name: {error}"))?;
+        }
 
         let has_s3 = Session::find_store(&self.cluster.rados).await?.is_some();
         ensure!(has_s3, "the cluster is not prepared for S3: run `loligo s3 init`");

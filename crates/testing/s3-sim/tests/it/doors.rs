@@ -62,6 +62,17 @@ const WRITES: &[Door] = &[
     }),
     ("an upload in parts", complete_upload),
     ("Swift's PUT", |rig| send(rig, &format!("PUT {SWIFT_OBJECT}"), "new")),
+    ("Swift's COPY", |rig| {
+        let copy = request("COPY /swift/v1/AUTH_alice/other/source").with("destination", "bucket/key");
+        succeeds(&rig.send("alice", copy, ""))
+    }),
+    ("a static manifest", |rig| {
+        send(rig, &format!("PUT {SWIFT_OBJECT}?multipart-manifest=put"), r#"[{"path": "other/source"}]"#)
+    }),
+    ("a temporary URL", |rig| {
+        rig.ok(request("POST /swift/v1/AUTH_alice").with("x-account-meta-temp-url-key", "key"), "");
+        succeeds(&rig.send("", crate::swift::temp_url(rig, "PUT", SWIFT_OBJECT, "key"), "new"))
+    }),
     ("the page's upload", |rig| {
         succeeds(&rig.send_vouched("alice", request(&format!("PUT {SWIFT_OBJECT}")), "new"))
     }),
@@ -80,6 +91,15 @@ const DELETIONS: &[Door] = &[
         send(rig, "POST /bucket?delete", "<Delete><Object><Key>key</Key></Object></Delete>")
     }),
     ("Swift's DELETE", |rig| send(rig, &format!("DELETE {SWIFT_OBJECT}"), "")),
+    ("a bulk deletion", |rig| {
+        let report = rig.send("alice", request("POST /swift/v1/AUTH_alice?bulk-delete"), "bucket/key");
+        text(&report).starts_with("Number Deleted: 1\n")
+    }),
+    ("the deletion of a large object's segment", |rig| {
+        let large = "/swift/v1/AUTH_alice/other/large?multipart-manifest";
+        send(rig, &format!("PUT {large}=put"), r#"[{"path": "bucket/key"}]"#)
+            && send(rig, &format!("DELETE {large}=delete"), "")
+    }),
     ("the page's deletion", |rig| {
         succeeds(&rig.send_vouched("alice", request(&format!("DELETE {SWIFT_OBJECT}")), ""))
     }),

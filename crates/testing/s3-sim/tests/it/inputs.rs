@@ -14,7 +14,7 @@ fn with_object() -> Rig {
 #[test]
 fn what_swift_would_switch_on_is_refused() {
     let rig = with_object();
-    let account = ["x-account-meta-quota-bytes", "x-account-meta-temp-url-key-2", "x-account-access-control"];
+    let account = ["x-account-meta-quota-bytes", "x-account-access-control"];
     let container = [
         "x-versions-enabled",
         "x-versions-location",
@@ -58,9 +58,10 @@ fn a_listing_of_swift_is_as_it_was_asked_for() {
     assert_eq!(text(&list("/bucket", "*/*")), "key\n");
 
     assert!(text(&list("/bucket", "application/json; charset=utf-8")).starts_with('['));
-    assert_eq!(list("/bucket", "application/xml").status, 406);
-    assert_eq!(list("/bucket?format=xml", "*/*").status, 400);
-    assert_eq!(list("/bucket?reverse=true", "*/*").status, 501);
+    assert!(text(&list("/bucket", "application/xml")).contains("<object><name>key</name>"));
+    assert_eq!(list("/bucket", "image/png").status, 406);
+    assert_eq!(list("/bucket?format=yaml", "*/*").status, 400);
+    assert_eq!(list("/bucket?reverse=true", "*/*").status, 400);
     assert_eq!(list("?delimiter=u", "*/*").status, 501);
     assert_eq!(text(&list("/bucket/key?symlink=get", "*/*")), "payload");
 }

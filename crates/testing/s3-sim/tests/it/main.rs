@@ -9,3 +9,5 @@ mod policies;
 mod records;
 mod rig;
 mod rights;
+mod swift;
+mod websites;

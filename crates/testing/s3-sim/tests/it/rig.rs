@@ -79,7 +79,7 @@ impl Rig {
         let gateway = Gateway::new(
             store.clone(),
             master.clone(),
-            Settings::default(),
+            Settings { website_domains: vec!["sites.test".into()], ..Settings::default() },
             Shared::default(),
             Box::new(Cloud),
         );

@@ -15,7 +15,10 @@ fn body(operation: &Operation) -> String {
     let inside = match root {
         _ if operation.name == "PutBucketPolicy" => return POLICY.into(),
         _ if operation.name == "PostObject" => return FORM.into(),
+        _ if operation.name == "SwiftPutManifest" => return r#"[{"path": "bucket/source"}]"#.into(),
+        _ if operation.selector == "bulk-delete" => return "bucket/source".into(),
         "" => return String::new(),
+        "WebsiteConfiguration" => "<IndexDocument><Suffix>index.html</Suffix></IndexDocument>",
         "Delete" => "<Object><Key>object</Key></Object>",
         "Tagging" => "<TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet>",
         "Retention" => "<Mode>GOVERNANCE</Mode><RetainUntilDate>2100-01-01</RetainUntilDate>",
@@ -42,6 +45,8 @@ fn body(operation: &Operation) -> String {
 fn sample(operation: &Operation, account: &str, upload: &str) -> Request {
     let bucket = if operation.name.starts_with("DeleteBucket") && operation.selector.is_empty()
         || operation.name == "SwiftDeleteContainer"
+        // `bucket` has object lock, and so takes no manifest.
+        || operation.name == "SwiftPutManifest"
     {
         "empty"
     } else {
@@ -58,6 +63,7 @@ fn sample(operation: &Operation, account: &str, upload: &str) -> Request {
     let query = match (operation.selector, operation.method) {
         ("uploadId", "PUT") => format!("uploadId={upload}&partNumber=1"),
         ("uploadId", _) => format!("uploadId={upload}"),
+        ("multipart-manifest", method) => format!("multipart-manifest={}", method.to_lowercase()),
         (selector, _) => selector.to_owned(),
     };
 
@@ -65,6 +71,7 @@ fn sample(operation: &Operation, account: &str, upload: &str) -> Request {
     match operation.name {
         _ if operation.is_copy() => request.with("x-amz-copy-source", "bucket/source"),
         "CreateBucket" => request.with("x-amz-bucket-object-lock-enabled", true),
+        "SwiftCopyObject" => request.with("destination", "bucket/copy"),
         "PostObject" => request.with("content-type", "multipart/form-data; boundary=b"),
         "PreflightObject" | "PreflightBucket" => request.with("access-control-request-method", "GET"),
         _ => request,
@@ -82,8 +89,9 @@ fn furnished() -> (Rig, String) {
 
     let upload = element(&rig.ok(request("POST /bucket/object?uploads"), ""), "UploadId");
     rig.ok(request(&format!("PUT /bucket/object?uploadId={upload}&partNumber=1")), "payload");
-    for setting in
-        OPERATIONS.iter().filter(|op| op.method == "PUT" && !["", "uploadId", "acl"].contains(&op.selector))
+    for setting in OPERATIONS
+        .iter()
+        .filter(|op| op.method == "PUT" && !op.is_swift() && !["", "uploadId", "acl"].contains(&op.selector))
     {
         rig.ok(sample(setting, "", ""), body(setting));
     }
@@ -120,6 +128,9 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
 
             let answer = rig.send(user, request, body(operation));
             let is_refused = match name {
+                _ if operation.selector == "bulk-delete" && account == "eve" => {
+                    text(&answer).starts_with("Number Deleted: 0\nNumber Not Found: 1\n")
+                }
                 // These are about whoever asks.
                 _ if operation.level == Level::Service && answer.status < 300 => {
                     (!user.is_empty() || operation.selector.is_empty())
@@ -131,6 +142,8 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
                 "CreateBucket" | "SwiftPutContainer" if !user.is_empty() => {
                     [400, 403, 409].contains(&answer.status)
                 }
+                // Her own account has no such container.
+                _ if account == "eve" => answer.status == 404,
                 "DeleteObjects" => {
                     element(&answer, "Code") == "AccessDenied" && !text(&answer).contains("<Deleted>")
                 }
@@ -199,7 +212,7 @@ fn each_route_of_the_admin_api_needs_its_cap() {
 fn an_unknown_subresource_changes_nothing() {
     let (rig, _) = furnished();
     for line in [
-        "DELETE /empty?website",
+        "DELETE /empty?replication",
         "DELETE /empty?of-the-future",
         "PUT /bucket/object?renameObject",
         "GET /bucket?replication",

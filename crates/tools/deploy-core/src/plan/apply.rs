@@ -207,7 +207,7 @@ impl Planner<'_> {
             if *first.get_or_insert(at) == at {
                 self.at_monitor(Step::PrepareS3(s3.data_pool.clone()))?;
             }
-            self.alone(name, Step::StartS3(at, s3.domains.clone()))?;
+            self.alone(name, Step::StartS3(at, s3.flags()))?;
         }
 
         let endpoint = first.filter(|_| spec.with(Role::Cloud).next().is_some()).map(|at| s3.endpoint(at));

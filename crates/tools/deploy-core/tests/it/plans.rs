@@ -421,6 +421,11 @@ fn s3_gateways_come_and_go_with_their_role() {
     for bad in [format!("s3.port = 443\n{SPEC}"), format!("s3.domains = ['a --plain']\n{with_role}")] {
         assert!(Spec::parse(&bad).unwrap_err().contains("[s3]"), "{bad}");
     }
+    for (website, is_valid) in [("sites.example.com", true), ("example.com", false), ("a --plain", false)] {
+        let spec =
+            format!("s3.domains = ['s3.example.com']\ns3.website_domains = ['{website}']\n{with_role}");
+        assert_eq!(Spec::parse(&spec).is_ok(), is_valid, "{website}");
+    }
 
     host(&mut world, "a").daemons.push((Daemon::S3, State::Running));
     has_in_order(&apply(&world, SPEC), &["a: retire s3"]);

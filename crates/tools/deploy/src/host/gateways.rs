@@ -62,10 +62,10 @@ pub fn prepare_s3(data_pool: Option<&str>) -> anyhow::Result<Files> {
     Ok(all.map(|(name, text)| (name.to_owned(), text)).into())
 }
 
-pub fn start_s3(at: SocketAddr, domains: &[String], keyring: &str) -> anyhow::Result<()> {
+pub fn start_s3(at: SocketAddr, flags: &[String], keyring: &str) -> anyhow::Result<()> {
     let certificate = Some(units::home(&Daemon::S3) + "/certificate.pem").filter(|path| exists(path));
-    let domains = domains.iter().map(|name| format!(" --domain={name}"));
-    let more: String = domains.chain(certificate.map(|path| format!(" --certificate={path}"))).collect();
+    let flags = flags.iter().map(|flag| format!(" {flag}"));
+    let more: String = flags.chain(certificate.map(|path| format!(" --certificate={path}"))).collect();
     start(
         &Daemon::S3,
         keyring,

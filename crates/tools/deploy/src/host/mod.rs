@@ -100,7 +100,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::IscsiUser(pools) => given = gateways::make_iscsi_user(pools)?,
         Step::StartIscsi(at) => gateways::start_iscsi(*at, file(files::ISCSI)?)?,
         Step::PrepareS3(data_pool) => given = gateways::prepare_s3(data_pool.as_deref())?,
-        Step::StartS3(at, domains) => gateways::start_s3(*at, domains, file(files::S3)?)?,
+        Step::StartS3(at, flags) => gateways::start_s3(*at, flags, file(files::S3)?)?,
         Step::JoinS3(endpoint) => gateways::join_s3(endpoint, file(files::OPENRC)?)?,
         Step::StartDashboard(monitor, at) => dashboard::start(monitor, *at)?,
         Step::StopDashboard(monitor) => dashboard::stop(monitor)?,
