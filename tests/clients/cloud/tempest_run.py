@@ -2,7 +2,7 @@
 
 usage: tempest_run.py CLOUD_DIR (GROUP | FILE | REGEX)...
 
-A group is identity, image, volume, compute or network, or trunk for those of neutron-tempest-plugin.
+A group is identity, image, volume, compute, network or object_storage, or trunk for those of neutron-tempest-plugin.
 A file has a test's or a class's name on each line.
 WORKERS classes run at once (4). Tempest is imported once, and the workers are forks: its own runner imports it in each.
 """
@@ -25,7 +25,14 @@ from o_http import IMAGES, Cloud, openrc
 from suite import Group, flatten, judge, lines_of, name_of
 
 # The least passes of each group: when it runs whole, and in the classes of SHORT.
-GROUPS = {"identity": (125, 16), "image": (62, 15), "volume": (207, 86), "compute": (472, 44), "network": (244, 79)}
+GROUPS = {
+    "identity": (125, 16),
+    "image": (62, 15),
+    "volume": (207, 86),
+    "compute": (472, 44),
+    "network": (244, 79),
+    "object_storage": (113, 0),
+}
 TRUNKS = Group("trunk", "neutron_tempest_plugin.api.test_trunk", 49)
 SHORT = pathlib.Path(__file__).parent / "support/tempest_short.txt"
 EXPECTED = pathlib.Path(__file__).parent / "support/tempest_expected.txt"
@@ -97,7 +104,8 @@ def configure(folder: pathlib.Path) -> None:
             },
             "identity": {"uri_v3": login["OS_AUTH_URL"], "region": login["OS_REGION_NAME"], "v3_endpoint_type": "public"},
             "identity-feature-enabled": flags("access_rules security_compliance"),
-            "service_available": flags("cinder glance nova neutron", "swift horizon"),
+            "service_available": flags("cinder glance nova neutron", "horizon") | {"swift": (folder / "s3rc").exists()},
+            "object-storage": {"operator_role": "member", "reseller_admin_role": "admin"},
             "image": {"disk_formats": "raw,qcow2,iso", "container_formats": "bare", "http_image": disk_url} | waits,
             "image-feature-enabled": flags("import_image"),
             "volume": {

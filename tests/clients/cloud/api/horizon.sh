@@ -10,6 +10,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 . "$HERE/lib.sh"
 
 fake_cloud_up <"$HERE/../support/tempest_cloud.conf"
+"$LOLIGO" up --dir "$D" --s3 >/dev/null
 # The fake hosts of `up` offer no consoles, so the agent starts again with them.
 agent=$(cat "$D/run/agent.pid")
 mapfile -d '' command <"/proc/$agent/cmdline"

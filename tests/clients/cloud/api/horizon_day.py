@@ -252,6 +252,29 @@ def day(b, public):
     b.page("/project/")
 
 
+def containers(b):
+    """The panel Containers: a folder, an upload, a copy, public access, and their deletion."""
+    container = "swift/containers/My Files/"
+    b.page("/project/containers/")
+    same(b.api("GET", "swift/policies/")["policies"][0]["name"], "default")
+    b.api("POST", f"{container}metadata/", {"is_public": False, "storage_policy": "default"})
+    b.api("POST", f"{container}object/folder/", {})
+    b.api("POST", f"{container}object/folder/note", files={"file": ("note.txt", b"hello")})
+    b.api("POST", f"{container}copy/folder/note", {"dest_container": "My Files", "dest_name": "copy"})
+    same([item["name"] for item in b.api("GET", f"{container}objects/")["items"]], ["copy", "folder"])
+    same(b.send("GET", f"/api/{container}object/copy").content, b"hello")
+
+    b.api("PUT", f"{container}metadata/", {"is_public": True})
+    public_url = b.api("GET", f"{container}metadata/")["public_url"]
+    same(b.session.get(f"{public_url}/copy").content, b"hello")
+    b.api("PUT", f"{container}metadata/", {"is_public": False})
+    same(b.session.get(f"{public_url}/copy").status_code, 401)
+
+    for path in ["object/copy", "object/folder/note", "object/folder/", "metadata/"]:
+        b.api("DELETE", container + path)
+    same(b.api("GET", "swift/containers/")["items"], [])
+
+
 def main(folder):
     cloud, rc = Cloud(folder), openrc(folder)
     project = cloud.ok("POST", "/identity/v3/projects", {"project": {"name": "shop"}})["project"]["id"]
@@ -265,6 +288,7 @@ def main(folder):
     threading.Thread(target=server.serve_forever, daemon=True).start()
     root = f"http://127.0.0.1:{server.server_port}"
     member, admin = Browser(root, "alice", "secret"), Browser(root, rc["OS_USERNAME"], rc["OS_PASSWORD"])
+    containers(member)
     with contextlib.contextmanager(day)(member, public):
         panels(admin, "admin")
         panels(admin, "identity")
