@@ -5,14 +5,16 @@ use crate::checksum::{Algorithm, Digester};
 use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
+use crate::iam::actor::{Actor, Verdict};
 use crate::payload::Payload;
 use crate::policy::{Budget, Policy, PolicyRequest};
 use crate::request::{Head, parse_query};
+use crate::signature::Signature;
 use crate::xml::Element;
 use crate::{container_acl, names};
 use bytes::Bytes;
 use s3_store::records::{Bucket, ENFORCED, User, bucket_name, tenant_of};
-use s3_store::{Attributes, Object, Owner, Store, Version, VersionId};
+use s3_store::{Attributes, DAY_MS, Object, Owner, Store, Version, VersionId};
 use std::rc::Rc;
 
 /// The largest is the deletion of a thousand long keys.
@@ -31,10 +33,37 @@ pub struct Identity {
     pub member: Option<String>,
     /// A project's reader.
     pub is_read_only: bool,
+    /// The IAM user or session that acts for `user`. A check that looks only at `user` must refuse it.
+    pub actor: Option<Rc<Actor>>,
+    pub signature: Option<Signature>,
 }
 
 impl Identity {
-    pub fn may_try(&self, action: &str) -> bool {
+    pub fn of(user: Rc<User>) -> Identity {
+        Identity { user: Some(user), ..Identity::default() }
+    }
+
+    /// The user's number in IAM.
+    pub fn account(&self) -> Option<&str> {
+        self.user.as_ref()?.account.as_deref()
+    }
+
+    /// The narrowest principal by which a policy can name it.
+    pub fn arn(&self) -> Option<String> {
+        if let Some(actor) = &self.actor {
+            return Some(actor.arn.clone());
+        }
+
+        let id = self.user.as_ref()?.id.as_str();
+        let (group, name) = match &self.member {
+            Some(member) => (id, member.as_str()),
+            None => id.split_once('$').unwrap_or(("", id)),
+        };
+        Some(format!("arn:aws:iam::{group}:user/{name}"))
+    }
+
+    /// Only by its role in the cloud. The whole checks are [`Call::may`] and [`Call::check_in_account`].
+    pub fn role_allows(&self, action: &str) -> bool {
         !self.is_read_only || action.starts_with("Get") || action.starts_with("List")
     }
 }
@@ -111,6 +140,8 @@ pub struct Call {
     /// What the beginning of an upload has decided, if a part or a completion is judged by that.
     pub upload: Option<Attributes>,
     pub budget: Budget,
+    /// The access key of the session that it has begun.
+    pub issued_key: Option<String>,
     /// When the request arrived.
     pub began: u64,
 }
@@ -202,7 +233,9 @@ impl Call {
     /// The version that a change would replace or remove, if the policy decides by its tags. Where there is
     /// none, it is a blank one. The change must be conditional on those tags.
     pub async fn existing_version(&self, key: &str, id: Option<VersionId>) -> Result<Option<Version>> {
-        if key.is_empty() || !self.target.policy.guards_changes_by_tags() {
+        let is_judged_by_tags = self.target.policy.guards_changes_by_tags()
+            || self.who.actor.as_ref().is_some_and(|actor| actor.reads_existing_tags());
+        if key.is_empty() || !is_judged_by_tags {
             return Ok(None);
         }
 
@@ -263,7 +296,8 @@ impl Call {
         }
     }
 
-    fn condition_values(&self, subject: Subject<'_>, key: &str) -> Vec<String> {
+    /// See [`Call::sender_value`] for `is_own`.
+    pub fn condition_values(&self, subject: Subject<'_>, key: &str, is_own: bool) -> Vec<String> {
         let header =
             |name: &str| self.head.header(name).or_else(|| self.upload_header(name)).map(str::to_owned);
         let request_tags = || match &self.upload {
@@ -276,14 +310,8 @@ impl Call {
         let tag =
             |tags: &[(String, String)], name: &str| Some(tags.iter().find(|tag| tag.0 == name)?.1.clone());
         Vec::from_iter(match key.split_once('/').unwrap_or((key, "")) {
-            ("aws:sourceip", _) => Some(self.head.client.to_string()),
-            ("aws:securetransport", _) => Some(self.head.is_tls.to_string()),
-            ("aws:referer", _) => header("referer"),
-            ("aws:useragent", _) => header("user-agent"),
-            ("aws:currenttime", _) => Some(clock::iso(self.store.now())),
-            ("aws:epochtime", _) => Some((self.store.now() / 1000).to_string()),
-            ("aws:userid", _) => self.user_id().map(str::to_owned),
-            ("aws:username", _) => self.user_id().and_then(|id| id.rsplit('$').next()).map(str::to_owned),
+            _ if key.starts_with("aws:") => self.sender_value(key, is_own),
+            ("s3:authtype" | "s3:signatureage" | "s3:signatureversion", _) => self.sender_value(key, is_own),
             ("s3:prefix", _) => subject.prefix.or(self.head.parameter("prefix")).map(str::to_owned),
             ("s3:delimiter", _) => self.head.parameter("delimiter").map(str::to_owned),
             // Swift calls it `limit`.
@@ -295,6 +323,11 @@ impl Call {
             ("s3:object-lock-legal-hold", _) => lock("Status", "x-amz-object-lock-legal-hold"),
             ("s3:object-lock-retain-until-date", _) => {
                 lock("RetainUntilDate", "x-amz-object-lock-retain-until-date")
+            }
+            ("s3:object-lock-remaining-retention-days", _) => {
+                let until = lock("RetainUntilDate", "x-amz-object-lock-retain-until-date");
+                let until = until.as_deref().and_then(clock::parse_iso);
+                until.map(|until| until.saturating_sub(self.began).div_ceil(DAY_MS).to_string())
             }
             ("s3:existingobjecttag", name) => {
                 subject.version.and_then(|version| tag(&version.attributes.tags, name))
@@ -316,15 +349,9 @@ impl Call {
     ) -> T {
         let separator = if subject.key.is_empty() { "" } else { "/" };
         let resource = [subject.of.bucket.split_name().1, subject.key].join(separator);
-        let values = |key: &str| self.condition_values(subject, key);
-        judge(&PolicyRequest {
-            user: self.who.user.as_deref(),
-            member: self.who.member.as_deref(),
-            action,
-            resource: &resource,
-            values: &values,
-            budget: &self.budget,
-        })
+        let is_own = self.user_id() == Some(&subject.of.bucket.owner);
+        let values = |key: &str| self.condition_values(subject, key, is_own);
+        judge(&self.policy_request(action, &resource, &values))
     }
 
     fn evaluate_policy(&self, subject: Subject<'_>, action: &str) -> Option<bool> {
@@ -350,15 +377,21 @@ impl Call {
         let bucket = &subject.of.bucket;
         let user = self.user_id();
         let owns_bucket = user == Some(&bucket.owner);
-        if !self.who.may_try(action) {
+        if !self.who.role_allows(action) {
             return false;
         }
 
+        match self.own_verdict(subject, action) {
+            Verdict::Allowed => {}
+            Verdict::Unmentioned if owns_bucket => {
+                return self.consult(subject, action, |request| subject.of.policy.allows_by_name(request));
+            }
+            _ => return false,
+        }
+
         // An owner can always mend a policy that denies it access.
-        if let Some(verdict) = self
-            .evaluate_policy(subject, action)
-            .filter(|_| !(owns_bucket && action.ends_with("BucketPolicy")))
-        {
+        let is_mending = owns_bucket && self.who.actor.is_none() && action.ends_with("BucketPolicy");
+        if let Some(verdict) = self.evaluate_policy(subject, action).filter(|_| !is_mending) {
             return verdict;
         }
 
@@ -400,8 +433,8 @@ impl Call {
 
     /// For an action that another right includes: only a policy's denial stops it.
     pub fn check_not_denied(&self, subject: Subject<'_>, action: &str) -> Result<()> {
-        match self.evaluate_policy(subject, action) {
-            Some(false) => Err(denied(action)),
+        match (self.evaluate_policy(subject, action), self.own_verdict(subject, action)) {
+            (Some(false), _) | (_, Verdict::Denied) => Err(denied(action)),
             _ => Ok(()),
         }
     }

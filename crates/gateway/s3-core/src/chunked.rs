@@ -139,6 +139,7 @@ mod tests {
             scope: Some("20130524/us-east-1/s3/aws4_request".into()),
             time: "20130524T000000Z".into(),
             is_presigned: false,
+            is_of_form: false,
         };
 
         let mut decoder = Decoder::new(Some(Chain::new(&claim, claim.verify(SECRET).unwrap().unwrap())));

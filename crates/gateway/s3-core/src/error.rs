@@ -108,6 +108,21 @@ codes! {
     SlowDown => 503,
     InsufficientCapacity => 507,
 
+    // Of IAM and STS.
+    ExpiredToken => 400,
+    ExpiredTokenException => 400,
+    IDPCommunicationError => 400,
+    InvalidAction => 400,
+    InvalidIdentityToken => 400,
+    InvalidToken => 400,
+    PackedPolicyTooLarge => 400,
+    ValidationError => 400,
+    MissingAuthenticationToken => 403,
+    NoSuchEntity => 404,
+    DeleteConflict => 409,
+    EntityAlreadyExists => 409,
+    LimitExceeded => 409,
+
     /// The range of `UploadPartCopy` ends beyond its source. Only a read's range gets 416.
     InvalidCopyRange as "InvalidRange" => 400,
     /// An upload does not match its `ETag`. Swift has another status for that than S3.

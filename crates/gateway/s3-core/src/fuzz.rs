@@ -2,7 +2,9 @@
 
 use crate::chunked::Decoder;
 use crate::form::{self, Form};
-use crate::policy::{Policy, PolicyRequest};
+use crate::iam::jwt::{Jwt, KeySet};
+use crate::iam::query::Parameters;
+use crate::policy::{Policy, PolicyKind, PolicyRequest};
 use crate::request::{Body, Head, Request};
 use crate::signature::Claim;
 use crate::xml::Element;
@@ -19,6 +21,10 @@ pub fn samples() -> Vec<Vec<u8>> {
         "<Delete><Object><Key>a&amp;&#98;</Key></Object><![CDATA[x]]></Delete>",
         r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::b/*?","Condition":{"DateLessThan":{"aws:CurrentTime":"2013-05-24T00:00:00.5+02:00"}}}}"#,
         r#"{"expiration":"2030-01-01T00:00:00Z","conditions":[{"key":"a"},["starts-with","$acl",""],["content-length-range",1,2]]}"#,
+        r#"{"Statement":{"Effect":"Deny","Action":["s3:Get*","iam:*"],"Resource":"arn:aws:s3:::b/${aws:username}"}}"#,
+        r#"{"keys":[{"kty":"RSA","n":"AAEC","e":"AQAB"},{"kty":"EC","x":"AA","y":"AQ"}]}"#,
+        "eyJhbGciOiJFUzI1NiJ9.eyJleHAiOjF9.AAAA",
+        "Action=TagUser&Tags.member.1.Key=a&MaxItems=1",
         "3;chunk-signature=0\r\nabc\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n",
         "--b\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nk\r\n--b\r\nContent-Disposition: form-data; name=file\r\n\r\nabc\r\n--b--",
         "/b/k?acl\nauthorization:AWS4-HMAC-SHA256 Credential=K/20130524/r/s3/aws4_request,SignedHeaders=x-amz-date,Signature=0\nx-amz-date:20130524T000000Z",
@@ -48,10 +54,29 @@ fn fuzz_swift(data: &[u8], text: &str) {
     }
 }
 
+fn fuzz_iam(text: &str) {
+    _ = Policy::check_new_identity(text, &["GetUser"]);
+    _ = Policy::parse_as(PolicyKind::Trust, text);
+    if let Ok(parameters) = crate::request::parse_query(text).and_then(Parameters::new) {
+        _ = parameters.page("Tags", parameters.list("Tags", ".Key").into_iter().map(|key| (key, 1.into())));
+    }
+
+    if let Some(token) = Jwt::parse(text) {
+        _ = token.check_time(NOW);
+        token.values("aud");
+    }
+    if let Ok(keys) = KeySet::parse(text) {
+        for forged in ["eyJhbGciOiJFUzI1NiJ9.e30.AAAA", "eyJhbGciOiJSUzI1NiJ9.e30.AAAA"] {
+            assert!(!keys.has_signed(&Jwt::parse(forged).expect("it has the form")));
+        }
+    }
+}
+
 /// Gives the input to every parser.
 pub fn fuzz_parsers(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let bytes = Bytes::copy_from_slice(data);
+    fuzz_iam(&text);
     if let Ok(document) = Element::parse(data) {
         _ = crate::inputs::check_document(&document, &document.name);
         _ = crate::website::config::parse(&document);
@@ -60,6 +85,7 @@ pub fn fuzz_parsers(data: &[u8]) {
         policy.allows(&PolicyRequest {
             user: None,
             member: None,
+            actor: None,
             action: "GetObject",
             resource: &text,
             budget: &Default::default(),

@@ -6,6 +6,11 @@ use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
 use crate::form::{self, Form};
+use crate::iam;
+use crate::iam::account::Account;
+use crate::iam::credentials::{Credential, TOKEN_HEADER, account_of_temporary};
+use crate::iam::issuers::{Issuers, KeyCache};
+use crate::iam::query::Parameters;
 use crate::inputs;
 use crate::keystone::{Keystone, Member, Transport, unknown_key};
 use crate::metrics::Metrics;
@@ -13,7 +18,7 @@ use crate::operations::{Level, Needs, Operation};
 use crate::ops::copy::SOURCE as COPY_SOURCE;
 use crate::ops::cors;
 use crate::payload::Payload;
-use crate::request::{Body, Head, Request, check_key, decode};
+use crate::request::{Body, Head, Request, check_key, decode, parse_query};
 use crate::response::Response;
 use crate::signature::{Claim, SigningKey};
 use crate::swift::wire::SWIFT_ROOT;
@@ -30,6 +35,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
+
+/// Of a call of IAM or STS. The largest has a policy, in which each byte may be escaped.
+const QUERY_BYTES_MAX: usize = 128 << 10;
 
 /// Takes a line of JSON for each request.
 type AccessLog = Arc<dyn Fn(&str) + Send + Sync>;
@@ -72,6 +80,8 @@ enum Api {
     Swift,
     Website,
     Admin,
+    /// IAM and STS.
+    Query,
 }
 
 /// What a request's host and path name. An absent part is empty.
@@ -130,6 +140,7 @@ pub struct Gateway {
     settings: Settings,
     shared: Shared,
     keystone: Keystone,
+    issuer_keys: KeyCache,
     /// Not yet in the usage log.
     usage: RefCell<BTreeMap<UsageRecord, BTreeMap<String, Traffic>>>,
 }
@@ -143,7 +154,15 @@ impl Gateway {
         shared: Shared,
         cloud: Box<dyn Transport>,
     ) -> Gateway {
-        Gateway { store, master, settings, shared, keystone: Keystone::new(cloud), usage: RefCell::default() }
+        Gateway {
+            store,
+            master,
+            settings,
+            shared,
+            keystone: Keystone::new(cloud),
+            issuer_keys: KeyCache::default(),
+            usage: RefCell::default(),
+        }
     }
 
     /// Answers a request. It may be dropped at any point.
@@ -173,10 +192,11 @@ impl Gateway {
             existing: None,
             upload: None,
             budget: Default::default(),
+            issued_key: None,
             began: self.store.now(),
         };
 
-        let (mut response, error_code) = match self.run(&mut call, &mut trace, user).await {
+        let (mut response, error_code) = match self.run(&mut call, &mut trace, user, &id).await {
             Ok(response) => (response, None),
             Err(mut error) => {
                 if call.is_swift {
@@ -220,11 +240,13 @@ impl Gateway {
 
         if let Some(log) = &self.settings.access_log {
             // The query is left out, since it may have a signature.
-            let line = json!({
+            let mut line = json!({
                 "time": clock::iso(began.as_nanos() / 1_000_000),
                 "id": id,
                 "client": call.head.client,
                 "user": call.user_id(),
+                "principal": call.who.arn(),
+                "access_key": call.who.signature.as_ref().map(|signature| &signature.access),
                 "operation": trace.operation,
                 "bucket": call.bucket_name,
                 "key": call.key,
@@ -234,6 +256,9 @@ impl Gateway {
                 "sent": traffic.sent,
                 "microseconds": micros,
             });
+            if let Some(key) = call.issued_key.take() {
+                line["issued_key"] = key.into();
+            }
             log(&line.to_string());
         }
 
@@ -278,12 +303,18 @@ impl Gateway {
     }
 
     /// Finds the operation, authenticates its sender, checks input and rights, and calls the handler.
-    async fn run(&self, call: &mut Call, trace: &mut Trace, vouched: Option<&str>) -> Result<Response> {
+    async fn run(
+        &self,
+        call: &mut Call,
+        trace: &mut Trace,
+        vouched: Option<&str>,
+        id: &str,
+    ) -> Result<Response> {
         if let Some(bucket) = website::endpoint::bucket_of(&call.head, &self.settings.website_domains) {
             return Box::pin(self.serve_website(call, trace, bucket)).await;
         }
 
-        call.head.parameters = crate::request::parse_query(&call.head.query)?;
+        call.head.parameters = parse_query(&call.head.query)?;
         let hosted = self.hosted_bucket(&call.head);
         let path = decode(&call.head.path)?;
 
@@ -298,6 +329,12 @@ impl Gateway {
         trace.api = resource.api;
         call.bucket_name = resource.bucket.to_owned();
         call.key = resource.key.to_owned();
+
+        let is_call = || call.head.method == "POST" || call.head.parameter("Action").is_some();
+        if trace.api == Api::S3 && level == Level::Service && is_call() {
+            trace.api = Api::Query;
+            return Box::pin(self.run_query(call, trace, id)).await;
+        }
 
         // Another gateway may have changed a user or a bucket. This validates our caches of them.
         self.store.registry.refresh().await?;
@@ -356,6 +393,36 @@ impl Gateway {
         website::endpoint::serve(call).await
     }
 
+    /// A call in AWS's query protocol. Its body names the action, and is signed.
+    async fn run_query(&self, call: &mut Call, trace: &mut Trace, id: &str) -> Result<Response> {
+        trace.permit = Some(self.admit(Client::at(call.head.client))?);
+        let body = call.payload.whole(QUERY_BYTES_MAX).await?;
+        let form = parse_query(str::from_utf8(&body).map_err(|_| Error::invalid("The form is not UTF-8."))?)?;
+        let parameters = Parameters::new(call.head.parameters.iter().cloned().chain(form))?;
+
+        let action = parameters.need("Action")?;
+        let unknown = || Error::new(Code::InvalidAction, format!("The action {action} is not implemented."));
+        trace.operation = iam::action_names().find(|name| *name == action).ok_or_else(unknown)?;
+
+        // Only now, since a key may have been revoked while the body came.
+        self.store.registry.refresh().await?;
+        if let Some(claim) = Claim::of_call(&call.head, &body, self.store.now())? {
+            self.verify(call, trace, &claim).await?;
+        } else if call.head.header("x-auth-token").is_some() {
+            // The web page has only its user's token. One that was handed on must not make lasting keys.
+            let member = self.token_holder(call).await?;
+            if member.is_delegated {
+                return Err(Error::denied(
+                    "The token of an application credential or a trust cannot call IAM.",
+                ));
+            }
+            self.sign_in(call, trace, self.member_identity(&member).await?, None)?;
+        }
+
+        let issuers = Issuers { cache: &self.issuer_keys, transport: &*self.keystone.transport };
+        iam::api::serve(call, &parameters, issuers, id).await
+    }
+
     fn admit(&self, client: Client) -> Result<Permit> {
         self.shared.throttle.admit(client, self.settings.rates, self.store.now())
     }
@@ -366,7 +433,7 @@ impl Gateway {
         let credential = call.head.parameter("X-Amz-Credential").or(call.head.parameter("AWSAccessKeyId"));
         if let Some(access) = credential.and_then(|credential| credential.split('/').next())
             && !call.bucket_name.contains(':')
-            && let Some(user) = self.store.registry.get::<String>(&key::access(access)).await?
+            && let Some(user) = self.owner_of_key(access).await?
         {
             call.bucket_name = format!("{}:{}", tenant_of(&user), call.bucket_name);
         }
@@ -374,17 +441,35 @@ impl Gateway {
         Ok(())
     }
 
-    fn sign_in(&self, call: &mut Call, trace: &mut Trace, user: Rc<User>, is_read_only: bool) -> Result<()> {
+    async fn owner_of_key(&self, access: &str) -> Result<Option<String>> {
+        if let Some(account) =
+            Account::load(&self.store, account_of_temporary(access).unwrap_or_default()).await?
+        {
+            return Ok(Some(account.directory.owner.clone()));
+        }
+        Ok(self.store.registry.get::<String>(&key::access(access)).await?.as_deref().cloned())
+    }
+
+    fn sign_in(
+        &self,
+        call: &mut Call,
+        trace: &mut Trace,
+        who: Identity,
+        claim: Option<&Claim>,
+    ) -> Result<()> {
+        let user = who.user.as_ref().ok_or_else(unknown_key)?;
         if user.is_suspended {
             return Err(Error::new(Code::UserSuspended, "The user is suspended."));
         }
-        trace.permit = Some(self.admit(Client::User(user.id.clone()))?);
-        call.who = Identity { user: Some(user), member: None, is_read_only };
+
+        let client = if claim.is_some_and(|claim| claim.is_presigned) { Client::Links } else { Client::User };
+        trace.permit = Some(self.admit(client(user.id.clone()))?);
+        call.who = Identity { signature: claim.map(Claim::signature), ..who };
         Ok(())
     }
 
     /// A project becomes a user with its first request.
-    async fn sign_in_member(&self, call: &mut Call, trace: &mut Trace, member: &Member) -> Result<()> {
+    async fn member_identity(&self, member: &Member) -> Result<Identity> {
         let user = match self.store.user(&member.project).await {
             Err(s3_store::Error::NoSuchUser) => {
                 let key = key::user(&member.project);
@@ -407,30 +492,63 @@ impl Gateway {
             }
             user => user?,
         };
-        self.sign_in(call, trace, user, !member.may_write)?;
-        call.who.member = Some(member.user.clone());
-        Ok(())
+
+        // In the background, since a read must not wait for a write, or for the monitors.
+        if member.is_fresh && !user.members.contains(&member.user) {
+            let store = self.store.clone();
+            let member = member.clone();
+            self.store.io.start(Box::pin(async move {
+                if let Err(error) = store.note_member(&member.project, &member.user).await {
+                    tracing::warn!("policies cannot name the member {} yet: {error}", member.user);
+                }
+            }));
+        }
+        Ok(Identity {
+            member: Some(member.user.clone()),
+            is_read_only: !member.may_write,
+            ..Identity::of(user)
+        })
     }
 
-    /// Checks a signature: by a user's own key first, and then by the cloud's identity service.
+    /// Checks a signature by the key of a user, an IAM user or a session. `None` for any other key.
+    async fn verify_own(&self, head: &Head, claim: &Claim) -> Result<Option<(Identity, Option<SigningKey>)>> {
+        let access = &claim.access;
+        let token = account_of_temporary(access).and_then(|_| head.header(TOKEN_HEADER));
+
+        let credential = if let Some(token) = token {
+            Box::pin(Credential::of_session(&self.store, &self.master, access, token)).await?
+        } else if let Some(id) = self.store.registry.get::<String>(&key::access(access)).await? {
+            let user = self.store.user(&id).await.map_err(|_| unknown_key())?;
+            match user.keys.get(access) {
+                Some(sealed) => {
+                    Credential { secret: self.master.open(access, sealed)?, who: Identity::of(user) }
+                }
+                None => Box::pin(Credential::of_user(&self.store, &self.master, user, access)).await?,
+            }
+        } else {
+            return Ok(None);
+        };
+
+        let signing_key = claim.verify(&credential.secret)?;
+        credential.check_expiry(self.store.now())?;
+        Ok(Some((credential.who, signing_key)))
+    }
+
+    /// Checks a signature: by the gateways' own keys first, and then by the cloud's identity service.
     async fn verify(&self, call: &mut Call, trace: &mut Trace, claim: &Claim) -> Result<Option<SigningKey>> {
         let by_address = Client::at(call.head.client);
 
-        if let Some(id) = self.store.registry.get::<String>(&key::access(&claim.access)).await? {
-            let user = self.store.user(&id).await.map_err(|_| unknown_key())?;
-            let encrypted_secret = user.keys.get(&claim.access).ok_or_else(unknown_key)?;
-            let secret = self.master.open(&claim.access, encrypted_secret)?;
-
-            let signing_key = match claim.verify(&secret) {
-                Ok(signing_key) => signing_key,
-                Err(mismatch) => {
-                    // It counts against the sender's address, so that nobody can use up another user's rate.
-                    self.admit(by_address)?;
-                    return Err(mismatch);
-                }
-            };
-            self.sign_in(call, trace, user, false)?;
-            return Ok(signing_key);
+        match self.verify_own(&call.head, claim).await {
+            Ok(Some((who, signing_key))) => {
+                self.sign_in(call, trace, who, Some(claim))?;
+                return Ok(signing_key);
+            }
+            Ok(None) => {}
+            Err(refusal) => {
+                // It counts against the sender's address, so that nobody can use up another user's rate.
+                self.admit(by_address)?;
+                return Err(refusal);
+            }
         }
 
         let member = match self.keystone.known_signer(claim, self.store.now()) {
@@ -442,7 +560,7 @@ impl Gateway {
                 Box::pin(self.keystone.signer(&link, claim, self.store.now())).await?
             }
         };
-        Box::pin(self.sign_in_member(call, trace, &member)).await?;
+        self.sign_in(call, trace, Box::pin(self.member_identity(&member)).await?, Some(claim))?;
         Ok(member.signing_key.clone())
     }
 
@@ -471,7 +589,7 @@ impl Gateway {
     ) -> Result<()> {
         if let Some(user) = vouched {
             call.swift.account = user.to_owned();
-            return self.sign_in(call, trace, self.store.user(user).await?, false);
+            return self.sign_in(call, trace, Identity::of(self.store.user(user).await?), None);
         }
 
         let refusal = swift::wire::needs_token;
@@ -484,21 +602,14 @@ impl Gateway {
         if temp_url::is_used(&call.head) {
             let _permit = self.admit(Client::at(call.head.client))?;
             let user = temp_url::verify(call).await?;
-            return self.sign_in(call, trace, user, false);
+            return self.sign_in(call, trace, Identity::of(user), None);
         }
 
-        let Some(token) = call.head.header("x-auth-token") else {
+        if call.head.header("x-auth-token").is_none() {
             trace.permit = Some(self.admit(Client::at(call.head.client))?);
             return if is_about_account { Err(refusal()) } else { Ok(()) };
-        };
-        let member = match self.keystone.known_holder(token, self.store.now()) {
-            Some(member) => member,
-            None => {
-                let _permit = self.admit(Client::at(call.head.client))?;
-                let link = Keystone::link(&self.store, &self.master).await?.ok_or_else(refusal)?;
-                self.keystone.holder(&link, token, self.store.now()).await?
-            }
-        };
+        }
+        let member = self.token_holder(call).await?;
 
         if let Some(allows) = &member.access_rules {
             // Rules that were written for Swift itself begin with the version.
@@ -516,7 +627,19 @@ impl Gateway {
             return Err(Error::denied("The token is of another project than the account."));
         }
 
-        self.sign_in_member(call, trace, &member).await
+        self.sign_in(call, trace, self.member_identity(&member).await?, None)
+    }
+
+    async fn token_holder(&self, call: &Call) -> Result<Member> {
+        let refusal = swift::wire::needs_token;
+        let token = call.head.header("x-auth-token").ok_or_else(refusal)?;
+        if let Some(member) = self.keystone.known_holder(token, self.store.now()) {
+            return Ok(member);
+        }
+
+        let _permit = self.admit(Client::at(call.head.client))?;
+        let link = Keystone::link(&self.store, &self.master).await?.ok_or_else(refusal)?;
+        self.keystone.holder(&link, token, self.store.now()).await
     }
 
     /// Makes a form's fields the request's headers, and its file the body.
@@ -580,13 +703,15 @@ async fn prepare(call: &mut Call, operation: &Operation) -> Result<()> {
     }
 
     match operation.needs {
+        Needs::Nothing if call.who.actor.is_some() => call.check_account_action("ListAllMyBuckets"),
         Needs::Nothing | Needs::Handler => Ok(()),
-        Needs::User(action) if call.who.user.is_some() && call.who.may_try(action) => Ok(()),
-        Needs::User(action) => Err(Error::denied(format!("Access denied to s3:{action}."))),
+        Needs::User(action) => call.check_account_action(action),
         Needs::Name(action, right) => {
             call.existing = call.existing_version(&call.key, None).await?;
             if operation.selector == "uploadId" && action == "PutObject" {
                 return crate::ops::multipart::check_continuation(call, right).await;
+            } else if operation.selector == "uploadId" {
+                return Box::pin(call.check_upload_right(action, right)).await;
             }
             call.check(call.subject(), action, right)
         }
@@ -614,6 +739,7 @@ fn refusal(error: Error, api: Api, request: &Request, id: &str) -> Response {
         }
         Api::Swift => Response::text(status, "text/plain; charset=utf-8", message),
         Api::Website => website::endpoint::error_page(code, &message, id),
+        Api::Query => iam::api::refusal(code, &message, request, id),
         Api::Admin => {
             let body = json!({"Code": code.name(), "Message": message, "RequestId": id});
             Response::text(status, "application/json", body.to_string())

@@ -49,6 +49,8 @@ pub type AccessRules = Rc<dyn Fn(&str, &str) -> bool>;
 pub struct CloudUser {
     /// The user's id.
     pub id: String,
+    /// The token comes from an application credential or a trust.
+    pub is_delegated: bool,
     /// The id of the project that the key or token is for.
     pub project: Option<String>,
     /// That project's name.
@@ -72,8 +74,15 @@ pub enum CloudError {
 /// The outcome of a request to the cloud.
 pub type CloudResult = std::result::Result<CloudUser, CloudError>;
 
-/// Sends requests to a cloud's identity service.
+/// Sends requests to a cloud's identity service, and to OIDC issuers.
 pub trait Transport {
+    /// The document at a URL that the operator has stored. `ca` replaces the host's CAs.
+    fn fetch_issuer_keys<'a>(
+        &'a self,
+        url: &'a str,
+        ca: Option<&'a str>,
+    ) -> LocalFuture<'a, std::io::Result<String>>;
+
     /// Whose key has made a signature. A wrong signature is refused with 401.
     fn check_signature<'a>(
         &'a self,
@@ -93,6 +102,9 @@ pub struct Member {
     /// The id of the cloud's user.
     pub user: String,
     pub may_write: bool,
+    pub is_delegated: bool,
+    /// It comes from the cloud, and not from the cache.
+    pub is_fresh: bool,
     pub signing_key: Option<SigningKey>,
     /// Whoever accepts a token must enforce these.
     pub access_rules: Option<AccessRules>,
@@ -113,6 +125,8 @@ impl Member {
             project_name: user.project_name,
             user: user.id,
             may_write,
+            is_delegated: user.is_delegated,
+            is_fresh: true,
             signing_key,
             access_rules: user.access_rules,
         })
@@ -129,7 +143,7 @@ fn unavailable(cause: impl std::fmt::Display) -> Error {
 }
 
 pub struct Keystone {
-    transport: Box<dyn Transport>,
+    pub transport: Box<dyn Transport>,
     /// Until when each holds, by a key with its scope or by a token's digest.
     known: RefCell<BTreeMap<String, (u64, Member)>>,
 }
@@ -157,7 +171,7 @@ impl Keystone {
         if known.len() >= KEPT_MAX {
             known.clear();
         }
-        known.insert(name, (now + KEPT_MS, member.clone()));
+        known.insert(name, (now + KEPT_MS, Member { is_fresh: false, ..member.clone() }));
     }
 
     fn scoped(claim: &Claim) -> String {

@@ -59,6 +59,27 @@ pub struct Claim {
     /// As version 4 has signed it.
     pub time: String,
     pub is_presigned: bool,
+    pub is_of_form: bool,
+}
+
+/// What policies and the access log learn of a right signature.
+#[derive(Clone)]
+pub struct Signature {
+    pub access: String,
+    /// `s3:authType`.
+    pub place: &'static str,
+    /// `s3:signatureversion`.
+    pub version: &'static str,
+    /// When it was made. A URL or form of version 2 does not say.
+    pub time: String,
+}
+
+/// What a request is for.
+#[derive(Clone, Copy)]
+enum Service<'a> {
+    S3,
+    /// IAM, STS or SNS, with the SHA-256 of the body. Their clients sign it, and do not send it.
+    Query(&'a str),
 }
 
 pub fn mismatch() -> Error {
@@ -79,10 +100,17 @@ fn check_skew(time: Option<u64>, now: u64) -> Result<()> {
 }
 
 /// The access key and the scope.
-fn split_credential(credential: &str) -> Result<(String, String)> {
+fn split_credential(credential: &str, service: Service<'_>) -> Result<(String, String)> {
+    // Some clients sign every call as one of S3.
+    let is_wanted = |name| {
+        name == "s3" || (matches!(service, Service::Query(_)) && ["iam", "sts", "sns"].contains(&name))
+    };
+
     let mut parts = credential.rsplitn(5, '/');
     match [(); 5].map(|()| parts.next()) {
-        [Some("aws4_request"), Some("s3"), Some(_), Some(date), Some(access)] if date.len() == 8 => {
+        [Some("aws4_request"), Some(name), Some(_), Some(date), Some(access)]
+            if is_wanted(name) && date.len() == 8 =>
+        {
             Ok((access.to_owned(), credential[access.len() + 1..].to_owned()))
         }
         _ => Err(malformed("A credential is KEY/DATE/REGION/s3/aws4_request.")),
@@ -162,14 +190,18 @@ impl Claim {
         [credential, signed, signature]: [&str; 3],
         time: &str,
         is_presigned: bool,
+        service: Service<'_>,
     ) -> Result<Claim> {
-        let (access, scope) = split_credential(credential)?;
+        let (access, scope) = split_credential(credential, service)?;
         if time.get(..8) != scope.get(..8) {
             return Err(malformed("The credential is of another day than the request."));
         }
 
-        let payload =
-            head.header(CONTENT_SHA256).unwrap_or(if is_presigned { UNSIGNED } else { EMPTY_SHA256 });
+        let payload = match (head.header(CONTENT_SHA256), service) {
+            (_, Service::Query(hash)) | (Some(hash), _) => hash,
+            _ if is_presigned => UNSIGNED,
+            _ => EMPTY_SHA256,
+        };
         let texts = texts_4(head, signed, payload, time, &scope)?;
         Ok(Claim {
             access,
@@ -177,6 +209,7 @@ impl Claim {
             texts,
             scope: Some(scope),
             time: time.to_owned(),
+            is_of_form: false,
             is_presigned,
         })
     }
@@ -188,11 +221,18 @@ impl Claim {
             texts,
             scope: None,
             time: String::new(),
+            is_of_form: false,
             is_presigned,
         }
     }
 
-    fn in_header(head: &Head, authorization: &str, hosted: Option<&str>, now: u64) -> Result<Claim> {
+    fn in_header(
+        head: &Head,
+        authorization: &str,
+        hosted: Option<&str>,
+        service: Service<'_>,
+        now: u64,
+    ) -> Result<Claim> {
         let date = head.header("x-amz-date").or(head.header("date")).unwrap_or_default();
         let time = clock::parse_iso(date).or_else(|| clock::parse_http(date));
         match authorization.split_once(' ') {
@@ -210,6 +250,7 @@ impl Claim {
                     [credential, signed, signature],
                     &basic_time(time.unwrap_or_default()),
                     false,
+                    service,
                 )
             }
             Some(("AWS", rest)) => {
@@ -218,7 +259,8 @@ impl Claim {
                     .ok_or_else(|| Error::invalid("Authorization is AWS KEY:SIGNATURE."))?;
                 check_skew(time, now)?;
                 let date = if head.header("x-amz-date").is_some() { "" } else { date };
-                Ok(Claim::version_2(access, signature, texts_2(head, date, hosted), false))
+                let claim = Claim::version_2(access, signature, texts_2(head, date, hosted), false);
+                Ok(Claim { time: clock::iso(time.unwrap_or_default()), ..claim })
             }
             Some(("AWS4-ECDSA-P256-SHA256", _)) => Err(Error::not_implemented("Signature version 4A")),
             _ => Err(Error::invalid("The scheme of Authorization is unknown.")),
@@ -229,7 +271,7 @@ impl Claim {
     pub fn of(head: &mut Head, hosted: Option<&str>, now: u64) -> Result<Option<Claim>> {
         let expired = || Error::denied("The URL has expired.");
         if let Some(authorization) = head.header("authorization").filter(|value| !value.is_empty()) {
-            return Claim::in_header(head, authorization, hosted, now).map(Some);
+            return Claim::in_header(head, authorization, hosted, Service::S3, now).map(Some);
         } else if head.parameter("AWSAccessKeyId").is_some() {
             head.hoist();
             let [access, signature, expires] = ["AWSAccessKeyId", "Signature", "Expires"]
@@ -255,9 +297,28 @@ impl Claim {
         let is_valid = |start: &u64| *start <= now + SKEW_MAX_MS && now < start + expires * 1000;
         clock::parse_iso(time).filter(is_valid).ok_or_else(expired)?;
 
-        let claim = Claim::version_4(head, [credential, signed, signature], time, true)?;
+        let claim = Claim::version_4(head, [credential, signed, signature], time, true, Service::S3)?;
         head.hoist();
         Ok(Some(claim))
+    }
+
+    /// Of a call of IAM, STS or SNS. Its body says what it does, so only a signature of the body counts.
+    pub fn of_call(head: &Head, body: &[u8], now: u64) -> Result<Option<Claim>> {
+        let Some(authorization) = head.header("authorization") else { return Ok(None) };
+        if !authorization.starts_with(VERSION_4) {
+            return Err(malformed("This call needs a signature of version 4."));
+        }
+        Claim::in_header(head, authorization, None, Service::Query(&sha256(body)), now).map(Some)
+    }
+
+    pub fn signature(&self) -> Signature {
+        let place = match (self.is_of_form, self.is_presigned) {
+            (true, _) => "POST",
+            (_, true) => "REST-QUERY-STRING",
+            _ => "REST-HEADER",
+        };
+        let version = if self.scope.is_some() { VERSION_4 } else { "AWS" };
+        Signature { access: self.access.clone(), place, version, time: self.time.clone() }
     }
 
     /// Of a form, whose fields are the request's headers by now. It signs its policy.
@@ -268,11 +329,18 @@ impl Claim {
         };
         let texts = vec![policy.to_owned()];
         if head.header("x-amz-algorithm").is_none() {
-            return Ok(Claim::version_2(need("awsaccesskeyid")?, need("signature")?, texts, true));
+            let claim = Claim::version_2(need("awsaccesskeyid")?, need("signature")?, texts, true);
+            return Ok(Claim { is_of_form: true, ..claim });
         }
 
-        let (access, scope) = split_credential(need("x-amz-credential")?)?;
-        Ok(Claim { scope: Some(scope), ..Claim::version_2(&access, need("x-amz-signature")?, texts, true) })
+        let (access, scope) = split_credential(need("x-amz-credential")?, Service::S3)?;
+        let time = head.header("x-amz-date").unwrap_or_default().to_owned();
+        Ok(Claim {
+            scope: Some(scope),
+            time,
+            is_of_form: true,
+            ..Claim::version_2(&access, need("x-amz-signature")?, texts, true)
+        })
     }
 
     pub fn is_signed_by(&self, key: &SigningKey) -> bool {
@@ -297,13 +365,22 @@ fn basic_time(time: u64) -> String {
 
 /// Signs a request by version 4, without its body, at a time in milliseconds. For tests and benchmarks.
 pub fn sign(request: Request, access: &str, secret: &str, now: u64) -> Result<Request> {
+    sign_with_hash(request, UNSIGNED, access, secret, now)
+}
+
+/// The same with its body, as IAM, STS and SNS need it.
+pub fn sign_call(request: Request, body: &[u8], access: &str, secret: &str, now: u64) -> Result<Request> {
+    sign_with_hash(request, &sha256(body), access, secret, now)
+}
+
+fn sign_with_hash(request: Request, hash: &str, access: &str, secret: &str, now: u64) -> Result<Request> {
     let time = basic_time(now);
-    let head = Head::new(request.with("x-amz-date", &time).with(CONTENT_SHA256, UNSIGNED))?;
+    let head = Head::new(request.with("x-amz-date", &time).with(CONTENT_SHA256, hash))?;
     let names: BTreeSet<&str> = head.headers.iter().map(|(name, _)| name.as_str()).collect();
     let signed = Vec::from_iter(names).join(";");
 
     let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
-    let text = texts_4(&head, &signed, UNSIGNED, &time, &scope)?.remove(0);
+    let text = texts_4(&head, &signed, hash, &time, &scope)?.remove(0);
     let signature = hex(mac(&SigningKey::derive(secret, &scope).0, &text).as_ref());
     let value =
         format!("{VERSION_4} Credential={access}/{scope}, SignedHeaders={signed}, Signature={signature}");

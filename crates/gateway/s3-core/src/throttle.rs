@@ -28,6 +28,8 @@ impl Default for Rates {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Client {
     User(String),
+    /// Whoever holds a user's signed URLs and forms. They must not use up that user's own share.
+    Links(String),
     Address(IpAddr),
 }
 
@@ -70,7 +72,8 @@ impl Throttle {
 
     /// A client may spend one second's requests at once.
     pub fn admit(&self, client: Client, rates: Rates, now: u64) -> Result<Permit> {
-        let rate = if matches!(client, Client::User(_)) { rates.user } else { rates.anonymous };
+        let rate =
+            if matches!(client, Client::User(_) | Client::Links(_)) { rates.user } else { rates.anonymous };
         let mut accounts = self.accounts();
         if accounts.all.len() > CLIENTS_MIN && now.abs_diff(accounts.cleaned) > 1000 {
             accounts.all.retain(|_, account| account.active > 0 || now.abs_diff(account.at) < 1000);

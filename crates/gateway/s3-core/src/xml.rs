@@ -134,6 +134,15 @@ impl Xml {
         Xml::begin(root, "")
     }
 
+    /// Without a root of its own. It ends by [`Xml::into_text`].
+    pub fn fragment() -> Xml {
+        Xml { text: String::new(), root: "" }
+    }
+
+    pub fn into_text(self) -> String {
+        self.text
+    }
+
     fn begin(root: &'static str, attributes: &str) -> Xml {
         Xml { text: format!(r#"<?xml version="1.0" encoding="UTF-8"?><{root}{attributes}>"#), root }
     }

@@ -6,6 +6,7 @@
 
 use crate::buckets::{current, link, unlink};
 use crate::error::{Error, Result};
+use crate::iam::Directory;
 use crate::lease::Lease;
 use crate::objects::History;
 use crate::records::{Bucket, ENFORCED, STANDARD, User};
@@ -72,7 +73,11 @@ impl ImportedData {
 impl Store {
     /// Adds a user unless one has its id, and tells whether it did. `PreconditionFailed` if another user has
     /// one of its keys, or its address.
-    pub async fn import_user(&self, user: &User) -> Result<bool> {
+    pub async fn import_user(&self, user: &User, directory: Option<&Directory>) -> Result<bool> {
+        if directory.is_some() {
+            self.require_level_4("IAM").await?;
+        }
+
         let add = async |update: &mut Update<'_>| {
             if update.get::<User>(&key::user(&user.id)).await?.is_some() {
                 return Ok(false);
@@ -84,6 +89,13 @@ impl Store {
                     return Err(Error::PreconditionFailed);
                 }
                 update.put(&pointer, &user.id);
+            }
+
+            if let Some(directory) = directory {
+                if update.get::<Directory>(&key::iam(&directory.account)).await?.is_some() {
+                    return Err(Error::PreconditionFailed);
+                }
+                update.put_directory(directory).await?;
             }
 
             update.put(&key::user(&user.id), user);

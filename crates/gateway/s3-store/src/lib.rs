@@ -5,11 +5,13 @@
 
 #![forbid(unsafe_code)]
 
+mod accounts;
 mod buckets;
 mod check;
 mod error;
 pub mod fuzz;
 mod garbage;
+pub mod iam;
 mod import;
 mod index;
 mod io;

@@ -1,9 +1,10 @@
 //! The records of the registry: users, and buckets with their settings. They are stored as JSON, so a field
 //! keeps its name. Times are milliseconds since 1970.
 
+use crate::iam::IssuerKeys;
 use crate::version::Grant;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 macro_rules! records {
     ($($(#[$doc:meta])* pub struct $name:ident { $($(#[$about:meta])* $field:ident: $type:ty,)* })*) => {$(
@@ -36,6 +37,9 @@ records! {
         master_key: String,
         /// The data pool of each storage class.
         classes: BTreeMap<String, i64>,
+        /// The OIDC issuers that tenants may trust, by their URLs.
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        issuers: BTreeMap<String, IssuerKeys>,
         /// The gateways' own secrets, sealed.
         secrets: BTreeMap<String, String>,
     }
@@ -64,6 +68,12 @@ records! {
         max_buckets: i64,
         /// Sealed secrets by access key.
         keys: BTreeMap<String, String>,
+        /// Its number in IAM, from its first call there.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        account: Option<String>,
+        /// The ids of the cloud's users that have sent a request for this project.
+        #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+        members: BTreeSet<String>,
         /// Rights in the admin API: 1 to read, 2 to write.
         caps: BTreeMap<String, u8>,
         /// Of all its buckets together.

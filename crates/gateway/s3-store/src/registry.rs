@@ -36,6 +36,11 @@ pub mod key {
         format!("access {key}")
     }
 
+    /// Of the [`crate::iam::Directory`] with this account number.
+    pub fn iam(account: &str) -> String {
+        format!("iam {account}")
+    }
+
     /// Of the id of the user with this address.
     pub fn email(address: &str) -> String {
         format!("email {}", address.to_lowercase())

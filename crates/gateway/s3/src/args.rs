@@ -1,5 +1,6 @@
 //! The command line of `loligo s3`.
 
+use crate::oidc::OidcCommand;
 use crate::session::DEFAULT_POOL;
 use clap::Subcommand;
 use cmdline::{CephArgs, Output};
@@ -54,6 +55,9 @@ pub enum Command {
         /// The pool, which must exist
         pool: String,
     },
+    /// Choose the OIDC issuers whose tokens tenants may trade for temporary keys
+    #[command(subcommand)]
+    Oidc(OidcCommand),
     /// Let a cloud's users in, and put the gateways into its catalog; it can be repeated
     JoinCloud {
         /// The login of the cloud's administrator [default: DIR/openrc, or ./openrc]

@@ -1,5 +1,6 @@
 //! The link to a cloud: the gateways' user and endpoints there, and their requests to its identity service.
 
+use crate::oidc;
 use crate::session::{CA_SECRET, Session};
 use anyhow::ensure;
 use cloud_api::IdOf;
@@ -77,6 +78,7 @@ fn cloud_result(result: Result<Token, Error>) -> CloudResult {
     Ok(CloudUser {
         access_rules: access_rules(&token),
         id: token.user.id.to_string(),
+        is_delegated: token.trust.is_some() || token.application_credential.is_some(),
         project: token.project.as_ref().map(|project| project.id.to_string()),
         project_name: token.project.and_then(|project| project.name).unwrap_or_default(),
         roles: token.roles.into_iter().flatten().map(|role| role.name).collect(),
@@ -85,6 +87,16 @@ fn cloud_result(result: Result<Token, Error>) -> CloudResult {
 }
 
 impl Transport for Connections {
+    fn fetch_issuer_keys<'a>(
+        &'a self,
+        url: &'a str,
+        ca: Option<&'a str>,
+    ) -> LocalFuture<'a, std::io::Result<String>> {
+        Box::pin(
+            async move { oidc::fetch(url, ca).await.map_err(|e| std::io::Error::other(format!("{e:#}"))) },
+        )
+    }
+
     fn check_signature<'a>(
         &'a self,
         link: &'a CloudLink,

@@ -1,6 +1,7 @@
 //! The commands of `loligo s3`.
 
 use crate::args::{Args, Command};
+use crate::oidc;
 use crate::serve;
 use crate::session::Session;
 use anyhow::{Context, ensure};
@@ -26,6 +27,7 @@ async fn run(Args { cluster, command }: Args) -> anyhow::Result<()> {
         }
         Command::Check { repair, output } => check(&cluster.open().await?, repair, output).await,
         Command::AddClass { class, pool } => cluster.open().await?.add_class(&class, &pool).await,
+        Command::Oidc(command) => oidc::run(&cluster.open().await?.store, command).await,
         Command::JoinCloud { openrc, endpoint } => {
             let openrc = cluster.ceph.dir.openrc(openrc.as_deref());
             cluster.open().await?.join_cloud(&openrc, &endpoint).await

@@ -8,6 +8,7 @@ mod args;
 mod cloud;
 mod cluster;
 mod commands;
+mod oidc;
 mod radosgw_admin;
 mod saved;
 mod serve;

@@ -1,9 +1,11 @@
 //! [`SavedStore`]: what a backup of the records keeps of S3 beside its buckets, and its way into a cluster.
 
+use crate::oidc;
 use crate::session::{CA_SECRET, DEFAULT_POOL, KEY_PREFIX, Session, command, open_store, parse_key};
 use anyhow::{Context, ensure};
 use rados::{Local, Rados};
 use s3_core::Vault;
+use s3_store::iam::Directory;
 use s3_store::records::{Config, STANDARD, User};
 use s3_store::registry::key;
 use s3_store::{Error, LocalFuture, Store};
@@ -18,6 +20,9 @@ pub struct SavedStore {
     /// The name of each storage class's pool.
     pools: BTreeMap<String, String>,
     pub users: Vec<User>,
+    /// By account number.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    directories: BTreeMap<String, Directory>,
 }
 
 async fn ensure_pool(rados: &Local, pool: &str) -> anyhow::Result<()> {
@@ -53,13 +58,19 @@ impl SavedStore {
             let Some(store) = Session::find_store(rados).await? else { return Ok(None) };
             let config = Config::clone(&*store.config().await?);
             let users = store.registry.list::<User>(&key::user(""), "", usize::MAX).await?;
+            let directories = BTreeMap::from_iter(store.registry.list(&key::iam(""), "", usize::MAX).await?);
 
             let map = rados.map();
             let pool_name = |id: i64| map.pool_names.iter().find(|(pool, _)| pool.0 == id);
             let named = |(class, id): (&String, &i64)| Some((class.clone(), pool_name(*id)?.1.to_string()));
             let pools = config.classes.iter().filter_map(named).collect();
 
-            Ok(Some(SavedStore { config, pools, users: users.into_iter().map(|(_, user)| user).collect() }))
+            Ok(Some(SavedStore {
+                config,
+                pools,
+                directories,
+                users: users.into_iter().map(|(_, user)| user).collect(),
+            }))
         })
     }
 
@@ -104,18 +115,35 @@ impl SavedStore {
                 ensure_pool(rados, pool).await?;
                 session.add_class(class, pool).await?;
             }
+            for (url, keys) in
+                self.config.issuers.iter().filter(|(url, _)| !present.issuers.contains_key(*url))
+            {
+                oidc::set(&session.store, url, Some(keys)).await?;
+            }
 
             session.store.registry.refresh().await?;
             Ok(session)
         })
     }
 
-    /// One of its users, with the secrets of its keys sealed for another store.
-    pub fn user_for(&self, user: &User, master_key: &str, session: &Session) -> anyhow::Result<User> {
+    /// One of its users and its IAM directory, with the secrets of their keys sealed for another store.
+    pub fn user_for(
+        &self,
+        user: &User,
+        master_key: &str,
+        session: &Session,
+    ) -> anyhow::Result<(User, Option<Directory>)> {
         let former = self.vault(master_key)?;
         let mut user = user.clone();
+        let mut directory = user.account.as_ref().and_then(|account| self.directories.get(account)).cloned();
+        if directory.is_none() {
+            // The user was deleted while the backup ran.
+            user.account = None;
+        }
 
-        for (access, sealed) in &mut user.keys {
+        for (access, sealed) in
+            user.keys.iter_mut().chain(directory.iter_mut().flat_map(Directory::secrets_mut))
+        {
             let secret = former.open(access, sealed).with_context(|| format!("the key {access}"))?;
             *sealed = session.master.seal(&session.rados, access, &secret);
         }
@@ -125,6 +153,6 @@ impl SavedStore {
                 *sealed = session.master.seal(&session.rados, name, &key);
             }
         }
-        Ok(user)
+        Ok((user, directory))
     }
 }

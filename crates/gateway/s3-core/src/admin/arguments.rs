@@ -84,7 +84,12 @@ impl Admin<'_> {
         let apply = async |update: &mut Update<'_>| {
             let old: Option<User> = update.get(&key::user(id)).await?;
             pointers(&old).iter().for_each(|(key, _)| update.remove(key));
+            let account = old.as_ref().and_then(|user| user.account.clone());
             let new = change(old)?;
+            if let (None, Some(account)) = (&new, account) {
+                update.remove_directory(&account).await?;
+            }
+
             for (key, code) in pointers(&new) {
                 if update.get::<String>(&key).await?.is_some() {
                     return Err(Error::new(code, format!("Another user has the {key}.")));

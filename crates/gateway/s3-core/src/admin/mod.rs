@@ -114,7 +114,7 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
         .user
         .as_ref()
         .map(|user| &user.caps)
-        .filter(|caps| !caps.is_empty() && !call.who.is_read_only);
+        .filter(|caps| !caps.is_empty() && !call.who.is_read_only && call.who.actor.is_none());
 
     let caps = caps.ok_or_else(|| Error::denied("The user has no caps."))?;
     let (_, _, selector, cap, command) =

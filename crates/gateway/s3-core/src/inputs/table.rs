@@ -62,7 +62,7 @@ pub const COMMON_HEADERS: Names = &[
     "x-amz-signature", "x-amz-signedheaders", "x-amz-decoded-content-length", "x-amz-expected-bucket-owner",
     // Used for objects. With a document it only announces the checksum, which is checked.
     "x-amz-sdk-checksum-algorithm",
-    // Harmless: no key is temporary, so the signature alone decides.
+    // Used with a temporary key. With any other, the signature alone decides.
     "x-amz-security-token",
     // Harmless: no bucket charges for requests.
     "x-amz-request-payer",

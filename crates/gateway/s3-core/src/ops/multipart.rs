@@ -30,7 +30,7 @@ fn upload_id(call: &Call) -> Result<VersionId> {
 /// policy refuses without them is judged again with the upload's.
 pub async fn check_continuation(call: &mut Call, right: Right) -> Result<()> {
     let verdict = call.check(call.subject(), "PutObject", right);
-    if verdict.is_ok() || call.target.policy.is_empty() {
+    if verdict.is_ok() || (call.target.policy.is_empty() && call.who.actor.is_none()) {
         return verdict;
     }
 

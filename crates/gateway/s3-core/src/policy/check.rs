@@ -6,8 +6,9 @@
 use super::{
     ACCOUNT_ACTIONS, BUCKET_ACTIONS, Budget, Condition, OBJECT_ACTIONS, Policy, PolicyRequest, Statement,
 };
-use super::{bad, network, wildcard};
+use super::{LEVEL_4_KEYS, bad, network, wildcard};
 use crate::error::Result;
+use crate::iam::account::{Account, account_in};
 use crate::inputs;
 use s3_store::Store;
 use s3_store::records::User;
@@ -21,7 +22,9 @@ const ABSENT: &str = "accelerate accessgrant accesspoint account analytics inven
     notification objectowner replicat requestpayment restore session storagelens tiering torrent";
 
 /// The condition keys that have one of a few values, with all that S3 knows.
-const CHOICES: [(&str, &str); 8] = [
+const CHOICES: [(&str, &str); 10] = [
+    ("s3:authtype", "REST-HEADER REST-QUERY-STRING POST"),
+    ("s3:signatureversion", "AWS AWS4-HMAC-SHA256"),
     ("aws:securetransport", "true false"),
     ("s3:object-lock-legal-hold", "ON OFF"),
     ("s3:object-lock-mode", "GOVERNANCE COMPLIANCE"),
@@ -41,7 +44,12 @@ impl Policy {
     pub async fn parse_new(text: &str, bucket: &str, store: &Store) -> Result<Policy> {
         let policy = Policy::parse(text)?;
         policy.check_statements(bucket)?;
-        serde_json::from_str::<UniqueKeys>(text).map_err(|e| bad(format!("The policy has {e}.")))?;
+        check_unique_keys(text)?;
+
+        let mut conditions = policy.0.iter().flat_map(|statement| &statement.conditions);
+        if conditions.any(|condition| LEVEL_4_KEYS.split(' ').any(|key| key == condition.key)) {
+            store.require_level_4("A condition key of this policy").await?;
+        }
 
         let mut principals = BTreeSet::new();
         for statement in &policy.0 {
@@ -77,20 +85,19 @@ fn is_absent(pattern: &str) -> bool {
 }
 
 impl Statement {
-    /// Refuses an empty list, an action or header that S3 lacks, and a resource outside the bucket.
-    fn check_names(&self, bucket: &str) -> Result<()> {
+    pub(super) fn check_lists(&self) -> Result<()> {
         let has_empty_set =
             [&self.principals, &self.actions, &self.resources].iter().any(|set| set.items.is_empty());
         if has_empty_set || self.conditions.iter().any(|condition| condition.values.is_empty()) {
             return Err(bad("A list in a statement is empty."));
         }
+        Ok(())
+    }
 
-        for pattern in &self.actions.items {
-            let lists = [OBJECT_ACTIONS, BUCKET_ACTIONS, ACCOUNT_ACTIONS];
-            if !is_absent(pattern) && lists.iter().all(|list| matching(pattern, list).is_empty()) {
-                return Err(bad(format!("s3:{pattern} is no action of S3.")));
-            }
-        }
+    /// Refuses an empty list, an action or header that S3 lacks, and a resource outside the bucket.
+    fn check_names(&self, bucket: &str) -> Result<()> {
+        self.check_lists()?;
+        self.check_actions_and_keys()?;
 
         for resource in &self.resources.items {
             let head = resource.split('/').next().unwrap_or_default();
@@ -98,6 +105,16 @@ impl Statement {
             let up_to_star = head.find('*').map_or(head, |at| &head[..=at]);
             if !head.contains("${") && !wildcard(up_to_star, bucket) {
                 return Err(bad(format!("The resource {resource} is not in the bucket {bucket}.")));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_actions_and_keys(&self) -> Result<()> {
+        for pattern in &self.actions.items {
+            let lists = [OBJECT_ACTIONS, BUCKET_ACTIONS, ACCOUNT_ACTIONS];
+            if !is_absent(pattern) && lists.iter().all(|list| matching(pattern, list).is_empty()) {
+                return Err(bad(format!("s3:{pattern} is no action of S3.")));
             }
         }
 
@@ -111,7 +128,7 @@ impl Statement {
     }
 
     /// Refuses an action that the statement's resources or conditions can never fit.
-    fn check_denial(&self, bucket: &str) -> Result<()> {
+    pub(super) fn check_denial(&self, bucket: &str) -> Result<()> {
         if self.actions.is_inverted {
             return Ok(());
         }
@@ -154,7 +171,7 @@ impl Statement {
 
 impl Condition {
     /// Refuses a value that no request can match. A negated condition with one denies more, which shows.
-    fn check_values(&self) -> Result<()> {
+    pub(super) fn check_values(&self) -> Result<()> {
         if self.is_null || self.is_negated {
             return Ok(());
         }
@@ -199,6 +216,7 @@ impl Condition {
         !self.holds(&PolicyRequest {
             user: None,
             member: None,
+            actor: None,
             action: "",
             resource: "",
             values: &values,
@@ -215,6 +233,7 @@ fn has_key(action: &str, key: &str) -> bool {
         "prefix" | "delimiter" | "max-keys" => action.starts_with("listbucket"),
         "versionid" => ["objectversion", "retention", "legalhold"].iter().any(|word| action.contains(word)),
         "existingobjecttag" | "if-match" | "if-none-match" => is_about_object,
+        "authtype" | "signatureage" | "signatureversion" => true,
         "x-amz-content-sha256" | "x-amz-expected-bucket-owner" => true,
         "x-amz-bypass-governance-retention" | "x-amz-copy-source" => is_about_object,
         header if header.contains("-customer-") => is_about_object,
@@ -224,7 +243,12 @@ fn has_key(action: &str, key: &str) -> bool {
 }
 
 /// Refuses a principal that is nobody. An account may be allowed something before it has a user.
-async fn check_principal(store: &Store, named: &str, must_match: bool) -> Result<()> {
+pub(super) async fn check_principal(store: &Store, named: &str, must_match: bool) -> Result<()> {
+    let account = Account::load(store, if named.contains(':') { account_in(named) } else { named }).await?;
+    if account.is_some_and(|account| account.has_principal(named)) {
+        return Ok(());
+    }
+
     let find = async |id: &str| store.registry.get::<User>(&key::user(id)).await;
     let is_account = async |account: &str| {
         let is_project = find(account).await?.is_some_and(|user| user.is_project);
@@ -239,6 +263,7 @@ async fn check_principal(store: &Store, named: &str, must_match: bool) -> Result
         Some((account, "root")) => !account.is_empty() && (!must_match || is_account(account).await?),
         Some((tenant, rest)) => match rest.strip_prefix("user/").filter(|name| !name.contains('$')) {
             Some(name) if tenant.is_empty() => find(name).await?.is_some(),
+            Some(name) if find(tenant).await?.is_some_and(|project| project.members.contains(name)) => true,
             Some(name) => find(&format!("{tenant}${name}")).await?.is_some(),
             None => false,
         },
@@ -248,8 +273,13 @@ async fn check_principal(store: &Store, named: &str, must_match: bool) -> Result
     }
     Err(bad(format!(
         "Invalid principal in policy: {named} is nobody. A user is arn:aws:iam::TENANT:user/NAME, and a tenant or \
-         project is arn:aws:iam::ID:root. A project is known after its first request; its members cannot be named."
+         project is arn:aws:iam::ID:root. A project's member is arn:aws:iam::PROJECT_ID:user/USER_ID. \
+         Projects and members are known after their first request."
     )))
+}
+
+pub(super) fn check_unique_keys(text: &str) -> Result<()> {
+    serde_json::from_str::<UniqueKeys>(text).map(drop).map_err(|e| bad(format!("The policy has {e}.")))
 }
 
 /// Any JSON in which no object has a key twice. A parser keeps only the last of such keys.

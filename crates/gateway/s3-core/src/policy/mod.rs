@@ -1,6 +1,7 @@
-//! Bucket policies, in IAM's language. What a policy could say without an effect is refused.
+//! Policies of buckets, identities and roles, in IAM's language. What a policy could say without an effect is refused.
 
 mod check;
+mod iam;
 
 use crate::clock;
 use crate::error::{Code, Error, Result};
@@ -16,6 +17,10 @@ const BEHIND_STARS_MAX: usize = 2048;
 const KEYS: &str = "aws:sourceip aws:securetransport aws:referer aws:useragent aws:currenttime aws:epochtime \
     aws:userid aws:username s3:prefix s3:delimiter s3:max-keys s3:versionid s3:if-match s3:if-none-match \
     s3:requestobjecttagkeys s3:object-lock-mode s3:object-lock-legal-hold s3:object-lock-retain-until-date";
+/// Release 0.4 cannot read a policy that has one of these.
+const LEVEL_4_KEYS: &str = "aws:principalarn aws:principalaccount aws:tokenissuetime s3:authtype s3:signatureage \
+    s3:signatureversion s3:object-lock-remaining-retention-days";
+const TRUST_KEYS: [&str; 2] = ["sts:externalid", "sts:rolesessionname"];
 const KEY_PREFIXES: [&str; 3] = ["s3:x-amz-", "s3:existingobjecttag/", "s3:requestobjecttag/"];
 const VARIABLES: [&str; 2] = ["${aws:username}", "${aws:userid}"];
 
@@ -85,15 +90,27 @@ pub fn wildcard(pattern: &str, text: &str) -> bool {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PolicyKind {
+    /// It is only about S3, so its actions and resources are kept without `s3:` and `arn:aws:s3:::`.
+    Bucket,
+    /// Of a user, group, role or session. It has no principals.
+    Identity,
+    /// It says who may assume a role, and has no resources.
+    Trust,
+}
+
 /// What a request wants.
 pub struct PolicyRequest<'a> {
     /// `None` is anonymous.
     pub user: Option<&'a User>,
     /// The id of the cloud's user, if `user` is a project.
     pub member: Option<&'a str>,
-    /// Such as `GetObject`.
+    /// The ARNs of the IAM user, the session and its role, or the OIDC provider that has sent it.
+    pub actor: Option<[&'a str; 2]>,
+    /// Such as `GetObject` for a bucket's policy, and `s3:GetObject` for others.
     pub action: &'a str,
-    /// `bucket` or `bucket/key`.
+    /// `bucket` or `bucket/key` for a bucket's policy, and an ARN for others.
     pub resource: &'a str,
     /// The values of a key. It is in lower case, up to a slash.
     pub values: &'a dyn Fn(&str) -> Vec<String>,
@@ -108,17 +125,23 @@ impl PolicyRequest<'_> {
         parts == Some((project.id.as_str(), member))
     }
 
-    /// `None` if it has a variable, and the request no user.
+    fn is_actor(&self, named: &str) -> bool {
+        self.actor.is_some_and(|arns| arns.contains(&named))
+    }
+
+    /// `None` if it has a variable for which the request has no value.
     fn fill(&self, text: &str) -> Option<String> {
-        if !text.contains("${") {
-            return Some(text.to_owned());
+        let mut filled = text.to_owned();
+        for variable in VARIABLES.into_iter().filter(|variable| text.contains(variable)) {
+            let value = (self.values)(variable.trim_matches(['$', '{', '}'])).pop()?;
+            filled = filled.replace(variable, &value);
         }
-        let id = &self.user?.id;
-        Some(text.replace(VARIABLES[0], id.rsplit('$').next().unwrap_or(id)).replace(VARIABLES[1], id))
+        Some(filled)
     }
 }
 
 /// A list, or all that it does not name.
+#[derive(Clone)]
 struct Set {
     is_inverted: bool,
     items: Vec<String>,
@@ -133,6 +156,7 @@ impl Set {
 /// Compares a request's value with a policy's. `None` if one has the wrong form.
 type Test = fn(&str, &str) -> Option<bool>;
 
+#[derive(Clone)]
 struct Condition {
     key: String,
     test: Test,
@@ -144,6 +168,7 @@ struct Condition {
     values: Vec<String>,
 }
 
+#[derive(Clone)]
 struct Statement {
     allows: bool,
     principals: Set,
@@ -189,11 +214,19 @@ fn set(statement: &Value, name: &str, items: impl Fn(&Value) -> Result<Vec<Strin
     }
 }
 
-fn principals(value: &Value) -> Result<Vec<String>> {
+/// Stands for an element that a kind of policy cannot have.
+fn implied(statement: &Value, name: &str) -> Result<Set> {
+    if statement.get(name).or(statement.get(format!("Not{name}"))).is_some() {
+        return Err(bad(format!("This kind of policy has no {name}.")));
+    }
+    Ok(Set { is_inverted: false, items: vec!["*".to_owned()] })
+}
+
+fn principals(value: &Value, types: &[&str]) -> Result<Vec<String>> {
     if value == "*" {
         return strings(value);
     }
-    let lists = fields(value, &["AWS", "CanonicalUser"])?.values().map(strings);
+    let lists = fields(value, types)?.values().map(strings);
     Ok(lists.collect::<Result<Vec<_>>>()?.concat())
 }
 
@@ -201,8 +234,9 @@ fn is_principal(named: &str, user: Option<&User>) -> bool {
     let Some(user) = user.filter(|_| named != "*") else { return named == "*" };
     let tenant = tenant_of(&user.id);
     let name = user.id.rsplit('$').next().unwrap_or_default();
+    let group = if user.is_project { &user.id } else { tenant };
     let is_account =
-        |account: &str| !account.is_empty() && account == if user.is_project { &user.id } else { tenant };
+        |account: &str| user.account.as_deref() == Some(account) || (!account.is_empty() && account == group);
     match named.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split_once(':')) {
         Some((account, "root")) => is_account(account),
         Some((account, rest)) => account == tenant && rest.strip_prefix("user/") == Some(name),
@@ -226,8 +260,26 @@ fn network(text: &str) -> Option<IpNet> {
     text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
+/// A condition key in lower case. Only a tag's name keeps its case.
+fn condition_key(kind: PolicyKind, written: &str) -> Result<String> {
+    let (family, tag) = written.split_at(written.find('/').unwrap_or(written.len()));
+    let key = family.to_ascii_lowercase() + tag;
+    let is_known = KEYS.split(' ').chain(LEVEL_4_KEYS.split(' ')).any(|known| known == key)
+        || KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+    if is_known {
+        return Ok(key);
+    }
+
+    // A claim of a token is `ISSUER:CLAIM`.
+    let is_claim = key.split_once(':').is_some_and(|(service, _)| !["aws", "sts"].contains(&service));
+    if kind == PolicyKind::Trust && (is_claim || TRUST_KEYS.contains(&key.as_str())) {
+        return Ok(key.to_ascii_lowercase());
+    }
+    Err(bad(format!("The condition key {key} is not supported.")))
+}
+
 impl Condition {
-    fn parse(operator: &str, key: &str, values: &Value) -> Result<Condition> {
+    fn parse(operator: &str, key: String, values: &Value) -> Result<Condition> {
         let (quantifier, name) = operator.split_once(':').unwrap_or(("", operator));
         let is_optional = name.ends_with("IfExists");
         let is_negated = name.contains("Not");
@@ -238,6 +290,9 @@ impl Condition {
             "StringEquals" => |found, wanted| Some(found == wanted),
             "StringEqualsIgnoreCase" => |found, wanted| Some(found.to_lowercase() == wanted.to_lowercase()),
             "StringLike" => |found, wanted| Some(wildcard(wanted, found)),
+            "ArnEquals" | "ArnLike" if key == "aws:principalarn" => {
+                |found, wanted| Some(wildcard(wanted, found))
+            }
             "Bool" | "Null" => |found, wanted| {
                 Some(found.eq_ignore_ascii_case("true") == wanted.to_lowercase().parse::<bool>().ok()?)
             },
@@ -255,16 +310,8 @@ impl Condition {
             _ => return Err(bad(format!("The operator {operator} is not known."))),
         };
 
-        // A tag's name keeps its case.
-        let (kind, tag) = key.split_at(key.find('/').unwrap_or(key.len()));
-        let key = kind.to_ascii_lowercase() + tag;
         let values = strings(values)?;
-
-        if !KEYS.split(' ').any(|known| known == key)
-            && !KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
-        {
-            return Err(bad(format!("The condition key {key} is not supported.")));
-        } else if let Some(wrong) = values.iter().find(|value| test(value, value).is_none()) {
+        if let Some(wrong) = values.iter().find(|value| test(value, value).is_none()) {
             return Err(bad(format!("{operator} cannot compare with {wrong:?}.")));
         }
 
@@ -295,7 +342,9 @@ impl Condition {
     fn narrows(&self) -> bool {
         let is_narrow = |value: &String| match self.key.as_str() {
             "aws:sourceip" => network(value).is_some_and(|net| net.prefix_len() >= net.max_prefix_len() / 4),
-            "aws:userid" | "aws:username" => !value.contains(['*', '?', '$']),
+            "aws:userid" | "aws:username" | "aws:principalarn" | "aws:principalaccount" => {
+                !value.contains(['*', '?', '$'])
+            }
             _ => false,
         };
 
@@ -308,7 +357,7 @@ impl Condition {
 }
 
 impl Statement {
-    fn parse(value: &Value) -> Result<Statement> {
+    fn parse(kind: PolicyKind, value: &Value) -> Result<Statement> {
         fields(
             value,
             &[
@@ -326,6 +375,7 @@ impl Statement {
 
         let action = |text: String| match text.to_ascii_lowercase() {
             all if all == "*" => Ok(all),
+            name if kind != PolicyKind::Bucket && name.contains(':') => Ok(name),
             name => name
                 .strip_prefix("s3:")
                 .map(str::to_owned)
@@ -333,6 +383,12 @@ impl Statement {
         };
 
         let resource = |text: String| match Vec::from_iter(text.splitn(6, ':'))[..] {
+            ["arn", "aws", "s3", _, _, rest] if kind == PolicyKind::Identity => {
+                Ok(format!("arn:aws:s3:::{rest}"))
+            }
+            ["arn", "aws", "iam" | "sts" | "sns" | "kms", _, _, _] if kind == PolicyKind::Identity => {
+                Ok(text.clone())
+            }
             [all @ "*"] | ["arn", "aws", "s3", _, _, all] => Ok(all.to_owned()),
             _ => Err(bad(format!("{text} is no resource of S3."))),
         };
@@ -342,12 +398,18 @@ impl Statement {
             value.get("Condition").map(|all| fields(all, &[])).transpose()?.into_iter().flatten()
         {
             for (key, values) in fields(keys, &[])? {
-                conditions.push(Condition::parse(operator, key, values)?);
+                conditions.push(Condition::parse(operator, condition_key(kind, key)?, values)?);
             }
         }
 
         let allows = value["Effect"] == "Allow";
-        let principals = set(value, "Principal", principals)?;
+        let principals = match kind {
+            PolicyKind::Bucket => {
+                set(value, "Principal", |list| principals(list, &["AWS", "CanonicalUser"]))?
+            }
+            PolicyKind::Trust => set(value, "Principal", |list| principals(list, &["AWS", "Federated"]))?,
+            PolicyKind::Identity => implied(value, "Principal")?,
+        };
         if !allows && value["Effect"] != "Deny" {
             return Err(bad("Effect is Allow or Deny."));
         } else if allows && principals.is_inverted {
@@ -355,16 +417,24 @@ impl Statement {
         }
 
         let actions = set(value, "Action", |list| strings(list)?.into_iter().map(action).collect())?;
-        let resources = set(value, "Resource", |list| strings(list)?.into_iter().map(resource).collect())?;
+        let resources = match kind {
+            PolicyKind::Trust => implied(value, "Resource")?,
+            _ => set(value, "Resource", |list| strings(list)?.into_iter().map(resource).collect())?,
+        };
         Ok(Statement { allows, principals, actions, resources, conditions })
     }
 
     /// Whether it is about the request's principal, action and resource.
     fn selects(&self, request: &PolicyRequest<'_>, action: &str) -> bool {
-        // Only a stored denial can name a project's member. In a new one, a wrong id would go unnoticed.
-        let may_name_member = !self.allows && !self.principals.is_inverted;
-        self.principals
-            .has(|named| is_principal(named, request.user) || (may_name_member && request.is_member(named)))
+        // To name an account is to name its IAM users. But an exception from a denial is not handed down.
+        let counts_as_account = !self.principals.is_inverted || request.actor.is_none();
+        let is_sender = |named: &str| {
+            request.is_actor(named)
+                || request.is_member(named)
+                || (counts_as_account && is_principal(named, request.user))
+        };
+
+        self.principals.has(is_sender)
             && self.actions.has(|pattern| wildcard(pattern, action))
             && self.resources.has(|pattern| {
                 request.fill(pattern).is_some_and(|pattern| {
@@ -379,7 +449,12 @@ impl Statement {
 }
 
 impl Policy {
+    /// A bucket's policy.
     pub fn parse(text: &str) -> Result<Policy> {
+        Policy::parse_as(PolicyKind::Bucket, text)
+    }
+
+    pub fn parse_as(kind: PolicyKind, text: &str) -> Result<Policy> {
         if text.len() > POLICY_BYTES_MAX {
             return Err(bad(format!("A policy may have {POLICY_BYTES_MAX} bytes.")));
         }
@@ -396,7 +471,8 @@ impl Policy {
         let statements = document["Statement"]
             .as_array()
             .map_or(std::slice::from_ref(&document["Statement"]), Vec::as_slice);
-        let statements = statements.iter().map(Statement::parse).collect::<Result<Vec<_>>>()?;
+        let statements =
+            statements.iter().map(|value| Statement::parse(kind, value)).collect::<Result<Vec<_>>>()?;
         let patterns = statements
             .iter()
             .flat_map(|s| s.resources.items.iter().chain(s.conditions.iter().flat_map(|c| &c.values)));
@@ -468,10 +544,15 @@ mod tests {
 
     fn allows(more: Value, user: &str, resource: &str) -> bool {
         let user = User { id: user.into(), ..User::default() };
-        let values = |key: &str| Vec::from_iter((key == "aws:sourceip").then(|| "10.1.2.3".to_owned()));
+        let values = |key: &str| match key {
+            "aws:sourceip" => vec!["10.1.2.3".to_owned()],
+            "aws:username" if !user.id.is_empty() => vec![user.id.clone()],
+            _ => Vec::new(),
+        };
         let request = PolicyRequest {
             user: Some(&user).filter(|user| !user.id.is_empty()),
             member: None,
+            actor: None,
             action: "GetObject",
             resource,
             values: &values,

@@ -117,7 +117,8 @@ impl Restorer<'_> {
             }
 
             if let Some(session) = &session {
-                match session.store.import_user(&s3.user_for(user, master_key, session)?).await {
+                let (user, directory) = s3.user_for(user, master_key, session)?;
+                match session.store.import_user(&user, directory.as_ref()).await {
                     Err(Error::PreconditionFailed) => {
                         bail!("another user has a key or the address of {what}")
                     }

@@ -2,6 +2,7 @@
 
 mod doors;
 mod format;
+mod iam;
 mod inputs;
 mod interruptions;
 mod objects;

@@ -14,15 +14,30 @@ use s3_store::records::{Bucket, Config};
 use s3_store::registry::{Update, key};
 use s3_store::{LocalFuture, Store, Tuning};
 use serde_json::{Value, json};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::Poll;
 
 pub const SECRET: &str = "a-secret-of-a-user";
 
+thread_local! {
+    /// What any OIDC issuer answers, and how often one was asked.
+    pub static ISSUER_KEYS: RefCell<String> = const { RefCell::new(String::new()) };
+    pub static ISSUER_FETCHES: Cell<u32> = const { Cell::new(0) };
+}
+
 struct Cloud;
 
 impl Transport for Cloud {
+    fn fetch_issuer_keys<'a>(
+        &'a self,
+        _: &'a str,
+        _: Option<&'a str>,
+    ) -> LocalFuture<'a, std::io::Result<String>> {
+        ISSUER_FETCHES.set(ISSUER_FETCHES.get() + 1);
+        Box::pin(async { Ok(ISSUER_KEYS.with_borrow(String::clone)) })
+    }
+
     /// It knows no EC2 keys.
     fn check_signature<'a>(&'a self, _: &'a CloudLink, _: SignedText<'a>) -> LocalFuture<'a, CloudResult> {
         Box::pin(async { Err(CloudError::Refused(404)) })
@@ -32,6 +47,7 @@ impl Transport for Cloud {
         let (project, role) = token.split_once(' ').unwrap_or((token, "admin"));
         let user = CloudUser {
             id: role.to_owned(),
+            is_delegated: project == "delegated",
             project: Some(project.to_owned()),
             roles: vec![role.to_owned()],
             ..CloudUser::default()

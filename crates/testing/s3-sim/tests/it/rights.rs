@@ -1,6 +1,7 @@
 //! Each row of the tables of operations is asked by its owner, by others and by nobody. So a new operation
 //! is tested by being added, and fails here until its owner's request works.
 
+use crate::iam::key::{Key, allow};
 use crate::rig::{Rig, SECRET, element, request, text};
 use s3_core::admin::ROUTES;
 use s3_core::{Level, OPERATIONS, Operation, Request};
@@ -172,6 +173,42 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
             "{name} by its owner: {}",
             text(&answer)
         );
+    }
+}
+
+#[test]
+fn limited_and_expired_keys_are_refused_at_every_operation() {
+    // A browser's preflight has no key.
+    for operation in OPERATIONS.iter().filter(|operation| operation.method != "OPTIONS") {
+        let (rig, upload) = furnished();
+        let name = operation.name;
+        let status = |key: &Key<'_>| {
+            let answer = match name {
+                "PostObject" => key.post_form("object"),
+                _ => key.send(sample(operation, "alice", &upload), &body(operation)),
+            };
+            // `DeleteObjects` has its refusals in its body.
+            if element(&answer, "Code") == "AccessDenied" { 403 } else { answer.status }
+        };
+
+        let alice = Key::of(&rig, "alice");
+        let unlimited = alice.new_user("unlimited", allow("*", "*"));
+        if operation.is_swift() {
+            assert_eq!(status(&unlimited), status(&Key::of(&rig, "")), "{name} takes no key");
+            continue;
+        }
+
+        for (who, key, refusal) in alice.powerless_keys() {
+            assert_eq!(status(&key), refusal, "{name} by {who}");
+        }
+
+        let reader = alice.new_user("reader", [allow("s3:Get*", "*"), allow("s3:List*", "*")].into());
+        assert_eq!(
+            status(&reader) == 403,
+            !["GET", "HEAD"].contains(&operation.method),
+            "{name} by a reader"
+        );
+        assert!(status(&unlimited) < 300, "{name} by a user that may do everything");
     }
 }
 

@@ -12,6 +12,7 @@ mod floating_choice;
 mod images;
 mod item;
 mod json;
+mod limited_keys;
 mod login;
 mod networks;
 mod object_store;
@@ -137,7 +138,7 @@ impl Site for Dashboard {
             (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
             (Some((&"balancers", rest)), _) => Box::pin(balancers::route(s, visit, rest)),
             (Some((&"groups" | &"floating" | &"keys", _)), _) => Box::pin(access::route(s, visit, &path)),
-            (Some((&"buckets" | &"s3-keys", _)), _) => {
+            (Some((&"buckets" | &"s3-keys" | &"s3-limited-keys", _)), _) => {
                 Box::pin(object_store::route(s, store.ok_or_else(no_page)?, visit, &path))
             }
             (_, Some(extension)) if is_operators => extension.handle(s, visit),

@@ -1,5 +1,6 @@
 //! A project's buckets, and a user's keys for them.
 
+use super::limited_keys::{self, LimitedKeys};
 use super::resource::{Outcome, no_page, submit};
 use super::session::{ObjectStore, Session};
 use crate::buckets::{Account, Buckets};
@@ -14,7 +15,10 @@ const KEYS: &str = "/dashboard/s3-keys";
 const TIMEOUT: Duration = Duration::from_secs(50);
 
 pub fn nav() -> NavGroup {
-    NavGroup { title: "Objects", links: vec![("Buckets", BUCKETS), ("S3 keys", KEYS)] }
+    NavGroup {
+        title: "Objects",
+        links: vec![("Buckets", BUCKETS), ("S3 keys", KEYS), (limited_keys::TITLE, limited_keys::URL)],
+    }
 }
 
 struct Swift<'a>(Client, &'a Session);
@@ -37,21 +41,28 @@ impl Account for Swift<'_> {
     }
 }
 
-fn client(store: &ObjectStore, project: &str) -> Option<Client> {
-    let url = store.swift.replace("$(project_id)s", project);
+fn client(store: &ObjectStore, url: &str) -> Option<Client> {
     match url.strip_prefix("https://") {
         Some(rest) => {
             Some(Client::new(&format!("http://{rest}"), TIMEOUT)?.pinned(store.ca.as_ref()?.parse().ok()?))
         }
-        None => Client::new(&url, TIMEOUT),
+        None => Client::new(url, TIMEOUT),
     }
 }
 
 pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&str]) -> Outcome {
+    let endpoint = store.swift.split("/swift/").next().unwrap_or_default();
+    let connect = |url: &str| {
+        client(&store, url)
+            .ok_or(Fault::new(502, "The catalog's object store is not one of `loligo s3 join-cloud`."))
+    };
+
     match path {
+        ["s3-limited-keys", rest @ ..] => {
+            LimitedKeys { session: s, gateway: connect(endpoint)?, endpoint }.route(visit, rest).await
+        }
         ["buckets", rest @ ..] => {
-            let client = client(&store, s.project_id())
-                .ok_or(Fault::new(502, "The catalog's object store is not one of `loligo s3 join-cloud`."))?;
+            let client = connect(&store.swift.replace("$(project_id)s", s.project_id()))?;
             Buckets { account: &Swift(client, s), root: BUCKETS }.route(visit, rest).await
         }
         [_] if visit.is_post() => {
@@ -71,7 +82,6 @@ pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&
         }
         [_, access] => {
             let key = s.api.ec2_key(&(*access).into()).await?;
-            let endpoint = store.swift.split("/swift/").next().unwrap_or_default();
             let facts = [
                 ("Endpoint", endpoint),
                 ("Region", "us-east-1"),
