@@ -1,8 +1,10 @@
 """EC2 keys of a project's member, of its reader, and of another project. The project has the container photos."""
 
+import json
 import os
 import pathlib
 
+import boto3
 import openstack
 import requests
 from gateways import Gateway, client, refused
@@ -41,6 +43,16 @@ refused("AccessDenied", stranger.get_object, Bucket="photos", Key="by-s3")
 refused("SignatureDoesNotMatch", client(URL, (keys[0], "wrong")).list_buckets)
 refused("InvalidAccessKeyId", client(URL, ("unknown", "wrong")).list_buckets)
 assert cloud.session.get(f"{URL}/swift/v1/AUTH_{other}", raise_exc=False).status_code == 403
+
+# A denial for one member also holds for its sessions, and spares the others.
+denial = {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "*", "Principal": {"AWS": f"arn:aws:iam::{own}:user/{user.id}"}}
+member.put_bucket_policy(Bucket="photos", Policy=json.dumps({"Statement": denial}))
+made = boto3.Session(*keys).client("sts", "us-east-1", endpoint_url=URL).get_session_token()["Credentials"]
+session = boto3.Session(made["AccessKeyId"], made["SecretAccessKey"], made["SessionToken"]).client("s3", endpoint_url=URL)
+for denied in member, session:
+    refused("AccessDenied", denied.get_object, Bucket="photos", Key="by-s3")
+reader.head_object(Bucket="photos", Key="by-s3")
+session.delete_bucket_policy(Bucket="photos")
 
 # A new gateway has not kept the cloud's word.
 cloud.identity.update_user(user, enabled=False)

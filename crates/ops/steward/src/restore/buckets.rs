@@ -31,8 +31,8 @@ impl Restorer<'_> {
         }
 
         let Session { store, master, .. } = &Session::open(self.cluster.rados.clone(), DEFAULT_POOL).await?;
-        // Somebody else may have the address by now.
-        let owner = User { email: String::new(), ..saved.settings.owner.clone() };
+        // Somebody else may have the address by now. Its IAM users are gone, like its keys.
+        let owner = User { email: String::new(), account: None, ..saved.settings.owner.clone() };
         if store.import_user(&owner, None).await? {
             say::aside(&format!("its owner {} was gone, and is made anew without keys", owner.id));
         }

@@ -1,0 +1,18 @@
+"""What s3-tests needs around its cases, as a plugin of pytest."""
+
+import pytest
+
+
+@pytest.fixture(autouse=True)
+def remove_shared_names(request):
+    """The cases of web identities share a provider's and a bucket's name, so one failure would fail all later ones."""
+    yield
+    if request.node.get_closest_marker("webidentity_test"):
+        iam = request.module.get_iam_client()
+        for provider in iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]:
+            iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=provider["Arn"])
+
+        for bucket in request.module.get_s3_resource_using_iam_creds().buckets.all():
+            bucket.Policy().delete()
+            bucket.objects.all().delete()
+            bucket.delete()
