@@ -139,7 +139,13 @@ impl Session {
             let master = store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?;
             let ca = saved_ca.map_or_else(new_ca, |ca| Ok(ca.to_owned()))?;
             let secrets = [(CA_SECRET.to_owned(), master.seal(&rados, CA_SECRET, &ca))].into();
-            let config = Config { format: FORMAT, master_key: master.fingerprint, classes, secrets };
+            let config = Config {
+                format: FORMAT,
+                master_key: master.fingerprint,
+                classes,
+                secrets,
+                ..Config::default()
+            };
             update.put(key::CONFIG, &config);
             Ok(config)
         };

@@ -142,13 +142,13 @@ pub(crate) async fn run(store: &Store, command: OidcCommand) -> anyhow::Result<(
         OidcCommand::Allow(allow) => {
             let keys = allow.checked_keys().await?;
             set(store, &allow.url, Some(&keys)).await?;
-            say::line(describe(&allow.url, &keys))?;
+            say::line(&describe(&allow.url, &keys))?;
         }
         OidcCommand::Remove { url } => set(store, &url, None).await?,
         OidcCommand::List { output } if output.json => output.document(&store.config().await?.issuers)?,
         OidcCommand::List { .. } => {
             for (issuer, keys) in &store.config().await?.issuers {
-                say::line(describe(issuer, keys))?;
+                say::line(&describe(issuer, keys))?;
             }
         }
     }
