@@ -48,6 +48,8 @@ ACL = """<AccessControlPolicy><Owner><ID>admin</ID></Owner><AccessControlList><G
 LIFECYCLE = f"""<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><And><Prefix>a</Prefix>{TAG}</And></Filter>
     <Expiration><Days>9</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>9</NoncurrentDays>
     </NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"""
+NOTIFICATION = """<NotificationConfiguration><TopicConfiguration><Topic>arn:aws:sns:default::model</Topic><Filter><S3Key>
+    <FilterRule><Name>prefix</Name><Value>a</Value></FilterRule></S3Key></Filter></TopicConfiguration></NotificationConfiguration>"""
 # The operations that are implemented, and have a body.
 BODIES = {
     "CompleteMultipartUpload": """<CompleteMultipartUpload><Part><PartNumber>1</PartNumber>
@@ -61,6 +63,8 @@ BODIES = {
         <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>""",
     "PutBucketLifecycle": LIFECYCLE,
     "PutBucketLifecycleConfiguration": LIFECYCLE,
+    "PutBucketNotification": NOTIFICATION,
+    "PutBucketNotificationConfiguration": NOTIFICATION,
     "PutBucketOwnershipControls": """<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule>
         </OwnershipControls>""",
     "PutBucketPolicy": '{"Statement": {"Effect": "Allow", "Principal": {"AWS": "admin"}, "Action": "*", "Resource": "*"}}',
@@ -253,6 +257,7 @@ def dropped_inputs(operation):
 
 
 Request("PUT", "/model", headers={"x-amz-bucket-object-lock-enabled": "true"}).succeed()
+botocore.session.get_session().create_client("sns", "default", endpoint_url=URL).create_topic(Name="model")
 faults = []
 count = 0
 for operation in sorted(set(MODEL.operation_names) - ELSEWHERE):

@@ -193,6 +193,8 @@ pub const SCRIPTS: &[Row] = &[
     ("s3/iceberg", "gateway", Long, 30, 0.8),
     ("s3/kills", "gateway osd", Long, 120, 1.2),
     ("s3/model", "gateway", Short, 15, 0.6),
+    ("s3/notification_kills", "gateway", Long, 100, 1.2),
+    ("s3/notifications", "gateway", Short, 12, 0.4),
     ("s3/suite", "gateway", Long, 400, 1.5),
     ("s3/swift", "gateway cloud", Long, 60, 1.0),
     ("s3/tofu", "gateway", Long, 150, 0.4),

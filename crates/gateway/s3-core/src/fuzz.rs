@@ -18,6 +18,9 @@ const NOW: u64 = 1_369_353_600_000;
 /// Inputs to start from.
 pub fn samples() -> Vec<Vec<u8>> {
     let samples = [
+        "<TopicConfiguration><Topic>t</Topic><Event>s3:*</Event><Filter><S3Key><FilterRule><Name>prefix</Name><Value>a</Value></FilterRule></S3Key></Filter></TopicConfiguration>",
+        "https://user:pass%40@[2001:db8::1]:8443/hook?a=b",
+        "arn:aws:sns:default:user:topic",
         "<Delete><Object><Key>a&amp;&#98;</Key></Object><![CDATA[x]]></Delete>",
         r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::b/*?","Condition":{"DateLessThan":{"aws:CurrentTime":"2013-05-24T00:00:00.5+02:00"}}}}"#,
         r#"{"expiration":"2030-01-01T00:00:00Z","conditions":[{"key":"a"},["starts-with","$acl",""],["content-length-range",1,2]]}"#,
@@ -80,7 +83,10 @@ pub fn fuzz_parsers(data: &[u8]) {
     if let Ok(document) = Element::parse(data) {
         _ = crate::inputs::check_document(&document, &document.name);
         _ = crate::website::config::parse(&document);
+        _ = crate::notify::configuration::parse(&document);
     }
+    _ = crate::notify::Endpoint::parse(&text);
+    _ = crate::notify::topic::own_name(&text, &Default::default());
     if let Ok(policy) = Policy::parse(&text) {
         policy.allows(&PolicyRequest {
             user: None,

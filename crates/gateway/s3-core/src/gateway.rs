@@ -27,6 +27,7 @@ use crate::throttle::{Client, Permit, Rates, Throttle};
 use crate::website;
 use crate::xml::{Element, Xml};
 use bytes::Bytes;
+use s3_store::notify::{Cause, Origin};
 use s3_store::records::{BUCKETS_DEFAULT, User, tenant_of};
 use s3_store::registry::{Update, key};
 use s3_store::{Store, Traffic, UsageRecord};
@@ -131,6 +132,7 @@ struct Trace {
     operation: &'static str,
     permit: Option<Permit>,
     received: Rc<Cell<u64>>,
+    request_id: u64,
 }
 
 /// Answers requests on one thread.
@@ -173,9 +175,11 @@ impl Gateway {
     /// The same for a request of Swift whose user the caller vouches for, if it names one.
     pub async fn handle_as(&self, user: Option<&str>, request: Request, body: Box<dyn Body>) -> Response {
         let began = self.store.io.time();
-        let id = format!("{:016X}", self.store.io.draw());
+        let request_id = self.store.io.draw();
+        let id = format!("{request_id:016X}");
         let length = request.header("content-length").and_then(|length| length.parse().ok());
-        let mut trace = Trace { api: Api::S3, operation: "Unknown", permit: None, received: Rc::default() };
+        let mut trace =
+            Trace { api: Api::S3, operation: "Unknown", permit: None, received: Rc::default(), request_id };
         let mut call = Call {
             store: self.store.clone(),
             master: self.master.clone(),
@@ -380,6 +384,9 @@ impl Gateway {
         }
         prepare(call, operation).await?;
 
+        if !operation.is_read() {
+            call.store = self.store.on_behalf_of(origin(call, operation, trace.request_id));
+        }
         (operation.run)(call).await
     }
 
@@ -402,7 +409,7 @@ impl Gateway {
 
         let action = parameters.need("Action")?;
         let unknown = || Error::new(Code::InvalidAction, format!("The action {action} is not implemented."));
-        trace.operation = iam::action_names().find(|name| *name == action).ok_or_else(unknown)?;
+        trace.operation = iam::api::find_action(action).ok_or_else(unknown)?;
 
         // Only now, since a key may have been revoked while the body came.
         self.store.registry.refresh().await?;
@@ -682,6 +689,18 @@ impl Gateway {
         call.payload = Payload::plain(Box::new(file), None, Rc::default());
         Ok(())
     }
+}
+
+/// How notifications describe the sender of a request's changes.
+fn origin(call: &Call, operation: &Operation, request_id: u64) -> Origin {
+    let cause = match operation.name {
+        "PostObject" => Cause::Form,
+        "CopyObject" | "SwiftCopyObject" => Cause::Copy,
+        "SwiftPutObject" if call.head.header("x-copy-from").is_some() => Cause::Copy,
+        _ => Cause::Request,
+    };
+    let user = call.user_id().unwrap_or("anonymous").to_owned();
+    Origin { cause, user, address: Some(call.head.client), request_id }
 }
 
 /// Loads the bucket, document and object that an operation's row names, and checks its right.

@@ -25,6 +25,7 @@ mod keystone;
 mod large_objects;
 mod metrics;
 mod names;
+pub mod notify;
 mod operations;
 mod ops;
 mod payload;

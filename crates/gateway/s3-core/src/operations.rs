@@ -4,6 +4,7 @@ use crate::call::Right::{Bucket as Acl, Object as ObjectAcl, Owner, Owners};
 use crate::call::{Call, Right};
 use crate::error::{Error, Result};
 use crate::inputs;
+use crate::notify::configuration as notifications;
 use crate::ops::{
     buckets, copy, cors, delete, lifecycle, listing, lock, multipart, read, settings, tags, write,
 };
@@ -122,6 +123,9 @@ operations! {
     GetBucketEncryption: GET Bucket "encryption" "", Name("GetEncryptionConfiguration", Owner), settings::get_encryption;
     PutBucketEncryption: PUT Bucket "encryption" "ServerSideEncryptionConfiguration", Name("PutEncryptionConfiguration", Owner), settings::put_encryption;
     DeleteBucketEncryption: DELETE Bucket "encryption" "", Name("PutEncryptionConfiguration", Owner), settings::delete_encryption;
+    GetBucketNotification: GET Bucket "notification" "", Name("GetBucketNotification", Owner), notifications::get;
+    PutBucketNotification: PUT Bucket "notification" "NotificationConfiguration", Name("PutBucketNotification", Owner), notifications::put;
+    DeleteBucketNotification: DELETE Bucket "notification" "", Name("PutBucketNotification", Owner), notifications::delete;
     GetBucketTagging: GET Bucket "tagging" "", Name("GetBucketTagging", Owner), tags::get_of_bucket;
     PutBucketTagging: PUT Bucket "tagging" "Tagging", Name("PutBucketTagging", Owner), tags::put_on_bucket;
     DeleteBucketTagging: DELETE Bucket "tagging" "", Name("PutBucketTagging", Owner), tags::delete_of_bucket;

@@ -30,7 +30,7 @@ pub struct Report {
     pub objects: u64,
     /// Objects in the data pools.
     pub chunks: u64,
-    /// Rows of garbage and leases: space that is still to come back.
+    /// Rows of garbage, leases and events: space that is still to come back.
     pub pending: u64,
     /// Data that is missing.
     pub damage: Vec<String>,

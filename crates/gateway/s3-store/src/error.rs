@@ -24,6 +24,10 @@ pub enum Error {
     BucketNotEmpty,
     #[error("The user has as many buckets as it may.")]
     TooManyBuckets,
+    #[error("A user may have {0} topics.")]
+    TooManyTopics(usize),
+    #[error("The queue of the topic {0} is full: its webhook must first accept the events that wait.")]
+    QueueFull(String),
     #[error("A precondition does not hold.")]
     PreconditionFailed,
     #[error("The version is protected by its object lock.")]

@@ -1,6 +1,7 @@
 //! Fuzz target: the records of indexes and of the registry, as a damaged pool may give them.
 
 use crate::lifecycle::expiration;
+use crate::notify::{Message, OutboxEntry, QueueState, Topic};
 use crate::records::{Bucket, Config, LifecycleRule, Tombstone, User};
 use crate::usage::Traffic;
 use crate::version::{
@@ -50,6 +51,10 @@ pub fn samples() -> Vec<Vec<u8>> {
         encode(&part).to_vec(),
         encode(&vec![part]).to_vec(),
         encode(&usage).to_vec(),
+        encode(&OutboxEntry { targets: vec![Default::default()], ..OutboxEntry::default() }).to_vec(),
+        encode(&Message::default()).to_vec(),
+        encode(&QueueState::default()).to_vec(),
+        to_json(&Topic::default()),
         to_json(&sample_bucket()),
         to_json(&User::default()),
         to_json(&Config::default()),
@@ -84,11 +89,15 @@ pub fn fuzz_records(data: &[u8]) {
     }
     index_record::<Upload>(&bytes);
     index_record::<Part>(&bytes);
+    index_record::<OutboxEntry>(&bytes);
+    index_record::<Message>(&bytes);
+    index_record::<QueueState>(&bytes);
     index_record::<BTreeMap<String, Traffic>>(&bytes);
 
     if let Some(bucket) = registry_record::<Bucket>(data) {
         expiration(&bucket, bucket.split_name().1, &sample_version());
     }
+    registry_record::<Topic>(data);
     registry_record::<User>(data);
     registry_record::<Config>(data);
     registry_record::<Tombstone>(data);

@@ -4,6 +4,7 @@ use crate::error::{Error, Result};
 use crate::index::nameless;
 use crate::io::{call, unless_absent};
 use crate::listing::{Item, Walk};
+use crate::notify::is_event;
 use crate::records::Bucket;
 use crate::store::Store;
 use crate::transaction::Transaction;
@@ -49,7 +50,7 @@ impl Store {
         }
     }
 
-    /// Ends the leases that have run out between two names, and collects garbage of at least this age.
+    /// Ends the leases that have run out between two names, and takes on garbage and events of this age.
     pub(crate) async fn collect(
         &self,
         bucket: &Bucket,
@@ -81,6 +82,12 @@ impl Store {
 
     async fn work_on(&self, bucket: &Bucket, item: &Item, is_read: bool, age: u64) -> Result<()> {
         let (Some(row), name, now) = (&item.row, item.name()?, self.seconds()) else { return Ok(()) };
+        if is_event(row) {
+            // The gateway of a young event is still at work on it.
+            let is_young = now < row.time + age && age > 0;
+            return if is_young { Ok(()) } else { self.relay_event(bucket, row).await };
+        }
+
         let mut transaction = Transaction::new(self, bucket, name);
         if !row.value.is_empty() {
             let has_ended = now > row.time + self.tuning.fence;

@@ -19,6 +19,7 @@ mod lease;
 mod level;
 mod lifecycle;
 mod listing;
+pub mod notify;
 mod objects;
 mod quota;
 mod reader;

@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::listing::{Entry, Query};
+use crate::notify::{Cause, Origin};
 use crate::objects::{Condition, Deletion};
 use crate::records::{Bucket, LifecycleRule};
 use crate::store::{Bug, Store};
@@ -82,6 +83,7 @@ impl Store {
         let max = self.tuning.page_rows as usize;
         let mut marker = (String::new(), None);
         let mut newer = None;
+        let by_rule = self.on_behalf_of(Origin { cause: Cause::Lifecycle, ..Origin::default() });
         loop {
             let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
             let page = self.list_versions(bucket, query).await?;
@@ -92,7 +94,7 @@ impl Store {
                 if let Some(deletion) = verdict(&bucket, &name, &version, newer, self.now()) {
                     let deletion =
                         Deletion { ignores_locks: self.has(Bug::LifecycleIgnoresLocks), ..deletion };
-                    match self.delete(&bucket, &name, &deletion).await {
+                    match by_rule.delete(&bucket, &name, &deletion).await {
                         Ok(_) | Err(Error::PreconditionFailed | Error::Locked) => {}
                         Err(e) => return Err(e),
                     }

@@ -1,6 +1,7 @@
 //! The versions of one name: reading, adding, changing and removing them. Each is one commit.
 
 use crate::error::{Error, Result};
+use crate::notify::Action;
 use crate::records::Bucket;
 use crate::store::Store;
 use crate::transaction::{Probe, Rows, Transaction};
@@ -272,7 +273,10 @@ impl Store {
         let unstamped = Version { id: self.io.draw(), ..version };
 
         // The commonest write needs no read: the shard checks that it replaces nothing that would matter.
-        let mut is_blind = bucket.versioning.is_none() && *condition == Condition::default();
+        // But only a write that has read is sure to have a later event than the one that it replaces.
+        let mut is_blind = bucket.versioning.is_none()
+            && bucket.notifications.is_empty()
+            && *condition == Condition::default();
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
             let mut version = self.stamped(bucket, unstamped.clone());
@@ -294,7 +298,7 @@ impl Store {
             if let Some(lease) = &content.lease {
                 lease.redeem(&mut transaction);
             }
-            if transaction.commit().await? {
+            if self.commit_change(bucket, transaction, Action::Put, &version).await? {
                 content.committed();
                 return Ok(version);
             }
@@ -354,7 +358,8 @@ impl Store {
                 }
             };
 
-            if transaction.commit().await? {
+            let action = if id.is_some() { Action::DeleteVersion } else { Action::Delete };
+            if self.commit_change(bucket, transaction, action, &result).await? {
                 return Ok(Some(result));
             }
         }
@@ -373,7 +378,7 @@ impl Store {
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
             let (history, _) = History::read(&mut transaction, id, Detail::Values, Vec::new()).await?;
-            let Stored { key, version, .. } = match id {
+            let Stored { key, mut version, .. } = match id {
                 Some(_) => history.named.ok_or(Error::NoSuchVersion)?,
                 None => history.newest.into_iter().next().ok_or(Error::NoSuchKey)?,
             };
@@ -382,9 +387,9 @@ impl Store {
                 return Err(Error::Locked.into());
             }
 
-            let version = Version { attributes, ..version };
+            let former = std::mem::replace(&mut version.attributes, attributes);
             transaction.push(Change::Move(key.clone(), key, Some(encode(&version))));
-            if transaction.commit().await? {
+            if self.commit_change(bucket, transaction, Action::Update(&former), &version).await? {
                 return Ok(version);
             }
         }

@@ -2,6 +2,7 @@
 //! keeps its name. Times are milliseconds since 1970.
 
 use crate::iam::IssuerKeys;
+use crate::notify::{Notification, WebhookRule};
 use crate::version::Grant;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,9 @@ records! {
         issuers: BTreeMap<String, IssuerKeys>,
         /// The gateways' own secrets, sealed.
         secrets: BTreeMap<String, String>,
+        /// Where webhooks may be.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        webhook_rules: Vec<WebhookRule>,
     }
     /// Limits of a user or a bucket.
     pub struct Quota {
@@ -125,6 +129,8 @@ records! {
         /// The smallest object of a transition, unless it is S3's default. It is only read back.
         #[serde(skip_serializing_if = "Option::is_none")]
         transition_minimum: Option<String>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        notifications: Vec<Notification>,
         /// Its own limits.
         quota: Quota,
         #[serde(skip_serializing_if = "Option::is_none")]

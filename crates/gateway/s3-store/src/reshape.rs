@@ -6,6 +6,7 @@
 use crate::error::Result;
 use crate::index::{FIRST, Header};
 use crate::io::{call, concat, unless_absent};
+use crate::notify::is_event;
 use crate::records::Bucket;
 use crate::store::{Bug, Store};
 use bytes::Bytes;
@@ -234,10 +235,13 @@ impl Store {
                     return Ok(false);
                 };
 
-                let rows: Vec<_> =
+                let mut rows: Vec<_> =
                     found.rows.into_iter().filter_map(|(key, row)| Some((key, row?))).collect();
                 let Some((last, _)) = rows.last() else { break };
                 (after, is_cut) = (last.clone(), found.is_cut);
+                if self.has(Bug::SplitDropsEvents) {
+                    rows.retain(|(_, row)| !is_event(row));
+                }
 
                 // Forced: until the batch has moved, not even deletions could free space in it.
                 let op = Op::write().with_flags(OsdFlags::FULL_FORCE);

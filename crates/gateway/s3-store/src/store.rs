@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::io::{Io, Pending, request};
+use crate::notify::{Notifier, Origin};
 use crate::records::{Bucket, Config, FORMAT, LEVEL_4_FORMAT, User};
 use crate::registry::{Registry, key};
 use bytes::Bytes;
@@ -36,6 +37,10 @@ pub struct Tuning {
     pub sweep: u64,
     /// Between two passes of the lifecycle rules.
     pub lifecycle: u64,
+    /// A topic's queue is full with so many messages.
+    pub queue_messages: u64,
+    /// Or with so many bytes.
+    pub queue_bytes: u64,
     /// Without the feature `planted` it has no effect.
     pub bug: Option<Bug>,
 }
@@ -53,6 +58,8 @@ impl Default for Tuning {
             fence: 30,
             sweep: 300,
             lifecycle: 3600,
+            queue_messages: 100_000,
+            queue_bytes: 32 << 20,
             bug: None,
         }
     }
@@ -75,6 +82,14 @@ pub enum Bug {
     LifecycleIgnoresLocks,
     /// A bucket's deletion seals no shard.
     NoSeal,
+    /// An event is only in its gateway's memory until it is queued.
+    NoOutbox,
+    /// An event is queued before its change is committed.
+    EventBeforeCommit,
+    /// A split does not copy events.
+    SplitDropsEvents,
+    /// A message that its webhook has refused is dropped.
+    NoRetry,
 }
 
 /// What a bucket or a user has stored.
@@ -90,7 +105,11 @@ pub struct Usage {
 
 /// One gateway's access to the buckets. Clones share their caches.
 #[derive(Clone)]
-pub struct Store(Rc<State>);
+pub struct Store {
+    state: Rc<State>,
+    /// Whom the events of this clone's changes name. `None` is the operator.
+    pub(crate) origin: Option<Rc<Origin>>,
+}
 
 type NameRange = (Bytes, Bytes);
 
@@ -103,6 +122,7 @@ pub struct State {
     /// Sizes and times.
     pub tuning: Tuning,
     pub(crate) pool: PoolId,
+    pub(crate) notifier: Notifier,
     /// Shards by bucket and a name at which they have begun. Only hints.
     pub(crate) routes: RefCell<BTreeMap<(u64, Bytes), u64>>,
     /// Buckets and shards that this gateway is splitting.
@@ -119,7 +139,7 @@ impl Deref for Store {
     type Target = State;
 
     fn deref(&self) -> &State {
-        &self.0
+        &self.state
     }
 }
 
@@ -133,17 +153,25 @@ impl Store {
     pub fn new(io: Rc<dyn Io>, pool: PoolId, tuning: Tuning) -> Store {
         let (routes, splitting, garbage, counted, chunks_in_flight) = Default::default();
         let registry = Registry::new(io.clone(), pool);
-        Store(Rc::new(State {
+        let state = Rc::new(State {
             io,
             registry,
             tuning,
             pool,
+            notifier: Notifier::default(),
             routes,
             splitting,
             garbage,
             counted,
             chunks_in_flight,
-        }))
+        });
+        Store { state, origin: None }
+    }
+
+    /// A clone whose changes are notified as those of `origin`.
+    #[must_use]
+    pub fn on_behalf_of(&self, origin: Origin) -> Store {
+        Store { state: self.state.clone(), origin: Some(Rc::new(origin)) }
     }
 
     /// Milliseconds since 1970.

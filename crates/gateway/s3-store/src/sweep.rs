@@ -50,7 +50,7 @@ impl Store {
     }
 
     /// Whether it is this gateway's turn.
-    async fn claim(&self, job: &'static str, period: u64) -> Result<bool> {
+    pub(crate) async fn claim(&self, job: &'static str, period: u64) -> Result<bool> {
         let object = Object::new(self.pool, SCHEDULE);
         let answer =
             unless_absent(self.submit(object.clone(), Op::read().omap_get_by_keys(&key_set([job]))).await)?;
@@ -93,6 +93,7 @@ impl Store {
         for (_, tombstone) in self.registry.list::<Tombstone>(key::TOMBSTONES, "", usize::MAX).await? {
             result = self.bury(&tombstone, age).await.and(result);
         }
+        result = self.sweep_topics().await.and(result);
         self.sweep_index(&nameless(USAGE_LOG), age).await.and(result)
     }
 

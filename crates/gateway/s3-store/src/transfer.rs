@@ -40,6 +40,7 @@ impl Store {
             };
             if old.owner != owner {
                 new.ownership = Some(ENFORCED.to_owned());
+                new.notifications.clear();
             }
 
             unlink(update, &old).await?;

@@ -1,6 +1,7 @@
 //! Multipart uploads. Their rows lie with those of their name, so a completion is one commit.
 
 use crate::error::{Error, Result};
+use crate::notify::Action;
 use crate::objects::{Condition, History, replaced_by};
 use crate::records::Bucket;
 use crate::store::Store;
@@ -174,7 +175,7 @@ impl Store {
             let mut version = self.stamped(bucket, Version { parts: parts.len() as u32, ..version });
             let content = UncommittedContent { content: Content::Parts(parts), lease: None };
             history.put(&mut transaction, &mut version, content.row(), condition)?;
-            if transaction.commit().await? {
+            if self.commit_change(bucket, transaction, Action::CompleteUpload, &version).await? {
                 return Ok(version);
             }
         }

@@ -13,6 +13,7 @@ mod radosgw_admin;
 mod saved;
 mod serve;
 mod session;
+mod webhooks;
 
 pub use adapter::respond_as;
 pub use args::{Args, Cluster};

@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use rados::{Local, Rados};
 use s3_core::Vault;
 use s3_store::iam::Directory;
+use s3_store::notify::Topic;
 use s3_store::records::{Config, STANDARD, User};
 use s3_store::registry::key;
 use s3_store::{Error, LocalFuture, Store};
@@ -17,6 +18,8 @@ use std::collections::BTreeMap;
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct SavedStore {
     config: Config,
+    #[serde(default)]
+    topics: Vec<Topic>,
     /// The name of each storage class's pool.
     pools: BTreeMap<String, String>,
     pub users: Vec<User>,
@@ -59,6 +62,7 @@ impl SavedStore {
             let config = Config::clone(&*store.config().await?);
             let users = store.registry.list::<User>(&key::user(""), "", usize::MAX).await?;
             let directories = BTreeMap::from_iter(store.registry.list(&key::iam(""), "", usize::MAX).await?);
+            let topics = store.topics(None).await?;
 
             let map = rados.map();
             let pool_name = |id: i64| map.pool_names.iter().find(|(pool, _)| pool.0 == id);
@@ -69,9 +73,18 @@ impl SavedStore {
                 config,
                 pools,
                 directories,
+                topics,
                 users: users.into_iter().map(|(_, user)| user).collect(),
             }))
         })
+    }
+
+    /// Gives a restored user its topics, with empty queues.
+    pub async fn restore_topics(&self, user: &str, store: &Store) -> anyhow::Result<()> {
+        for topic in self.topics.iter().filter(|topic| topic.owner == user) {
+            store.put_topic::<Error>(user, &topic.name, &|_| Ok(topic.clone())).await?;
+        }
+        Ok(())
     }
 
     /// The config-key of the monitors that has the master key.

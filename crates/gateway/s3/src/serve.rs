@@ -6,6 +6,7 @@ use crate::adapter::respond;
 use crate::args::{Cluster, Serve};
 use crate::cloud::Connections;
 use crate::session::Session;
+use crate::webhooks::{HttpWebhooks, WebhookMetrics};
 use anyhow::{Context, anyhow};
 use http::{Bounds, DiscardLimit, Handler, Head, Limits, Peer, Responder, Server};
 use http_core::Answer;
@@ -46,6 +47,7 @@ struct Worker {
     args: Serve,
     settings: Settings,
     shared: Shared,
+    webhook_metrics: Arc<WebhookMetrics>,
     listener: Arc<TcpListener>,
     /// True to stop. Any other change asks to read the certificate again.
     signal: watch::Receiver<bool>,
@@ -98,6 +100,7 @@ impl Worker {
         let acceptor = Acceptor::default();
         self.renew(&session, &acceptor).await?;
         session.store.start_background();
+        session.store.start_delivery(Box::new(HttpWebhooks::start(self.webhook_metrics.clone())));
 
         let store = session.store.clone();
         let master = session.master.clone();
@@ -162,10 +165,14 @@ impl Worker {
     }
 }
 
-async fn serve_metrics(at: std::net::SocketAddr, shared: Shared) -> anyhow::Result<Server> {
+async fn serve_metrics(
+    at: std::net::SocketAddr,
+    shared: Shared,
+    webhooks: Arc<WebhookMetrics>,
+) -> anyhow::Result<Server> {
     let handler: Handler = Rc::new(move |request: http_core::Request, _| {
         let text = (request.path == "/metrics")
-            .then(|| Answer::text(200, "text/plain; version=0.0.4", shared.metrics()));
+            .then(|| Answer::text(200, "text/plain; version=0.0.4", shared.metrics() + &webhooks.text()));
         Box::pin(async { text.unwrap_or(Answer::empty(404)).into() })
     });
 
@@ -208,9 +215,10 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
     listener.set_nonblocking(true)?;
 
     let shared = Shared::default();
+    let webhook_metrics = Arc::<WebhookMetrics>::default();
     let access_log = args.access_log.as_deref().map(AccessLog::start).transpose()?;
     let _metrics = match args.metrics {
-        Some(at) => Some(serve_metrics(at, shared.clone()).await?),
+        Some(at) => Some(serve_metrics(at, shared.clone(), webhook_metrics.clone()).await?),
         None => None,
     };
 
@@ -228,7 +236,8 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
 
     let (tell, signal) = watch::channel(false);
     let (done, mut ends) = mpsc::unbounded_channel();
-    let worker = Worker { cluster, args, settings, shared, listener: Arc::new(listener), signal };
+    let worker =
+        Worker { cluster, args, settings, shared, webhook_metrics, listener: Arc::new(listener), signal };
     (0..running).try_for_each(|at| worker.clone().spawn(at == 0, done.clone()))?;
 
     // A thread that still waits for the cluster does not hear of a stop.

@@ -1,6 +1,7 @@
 //! The end of a run: what is there must fit the histories, and after its deletion nothing may be left.
 
 use crate::history::{Operation, Outcome, is_linearizable};
+use crate::notifications;
 use crate::workload::{BRIEF, BUCKETS, Client, LOCK_DAYS, NAMES, token};
 use crate::world::{DATA_POOL, INDEX_POOL};
 use s3_store::records::{Bucket, LifecycleRule};
@@ -117,6 +118,11 @@ pub async fn audit(client: &Client) -> Result<(), Error> {
 
         client.store.delete_bucket(&bucket).await?;
     }
+
+    client.start_delivery(&client.store);
+    notifications::audit(&client.world, &client.store, &client.records.received).await?;
+    let messages = client.records.received.borrow().len() as u64;
+    client.records.counts.borrow_mut().insert("notifications", messages);
 
     settle(client).await?;
     let mut left = [client.world.objects(INDEX_POOL), client.world.objects(DATA_POOL)].concat();

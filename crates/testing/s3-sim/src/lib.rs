@@ -4,7 +4,9 @@
 //! classes. One seed repeats a run exactly.
 
 mod audit;
+mod changes;
 mod history;
+mod notifications;
 mod run;
 mod workload;
 mod world;

@@ -1,9 +1,10 @@
 //! One seed's run.
 
 use crate::audit::audit;
+use crate::notifications;
 use crate::workload::{BUCKETS, Client, Records, USER};
 use crate::world::{DELAY_MAX, Handle, INDEX_POOL, MS, Process, SECOND, World};
-use s3_store::records::{Bucket, User};
+use s3_store::records::User;
 use s3_store::registry::{Update, key};
 use s3_store::{Bug, Error, Store, Tuning};
 use std::cell::Cell;
@@ -13,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The bugs that `--inject` plants.
-pub const PLANTED: [(&str, Bug); 7] = [
+pub const PLANTED: [(&str, Bug); 11] = [
     ("unguarded", Bug::Unguarded),
     ("split-drops-versions", Bug::SplitDropsVersions),
     ("listing-stops", Bug::ListingStops),
@@ -21,6 +22,10 @@ pub const PLANTED: [(&str, Bug); 7] = [
     ("no-deadline", Bug::NoDeadline),
     ("lifecycle-ignores-locks", Bug::LifecycleIgnoresLocks),
     ("no-seal", Bug::NoSeal),
+    ("no-outbox", Bug::NoOutbox),
+    ("event-before-commit", Bug::EventBeforeCommit),
+    ("split-drops-events", Bug::SplitDropsEvents),
+    ("no-retry", Bug::NoRetry),
 ];
 const GATEWAYS: usize = 3;
 const CLIENTS_EACH: u32 = 3;
@@ -40,6 +45,7 @@ fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
     let working = Rc::new(Cell::new(CLIENTS_EACH));
     let store = Store::new(Rc::new(Handle(process.clone())), INDEX_POOL, auditor.store.tuning.clone());
     store.start_background();
+    auditor.start_delivery(&store);
 
     for _ in 0..CLIENTS_EACH {
         let client = Client { store: store.clone(), ..auditor.clone() };
@@ -61,8 +67,12 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
     };
     store.registry.update(add_user).await?;
 
+    // A bucket without notifications writes by another path.
+    if world.below(2) == 0 {
+        records.notifications.replace(notifications::prepare(store, USER).await?);
+    }
     for name in BUCKETS {
-        store.create_bucket(Bucket { name: name.into(), owner: USER.into(), ..Bucket::default() }).await?;
+        auditor.create_bucket(name).await?;
     }
     world.has_faults.set(true);
     let mut gateways = [(); GATEWAYS].map(|()| start(&auditor));
@@ -122,5 +132,6 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
         Ok(result) => result.err().map(|e| e.to_string()),
         Err(panic) => Some(panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "a panic".to_owned())),
     };
+    world.end();
     Report { counts: records.counts.take(), violation }
 }

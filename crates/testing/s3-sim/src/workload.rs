@@ -1,7 +1,9 @@
 //! What the clients do, and what they record.
 
 use crate::history::{Event, Operation, Outcome, Version as Modelled};
+use crate::notifications::{Received, Receiver};
 use crate::world::World;
+use s3_store::notify::Notification;
 use s3_store::records::{Bucket, STANDARD};
 use s3_store::{
     Attributes, Condition, Content, DAY_MS, Deletion, Error, Object, Owner, Part, Query, Retention, Store,
@@ -33,6 +35,9 @@ pub struct Records {
     targeted: RefCell<BTreeSet<u64>>,
     pub counts: RefCell<BTreeMap<&'static str, u64>>,
     pub operations_left: Cell<u64>,
+    /// Of each bucket.
+    pub notifications: RefCell<Vec<Notification>>,
+    pub received: Received,
 }
 
 impl Records {
@@ -69,6 +74,22 @@ impl Client {
     pub async fn bucket(&self, name: &str) -> Result<Rc<Bucket>, Error> {
         self.store.registry.refresh().await?;
         self.store.bucket(name).await
+    }
+
+    pub async fn create_bucket(&self, name: &str) -> Result<(), Error> {
+        let notifications = self.records.notifications.borrow().clone();
+        let bucket = Bucket { name: name.into(), owner: USER.into(), notifications, ..Bucket::default() };
+        self.store.create_bucket(bucket).await.map(drop)
+    }
+
+    /// Lets a gateway deliver to the run's webhook.
+    pub fn start_delivery(&self, gateway: &Store) {
+        let received = self.records.received.clone();
+        gateway.start_delivery(Box::new(Receiver {
+            world: self.world.clone(),
+            io: gateway.io.clone(),
+            received,
+        }));
     }
 
     /// Records an operation around its work. Without an outcome it has had no effect.
@@ -393,13 +414,7 @@ impl Client {
     /// No deletion of a bucket may succeed while it has an acknowledged object.
     async fn race_with_deletion(&self) -> Result<(), Error> {
         let bucket = match self.bucket(BRIEF).await {
-            Err(Error::NoSuchBucket) => {
-                return self
-                    .store
-                    .create_bucket(Bucket { name: BRIEF.into(), owner: USER.into(), ..Bucket::default() })
-                    .await
-                    .map(drop);
-            }
+            Err(Error::NoSuchBucket) => return self.create_bucket(BRIEF).await,
             bucket => bucket?,
         };
 

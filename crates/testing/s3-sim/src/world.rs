@@ -1,5 +1,6 @@
 //! [`World`]: tasks, a clock, and one OSD behind a network that keeps no order.
 
+use crate::changes::ObjectChange;
 use bytes::Bytes;
 use messages::osd_op::OpReply;
 use messages::{OpCode, OsdOp};
@@ -59,6 +60,8 @@ pub struct World {
     pub is_full: Cell<bool>,
     /// The format level in use.
     pub storage_level: Cell<u16>,
+    /// What the OSD has committed, by stamp.
+    pub(crate) changes: RefCell<BTreeMap<u64, ObjectChange>>,
     agenda: RefCell<Agenda<Event>>,
     /// With their processes.
     tasks: RefCell<BTreeMap<u64, (u64, LocalFuture<'static, ()>)>>,
@@ -78,6 +81,7 @@ impl World {
             has_faults,
             is_full,
             storage_level: 4.into(),
+            changes: RefCell::default(),
             agenda,
             tasks,
             ready,
@@ -143,6 +147,14 @@ impl World {
         drop(dead);
     }
 
+    /// Drops all tasks and events, which hold the world in turn.
+    pub(crate) fn end(&self) {
+        while !self.tasks.borrow().is_empty() {
+            drop(self.tasks.take());
+        }
+        drop(self.agenda.take());
+    }
+
     /// Sets all clocks ahead.
     pub fn jump(&self, seconds: u64) {
         self.jumped.set(self.jumped.get() + seconds * SECOND);
@@ -187,6 +199,10 @@ impl World {
             (Utime::from_nanos(START + self.jumped.get() + self.now.get()), request.flags);
 
         let outcome = harness.run(&String::from_utf8_lossy(&request.object.name), &request.ops);
+        if outcome.result >= 0 {
+            self.changes.borrow_mut().extend(ObjectChange::of(request));
+        }
+
         let reply =
             |(op, (rval, data)): (&OsdOp, (i32, Bytes))| OpReply { op: op.clone().with_data(data), rval };
         let ops =

@@ -110,7 +110,12 @@ impl Admin<'_> {
 
             Ok(new)
         };
-        self.store.registry.update(apply).await
+        let user = self.store.registry.update(apply).await?;
+
+        if user.is_none() {
+            self.store.delete_ownerless_topics(Some(id)).await?;
+        }
+        Ok(user)
     }
 }
 

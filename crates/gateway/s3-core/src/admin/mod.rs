@@ -4,6 +4,7 @@
 
 mod arguments;
 mod buckets;
+mod notifications;
 mod usage;
 mod users;
 
@@ -66,6 +67,18 @@ pub const COMMANDS: &[(&str, &str)] = &[
     ("bucket link", "bucket bucket-id new-bucket-name"),
     ("bucket chown", "bucket"),
     ("bucket rm", "bucket purge-objects"),
+    ("topic list", ""),
+    ("topic get", "topic"),
+    ("topic stats", "topic"),
+    ("topic dump", "topic max-entries"),
+    ("topic rm", "topic"),
+    ("notification list", "bucket"),
+    ("notification get", "bucket notification-id"),
+    ("notification rm", "bucket notification-id"),
+    ("webhook allow", "network port"),
+    ("webhook deny", "network port"),
+    ("webhook rm", "network port"),
+    ("webhook list", ""),
     ("usage show", "bucket start end show-entries show-summary"),
     ("usage trim", "bucket start end remove-all"),
     ("gc process", "include-all"),
@@ -87,6 +100,9 @@ impl Admin<'_> {
                 ("user" | "key" | "caps", _) => users::run(self, command).await,
                 ("quota", verb) => buckets::quota(self, verb).await,
                 ("bucket", verb) => buckets::run(self, verb).await,
+                ("topic", verb) => notifications::topic(self, verb).await,
+                ("notification", verb) => notifications::notification(self, verb).await,
+                ("webhook", verb) => notifications::webhook(self, verb).await,
                 ("usage", verb) => usage::run(self, verb).await,
                 ("gc", _) => {
                     let age =

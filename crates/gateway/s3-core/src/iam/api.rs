@@ -1,4 +1,4 @@
-//! The entry of IAM's and STS's calls: which one a request names, and the form of its answer.
+//! The entry of the calls of IAM, STS and SNS: which one a request names, and the form of its answer.
 
 use super::actions::{self, ACTIONS};
 use super::issuers::Issuers;
@@ -6,6 +6,7 @@ use super::query::{self, Parameters};
 use super::sts;
 use crate::call::Call;
 use crate::error::{Code, Error, Result};
+use crate::notify::sns;
 use crate::request::Request;
 use crate::response::Response;
 use serde_json::json;
@@ -17,6 +18,11 @@ const STS_NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 /// All calls of IAM and STS.
 pub fn action_names() -> impl Iterator<Item = &'static str> {
     ACTIONS.iter().map(|action| action.name).chain(sts::ACTIONS)
+}
+
+/// The call of any of the three services that has this name.
+pub fn find_action(name: &str) -> Option<&'static str> {
+    action_names().chain(sns::ACTIONS).find(|known| *known == name)
 }
 
 fn wants_json(request: &Request) -> bool {
@@ -34,7 +40,7 @@ async fn open_account(call: &mut Call) -> Result<()> {
     Ok(())
 }
 
-/// Runs one of [`action_names`].
+/// Runs a call that [`find_action`] knows.
 pub async fn serve(
     call: &mut Call,
     parameters: &Parameters,
@@ -48,6 +54,7 @@ pub async fn serve(
 
     let (namespace, result) = match ACTIONS.iter().find(|action| action.name == name) {
         Some(action) => (IAM_NAMESPACE, actions::run(call, action, parameters).await?),
+        None if sns::ACTIONS.contains(&name) => (sns::NAMESPACE, sns::run(call, name, parameters).await?),
         None => (STS_NAMESPACE, sts::run(call, name, parameters, issuers).await?),
     };
     let content = json!({format!("{name}Result"): result, "ResponseMetadata": {"RequestId": id}});

@@ -24,6 +24,22 @@ const CHILDREN: &[(&str, &[&str])] = &[
     ("Owner", &["ID", "DisplayName"]),
     ("Grantee", &["ID", "EmailAddress", "URI", "DisplayName"]),
 
+    ("NotificationConfiguration", &[
+        "TopicConfiguration*",
+        // The handler refuses these as not implemented.
+        "QueueConfiguration*", "CloudFunctionConfiguration*", "EventBridgeConfiguration",
+    ]),
+    ("TopicConfiguration", &["Id", "Topic", "Event*", "Filter"]),
+    ("QueueConfiguration", &["Id", "Queue", "Event*", "Filter"]),
+    ("CloudFunctionConfiguration", &["Id", "CloudFunction", "Event*", "Filter"]),
+    ("TopicConfiguration/Filter", &["S3Key", "S3Metadata", "S3Tags"]),
+    ("QueueConfiguration/Filter", &["S3Key"]),
+    ("CloudFunctionConfiguration/Filter", &["S3Key"]),
+    ("S3Key", &["FilterRule*"]),
+    ("S3Metadata", &["FilterRule*"]),
+    ("S3Tags", &["FilterRule*"]),
+    ("FilterRule", &["Name", "Value"]),
+
     ("Tagging", &["TagSet"]),
     ("TagSet", &["Tag*"]),
     ("Tag", &["Key", "Value"]),

@@ -50,7 +50,7 @@ pub const ABSENT_SWIFT_METADATA: Names = &[
 pub const ABSENT_IN_S3: Names = &[
     "abac", "accelerate", "analytics", "annotation", "bucket-region", "default-storage-class",
     "intelligent-tiering", "inventory", "logging", "metadataConfiguration", "metadataTable", "metrics",
-    "notification", "part", "renameObject", "replication", "requestPayment", "restore", "select", "session",
+    "part", "renameObject", "replication", "requestPayment", "restore", "select", "session",
     "torrent",
 ];
 
@@ -142,6 +142,7 @@ const SOURCE: Names = &[
 /// The first row with a name and an operation counts.
 #[rustfmt::skip]
 pub const HEADERS: &[Input] = &[
+    one_of(&["true", "false"], &["x-amz-skip-destination-validation"], &["PutBucketNotification"]),
     used(ATTRIBUTES, NEW_OBJECT),
     used(ACL, NEW_OBJECT),
     used(ACL, &["CreateBucket", "PutBucketAcl", "PutObjectAcl"]),

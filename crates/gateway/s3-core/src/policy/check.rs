@@ -19,7 +19,7 @@ use std::fmt;
 
 /// Words in S3's actions for what is absent here. A policy may name them, since nobody can do them.
 const ABSENT: &str = "accelerate accessgrant accesspoint account analytics inventory job logging metadata metrics \
-    notification objectowner replicat requestpayment restore session storagelens tiering torrent";
+    objectowner replicat requestpayment restore session storagelens tiering torrent";
 
 /// The condition keys that have one of a few values, with all that S3 knows.
 const CHOICES: [(&str, &str); 10] = [

@@ -39,6 +39,7 @@ pub const BUCKET_ACTIONS: &str = "\
     GetBucketPublicAccessBlock GetBucketTagging GetBucketVersioning GetEncryptionConfiguration \
     GetLifecycleConfiguration ListBucket ListBucketMultipartUploads ListBucketVersions PutBucketAcl \
     PutBucketCORS PutBucketObjectLockConfiguration PutBucketOwnershipControls PutBucketPolicy \
+    GetBucketNotification PutBucketNotification \
     PutBucketPublicAccessBlock PutBucketTagging PutBucketVersioning PutEncryptionConfiguration \
     PutLifecycleConfiguration";
 /// Those on which no bucket's policy is consulted.

@@ -1,6 +1,7 @@
 //! Rights, locks and quotas hold at every door: each way to write, change or delete an object.
 
 use crate::rig::{Rig, SECRET, advance, element, policy, request, text};
+use crate::webhook::{WORKING, Webhook, subscribe};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http_core::Answer;
@@ -156,6 +157,32 @@ fn each_door_replaces_or_removes_an_object_that_nothing_guards() {
         let (rig, version) = furnished(false, &[]);
         assert!(attempt(&rig), "{name}");
         assert!(!is_intact(&rig, "alice", &version), "{name}");
+    }
+}
+
+#[test]
+fn each_door_is_notified() {
+    for (list, usual) in [
+        (WRITES, "ObjectCreated:Put"),
+        (METADATA, "ObjectMetadata:Put"),
+        (DELETIONS, "ObjectRemoved:Delete"),
+        (PURGES, "ObjectRemoved:Delete"),
+    ] {
+        for (name, attempt) in list {
+            let (rig, _) = furnished(false, &[]);
+            let webhook = Webhook::start(&rig);
+            subscribe(&rig, "alice", "bucket", WORKING);
+            assert!(attempt(&rig), "{name}");
+
+            let expected = match *name {
+                "a form" => "ObjectCreated:Post",
+                "an upload in parts" => "ObjectCreated:CompleteMultipartUpload",
+                "lifecycle" => "LifecycleExpiration:Delete",
+                _ if name.to_lowercase().contains("copy") => "ObjectCreated:Copy",
+                _ => usual,
+            };
+            assert_eq!(webhook.events(&rig), [format!("{expected} key")], "{name}");
+        }
     }
 }
 

@@ -19,6 +19,8 @@ use std::rc::Rc;
 use std::task::Poll;
 
 pub const SECRET: &str = "a-secret-of-a-user";
+/// So many fill a topic's queue.
+pub const QUEUE_MESSAGES: u64 = 40;
 
 thread_local! {
     /// What any OIDC issuer answers, and how often one was asked.
@@ -77,7 +79,8 @@ pub struct Rig {
 impl Rig {
     pub fn new() -> Rig {
         let world = World::new(1);
-        let store = world.store(Tuning { chunk_bytes: 100_000, ..Tuning::default() });
+        let store =
+            world.store(Tuning { chunk_bytes: 100_000, queue_messages: QUEUE_MESSAGES, ..Tuning::default() });
         let master = Rc::new(Vault::new(b"master"));
         let link = json!({"url": "", "user": "", "password": "", "project": ""}).to_string();
         let sealed = master.seal(&*store.io, CLOUD_SECRET, &link);

@@ -1,0 +1,193 @@
+//! A topic's queue: one object of the class `s3`, which never splits.
+//!
+//! Its messages are sorted by the time at which they are due. One more row has the [`QueueState`].
+
+use super::event::{Message, Target};
+use super::settings::Topic;
+use crate::error::{Error, Result};
+use crate::io::{Pending, call, unless_absent, unless_canceled};
+use crate::store::Store;
+use bytes::Bytes;
+use cls::s3::table::{CURRENT as MESSAGES, TASKS as STATE};
+use cls::s3::{
+    Change, Commit, Committed, Counters, END, Expect, LAYOUT, Layout, Read, Reply, Row, Scan, decode, encode,
+    key,
+};
+use messages::OsdFlags;
+use rados_core::{Object, Op};
+use types::Errno;
+
+const WITH_ROOM_MAX: usize = 10_000;
+
+cls::s3_records! {
+    /// Who delivers a queue, and how that has gone.
+    pub struct QueueState {
+        /// The worker that has the lease.
+        holder: u64,
+        /// The second at which the lease ends.
+        lease_end: u64,
+        delivered: u64,
+        /// Messages that the topic's own limits have ended.
+        dropped: u64,
+        /// Why the latest attempt failed. Empty if it succeeded.
+        last_error: String,
+    }
+}
+
+/// What a queue holds.
+#[derive(Clone, Debug, Default)]
+pub struct QueueStats {
+    pub messages: u64,
+    pub bytes: u64,
+    /// Changes that would add to it are refused.
+    pub is_full: bool,
+    pub state: QueueState,
+}
+
+pub(super) struct Queued {
+    pub key: Bytes,
+    /// Nanoseconds since 1970.
+    pub due: u64,
+    pub message: Message,
+}
+
+/// The beginning of a queue, as of one moment.
+#[derive(Default)]
+pub(super) struct QueueHead {
+    pub state: QueueState,
+    /// Of the state's row.
+    stamp: Option<u64>,
+    counters: Counters,
+    pub messages: Vec<Queued>,
+}
+
+pub(super) fn put_message(message: &Message, due: u64) -> Change {
+    let value = encode(message);
+    let row = Row { time: due, objects: 1, bytes: value.len() as u64, value, ..Row::default() };
+    Change::Put(key(MESSAGES, b"", &[due, message.event.id, message.number.into()]), row)
+}
+
+/// The condition that a queue has no message.
+pub(super) fn no_messages() -> Expect {
+    Expect { prefix: key(MESSAGES, b"", &[]), max: 1, stamps: Some(Vec::new()) }
+}
+
+impl Store {
+    fn submit_to_queue(&self, topic: u64, op: Op) -> Pending {
+        self.submit(Object::new(self.pool, format!("queue.{topic:016x}")), op)
+    }
+
+    pub(super) async fn remove_queue(&self, topic: u64) -> Result<()> {
+        unless_absent(self.submit_to_queue(topic, Op::write().remove()).await)?;
+        Ok(())
+    }
+
+    /// A queue that was not made yet is empty.
+    pub(super) async fn read_queue(&self, topic: u64, max: u32) -> Result<QueueHead> {
+        let scan = |table, max| Scan { prefix: key(table, b"", &[]), max, ..Scan::default() };
+        let read = Read { position: Bytes::new(), scans: vec![scan(STATE, 1), scan(MESSAGES, max)] };
+        let op = call(Op::read(), "read", &read).omap_get_header();
+        let mut head = QueueHead::default();
+        let Some(answer) = unless_absent(self.submit_to_queue(topic, op).await)? else { return Ok(head) };
+
+        if !answer.output(1).is_empty() {
+            head.counters = decode(&answer.output(1))?;
+        }
+
+        let reply: Reply = decode(&answer.output(0))?;
+        for (key, row) in reply.found.into_iter().flat_map(|found| found.rows) {
+            let row = row.ok_or(Error::Damaged("A topic's queue"))?;
+            if key.starts_with(&[STATE]) {
+                head.state = decode(&row.value)?;
+                head.stamp = Some(row.stamp);
+            } else {
+                head.messages.push(Queued { key, due: row.time, message: decode(&row.value)? });
+            }
+        }
+        Ok(head)
+    }
+
+    /// Commits with the head's state. False if another gateway has stored a state since, if a condition does
+    /// not hold, or if the queue is gone.
+    pub(super) async fn update_queue(
+        &self,
+        topic: u64,
+        head: &mut QueueHead,
+        mut commit: Commit,
+    ) -> Result<bool> {
+        let key = key(STATE, b"", &[]);
+        commit.stamp = self.io.draw();
+        commit.expects.push(Expect { prefix: key.clone(), max: 1, stamps: Some(Vec::from_iter(head.stamp)) });
+        commit.changes.push(Change::Put(key, Row { value: encode(&head.state), ..Row::default() }));
+        head.stamp = Some(commit.stamp);
+
+        // Forced, since only deliveries free a queue's space.
+        let op = call(Op::write().with_flags(OsdFlags::FULL_FORCE), "commit", &commit);
+        let result = unless_canceled(self.submit_to_queue(topic, op).await);
+        Ok(unless_absent(result)? == Some(true))
+    }
+
+    /// Adds a message, also to a full queue: its change has happened. A deleted topic needs none.
+    pub(super) async fn enqueue(&self, owner: &str, target: &Target, message: &Message) -> Result<()> {
+        let topic = target.topic_id;
+        let commit = Commit { changes: vec![put_message(message, message.event.time)], ..Commit::default() };
+        let append = call(Op::write().with_flags(OsdFlags::RETURNVEC), "commit", &commit);
+        loop {
+            if let Some(answer) = unless_absent(self.submit_to_queue(topic, append.clone()).await)? {
+                // A repeated answer may lack its output.
+                let committed = decode::<Committed>(&answer.output(0));
+                self.note_room(topic, committed.is_ok_and(|done| !self.is_queue_full(&done.counters)));
+                return Ok(());
+            }
+
+            // The deadline is taken before the topic is seen, so that its tombstone outlasts the request.
+            let deadline = self.seconds() + self.tuning.fence;
+            if self.reload_topic(owner, &target.topic_name, topic).await?.is_none() {
+                return Ok(());
+            }
+
+            let layout = encode(&Layout { high: END, ..Layout::default() });
+            let create =
+                call(Op::write(), "before", &deadline).create(true).set_xattr(LAYOUT.as_bytes(), &layout);
+            match self.submit_to_queue(topic, create).await {
+                Ok(_) | Err(Errno::EEXIST | Errno::ETIMEDOUT) => {}
+                Err(errno) => return Err(errno.into()),
+            }
+        }
+    }
+
+    fn is_queue_full(&self, counters: &Counters) -> bool {
+        counters.objects >= self.tuning.queue_messages || counters.bytes >= self.tuning.queue_bytes
+    }
+
+    fn note_room(&self, topic: u64, has_room: bool) {
+        let mut with_room = self.notifier.with_room.borrow_mut();
+        if with_room.len() >= WITH_ROOM_MAX {
+            with_room.clear();
+        }
+
+        if has_room {
+            with_room.insert(topic);
+        } else {
+            with_room.remove(&topic);
+        }
+    }
+
+    /// Each message tells its gateway how full the queue is, so only concurrent changes pass the bound.
+    pub(super) async fn queue_has_room(&self, topic: &Topic) -> Result<bool> {
+        let had_room = self.notifier.with_room.borrow().contains(&topic.id);
+        Ok(had_room || !self.queue_stats(topic).await?.is_full)
+    }
+
+    pub async fn queue_stats(&self, topic: &Topic) -> Result<QueueStats> {
+        let QueueHead { state, counters, .. } = self.read_queue(topic.id, 1).await?;
+        let is_full = self.is_queue_full(&counters);
+        Ok(QueueStats { messages: counters.objects, bytes: counters.bytes, is_full, state })
+    }
+
+    /// The messages that are due first: at most `max`, and about a MiB.
+    pub async fn queued_messages(&self, topic: &Topic, max: u32) -> Result<Vec<Message>> {
+        let head = self.read_queue(topic.id, max).await?;
+        Ok(head.messages.into_iter().map(|queued| queued.message).collect())
+    }
+}
