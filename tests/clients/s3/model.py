@@ -86,6 +86,7 @@ BODIES = {
 WITHOUT_BODY = re.compile(
     r"AbortMultipartUpload|CopyObject|CreateMultipartUpload|UploadPartCopy|(Get|Head|Delete)(Object|Bucket)"
     r"|List(Buckets|MultipartUploads|ObjectVersions|Objects|ObjectsV2|Parts)|GetObjectAttributes|GetBucket(Location|PolicyStatus)"
+    r"|GetBucket(AccelerateConfiguration|Logging|RequestPayment)"
 )
 # AWS serves these at other hosts. Here their requests cannot be told from ListBuckets and a form.
 ELSEWHERE = {"ListDirectoryBuckets", "WriteGetObjectResponse"}
@@ -264,6 +265,8 @@ for operation in sorted(set(MODEL.operation_names) - ELSEWHERE):
     if operation in BODIES or setter_of(operation) or WITHOUT_BODY.fullmatch(operation):
         faults += [f"{operation} drops {name}" for name in dropped_inputs(operation)]
         count += len(list(inputs_of(operation)))
+    elif operation == "GetBucketReplication":
+        assert "ReplicationConfigurationNotFoundError" in plain_request(operation).send()[2]
     elif plain_request(operation).send()[0] != 501:
         faults.append(f"{operation} is taken for another operation")
 

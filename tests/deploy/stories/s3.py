@@ -5,6 +5,10 @@ import json
 from lab import boot, sh, until, write
 
 FILE = """public_network = "10.77.0.0/24"
+[s3]
+trusted_proxies = ["192.0.2.0/24"]
+[s3.limits]
+user_size = "1G"
 [hosts.ceph1]
 roles = ["mon", "admin", "s3"]
 osds = ["sdb"]
@@ -30,6 +34,8 @@ def story(lab):
     apply('"cloud", "s3"')
     assert ceph2("stat -c %U /proc/$(systemctl show -P MainPID loligo-s3)") == "loligo-s3"
     assert ceph1("stat -c %a s3-master-key") == "600" and ceph1("cat s3-master-key") == ceph1("loligo s3 master-key")
+    assert "--trusted-proxy=192.0.2.0/24" in ceph2("cat /var/lib/loligo/s3.flags")
+    assert json.loads(ceph1("loligo s3 limits show --json"))["user_size"] == 1 << 30
     [key] = json.loads(ceph1("loligo radosgw-admin user create --uid one --display-name One"))["keys"]
     signed = f"--aws-sigv4 aws:amz:us-east-1:s3 -u {key['access_key']}:{key['secret_key']}"
     signed += " -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'"
@@ -50,7 +56,9 @@ def story(lab):
     assert "/dashboard/buckets/container" in curl(f"-b loligo-5000={cookie} https://10.77.0.2:5000/dashboard/buckets", "ca.pem")
 
     before = ceph1("systemctl show -P MainPID loligo-s3")
+    ceph1("loligo s3 replace-master-key new-key")
     apply('"cloud"')
+    assert ceph1("cat s3-master-key") == ceph1("cat new-key")
     assert ceph1("systemctl show -P MainPID loligo-s3") == before and not ceph2.holds("systemctl is-active loligo-s3")
     ceph1.cut_power()
     boot(ceph1)

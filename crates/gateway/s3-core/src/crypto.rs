@@ -1,14 +1,13 @@
-//! Sealed secrets, and the encryption of objects.
+//! The encryption of objects.
 //!
 //! Each object has a random data key, which is stored sealed by the master key or the customer's. Each part
 //! has a key of its own from that and a random salt, so no nonce repeats when a part is sent again.
 
 use crate::error::{Error, Result};
-use crate::request::{Request, hex};
-use aws_lc_rs::aead::{
-    AES_256_GCM, AES_256_GCM_SIV, Aad, Algorithm, LessSafeKey, NONCE_LEN, Nonce, UnboundKey,
-};
-use aws_lc_rs::hmac;
+use crate::request::Request;
+pub use crate::vault::{Vault, random};
+use crate::vault::{aead, derive};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -20,73 +19,6 @@ pub const BLOCK: u64 = 64 << 10;
 pub const TAG: u64 = 16;
 pub const SSE: &str = "x-amz-server-side-encryption";
 pub const COPY_SOURCE_SSE: &str = "x-amz-copy-source-server-side-encryption";
-
-pub fn random(io: &dyn Io, length: usize) -> Vec<u8> {
-    std::iter::repeat_with(|| io.draw().to_le_bytes()).flatten().take(length).collect()
-}
-
-fn derive(key: &[u8], purpose: &[u8]) -> hmac::Tag {
-    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), purpose)
-}
-
-fn aead(algorithm: &'static Algorithm, key: &hmac::Tag) -> LessSafeKey {
-    LessSafeKey::new(UnboundKey::new(algorithm, key.as_ref()).expect("a key has 32 bytes"))
-}
-
-/// A key that seals others: the cluster's master key, or a customer's.
-pub struct Vault {
-    key: LessSafeKey,
-    /// Names the key, and tells nothing of it.
-    pub fingerprint: String,
-}
-
-impl Vault {
-    /// From random bytes.
-    pub fn new(key: &[u8]) -> Vault {
-        Vault {
-            key: aead(&AES_256_GCM_SIV, &derive(key, b"seal")),
-            fingerprint: hex(&derive(key, b"name").as_ref()[..8]),
-        }
-    }
-
-    fn seal_bytes(&self, io: &dyn Io, purpose: &str, secret: &[u8]) -> Vec<u8> {
-        let nonce = random(io, NONCE_LEN);
-        let mut sealed = secret.to_vec();
-        let once = Nonce::try_assume_unique_for_key(&nonce).expect("it has the length");
-        self.key.seal_in_place_append_tag(once, Aad::from(purpose), &mut sealed).expect("a secret is short");
-        [nonce, sealed].concat()
-    }
-
-    fn open_bytes(&self, purpose: &str, sealed: &[u8]) -> Option<Vec<u8>> {
-        let (nonce, rest) = sealed.split_at_checked(NONCE_LEN)?;
-        let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-        Some(self.key.open_in_place(nonce, Aad::from(purpose), &mut rest.to_vec()).ok()?.to_vec())
-    }
-
-    /// An object's key as [`Encryption::sealed_key`].
-    pub fn seal_data_key(&self, io: &dyn Io, key: &[u8]) -> Bytes {
-        self.seal_bytes(io, "data", key).into()
-    }
-
-    /// The reverse. `None` if another vault has sealed it.
-    pub fn open_data_key(&self, sealed: &[u8]) -> Option<Vec<u8>> {
-        self.open_bytes("data", sealed)
-    }
-
-    /// A secret as text that opens only for the same purpose.
-    pub fn seal(&self, io: &dyn Io, purpose: &str, secret: &str) -> String {
-        STANDARD.encode(self.seal_bytes(io, purpose, secret.as_bytes()))
-    }
-
-    /// The secret of [`Vault::seal`].
-    pub fn open(&self, purpose: &str, sealed: &str) -> Result<String> {
-        let secret = STANDARD
-            .decode(sealed)
-            .ok()
-            .and_then(|sealed| String::from_utf8(self.open_bytes(purpose, &sealed)?).ok());
-        secret.ok_or_else(|| s3_store::Error::Damaged("A sealed secret").into())
-    }
-}
 
 /// The key in the headers that begin with `prefix`.
 pub fn customer_key(request: &Request, prefix: &str) -> Result<Option<Vault>> {

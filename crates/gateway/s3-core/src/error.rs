@@ -93,6 +93,7 @@ codes! {
     ObjectLockConfigurationNotFoundError => 404,
     OwnershipControlsNotFoundError => 404,
     NotFound => 404,
+    ReplicationConfigurationNotFoundError => 404,
     ServerSideEncryptionConfigurationNotFoundError => 404,
     MethodNotAllowed => 405,
     NotAcceptable => 406,

@@ -36,6 +36,7 @@ pub fn samples() -> Vec<Vec<u8>> {
         ".r:*.example.com,.r:-a,.rlistings,p:*",
         "/k?temp_url_sig=sha1:AAAAAAAAAAAAAAAAAAAAAAAAAAA=&temp_url_expires=2030-01-01T00:00:00Z&temp_url_ip_range=127.0.0.0/8",
         "<W><IndexDocument><Suffix>i</Suffix></IndexDocument><RoutingRules><RoutingRule><Redirect><HostName>h</HostName></Redirect></RoutingRule></RoutingRules></W>",
+        "/b\nx-forwarded-for:192.0.2.1, [::1]:80,127.0.0.1\nx-forwarded-proto:https",
         "/b?uploads\nauthorization:AWS K:AAAA\ndate:Fri, 24 May 2013 00:00:00 +0000\nrange:bytes=1-2",
     ];
     samples.map(|sample| sample.as_bytes().to_vec()).into()
@@ -124,6 +125,7 @@ pub fn fuzz_parsers(data: &[u8]) {
     let request = lines
         .filter_map(|line| line.split_once(':'))
         .fold(request, |request, (name, value)| request.with(name, value));
+    let request = crate::proxy::TrustedProxies(vec![request.client.into()]).resolve(request);
     request.headers.iter().for_each(|(_, value)| _ = crate::ops::read::parse_range(value));
     if let Ok(Some(claim)) = Head::new(request).and_then(|mut head| Claim::of(&mut head, None, NOW)) {
         _ = claim.verify("secret");

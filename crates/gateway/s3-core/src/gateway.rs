@@ -17,7 +17,9 @@ use crate::metrics::Metrics;
 use crate::operations::{Level, Needs, Operation};
 use crate::ops::copy::SOURCE as COPY_SOURCE;
 use crate::ops::cors;
+use crate::owner_metrics::{self, OwnerMetrics};
 use crate::payload::Payload;
+use crate::proxy::TrustedProxies;
 use crate::request::{Body, Head, Request, check_key, decode, parse_query};
 use crate::response::Response;
 use crate::signature::{Claim, SigningKey};
@@ -52,6 +54,7 @@ pub struct Settings {
     pub website_domains: Vec<String>,
     /// What one client may ask.
     pub rates: Rates,
+    pub proxies: TrustedProxies,
     /// Takes a line of JSON for each request.
     pub access_log: Option<AccessLog>,
 }
@@ -61,12 +64,22 @@ pub struct Settings {
 pub struct Shared {
     throttle: Throttle,
     metrics: Arc<Mutex<Metrics>>,
+    owners: Arc<Mutex<OwnerMetrics>>,
 }
 
 impl Shared {
     /// In Prometheus' text format.
     pub fn metrics(&self) -> String {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner).text()
+        self.metrics.lock().unwrap_or_else(PoisonError::into_inner).text() + &self.owners().text()
+    }
+
+    /// Counts what each user and project has stored, for the metrics.
+    pub fn survey<'a>(&'a self, store: &'a Store) -> s3_store::LocalFuture<'a, Result<()>> {
+        Box::pin(async move { owner_metrics::survey(store).await.map(|survey| self.owners().update(survey)) })
+    }
+
+    fn owners(&self) -> std::sync::MutexGuard<'_, OwnerMetrics> {
+        self.owners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn count(&self, operation: &'static str, status: u16, traffic: &Traffic, micros: u64) {
@@ -174,6 +187,7 @@ impl Gateway {
 
     /// The same for a request of Swift whose user the caller vouches for, if it names one.
     pub async fn handle_as(&self, user: Option<&str>, request: Request, body: Box<dyn Body>) -> Response {
+        let request = self.settings.proxies.resolve(request);
         let began = self.store.io.time();
         let request_id = self.store.io.draw();
         let id = format!("{request_id:016X}");
@@ -207,7 +221,7 @@ impl Gateway {
                     error = swift::wire::translate_error(&call, error);
                 }
                 let code = error.code.name();
-                (refusal(error, trace.api, &call.head, &id), Some(code))
+                (refusal(error, trace.api, &call, &id), Some(code))
             }
         };
 
@@ -288,7 +302,12 @@ impl Gateway {
 
     /// Stores what was counted for the usage log. What cannot be stored is lost.
     pub async fn flush_usage(&self) {
-        for (record, traffic) in self.usage.take() {
+        let usage = self.usage.take();
+        for (record, traffic) in &usage {
+            self.shared.owners().count(&record.owner, traffic.values());
+        }
+
+        for (record, traffic) in usage {
             if let Err(e) = self.store.log_usage(&record, &traffic).await {
                 return tracing::warn!("the usage log misses requests: {e}");
             }
@@ -341,7 +360,7 @@ impl Gateway {
         }
 
         // Another gateway may have changed a user or a bucket. This validates our caches of them.
-        self.store.registry.refresh().await?;
+        self.refresh().await?;
 
         if trace.api == Api::Admin {
             trace.operation = "Admin";
@@ -378,6 +397,7 @@ impl Gateway {
 
         // All requests of S3, forms, Swift and the web page pass `inputs::check` and `prepare`.
         inputs::check(&call.head, operation)?;
+        self.settings.proxies.check_customer_key(&call.head)?;
         if operation.is_swift() {
             call.is_swift = true;
             swift::wire::translate(call)?;
@@ -396,7 +416,7 @@ impl Gateway {
         trace.permit = Some(self.admit(Client::at(call.head.client))?);
         call.bucket_name = bucket;
 
-        self.store.registry.refresh().await?;
+        self.refresh().await?;
         website::endpoint::serve(call).await
     }
 
@@ -412,7 +432,7 @@ impl Gateway {
         trace.operation = iam::api::find_action(action).ok_or_else(unknown)?;
 
         // Only now, since a key may have been revoked while the body came.
-        self.store.registry.refresh().await?;
+        self.refresh().await?;
         if let Some(claim) = Claim::of_call(&call.head, &body, self.store.now())? {
             self.verify(call, trace, &claim).await?;
         } else if call.head.header("x-auth-token").is_some() {
@@ -428,6 +448,12 @@ impl Gateway {
 
         let issuers = Issuers { cache: &self.issuer_keys, transport: &*self.keystone.transport };
         iam::api::serve(call, &parameters, issuers, id).await
+    }
+
+    /// Catches up with the registry, and with the master key that it names.
+    async fn refresh(&self) -> Result<()> {
+        self.store.registry.refresh().await?;
+        self.master.follow(&self.store).await
     }
 
     fn admit(&self, client: Client) -> Result<Permit> {
@@ -469,7 +495,8 @@ impl Gateway {
             return Err(Error::new(Code::UserSuspended, "The user is suspended."));
         }
 
-        let client = if claim.is_some_and(|claim| claim.is_presigned) { Client::Links } else { Client::User };
+        let is_link = claim.map_or_else(|| temp_url::is_used(&call.head), |claim| claim.is_presigned);
+        let client = if is_link { Client::Links } else { Client::User };
         trace.permit = Some(self.admit(client(user.id.clone()))?);
         call.who = Identity { signature: claim.map(Claim::signature), ..who };
         Ok(())
@@ -494,7 +521,7 @@ impl Gateway {
                     Ok::<_, Error>(())
                 };
                 self.store.registry.update(add).await?;
-                self.store.registry.refresh().await?;
+                self.refresh().await?;
                 self.store.user(&member.project).await?
             }
             user => user?,
@@ -675,7 +702,7 @@ impl Gateway {
         };
 
         let headers = &mut call.head.request.headers;
-        headers.retain(|(name, _)| ["origin", "referer", "user-agent"].contains(&name.as_str()));
+        headers.retain(|(name, _)| ["host", "origin", "referer", "user-agent"].contains(&name.as_str()));
         headers.extend(fields.iter().map(as_header));
         if let Some(policy) = call.head.header("policy").map(str::to_owned) {
             self.verify(call, trace, &Claim::of_form(&call.head, &policy)?).await?;
@@ -743,7 +770,8 @@ async fn prepare(call: &mut Call, operation: &Operation) -> Result<()> {
 }
 
 /// An error in the format of the API that was called.
-fn refusal(error: Error, api: Api, request: &Request, id: &str) -> Response {
+fn refusal(error: Error, api: Api, call: &Call, id: &str) -> Response {
+    let request = &call.head;
     let Error { code, message, headers } = error;
     let status = code.status();
     if code == Code::InternalError {
@@ -754,6 +782,16 @@ fn refusal(error: Error, api: Api, request: &Request, id: &str) -> Response {
         Api::S3 => {
             let mut xml = Xml::bare("Error");
             xml.put("Code", code).put("Message", message).put("Resource", &request.path).put("RequestId", id);
+
+            // A copy's error may be about its source. And XML cannot carry most control characters.
+            for (name, text) in [("BucketName", &call.bucket_name), ("Key", &call.key)] {
+                if !text.is_empty()
+                    && !text.contains(char::is_control)
+                    && request.header(COPY_SOURCE).is_none()
+                {
+                    xml.put(name, text);
+                }
+            }
             Response::text(status, "application/xml", xml.finish())
         }
         Api::Swift => Response::text(status, "text/plain; charset=utf-8", message),

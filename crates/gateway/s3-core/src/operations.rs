@@ -106,6 +106,10 @@ operations! {
     PreflightBucket: OPTIONS Bucket "" "", Handler, cors::preflight;
 
     GetBucketLocation: GET Bucket "location" "", Name("GetBucketLocation", Owner), settings::location;
+    GetBucketLogging: GET Bucket "logging" "", Name("GetBucketLogging", Owner), settings::get_logging;
+    GetBucketAccelerateConfiguration: GET Bucket "accelerate" "", Name("GetAccelerateConfiguration", Owner), settings::get_acceleration;
+    GetBucketRequestPayment: GET Bucket "requestPayment" "", Name("GetBucketRequestPayment", Owner), settings::get_request_payment;
+    GetBucketReplication: GET Bucket "replication" "", Name("GetReplicationConfiguration", Owner), settings::get_replication;
     GetBucketAcl: GET Bucket "acl" "", Name("GetBucketAcl", Acl("READ_ACP")), settings::get_bucket_acl;
     PutBucketAcl: PUT Bucket "acl" "AccessControlPolicy?", Name("PutBucketAcl", Acl("WRITE_ACP")), settings::put_bucket_acl;
     GetBucketVersioning: GET Bucket "versioning" "", Name("GetBucketVersioning", Owner), settings::get_versioning;

@@ -50,8 +50,9 @@ fn verdict(
     let is_due = match newer {
         Some((since, count)) => {
             condition.is_noncurrent = true;
-            let is_old = |rule: &LifecycleRule| {
-                rule.noncurrent_days.is_some_and(|days| after_days(since, days) <= now)
+            let is_old = |rule: &LifecycleRule| match rule.noncurrent_days {
+                Some(days) => after_days(since, days) <= now,
+                None => rule.noncurrent_kept.is_some(),
             };
             rules.any(|rule| is_old(rule) && count >= rule.noncurrent_kept.unwrap_or(0))
         }

@@ -53,6 +53,8 @@ pub struct Deletion {
     pub bypasses_governance: bool,
     /// No lock counts. Only the simulation's planted bug sets it.
     pub(crate) ignores_locks: bool,
+    /// No delete marker is made unless it hides an object.
+    pub only_hides: bool,
     /// The owner of a new delete marker.
     pub owner: Owner,
 }
@@ -329,6 +331,10 @@ impl Store {
                 bucket.versioning.is_some() || history.newest.iter().any(|s| !s.version.is_null);
             let result = match target {
                 _ if id.is_none() && has_versions => {
+                    if deletion.only_hides && target.is_none_or(|stored| stored.version.is_marker) {
+                        return Ok(None);
+                    }
+
                     let attributes = Attributes { owner: deletion.owner.clone(), ..Attributes::default() };
                     let marker =
                         Version { id: self.io.draw(), is_marker: true, attributes, ..Version::default() };
@@ -375,6 +381,24 @@ impl Store {
         bypasses_governance: bool,
         change: &dyn Fn(&Version) -> Result<Attributes, E>,
     ) -> Result<Version, E> {
+        let checked = |version: &Version| {
+            let attributes = change(version)?;
+            if !version.lock_allows(&attributes, self.now(), bypasses_governance) {
+                return Err(Error::Locked.into());
+            }
+            Ok(attributes)
+        };
+        self.update_past_lock(bucket, name, id, &checked).await
+    }
+
+    /// The same for a change that takes nothing from a locked version.
+    pub(crate) async fn update_past_lock<E: From<Error>>(
+        &self,
+        bucket: &Bucket,
+        name: &str,
+        id: Option<VersionId>,
+        change: &dyn Fn(&Version) -> Result<Attributes, E>,
+    ) -> Result<Version, E> {
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
             let (history, _) = History::read(&mut transaction, id, Detail::Values, Vec::new()).await?;
@@ -383,9 +407,6 @@ impl Store {
                 None => history.newest.into_iter().next().ok_or(Error::NoSuchKey)?,
             };
             let attributes = change(&version)?;
-            if !version.lock_allows(&attributes, self.now(), bypasses_governance) {
-                return Err(Error::Locked.into());
-            }
 
             let former = std::mem::replace(&mut version.attributes, attributes);
             transaction.push(Change::Move(key.clone(), key, Some(encode(&version))));

@@ -22,6 +22,8 @@ pub const FORMAT: u32 = 1;
 pub const LEVEL_4_FORMAT: u32 = 2;
 /// The storage class of objects that name none.
 pub const STANDARD: &str = "STANDARD";
+/// S3's outdated class, which some clients still name by default.
+pub const REDUCED_REDUNDANCY: &str = "REDUCED_REDUNDANCY";
 /// The ownership by which a bucket's owner owns all its objects, and ACLs have no effect.
 pub const ENFORCED: &str = "BucketOwnerEnforced";
 /// A new user may have so many buckets.
@@ -36,11 +38,14 @@ records! {
         format: u32,
         /// The fingerprint of the master key.
         master_key: String,
+        /// The keys that it has replaced, newest first, and sealed by it.
+        former_keys: Vec<String>,
         /// The data pool of each storage class.
         classes: BTreeMap<String, i64>,
         /// The OIDC issuers that tenants may trust, by their URLs.
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         issuers: BTreeMap<String, IssuerKeys>,
+        limits: Limits,
         /// The gateways' own secrets, sealed.
         secrets: BTreeMap<String, String>,
         /// Where webhooks may be.
@@ -55,6 +60,26 @@ records! {
         max_bytes: Option<u64>,
         /// Of objects.
         max_objects: Option<u64>,
+    }
+    /// What the operator has decided for all tenants.
+    pub struct Limits {
+        /// Of each user whose own is not enabled.
+        user_quota: Quota,
+        /// Of each bucket for which neither it nor its owner has one enabled.
+        bucket_quota: Quota,
+        /// A new retention ends within so many days.
+        retention_days: Option<u32>,
+        /// A deleted project's buckets are purged after so many days. Without it they stay.
+        deleted_project_days: Option<u32>,
+    }
+    /// A project that the cloud no longer has.
+    pub struct DeletedProject {
+        /// From when the days until its purge count. `None` while the operator has enabled its user again.
+        closed: Option<u64>,
+        /// The operator had suspended it before, so it stays so if the project comes back.
+        was_suspended: bool,
+        /// The names of its buckets when it was closed.
+        buckets: Vec<String>,
     }
     /// A user, or a project of the cloud.
     pub struct User {

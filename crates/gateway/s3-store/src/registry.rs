@@ -31,6 +31,11 @@ pub mod key {
         format!("user {id}")
     }
 
+    /// Of a [`crate::records::DeletedProject`].
+    pub fn deleted_project(id: &str) -> String {
+        format!("deleted-project {id}")
+    }
+
     /// Of the id of the user with this access key.
     pub fn access(key: &str) -> String {
         format!("access {key}")

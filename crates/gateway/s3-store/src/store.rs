@@ -99,6 +99,8 @@ pub struct Usage {
     pub objects: u64,
     /// Their bytes, and those of uploads.
     pub bytes: u64,
+    /// All rows of the index: names, metadata, ACLs, tags, markers, uploads, and the data of small objects.
+    pub index_bytes: u64,
     /// Shards of the index.
     pub shards: u64,
 }
@@ -131,6 +133,8 @@ pub struct State {
     pub(crate) garbage: RefCell<BTreeMap<(u64, u64, u64), NameRange>>,
     /// For quotas: by the key of a bucket or user, until when a count serves, and the count.
     pub(crate) counted: RefCell<BTreeMap<String, (u64, Usage)>>,
+    /// By the same keys, the bytes that unfinished requests have written.
+    pub(crate) reserved: RefCell<BTreeMap<String, u64>>,
     /// Chunks on their way to or from OSDs.
     pub(crate) chunks_in_flight: Rc<Cell<usize>>,
 }
@@ -162,6 +166,7 @@ impl Store {
             routes,
             splitting,
             garbage,
+            reserved: RefCell::default(),
             counted,
             chunks_in_flight,
         });

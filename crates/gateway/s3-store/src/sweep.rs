@@ -50,7 +50,7 @@ impl Store {
     }
 
     /// Whether it is this gateway's turn.
-    pub(crate) async fn claim(&self, job: &'static str, period: u64) -> Result<bool> {
+    pub async fn claim(&self, job: &'static str, period: u64) -> Result<bool> {
         let object = Object::new(self.pool, SCHEDULE);
         let answer =
             unless_absent(self.submit(object.clone(), Op::read().omap_get_by_keys(&key_set([job]))).await)?;

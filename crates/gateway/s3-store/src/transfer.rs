@@ -6,14 +6,10 @@
 
 use crate::buckets::{current, link, unlink};
 use crate::error::{Error, Result};
-use crate::listing::{Entry, Query};
 use crate::records::{Bucket, ENFORCED, User};
 use crate::registry::{Update, key};
 use crate::store::Store;
-use crate::version::{Attributes, Owner, Version};
-use futures_util::{StreamExt, TryStreamExt, stream};
-
-const AT_ONCE: usize = 32;
+use crate::version::{Attributes, Owner};
 
 /// What belonged to somebody else becomes private. While ACLs are off, as in a transfer, everything does: the
 /// new owner's own uploads may have grants to the former.
@@ -68,61 +64,6 @@ impl Store {
     pub async fn chown_objects(&self, bucket: &Bucket) -> Result<()> {
         let name = self.user(&bucket.owner).await?.display_name.clone();
         let owner = Owner { id: bucket.owner.clone(), name };
-
-        // Uploads first, since they become versions.
-        self.chown_uploads(bucket, &owner).await?;
-        self.chown_versions(bucket, &owner).await
-    }
-
-    async fn chown_uploads(&self, bucket: &Bucket, owner: &Owner) -> Result<()> {
-        let max = self.tuning.page_rows as usize;
-        let mut marker = (String::new(), None);
-        loop {
-            let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
-            let page = self.list_uploads(bucket, query).await?;
-            for Entry { name, item, .. } in page.entries {
-                let Some(id) = item.map(|upload| upload.upload_id()) else { continue };
-                match self
-                    .update_upload(bucket, &name, id, &|attributes| owned_by(bucket, owner, attributes))
-                    .await
-                {
-                    Ok(()) | Err(Error::NoSuchUpload) => marker = (name, Some(id)),
-                    Err(error) => return Err(error),
-                }
-            }
-
-            if !page.is_truncated {
-                return Ok(());
-            }
-        }
-    }
-
-    async fn chown_versions(&self, bucket: &Bucket, owner: &Owner) -> Result<()> {
-        let max = self.tuning.page_rows as usize;
-        let mut marker = (String::new(), None);
-        loop {
-            let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
-            let page = self.list_versions(bucket, query).await?;
-            let changes = page.entries.iter().map(|entry| self.chown_version(bucket, entry, owner));
-            stream::iter(changes).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-
-            if let Some(last) = page.entries.last() {
-                marker = (last.name.clone(), last.item.as_ref().map(Version::position));
-            }
-            if !page.is_truncated {
-                return Ok(());
-            }
-        }
-    }
-
-    async fn chown_version(&self, bucket: &Bucket, entry: &Entry<Version>, owner: &Owner) -> Result<()> {
-        let changes = |version: &&Version| owned_by(bucket, owner, &version.attributes) != version.attributes;
-        let Some(version) = entry.item.as_ref().filter(changes) else { return Ok(()) };
-
-        let change = |version: &Version| Ok::<_, Error>(owned_by(bucket, owner, &version.attributes));
-        match self.update(bucket, &entry.name, Some(version.version_id()), false, &change).await {
-            Ok(_) | Err(Error::NoSuchVersion) => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.rewrite_all(bucket, &|attributes| owned_by(bucket, &owner, attributes)).await.map(drop)
     }
 }

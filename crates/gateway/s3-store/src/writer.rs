@@ -3,7 +3,7 @@
 use crate::error::{Error, Result};
 use crate::io::call;
 use crate::lease::Lease;
-use crate::records::Bucket;
+use crate::records::{Bucket, REDUCED_REDUNDANCY, STANDARD};
 use crate::store::{Bug, Store};
 use crate::version::{Blob, Content, Part};
 use bytes::{Bytes, BytesMut};
@@ -127,7 +127,12 @@ impl Writer {
 impl Store {
     /// The pool of a storage class.
     pub async fn data_pool(&self, class: &str) -> Result<i64> {
-        self.config().await?.classes.get(class).copied().ok_or_else(|| Error::NoSuchClass(class.to_owned()))
+        let config = self.config().await?;
+        let mut pool = config.classes.get(class);
+        if pool.is_none() && class == REDUCED_REDUNDANCY && Box::pin(self.has_level_4()).await? {
+            pool = config.classes.get(STANDARD);
+        }
+        pool.copied().ok_or_else(|| Error::NoSuchClass(class.to_owned()))
     }
 
     /// Begins the content of a name. `expected` only saves work.

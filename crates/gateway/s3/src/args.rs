@@ -4,8 +4,9 @@ use crate::oidc::OidcCommand;
 use crate::session::DEFAULT_POOL;
 use clap::Subcommand;
 use cmdline::{CephArgs, Output};
+use ipnet::IpNet;
 use s3_core::Rates;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 /// The arguments of `loligo s3`.
@@ -69,8 +70,27 @@ pub enum Command {
     },
     /// Print the master key, to keep it outside the cluster
     MasterKey,
+    /// Seal all secrets and objects' keys with a new master key; gateways may run, and it can be repeated
+    ReplaceMasterKey {
+        /// The new key. If the file does not exist, a random key is saved there first
+        file: PathBuf,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Default quotas, the longest retention, and how long a deleted project's buckets stay
+    #[command(subcommand)]
+    Limits(crate::limits::Command),
+    /// Ask the cloud which projects are deleted, close their buckets, and list them
+    DeletedProjects {
+        #[command(flatten)]
+        output: Output,
+    },
     /// Print the certificate of the gateways' CA
     Ca,
+}
+
+fn network(text: &str) -> Result<IpNet, ipnet::AddrParseError> {
+    text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse())
 }
 
 #[derive(Clone, clap::Args)]
@@ -84,6 +104,9 @@ pub struct Serve {
     /// Speak plain HTTP, as behind a proxy
     #[arg(long, conflicts_with_all = ["tls", "certificate"])]
     pub plain: bool,
+    /// Believe X-Forwarded-For and X-Forwarded-Proto from this address or network
+    #[arg(long, value_name = "NETWORK", value_parser = network)]
+    pub trusted_proxy: Vec<IpNet>,
     /// A name or address under which clients reach it; BUCKET.NAME then names a bucket
     #[arg(long, value_name = "NAME", default_value = "localhost")]
     pub domain: Vec<String>,
@@ -96,6 +119,9 @@ pub struct Serve {
     /// Serve /metrics at this address, without a login
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub metrics: Option<SocketAddr>,
+    /// Add the usage of each user and project to the metrics, by its id
+    #[arg(long, requires = "metrics")]
+    pub owner_metrics: bool,
     /// Write a line of JSON for each request into this file, or - for the standard output
     #[arg(long, value_name = "FILE")]
     pub access_log: Option<PathBuf>,

@@ -38,7 +38,7 @@ fn auth(link: &CloudLink) -> Auth {
 pub(crate) struct Connections(RefCell<Option<(CloudLink, Rc<Api>)>>);
 
 impl Connections {
-    fn session(&self, link: &CloudLink) -> Result<Rc<Api>, CloudError> {
+    pub(crate) fn session(&self, link: &CloudLink) -> Result<Rc<Api>, CloudError> {
         if let Some((kept_link, api)) = &*self.0.borrow()
             && kept_link == link
         {

@@ -45,12 +45,12 @@ async fn claim_pool(rados: &Local, pool: &str, index: &str, creates: bool) -> an
     Ok(Pool::open(rados.clone(), pool).await?.id.0)
 }
 
-async fn store_key(rados: &Local, key: &[u8]) -> anyhow::Result<Vault> {
+pub(crate) async fn store_key(rados: &Local, key: &[u8]) -> anyhow::Result<Vault> {
     let vault = Vault::new(key);
     let text = base64::engine::general_purpose::STANDARD.encode(key);
     command(
         rados,
-        json!({"prefix": "config-key set", "key": format!("{KEY_PREFIX}{}", vault.fingerprint)}),
+        json!({"prefix": "config-key set", "key": format!("{KEY_PREFIX}{}", vault.fingerprint())}),
         &text,
     )
     .await?;
@@ -141,7 +141,7 @@ impl Session {
             let secrets = [(CA_SECRET.to_owned(), master.seal(&rados, CA_SECRET, &ca))].into();
             let config = Config {
                 format: FORMAT,
-                master_key: master.fingerprint,
+                master_key: master.fingerprint(),
                 classes,
                 secrets,
                 ..Config::default()
@@ -162,7 +162,7 @@ impl Session {
 
         if let Some(key) = &saved_key {
             ensure!(
-                Vault::new(key).fingerprint == config.master_key,
+                Vault::new(key).fingerprint() == config.master_key,
                 "this is not the master key {}",
                 config.master_key
             );

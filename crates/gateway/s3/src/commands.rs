@@ -1,9 +1,8 @@
 //! The commands of `loligo s3`.
 
 use crate::args::{Args, Command};
-use crate::oidc;
-use crate::serve;
 use crate::session::Session;
+use crate::{limits, master_key, oidc, projects, serve};
 use anyhow::{Context, ensure};
 use cmdline::Output;
 use runtime::say;
@@ -33,6 +32,11 @@ async fn run(Args { cluster, command }: Args) -> anyhow::Result<()> {
             cluster.open().await?.join_cloud(&openrc, &endpoint).await
         }
         Command::MasterKey => Ok(say::line(cluster.open().await?.master_key().trim())?),
+        Command::ReplaceMasterKey { file, output } => {
+            master_key::replace(&cluster.open().await?, &file, output).await
+        }
+        Command::Limits(command) => limits::run(&cluster.open().await?.store, command).await,
+        Command::DeletedProjects { output } => projects::report(&cluster.open().await?, output).await,
         Command::Ca => Ok(say::line(cluster.open().await?.ca().await?.chain.trim())?),
     }
 }

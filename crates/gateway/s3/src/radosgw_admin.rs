@@ -21,15 +21,15 @@ const RENAMED: [(&str, &str); 12] = [
     ("yes-i-really-mean-it", "remove-all"),
 ];
 /// Parameters that need no value.
-const SWITCHES: &str =
-    "generate-key purge-data purge-objects include-all sync remove-all show-entries show-summary stats";
+const SWITCHES: &str = "generate-key purge-data purge-objects include-all sync remove-all show-entries show-summary stats \
+    bypass-governance bypass-legal-hold";
 
 fn usage() -> String {
     let option = |parameter: &str| {
         format!(" --{}", RENAMED.iter().find(|pair| pair.1 == parameter).map_or(parameter, |pair| pair.0))
     };
     let line = |(command, taken): &(&str, &str)| {
-        format!("  {command:<14}{}\n", String::from_iter(taken.split_whitespace().map(option)))
+        format!("  {command:<20}{}\n", String::from_iter(taken.split_whitespace().map(option)))
     };
 
     format!(
@@ -91,7 +91,16 @@ async fn run(words: Vec<String>) -> anyhow::Result<()> {
     let parameters = Vec::from_iter(
         parameters.iter().filter(is_kept).map(|(name, value)| (name.as_str(), value.as_str())),
     );
-    let output = cluster.open().await?.admin(&command, &parameters).await?;
+    let session = cluster.open().await?;
+    // A project may get its quota or a bucket before its first request.
+    if (command.starts_with("quota ") || ["bucket link", "bucket chown"].contains(&command.as_str()))
+        && parameters.iter().all(|(name, _)| *name != "tenant")
+        && let Some((_, id)) = parameters.iter().find(|(name, _)| *name == "uid")
+    {
+        crate::projects::enroll(&session, id).await?;
+    }
+
+    let output = session.admin(&command, &parameters).await?;
     if !output.is_null() {
         say::line(&serde_json::to_string_pretty(&output)?)?;
     }

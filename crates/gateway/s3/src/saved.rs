@@ -2,12 +2,13 @@
 
 use crate::oidc;
 use crate::session::{CA_SECRET, DEFAULT_POOL, KEY_PREFIX, Session, command, open_store, parse_key};
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use rados::{Local, Rados};
 use s3_core::Vault;
+use s3_core::admin::change_limits;
 use s3_store::iam::Directory;
 use s3_store::notify::Topic;
-use s3_store::records::{Config, STANDARD, User};
+use s3_store::records::{Config, Limits, STANDARD, User};
 use s3_store::registry::key;
 use s3_store::{Error, LocalFuture, Store};
 use serde::{Deserialize, Serialize};
@@ -93,13 +94,12 @@ impl SavedStore {
     }
 
     fn vault(&self, master_key: &str) -> anyhow::Result<Vault> {
-        let vault = Vault::new(&parse_key(master_key)?);
-        ensure!(vault.fingerprint == self.config.master_key, "the backup has another master key than S3 had");
-        Ok(vault)
+        Vault::of_config(&parse_key(master_key)?, &self.config)
+            .context("the backup has another master key than S3 had")
     }
 
     /// Prepares a cluster for S3 with the former pools, master key and CA. One that is prepared keeps its key
-    /// and CA, since its gateways use them, and gets only the storage classes that it lacks.
+    /// and CA, since its gateways use them, and gets only the storage classes and limits that it lacks.
     pub fn prepare<'a>(
         &'a self,
         rados: &'a Local,
@@ -112,7 +112,7 @@ impl SavedStore {
             let mut data_pool = None;
             let mut key = Some(parse_key(master_key)?);
             if let Some(store) = Session::find_store(rados).await? {
-                if store.config().await?.master_key != former.fingerprint {
+                if store.config().await?.master_key != former.fingerprint() {
                     key = None;
                 }
             } else if let Some(pool) = self.pools.get(STANDARD) {
@@ -123,6 +123,15 @@ impl SavedStore {
                 Session::prepare(rados.clone(), DEFAULT_POOL, data_pool, key, ca.as_deref()).await?;
 
             let present = session.store.config().await?;
+            if present.limits == Limits::default() && self.config.limits != present.limits {
+                let restore = |limits: &mut Limits| {
+                    // A restore starts no purge: the cloud may not have all its projects back yet.
+                    *limits = Limits { deleted_project_days: None, ..self.config.limits.clone() };
+                    Ok(())
+                };
+                change_limits(&session.store, &restore).await?;
+            }
+
             for (class, pool) in self.pools.iter().filter(|(class, _)| !present.classes.contains_key(*class))
             {
                 ensure_pool(rados, pool).await?;

@@ -5,6 +5,7 @@ use crate::access_log::AccessLog;
 use crate::adapter::respond;
 use crate::args::{Cluster, Serve};
 use crate::cloud::Connections;
+use crate::projects;
 use crate::session::Session;
 use crate::webhooks::{HttpWebhooks, WebhookMetrics};
 use anyhow::{Context, anyhow};
@@ -12,7 +13,7 @@ use http::{Bounds, DiscardLimit, Handler, Head, Limits, Peer, Responder, Server}
 use http_core::Answer;
 use runtime::Service;
 use runtime::daemon::{self, DaemonSignal};
-use s3_core::{Gateway, Rates, Request, Settings, Shared};
+use s3_core::{Gateway, Rates, Request, Settings, Shared, TrustedProxies};
 use std::net::{IpAddr, TcpListener};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use tokio::time::{Instant, interval_at, timeout};
 
 const THREADS_MAX: usize = 8;
 const USAGE_PERIOD: Duration = Duration::from_secs(30);
+const SURVEY_PERIOD: Duration = Duration::from_secs(60);
 /// Requests that are under way at a stop get so long.
 const DRAIN: Duration = Duration::from_secs(10);
 const BOUNDS: Bounds = Bounds {
@@ -96,7 +98,7 @@ impl Worker {
     }
 
     async fn run(mut self, is_first: bool) -> anyhow::Result<()> {
-        let session = self.cluster.open().await?;
+        let session = Rc::new(self.cluster.open().await?);
         let acceptor = Acceptor::default();
         self.renew(&session, &acceptor).await?;
         session.store.start_background();
@@ -121,6 +123,10 @@ impl Worker {
 
         if is_first {
             session.rados.open_admin();
+            tokio::task::spawn_local(projects::watch(session.clone()));
+            if self.args.owner_metrics {
+                tokio::task::spawn_local(survey_owners(session.clone(), self.shared.clone()));
+            }
         }
 
         let every = |period| interval_at(Instant::now() + period, period);
@@ -162,6 +168,19 @@ impl Worker {
             .name("s3".into())
             .spawn(move || tokio::task::LocalSet::new().block_on(&runtime, work()))?;
         Ok(())
+    }
+}
+
+/// Keeps the metrics of users and projects current. In a large store it takes a twentieth of the time.
+async fn survey_owners(session: Rc<Session>, shared: Shared) {
+    loop {
+        let began = Instant::now();
+        if let Err(e) = shared.survey(&session.store).await {
+            tracing::warn!("the metrics of users and projects are outdated: {e}");
+        }
+
+        // A survey that has waited for OSDs says nothing about the next.
+        tokio::time::sleep((20 * began.elapsed()).clamp(SURVEY_PERIOD, 30 * SURVEY_PERIOD)).await;
     }
 }
 
@@ -226,6 +245,7 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
         domains: args.domain.iter().map(|name| name.to_ascii_lowercase()).collect(),
         website_domains,
         rates: Rates { user: args.user_rate, anonymous: args.anonymous_rate, concurrent: args.concurrent },
+        proxies: TrustedProxies(args.trusted_proxy.clone()),
         access_log: access_log.clone().map(|log| Arc::new(move |line: &str| log.add(line)) as _),
     };
 

@@ -9,10 +9,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rados::{Errno, Local, Pool, monitors};
 use s3_core::admin::Admin;
-use s3_core::{Gateway, Settings, Shared, Vault};
+use s3_core::{Code, Error, Gateway, KeySource, Settings, Shared, Vault};
 use s3_store::records::Config;
 use s3_store::registry::{Update, key};
-use s3_store::{Store, Tuning};
+use s3_store::{LocalFuture, Store, Tuning};
 use serde_json::{Value, json};
 use std::rc::Rc;
 use tls_core::Identity;
@@ -41,6 +41,25 @@ pub(crate) fn parse_key(text: &str) -> anyhow::Result<Vec<u8>> {
     key.context("a master key is 32 bytes in base64, as `loligo s3 master-key` prints it")
 }
 
+async fn fetch_key(rados: &Local, fingerprint: &str) -> anyhow::Result<Vec<u8>> {
+    let get = json!({"prefix": "config-key get", "key": format!("{KEY_PREFIX}{fingerprint}")});
+    let text = command(rados, get, "").await;
+    parse_key(&text.context("no master key; `loligo s3 init --master-key FILE` brings a saved one back")?)
+}
+
+struct Monitors(Local);
+
+impl KeySource for Monitors {
+    fn master_key<'a>(&'a self, fingerprint: &'a str) -> LocalFuture<'a, s3_core::Result<Vec<u8>>> {
+        Box::pin(async move {
+            fetch_key(&self.0, fingerprint).await.map_err(|e| {
+                tracing::error!("{e:#}");
+                Error::new(Code::ServiceUnavailable, "The monitors do not give the new master key.")
+            })
+        })
+    }
+}
+
 pub(crate) async fn open_store(rados: &Local, pool: &str) -> anyhow::Result<Store> {
     match Pool::open(rados.clone(), pool).await {
         Err(Errno::ENOENT) => Err(anyhow!("there is no pool {pool}: run `loligo s3 init`")),
@@ -67,19 +86,11 @@ impl Session {
     pub async fn open(rados: Local, pool: &str) -> anyhow::Result<Session> {
         let store = open_store(&rados, pool).await?;
         store.registry.refresh().await?;
-        let fingerprint = store.config().await?.master_key.clone();
-        let text = command(
-            &rados,
-            json!({"prefix": "config-key get", "key": format!("{KEY_PREFIX}{fingerprint}")}),
-            "",
-        )
-        .await;
+        let config = store.config().await?;
 
-        let key = parse_key(
-            &text.context("no master key; `loligo s3 init --master-key FILE` brings a saved one back")?,
-        )?;
-        let master = Rc::new(Vault::new(&key));
-        ensure!(master.fingerprint == fingerprint, "the monitors have another master key than {fingerprint}");
+        let key = fetch_key(&rados, &config.master_key).await?;
+        let master = Vault::of_config(&key, &config).context("the monitors have another master key")?;
+        let master = Rc::new(master.with_source(Box::new(Monitors(rados.clone()))));
         Ok(Session { store, master, rados, index_pool: pool.to_owned(), key })
     }
 
@@ -108,6 +119,7 @@ impl Session {
 
     pub(crate) async fn secret(&self, name: &str) -> anyhow::Result<Option<Value>> {
         let Some(sealed) = self.store.config().await?.secrets.get(name).cloned() else { return Ok(None) };
+        self.master.follow(&self.store).await?;
         Ok(Some(serde_json::from_str(&self.master.open(name, &sealed)?)?))
     }
 

@@ -111,8 +111,8 @@ pub async fn audit(client: &Client) -> Result<(), Error> {
         if of == BUCKETS[0] {
             settle(client).await?;
             assert_eq!(
-                client.store.usage(&bucket).await?,
-                s3_store::Usage { objects: 0, bytes: 0, shards: 1 }
+                client.store.usage(&bucket).await.map(|usage| [usage.objects, usage.bytes, usage.shards])?,
+                [0, 0, 1]
             );
         }
 

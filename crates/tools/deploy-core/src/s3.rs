@@ -2,6 +2,7 @@
 
 use core::net::{IpAddr, SocketAddr};
 use core::num::NonZeroU16;
+use ipnet::IpNet;
 use serde::Deserialize;
 
 const PORT: u16 = 7480;
@@ -18,6 +19,13 @@ pub struct S3 {
     pub website_domains: Vec<String>,
     /// An existing pool for large objects, which may be erasure coded. [default: a new replicated pool]
     pub data_pool: Option<String>,
+    /// The proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` the gateways believe. See
+    /// `docs/storage/s3-tenants.md#behind-a-proxy`.
+    trusted_proxies: Vec<IpNet>,
+    /// Whether the metrics, which need no login, show the usage of each user and project.
+    owner_metrics: bool,
+    /// What holds for all tenants. Without this table the cluster's limits stay as they are.
+    pub(crate) limits: Option<S3Limits>,
 }
 
 impl S3 {
@@ -48,7 +56,7 @@ impl S3 {
         {
             Some(bad) => Err(format!("{bad:?} in [s3] is no name")),
             None if gateways == 0 => Err("[s3] needs a host with the role \"s3\"".into()),
-            None => Ok(()),
+            None => self.limits.iter().try_for_each(S3Limits::check),
         }
     }
 
@@ -60,6 +68,8 @@ impl S3 {
     pub(crate) fn flags(&self) -> Vec<String> {
         let mut flags = Vec::from_iter(self.domains.iter().map(|name| format!("--domain={name}")));
         flags.extend(self.website_domains.iter().map(|name| format!("--website-domain={name}")));
+        flags.extend(self.trusted_proxies.iter().map(|network| format!("--trusted-proxy={network}")));
+        flags.extend(self.owner_metrics.then(|| "--owner-metrics".to_owned()));
         flags
     }
 
@@ -68,5 +78,53 @@ impl S3 {
         self.domains
             .first()
             .map_or(format!("https://{first}"), |name| format!("https://{name}:{}", first.port()))
+    }
+}
+
+/// The table `[s3.limits]`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct S3Limits {
+    /// The default quota of a user or project, such as `"500G"`. [default: no limit]
+    user_size: Option<String>,
+    /// The same in objects. [default: no limit]
+    user_objects: Option<u64>,
+    /// The default quota of a bucket, such as `"100G"`. [default: no limit]
+    bucket_size: Option<String>,
+    /// The same in objects. [default: no limit]
+    bucket_objects: Option<u64>,
+    /// The longest retention of a new object lock. [default: no limit]
+    retention_days: Option<NonZeroU16>,
+    /// A project's buckets are deleted so many days after the project. [default: they are kept]
+    deleted_project_days: Option<NonZeroU16>,
+}
+
+impl S3Limits {
+    fn check(&self) -> Result<(), String> {
+        let is_size = |text: &str| {
+            let number = text.strip_suffix("iB").unwrap_or(text).strip_suffix(['K', 'M', 'G', 'T', 'P']);
+            number
+                .is_some_and(|number| !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()))
+        };
+        match self.user_size.iter().chain(&self.bucket_size).find(|text| !is_size(text)) {
+            Some(bad) => Err(format!("{bad:?} in [s3.limits] is no size such as \"500G\"")),
+            None => Ok(()),
+        }
+    }
+
+    /// For `s3 limits set`. A key that has left the table lifts its limit.
+    pub(crate) fn flags(&self) -> Vec<String> {
+        fn flag(name: &str, value: Option<impl ToString>) -> String {
+            format!("--{name}={}", value.map_or("none".to_owned(), |value| value.to_string()))
+        }
+
+        vec![
+            flag("user-size", self.user_size.as_ref()),
+            flag("user-objects", self.user_objects),
+            flag("bucket-size", self.bucket_size.as_ref()),
+            flag("bucket-objects", self.bucket_objects),
+            flag("retention-days", self.retention_days),
+            flag("deleted-project-days", self.deleted_project_days),
+        ]
     }
 }

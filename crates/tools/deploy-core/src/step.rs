@@ -138,6 +138,8 @@ pub enum Step {
     StartS3(SocketAddr, Vec<String>),
     /// Lets the cloud's users into S3, and puts this endpoint into its catalog.
     JoinS3(String),
+    /// Runs `s3 limits set` with these flags.
+    LimitS3(Vec<String>),
     /// Serves the storage's web page beside the monitor of this name.
     StartDashboard(String, SocketAddr),
     /// Ends that, if it was begun.
@@ -332,6 +334,7 @@ impl fmt::Display for Step {
             Step::IscsiUser(pools) => write!(f, "let iSCSI gateways use the pools {}", pools.join(", ")),
             Step::PrepareS3(_) => write!(f, "prepare the pools and keys of S3"),
             Step::StartS3(at, _) => write!(f, "run the S3 gateway at {at}"),
+            Step::LimitS3(flags) => write!(f, "set S3's limits: {}", flags.join(" ")),
             Step::JoinS3(endpoint) => write!(f, "put {endpoint} into the cloud's catalog"),
             Step::StartIscsi(at) => write!(f, "run the iSCSI gateway at {at}"),
             Step::StartDashboard(_, at) => write!(f, "serve the web page at {at}"),

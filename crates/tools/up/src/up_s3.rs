@@ -35,11 +35,12 @@ async fn restore_master_key(
     progress: &Progress,
     cluster: &s3::Cluster,
 ) -> anyhow::Result<()> {
-    if cluster.open().await.is_ok() {
-        return Ok(());
+    let path = master_key_file(layout);
+    if let Ok(session) = cluster.open().await {
+        // The key may have been replaced. A copy that the operator has taken away does not come back.
+        return if path.exists() { write_secret(&path, &session.master_key()) } else { Ok(()) };
     }
 
-    let path = master_key_file(layout);
     let key =
         fs::read_to_string(&path).with_context(|| format!("S3 needs its master key: {}", path.display()))?;
     cluster.init(None, Some(&key)).await?;

@@ -2,9 +2,9 @@
 
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
-use s3_store::Store;
 use s3_store::records::{Bucket, Quota, User, bucket_name, tenant_of};
 use s3_store::registry::{Update, key};
+use s3_store::{Store, Usage};
 use serde_json::{Value, json};
 use std::rc::Rc;
 
@@ -99,7 +99,10 @@ impl Admin<'_> {
 
             match &new {
                 Some(user) => update.put(&key::user(id), user),
-                None if update.get::<u64>(&key::count(id)).await?.is_none() => update.remove(&key::user(id)),
+                None if update.get::<u64>(&key::count(id)).await?.is_none() => {
+                    update.remove(&key::user(id));
+                    update.remove(&key::deleted_project(id));
+                }
                 None => {
                     return Err(Error::new(
                         Code::BucketAlreadyExists,
@@ -127,11 +130,11 @@ pub(super) fn quota_json(quota: &Quota) -> Value {
     })
 }
 
-pub(super) fn sizes_json(bytes: u64, objects: u64) -> Value {
+pub(super) fn sizes_json(Usage { bytes, objects, index_bytes, .. }: Usage) -> Value {
     let kib = bytes.div_ceil(1024);
     json!({
         "size": bytes, "size_actual": bytes, "size_utilized": bytes, "size_kb": kib, "size_kb_actual": kib,
-        "size_kb_utilized": kib, "num_objects": objects,
+        "size_kb_utilized": kib, "num_objects": objects, "size_index": index_bytes,
     })
 }
 

@@ -1,16 +1,16 @@
 //! Commands about buckets and quotas.
 
 use super::arguments::{Admin, quota_json, sizes_json, time};
+use super::purge;
 use crate::error::{Error, Result};
 use crate::ops::buckets::check_name;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use s3_store::records::{Bucket, Quota, User, bucket_name, tenant_of};
-use s3_store::registry::key;
-use s3_store::{Deletion, Entry, Query, Version};
+use s3_store::records::{Bucket, Config, Limits, Quota, User, bucket_name, tenant_of};
+use s3_store::registry::{Update, key};
+use s3_store::{LocalFuture, Query, Store, Version};
 use serde_json::{Value, json};
 
 const PAGE: usize = 1000;
-const AT_ONCE: usize = 32;
 
 /// `10G` is 10 GiB. Below zero is no limit.
 fn size(text: &str) -> Result<Option<u64>> {
@@ -69,34 +69,51 @@ pub async fn quota(admin: &Admin<'_>, verb: &str) -> Result<Value> {
     admin.change_user(&id, &change).await.map(|_| Value::Null)
 }
 
-/// Deletes a bucket with its objects. Object locks hold for administrators, too.
-pub async fn purge(admin: &Admin<'_>, bucket: &Bucket) -> Result<()> {
-    loop {
-        let page = admin.store.list_versions(bucket, Query { max: PAGE, ..Query::default() }).await?;
-        let delete = async |entry: &Entry<Version>| {
-            admin
-                .store
-                .delete(bucket, &entry.name, &Deletion::of(entry.item.as_ref().map(Version::version_id)))
-                .await
-                .map(drop)
+/// Changes the operator's limits. `change` may run several times.
+pub fn change_limits<'a>(
+    store: &'a Store,
+    change: &'a dyn Fn(&mut Limits) -> Result<()>,
+) -> LocalFuture<'a, Result<()>> {
+    Box::pin(async move {
+        store.require_level_4("A limit for all tenants").await?;
+        let apply = async |update: &mut Update<'_>| {
+            let mut config: Config = update.get(key::CONFIG).await?.ok_or(s3_store::Error::Unprepared)?;
+            change(&mut config.limits).map(|()| update.put(key::CONFIG, &config))
         };
+        store.registry.update(apply).await
+    })
+}
 
-        stream::iter(&page.entries).map(Ok).try_for_each_concurrent(AT_ONCE, delete).await?;
-        if !page.is_truncated {
-            return Ok(admin.store.delete_bucket(bucket).await?);
-        }
+/// The default quotas.
+pub async fn global_quota(admin: &Admin<'_>, verb: &str) -> Result<Value> {
+    let scope = admin.get("quota-type");
+    if admin.get("uid").or(admin.get("tenant")).is_some() {
+        return Err(Error::invalid("A global quota is for all users, and takes no uid or tenant."));
+    } else if !scope.map_or(verb == "get", |scope| ["user", "bucket"].contains(&scope)) {
+        return Err(Error::invalid("A quota's scope is user or bucket."));
     }
+
+    if verb != "get" {
+        let change = |limits: &mut Limits| {
+            let quota = if scope == Some("user") { &mut limits.user_quota } else { &mut limits.bucket_quota };
+            change_quota(admin, verb, quota)
+        };
+        change_limits(admin.store, &change).await?;
+        admin.store.registry.refresh().await?;
+    }
+
+    let config = admin.store.config().await?;
+    let quotas = [("bucket", &config.limits.bucket_quota), ("user", &config.limits.user_quota)];
+    let wanted = quotas.into_iter().filter(|(name, _)| scope.is_none_or(|scope| scope == *name));
+    Ok(wanted.map(|(name, quota)| (format!("{name} quota"), quota_json(quota))).collect())
 }
 
 async fn stats(admin: &Admin<'_>, bucket: &Bucket) -> Result<Value> {
     let usage = admin.store.usage(bucket).await?;
     let (tenant, name) = bucket.split_name();
     let id = format!("{:016x}", bucket.id);
-    let sizes = if usage.objects + usage.bytes == 0 {
-        json!({})
-    } else {
-        json!({"rgw.main": sizes_json(usage.bytes, usage.objects)})
-    };
+    let sizes =
+        if usage.objects + usage.bytes == 0 { json!({}) } else { json!({"rgw.main": sizes_json(usage)}) };
 
     Ok(json!({
         "bucket": name, "num_shards": usage.shards, "tenant": tenant, "zonegroup": "default", "placement_rule": "default-placement",
@@ -158,7 +175,7 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
         }
         ("chown", _) => chown(admin).await.map(|()| Value::Null),
         ("rm", _) if admin.flag("purge-objects")? == Some(true) => {
-            purge(admin, &*admin.bucket().await?).await.map(|()| Value::Null)
+            purge::bucket(admin, &*admin.bucket().await?).await.map(|()| Value::Null)
         }
         ("rm", _) => Ok(store.delete_bucket(&*admin.bucket().await?).await.map(|()| Value::Null)?),
         _ => {

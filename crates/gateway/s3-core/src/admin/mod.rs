@@ -4,11 +4,15 @@
 
 mod arguments;
 mod buckets;
+mod master_key;
 mod notifications;
+mod purge;
 mod usage;
 mod users;
 
 pub use arguments::Admin;
+pub use buckets::change_limits;
+pub use master_key::{Resealed, replace_master_key};
 
 use crate::call::Call;
 use crate::error::{Error, Result};
@@ -49,7 +53,7 @@ pub const COMMANDS: &[(&str, &str)] = &[
     ("user modify", "display-name email access-key secret-key generate-key key-type max-buckets suspended"),
     ("user info", "access-key email stats sync"),
     ("user list", ""),
-    ("user rm", "purge-data"),
+    ("user rm", "purge-data bypass-governance bypass-legal-hold"),
     ("user suspend", ""),
     ("user enable", ""),
     ("user stats", "sync"),
@@ -61,12 +65,16 @@ pub const COMMANDS: &[(&str, &str)] = &[
     ("quota set", "quota-type bucket max-size max-size-kb max-objects enabled"),
     ("quota enable", "quota-type bucket"),
     ("quota disable", "quota-type bucket"),
+    ("global quota get", "quota-type"),
+    ("global quota set", "quota-type max-size max-size-kb max-objects enabled"),
+    ("global quota enable", "quota-type"),
+    ("global quota disable", "quota-type"),
     ("bucket list", "bucket max-entries marker"),
     ("bucket stats", "bucket"),
     ("bucket info", "bucket stats"),
     ("bucket link", "bucket bucket-id new-bucket-name"),
     ("bucket chown", "bucket"),
-    ("bucket rm", "bucket purge-objects"),
+    ("bucket rm", "bucket purge-objects bypass-governance bypass-legal-hold"),
     ("topic list", ""),
     ("topic get", "topic"),
     ("topic stats", "topic"),
@@ -96,9 +104,11 @@ impl Admin<'_> {
             }
 
             self.store.registry.refresh().await?;
+            self.master.follow(self.store).await?;
             match command.split_once(' ').unwrap_or_default() {
                 ("user" | "key" | "caps", _) => users::run(self, command).await,
                 ("quota", verb) => buckets::quota(self, verb).await,
+                ("global", rest) => buckets::global_quota(self, rest.trim_start_matches("quota ")).await,
                 ("bucket", verb) => buckets::run(self, verb).await,
                 ("topic", verb) => notifications::topic(self, verb).await,
                 ("notification", verb) => notifications::notification(self, verb).await,

@@ -1,7 +1,7 @@
 //! Commands about users, their keys and their caps.
 
 use super::arguments::{Admin, READ, WRITE, quota_json, sizes_json, time};
-use super::buckets;
+use super::purge;
 use crate::error::{Code, Error, Result};
 use s3_store::records::{BUCKETS_DEFAULT, User};
 use s3_store::registry::key;
@@ -126,7 +126,7 @@ async fn find_id(admin: &Admin<'_>) -> Result<String> {
 }
 
 async fn stats(admin: &Admin<'_>, id: &str) -> Result<Value> {
-    Ok(admin.store.usage_of(id).await.map(|usage| sizes_json(usage.bytes, usage.objects))?)
+    Ok(admin.store.usage_of(id).await.map(sizes_json)?)
 }
 
 pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
@@ -162,11 +162,7 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
                 json!({"stats": stats(admin, &id).await?, "last_stats_sync": now, "last_stats_update": now}),
             );
         }
-        "user rm" if admin.flag("purge-data")? == Some(true) => {
-            for (name, _) in store.buckets_of(&id, "", usize::MAX).await? {
-                buckets::purge(admin, &*store.bucket(&name).await?).await?;
-            }
-        }
+        "user rm" if admin.flag("purge-data")? == Some(true) => purge::buckets_of(admin, &id).await?,
         _ => {}
     }
 

@@ -150,7 +150,7 @@ impl Credential {
     }
 
     pub async fn of_session(store: &Store, master: &Vault, access: &str, sealed: &str) -> Result<Credential> {
-        let text = master.open(&purpose(access), sealed).map_err(|_| invalid_token())?;
+        let text = master.open_token(&purpose(access), sealed).ok_or_else(invalid_token)?;
         let token: Token = serde_json::from_str(&text).map_err(|_| invalid_token())?;
         let account = Account::load(store, account_of_temporary(access).unwrap_or_default()).await?;
         let account = account.ok_or_else(invalid_token)?;

@@ -152,8 +152,9 @@ pub async fn list(call: &mut Call) -> Result<Response> {
 pub async fn usage(call: &mut Call) -> Result<Response> {
     let user = call.who.user.clone().unwrap_or_default();
     let usage = call.store.usage_of(&user.id).await?;
-    let all = &user.user_quota;
-    let each = &user.bucket_quota;
+    let config = call.store.config().await?;
+    let all = config.limits.quota_of(&user);
+    let each = config.limits.bucket_quota_of(&user);
     Ok(Xml::bare("Usage")
         .nest("Summary", |xml| {
             xml.put("QuotaMaxBytes", limit(all, all.max_bytes))

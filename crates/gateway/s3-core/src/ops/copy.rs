@@ -7,7 +7,7 @@ use crate::crypto::{COPY_SOURCE_SSE, DataKey, SSE};
 use crate::download::Download;
 use crate::error::{Code, Error, Result};
 use crate::large_objects::LargeObject;
-use crate::ops::multipart::open_part;
+use crate::ops::multipart::{commit_part, open_part};
 use crate::ops::read::{self, quoted, with_encryption, write_checksum};
 use crate::ops::write::{self, Intake, REDIRECT_LOCATION};
 use crate::request::{check_key, decode, encode, hex};
@@ -145,8 +145,14 @@ pub async fn write_copy(call: &mut Call, source: &Source) -> Result<Version> {
     };
     let (version, uncommitted) = match shared {
         Some(uncommitted) => {
-            call.store.admit(call.bucket(), 1, old.size).await?;
-            let encryption = old.attributes.encryption.clone();
+            // A copy must not carry the seal of a replaced master key on.
+            let mut encryption = old.attributes.encryption.clone();
+            if let Some(encryption) = &mut encryption
+                && let Some(sealed_key) = call.master.reseal_data_key(&*call.store.io, &encryption.sealed_key)
+            {
+                encryption.sealed_key = sealed_key;
+            }
+
             let checksum = old.attributes.checksum.clone();
             (
                 Version { attributes: Attributes { encryption, checksum, ..attributes }, ..old.clone() },
@@ -218,13 +224,12 @@ pub async fn part(call: &mut Call) -> Result<Response> {
         Some(same) => call.store.share(call.bucket(), &call.key, &[Part { number, ..same.clone() }]).await?,
         None => None,
     };
+    let part_size = range.end - range.start;
     let uncommitted = match shared {
-        Some(uncommitted) => {
-            call.store.admit(call.bucket(), 0, range.end - range.start).await.map(|()| uncommitted)?
-        }
+        Some(uncommitted) => uncommitted,
         None => {
-            let length = Some(range.end - range.start);
             let body = &mut source.download(call, range).await?;
+            let length = Some(part_size);
             let intake = Intake {
                 body,
                 length,
@@ -238,7 +243,7 @@ pub async fn part(call: &mut Call) -> Result<Response> {
         }
     };
 
-    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), uncommitted).await?;
+    let part = commit_part(call, &upload, part_size, uncommitted).await?;
     let mut xml = Xml::new("CopyPartResult");
     xml.put("ETag", quoted(&hex(&part.md5))).put("LastModified", clock::iso(part.modified));
 

@@ -8,7 +8,7 @@ use crate::request::check_key;
 use crate::response::Response;
 use crate::xml::{Element, Xml};
 use futures_util::{StreamExt, stream};
-use s3_store::{Condition, Deletion, Version, VersionId};
+use s3_store::{Condition, Deletion, Usage, Version, VersionId};
 
 const KEYS_MAX: usize = 1000;
 const AT_ONCE: usize = 16;
@@ -45,6 +45,14 @@ pub async fn one(
     deletion.bypasses_governance = call.bypasses_governance(subject);
     deletion.condition = Condition { tags: existing.map(|version| version.attributes.tags), ..condition };
     deletion.owner = call.requester();
+
+    // A tenant at its quota can still delete. But a marker that hides nothing would only take space.
+    if id.is_none() && call.bucket().versioning.is_some() {
+        match call.store.admit(call.bucket(), Usage::of_row(key, 1, 0)).await {
+            Err(s3_store::Error::QuotaExceeded) => deletion.only_hides = true,
+            admitted => admitted?,
+        }
+    }
     Ok(call.store.delete(call.bucket(), key, &deletion).await?)
 }
 

@@ -86,10 +86,10 @@ fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
         LifecycleRule { days: Some(_), date: Some(_), .. } => {
             Err(Error::malformed("Expiration has Days or Date, not both."))
         }
-        LifecycleRule { noncurrent_kept: Some(_), noncurrent_days: None, .. } => {
+        LifecycleRule { noncurrent_kept: Some(0), noncurrent_days: None, .. } => {
             Err(Error::malformed(format!("{NONCURRENT} lacks NoncurrentDays.")))
         }
-        LifecycleRule { noncurrent_days: None, upload_days: None, .. } if !expires => {
+        LifecycleRule { noncurrent_days: None, noncurrent_kept: None, upload_days: None, .. } if !expires => {
             Err(Error::bad_request("A rule needs an action."))
         }
         LifecycleRule { upload_days: Some(_), .. } if selects_objects => {
@@ -131,8 +131,9 @@ fn to_xml(rules: &[LifecycleRule]) -> Response {
                     .each("Date", rule.date.map(clock::iso))
                     .each("ExpiredObjectDeleteMarker", rule.removes_markers)
             })
-            .list(NONCURRENT, rule.noncurrent_days, |xml, days| {
-                xml.put("NoncurrentDays", days).each("NewerNoncurrentVersions", rule.noncurrent_kept)
+            .list(NONCURRENT, rule.noncurrent_days.or(rule.noncurrent_kept), |xml, _| {
+                xml.each("NoncurrentDays", rule.noncurrent_days)
+                    .each("NewerNoncurrentVersions", rule.noncurrent_kept)
             })
             .list(UPLOADS, rule.upload_days, |xml, days| xml.put("DaysAfterInitiation", days))
     });
@@ -158,6 +159,10 @@ pub async fn put(call: &mut Call) -> Result<Response> {
         )));
     } else if BTreeSet::from_iter(rules.iter().map(|rule| &rule.id)).len() < rules.len() {
         return Err(Error::invalid("Two rules have one ID."));
+    }
+
+    if rules.iter().any(|rule| rule.noncurrent_kept.is_some() && rule.noncurrent_days.is_none()) {
+        call.store.require_level_4("NewerNoncurrentVersions without NoncurrentDays").await?;
     }
 
     let minimum = match call.head.header(MINIMUM) {

@@ -6,13 +6,15 @@ use crate::error::{Code, Error, Result};
 use crate::ops::settings::{unset, update_object};
 use crate::response::Response;
 use crate::xml::Xml;
-use s3_store::records::{Bucket, ObjectLock};
-use s3_store::{Attributes, DAY_MS, Retention};
+use s3_store::records::{Bucket, Limits, ObjectLock};
+use s3_store::{Attributes, DAY_MS, Retention, Store};
 
 pub const MODE: &str = "x-amz-object-lock-mode";
 pub const UNTIL: &str = "x-amz-object-lock-retain-until-date";
 pub const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
 const YEARS_MAX: i64 = 100;
+/// A client computes the longest retention by its own clock, which a signature allows to be so far ahead.
+const SKEW_MS: u64 = 15 * 60_000;
 
 pub fn mode_name(is_compliance: bool) -> &'static str {
     if is_compliance { "COMPLIANCE" } else { "GOVERNANCE" }
@@ -48,8 +50,19 @@ fn retention(call: &Call, mode: Option<&str>, until: Option<&str>) -> Result<Opt
     }))
 }
 
+/// Refuses a retention of so many milliseconds, if the operator allows none so long.
+fn check_length(limits: &Limits, length: u64) -> Result<()> {
+    match limits.retention_days {
+        Some(days) if length > u64::from(days) * DAY_MS + SKEW_MS => {
+            let message = format!("The operator allows retentions of at most {days} days.");
+            Err(Error::new(Code::InvalidRetentionPeriod, message))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// What a new version's headers ask for.
-pub fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
+pub async fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
     let retention = retention(call, call.head.header(MODE), call.head.header(UNTIL))?;
     let legal_hold = call.head.header(LEGAL_HOLD).map(|text| parse(text, hold_name)).transpose()?;
     for (_, action) in
@@ -61,15 +74,24 @@ pub fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
         call.check(call.subject(), action, Right::Owner)?;
     }
 
+    if let Some(retention) = &retention {
+        check_length(&call.store.config().await?.limits, retention.until.saturating_sub(call.store.now()))?;
+    }
     Ok((retention, legal_hold))
 }
 
-/// The retention of a new version that names none.
-pub fn by_default(bucket: &Bucket, now: u64) -> Option<Retention> {
-    let lock = bucket.lock.as_ref()?;
+fn default_days(lock: &ObjectLock) -> Option<u32> {
     // With as many leap days as so many years can have.
-    let days = lock.days.or(lock.years.map(|years| years * 365 + years.div_ceil(4)))?;
-    Some(Retention { is_compliance: lock.is_compliance, until: now + u64::from(days) * DAY_MS })
+    lock.days.or(lock.years.map(|years| years * 365 + years.div_ceil(4)))
+}
+
+/// The retention of a new version that names none. The bucket's rule may be older than the operator's limit.
+pub async fn by_default(store: &Store, bucket: &Bucket) -> Result<Option<Retention>> {
+    let Some(lock) = &bucket.lock else { return Ok(None) };
+    let Some(days) = default_days(lock) else { return Ok(None) };
+
+    let days = days.min(store.config().await?.limits.retention_days.unwrap_or(days));
+    Ok(Some(Retention { is_compliance: lock.is_compliance, until: store.now() + u64::from(days) * DAY_MS }))
 }
 
 pub async fn get_default(call: &mut Call) -> Result<Response> {
@@ -110,6 +132,9 @@ pub async fn put_default(call: &mut Call) -> Result<Response> {
         }
     }
 
+    let days = default_days(&lock).unwrap_or(0);
+    check_length(&call.store.config().await?.limits, u64::from(days) * DAY_MS)?;
+
     let apply = |bucket: &mut Bucket| {
         bucket.lock = Some(lock.clone());
         if bucket.versioning == Some(true) {
@@ -140,7 +165,13 @@ pub async fn put_retention(call: &mut Call) -> Result<Response> {
     enabled(call.bucket())?;
     let new =
         retention(call, call.document.trimmed_text("Mode"), call.document.trimmed_text("RetainUntilDate"))?;
+    let config = call.store.config().await?;
+
     let change = |attributes: &mut Attributes| {
+        // One that is older than the operator's limit may be repeated.
+        if let Some(retention) = new.as_ref().filter(|_| new != attributes.retention) {
+            check_length(&config.limits, retention.until.saturating_sub(call.store.now()))?;
+        }
         attributes.retention.clone_from(&new);
         Ok(())
     };

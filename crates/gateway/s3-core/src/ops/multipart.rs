@@ -10,15 +10,19 @@ use crate::ops::listing::PAGE_MAX;
 use crate::ops::read::{quoted, with_checksum, with_encryption, write_checksum};
 use crate::ops::write::{self, Intake, META};
 use crate::ops::{lock, tags};
-use crate::request::{encode_path, hex};
+use crate::request::hex;
 use crate::response::Response;
 use crate::xml::{Element, Xml};
 use md5::{Digest, Md5};
-use s3_store::{Part, Upload, Version, VersionId};
+use s3_store::{Part, UncommittedContent, Upload, Usage, Version, VersionId};
 
 const PARTS_MAX: u32 = 10_000;
 /// Of each part but the last.
 const PART_BYTES_MIN: u64 = 5 << 20;
+/// About what a part's row takes to say where its data is.
+const BLOB_BYTES: u64 = 100;
+/// What a completion adds: its bytes and rows are counted already.
+const ONE_OBJECT: Usage = Usage { objects: 1, bytes: 0, index_bytes: 0, shards: 0 };
 
 fn upload_id(call: &Call) -> Result<VersionId> {
     Ok(call.head.parameter("uploadId").and_then(VersionId::parse).ok_or(s3_store::Error::NoSuchUpload)?)
@@ -92,6 +96,17 @@ pub async fn open_part(call: &Call) -> Result<(Upload, u32)> {
     Ok((upload, number))
 }
 
+/// Counts a part against the quotas, and adds it to its upload.
+pub async fn commit_part(
+    call: &Call,
+    upload: &Upload,
+    size: u64,
+    content: UncommittedContent,
+) -> Result<Part> {
+    call.store.admit(call.bucket(), Usage::of_row(&call.key, 0, size).with_index_bytes(BLOB_BYTES)).await?;
+    Ok(call.store.put_part(call.bucket(), &call.key, upload.upload_id(), content).await?)
+}
+
 pub async fn create(call: &mut Call) -> Result<Response> {
     let (mut attributes, _) = write::attributes(call).await?;
     let of_type = call.head.header("x-amz-checksum-type");
@@ -101,8 +116,11 @@ pub async fn create(call: &mut Call) -> Result<Response> {
         return Err(Error::bad_request("x-amz-checksum-type needs x-amz-checksum-algorithm."));
     }
 
-    // The object counts at its completion.
-    call.store.check_quota(call.bucket(), 1, 0).await?;
+    // The object counts at its completion, and the upload's row now.
+    call.store.check_quota(call.bucket(), ONE_OBJECT).await?;
+    let row = Usage::of_row(&call.key, 0, 0).with_index_bytes(attributes.metadata_bytes());
+    call.store.admit(call.bucket(), row).await?;
+
     let upload = call.store.create_upload(call.bucket(), &call.key, call.requester(), attributes).await?;
     let mut xml = Xml::new("InitiateMultipartUploadResult");
     let sum = upload.attributes.checksum.as_ref();
@@ -141,8 +159,8 @@ pub async fn put_part(call: &mut Call) -> Result<Response> {
         number: Some(number),
     };
 
-    let (uncommitted, _) = write::take_in(call, intake).await?;
-    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), uncommitted).await?;
+    let (uncommitted, part) = write::take_in(call, intake).await?;
+    let part = commit_part(call, &upload, part.size, uncommitted).await?;
     let response =
         with_checksum(Response::empty(200).with("etag", quoted(&hex(&part.md5))), part.checksum.as_ref(), 0);
     Ok(with_encryption(response, &call.head, &upload.attributes))
@@ -247,11 +265,12 @@ async fn admit_completion(call: &Call) -> Result<()> {
     {
         return Err(bad_digest("type of checksum"));
     }
-    Ok(call.store.admit(call.bucket(), 1, 0).await?)
+    Ok(call.store.admit(call.bucket(), ONE_OBJECT).await?)
 }
 
 pub async fn complete(call: &mut Call) -> Result<Response> {
     admit_completion(call).await?;
+    let default_retention = lock::by_default(&call.store, call.bucket()).await?;
 
     let head = &call.head;
     let sent = Algorithm::sent(&call.head)?;
@@ -275,8 +294,7 @@ pub async fn complete(call: &mut Call) -> Result<Response> {
                 .ok_or_else(|| bad_digest(algorithm.0))?;
         }
 
-        attributes.retention =
-            attributes.retention.or_else(|| lock::by_default(call.bucket(), call.store.now()));
+        attributes.retention = attributes.retention.or_else(|| default_retention.clone());
         let md5 = parts.iter().fold(Md5::new(), |md5, part| md5.chain_update(part.md5)).finalize();
         Ok(Version { size, etag: format!("{}-{count}", hex(&md5)), attributes, ..Version::default() })
     };
@@ -286,7 +304,7 @@ pub async fn complete(call: &mut Call) -> Result<Response> {
         .await?;
     let mut xml = Xml::new("CompleteMultipartUploadResult");
     let sum = version.attributes.checksum.as_ref();
-    xml.put("Location", format!("/{}/{}", call.bucket_name, encode_path(&call.key)));
+    xml.put("Location", write::location(call));
     xml.put("Bucket", call.bucket().split_name().1).put("Key", &call.key).put("ETag", quoted(&version.etag));
     let response = write_checksum(&mut xml, sum, version.parts)
         .each("ChecksumType", sum.map(checksum::type_name))

@@ -67,6 +67,8 @@ fn requested_range(request: &Request, version: &Version) -> Result<Option<Range<
     let range = match spec {
         Some((Some(first), Some(last))) if first <= last => first..last.saturating_add(1).min(size),
         Some((Some(first), None)) => first..size,
+        // The end of an empty object is all of it (RFC 9110, 14.1.2).
+        Some((None, Some(1..))) if size == 0 => return Ok(None),
         Some((None, Some(length))) => size.saturating_sub(length)..size,
         _ => return Ok(None),
     };

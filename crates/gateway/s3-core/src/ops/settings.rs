@@ -8,7 +8,7 @@ use crate::policy::{POLICY_BYTES_MAX, Policy};
 use crate::response::Response;
 use crate::xml::{Element, Xml};
 use s3_store::records::{Bucket, ENFORCED, PublicAccessBlock};
-use s3_store::{Attributes, Owner, Version};
+use s3_store::{Attributes, Owner, Usage, Version};
 
 /// Applies a change that cannot fail.
 pub async fn set(call: &Call, status: u16, change: &dyn Fn(&mut Bucket)) -> Result<Response> {
@@ -48,6 +48,12 @@ pub async fn update_object(
         change(&mut attributes).map(|()| attributes)
     };
 
+    let former_bytes = call.version().attributes.metadata_bytes();
+    let growth = apply(call.version())?.metadata_bytes().saturating_sub(former_bytes);
+    if growth > 0 {
+        call.store.admit(call.bucket(), Usage::default().with_index_bytes(growth)).await?;
+    }
+
     let bypasses = call.bypasses_governance(Subject { version: Some(call.version()), ..call.subject() });
     let version = call.store.update(call.bucket(), &call.key, id, bypasses, &apply).await?;
     Ok(with_version(Response::empty(status), call.bucket(), &version))
@@ -55,6 +61,24 @@ pub async fn update_object(
 
 pub async fn location(call: &mut Call) -> Result<Response> {
     Ok(Xml::new("LocationConstraint").text(call.bucket().location.trim_start_matches("us-east-1")).into())
+}
+
+// These four cannot be switched on. Tools that read all of a bucket's settings learn that they are off.
+
+pub async fn get_logging(_: &mut Call) -> Result<Response> {
+    Ok((&mut Xml::new("BucketLoggingStatus")).into())
+}
+
+pub async fn get_acceleration(_: &mut Call) -> Result<Response> {
+    Ok((&mut Xml::new("AccelerateConfiguration")).into())
+}
+
+pub async fn get_request_payment(_: &mut Call) -> Result<Response> {
+    Ok(Xml::new("RequestPaymentConfiguration").put("Payer", "BucketOwner").into())
+}
+
+pub async fn get_replication(_: &mut Call) -> Result<Response> {
+    Err(unset(Code::ReplicationConfigurationNotFoundError))
 }
 
 pub async fn get_versioning(call: &mut Call) -> Result<Response> {

@@ -14,12 +14,12 @@ use crate::ops::read::{REPEATED, entity_tags, quoted, with_checksum, with_encryp
 use crate::ops::settings::with_version;
 use crate::ops::{lock, tags};
 use crate::payload::Payload;
-use crate::request::{Body, Request, encode, hex};
+use crate::request::{Body, Request, decode, encode, encode_path, hex};
 use crate::response::Response;
 use crate::xml::Xml;
 use bytes::Bytes;
 use s3_store::records::{Bucket, ENFORCED, STANDARD};
-use s3_store::{Attributes, Condition, Grant, Owner, Part, UncommittedContent, Version};
+use s3_store::{Attributes, Condition, Grant, Owner, Part, UncommittedContent, Usage, Version};
 use std::rc::Rc;
 
 /// The most that one request may write.
@@ -130,7 +130,7 @@ pub async fn attributes(call: &Call) -> Result<(Attributes, Option<DataKey>)> {
     let grants = acl::from_headers(&call.store, head, &owner, &bucket_owner).await?.flatten();
     Call::check_acl(bucket, &grants)?;
 
-    let (retention, legal_hold) = lock::requested(call)?;
+    let (retention, legal_hold) = lock::requested(call).await?;
 
     let class = match head.header("x-amz-storage-class") {
         None | Some("") => STANDARD.to_owned(),
@@ -204,7 +204,8 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(UncommittedCont
     if length.is_some_and(|length| length > BODY_BYTES_MAX) {
         return Err(too_large());
     }
-    call.store.check_quota(call.bucket(), new_objects, length.unwrap_or(0)).await?;
+    call.store.check_quota(call.bucket(), Usage::of_row(&call.key, new_objects, length.unwrap_or(0))).await?;
+    let mut reservation = call.store.reserve(call.bucket());
 
     // All parts of an upload have one data key, and each counts its blocks from zero. The salt gives each
     // part a key of its own, so that no nonce is used twice under one key.
@@ -229,9 +230,7 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(UncommittedCont
         if size > BODY_BYTES_MAX {
             return Err(too_large());
         }
-        if length.is_none() {
-            call.store.check_quota(call.bucket(), new_objects, size).await?;
-        }
+        reservation.grow_to(size).await?;
 
         digester.update(&piece);
 
@@ -258,9 +257,6 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(UncommittedCont
     }
 
     let (mut md5, checksum) = digester.finish(is_requests.then_some(&call.head), body)?;
-
-    // Quotas are charged only now. A gateway remembers a charge for seconds, and uploads may take longer.
-    call.store.admit(call.bucket(), new_objects, size).await?;
 
     if let Some(key) = key {
         md5 = key.mask_etag(md5);
@@ -290,8 +286,13 @@ async fn bucket_now(call: &Call, uncommitted: &UncommittedContent) -> Result<Rc<
 pub async fn commit(call: &Call, mut version: Version, uncommitted: UncommittedContent) -> Result<Version> {
     let bucket = bucket_now(call, &uncommitted).await?;
     if version.attributes.retention.is_none() {
-        version.attributes.retention = lock::by_default(&bucket, call.store.now());
+        version.attributes.retention = lock::by_default(&call.store, &bucket).await?;
     }
+
+    // Quotas are charged only now. A gateway remembers a charge for seconds, and uploads may take longer.
+    let inline_bytes = if uncommitted.is_large() { 0 } else { version.size };
+    let in_index = inline_bytes + version.attributes.metadata_bytes();
+    call.store.admit(&bucket, Usage::of_row(&call.key, 1, version.size).with_index_bytes(in_index)).await?;
 
     Ok(call.store.put(&bucket, &call.key, version, uncommitted, &condition(call)).await?)
 }
@@ -310,6 +311,25 @@ pub fn announce(call: &Call, response: Response, version: &Version) -> Response 
     let response = with_version(response, call.bucket(), version);
     let response = with_encryption(response, &call.head, &version.attributes);
     with_expiration(response, call.bucket(), &call.key, version)
+}
+
+/// The URL of the call's object, by the scheme and host under which the client has reached the gateway.
+pub fn location(call: &Call) -> String {
+    let scheme = if call.head.is_tls { "https" } else { "http" };
+    let origin = call.head.header("host").map(|host| format!("{scheme}://{host}")).unwrap_or_default();
+    let key = encode_path(&call.key);
+
+    // Where the host names the bucket, a form's path is empty, and an upload's is its key.
+    let is_form = call.head.parameter("uploadId").is_none();
+    let hosted_path = format!("/{}", if is_form { "" } else { &call.key });
+    if decode(&call.head.path).is_ok_and(|path| path == hosted_path) {
+        return format!("{origin}/{key}");
+    }
+
+    match call.bucket().split_name() {
+        ("", bucket) => format!("{origin}/{bucket}/{key}"),
+        (tenant, bucket) => format!("{origin}/{}:{}/{key}", encode(tenant), encode(bucket)),
+    }
 }
 
 /// `PutObject`. The gateway has checked the signature and the right to write.
@@ -346,7 +366,7 @@ pub async fn post(call: &mut Call) -> Result<Response> {
     let etag = response.answer.header("etag").unwrap_or_default().to_owned();
     let (_tenant, bucket) = call.bucket().split_name();
     let key = &call.key;
-    let location = format!("/{}/{}", call.bucket_name, crate::request::encode_path(key));
+    let location = location(call);
 
     let redirect = head.header("success_action_redirect").or(head.header("redirect"));
     if let Some(url) = redirect

@@ -35,6 +35,7 @@ pub const OBJECT_ACTIONS: &str = "\
 pub const BUCKET_ACTIONS: &str = "\
     DeleteBucketWebsite GetBucketWebsite PutBucketWebsite \
     DeleteBucket DeleteBucketPolicy GetBucketAcl GetBucketCORS GetBucketLocation \
+    GetAccelerateConfiguration GetBucketLogging GetBucketRequestPayment GetReplicationConfiguration \
     GetBucketObjectLockConfiguration GetBucketOwnershipControls GetBucketPolicy GetBucketPolicyStatus \
     GetBucketPublicAccessBlock GetBucketTagging GetBucketVersioning GetEncryptionConfiguration \
     GetLifecycleConfiguration ListBucket ListBucketMultipartUploads ListBucketVersions PutBucketAcl \

@@ -65,8 +65,14 @@ struct Saver<'a> {
 }
 
 impl Saver<'_> {
-    fn unsealed(&self, mut version: Version) -> anyhow::Result<Version> {
+    async fn unsealed(&self, mut version: Version) -> anyhow::Result<Version> {
         if let Some(encryption) = version.attributes.encryption.as_mut().filter(|e| !e.is_customers) {
+            // The master key may have been replaced since the backup began.
+            if self.master.open_data_key(&encryption.sealed_key).is_none() {
+                self.store.registry.refresh().await?;
+                self.master.follow(self.store).await?;
+            }
+
             let key = self.master.open_data_key(&encryption.sealed_key);
             encryption.sealed_key = key.context("the master key does not open its key")?.into();
         }
@@ -112,7 +118,13 @@ impl Saver<'_> {
         };
 
         self.bytes_read.set(self.bytes_read.get() + length);
-        Ok(SavedVersion { key: key.to_owned(), version: self.unsealed(version)?, parts, length, content })
+        Ok(SavedVersion {
+            key: key.to_owned(),
+            version: self.unsealed(version).await?,
+            parts,
+            length,
+            content,
+        })
     }
 
     /// `None` if the version was deleted after it was listed.
@@ -124,7 +136,7 @@ impl Saver<'_> {
     ) -> anyhow::Result<Option<SavedVersion>> {
         // The bytes of a version never change. Its tags, ACL and lock do, and the listing has those.
         if let Some(earlier) = earlier.filter(|earlier| earlier.version.position() == listed.position()) {
-            return Ok(Some(SavedVersion { version: self.unsealed(listed.clone())?, ..earlier }));
+            return Ok(Some(SavedVersion { version: self.unsealed(listed.clone()).await?, ..earlier }));
         }
 
         for _ in 0..ATTEMPTS {

@@ -1,14 +1,19 @@
 //! A whole gateway on the simulation's cluster, without faults.
 
+mod deleted_projects;
 mod doors;
 mod format;
 mod iam;
 mod inputs;
 mod interruptions;
+mod limits;
+mod master_key;
 mod notifications;
 mod objects;
 mod policies;
+mod proxies;
 mod records;
+mod responses;
 mod rig;
 mod rights;
 mod swift;

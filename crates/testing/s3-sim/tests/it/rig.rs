@@ -72,7 +72,7 @@ impl Body for Slow {
 pub struct Rig {
     pub world: Rc<World>,
     pub store: Store,
-    master: Rc<Vault>,
+    pub master: Rc<Vault>,
     gateway: Rc<Gateway>,
 }
 
@@ -88,10 +88,12 @@ impl Rig {
 
         let join = async move |update: &mut Update<'_>| {
             let secrets = [(CLOUD_SECRET.to_owned(), sealed.clone())].into();
-            update
-                .get(key::CONFIG)
-                .await
-                .map(|config: Option<Config>| update.put(key::CONFIG, &Config { secrets, ..config.unwrap() }))
+            update.get(key::CONFIG).await.map(|config: Option<Config>| {
+                update.put(
+                    key::CONFIG,
+                    &Config { secrets, master_key: Vault::new(b"master").fingerprint(), ..config.unwrap() },
+                )
+            })
         };
         world.block_on(async move { registry.update(join).await }).unwrap();
 
@@ -183,6 +185,24 @@ impl Rig {
             result.set(gateway.handle(request, Box::new(body)).await.answer.status);
         }));
         status
+    }
+
+    /// Another gateway of the same cluster, with caches of its own.
+    pub fn another_gateway(&self, master: Vault, settings: Settings) -> Rig {
+        let store = Store::new(self.store.io.clone(), s3_sim::INDEX_POOL, self.store.tuning.clone());
+        let master = Rc::new(master);
+        let gateway =
+            Gateway::new(store.clone(), master.clone(), settings, Shared::default(), Box::new(Cloud));
+        Rig { world: self.world.clone(), store, master, gateway: Rc::new(gateway) }
+    }
+
+    pub fn set_limits(&self, new: s3_store::records::Limits) {
+        let store = self.store.clone();
+        let change = move |limits: &mut s3_store::records::Limits| {
+            limits.clone_from(&new);
+            Ok(())
+        };
+        self.world.block_on(async move { s3_core::admin::change_limits(&store, &change).await }).unwrap();
     }
 
     /// Changes a bucket's record, past all checks.

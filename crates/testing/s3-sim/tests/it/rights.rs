@@ -169,7 +169,8 @@ fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
         let answer =
             rig.send("alice", sample(operation, "alice", &upload).with("origin", "friend"), body(operation));
         assert!(
-            answer.status < 300 && !text(&answer).contains("<Error>"),
+            (answer.status < 300 && !text(&answer).contains("<Error>"))
+                || element(&answer, "Code") == "ReplicationConfigurationNotFoundError",
             "{name} by its owner: {}",
             text(&answer)
         );
@@ -208,7 +209,8 @@ fn limited_and_expired_keys_are_refused_at_every_operation() {
             !["GET", "HEAD"].contains(&operation.method),
             "{name} by a reader"
         );
-        assert!(status(&unlimited) < 300, "{name} by a user that may do everything");
+        let allowed = if name == "GetBucketReplication" { 404..405 } else { 200..300 };
+        assert!(allowed.contains(&status(&unlimited)), "{name} by a user that may do everything");
     }
 }
 
@@ -252,7 +254,7 @@ fn an_unknown_subresource_changes_nothing() {
         "DELETE /empty?replication",
         "DELETE /empty?of-the-future",
         "PUT /bucket/object?renameObject",
-        "GET /bucket?replication",
+        "GET /bucket?inventory",
     ] {
         assert_eq!(element(&rig.send("alice", request(line), ""), "Code"), "NotImplemented", "{line}");
     }

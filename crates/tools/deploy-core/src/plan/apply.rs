@@ -210,6 +210,10 @@ impl Planner<'_> {
             self.alone(name, Step::StartS3(at, s3.flags()))?;
         }
 
+        if let Some(limits) = &s3.limits {
+            self.at_monitor(Step::LimitS3(limits.flags()))?;
+        }
+
         let endpoint = first.filter(|_| spec.with(Role::Cloud).next().is_some()).map(|at| s3.endpoint(at));
         endpoint.map_or(Ok(()), |endpoint| self.at_monitor(Step::JoinS3(endpoint)))
     }

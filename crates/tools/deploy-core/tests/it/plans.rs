@@ -413,6 +413,23 @@ fn an_upgrade_restarts_our_mds_after_the_osds_and_leaves_stocks_alone() {
 }
 
 #[test]
+fn s3_gets_the_limits_of_the_file() {
+    let world = running();
+    let file = |line: &str| format!("{line}\n{}", SPEC.replacen("'mon'", "'mon', 's3'", 1));
+
+    let steps = ["pools and keys of S3", "--user-size=2T --user-objects=none"];
+    has_in_order(&apply(&world, &file("s3.limits.user_size = '2T'")), &steps);
+
+    for bad in [
+        "s3.limits.user_size = '2 tons'",
+        "s3.limits.deleted_project_days = 0",
+        "s3.trusted_proxies = ['proxy']",
+    ] {
+        assert!(Spec::parse(&file(bad)).is_err(), "{bad}");
+    }
+}
+
+#[test]
 fn s3_gateways_come_and_go_with_their_role() {
     let mut world = running();
     let with_role = SPEC.replacen("'mon'", "'mon', 's3'", 2);
