@@ -147,3 +147,19 @@ fn a_policy_can_bound_retentions() {
     let lock = |until| app.send(put.clone().with("x-amz-object-lock-retain-until-date", until), "").status;
     assert_eq!(["2060-01-01", "2200-01-01"].map(lock), [200, 403]);
 }
+
+#[test]
+fn a_large_object_of_swift_shows_no_segment_beside_the_prefix() {
+    let rig = with_objects();
+    let statements = json!([allow("s3:*", "arn:aws:s3:::bucket/a/*"), allow("s3:ListBucket", "*")]);
+    let app = Key::of(&rig, "alice").new_user("app", statements);
+
+    for (segment, expected) in [("bucket/a/key", 200), ("bucket/b/key", 403)] {
+        rig.ok(request(&format!("PUT /{segment}")), "payload");
+        rig.ok(request("PUT /swift/v1/AUTH_alice/bucket/a/large").with("x-object-manifest", segment), "");
+        let copy = request("PUT /bucket/a/copy").with("x-amz-copy-source", "bucket/a/large");
+
+        assert_eq!(app.status("GET /bucket/a/large"), expected);
+        assert_eq!(app.send(copy, "").status, expected);
+    }
+}
