@@ -18,7 +18,7 @@ cd "$T" && cp "$HERE/tofu.tf" .
 
 tofu init -plugin-dir "$TOOLS/s3-tofu/plugins" >/dev/null
 tofu apply -auto-approve | grep 'complete'
-tofu plan -detailed-exitcode >plan || die "a second plan has work: $(cat plan)"
+tofu plan -detailed-exitcode >planned || die "a second plan has work: $(cat planned)"
 
 say "the key has what the three policies give it"
 AWS_ACCESS_KEY_ID=$(tofu output -raw access) AWS_SECRET_ACCESS_KEY=$(tofu output -raw secret) /usr/bin/python3 - <<'END'

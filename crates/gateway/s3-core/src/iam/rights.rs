@@ -9,7 +9,7 @@ use crate::policy::PolicyRequest;
 use s3_store::VersionId;
 
 impl Call {
-    /// The value of a condition key that describes the sender. `is_own` says that the policy is of its account.
+    /// The value of a condition key about the sender. `is_own` says that the policy is of its account.
     ///
     /// Anybody can make an IAM user of any name. So other accounts' policies see the account's name instead.
     pub fn sender_value(&self, key: &str, is_own: bool) -> Option<String> {
@@ -116,7 +116,7 @@ impl Call {
         Ok(())
     }
 
-    /// Checks the right to list or abort an upload. As in S3, who has begun it needs only to be a writer still.
+    /// Checks the right to list or abort an upload. As in S3, who has begun it only needs to be a writer.
     pub async fn check_upload_right(&self, action: &str, right: Right) -> Result<()> {
         let subject = self.subject();
         let Err(denial) = self.check(subject, action, right) else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! Policies of buckets, identities and roles, in IAM's language. What a policy could say without an effect is refused.
+//! Policies of buckets, identities and roles, in IAM's language. What a policy could say without an
+//! effect is refused.
 
 mod check;
 mod iam;

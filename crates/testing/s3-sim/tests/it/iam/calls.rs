@@ -1,5 +1,5 @@
-//! Each call of IAM and STS is sent by strangers, by limited and expired keys, and by its owner. So a new call
-//! fails here until it has a line in [`SCRIPT`].
+//! Each call of IAM and STS is sent by strangers, by limited and expired keys, and by its owner. So a new
+//! call fails here until it has a line in [`SCRIPT`].
 
 use super::key::{Key, allow, code, document, trust};
 use super::web_identity::{ISSUER, allow_issuer};
@@ -9,7 +9,7 @@ use s3_store::iam::Directory;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Calls with their parameters, in an order in which each succeeds. `X` stands for each kind before the colon.
+/// Calls with their parameters, in an order in which each succeeds. `X` is each kind before the colon.
 const SCRIPT: &str = "\
     User Group: CreateX XName, UpdateX XName NewPath
     Role: CreateX XName AssumeRolePolicyDocument, UpdateX XName, UpdateXDescription XName Description

@@ -140,7 +140,7 @@ impl<'a> Key<'a> {
         )
     }
 
-    /// Keys of this account that may do nothing outside the bucket `elsewhere`, each with its refusal's status.
+    /// Its keys that may do nothing outside the bucket `elsewhere`, each with its refusal's status.
     pub fn powerless_keys(&self) -> [(&'static str, Key<'a>, u16); 4] {
         let elsewhere = allow("*", "arn:aws:s3:::elsewhere*");
         let expired_session = self.obtain("GetSessionToken", &[("DurationSeconds", "900")]);
