@@ -24,11 +24,19 @@ impl World {
         pacing
     }
 
-    /// No OSD leads more recoveries than `osd_max_backfills`.
+    /// No OSD leads more recoveries than `osd_max_backfills`, or keeps a slot that no primary asks for.
     pub(crate) fn check_reservations(&mut self, i: usize) {
         let Some(run) = self.osds[i].run.as_ref().filter(|r| !r.core.reservations().is_empty()) else {
             return;
         };
+
+        // A later recovery of the same PG would free such a slot, and so hide it from the final check.
+        let is_unasked = |pgid: &_| run.core.pgs().any(|pg| pg.pgid() == *pgid && !pg.is_asked_for_slot());
+        let leaked = run.core.reservations().remote.holders().find(is_unasked);
+        if let Some(pgid) = leaked {
+            return self.fail(format!("osd.{i} has reservations that nobody asks for, in pg {pgid}"));
+        }
+
         let running = run.core.pgs().filter(|pg| pg.is_recovering()).count() as u64;
         if running > 1 && running > self.pacing().max_backfills {
             self.fail(format!("osd.{i} recovers {running} PGs at once, beyond osd_max_backfills"));

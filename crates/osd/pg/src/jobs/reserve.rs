@@ -36,6 +36,11 @@ impl Pg {
         self.primary.reservation.granted.is_some() && !self.reset_due
     }
 
+    /// True while the primary of this interval asks this member for a slot.
+    pub fn is_asked_for_slot(&self) -> bool {
+        self.jobs.primary_request.is_some()
+    }
+
     fn priority(&self, job: Job) -> u8 {
         let complete = |peer: &Member| match self.primary.peer_missing.get(peer) {
             _ if *peer == self.whoami => self.missing.is_empty(),
