@@ -10,6 +10,7 @@ use crate::blob::Blob;
 use crate::codec::StoredPart;
 use crate::device::{UNIT_BYTES, UnitWrite, whole_units};
 use crate::journal::{JournalOp, Seg, TxnWriter};
+use crate::keys;
 use crate::node::{CHUNK_UNITS, Chunk, Node, Slot, UnitLocation};
 use crate::omap_key::OmapKey;
 use crate::state::{Bases, Name, State, UnitData, Waiting, chunk_of, split_unit};
@@ -318,7 +319,7 @@ impl State {
             }
             TxnOp::OmapSet { coll, oid, pairs } => {
                 let object_id = self.lookup_or_create(coll, &oid)?;
-                let bytes = pairs.iter().map(|(k, v)| (k.len() + v.len() + 96) as u64).sum();
+                let bytes = pairs.iter().map(|(k, v)| keys::weight(k.len()) + v.len() as u64 + 96).sum();
                 self.grew(pairs.len() as u64, bytes);
                 let node = self.node_mut(object_id);
                 node.active.map.extend(pairs.iter().map(|(k, v)| (OmapKey::new(k), Some(own(v)))));

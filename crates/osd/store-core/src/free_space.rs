@@ -16,6 +16,7 @@
 //! durable. So a checkpoint starts early when much of the space waits for one.
 
 use crate::device::UNIT_BYTES;
+use crate::keys;
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS};
 use crate::state::{Name, State};
 use levels::StorageLevel;
@@ -178,7 +179,8 @@ impl State {
                 TxnOp::Zero { .. } => g.units += 2,
                 TxnOp::Truncate { .. } => (g.units, g.frees) = (g.units + 1, true),
                 TxnOp::OmapSet { pairs, .. } => {
-                    g.meta += pairs.iter().map(|(k, v)| (k.len() + v.len()) as u64 + 96).sum::<u64>();
+                    g.meta +=
+                        pairs.iter().map(|(k, v)| keys::weight(k.len()) + v.len() as u64 + 96).sum::<u64>();
                     g.keys += pairs.len() as u64;
                 }
                 TxnOp::SetAttr { value, .. } => g.meta += value.len() as u64,

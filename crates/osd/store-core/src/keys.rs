@@ -86,6 +86,13 @@ fn put_str(out: &mut Vec<u8>, s: &[u8]) {
     out.extend_from_slice(&[0, 0]);
 }
 
+/// The bytes that a key of this length counts for when space is set aside. Few long keys fit into a page, so
+/// inner pages repeat many of them.
+pub fn weight(len: usize) -> u64 {
+    const SHORT_MAX: usize = 256;
+    if len <= SHORT_MAX { len as u64 } else { 3 * len as u64 }
+}
+
 /// Key of a collection.
 pub fn coll(c: CollId) -> Bytes {
     let mut k = vec![COLL];

@@ -13,7 +13,7 @@ use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 
 const MAGIC: u32 = 0x6750_674c; // "LgPg"
 const HEADER_BYTES: usize = 12;
-/// Bytes a page aims at; only a single entry larger than this makes a larger page.
+/// Bytes a page aims at; only a leaf's single large entry, or an inner page's long keys, make a larger one.
 pub const PAGE_TARGET: usize = 4096;
 
 /// In a reference's number of runs: a mirror follows.
@@ -247,7 +247,10 @@ impl Page {
                 let bytes: usize = e.iter().map(|(key, value)| leaf_entry_len(key, value)).sum();
                 bytes.max(PAGE_TARGET) + e.len() * 64
             }
-            Page::Inner(_, e) => PAGE_TARGET + e.len() * 96,
+            Page::Inner(_, e) => {
+                let bytes: usize = e.iter().map(|(key, _)| key.len()).sum();
+                bytes.max(PAGE_TARGET) + e.len() * 96
+            }
         }
     }
 }

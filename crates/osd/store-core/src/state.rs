@@ -290,9 +290,12 @@ impl State {
         if node.generation != cur {
             node.generation = cur;
             self.dirty_objects.push(object_id);
-            self.dirty_cost += 512;
+
+            let key_bytes = node.oid.nspace.len() + node.oid.effective_key().len() + node.oid.name.len();
+            let bytes = keys::weight(key_bytes).max(512);
+            self.dirty_cost += bytes;
             self.dirty_keys += 1;
-            self.grown_bytes += 512;
+            self.grown_bytes += bytes;
         }
 
         node

@@ -15,6 +15,10 @@ use bytes::Bytes;
 use std::rc::Rc;
 use thiserror::Error;
 
+/// A split leaves an inner page at least so many children, however long their keys are. That bounds the
+/// tree's height.
+const CHILDREN_MIN: usize = 4;
+
 /// The index could not be changed.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 pub enum WriteError {
@@ -350,7 +354,7 @@ impl TreeWriter {
         let mut refs = Vec::new();
         match work {
             Work::Leaf(entries) => {
-                for part in split(entries, |e| leaf_entry_len(&e.0, &e.1)) {
+                for part in split(entries, 1, |e| leaf_entry_len(&e.0, &e.1)) {
                     let key = part[0].0.clone();
                     refs.push((key, self.emit_page(cx, Page::Leaf(part))?));
                 }
@@ -364,7 +368,7 @@ impl TreeWriter {
                     })
                     .collect();
 
-                for part in split(entries, |e| inner_entry_len(&e.0, &e.1)) {
+                for part in split(entries, CHILDREN_MIN, |e| inner_entry_len(&e.0, &e.1)) {
                     let key = part[0].0.clone();
                     refs.push((key, self.emit_page(cx, Page::Inner(level, part))?));
                 }
@@ -463,7 +467,7 @@ fn is_empty(w: &Work) -> bool {
     }
 }
 
-/// Under a quarter of a page.
+/// Under about a quarter of a page, or with too few children.
 fn is_small(w: &Work) -> bool {
     let limit = PAGE_CAPACITY / 4;
     let mut sum = 0;
@@ -472,7 +476,11 @@ fn is_small(w: &Work) -> bool {
             sum += leaf_entry_len(&e.0, &e.1);
             sum < limit
         }),
-        Work::Inner(_, c) => c.len() * 48 < limit,
+        Work::Inner(_, children) if children.len() < CHILDREN_MIN => true,
+        Work::Inner(_, children) => {
+            let key_bytes: usize = children.iter().map(|(key, _)| key.len()).sum();
+            children.len() * 48 < limit && key_bytes < PAGE_CAPACITY / 2
+        }
     }
 }
 
@@ -492,8 +500,8 @@ fn join(left: &mut Work, right: Work) {
     }
 }
 
-/// Cuts entries into pages of about the same size.
-fn split<T>(entries: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+/// Cuts entries into pages of about the same size. No cut leaves a page fewer than `entries_min`.
+fn split<T>(entries: Vec<T>, entries_min: usize, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let total: usize = entries.iter().map(&len).sum();
     let target = total.div_ceil(total.div_ceil(PAGE_CAPACITY).max(1));
     let mut parts = Vec::new();
@@ -501,12 +509,22 @@ fn split<T>(entries: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let mut size = 0;
     for e in entries {
         let n = len(&e);
-        if !part.is_empty() && (size + n > PAGE_CAPACITY || size + n / 2 > target) {
+        if part.len() >= entries_min && (size + n > PAGE_CAPACITY || size + n / 2 > target) {
             parts.push(std::mem::take(&mut part));
             size = 0;
         }
         size += n;
         part.push(e);
+    }
+
+    // A short rest borrows from the page before it, or joins it.
+    if part.len() < entries_min
+        && let Some(previous) = parts.last_mut()
+    {
+        previous.append(&mut part);
+        if previous.len() >= 2 * entries_min {
+            part = previous.split_off(previous.len() - entries_min);
+        }
     }
 
     if !part.is_empty() {

@@ -9,4 +9,5 @@ mod free_space;
 mod hard_disk;
 mod index;
 mod large_disks;
+mod long_keys;
 mod pacing;
