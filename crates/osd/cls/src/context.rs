@@ -137,7 +137,7 @@ pub trait ClsContext {
     /// `require_min_compat_client` of the OSDMap, as a release number (`CEPH_RELEASE_*`; 0 unknown).
     fn min_compat_client(&self) -> u8;
 
-    /// `require_osd_release` of the OSDMap, as a release number (16 for pacific).
+    /// The release of Ceph whose methods all OSDs have (16 for pacific). It follows the format level.
     fn require_osd_release(&self) -> u8;
 
     /// Fills `buf` with random bytes.

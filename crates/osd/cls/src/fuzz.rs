@@ -50,6 +50,9 @@ const KEYS: &[&str] = &[
     "otp/a",
     "1_0000000001.000002_a",
     "a",
+    "remote_namespace",
+    "snap_max_order",
+    "snap_order_a",
 ];
 /// Xattrs that methods look at.
 const XATTRS: &[&str] =
@@ -72,7 +75,7 @@ pub fn fuzz_methods(data: &[u8]) {
     }
 
     let mut data = data;
-    let mut object = MemObject::default();
+    let mut object = MemObject { require_osd_release: 20, ..MemObject::default() };
     if data.first().is_some_and(|b| b & 1 == 1) {
         data = &data[1..];
         let mut c = Content { data: take(&mut data).to_vec(), ..Content::default() };

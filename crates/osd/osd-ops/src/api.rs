@@ -209,7 +209,7 @@ pub struct OpEnv<'a> {
     pub next_notify_id: &'a mut u64,
     /// Source of random bytes.
     pub random: &'a mut dyn FnMut(&mut [u8]),
-    /// `require_osd_release` of the map.
+    /// The release of Ceph whose class methods all OSDs have.
     pub require_osd_release: u8,
     /// `require_min_compat_client` of the map.
     pub min_compat_client: u8,

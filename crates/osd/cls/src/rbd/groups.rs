@@ -2,7 +2,10 @@
 //! and snapshots), and the reference to its group in an image's header.
 
 use super::directory;
-use super::util::{Listing, bytes_of, each_with_prefix, op_feature, set_op_features, write_key};
+use super::util::{
+    Listing, bytes_of, each_with_prefix, has_key, has_tentacle, op_feature, read_opt, require_tentacle,
+    set_op_features, start_and_max, write_key,
+};
 use crate::{ClsContext, ClsError};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
@@ -13,6 +16,8 @@ type Out = Result<Bytes, ClsError>;
 const DONE: Bytes = Bytes::new();
 const IMAGE: &str = "image_";
 const SNAP: &str = "snapshot_";
+const SNAP_ORDER: &str = "snap_order_";
+const SNAP_MAX_ORDER: &str = "snap_max_order";
 const REF: &str = "rbd_group_ref";
 /// GROUP_SNAPSHOT_STATE_INCOMPLETE.
 const INCOMPLETE: u8 = 0;
@@ -246,6 +251,22 @@ fn snap_key(id: &str) -> String {
     format!("{SNAP}{id}")
 }
 
+fn order_key(id: &str) -> String {
+    format!("{SNAP_ORDER}{id}")
+}
+
+/// Numbers a new snapshot. Ids are random, so only these numbers tell which snapshot is older.
+fn assign_order(ctx: &mut dyn ClsContext, id: &str) -> Result<(), ClsError> {
+    if has_key(ctx, &order_key(id))? {
+        return Err(Errno::EEXIST.into());
+    }
+
+    let last: u64 = read_opt(ctx, SNAP_MAX_ORDER)?.unwrap_or(0);
+    let order = last.checked_add(1).ok_or(Errno::EOVERFLOW)?;
+    write_key(ctx, SNAP_MAX_ORDER, &order)?;
+    write_key(ctx, &order_key(id), &order)
+}
+
 /// GroupSnapshot.
 pub fn group_snap_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let snap: GroupSnap = Decoder::new(input).get()?;
@@ -257,10 +278,13 @@ pub fn group_snap_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     if there.iter().any(|(_, s)| s.name == snap.name && s.id != snap.id) {
         return Err(Errno::EEXIST.into());
     }
-    if snap.state == INCOMPLETE && super::util::has_key(ctx, &snap_key(&snap.id))? {
+    if snap.state == INCOMPLETE && has_key(ctx, &snap_key(&snap.id))? {
         return Err(Errno::EEXIST.into());
     }
 
+    if snap.state == INCOMPLETE && has_tentacle(ctx) {
+        assign_order(ctx, &snap.id)?;
+    }
     write_key(ctx, &snap_key(&snap.id), &snap)?;
     Ok(DONE)
 }
@@ -268,7 +292,7 @@ pub fn group_snap_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string id.
 pub fn group_snap_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let id = Decoder::new(input).string()?;
-    ctx.omap_rm_key(snap_key(&id).as_bytes())?;
+    ctx.omap_rm_keys(vec![order_key(&id).into(), snap_key(&id).into()])?;
     Ok(DONE)
 }
 
@@ -289,4 +313,11 @@ pub fn group_snap_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     // Stock forgets to look at the error of a damaged one: the list ends there.
     let snaps: Vec<GroupSnap> = listing.items().iter().map_while(|(_, v)| denc::from_bytes(v).ok()).collect();
     Ok(bytes_of(&snaps))
+}
+
+/// string start, u64 max -> map of snapshot id to u64. Snapshots of earlier releases have no entry.
+pub fn group_snap_list_order(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
+    require_tentacle(ctx)?;
+    let (start, max) = start_and_max(input)?;
+    Listing::gather(ctx, SNAP_ORDER, &start, max)?.map::<u64>()
 }

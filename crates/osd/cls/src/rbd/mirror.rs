@@ -2,7 +2,10 @@
 //! state of an image's snapshots. Reports of mirror daemons are in `mirror_status`.
 
 use super::snapshot;
-use super::util::{Listing, bytes_of, read_key, read_opt, remove_key, start_and_max, write_key};
+use super::util::{
+    Listing, bytes_of, has_tentacle, read_key, read_opt, remove_key, require_tentacle, start_and_max,
+    write_key,
+};
 use crate::{ClsContext, ClsError};
 use bytes::Bytes;
 use denc::Decoder;
@@ -16,12 +19,15 @@ type Out = Result<Bytes, ClsError>;
 const DONE: Bytes = Bytes::new();
 const MODE: &str = "mirror_mode";
 const UUID: &str = "mirror_uuid";
+const REMOTE_NAMESPACE: &str = "remote_namespace";
 const PEER: &str = "mirror_peer_";
 /// Prefix of mirrored images.
 pub const IMAGE: &str = "image_";
 
 const MODE_OFF: u32 = 0;
-const MODE_LAST: u32 = 2;
+const MODE_POOL: u32 = 2;
+/// The pool has peers for its other namespaces, and its default namespace is not mirrored.
+const MODE_INIT_ONLY: u32 = 3;
 
 fn image_key(id: &str) -> String {
     format!("{IMAGE}{id}")
@@ -51,10 +57,11 @@ pub fn mirror_mode_get(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
     Ok(bytes_of(&mode))
 }
 
-/// u32: 0 off (no peers may be left), 1 image, 2 pool (a uuid must be set).
+/// u32: 0 off (no peers may be left), 1 image, 2 pool, 3 init-only (a uuid must be set).
 pub fn mirror_mode_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mode = Decoder::new(input).u32()?;
-    if mode > MODE_LAST {
+    let last_mode = if has_tentacle(ctx) { MODE_INIT_ONLY } else { MODE_POOL };
+    if mode > last_mode {
         return invalid();
     }
 
@@ -64,6 +71,7 @@ pub fn mirror_mode_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         }
         remove_key(ctx, MODE)?;
         remove_key(ctx, UUID)?;
+        remove_key(ctx, REMOTE_NAMESPACE)?;
     } else {
         if !super::util::has_key(ctx, UUID)? {
             return invalid();
@@ -71,6 +79,25 @@ pub fn mirror_mode_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
         write_key(ctx, MODE, &mode)?;
     }
 
+    Ok(DONE)
+}
+
+/// -> string: the peer's namespace that this one is mirrored with. `ENOENT` means the one of the same name.
+pub fn mirror_remote_namespace_get(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
+    require_tentacle(ctx)?;
+    let namespace: Bytes = read_key(ctx, REMOTE_NAMESPACE)?;
+    Ok(bytes_of(&namespace))
+}
+
+/// string; only while this namespace is not mirrored.
+pub fn mirror_remote_namespace_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
+    require_tentacle(ctx)?;
+    let namespace = Decoder::new(input).blob()?;
+    if !matches!(read_opt::<u32>(ctx, MODE)?, None | Some(MODE_OFF | MODE_INIT_ONLY)) {
+        return invalid();
+    }
+
+    write_key(ctx, REMOTE_NAMESPACE, &namespace)?;
     Ok(DONE)
 }
 

@@ -1,8 +1,8 @@
 //! Class `rbd`: the metadata of images, directories, clones, trash, namespaces and object maps.
 //!
-//! Keys, values and errno are those of `cls/rbd/cls_rbd.cc` of 16.2, so objects can be copied to and from a
-//! stock pool. There is one file for each kind of object. `types::rbd` has
-//! the stored types.
+//! Keys, values and errno are those of `cls/rbd/cls_rbd.cc` of 16.2 with the additions of 20.2, so objects
+//! can be copied to and from a stock pool. There is one file for each kind of object. `types::rbd` has the
+//! stored types.
 
 mod children;
 mod data;
@@ -131,12 +131,15 @@ pub const CLASS: Class = Class {
         w("group_snap_remove", groups::group_snap_remove),
         r("group_snap_get_by_id", groups::group_snap_get_by_id),
         r("group_snap_list", groups::group_snap_list),
+        r("group_snap_list_order", groups::group_snap_list_order),
         w("migration_set", migration::migration_set),
         w("migration_set_state", migration::migration_set_state),
         r("migration_get", migration::migration_get),
         w("migration_remove", migration::migration_remove),
         r("mirror_mode_get", mirror::mirror_mode_get),
         w("mirror_mode_set", mirror::mirror_mode_set),
+        r("mirror_remote_namespace_get", mirror::mirror_remote_namespace_get),
+        w("mirror_remote_namespace_set", mirror::mirror_remote_namespace_set),
         r("mirror_uuid_get", mirror::mirror_uuid_get),
         w("mirror_uuid_set", mirror::mirror_uuid_set),
         r("mirror_peer_list", mirror::mirror_peer_list),

@@ -11,6 +11,16 @@ const PAGE: u64 = 64;
 /// Entries that one listing returns at most, whatever the caller asks.
 pub const LIST_MAX: u64 = 65_536;
 
+/// True when all OSDs keep the keys that Ceph 20 has added. An earlier OSD would leave them stale.
+pub fn has_tentacle(ctx: &dyn ClsContext) -> bool {
+    ctx.require_osd_release() >= 20
+}
+
+/// Until then, Ceph 20's methods answer as unknown ones do, and clients do without them.
+pub fn require_tentacle(ctx: &dyn ClsContext) -> Result<(), ClsError> {
+    if has_tentacle(ctx) { Ok(()) } else { Err(Errno::EOPNOTSUPP.into()) }
+}
+
 /// `ENOENT` unless the object exists.
 pub fn check_exists(ctx: &mut dyn ClsContext) -> Result<(), ClsError> {
     ctx.stat().map(|_| ()).map_err(Into::into)

@@ -8,4 +8,5 @@ mod golden_osd;
 mod lock;
 mod methods;
 mod otp;
+mod rbd_tentacle;
 mod s3;
