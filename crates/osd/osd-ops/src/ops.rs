@@ -9,9 +9,10 @@ use crate::exec::{Exec, clip_read, kib};
 use crate::info::{WatchInfo, oi_flag};
 use crate::work::ScanFrom;
 use bytes::{Bytes, BytesMut};
-use denc::{Decoder, Encode, Encoder, Features};
+use denc::{Decode, Decoder, Encode, Encoder, Features};
 use messages::{Extent, OpCode, OpFlags, OsdOp, watch_op};
 use std::collections::{BTreeMap, BTreeSet};
+use twox_hash::{XxHash32, XxHash64};
 use types::{Errno, SnapId};
 
 /// Number above which `cmpext` puts the offset of the first difference (`MAX_ERRNO`).
@@ -342,12 +343,7 @@ fn call(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
 }
 
 fn sparse_read(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
-    let r = op.extent();
-    if r.truncate_seq != 0 {
-        return Err(Errno::EINVAL);
-    }
-
-    let (off, len) = clip_read(&x.info, &r);
+    let (off, len) = clip_read(&x.info, &munged(op));
     let set = if x.visible() && len > 0 { x.work.extents(off, len)? } else { Default::default() };
     let total = set.size();
     x.stats.num_rd += 1;
@@ -381,17 +377,26 @@ fn checksum(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     }
 
     match c.kind {
-        // xxhash: no client of ours asks for it.
-        0 | 1 => return Err(Errno::EOPNOTSUPP),
-        2 => {}
-        _ => return Err(Errno::EINVAL),
+        0 => chunk_checksums(x, op, XxHash32::oneshot),
+        1 => chunk_checksums(x, op, XxHash64::oneshot),
+        2 => chunk_checksums(x, op, ceph_crc32c),
+        _ => Err(Errno::EINVAL),
     }
+}
 
-    let init = Decoder::new(&op.data).u32().map_err(bad)?;
+/// The op's data is the seed, which is as wide as a checksum.
+fn chunk_checksums<T: Copy + Decode + Encode>(
+    x: &mut Exec<'_, '_>,
+    op: &OsdOp,
+    hash: fn(T, &[u8]) -> T,
+) -> Answer {
+    let c = op.checksum();
+    let seed: T = Decoder::new(&op.data).get().map_err(bad)?;
     let data = x.read(&Extent { offset: c.offset, length: c.length, ..Extent::default() })?;
-    let size = if chunk == 0 { data.len().max(1) } else { c.chunk_size as usize };
-    let sums: Vec<u32> = data.chunks_exact(size).map(|p| ceph_crc32c(init, p)).collect();
-    done(encoded(4 + 4 * sums.len(), |e| e.put(&sums)))
+
+    let size = if c.chunk_size == 0 { data.len().max(1) } else { c.chunk_size as usize };
+    let sums: Vec<T> = data.chunks_exact(size).map(|chunk| hash(seed, chunk)).collect();
+    done(encoded(4 + size_of_val(&sums[..]), |e| e.put(&sums)))
 }
 
 /// `CEPH_OSD_CMPXATTR_OP_*`: is `a op b` true?

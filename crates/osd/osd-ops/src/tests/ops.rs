@@ -619,6 +619,36 @@ fn checksums_are_cephs_crc32c() {
 }
 
 #[test]
+fn xxhash_checksums_are_those_of_the_reference() {
+    let mut h = Harness::new();
+    ok(&h.run("o", &[full("abc")]));
+    let mut narrow = with(OpCode::CHECKSUM, |e| e.u32(0));
+    narrow.union[20] = 0;
+    let mut wide = with(OpCode::CHECKSUM, |e| e.u64(0));
+    wide.union[20] = 1;
+
+    let reply = h.run("o", &[narrow, wide]);
+    assert_eq!(reply.ops[0].out, enc(|e| e.put(&vec![0x32d1_53ff_u32])));
+    assert_eq!(reply.ops[1].out, enc(|e| e.put(&vec![0x44bc_2cf5_ad77_0999_u64])));
+}
+
+#[test]
+fn a_sparse_read_ends_at_a_truncation_that_the_object_has_not_seen() {
+    let mut h = Harness::new();
+    ok(&h.run("o", &[full("abcdef")]));
+    let mut read = extent(OpCode::SPARSE_READ, 0, 100);
+    // `truncate_size` and `truncate_seq`.
+    read.union[16..24].copy_from_slice(&3u64.to_le_bytes());
+    read.union[24..28].copy_from_slice(&2u32.to_le_bytes());
+
+    let expected = enc(|e| {
+        e.put(&BTreeMap::from([(0u64, 3u64)]));
+        e.blob(b"abc");
+    });
+    assert_eq!(h.run("o", &[read]).ops[0].out, expected);
+}
+
+#[test]
 fn a_small_overwrite_makes_two_store_ops() {
     let mut h = Harness::new();
     ok(&h.run("o", &[OsdOp::write_full(vec![1; 8192].into())]));

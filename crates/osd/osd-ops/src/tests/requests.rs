@@ -39,8 +39,7 @@ fn on_pg(h: &Harness, r: &Request) -> crate::OpOutcome {
 
 /// Rows that differ, and why.
 const OTHERWISE: &[(&str, &str)] = &[
-    ("checksum-xxhash32", "no client of ours asks for it: EOPNOTSUPP"),
-    ("checksum-xxhash64", "no client of ours asks for it: EOPNOTSUPP"),
+    ("sparse-read-truncated", "Ceph 16 answers EINVAL; later releases read up to the truncation"),
     ("write+zero-snapc", "there is no snapshot 0: EINVAL"),
     ("write+zero-snapc+ordersnap", "there is no snapshot 0: EINVAL"),
     ("write,getxattr-none", "an op sees what the ops before it made: ENODATA, not ENOENT"),
