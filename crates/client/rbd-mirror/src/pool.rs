@@ -148,13 +148,19 @@ impl Session<'_> {
     }
 
     /// The namespaces that both sites mirror.
-    async fn namespaces(&self) -> Result<Vec<String>, Errno> {
+    async fn namespaces(&self) -> anyhow::Result<Vec<String>> {
         let mut all = vec![String::new()];
         for name in directory::namespaces(&self.link.local).await? {
             let Link { local, remote, .. } = self.link.in_namespace(&name);
             if ![records::mode(&local).await?, records::mode(&remote).await?].contains(&PoolMode::Disabled) {
                 all.push(name);
             }
+        }
+
+        for name in &all {
+            let Link { local, remote, .. } = self.link.in_namespace(name);
+            check_remote_namespace(&local).await?;
+            check_remote_namespace(&remote).await?;
         }
 
         Ok(all)
@@ -230,7 +236,7 @@ impl Session<'_> {
                 }
             }
 
-            Ok::<(), Errno>(())
+            anyhow::Ok(())
         };
 
         let checks =
@@ -253,6 +259,21 @@ impl Session<'_> {
             never = removals => never,
         }
     }
+}
+
+/// Ceph 20 can pair a namespace with one of another name. This daemon would copy the wrong images then.
+async fn check_remote_namespace(pool: &Pool<Local>) -> anyhow::Result<()> {
+    let paired: String = match pool.call(names::MIRRORING, "rbd", "mirror_remote_namespace_get", &[]).await {
+        Err(Errno::ENOENT | Errno::EOPNOTSUPP) => return Ok(()),
+        reply => denc::from_bytes(&reply?)?,
+    };
+
+    let name = String::from_utf8_lossy(&pool.nspace);
+    anyhow::ensure!(
+        paired == name,
+        "namespace '{name}' has the remote namespace '{paired}': use Ceph's rbd-mirror"
+    );
+    Ok(())
 }
 
 /// Waits for a peer and for the leadership, and then copies. False when the pool is no longer mirrored.
