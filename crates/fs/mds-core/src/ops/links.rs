@@ -91,8 +91,13 @@ impl<'a> Removal<'a> {
     }
 }
 
+fn is_dot(name: &[u8]) -> bool {
+    matches!(name, b"." | b"..")
+}
+
 pub(super) fn unlink(cx: &mut Context, request: &MClientRequest, of_dir: bool) -> Result<Reply, Stop> {
     let at = cx.resolve_name(request, &request.path)?;
+    refuse_if(is_dot(&at.name), Errno::ENOTEMPTY)?;
     let removal = Removal::prepare(cx, &at, at.entry.as_ref().ok_or(Errno::ENOENT)?, of_dir)?;
     cx.acquire()?;
 
@@ -115,7 +120,6 @@ fn protect_other_names(cx: &mut Context, dir: Ino, victim: Ino) -> Result<(), St
 }
 
 pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply, Stop> {
-    let is_dot = |name: &[u8]| matches!(name, b"." | b"..");
     let mut last_names =
         [&request.path, &request.path2].into_iter().filter_map(|path| path.components().next_back());
     refuse_if(last_names.any(is_dot), Errno::EBUSY)?;

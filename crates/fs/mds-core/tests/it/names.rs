@@ -18,6 +18,8 @@ fn wrong_requests_get_the_errors_of_posix() {
     for (op, path, errno) in [
         (mkdir.clone(), "a", Errno::EEXIST),
         (mkdir.clone(), "a/..", Errno::EEXIST),
+        (Op::Rmdir, "a/.", Errno::ENOTEMPTY),
+        (Op::Rmdir, "a/..", Errno::ENOTEMPTY),
         (mkdir.clone(), "f/x", Errno::ENOTDIR),
         (mkdir.clone(), "x\0y", Errno::EINVAL),
         (mkdir.clone(), &"n".repeat(256), Errno::ENAMETOOLONG),
