@@ -245,17 +245,41 @@ pub fn guest_kernel() -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-const BUILD_DEBIAN_13: &str = r#"mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | head -n 1)
-mmdebstrap --variant=minbase --include=ceph-common,ceph-mon,ceph-osd,ceph-base,procps trixie "$0" $mirror"#;
+const FIND_MIRROR: &str =
+    "mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | head -n 1)";
 
-/// A root of Debian 13 with its Ceph. It is made once.
+/// A root of Debian 13 with its Ceph.
 pub fn debian_13() -> anyhow::Result<PathBuf> {
-    let folder = util::root().join("target/debian-13");
+    let packages = "ceph-common,ceph-mon,ceph-osd,ceph-base,procps";
+    debian_root(
+        "debian-13",
+        &format!(r#"mmdebstrap --variant=minbase --include={packages} trixie "$0" $mirror"#),
+    )
+}
+
+/// A root with the Ceph of a suite of Debian, and its tests. The packages are only unpacked.
+pub fn unpacked_ceph(release: u8, suite: &str) -> anyhow::Result<PathBuf> {
+    // A machine whose mirror is a snapshot accepts expired lists, and mmdebstrap does not inherit that.
+    let script = format!(
+        r#"expiry=$(apt-config dump Acquire::Check-Valid-Until)
+mmdebstrap --variant=extract ${{expiry:+"--aptopt=$expiry"}} \
+  --include=base-files,bash,dash,coreutils,sed,grep,procps \
+  --include=ceph-test,ceph-mon,ceph-osd,ceph-mds,ceph-base,ceph-common \
+  {suite} "$0" "deb $mirror {suite} main"
+cp /etc/passwd /etc/group /etc/hosts "$0/etc"
+chroot "$0" ceph-osd --version | grep 'version {release}[.]' || {{ echo "{suite} has no Ceph {release}"; exit 1; }}"#
+    );
+    debian_root(&format!("ceph-{release}"), &script)
+}
+
+/// The folder `target/NAME`, which `script` makes once, as `$0` and from `$mirror`.
+fn debian_root(name: &str, script: &str) -> anyhow::Result<PathBuf> {
+    let folder = util::root().join("target").join(name);
     if !folder.exists() {
         ensure(LAB)?;
         let partial = folder.with_extension(format!("{}", std::process::id()));
         util::run_limited(
-            Command::new("sh").args(["-ec", BUILD_DEBIAN_13]).arg(&partial),
+            Command::new("sh").args(["-ec", &format!("{FIND_MIRROR}\n{script}")]).arg(&partial),
             Duration::from_secs(1200),
         )?;
         // Another job may have been faster.
