@@ -7,8 +7,9 @@ use bytes::Bytes;
 pub struct Features(pub u64);
 
 impl Features {
-    /// Every bit set: the newest encoding that we know. Used for our own disk and our own peers.
-    pub const ALL: Features = Features(u64::MAX);
+    /// All bits that Ceph 16 defines. Our own records and private messages are encoded with them, so the
+    /// value is fixed for good: a bit of a later release must not change stored bytes.
+    pub const ALL: Features = Features(0x3f01_cfbd_ffff_ffff);
 
     /// True when every bit of `mask` is there. Ceph's masks often have more than one bit (incarnations).
     pub const fn has(self, mask: u64) -> bool {

@@ -28,7 +28,8 @@ const MDS_QUOTA: u64 = 1 << 47;
 const FS_FILE_LAYOUT_V2: u64 = 1 << 58;
 const FS_BTIME: u64 = 1 << 59;
 
-/// The features with which to encode the parts of a session's replies. All bits mean the versioned form.
+/// The features with which to encode the parts of a session's replies. [`Features::ALL`], which no
+/// connection has, means the versioned form.
 pub fn reply_features(session: &FeatureBits, connection: Features) -> Features {
     if session.has(feature::REPLY_ENCODING) {
         Features::ALL
