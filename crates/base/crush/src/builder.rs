@@ -735,6 +735,43 @@ impl CrushMap {
         class: Option<&str>,
         mode: RuleMode,
     ) -> Result<i32, CrushError> {
+        let (take, kind) = self.resolve_rule(name, root, failure_domain, class)?;
+        let pool_type = if mode == RuleMode::Firstn { rule_type::REPLICATED } else { rule_type::ERASURE };
+        self.add_rule_taking(name, take, kind, mode, pool_type)
+    }
+
+    /// Adds an MSR rule for erasure coded pools, which takes `osds_per_domain` OSDs from each of `domains`
+    /// failure domains.
+    pub fn add_msr_rule(
+        &mut self,
+        name: &str,
+        root: &str,
+        failure_domain: &str,
+        class: Option<&str>,
+        domains: u8,
+        osds_per_domain: u8,
+    ) -> Result<i32, CrushError> {
+        let (take, kind) = self.resolve_rule(name, root, failure_domain, class)?;
+        let steps = vec![
+            Step { op: op::TAKE, arg1: take, arg2: 0 },
+            Step { op: op::CHOOSE_MSR, arg1: domains.into(), arg2: kind },
+            Step { op: op::CHOOSE_MSR, arg1: osds_per_domain.into(), arg2: 0 },
+            Step { op: op::EMIT, arg1: 0, arg2: 0 },
+        ];
+        self.add_rule(
+            name,
+            Rule { ruleset: 0, kind: rule_type::MSR_INDEP, min_size: 1, max_size: 100, steps },
+        )
+    }
+
+    /// The bucket that a new rule takes, and the type of its failure domain.
+    fn resolve_rule(
+        &self,
+        name: &str,
+        root: &str,
+        failure_domain: &str,
+        class: Option<&str>,
+    ) -> Result<(i32, i32), CrushError> {
         if self.rule_id(name).is_some() {
             return Err(CrushError::NameInUse(name.to_owned()));
         }
@@ -751,8 +788,7 @@ impl CrushMap {
             take = *shadow.ok_or_else(|| CrushError::NoSuchClass(class.to_owned()))?;
         }
 
-        let pool_type = if mode == RuleMode::Firstn { 1 } else { 3 };
-        self.add_rule_taking(name, take, kind, mode, pool_type)
+        Ok((take, kind))
     }
 
     fn add_rule_taking(
@@ -837,7 +873,9 @@ impl CrushMap {
     pub fn min_required_version(&self) -> &'static str {
         let f =
             self.required_features() | (0..self.rules.len()).fold(0, |f, r| f | self.rule_features(r as i32));
-        if f & feature::TUNABLES5 != 0 {
+        if self.has_msr_rules() {
+            "squid"
+        } else if f & feature::TUNABLES5 != 0 {
             "jewel"
         } else if f & feature::V4 != 0 {
             "hammer"

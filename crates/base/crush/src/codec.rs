@@ -51,6 +51,7 @@ impl Encode for CrushMap {
             e.u32(r.is_some() as u32);
             if let Some(r) = r {
                 e.count(r.steps.len());
+                // Ceph 17 and later ignore the sizes, but keep them: they count in an OSDMap's crc.
                 e.raw(&[r.ruleset, r.kind, r.min_size, r.max_size]);
                 for s in &r.steps {
                     e.u32(s.op);
@@ -82,6 +83,11 @@ impl Encode for CrushMap {
             e.put(&self.class_name);
             e.put(&self.class_bucket);
             encode_choose_args(e, &self.choose_args);
+        }
+
+        if e.has(crate::feature::MSR) {
+            e.u32(t.msr.descents);
+            e.u32(t.msr.collision_tries);
         }
     }
 }
@@ -179,6 +185,11 @@ impl Decode for CrushMap {
         if !d.is_empty() {
             m.choose_args = decode_choose_args(d)?;
         }
+
+        if !d.is_empty() {
+            m.tunables.msr = MsrTunables { descents: d.u32()?, collision_tries: d.u32()? };
+        }
+
         m.validate()?;
         Ok(m)
     }

@@ -17,8 +17,15 @@ pub const V4: u64 = 1 << 48;
 pub const TUNABLES5: u64 = 1 << 58;
 /// CRUSH_CHOOSE_ARGS (a luminous bit).
 pub const CHOOSE_ARGS: u64 = (1 << 21) | (1 << 57);
+/// CRUSH_MSR, with SERVER_QUINCY: clients of Ceph 14 still set bit 38 in its former meaning.
+pub const MSR: u64 = (1 << 38) | (1 << 33) | (1 << 57);
 
 impl CrushMap {
+    /// True if it has a multi-step retry rule, used or not.
+    pub fn has_msr_rules(&self) -> bool {
+        self.rules.iter().flatten().any(Rule::is_msr)
+    }
+
     /// Features that tunables, buckets and choose_args need; rules count where a pool uses them
     /// ([`CrushMap::rule_features`]).
     pub fn required_features(&self) -> u64 {
@@ -69,6 +76,10 @@ impl CrushMap {
 
     /// Features that a rule needs.
     pub fn rule_features(&self, rule: i32) -> u64 {
+        if self.rule(rule).is_some_and(Rule::is_msr) {
+            return MSR;
+        }
+
         let steps = self.rule(rule).map_or(&[][..], |r| &r.steps);
         steps.iter().fold(0, |f, s| {
             f | match s.op {

@@ -19,6 +19,7 @@ mod ln;
 mod ln_table;
 mod map;
 mod mapper;
+mod msr;
 mod weight_sets;
 
 pub use builder::{DEFAULT_TYPES, Location, RuleMode, is_valid_name, to_f32};

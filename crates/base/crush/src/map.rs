@@ -162,6 +162,17 @@ pub mod op {
     pub const SET_CHOOSE_LOCAL_FALLBACK_TRIES: u32 = 11;
     pub const SET_CHOOSELEAF_VARY_R: u32 = 12;
     pub const SET_CHOOSELEAF_STABLE: u32 = 13;
+    pub const SET_MSR_DESCENTS: u32 = 14;
+    pub const SET_MSR_COLLISION_TRIES: u32 = 15;
+    pub const CHOOSE_MSR: u32 = 16;
+}
+
+/// Types of rules (`crush_rule_type`). The first two are also the types of pools.
+pub mod rule_type {
+    pub const REPLICATED: u8 = 1;
+    pub const ERASURE: u8 = 3;
+    pub const MSR_FIRSTN: u8 = 4;
+    pub const MSR_INDEP: u8 = 5;
 }
 
 /// A placement rule.
@@ -169,7 +180,7 @@ pub mod op {
 pub struct Rule {
     /// Legacy ruleset number; equals the rule's id in maps since luminous.
     pub ruleset: u8,
-    /// Pool type it is for: 1 replicated, 3 erasure.
+    /// One of [`rule_type`].
     pub kind: u8,
     /// Smallest pool size it is for.
     pub min_size: u8,
@@ -177,6 +188,36 @@ pub struct Rule {
     pub max_size: u8,
     /// The program.
     pub steps: Vec<Step>,
+}
+
+impl Rule {
+    /// True for a multi-step retry rule, which Ceph has had since release 19.
+    pub fn is_msr(&self) -> bool {
+        matches!(self.kind, rule_type::MSR_FIRSTN | rule_type::MSR_INDEP)
+    }
+
+    /// The type of the pools that it can place.
+    pub fn pool_type(&self) -> u8 {
+        match self.kind {
+            rule_type::MSR_FIRSTN => rule_type::REPLICATED,
+            rule_type::MSR_INDEP => rule_type::ERASURE,
+            kind => kind,
+        }
+    }
+}
+
+/// Retry limits of MSR rules.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MsrTunables {
+    /// Descents from the root before a position is given up.
+    pub descents: u32,
+    /// Draws in one bucket that may hit an item of another position.
+    pub collision_tries: u32,
+}
+
+impl MsrTunables {
+    /// The values of every profile.
+    pub const DEFAULT: MsrTunables = MsrTunables { descents: 100, collision_tries: 100 };
 }
 
 /// Retry limits and algorithm versions.
@@ -198,6 +239,7 @@ pub struct Tunables {
     pub allowed_bucket_algs: u32,
     /// Leaf choice does not depend on the replica's position.
     pub chooseleaf_stable: u8,
+    pub msr: MsrTunables,
 }
 
 impl Tunables {
@@ -211,6 +253,7 @@ impl Tunables {
         straw_calc_version: 0,
         allowed_bucket_algs: (1 << 1) | (1 << 2) | (1 << 4),
         chooseleaf_stable: 0,
+        msr: MsrTunables::DEFAULT,
     };
     /// Profile `bobtail`.
     pub const BOBTAIL: Tunables = Tunables {

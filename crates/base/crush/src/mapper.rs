@@ -1,5 +1,5 @@
 //! The placement function `do_rule`, and the draws that it makes. It is bit-exact with `crush_do_rule` of
-//! Ceph 16.
+//! Ceph 20. MSR rules are in [`crate::msr`].
 //!
 //! A map that came through the decoder cannot make it loop for ever, recurse deeply or panic. Its depth
 //! bounds each descent. A limit on the work ends calculations that a hostile map blew up; their result is
@@ -14,11 +14,14 @@ use smallvec::{SmallVec, smallvec};
 /// Item draws that one `do_rule` may cost. A bucket of 10,000 items with 50 tries for each of 10 replicas
 /// stays below.
 const WORK_MAX: u64 = 6_000_000;
+/// The same for an MSR rule. A position that cannot be filled draws 10,000 times by default: ten of them,
+/// below buckets of 300 items, stay under this.
+const MSR_WORK_MAX: u64 = 32_000_000;
 
 type Ints = SmallVec<[i32; 16]>;
 
-struct Ctx<'a> {
-    map: &'a CrushMap,
+pub(crate) struct Ctx<'a> {
+    pub map: &'a CrushMap,
     weights: &'a [u32],
     x: u32,
     args: Option<&'a ChooseArgs>,
@@ -142,12 +145,12 @@ enum Found<'a> {
 }
 
 impl<'a> Ctx<'a> {
-    fn spend(&mut self, cost: usize) -> bool {
+    pub fn spend(&mut self, cost: usize) -> bool {
         self.work = self.work.saturating_sub(cost as u64 + 1);
         self.work > 0
     }
 
-    fn choose(&self, b: &Bucket, r: u32, position: usize) -> i32 {
+    pub fn choose(&self, b: &Bucket, r: u32, position: usize) -> i32 {
         match &b.data {
             BucketData::Uniform { .. } => perm_choose(b, self.x, r),
             BucketData::List { item_weights, sum_weights } => {
@@ -174,7 +177,7 @@ impl<'a> Ctx<'a> {
     }
 
     /// True when the device is marked out, or by its reweight this `x` does not go to it.
-    fn is_out(&self, item: i32) -> bool {
+    pub fn is_out(&self, item: i32) -> bool {
         match self.weights.get(item as usize) {
             None | Some(0) => true,
             Some(w) if *w >= WEIGHT_ONE => false,
@@ -483,6 +486,12 @@ impl CrushMap {
             stable: t.chooseleaf_stable != 0,
             work: WORK_MAX,
         };
+
+        if rule.is_msr() {
+            ctx.work = MSR_WORK_MAX;
+            result.extend(crate::msr::place(&mut ctx, rule, result_max).unwrap_or_default());
+            return;
+        }
 
         // The stored number counts retries, the loop counts tries.
         let mut tries = t.choose_total_tries.saturating_add(1);

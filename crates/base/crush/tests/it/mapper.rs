@@ -26,3 +26,26 @@ fn tries_without_end_in_an_empty_bucket_come_to_an_end() {
     assert_eq!(run(&m, op::CHOOSE_FIRSTN), [0i32; 0]);
     assert_eq!(run(&m, op::CHOOSE_INDEP), [ITEM_NONE; 3]);
 }
+
+#[test]
+fn a_damaged_msr_rule_places_only_devices_that_are_in() {
+    let mut sound = CrushMap::from_bytes(&include_bytes!("../golden/msr.crush")[..].into()).unwrap();
+    sound.tunables.msr.collision_tries = 3;
+    let steps = sound.rule(3).unwrap().steps.clone();
+
+    for (at, step) in steps.into_iter().enumerate() {
+        for value in [i32::MIN, -99, -1, 0, 1, 2, 4, 16, i32::MAX] {
+            let op = value as u32;
+            for damaged in [Step { op, ..step }, Step { arg1: value, ..step }, Step { arg2: value, ..step }] {
+                let mut map = sound.clone();
+                map.rules[3].as_mut().unwrap().steps[at] = damaged;
+
+                for size in [0, 1, 7] {
+                    let placed = map.do_rule(3, 7, size, &[crush::WEIGHT_ONE; 12], None);
+                    assert!(placed.len() <= size);
+                    assert!(placed.iter().all(|osd| matches!(*osd, 0..12 | ITEM_NONE)), "{damaged:?}");
+                }
+            }
+        }
+    }
+}

@@ -255,3 +255,25 @@ fn golden_mappings_agree() {
 
     assert!(total >= 5 * 2 * 60);
 }
+
+#[test]
+fn msr_rules_place_as_ceph_20_does() {
+    let bytes = Bytes::from_static(include_bytes!("../golden/msr.crush"));
+    let map = CrushMap::from_bytes(&bytes).unwrap();
+    assert_eq!(denc::to_bytes(&map, denc::Features(denc::Features::ALL.0 | crush::feature::MSR)), bytes);
+
+    // As in `record_msr.sh`.
+    let mut weights = [crush::WEIGHT_ONE; 18];
+    weights[10] /= 2;
+    for osd in [0, 1, 2, 6, 8] {
+        weights[osd] = 0;
+    }
+
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/msr.mappings");
+    let mut checked = 0;
+    for section in std::fs::read_to_string(path).unwrap().split("size ").skip(1) {
+        let (size, lines) = section.split_once('\n').unwrap();
+        checked += check_lines(&map, lines, size.parse().unwrap(), &weights, None, "msr");
+    }
+    assert!(checked >= 400, "{checked}");
+}
