@@ -60,7 +60,7 @@ both_tail -h; both_tail osd pool --help; grep -q '^osd pool create ' "$T/ours.ou
 both 0 tell osd.0 help; both 0 --completion osd pool get lc pg
 same "$(ours mon_status | json 'd["name"], d["state"], d["monmap"]["mons"][0]["name"]')" "a leader a"
 same "$(ours mon_status | wc -l)" 1; same "$(ours mon_status -f json-pretty | json 'd["quorum"]')" "[0]"
-same "$(ours ping mon.a | json 'd["mon_status"]["name"]')" a; ours -v | grep -q '^ceph version 16.2'
+same "$(ours ping mon.a | json 'd["mon_status"]["name"]')" a; ours -v | grep -q '^ceph version 20.2'
 expect_fail 22 'interactive mode' ours
 ln -s "$LOLIGO" "$T/link.ceph"; mkdir "$T/l"; ln -s "$LOLIGO" "$T/l/ceph"; same "$("$T/l/ceph" osd ls | wc -l)" "$N" "called as ceph"
 say "watching the log"

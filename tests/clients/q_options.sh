@@ -16,7 +16,7 @@ C
 run() { local P=options$1$$; conf "$1"; ceph osd pool create "$P" 8 >/dev/null 2>&1; rbd pool init "$P"
   LD_LIBRARY_PATH=$2 /usr/bin/python3 -W ignore::DeprecationWarning "$(dirname "$0")/q_options.py" "$P" "$T/$1" "${@:3}" 2>"$T/$1/said" | sed "s/$P/POOL/g"
   same "$(cat "$T/$1/said"; ls "$T/$1" | grep asok)" "" "what $1 said and left"; ceph osd pool rm "$P" "$P" --yes-i-really-really-mean-it >/dev/null 2>&1; }
-say "stock's library"; run stock "" | sed "s/^version reef/version pacific/" >"$T/a"
+say "stock's library"; run stock "" | sed -E "s/^version (pacific|reef)/version tentacle/" >"$T/a"
 say "ours"; run ours "$CLIENT_LIB" fork >"$T/b"
 diff "$T/a" "$T/b" || die "results differ (< stock, > ours)"
 grep -q "^image \['POOL', 'one'\]" "$T/b" || die "it ended early: $(tail -3 "$T/b")"

@@ -255,6 +255,6 @@ for p in ro.s ro.o; do "$T/ours" -p $p ls | grep -q benchmark_data; done
 for p in ro.s ro.o; do same "$(rados -p $p ls | grep benchmark || :)" "" "objects of bench after cleanup"; done
 say "what is not here, and the other name"
 for absent in "load-gen" "cache-flush a" "--striper ls" "set-redirect a b"; do expect_fail 1 "not in loligo's rados" "$T/ours" -p ro.o $absent; done
-mkdir "$T/l"; ln -s "$LOLIGO" "$T/l/rados"; same "$("$T/l/rados" lspools)" "$(rados lspools)" "called as rados"; "$T/ours" -v | grep -q '^ceph version 16.2'
+mkdir "$T/l"; ln -s "$LOLIGO" "$T/l/rados"; same "$("$T/l/rados" lspools)" "$(rados lspools)" "called as rados"; "$T/ours" -v | grep -q '^ceph version 20.2'
 for p in $POOLS; do "$LOLIGO" ceph osd pool rm $p $p --yes-i-really-really-mean-it 2>/dev/null; done
 say "ok"

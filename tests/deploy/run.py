@@ -70,7 +70,7 @@ def await_mds_pair(ceph1):
 
 def check_as_the_article(ceph1):
     healthy(ceph1, 5)
-    ceph1("ceph -v; ceph -s", "ceph version 16.2.15", "HEALTH_OK", "quorum ceph1,ceph2,ceph3", "5 osds: 5 up")
+    ceph1("ceph -v; ceph -s", "ceph version 20.2.4", "HEALTH_OK", "quorum ceph1,ceph2,ceph3", "5 osds: 5 up")
     ceph1("ceph mon_status -f json", '"quorum":[0,1,2]', '"outside_quorum":[]', '"addr":"10.77.0.3:6789/0"')
     assert tree(ceph1) == {"ceph1": [0, 1], "ceph2": [2, 3], "ceph3": [4]}
     await_mds_pair(ceph1)

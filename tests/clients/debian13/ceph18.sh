@@ -75,7 +75,7 @@ EOF
 in_13 rbd export --no-progress "volumes/volume-$volume" - 2>/dev/null | head -c 9M | cmp - "$D/data"
 "$LOLIGO" down --dir "$D/c" >/dev/null
 
-say "our monitors take its map only without those primaries"
+say "our monitors take its map with those primaries"
 for pid in "$D"/run/osd.*.pid; do kill -9 "$(cat "$pid")"; done
 ceph osd down all
 mkfs() {
@@ -83,7 +83,5 @@ mkfs() {
   rm -rf "$D/ours"
   "$LOLIGO" mon -i a --mkfs --mon-data "$D/ours" --monmap "$D/monmap" --keyring "$D/keyring" --osdmap "$D/map"
 }
-expect_fail 1 "rm-pg-upmap-primary" mkfs
-remove_primaries
 mkfs
 say ok

@@ -22,6 +22,12 @@ check() {
   [ ! -e "$D/services.json" ] || python services.py check "$D"
   [ ! -e "$D/level_3.json" ] || python level_3.py check "$D"
 }
+# The releases of Ceph that the maps and the daemons name.
+ceph_releases() {
+  for report in "osd dump" "mon dump" versions; do
+    xargs "$LOLIGO" ceph -c "$D/ceph.conf" <<<"$report" 2>/dev/null
+  done | grep -oE 'pacific|tentacle' | sort -u
+}
 tool() { "$LOLIGO" objectstore-tool --data-path "$D/osd/ceph-$osd" "$@" >/dev/null; }
 
 # Release 0.4 brought block.db.
@@ -37,6 +43,7 @@ for archive in "${archives[@]}"; do
   check
   [[ $archive != */block-db ]] || uses_block_db
   same "$(storage_level in_use) $(superblock_levels 0)" "${levels% *} $levels" "the levels before finalizing"
+  same "$(ceph_releases)" pacific "the release before finalizing"
 
   say "finalized, killed, and started again"
   soon "all daemons have announced their level" can_finalize
@@ -46,6 +53,7 @@ for archive in "${archives[@]}"; do
   stop KILL mon.a osd.0
   up
   check
+  same "$(ceph_releases)" tentacle "the release after finalizing"
   newest=$(storage_level newest)
   same "$("$LOLIGO" finalize --dir "$D" | grep -vc "there is nothing to finalize")" 0 "parts that are not finalized"
   soon "the OSD's store is at level $newest" osd_is_at 0 "$newest"

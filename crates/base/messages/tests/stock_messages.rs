@@ -15,7 +15,7 @@ use rng::Rng;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-const STOCK: Features = Features(types::features::SUPPORTED);
+const STOCK: Features = Features(types::features::PACIFIC);
 
 fn read(path: &Path) -> Message {
     let b = Bytes::from(std::fs::read(path).unwrap());

@@ -31,8 +31,10 @@ pub mod pgstat;
 pub mod pool;
 pub mod raw;
 pub mod rbd;
+pub mod release;
 pub mod servicemap;
 pub mod settings;
+pub mod shard_set;
 pub mod superblock;
 pub mod time;
 
@@ -46,4 +48,5 @@ pub use interval_set::IntervalSet;
 pub use monmap::MonState;
 pub use osdmap::{OsdMap, OsdMapIncremental, UpActing};
 pub use pool::{PgPool, PoolType};
+pub use release::Release;
 pub use time::Utime;

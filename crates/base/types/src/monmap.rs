@@ -29,6 +29,27 @@ impl MonFeatures {
     pub const PINGING: u64 = 1 << 7;
     /// The features that a pacific cluster has turned on.
     pub const PACIFIC_ALL: MonFeatures = MonFeatures(0xff);
+    /// The features that a tentacle cluster has turned on: one more for each release.
+    pub const TENTACLE_ALL: MonFeatures = MonFeatures(0xfff);
+
+    /// The names of the features, in the order of their bits.
+    pub fn names(self) -> Vec<&'static str> {
+        const NAMES: [&str; 12] = [
+            "kraken",
+            "luminous",
+            "mimic",
+            "osdmap-prune",
+            "nautilus",
+            "octopus",
+            "pacific",
+            "elector-pinging",
+            "quincy",
+            "reef",
+            "squid",
+            "tentacle",
+        ];
+        (0..NAMES.len()).filter(|bit| self.0 & (1 << bit) != 0).map(|bit| NAMES[bit]).collect()
+    }
 }
 
 impl Encode for MonFeatures {

@@ -1,13 +1,15 @@
 //! [`PgPool`] (`pg_pool_t`): a pool's settings, and the arithmetic that leads from an object's hash to its
 //! PG, and from there to the seed of its placement.
 //!
-//! It is encoded as version 29 (30 for stretch pools) for readers since nautilus, and as 27, 26 or 24 for
-//! older ones. It is decoded from version 24 on: no cluster that loligo can meet writes an older one.
+//! It is encoded as version 32 for tentacle, as 29 (30 for stretch pools) for readers since nautilus, and as
+//! 27, 26 or 24 for older ones. It is decoded from version 24 on: no cluster that loligo can meet writes an
+//! older one.
 
 use crate::features;
 use crate::hash::str_hash;
 use crate::interval_set::IntervalSet;
-use crate::{EVersion, Epoch, PgId, SnapId, Utime};
+use crate::shard_set::ShardSet;
+use crate::{EVersion, Epoch, OsdId, PgId, SnapId, Utime};
 use crush::hash::hash32_2;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,9 +50,11 @@ pub mod flag {
     pub const CREATING: u64 = 1 << 15;
     pub const EIO: u64 = 1 << 16;
     pub const BULK: u64 = 1 << 17;
+    pub const CRIMSON: u64 = 1 << 18;
+    pub const EC_OPTIMIZATIONS: u64 = 1 << 19;
 
     /// Names in the order of the bits, as `osd dump` prints them.
-    pub const NAMES: [&str; 18] = [
+    pub const NAMES: [&str; 20] = [
         "hashpspool",
         "full",
         "ec_overwrites",
@@ -69,6 +73,8 @@ pub mod flag {
         "creating",
         "eio",
         "bulk",
+        "crimson",
+        "ec_optimizations",
     ];
 
     /// `hashpspool,selfmanaged_snaps`.
@@ -415,6 +421,8 @@ pub struct PgPool {
     pub peering_crush_bucket_target: u32,
     pub peering_crush_bucket_barrier: u32,
     pub peering_crush_mandatory_member: i32,
+    /// With [`flag::EC_OPTIMIZATIONS`], the shards that miss some writes on Ceph's OSDs, and so cannot lead.
+    pub nonprimary_shards: ShardSet,
 }
 
 impl Default for PgPool {
@@ -476,6 +484,7 @@ impl Default for PgPool {
             peering_crush_bucket_target: 0,
             peering_crush_bucket_barrier: 0,
             peering_crush_mandatory_member: crush::ITEM_NONE,
+            nonprimary_shards: ShardSet::default(),
         }
     }
 }
@@ -489,6 +498,31 @@ impl PgPool {
     /// True for an erasure coded pool.
     pub fn is_erasure(&self) -> bool {
         self.kind == PoolType::Erasure
+    }
+
+    /// The positions of a set of `len` OSDs, those that may lead first. `pg_temp` has this order, so that
+    /// older clients find the primary.
+    pub fn primaries_first(&self, len: usize) -> impl Iterator<Item = usize> {
+        let leading = (0..len).filter(|shard| !self.nonprimary_shards.contains(*shard));
+        leading.chain((0..len).filter(|shard| self.nonprimary_shards.contains(*shard)))
+    }
+
+    /// The entry of `pg_temp` for an acting set.
+    pub fn pg_temp_of_acting(&self, acting: &[OsdId]) -> Vec<OsdId> {
+        self.primaries_first(acting.len()).map(|shard| acting[shard]).collect()
+    }
+
+    /// The acting set that an entry of `pg_temp` stands for.
+    pub fn acting_of_pg_temp(&self, pg_temp: Vec<OsdId>) -> Vec<OsdId> {
+        if self.nonprimary_shards == ShardSet::default() {
+            return pg_temp;
+        }
+
+        let mut acting = pg_temp.clone();
+        for (shard, osd) in self.primaries_first(pg_temp.len()).zip(pg_temp) {
+            acting[shard] = osd;
+        }
+        acting
     }
 
     /// True when holes in an OSD set close up (replicated) instead of keeping their position (erasure).
@@ -586,6 +620,8 @@ impl Encode for PgPool {
             26
         } else if !e.has(features::SERVER_NAUTILUS) {
             27
+        } else if features::has_reused(e.features(), features::SERVER_TENTACLE) {
+            32
         } else if self.is_stretch() {
             30
         } else {
@@ -683,11 +719,19 @@ impl PgPool {
             e.put(&self.last_pg_merge_meta);
         }
 
-        if v >= 30 {
+        if v >= 31 {
+            e.bool(self.is_stretch());
+        }
+
+        if v >= 30 && self.is_stretch() {
             e.u32(self.peering_crush_bucket_count);
             e.u32(self.peering_crush_bucket_target);
             e.u32(self.peering_crush_bucket_barrier);
             e.i32(self.peering_crush_mandatory_member);
+        }
+
+        if v >= 32 {
+            e.put(&self.nonprimary_shards);
         }
     }
 }
@@ -696,7 +740,7 @@ impl Decode for PgPool {
     const MIN_SIZE: usize = 200;
 
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (v, mut d) = d.open_known("pg_pool_t", 30)?;
+        let (v, mut d) = d.open_known("pg_pool_t", 32)?;
         if v < 24 {
             return Err(DencError::TooOld { what: "pg_pool_t", version: v, oldest: 24 });
         }
@@ -799,11 +843,16 @@ impl PgPool {
             self.last_pg_merge_meta = d.get()?;
         }
 
-        if v >= 30 {
+        let is_stretch = if v >= 31 { d.bool()? } else { v == 30 };
+        if is_stretch {
             self.peering_crush_bucket_count = d.u32()?;
             self.peering_crush_bucket_target = d.u32()?;
             self.peering_crush_bucket_barrier = d.u32()?;
             self.peering_crush_mandatory_member = d.i32()?;
+        }
+
+        if v >= 32 {
+            self.nonprimary_shards = d.get()?;
         }
 
         Ok(())

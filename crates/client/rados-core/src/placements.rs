@@ -21,6 +21,8 @@ pub(crate) struct Placement {
     is_merging: bool,
     /// The pool's `size` and `min_size`.
     sizes: (u8, u8),
+    /// The pool has `allow_ec_optimizations`. Ceph's OSDs drop requests from before it was set.
+    is_optimized: bool,
     /// The primary's position, in an erasure coded pool.
     pub shard: ShardId,
     pub osds: Rc<UpActing>,
@@ -37,6 +39,7 @@ impl Placement {
     pub fn moved(&self, now: &Placement, was_primary: bool) -> bool {
         (self.spg(), self.hash_bits, self.osds.acting_primary)
             != (now.spg(), now.hash_bits, now.osds.acting_primary)
+            || self.is_optimized != now.is_optimized
             || (!was_primary && self.osds.acting != now.osds.acting)
     }
 
@@ -130,8 +133,10 @@ impl Placements {
             }
         };
 
-        let at = || osds.acting.iter().position(|osd| Some(*osd) == osds.acting_primary)?.try_into().ok();
+        let leads = |shard: &usize| Some(osds.acting[*shard]) == osds.acting_primary;
+        let at = || pool.primaries_first(osds.acting.len()).find(leads)?.try_into().ok();
         let shard = pool.is_erasure().then(at).flatten().map_or(ShardId::NO_SHARD, ShardId);
-        Some(Placement { pg, hash: raw.seed, hash_bits, is_merging, sizes, shard, osds })
+        let is_optimized = pool.has_flag(types::pool::flag::EC_OPTIMIZATIONS);
+        Some(Placement { pg, hash: raw.seed, hash_bits, is_merging, sizes, is_optimized, shard, osds })
     }
 }

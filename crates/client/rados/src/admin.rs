@@ -62,7 +62,7 @@ impl Admin {
             return;
         }
 
-        let socket = AdminSocket::new("16.2.15");
+        let socket = AdminSocket::new(types::Release::NEWEST.version);
         let weak = Rc::downgrade(shell);
         let for_options = weak.clone();
         let counter = weak.clone();

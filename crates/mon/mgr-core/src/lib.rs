@@ -26,6 +26,7 @@ pub mod hierarchy;
 mod manager;
 mod metrics;
 pub mod pgmap;
+pub mod primaries;
 pub mod progress;
 pub mod rbd;
 mod reports;

@@ -135,6 +135,9 @@ fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut Manager
         if map.pg_upmap_items.contains_key(&pg) {
             out.mon_commands.push(json!({"prefix": "osd rm-pg-upmap-items", "pgid": pg.to_string()}));
         }
+        if map.pg_upmap_primaries.contains_key(&pg) {
+            out.mon_commands.push(json!({"prefix": "osd rm-pg-upmap-primary", "pgid": pg.to_string()}));
+        }
     }
 
     // The map counts too: an OSD may have failed since the reports.

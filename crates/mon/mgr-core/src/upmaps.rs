@@ -25,7 +25,10 @@ pub struct Reach {
 }
 
 fn chooses(step: &Step) -> bool {
-    matches!(step.op, op::CHOOSE_FIRSTN | op::CHOOSE_INDEP | op::CHOOSELEAF_FIRSTN | op::CHOOSELEAF_INDEP)
+    matches!(
+        step.op,
+        op::CHOOSE_FIRSTN | op::CHOOSE_INDEP | op::CHOOSELEAF_FIRSTN | op::CHOOSELEAF_INDEP | op::CHOOSE_MSR
+    )
 }
 
 /// The reach of a pool's rule; `None` when it has no rule.

@@ -8,13 +8,15 @@
 //! Global ids begin at a number made of the time, above all that the old monitors gave: an id that is given
 //! twice would make an OSD take a new client's write for an old one's, sent again.
 
-use crate::osd::STORED;
 use bytes::Bytes;
+use levels::{Level, StorageLevel};
 use replica::{encoded, num_key};
 use std::collections::BTreeMap;
 use thiserror::Error;
+use types::monmap::MonMap;
 use types::osdmap::{OsdMap, release};
-use types::{Fsid, OsdId, Utime};
+use types::pool::{autoscale, flag};
+use types::{Fsid, OsdId, Release, Utime};
 
 /// More of them than a cluster gives in a second.
 const IDS_PER_SECOND: u64 = 1 << 16;
@@ -30,8 +32,8 @@ pub enum AdoptError {
         /// In which map.
         epoch: u32,
     },
-    /// Its OSDs accept no monitors that are more than two releases older.
-    #[error("the cluster requires {} (Ceph {}), and loligo's monitors take over from Ceph 18 at most: copy its pools to a new cluster", release::name(*.0), .0)]
+    /// Its maps have a later encoding.
+    #[error("the cluster requires {} (Ceph {}), and loligo's monitors take over from Ceph 20 at most: copy its pools to a new cluster", release::name(*.0), .0)]
     Release(u8),
     /// Our monitors and OSDs would place its objects elsewhere.
     #[error("the OSDMap has what loligo's daemons lack: {0}")]
@@ -55,15 +57,11 @@ pub fn adopt(
     if map.fsid != fsid {
         return Err(AdoptError::OtherCluster { osdmap: map.fsid, monmap: fsid });
     }
-    if map.require_osd_release > release::REEF {
+    if map.require_osd_release > Release::NEWEST.number {
         return Err(AdoptError::Release(map.require_osd_release));
     }
 
-    let primaries = map.pg_upmap_primaries.keys().next().map(|pg| {
-        let count = map.pg_upmap_primaries.len();
-        format!("{count} pg_upmap_primaries; remove each, as with `ceph osd rm-pg-upmap-primary {pg}`")
-    });
-    if let Some(what) = map.unsupported().or(primaries) {
+    if let Some(what) = map.unsupported().or_else(|| unsupported_pool(&map)) {
         return Err(AdoptError::Unsupported(what));
     }
 
@@ -72,10 +70,50 @@ pub fn adopt(
         return Err(AdoptError::OsdUp { osd, epoch });
     }
 
-    // OSDs of ours may be of any release, so the cluster goes on at the first format level.
-    keys.retain(|k, _| !k.starts_with("osdmap/") && k != replica::level::KEY);
+    let level = level_needed(&map);
+    begin_at(keys, level);
+    if level > StorageLevel::V1 {
+        // As when level 1 is left: a takeover is not to resize pools.
+        for (id, _) in map.pools.iter().filter(|(_, pool)| pool.pg_autoscale_mode == autoscale::ON) {
+            keys.insert(format!("config-key/{}", mgr_core::autoscaler::unconfirmed_key(*id)), Bytes::new());
+        }
+    }
+
+    keys.retain(|k, _| !k.starts_with("osdmap/"));
     map.crc = None;
-    keys.insert(num_key("osdmap/full/", epoch.into()), map.to_bytes(STORED));
+    keys.insert(num_key("osdmap/full/", epoch.into()), map.to_bytes(Release::at(level).map_features(&map)));
     keys.insert("auth/max_global_id".to_owned(), encoded(&(u64::from(now.sec) * IDS_PER_SECOND)));
     Ok(())
+}
+
+/// The first pool whose OSDs need something of their monitors that ours lack.
+fn unsupported_pool(map: &OsdMap) -> Option<String> {
+    map.pools.iter().find_map(|(id, pool)| {
+        let flags = pool.flags & (flag::CRIMSON | flag::EC_OPTIMIZATIONS);
+        let name = map.pool_name(*id).unwrap_or_default();
+        (flags != 0)
+            .then(|| format!("pool '{name}' has {}; move its data to another pool", flag::names(flags)))
+    })
+}
+
+/// The lowest format level whose monitors can go on with a map. The lowest, because OSDs of ours that run
+/// under it may be of any release.
+pub(crate) fn level_needed(map: &OsdMap) -> StorageLevel {
+    let is_later = map.require_osd_release > release::REEF || !map.pg_upmap_primaries.is_empty();
+    if is_later { StorageLevel::V4 } else { StorageLevel::V1 }
+}
+
+/// Sets the format level of a new store, and the release in its monitor map.
+pub(crate) fn begin_at(keys: &mut BTreeMap<String, Bytes>, level: StorageLevel) {
+    keys.remove(replica::level::KEY);
+    if level > StorageLevel::V1 {
+        keys.insert(replica::level::KEY.to_owned(), encoded(&level.number()));
+    }
+
+    if let Some(bytes) = keys.get_mut("monmap/current")
+        && let Ok(mut monmap) = denc::from_bytes::<MonMap>(bytes)
+    {
+        Release::at(level).apply_to(&mut monmap);
+        *bytes = encoded(&monmap);
+    }
 }

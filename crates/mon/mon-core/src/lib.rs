@@ -41,7 +41,7 @@ pub use dispatch::{VOLUMES_WORKER, WORKER, of_process, rights, table};
 pub use event::{
     LogLevel, MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, StoreState, Unproposed,
 };
-pub use mkfs::{MkfsConfig, mkfs};
+pub use mkfs::{MkfsConfig, mkfs, mkfs_at};
 pub use mon::injection::{InjectError, StoredMonMap};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};
 pub use replica::{Batch, Proposal};

@@ -1,7 +1,6 @@
 //! A new cluster's store.
 
 use crate::auth::key_name;
-use crate::osd::STORED;
 use bytes::Bytes;
 use cephx::caps::{MdsCap, MgrCap, MonCap, OsdCap};
 use cephx::crypto::{CryptoKey, KeyType};
@@ -13,7 +12,7 @@ use replica::{Batch, VERSION_KEY, encoded, num_key};
 use std::collections::BTreeMap;
 use types::monmap::MonMap;
 use types::osdmap::NewMap;
-use types::{EntityType, Fsid};
+use types::{EntityType, Fsid, Release};
 
 /// What a new store is made of.
 #[derive(Clone, Debug)]
@@ -33,6 +32,16 @@ const BOOTSTRAP: [&str; 6] = ["mds", "mgr", "osd", "rbd", "rbd-mirror", "rgw"];
 
 /// The keys and values of a new store.
 pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, String> {
+    mkfs_at(StorageLevel::NEWEST, c, env)
+}
+
+/// The same at a given format level.
+pub fn mkfs_at(
+    level: StorageLevel,
+    c: &MkfsConfig,
+    env: &dyn Env,
+) -> Result<BTreeMap<String, Bytes>, String> {
+    let release = Release::at(level);
     let now = env.now();
     let mut monmap = c.monmap.clone();
     monmap.fsid = c.fsid;
@@ -43,12 +52,7 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
         monmap.last_changed = now;
     }
 
-    if monmap.min_mon_release == 0 {
-        // monmaptool leaves these to the first election.
-        monmap.min_mon_release = 16;
-    }
-
-    monmap.persistent_features = types::monmap::MonFeatures::PACIFIC_ALL;
+    release.apply_to(&mut monmap);
     if monmap.ranks.is_empty() {
         monmap.calc_ranks();
     }
@@ -65,12 +69,14 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
         nearfull_ratio: o.num("mon_osd_nearfull_ratio") as f32,
         full_ratio: o.num("mon_osd_full_ratio") as f32,
         backfillfull_ratio: o.num("mon_osd_backfillfull_ratio") as f32,
+        require_osd_release: release.number,
         ..NewMap::new(c.fsid, now)
     };
 
-    let (map, inc) = new.build_incremental(STORED);
-    b.put(num_key("osdmap/inc/", 1), denc::to_bytes(&inc, STORED));
-    b.put(num_key("osdmap/full/", 1), map.to_bytes(STORED));
+    let features = release.map_features(&new.build());
+    let (map, inc) = new.build_incremental(features);
+    b.put(num_key("osdmap/inc/", 1), denc::to_bytes(&inc, features));
+    b.put(num_key("osdmap/full/", 1), map.to_bytes(features));
     for (name, e) in &c.keyring {
         b.put(format!("auth/entity/{}", key_name(name)), encoded(e));
     }
@@ -91,7 +97,10 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
     }
 
     b.put("auth/max_global_id", encoded(&8192u64));
-    replica::level::put(&mut b, StorageLevel::NEWEST);
+    if level > StorageLevel::V1 {
+        replica::level::put(&mut b, level);
+    }
+
     b.put(VERSION_KEY, encoded(&1u64));
     Ok(b.changes.into_iter().filter_map(|(k, v)| v.map(|v| (k, v))).collect())
 }

@@ -10,14 +10,15 @@
 //! The OSDMap of that epoch is the newest one found, but for what is known to have ended: no OSD is up. OSDs
 //! whose stores were locked while this was made are dead for certain.
 
+use crate::adopt::{begin_at, level_needed};
 use crate::mkfs::{MkfsConfig, mkfs};
-use crate::osd::{Creating, FULL_EVERY, GAP, STORED, diff, set_state};
+use crate::osd::{Creating, FULL_EVERY, GAP, diff, set_state};
 use crate::state::MonConfig;
 use bytes::Bytes;
 use cephx::env::Env;
 use cephx::keyserver::EntityAuth;
 use cephx::proto::AuthName;
-use levels::{Level, StorageLevel};
+use levels::StorageLevel;
 use replica::{encoded, num_key};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -154,10 +155,7 @@ pub fn rebuild(c: RebuildConfig, env: &dyn Env) -> Result<Rebuilt, RebuildError>
     monmap.last_changed = env.now();
     let fresh = MkfsConfig { monmap, fsid, keyring: c.keyring, options: c.options };
     let mut keys = mkfs(&fresh, env).map_err(RebuildError::Mkfs)?;
-    keys.retain(|k, _| !k.starts_with("osdmap/") && k != replica::level::KEY);
-    if c.level > StorageLevel::V1 {
-        keys.insert(replica::level::KEY.to_owned(), encoded(&c.level.number()));
-    }
+    keys.retain(|k, _| !k.starts_with("osdmap/"));
 
     let mut last: Option<OsdMap> = None;
     for segment in c.maps {
@@ -169,6 +167,8 @@ pub fn rebuild(c: RebuildConfig, env: &dyn Env) -> Result<Rebuilt, RebuildError>
         return Err(RebuildError::Pgs(pgs));
     }
     keys.insert(num_key(GAP, epoch.0.into()), encoded(&last.epoch));
+
+    begin_at(&mut keys, c.level.max(level_needed(&last)));
 
     let mut map = ended(&last, epoch, &c.stopped, env)?;
     let to_create = c.pgs.map_or_else(Vec::new, |pgs| missing(&map, &pgs));
@@ -185,7 +185,7 @@ pub fn rebuild(c: RebuildConfig, env: &dyn Env) -> Result<Rebuilt, RebuildError>
         }
     }
     map.crc = None;
-    keys.insert(num_key("osdmap/full/", epoch.0.into()), map.to_bytes(STORED));
+    keys.insert(num_key("osdmap/full/", epoch.0.into()), map.stored_bytes());
     for pg in &to_create {
         keys.insert(format!("osd/creating/{pg}"), encoded(&Creating::new(*pg, &map, env.now())));
     }
@@ -210,7 +210,7 @@ fn put_segment(
         keys.insert(num_key(GAP, map.epoch.0.into()), encoded(&b.epoch));
     }
 
-    keys.insert(num_key("osdmap/full/", map.epoch.0.into()), map.to_bytes(STORED));
+    keys.insert(num_key("osdmap/full/", map.epoch.0.into()), map.stored_bytes());
     for (epoch, bytes) in s.incs {
         let inc: OsdMapIncremental =
             denc::from_bytes(&bytes).map_err(|source| RebuildError::Decode { epoch, source })?;
@@ -221,7 +221,7 @@ fn put_segment(
 
         keys.insert(num_key("osdmap/inc/", epoch.0.into()), bytes);
         if epoch.0.is_multiple_of(FULL_EVERY) {
-            keys.insert(num_key("osdmap/full/", epoch.0.into()), map.to_bytes(STORED));
+            keys.insert(num_key("osdmap/full/", epoch.0.into()), map.stored_bytes());
         }
     }
 
@@ -251,8 +251,8 @@ fn ended(
         }
     }
 
-    let inc =
-        diff(&old, &next, env.now(), STORED).unwrap_or_else(|| OsdMapIncremental::after(&old, env.now()));
+    let inc = diff(&old, &next, env.now(), next.encoding_features())
+        .unwrap_or_else(|| OsdMapIncremental::after(&old, env.now()));
     old.apply_incremental(&inc).map_err(|source| RebuildError::Incremental { epoch, source })?;
     Ok(old)
 }

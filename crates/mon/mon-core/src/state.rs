@@ -20,7 +20,7 @@ use std::rc::Rc;
 use types::logentry::LogPrio;
 use types::monmap::MonMap;
 use types::settings::Settings;
-use types::{Fsid, OsdId, Utime};
+use types::{Fsid, OsdId, Release, Utime};
 
 /// What a monitor is told at start, and what the central configuration says to it.
 #[derive(Clone, Debug, Default)]
@@ -165,6 +165,16 @@ impl View {
         &self.mon.map
     }
 
+    /// The release of Ceph that the cluster presents.
+    pub fn release(&self) -> Release {
+        Release::at(self.mon.level)
+    }
+
+    /// This monitor's version, as the cluster shows it.
+    pub fn banner(&self) -> &str {
+        self.release().shown_banner(&self.cfg.version)
+    }
+
     /// This monitor's rank.
     pub fn rank(&self) -> usize {
         self.monmap().rank_of(&self.cfg.name).unwrap_or(0)
@@ -208,6 +218,7 @@ impl View {
             can_resize: self.can_resize(),
             osd_metadata: self.osd.metadata.records(),
             can_scrub: self.mon.level >= levels::StorageLevel::V2,
+            release: self.release(),
             fsmap: &self.mds.map,
             mds_metadata: self.mds.metadata.records(),
             monmap: self.monmap(),
@@ -333,7 +344,7 @@ impl PendingState<'_> {
     /// Moves all that is pending into one batch.
     pub fn encode_pending(&mut self, now: Utime) -> Batch {
         let mut batch = Batch::default();
-        self.osd.encode_osdmap(&mut batch, now);
+        self.osd.encode_osdmap(&mut batch, now, self.mon.release());
         self.auth.encode_auth(&mut batch);
         self.config.encode_config(&mut batch);
 

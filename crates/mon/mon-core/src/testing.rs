@@ -4,7 +4,7 @@
 use crate::core::MonCore;
 use crate::dispatch::rights::Channel;
 use crate::event::{MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, Unproposed};
-use crate::mkfs::{MkfsConfig, mkfs};
+use crate::mkfs::{MkfsConfig, mkfs_at};
 use crate::state::MonConfig;
 use bytes::Bytes;
 use cephx::crypto::{CryptoKey, KeyType};
@@ -13,6 +13,7 @@ use cephx::keyserver::{AuthConfig, EntityAuth};
 use cephx::proto::AuthName;
 use core::net::{Ipv4Addr, SocketAddr};
 use denc::Features;
+use levels::{Level, StorageLevel};
 use messages::mgr::{MMgrCommand, MMgrCommandReply};
 use messages::mon::{MMonCommand, MMonCommandAck, MMonSubscribe, SubItem};
 use messages::{MCommand, MCommandReply, MMdsBeacon, MOsdBoot, Message, PaxosHeader, Payload};
@@ -53,6 +54,8 @@ pub struct World {
     pub lines: Vec<String>,
     /// The quorum refuses larger proposals.
     pub entry_bytes_max: usize,
+    /// The features of the peers that connect or boot from now on.
+    pub peer_features: u64,
     next_session: SessionId,
     next_tid: u64,
 }
@@ -65,13 +68,18 @@ fn config() -> MonConfig {
     MonConfig {
         name: "a".to_owned(),
         settings: Settings::new(BTreeMap::from([("osd_crush_chooseleaf_type".to_owned(), "0".to_owned())])),
-        version: "ceph version 16.2.15 (loligo test)".to_owned(),
+        version: types::Release::NEWEST.banner.to_owned(),
         auth: AuthConfig::default(),
     }
 }
 
 /// A new store with keys for `client.admin` and a few OSDs.
 pub fn new_disk(env: &TestEnv) -> Disk {
+    new_disk_at(StorageLevel::NEWEST, env)
+}
+
+/// The same at a given format level.
+pub fn new_disk_at(level: StorageLevel, env: &TestEnv) -> Disk {
     let monmap = MonMap::build(FSID, env.now(), [("a".to_owned(), address(6789))]);
     let entity = |kind, id: String| {
         let key = CryptoKey::generate(KeyType::Aes, env);
@@ -80,7 +88,7 @@ pub fn new_disk(env: &TestEnv) -> Disk {
     let mut keyring =
         vec![entity(EntityType::MON, String::new()), entity(EntityType::CLIENT, "admin".into())];
     keyring.extend((0..8).map(|i| entity(EntityType::OSD, i.to_string())));
-    mkfs(&MkfsConfig { monmap, fsid: FSID, keyring, options: config() }, env).expect("a new store")
+    mkfs_at(level, &MkfsConfig { monmap, fsid: FSID, keyring, options: config() }, env).expect("a new store")
 }
 
 impl World {
@@ -125,6 +133,7 @@ impl World {
             worker: None,
             lines: Vec::new(),
             entry_bytes_max: usize::MAX,
+            peer_features: SUPPORTED,
             next_session: 1,
             next_tid: 1,
         };
@@ -215,7 +224,7 @@ impl World {
             global_id: 4100 + id,
             name: EntityName::new(name.kind, name.id.parse().unwrap_or(-1)),
             addrs,
-            features: SUPPORTED,
+            features: self.peer_features,
             caps: caps.to_owned(),
             allow_all: false,
             authenticated: true,
@@ -267,7 +276,7 @@ impl World {
             cluster_addrs: address(port),
             hb_back_addrs: address(port + 100),
             hb_front_addrs: address(port + 200),
-            osd_features: SUPPORTED,
+            osd_features: self.peer_features,
             ..MOsdBoot::default()
         }
     }

@@ -25,7 +25,7 @@ fn status_and_tree(c: &Cluster) {
     );
     contains(&c.out(&["pg", "stat"]), &["0 pgs:"]);
     contains(&c.out(&["df"]), &["--- RAW STORAGE ---", "--- POOLS ---"]);
-    contains(&c.out(&["osd", "dump"]), &["epoch 1", "full_ratio 0.95", "require_osd_release pacific"]);
+    contains(&c.out(&["osd", "dump"]), &["epoch 1", "full_ratio 0.95", "require_osd_release tentacle"]);
 }
 
 fn users(c: &Cluster, dir: &Path) {

@@ -121,7 +121,7 @@ impl OsdCore {
             ..OsdSuperblock::default()
         };
 
-        let mut metadata = self.cfg.metadata.clone();
+        let mut metadata = self.release().shown_metadata(self.cfg.metadata.clone());
         metadata.insert(levels::METADATA_KEY.to_owned(), StorageLevel::NEWEST.to_string());
 
         let boot = MOsdBoot {
@@ -217,9 +217,10 @@ impl OsdCore {
         }
 
         let map = self.map.clone();
-        self.mon
-            .pg_temp_wanted
-            .retain(|pg, osds| map.pg_temp.get(pg).map_or(!osds.is_empty(), |now| now != osds));
+        self.mon.pg_temp_wanted.retain(|pg, osds| match (map.pg_temp.get(pg), map.pool(pg.pool)) {
+            (Some(now), Some(pool)) => *now != pool.pg_temp_of_acting(osds),
+            _ => !osds.is_empty(),
+        });
         self.send_pg_temp();
     }
 

@@ -305,7 +305,7 @@ impl OsdCore {
         client.last_map = client_epoch.max(our_epoch);
 
         if client_epoch < our_epoch
-            && let Some(maps) = self.maps_since(client_epoch, store)
+            && let Some(maps) = self.maps_since(client_epoch, self.session_features(session), store)
         {
             self.send(session, maps);
         }

@@ -202,11 +202,13 @@ impl OsdCore {
         match name_of(cmd) {
             "list_unfound" => self.list_unfound(cmd),
             "get_command_descriptions" => Ok(descriptions()),
-            "version" => Ok(json!({
-                "version": format!("loligo {} (compatible with ceph 16.2.15 pacific)", env!("CARGO_PKG_VERSION")),
-                "release": "pacific",
-                "release_type": "stable",
-            })),
+            "version" => {
+                let release = self.release();
+                let own = env!("CARGO_PKG_VERSION");
+                let version =
+                    format!("loligo {own} (compatible with ceph {} {})", release.version, release.name());
+                Ok(json!({"version": version, "release": release.name(), "release_type": "stable"}))
+            }
             "status" => Ok(self.status()),
             "perf dump" => Ok(counters::dump(&self.counters(store))),
             "dump_ops_in_flight" | "ops" => Ok(self.tracker.dump(self.waiting_ops(), self.now)),

@@ -584,7 +584,7 @@ impl OsdCore {
     }
 
     /// A map message for a peer that has maps up to `have`: what follows, as incrementals where we can.
-    pub(crate) fn maps_since(&self, have: Epoch, store: &dyn ObjectStore) -> Option<Message> {
+    pub(crate) fn maps_since(&self, have: Epoch, peer: Features, store: &dyn ObjectStore) -> Option<Message> {
         let newest = self.map.epoch;
         if have >= newest {
             return None;
@@ -615,7 +615,8 @@ impl OsdCore {
             next = next.next();
         }
 
-        Some(Message::new(&msg, Self::features()))
+        crate::mapstore::encode_for_peer(&mut msg, peer).ok()?;
+        Some(Message::new(&msg, peer))
     }
 
     /// True when an incremental to `next` follows what the peer has or what the message already brings.

@@ -13,7 +13,6 @@
 
 use crate::superblock::{LoadError, Superblock, full_map_oid, inc_map_oid};
 use bytes::Bytes;
-use denc::Features;
 use objstore::{CollId, ObjectStore, StoreError};
 use std::collections::BTreeMap;
 use thiserror::Error;
@@ -139,7 +138,7 @@ impl Source<'_> {
 
 /// The checksum that tells maps apart.
 fn crc(map: &OsdMap) -> u32 {
-    map.crc_for(Features(types::features::SUPPORTED))
+    map.crc_for(map.encoding_features())
 }
 
 fn step(previous: &OsdMap, epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, String> {
@@ -149,11 +148,7 @@ fn step(previous: &OsdMap, epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, String
     }
 
     let map = previous.with_incremental(&inc).map_err(|e| e.to_string())?;
-    let features = Features(match inc.encode_features {
-        0 => types::features::SUPPORTED,
-        f => f,
-    });
-    if inc.full_crc != 0 && map.crc_for(features) != inc.full_crc {
+    if inc.full_crc != 0 && map.crc_for(inc.features()) != inc.full_crc {
         return Err("it does not lead to the map that it promises".to_owned());
     }
 

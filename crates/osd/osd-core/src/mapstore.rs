@@ -12,7 +12,7 @@ use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use thiserror::Error;
-use types::osdmap::{ApplyError, OsdMap, OsdMapIncremental};
+use types::osdmap::{ApplyError, OsdMap, OsdMapIncremental, reads_every_encoding};
 use types::{Epoch, Fsid};
 
 /// Why a map message was refused.
@@ -162,8 +162,7 @@ impl MapStore {
 
             // Copies, or they would keep the message's whole buffer.
             let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-            let full =
-                msg.maps.get(&next).map_or_else(|| map.to_bytes(Features(types::features::SUPPORTED)), own);
+            let full = msg.maps.get(&next).map_or_else(|| map.stored_bytes(), own);
             let inc = msg.incremental_maps.get(&next).map(own);
             store_map(txn, next, &full, inc.as_ref());
             self.newest_full = Some((next, full));
@@ -201,6 +200,21 @@ impl MapStore {
             n += 1;
         }
     }
+}
+
+/// Encodes the stored maps of a message anew, if the peer is too old for them.
+pub(crate) fn encode_for_peer(msg: &mut MOsdMap, peer: Features) -> Result<(), DencError> {
+    if reads_every_encoding(peer) {
+        return Ok(());
+    }
+
+    for bytes in msg.maps.values_mut() {
+        *bytes = denc::from_bytes::<OsdMap>(bytes)?.bytes_for(peer);
+    }
+    for bytes in msg.incremental_maps.values_mut() {
+        *bytes = denc::from_bytes::<OsdMapIncremental>(bytes)?.into_bytes_for(peer)?;
+    }
+    Ok(())
 }
 
 fn read_whole(store: &dyn ObjectStore, oid: &types::HObject) -> Result<Option<Bytes>, LoadError> {

@@ -202,7 +202,7 @@ impl OsdCore {
             self.subscribe_maps();
         } else if m.map_epoch < self.map.epoch
             && m.op == ping_op::PING
-            && let Some(maps) = self.maps_since(m.map_epoch, store)
+            && let Some(maps) = self.maps_since(m.map_epoch, self.session_features(session), store)
             && m.map_epoch > Epoch(0)
         {
             self.send(session, maps);

@@ -32,9 +32,9 @@ pub fn boot(id: OsdId, uuid: Fsid, addrs: &[AddrVec; 4], world: &World, boot_epo
     let host = host(id.0);
     let text = [
         ("arch", "x86_64"),
-        ("ceph_release", "pacific"),
-        ("ceph_version", "ceph version 16.2.15 (simulated) pacific (stable)"),
-        ("ceph_version_short", "16.2.15"),
+        ("ceph_release", "tentacle"),
+        ("ceph_version", "ceph version 20.2.4 (simulated) tentacle (stable)"),
+        ("ceph_version_short", "20.2.4"),
         ("cpu", "simulated"),
         ("distro", "debian"),
         ("distro_description", "Debian GNU/Linux 12 (bookworm)"),

@@ -59,5 +59,6 @@ pub fn may_differ(a: &OsdMap, b: &OsdMap) -> bool {
         || a.osd_weight != b.osd_weight
         || a.pg_upmap != b.pg_upmap
         || a.pg_upmap_items != b.pg_upmap_items
+        || a.pg_upmap_primaries != b.pg_upmap_primaries
         || (!Arc::ptr_eq(&a.osd_state, &b.osd_state) && states(a) != states(b))
 }

@@ -116,7 +116,10 @@ impl AdminSocket {
             (0, descriptions(&c.borrow()).to_string())
         });
 
-        let v = pretty(&json!({"version": version, "release": "pacific", "release_type": "stable"}));
+        let release = types::Release::NEWEST;
+        let v = pretty(&json!({
+            "version": version, "release": release.name(), "release_type": "stable", "loligo": release.banner,
+        }));
         s.register("version", "get ceph version", move |_| (0, v.clone()));
         let v = pretty(&json!({ "git_version": version }));
         s.register("git_version", "get git sha1", move |_| (0, v.clone()));

@@ -1,7 +1,7 @@
 //! What a daemon tells of the machine that it runs on.
 
-use crate::program::VERSION;
 use std::collections::BTreeMap;
+use types::Release;
 
 /// This host's name as the kernel has it, with or without a domain.
 pub fn host_name() -> String {
@@ -28,9 +28,6 @@ pub fn metadata() -> BTreeMap<String, String> {
     let kb = |key| value_in("/proc/meminfo", key).replace(" kB", "");
     [
         ("arch", text(uname.machine())),
-        ("ceph_release", "pacific".to_owned()),
-        ("ceph_version", VERSION.to_owned()),
-        ("ceph_version_short", "16.2.15".to_owned()),
         ("cpu", value_in("/proc/cpuinfo", "model name")),
         ("distro", os("ID")),
         ("distro_description", os("PRETTY_NAME")),
@@ -43,7 +40,9 @@ pub fn metadata() -> BTreeMap<String, String> {
         ("os", text(uname.sysname())),
     ]
     .map(|(k, v)| (k.to_owned(), v))
-    .into()
+    .into_iter()
+    .chain(Release::NEWEST.metadata())
+    .collect()
 }
 
 #[cfg(test)]

@@ -24,10 +24,10 @@ use std::io::Write;
 use std::path::Path;
 use std::rc::Rc;
 use tokio::signal::unix::Signal;
+use types::Release;
 
-/// Version text of `ceph versions` and `-v`, of all daemons.
-pub const VERSION: &str =
-    concat!("ceph version 16.2.15 (loligo ", env!("CARGO_PKG_VERSION"), ") pacific (stable)");
+/// Version text of `-v`, of all daemons and tools.
+pub const VERSION: &str = Release::NEWEST.banner;
 
 /// A daemon's program.
 pub struct Program {
@@ -158,7 +158,7 @@ pub struct Process {
 
 impl Process {
     fn new(config: Config, log: Log) -> Process {
-        Process { config: SharedConfig::new(config), log, admin: AdminSocket::new("16.2.15") }
+        Process { config: SharedConfig::new(config), log, admin: AdminSocket::new(Release::NEWEST.version) }
     }
 
     /// Registers the admin commands that every daemon has.

@@ -1,5 +1,5 @@
-//! The encoding of the full map: a wrapper (8/7) around a part for everybody (9/1; 10 with upmapped
-//! primaries) and a part for OSDs (9/1; 10 and 11 with stretch mode or range blocklists), and a crc over all.
+//! The encoding of the full map: a wrapper (8/7) around a part for everybody (9/1; 10 since
+//! Ceph 18) and a part for OSDs (9/1; 10 and 11 with stretch mode or range blocklists), and a crc over all.
 //!
 //! Placement is computed from the first part, so a later version of it is refused, not read in part.
 
@@ -125,11 +125,12 @@ fn put_addrs(e: &mut Encoder, addrs: &[AddrVec], vectors: bool) {
 
 impl Encode for OsdMap {
     fn encode(&self, e: &mut Encoder) {
+        let is_reef = features::has_reused(e.features(), features::SERVER_REEF);
         let (client_v, mut osd_v) = if !e.has(features::SERVER_MIMIC) {
             (6, 5)
         } else if !e.has(features::SERVER_NAUTILUS) {
             (7, 6)
-        } else if self.pg_upmap_primaries.is_empty() {
+        } else if !is_reef && self.pg_upmap_primaries.is_empty() {
             (9, 9)
         } else {
             (10, 9)

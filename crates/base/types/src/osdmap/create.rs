@@ -21,10 +21,11 @@ pub struct NewMap {
     pub full_ratio: f32,
     /// `mon_osd_backfillfull_ratio`.
     pub backfillfull_ratio: f32,
+    pub require_osd_release: u8,
 }
 
 impl NewMap {
-    /// With stock's default options.
+    /// With the default options of Ceph 16.
     pub fn new(fsid: Fsid, now: Utime) -> Self {
         NewMap {
             fsid,
@@ -33,6 +34,7 @@ impl NewMap {
             nearfull_ratio: 0.85,
             full_ratio: 0.95,
             backfillfull_ratio: 0.90,
+            require_osd_release: release::PACIFIC,
         }
     }
 
@@ -52,7 +54,7 @@ impl NewMap {
             nearfull_ratio: self.nearfull_ratio,
             full_ratio: self.full_ratio,
             backfillfull_ratio: self.backfillfull_ratio,
-            require_osd_release: release::PACIFIC,
+            require_osd_release: self.require_osd_release,
             require_min_compat_client: release::LUMINOUS,
             ..OsdMap::default()
         }

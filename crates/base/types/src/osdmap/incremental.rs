@@ -187,11 +187,12 @@ fn put_addr_map(e: &mut Encoder, addrs: &BTreeMap<OsdId, AddrVec>, vectors: bool
 
 impl Encode for OsdMapIncremental {
     fn encode(&self, e: &mut Encoder) {
+        let is_reef = features::has_reused(e.features(), features::SERVER_REEF);
         let (client_v, mut osd_v) = if !e.has(features::SERVER_MIMIC) {
             (5, 6)
         } else if !e.has(features::SERVER_NAUTILUS) {
             (6, 6)
-        } else if self.new_pg_upmap_primary.is_empty() && self.old_pg_upmap_primary.is_empty() {
+        } else if !is_reef && self.new_pg_upmap_primary.is_empty() && self.old_pg_upmap_primary.is_empty() {
             (8, 9)
         } else {
             (9, 9)

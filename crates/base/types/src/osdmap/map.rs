@@ -125,6 +125,8 @@ pub mod release {
     pub const PACIFIC: u8 = 16;
     pub const QUINCY: u8 = 17;
     pub const REEF: u8 = 18;
+    pub const SQUID: u8 = 19;
+    pub const TENTACLE: u8 = 20;
 
     const NAMES: [&str; 22] = [
         "unknown",
@@ -216,7 +218,7 @@ pub struct OsdMap {
     pub erasure_code_profiles: Arc<EcProfiles>,
     pub pg_upmap: Arc<BTreeMap<PgId, Vec<OsdId>>>,
     pub pg_upmap_items: Arc<BTreeMap<PgId, Vec<(OsdId, OsdId)>>>,
-    /// The read balancer's primaries, since Ceph 18. Our monitors set none.
+    /// The read balancer's primaries, since Ceph 18.
     pub pg_upmap_primaries: Arc<BTreeMap<PgId, OsdId>>,
     pub crush_version: u32,
     pub new_removed_snaps: Arc<PoolSnaps>,

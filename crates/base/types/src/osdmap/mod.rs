@@ -15,6 +15,7 @@
 mod apply;
 mod codec;
 mod create;
+mod encoding;
 mod fuzz;
 mod incremental;
 mod map;
@@ -23,6 +24,7 @@ mod placement;
 
 pub use apply::ApplyError;
 pub use create::NewMap;
+pub use encoding::{PACIFIC_ENCODING, encoding_for, reads_every_encoding};
 pub use fuzz::{fuzz_incremental, fuzz_osdmap, with_right_crc, without_full_crc};
 pub use incremental::OsdMapIncremental;
 pub use map::{

@@ -1,7 +1,7 @@
 //! The way from an object to its PG, and from there to OSDs: first CRUSH, then the exceptions (upmaps,
 //! temporary sets, affinities, OSDs that are down).
 
-use super::map::{AFFINITY_MAX, OsdMap, WEIGHT_OUT};
+use super::map::{AFFINITY_MAX, OsdMap, WEIGHT_OUT, release};
 use crate::features;
 use crate::pool::PgPool;
 use crate::{ObjectLocator, OsdId, PgId};
@@ -57,7 +57,7 @@ impl OsdMap {
     pub fn pool_rule(&self, pool: &PgPool) -> Option<i32> {
         let fits = |r: &crush::Rule| {
             r.ruleset == pool.crush_rule
-                && r.kind == pool.kind as u8
+                && r.pool_type() == pool.kind as u8
                 && (r.min_size..=r.max_size).contains(&pool.size)
         };
 
@@ -138,15 +138,10 @@ impl OsdMap {
 
     /// The first pool whose objects this program would misplace, and why.
     pub fn unsupported(&self) -> Option<String> {
-        /// The types of the multi-step retry rules of Ceph 19.
-        const MSR: [u8; 2] = [4, 5];
-
         self.pools.iter().find_map(|(id, pool)| {
             let rule = self.crush.rule(pool.crush_rule.into())?;
-            let what = match rule.steps.iter().find(|step| step.op > crush::op::SET_CHOOSELEAF_STABLE) {
-                _ if MSR.contains(&rule.kind) => "an MSR rule".to_owned(),
-                step => format!("a rule with the unknown step {}", step?.op),
-            };
+            let step = rule.steps.iter().find(|step| step.op > crush::op::CHOOSE_MSR)?;
+            let what = format!("a rule with the unknown step {}", step.op);
             let name = self.pool_names.get(id).map_or("", String::as_str);
             Some(format!("pool {id} ({name}) is placed by {what} (CRUSH rule {})", pool.crush_rule))
         })
@@ -182,7 +177,7 @@ impl OsdMap {
         let mut temp = self.pg_temp.get(&pg).cloned().unwrap_or_default();
         self.keep_if(pool, &mut temp, |o| self.is_up(o));
         let primary = self.primary_temp.get(&pg).copied().or_else(|| first_osd(&temp));
-        (temp, primary)
+        (pool.acting_of_pg_temp(temp), primary)
     }
 
     /// Up and acting sets of a PG (a raw one will do). `None` if the pool does not exist.
@@ -207,6 +202,19 @@ impl OsdMap {
         self.pg_to_up_acting_osds(pg)?.acting_primary
     }
 
+    /// The oldest release whose clients can work with the map.
+    pub fn min_compat_client(&self) -> u8 {
+        if self.crush.has_msr_rules() {
+            release::SQUID
+        } else if !self.pg_upmap_primaries.is_empty() {
+            release::REEF
+        } else if !self.pg_upmap.is_empty() || !self.pg_upmap_items.is_empty() {
+            release::LUMINOUS
+        } else {
+            release::JEWEL
+        }
+    }
+
     /// Feature bits that a client must have to use this map right (`OSDMap::get_features` for clients, and
     /// what mon and OSD put in their required bits). MSG_ADDR2 and the like are the messenger's business and
     /// not in it.
@@ -214,6 +222,10 @@ impl OsdMap {
         let mut f = self.crush.required_features();
         if !self.pg_upmap.is_empty() || !self.pg_upmap_items.is_empty() {
             f |= features::SERVER_LUMINOUS;
+        }
+
+        if !self.pg_upmap_primaries.is_empty() {
+            f |= features::UPMAP_PRIMARY;
         }
 
         for pool in self.pools.values() {

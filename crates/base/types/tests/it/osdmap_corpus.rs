@@ -8,9 +8,10 @@ use bytes::Bytes;
 use denc::{DencError, Features};
 use std::collections::BTreeMap;
 use std::path::Path;
-use types::{OsdMap, OsdMapIncremental};
+use types::shard_set::ShardSet;
+use types::{OsdId, OsdMap, OsdMapIncremental, Release, features};
 
-const STOCK: Features = Features(types::features::SUPPORTED);
+const STOCK: Features = Features(types::features::PACIFIC);
 
 fn files(dir: &Path) -> Vec<(String, Bytes)> {
     let mut out: Vec<_> = std::fs::read_dir(dir)
@@ -32,7 +33,7 @@ fn check_chain(dir: &Path) {
     for (name, bytes) in &all {
         if let Some(n) = name.strip_prefix("full.") {
             let map: OsdMap = denc::from_bytes_exact(bytes).unwrap_or_else(|e| panic!("{name}: {e}"));
-            let again = map.to_bytes(STOCK);
+            let again = map.stored_bytes();
             assert!(again == *bytes, "{name}: differs at {}", first_difference(&again, bytes));
             assert_eq!(map.epoch.0.to_string(), n);
         }
@@ -121,4 +122,58 @@ fn more_osds_than_a_cluster_can_have_are_refused() {
     let mut inc = types::osdmap::OsdMapIncremental::after(&map, types::Utime::ZERO);
     inc.new_max_osd = Some(types::osdmap::OSDS_MAX + 1);
     assert!(map.apply_incremental(&inc).is_err());
+}
+
+const TENTACLE_MAPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/osdmap-tentacle");
+
+fn last_tentacle_map() -> OsdMap {
+    let full = files(Path::new(TENTACLE_MAPS)).into_iter().filter(|(name, _)| name.starts_with("full."));
+    full.map(|(_, bytes)| denc::from_bytes::<OsdMap>(&bytes).unwrap()).max_by_key(|map| map.epoch).unwrap()
+}
+
+#[test]
+fn maps_of_ceph_20_encode_to_their_own_bytes() {
+    check_chain(Path::new(TENTACLE_MAPS));
+
+    let required = Features(last_tentacle_map().required_features());
+    assert!(required.has(features::UPMAP_PRIMARY | features::CRUSH_MSR));
+}
+
+#[test]
+fn reused_bits_do_not_bring_an_old_peer_a_new_encoding() {
+    const NAUTILUS: Features = Features(0x3ffd_dff8_ffec_ffff);
+    const REEF: Features = Features(0x3f01_cfbf_fffd_ffff);
+    const TENTACLE: Features = Features(0x3f07_cfff_fffd_ffff);
+    assert_eq!(TENTACLE.0, features::SUPPORTED);
+
+    let map = OsdMap { pg_upmap_primaries: Default::default(), ..last_tentacle_map() };
+    for (peer, versions) in [(NAUTILUS, [9, 29]), (STOCK, [9, 29]), (REEF, [10, 29]), (TENTACLE, [10, 32])] {
+        // The versions of the clients' part, and of the first pool.
+        let bytes = map.bytes_for(peer);
+        assert_eq!([bytes[6], bytes[60]], versions, "{peer:x?}");
+    }
+
+    for stored in [Features::ALL, Release::PACIFIC.map_features(&map)] {
+        assert_eq!(map.to_bytes(stored), map.to_bytes(STOCK));
+    }
+}
+
+#[test]
+fn pg_temp_of_an_optimized_pool_lists_the_possible_primaries_first() {
+    let mut map = last_tentacle_map();
+    let pg = types::PgId::new(2, 0);
+    map.pg_temp = BTreeMap::from([(pg, vec![OsdId::NONE, OsdId(2), OsdId(1)])]).into();
+
+    let osds = map.pg_to_up_acting_osds(pg).unwrap();
+    assert_eq!(osds.acting, [OsdId::NONE, OsdId(1), OsdId(2)]);
+    assert_eq!(osds.acting_primary, Some(OsdId(2)));
+    assert_eq!(map.pool(pg.pool).unwrap().pg_temp_of_acting(&osds.acting), map.pg_temp[&pg]);
+}
+
+proptest::proptest! {
+    #[test]
+    fn a_set_of_shards_survives_its_encoding(words: [u64; 2], shift in 0..64) {
+        let set = ShardSet(words.map(|word| word >> shift));
+        assert_eq!(denc::from_bytes_exact(&denc::to_bytes(&set, STOCK)), Ok(set));
+    }
 }

@@ -13,7 +13,7 @@ use types::osdmap::NewMap;
 use types::{OsdId, OsdMap, OsdMapIncremental, PgId, PgPool, PoolId, Utime};
 
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/osdmap");
-const STOCK: Features = Features(types::features::SUPPORTED);
+const STOCK: Features = Features(types::features::PACIFIC);
 
 fn have_tool() -> bool {
     let there = Command::new("osdmaptool").arg("--version").output().is_ok();
@@ -242,7 +242,7 @@ fn an_upmapped_primary_changes_places_with_the_first_osd() {
     };
 
     let (map, pg, mut osds) = (1..100).map(random_map).find_map(with_replicas).unwrap();
-    let features = denc::Features(types::features::SUPPORTED);
+    let features = denc::Features(types::features::PACIFIC);
     let mut inc = OsdMapIncremental::after(&map, Utime::ZERO);
     inc.new_pg_upmap_primary.insert(pg, osds[1]);
 

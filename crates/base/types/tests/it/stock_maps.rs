@@ -8,7 +8,7 @@ use rng::Rng;
 use std::fmt::Debug;
 use std::path::PathBuf;
 
-const STOCK: Features = Features(types::features::SUPPORTED);
+const STOCK: Features = Features(types::features::PACIFIC);
 
 fn roots() -> Vec<PathBuf> {
     let corpus = std::env::var_os("LOLIGO_CORPUS").map(|folder| PathBuf::from(folder).join("16.2"));

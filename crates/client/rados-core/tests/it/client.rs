@@ -443,10 +443,11 @@ fn a_map_that_would_misplace_objects_fails_requests_by_name_until_it_is_mended()
     t.submit(1, OsdFlags::READ);
 
     let mut later = map(2, &[0, 1]);
-    let rule = crush::Rule { ruleset: 0, kind: 5, min_size: 1, max_size: 100, steps: Vec::new() };
+    let steps = vec![crush::Step { op: 17, arg1: 0, arg2: 0 }];
+    let rule = crush::Rule { ruleset: 0, kind: 1, min_size: 1, max_size: 100, steps };
     Arc::make_mut(&mut later.crush).rules = vec![Some(rule)];
     t.map(&later);
-    assert!(t.client.refusal().unwrap().contains("MSR rule"));
+    assert!(t.client.refusal().unwrap().contains("unknown step 17"));
     t.submit(2, OsdFlags::READ);
 
     let results: Vec<_> = t.answers().into_iter().map(|(id, answer)| (id, answer.result)).collect();

@@ -1,4 +1,4 @@
-//! `balancer *`, in upmap mode only.
+//! `balancer *`: the modes `upmap` (data), `read` (primaries) and `upmap-read` (both).
 //!
 //! Stock's module computes on a copy of the map in Python; here it is [`crate::upmaps`], without randomness.
 //! Settings are options (`mgr/balancer/...`), so the monitors keep them. Plans live in memory, as with stock.
@@ -6,7 +6,7 @@
 
 use super::run::Run::{self, Change, Read};
 use crate::upmaps::{self, Limits};
-use crate::{Cluster, Manager, ManagerEffects, resize};
+use crate::{Cluster, Manager, ManagerEffects, primaries, resize};
 use command::print::pretty;
 use command::{Answer, CommandRequest, done, fail, need, text};
 use serde_json::{Value, json};
@@ -44,6 +44,8 @@ const MADE: &str = "Optimization plan created successfully";
 #[derive(Clone, Debug, Default)]
 struct Plan {
     epoch: Epoch,
+    mode: String,
+    primaries: primaries::Changes,
     items: BTreeMap<PgId, Vec<(OsdId, OsdId)>>,
     before: f64,
     after: f64,
@@ -54,9 +56,11 @@ impl Plan {
         // An upmap would keep apart PGs that are to merge, or be void at the next change of `pgp_num`.
         let is_steady = |id: &PoolId| cluster.osdmap.pool(*id).is_some_and(|p| !resize::is_resizing(p));
         let steady: Vec<PoolId> = pools.iter().copied().filter(is_steady).collect();
-        let mut m = cluster.osdmap.clone();
+        let mut m = primaries::without(cluster.osdmap);
         let before = upmaps::score(&m, pools).0;
-        upmaps::optimize(&mut m, &steady, limits(cluster));
+        if balances_data(cluster) {
+            upmaps::optimize(&mut m, &steady, limits(cluster));
+        }
 
         let old = &cluster.osdmap.pg_upmap_items;
         let new = &m.pg_upmap_items;
@@ -64,7 +68,15 @@ impl Plan {
         let mut items: BTreeMap<PgId, Vec<(OsdId, OsdId)>> =
             changed.map(|(pg, i)| (*pg, i.clone())).collect();
         items.extend(old.keys().filter(|pg| !new.contains_key(pg)).map(|pg| (*pg, Vec::new())));
-        Plan { epoch: m.epoch, items, before, after: upmaps::score(&m, pools).0 }
+
+        // Primaries wait until the data lies where it will stay.
+        let primaries = match items.is_empty() && balances_reads(cluster) {
+            true => primaries::optimize(cluster.osdmap, &steady, limits(cluster).changes),
+            false => primaries::Changes::new(),
+        };
+
+        let mode = current_mode(cluster).to_owned();
+        Plan { epoch: m.epoch, mode, primaries, items, before, after: upmaps::score(&m, pools).0 }
     }
 
     /// The map with the plan carried out.
@@ -79,6 +91,7 @@ impl Plan {
             }
         }
 
+        primaries::apply(&mut m, &self.primaries);
         m
     }
 
@@ -93,6 +106,11 @@ impl Plan {
             json!({"prefix": "osd pg-upmap-items", "pgid": pg, "id": ids})
         };
         out.mon_commands.extend(self.items.iter().map(command));
+
+        out.mon_commands.extend(self.primaries.iter().map(|(pg, primary)| match primary {
+            Some(osd) => json!({"prefix": "osd pg-upmap-primary", "pgid": pg.to_string(), "id": osd.0}),
+            None => json!({"prefix": "osd rm-pg-upmap-primary", "pgid": pg.to_string()}),
+        }));
     }
 }
 
@@ -117,6 +135,18 @@ fn active(cluster: &Cluster<'_>) -> bool {
 
 fn current_mode<'a>(cluster: &Cluster<'a>) -> &'a str {
     setting(cluster, "mode").unwrap_or("upmap")
+}
+
+fn balances_data(cluster: &Cluster<'_>) -> bool {
+    matches!(current_mode(cluster), "upmap" | "upmap-read")
+}
+
+fn balances_reads(cluster: &Cluster<'_>) -> bool {
+    matches!(current_mode(cluster), "read" | "upmap-read")
+}
+
+fn has_mode(cluster: &Cluster<'_>) -> bool {
+    balances_data(cluster) || balances_reads(cluster)
 }
 
 fn number(cluster: &Cluster<'_>, name: &str, default: f64) -> f64 {
@@ -184,8 +214,11 @@ fn mode(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &Co
                 return fail(Errno::EPERM, text);
             }
         }
+        "read" | "upmap-read" => {
+            cluster.release.check_feature(cluster.osdmap, release::REEF, "pg-upmap-primary")?;
+        }
         "crush-compat" => return fail(Errno::EOPNOTSUPP, "mode crush-compat is not supported; use upmap"),
-        _ => return fail(Errno::EINVAL, format!("{m} not in none|crush-compat|upmap")),
+        _ => return fail(Errno::EINVAL, format!("{m} not in none|crush-compat|upmap|read|upmap-read")),
     }
 
     out.set_option("mgr/balancer/mode", &m);
@@ -204,16 +237,23 @@ fn ls(mgr: &Manager, _: &Cluster<'_>, _: &CommandRequest) -> Answer {
 fn eval(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let map = cluster.osdmap;
     let all = pools(cluster);
-    let line = |what: &str, score: f64| text(format!("{what} score {score:.6} (lower is better)\n"));
+    let line = |what: &str, map: &OsdMap, pools: &[PoolId]| {
+        let mut out = format!("{what} score {:.6} (lower is better)\n", upmaps::score(map, pools).0);
+        if balances_reads(cluster) {
+            out += &format!("read_balance_score {:.2} (1 is best)\n", primaries::score(map, pools));
+        }
+        text(out)
+    };
+
     let Some(option) = a.str("option") else {
-        return line("current cluster", upmaps::score(map, &all).0);
+        return line("current cluster", map, &all);
     };
     if let Some(p) = mgr.balancer.plans.get(&option) {
-        return line(&format!("plan {option} final"), upmaps::score(&p.map(cluster), &all).0);
+        return line(&format!("plan {option} final"), &p.map(cluster), &all);
     }
 
     match map.pool_by_name(&option) {
-        Some(id) => line(&format!("pool \"{option}\""), upmaps::score(map, &[id]).0),
+        Some(id) => line(&format!("pool \"{option}\""), map, &[id]),
         None => fail(Errno::EINVAL, format!("option \"{option}\" not a plan or a pool")),
     }
 }
@@ -228,7 +268,7 @@ fn optimize(mgr: &mut Manager, cluster: &Cluster<'_>, _: &mut ManagerEffects, a:
     if !bad.is_empty() {
         return fail(Errno::EINVAL, format!("pools [{}] not found", bad.join(", ")));
     }
-    if current_mode(cluster) != "upmap" {
+    if !has_mode(cluster) {
         return fail(Errno::EINVAL, "Please do \"ceph balancer mode\" to choose a valid mode first");
     }
 
@@ -251,9 +291,9 @@ impl Balancer {
     fn plan(&mut self, cluster: &Cluster<'_>, pools: &[PoolId]) -> Option<Plan> {
         let plan = Plan::compute(cluster, pools);
         self.last_started = cluster.now;
-        self.nothing_to_do = plan.items.is_empty();
+        self.nothing_to_do = plan.items.is_empty() && plan.primaries.is_empty();
         self.result = if self.nothing_to_do { NOTHING } else { MADE }.into();
-        Some(plan).filter(|p| !p.items.is_empty())
+        (!self.nothing_to_do).then_some(plan)
     }
 
     fn find(&self, name: &str) -> Result<&Plan, (Errno, String)> {
@@ -264,8 +304,8 @@ impl Balancer {
 fn show(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let p = mgr.balancer.find(&need(a, "plan")?)?;
     let mut out = format!(
-        "# starting osdmap epoch {}\n# starting score {:.6}\n# final score {:.6}\n# mode upmap\n",
-        p.epoch, p.before, p.after
+        "# starting osdmap epoch {}\n# starting score {:.6}\n# final score {:.6}\n# mode {}\n",
+        p.epoch, p.before, p.after, p.mode
     );
 
     for (pg, items) in &p.items {
@@ -275,6 +315,13 @@ fn show(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
             let list: Vec<String> = items.iter().map(|(f, t)| format!("{f} {t}")).collect();
             out += &format!("ceph osd pg-upmap-items {pg} {}\n", list.join(" "));
         }
+    }
+
+    for (pg, primary) in &p.primaries {
+        out += &match primary {
+            Some(osd) => format!("ceph osd pg-upmap-primary {pg} {osd}\n"),
+            None => format!("ceph osd rm-pg-upmap-primary {pg}\n"),
+        };
     }
 
     text(out)
@@ -360,7 +407,7 @@ fn wait_for(mgr: &Manager, cluster: &Cluster<'_>) -> Option<String> {
 
 /// Balances by itself where that is on: a few moves at a time, and only while little is misplaced.
 pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects) {
-    if !active(cluster) || current_mode(cluster) != "upmap" {
+    if !active(cluster) || !has_mode(cluster) {
         return;
     }
 

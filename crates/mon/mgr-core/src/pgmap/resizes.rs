@@ -16,7 +16,9 @@ impl PgMap {
     /// Follows a change of the map, ahead of [`PgMap::sync_pools`]. Only PGs that begin a new interval become
     /// outdated: stock's OSDs need not report any other again.
     pub(crate) fn follow_resizes(&mut self, old: &OsdMap, new: &OsdMap) {
-        let upmaps_differ = old.pg_upmap != new.pg_upmap || old.pg_upmap_items != new.pg_upmap_items;
+        let upmaps_differ = old.pg_upmap != new.pg_upmap
+            || old.pg_upmap_items != new.pg_upmap_items
+            || old.pg_upmap_primaries != new.pg_upmap_primaries;
         for (id, is) in new.pools.iter() {
             let Some(was) = old.pool(*id) else { continue };
             let mut changed: Vec<u32> = Vec::new();
@@ -71,6 +73,7 @@ impl PgMap {
 fn has_moved(old: &OsdMap, was: &PgPool, new: &OsdMap, is: &PgPool, pg: PgId) -> bool {
     let may_have = was.raw_pg_to_pps(pg) != is.raw_pg_to_pps(pg)
         || old.pg_upmap.get(&pg) != new.pg_upmap.get(&pg)
-        || old.pg_upmap_items.get(&pg) != new.pg_upmap_items.get(&pg);
+        || old.pg_upmap_items.get(&pg) != new.pg_upmap_items.get(&pg)
+        || old.pg_upmap_primaries.get(&pg) != new.pg_upmap_primaries.get(&pg);
     may_have && old.pg_to_up_acting_osds(pg) != new.pg_to_up_acting_osds(pg)
 }

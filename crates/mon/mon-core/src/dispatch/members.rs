@@ -77,7 +77,7 @@ impl MonCore {
         }
 
         if !report.metadata.is_empty() {
-            d.mon.metadata.set(report.name.clone(), report.metadata);
+            d.mon.set_metadata(&report.name, report.metadata);
         }
 
         if !report.mgr_addrs.0.is_empty() {

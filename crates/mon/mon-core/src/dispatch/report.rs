@@ -32,7 +32,7 @@ impl MonCore {
         let (unknown, active) = known.unknown_and_active();
         let all: [(&str, Value); 25] = [
             ("cluster_fingerprint", v.fsid().to_string().into()),
-            ("version", v.cfg.version.clone().into()),
+            ("version", v.banner().to_owned().into()),
             ("commit", "".into()),
             ("timestamp", v.now.to_string().into()),
             ("tag", a.list("tags").join(" ").into()),

@@ -100,7 +100,7 @@ impl MonCore {
 
         for (name, m) in &self.members.reports {
             if v.monmap().mons.contains_key(name) && !m.metadata.is_empty() {
-                d.mon.metadata.set(name.clone(), m.metadata.clone());
+                d.mon.set_metadata(name, m.metadata.clone());
             }
         }
 

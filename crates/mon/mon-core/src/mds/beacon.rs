@@ -165,7 +165,7 @@ impl Pending<'_> {
 
         insert(self.next(), info);
         self.note_beacon(v, s);
-        self.metadata.set(b.global_id.to_string(), b.sys_info.clone());
+        self.metadata.set(b.global_id.to_string(), v.release().shown_metadata(b.sys_info.clone()));
         self.health.set(b.global_id.to_string(), b.health.clone());
         let epoch = self.peek().epoch;
         Response::Later(reply(s, &b, epoch))

@@ -265,7 +265,7 @@ pub(crate) fn count(v: &View, what: &str) -> BTreeMap<String, u64> {
 
 fn versions(v: &View, a: &CommandRequest) -> Answer {
     if !v.mgr.external {
-        let out = v.cfg.version.clone();
+        let out = v.banner().to_owned();
         return as_json(a, &json!({ out: 1 }));
     }
     as_json(a, &json!(count(v, "ceph_version")))

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use types::logentry::{AuthName, LogEntry, LogPrio};
 use types::monmap::MonMap;
-use types::{AddrType, AddrVec, EntityAddr, Errno, features};
+use types::{AddrType, AddrVec, EntityAddr, Errno};
 
 pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("fsid", Read(fsid)),
@@ -49,9 +49,6 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("mon rm disallowed_leader", Read(mon_disallow)),
 ];
 
-const FEATURES: [&str; 8] =
-    ["kraken", "luminous", "mimic", "osdmap-prune", "nautilus", "octopus", "pacific", "elector-pinging"];
-
 /// A time as the monitor map prints it.
 fn gmtime_z(t: types::Utime) -> String {
     t.to_string().replace("+0000", "Z")
@@ -77,7 +74,7 @@ pub(crate) fn monmap_json(m: &MonMap) -> Value {
         "min_mon_release": m.min_mon_release, "min_mon_release_name": types::osdmap::release::name(m.min_mon_release),
         "election_strategy": m.strategy, "disallowed_leaders: ": "", "stretch_mode": m.stretch_mode_enabled,
         "tiebreaker_mon": m.tiebreaker_mon, "removed_ranks: ": "",
-        "features": {"persistent": FEATURES, "optional": []},
+        "features": {"persistent": m.persistent_features.names(), "optional": []},
         "mons": mons,
     })
 }
@@ -100,7 +97,7 @@ fn quorum_status(v: &View, a: &CommandRequest) -> Answer {
         "election_epoch": v.quorum.election_epoch, "quorum": v.quorum_ranks(), "quorum_names": v.quorum_names(),
         "quorum_leader_name": leader_name(v),
         "quorum_age": age(v),
-        "features": {"quorum_con": features::SUPPORTED.to_string(), "quorum_mon": FEATURES},
+        "features": {"quorum_con": v.release().features.to_string(), "quorum_mon": v.release().mon_features.names()},
         "monmap": monmap_json(v.monmap()),
     });
 
@@ -124,12 +121,12 @@ pub(crate) fn mon_status_json(v: &View, volatile: &VolatileState) -> Value {
         "election_epoch": v.quorum.election_epoch, "quorum": v.quorum_ranks(),
         "quorum_age": age(v),
         "features": {
-            "required_con": v.osd.map.required_features().to_string(), "required_mon": FEATURES,
-            "quorum_con": features::SUPPORTED.to_string(), "quorum_mon": FEATURES,
+            "required_con": v.osd.map.required_features().to_string(), "required_mon": v.release().mon_features.names(),
+            "quorum_con": v.release().features.to_string(), "quorum_mon": v.release().mon_features.names(),
         },
         "outside_quorum": outside, "extra_probe_peers": [], "sync_provider": [],
         "monmap": monmap_json(v.monmap()),
-        "feature_map": feature_map(volatile),
+        "feature_map": feature_map(v, volatile),
         "stretch_mode": false,
     })
 }
@@ -201,7 +198,7 @@ fn mon_getmap(v: &View, a: &CommandRequest) -> Answer {
     if let Some(e) = a.int("epoch").filter(|e| *e > 0 && *e != i64::from(v.monmap().epoch.0)) {
         return fail(Errno::ENOENT, format!("there is no map for epoch {e}"));
     }
-    let b = denc::to_bytes(v.monmap(), crate::osd::STORED);
+    let b = denc::to_bytes(v.monmap(), denc::Features::ALL);
     Ok(command::Output { outs: format!("got monmap epoch {}", v.monmap().epoch), data: b.to_vec(), ret: 0 })
 }
 
@@ -268,7 +265,7 @@ fn mon_versions_map(v: &View) -> BTreeMap<String, u64> {
     let names = v.quorum_names();
     count_versions(names.iter().map(|n| match version_of(n) {
         Some(v) => v,
-        None if *n == v.cfg.name => v.cfg.version.as_str(),
+        None if *n == v.cfg.name => v.banner(),
         None => "unknown",
     }))
 }
@@ -295,7 +292,7 @@ fn versions(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     for (name, s) in volatile.service_map(v).services.iter().filter(|(n, _)| !is_own(n)) {
         let versions =
             s.daemons.values().map(|d| d.metadata.get("ceph_version").map_or("unknown", String::as_str));
-        all.push((name.clone(), count_versions(versions)));
+        all.push((name.clone(), count_versions(versions.map(|banner| v.release().shown_banner(banner)))));
     }
 
     let mut overall = BTreeMap::new();
@@ -307,7 +304,7 @@ fn versions(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
 }
 
 fn version(v: &View, a: &CommandRequest) -> Answer {
-    let out = v.cfg.version.clone();
+    let out = v.banner().to_owned();
     if !a.is_tell {
         // `ceph version`: Rook takes the release from this text.
         return match a.format() {
@@ -317,12 +314,16 @@ fn version(v: &View, a: &CommandRequest) -> Answer {
         };
     }
 
-    as_json(a, &json!({"version": "16.2.15", "release": "pacific", "release_type": "stable", "loligo": out}))
+    let release = v.release();
+    let out = json!({
+        "version": release.version, "release": release.name(), "release_type": "stable", "loligo": out,
+    });
+    as_json(a, &out)
 }
 
-fn feature_map(volatile: &VolatileState) -> Value {
+fn feature_map(v: &View, volatile: &VolatileState) -> Value {
     let mut all: BTreeMap<&str, BTreeMap<u64, u64>> = BTreeMap::new();
-    all.entry("mon").or_default().insert(features::SUPPORTED, 1);
+    all.entry("mon").or_default().insert(v.release().features, 1);
     for p in volatile.sessions.values().map(|s| &s.peer).filter(|p| p.authenticated && p.role == Role::Mon) {
         let kind = p.entity.split_once('.').map_or("client", |(k, _)| k);
         let kind =
@@ -344,13 +345,13 @@ fn feature_map(volatile: &VolatileState) -> Value {
     Value::Object(out)
 }
 
-/// What `ceph features` calls a set of bits; stock 16 says luminous for all newer ones.
-fn release_of(f: u64) -> &'static str {
-    if f & features::SERVER_LUMINOUS == features::SERVER_LUMINOUS { "luminous" } else { "jewel" }
+/// What `ceph features` calls a set of bits.
+fn release_of(features: u64) -> &'static str {
+    types::osdmap::release::name(crate::osd::releases::client_release(features))
 }
 
-fn peer_features(_: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
-    as_json(a, &feature_map(volatile))
+fn peer_features(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    as_json(a, &feature_map(v, volatile))
 }
 
 fn node_ls(v: &View, a: &CommandRequest) -> Answer {
@@ -606,7 +607,7 @@ fn mon_rm(_: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
 fn mon_feature_ls(v: &View, a: &CommandRequest) -> Answer {
     let valued = a.text("with_value") == "--with-value";
     let name = |(bit, f): (usize, &&str)| if valued { format!("{f}({})", 1 << bit) } else { (*f).to_owned() };
-    let all: Vec<String> = FEATURES.iter().enumerate().map(name).collect();
+    let all: Vec<String> = v.release().mon_features.names().iter().enumerate().map(name).collect();
     let out = json!({
         "all": {"supported": all, "persistent": all},
         "monmap": {"persistent": all, "optional": [], "required": all},
@@ -621,10 +622,10 @@ fn mon_feature_ls(v: &View, a: &CommandRequest) -> Answer {
     })
 }
 
-/// All features are set from the beginning: there is none to add.
-fn mon_feature_set(_: &View, a: &CommandRequest) -> Answer {
+/// The format level sets all features: there is none to add.
+fn mon_feature_set(v: &View, a: &CommandRequest) -> Answer {
     let name = need(a, "feature_name")?;
-    if !FEATURES.contains(&name.as_str()) {
+    if !v.release().mon_features.names().contains(&name.as_str()) {
         return fail(Errno::ENOENT, format!("unknown feature '{name}'"));
     }
 

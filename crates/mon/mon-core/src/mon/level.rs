@@ -97,11 +97,26 @@ fn finalize(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, _: &Co
         if d.mon.level() < StorageLevel::V2 {
             hold_autoscaler_back(v, d);
         }
-        d.mon.raise_level(level);
+        d.mon.raise_level(level, v.now);
+        raise_release(d);
         v.clog(LogPrio::INFO, format!("the upgrade is finalized: format level {level} is in use"));
     }
 
     done(format!("format level {level} is in use"))
+}
+
+/// Makes the OSDMap and the daemons' versions follow the new level, in the same commit.
+fn raise_release(d: &mut PendingState<'_>) {
+    let release = d.mon.release();
+    d.osd.raise_release(release);
+
+    for table in [&mut d.mon.metadata, &mut d.osd.metadata, &mut d.mds.metadata] {
+        let names: Vec<String> = table.names("").map(str::to_owned).collect();
+        for name in names {
+            let metadata = table.get(&name).cloned().unwrap_or_default();
+            table.set(name, release.shown_metadata(metadata));
+        }
+    }
 }
 
 /// A pool from stock's monitors may be in mode `on`, which has had no effect since. Finalizing is not

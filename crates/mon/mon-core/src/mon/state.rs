@@ -7,7 +7,7 @@ use levels::{Level, StorageLevel};
 use replica::{Batch, PendingChanges, Stored, Table, encoded};
 use std::collections::{BTreeMap, BTreeSet};
 use types::monmap::{MonInfo, MonMap};
-use types::{AddrVec, Utime};
+use types::{AddrVec, Release, Utime};
 
 type Texts = BTreeMap<String, String>;
 
@@ -133,9 +133,24 @@ impl Pending<'_> {
         self.level.unwrap_or(self.is.level)
     }
 
-    /// Raises the format level. All daemons must read it.
-    pub(super) fn raise_level(&mut self, level: StorageLevel) {
+    pub fn release(&self) -> Release {
+        Release::at(self.level())
+    }
+
+    /// Notes what a monitor says about itself.
+    pub fn set_metadata(&mut self, name: &str, metadata: Texts) {
+        let shown = self.release().shown_metadata(metadata);
+        self.metadata.set(name, shown);
+    }
+
+    /// Raises the format level, and with it the map's release. All daemons must read it.
+    pub(super) fn raise_level(&mut self, level: StorageLevel, now: Utime) {
         *self.level = Some(level);
+
+        let release = self.release();
+        if self.peek().min_mon_release != release.number {
+            self.change(now, |map| release.apply_to(map));
+        }
     }
 
     fn change(&mut self, now: Utime, f: impl FnOnce(&mut MonMap)) {

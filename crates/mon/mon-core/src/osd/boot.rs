@@ -12,7 +12,7 @@ use std::sync::Arc;
 use types::bounds::exceeds_metadata_limits;
 use types::logentry::LogPrio;
 use types::osdmap::{flag, state};
-use types::{Epoch, Errno, OsdId};
+use types::{Epoch, Errno, OsdId, Release};
 
 /// Largest id that an OSD may boot with (`mon_max_osd`).
 const OSD_ID_MAX: i32 = 10_000;
@@ -49,7 +49,8 @@ impl Pending<'_> {
             return Response::Nothing;
         }
 
-        if let Some(rs) = crate::mon::level::boot_refusal(level, osd, &m.metadata) {
+        let refusal = crate::mon::level::boot_refusal(level, osd, &m.metadata);
+        if let Some(rs) = refusal.or_else(|| self.admit_release(v, osd, &m).err()) {
             v.clog(LogPrio::WARN, rs.clone());
             // A boot has no answer, but an OSD of any release logs a refused command.
             let r = Errno::EPERM.negated();
@@ -70,9 +71,11 @@ impl Pending<'_> {
             return Response::Maps(m.boot_epoch.0 + 1);
         }
 
+        let metadata = Release::at(level).shown_metadata(m.metadata.clone());
+
         // Already here, because the format level that it announces holds whether or not it comes up now.
         if map.exists(osd) {
-            self.metadata.set(osd.0.to_string(), m.metadata.clone());
+            self.metadata.set(osd.0.to_string(), metadata.clone());
         }
 
         if map.has_flag(flag::NOUP) || flags_of(map, osd) & state::NOUP != 0 {
@@ -134,7 +137,7 @@ impl Pending<'_> {
             set_state(next, osd, state::NEW | state::AUTOOUT, false);
         }
 
-        self.metadata.set(osd.0.to_string(), m.metadata.clone());
+        self.metadata.set(osd.0.to_string(), metadata);
         self.failures.forget(osd);
         self.down_since.remove(&osd);
         self.beacons.insert(osd, (Epoch(0), v.now));

@@ -81,6 +81,12 @@ pub fn diff(old: &OsdMap, new: &OsdMap, now: Utime, features: Features) -> Optio
         inc.old_pg_upmap_items = removed(&old.pg_upmap_items, &new.pg_upmap_items).into_iter().collect();
     }
 
+    if !Arc::ptr_eq(&old.pg_upmap_primaries, &new.pg_upmap_primaries) {
+        inc.new_pg_upmap_primary = changed(&old.pg_upmap_primaries, &new.pg_upmap_primaries);
+        inc.old_pg_upmap_primary =
+            removed(&old.pg_upmap_primaries, &new.pg_upmap_primaries).into_iter().collect();
+    }
+
     if !Arc::ptr_eq(&old.blocklist, &new.blocklist) {
         inc.new_blocklist = changed(&old.blocklist, &new.blocklist);
         inc.old_blocklist = removed(&old.blocklist, &new.blocklist);

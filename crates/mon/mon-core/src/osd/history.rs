@@ -5,11 +5,11 @@
 //! ([`History::jump`]): epochs that nobody will ever see. Behind each is a full map.
 
 use bytes::Bytes;
-use denc::{Encode, Encoder, Features};
+use denc::Features;
 use replica::{Batch, Stored, Table, num_key};
 use std::collections::BTreeMap;
-use types::osdmap::{OsdMap, OsdMapIncremental};
-use types::{Epoch, features};
+use types::Epoch;
+use types::osdmap::{OsdMap, OsdMapIncremental, encoding_for, reads_every_encoding};
 
 /// A full map is kept at every so many epochs.
 pub(crate) const FULL_EVERY: u32 = 16;
@@ -22,15 +22,6 @@ const FULL: &str = "osdmap/full/";
 const EPOCHS_MIN: u32 = 500;
 /// However dirty the PGs, no more than so many.
 const EPOCHS_MAX: u32 = 20_000;
-/// Features that maps are stored with.
-pub const STORED: Features = Features(features::SUPPORTED);
-/// Feature bits that change a map's encoding.
-const SIGNIFICANT: u64 = features::SERVER_NAUTILUS
-    | features::SERVER_MIMIC
-    | features::SERVER_LUMINOUS
-    | features::SERVER_OCTOPUS
-    | features::SERVER_PACIFIC
-    | features::MSG_ADDR2;
 
 /// The key of an epoch's increment.
 pub(super) fn inc_key(epoch: u32) -> String {
@@ -160,7 +151,7 @@ impl History {
     }
 
     fn kept(&self, epoch: u32, peer: Features) -> Option<Bytes> {
-        self.full.get(&epoch).filter(|_| same_encoding(peer)).cloned()
+        self.full.get(&epoch).filter(|_| reads_every_encoding(peer)).cloned()
     }
 }
 
@@ -176,38 +167,32 @@ impl super::State {
 
     /// The bytes of a full map for a peer.
     pub fn full_bytes(&self, epoch: u32, peer: Features) -> Option<Bytes> {
-        if epoch == self.map.epoch.0 && same_encoding(peer) {
+        let newest = self.map.encoding_features();
+        if epoch == self.map.epoch.0 && encoding_for(newest, peer) == newest {
             return Some(self.newest.clone());
         }
         let kept = self.history.kept(epoch, peer);
-        kept.or_else(|| Some(self.full_at(epoch)?.to_bytes(encoding_for(peer))))
+        kept.or_else(|| Some(self.full_at(epoch)?.bytes_for(peer)))
     }
 
     /// The bytes of an increment for a peer.
     pub fn inc_bytes(&self, epoch: u32, peer: Features) -> Option<Bytes> {
-        if same_encoding(peer) {
-            return self.history.inc.get(&epoch).cloned();
+        let stored = self.history.inc.get(&epoch)?;
+        if reads_every_encoding(peer) {
+            return Some(stored.clone());
         }
 
         let mut inc = self.history.increment(epoch)?;
-        if let Some(m) = self.full_at(epoch) {
-            inc.full_crc = m.crc_for(encoding_for(peer));
+        let features = encoding_for(inc.features(), peer);
+        if features == inc.features() {
+            return Some(stored.clone());
         }
 
-        Some(encode_with(&inc, encoding_for(peer)))
+        // The peer may be an older OSD of Ceph, which checks the crc.
+        if let Some(m) = self.full_at(epoch) {
+            inc.full_crc = m.crc_for(features);
+        }
+
+        inc.into_bytes_for(peer).ok()
     }
-}
-
-fn same_encoding(peer: Features) -> bool {
-    peer.0 & SIGNIFICANT == STORED.0 & SIGNIFICANT
-}
-
-fn encoding_for(peer: Features) -> Features {
-    Features(STORED.0 & (peer.0 | !SIGNIFICANT))
-}
-
-pub(super) fn encode_with<T: Encode>(v: &T, f: Features) -> Bytes {
-    let mut e = Encoder::new(f);
-    e.put(v);
-    e.finish()
 }

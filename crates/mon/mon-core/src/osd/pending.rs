@@ -1,15 +1,16 @@
 //! From the changed copy of the OSDMap to the proposal that makes it the next epoch.
 
 use super::creating::Creating;
-use super::history::{encode_with, inc_key};
+use super::history::inc_key;
 use super::state::{Full, Pending, crc_of};
-use super::{STORED, diff, fullness, temps};
-use mgr_core::upmaps;
+use super::{diff, fullness, temps};
+use denc::Features;
+use mgr_core::{primaries, upmaps};
 use replica::Batch;
 use std::sync::Arc;
 use types::osdmap::{OsdMap, OsdMapIncremental};
 use types::pool::flag;
-use types::{PoolId, Utime};
+use types::{PoolId, Release, Utime};
 
 /// Pools whose PGs have all been created are not being created any more.
 pub(super) fn end_creating(osd: &mut Pending<'_>) {
@@ -29,27 +30,43 @@ pub(super) fn end_creating(osd: &mut Pending<'_>) {
 }
 
 /// Encodes the increment to `next`, if that says anything new.
-pub(super) fn propose(osd: &mut Pending<'_>, mut next: OsdMap, batch: &mut Batch, now: Utime) {
+pub(super) fn propose(
+    osd: &mut Pending<'_>,
+    mut next: OsdMap,
+    batch: &mut Batch,
+    now: Utime,
+    release: Release,
+) {
     let is = &osd.is.map;
     let moved = !Arc::ptr_eq(&next.crush, &is.crush)
         || !Arc::ptr_eq(&next.pools, &is.pools)
         || !Arc::ptr_eq(&next.osd_state, &is.osd_state)
         || !Arc::ptr_eq(&next.osd_weight, &is.osd_weight)
         || !Arc::ptr_eq(&next.pg_upmap, &is.pg_upmap)
-        || !Arc::ptr_eq(&next.pg_upmap_items, &is.pg_upmap_items);
+        || !Arc::ptr_eq(&next.pg_upmap_items, &is.pg_upmap_items)
+        || !Arc::ptr_eq(&next.pg_upmap_primaries, &is.pg_upmap_primaries);
 
     if moved {
         upmaps::prune(&mut next);
+        primaries::prune(&mut next);
     }
 
     temps::prune(is, &mut next);
     fullness::mark_pools(&mut next);
-    if let Some(inc) = diff(is, &next, now, STORED) {
-        encode_incremental(osd, batch, inc, now);
+
+    let features = release.map_features(&next);
+    if let Some(inc) = diff(is, &next, now, features) {
+        encode_incremental(osd, batch, inc, now, features);
     }
 }
 
-fn encode_incremental(osd: &mut Pending<'_>, batch: &mut Batch, mut inc: OsdMapIncremental, now: Utime) {
+fn encode_incremental(
+    osd: &mut Pending<'_>,
+    batch: &mut Batch,
+    mut inc: OsdMapIncremental,
+    now: Utime,
+    features: Features,
+) {
     let is = &osd.is.map;
     let mut m = is.clone();
     m.crc = None;
@@ -58,12 +75,12 @@ fn encode_incremental(osd: &mut Pending<'_>, batch: &mut Batch, mut inc: OsdMapI
         panic!("increment {} does not apply to its own map: {e}", inc.epoch);
     }
 
-    let bytes = m.to_bytes(STORED);
+    let bytes = m.to_bytes(features);
     inc.full_crc = crc_of(&bytes);
     m.crc = Some(inc.full_crc);
 
     let epoch = inc.epoch.0;
-    batch.put(inc_key(epoch), encode_with(&inc, STORED));
+    batch.put(inc_key(epoch), denc::to_bytes(&inc, features));
     follow_creating(osd, &inc, &m, now);
 
     let clean = is.osds().filter_map(|o| osd.beacons.get(&o)).map(|b| b.0.0).min().unwrap_or(0);
@@ -117,5 +134,7 @@ fn moves_pgs(inc: &OsdMapIncremental) -> bool {
         || !inc.old_pg_upmap.is_empty()
         || !inc.new_pg_upmap_items.is_empty()
         || !inc.old_pg_upmap_items.is_empty()
+        || !inc.new_pg_upmap_primary.is_empty()
+        || !inc.old_pg_upmap_primary.is_empty()
         || inc.change_stretch_mode.is_some()
 }

@@ -83,7 +83,7 @@ impl Pending<'_> {
 
             let pg_num = (v.cfg.settings.num("osd_pool_default_pg_num") as u32).max(1);
             let size = (v.cfg.settings.num("osd_pool_default_size") as u8).max(1);
-            check_rule(&self.peek().crush, rule, PoolType::Replicated, size).map_err(|(errno, _)| errno)?;
+            check_rule(self.peek(), rule, PoolType::Replicated, size).map_err(|(errno, _)| errno)?;
             prepare_new_pool(v, self, &m.name, pg_num, rule as u8, Redundancy::Replicated(size));
             return Ok(None);
         }

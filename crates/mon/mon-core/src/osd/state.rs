@@ -8,7 +8,7 @@
 use super::creating::Creating;
 use super::failure::Failures;
 use super::history::History;
-use super::{STORED, pending};
+use super::pending;
 use bytes::Bytes;
 use replica::{Batch, PendingChanges, Stored, Table};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use types::interval_set::IntervalSet;
 use types::osdmap::{OsdMap, OsdMapIncremental};
 use types::pool::PgPool;
-use types::{Epoch, OsdId, PgId, PoolId, SnapId, Utime};
+use types::{Epoch, OsdId, PgId, PoolId, Release, SnapId, Utime};
 
 type Texts = BTreeMap<String, String>;
 
@@ -54,7 +54,7 @@ fn follow(map: &OsdMap, inc: &Bytes) -> Result<Full, String> {
     map.crc = None;
     map.apply_incremental(&inc).map_err(|e| e.to_string())?;
 
-    let bytes = map.to_bytes(STORED);
+    let bytes = map.to_bytes(inc.features());
     let crc = crc_of(&bytes);
     if crc != inc.full_crc {
         return Err(format!("its crc is {crc:#x} and should be {:#x}", inc.full_crc));
@@ -88,7 +88,7 @@ impl State {
         }
 
         Ok(State {
-            newest: map.to_bytes(STORED),
+            newest: map.stored_bytes(),
             map,
             history,
             metadata: Table::take("osd/metadata/", stored),
@@ -270,12 +270,12 @@ impl Pending<'_> {
     }
 
     /// Moves what is pending into `batch`.
-    pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime) {
+    pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime, release: Release) {
         self.metadata.encode_pending(batch);
         self.purged.encode_pending(batch);
         pending::end_creating(self);
         if let Some(next) = self.next.take() {
-            pending::propose(self, next, batch, now);
+            pending::propose(self, next, batch, now, release);
         }
 
         self.creating.encode_pending(batch);

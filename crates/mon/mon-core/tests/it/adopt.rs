@@ -3,6 +3,7 @@
 use cephx::env::testing::TestEnv;
 use mon_core::testing::{FSID, World, new_disk};
 use mon_core::{AdoptError, Role, adopt};
+use std::sync::Arc;
 use types::{Fsid, OsdId, Utime};
 
 const NOW: Utime = Utime { sec: 1_700_000_000, nsec: 0 };
@@ -65,11 +66,35 @@ fn a_map_of_a_later_release_is_refused_by_name() {
         change(&mut map);
         adopt(&mut new_disk(&TestEnv::new(7)), map, FSID, NOW).err().map(|e| e.to_string())
     };
-    assert_eq!(refusal(|map| map.require_osd_release = 18), None);
-    assert!(refusal(|map| map.require_osd_release = 19).unwrap().contains("requires squid (Ceph 19)"));
+    assert_eq!(refusal(|map| map.require_osd_release = 20), None);
+    assert!(refusal(|map| map.require_osd_release = 21).unwrap().contains("requires umbrella (Ceph 21)"));
 
     let output = refusal(|map| {
-        map.pg_upmap_primaries = std::sync::Arc::new([(types::PgId::new(1, 3), OsdId(0))].into())
+        let pool = types::PgPool { flags: types::pool::flag::EC_OPTIMIZATIONS, ..Default::default() };
+        map.pools = Arc::new([(types::PoolId(1), pool.into())].into());
     });
-    assert!(output.unwrap().contains("rm-pg-upmap-primary 1.3"));
+    assert!(output.unwrap().contains("has ec_optimizations"));
+}
+
+#[test]
+fn a_takeover_begins_at_the_lowest_level_that_knows_the_map() {
+    let mut old = World::new(1);
+    run(&mut old, r#"{"prefix":"osd down","ids":["0"]}"#);
+
+    for (required, has_primaries, presented) in
+        [(16, false, 16), (18, false, 16), (18, true, 20), (19, false, 20)]
+    {
+        let mut map = old.core.osdmap().clone();
+        map.require_osd_release = required;
+        if has_primaries {
+            map.pg_upmap_primaries = Arc::new([(types::PgId::new(1, 3), OsdId(0))].into());
+        }
+
+        let mut keys = new_disk(&TestEnv::new(7));
+        adopt(&mut keys, map.clone(), FSID, NOW).unwrap();
+        let w = World::open_disk(keys);
+        assert_eq!(w.core.view().release().number, presented);
+        assert_eq!(w.core.view().monmap().min_mon_release, presented);
+        assert_eq!(w.core.osdmap().pg_upmap_primaries, map.pg_upmap_primaries);
+    }
 }

@@ -84,7 +84,7 @@ fn what_is_no_range_is_refused_in_stocks_words() {
 fn ranges_are_encoded_as_stock_encodes_them() {
     let recorded = Bytes::from_static(include_bytes!("../golden/osdmap-with-ranges"));
     let stock: OsdMap = denc::from_bytes(&recorded).unwrap();
-    assert_eq!(stock.to_bytes(Features(SUPPORTED)), recorded);
+    assert_eq!(stock.to_bytes(Features(types::features::PACIFIC)), recorded);
 
     let mut w = World::new(1);
     for range in ["10.1.2.0/24", "9.1.2.0/24", "11.0.0.0/8", "10.1.3.0/24", "10.1.2.3/32", "fd00::/64"] {

@@ -3,7 +3,7 @@
 use ::levels::{Level, METADATA_KEY, StorageLevel};
 use cephx::env::testing::TestEnv;
 use messages::{MFormatLevel, MMonCommandAck};
-use mon_core::testing::{World, new_disk};
+use mon_core::testing::{World, new_disk_at};
 use mon_core::{MemberReport, MonEvent, Role, SessionId};
 use serde_json::{Value, json};
 use types::OsdId;
@@ -12,9 +12,7 @@ const NEWEST: u16 = StorageLevel::NEWEST as u16;
 
 /// A cluster as a release left it that knows no levels.
 pub(crate) fn released() -> World {
-    let mut disk = new_disk(&TestEnv::new(1));
-    disk.remove(replica::level::KEY);
-    World::open_disk(disk)
+    World::open_disk(new_disk_at(StorageLevel::V1, &TestEnv::new(1)))
 }
 
 pub(crate) fn upgrade_monitor(w: &mut World) {

@@ -39,6 +39,7 @@ mod probes;
 mod progress;
 mod prometheus;
 mod rebuild;
+mod releases;
 mod remove_snaps;
 mod services;
 mod store_alerts;

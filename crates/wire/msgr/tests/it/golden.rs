@@ -30,7 +30,7 @@ fn endpoint(name: EntityName, policy: Policy) -> Endpoint {
     let cfg = EndpointConfig {
         name,
         nonce: 77,
-        features_supported: features::SUPPORTED,
+        features_supported: features::PACIFIC,
         features_required: 0,
         default_policy: policy,
         policies: BTreeMap::new(),

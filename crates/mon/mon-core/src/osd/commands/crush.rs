@@ -1,13 +1,13 @@
 //! `osd crush *`, `osd getcrushmap`, `osd setcrushmap`.
 
 use crate::osd;
-use crate::osd::STORED;
 use crate::run::Run::{self, Osd, Read};
 use crate::state::View;
 use command::print::fmt_g;
 use command::{Answer, CommandRequest, Output, as_json, done, fail, need, need_float, render, text_outs};
 use crush::to_f32;
 use crush::{CrushError, CrushMap, Location, RuleMode, op};
+use denc::Features;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use types::Errno;
@@ -66,7 +66,7 @@ pub(crate) fn edit<T>(
 
 /// What cannot be read again (an empty name, say) may not get into the map.
 fn readable(c: &CrushMap) -> Result<(), (Errno, String)> {
-    match denc::from_bytes::<CrushMap>(&denc::to_bytes(c, STORED)) {
+    match denc::from_bytes::<CrushMap>(&denc::to_bytes(c, Features::ALL)) {
         Ok(_) => Ok(()),
         Err(e) => fail(Errno::EINVAL, format!("this would make the crush map unreadable: {e}")).map(drop),
     }
@@ -104,7 +104,7 @@ fn loc_text(loc: &Location) -> String {
 
 fn getcrushmap(v: &View, _: &CommandRequest) -> Answer {
     let m = &v.osd.map;
-    let data = denc::to_bytes(&*m.crush, crate::osd::STORED).to_vec();
+    let data = denc::to_bytes(&*m.crush, Features::ALL).to_vec();
     Ok(Output { outs: m.crush_version.to_string(), data, ret: 0 })
 }
 
@@ -158,6 +158,9 @@ fn rule_json(c: &CrushMap, id: i32) -> Option<Value> {
                 op::CHOOSE_INDEP => kind("choose_indep"),
                 op::CHOOSELEAF_FIRSTN => kind("chooseleaf_firstn"),
                 op::CHOOSELEAF_INDEP => kind("chooseleaf_indep"),
+                op::CHOOSE_MSR => kind("choosemsr"),
+                op::SET_MSR_DESCENTS => num("set_msr_descents"),
+                op::SET_MSR_COLLISION_TRIES => num("set_msr_collision_tries"),
                 op::SET_CHOOSE_TRIES => num("set_choose_tries"),
                 op::SET_CHOOSELEAF_TRIES => num("set_chooseleaf_tries"),
                 n => json!({"opcode": n, "arg1": s.arg1, "arg2": s.arg2}),

@@ -156,6 +156,14 @@ pub(super) fn prepare_erasure_rule(
     let domain = of("crush-failure-domain", "host");
     let class = of("crush-device-class", "");
 
+    let spread = super::ec::Spread::of(&p)?;
+    if spread.osds_per_domain > 1 {
+        super::pool_redundancy::check_msr(osd.peek())?;
+        return edit(osd, |c| {
+            c.add_msr_rule(name, &root, &domain, Some(&class), spread.domains, spread.osds_per_domain)
+        });
+    }
+
     let num = |k: &str| p.get(k).and_then(|v| v.parse::<u8>().ok()).unwrap_or(2);
     let max = num("k").saturating_add(num("m")).max(3);
     edit(osd, |c| {

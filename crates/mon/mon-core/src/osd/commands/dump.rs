@@ -284,13 +284,14 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
         })
         .collect();
 
-    json!({
+    let mut out = json!({
         "epoch": m.epoch.0, "fsid": m.fsid.to_string(), "created": m.created.to_string(), "modified": m.modified.to_string(),
         "last_up_change": m.last_up_change.to_string(), "last_in_change": m.last_in_change.to_string(), "flags": flags,
         "flags_num": m.flags, "flags_set": sorted, "crush_version": m.crush_version, "full_ratio": f64::from(m.full_ratio),
         "backfillfull_ratio": f64::from(m.backfillfull_ratio), "nearfull_ratio": f64::from(m.nearfull_ratio),
         "cluster_snapshot": m.cluster_snapshot, "pool_max": m.pool_max, "max_osd": m.max_osd,
-        "require_min_compat_client": release::name(m.require_min_compat_client), "min_compat_client": min_compat(m),
+        "require_min_compat_client": release::name(m.require_min_compat_client),
+        "min_compat_client": release::name(m.min_compat_client()),
         "require_osd_release": release::name(m.require_osd_release), "pools": pools, "osds": osds, "osd_xinfo": xinfo,
         "pg_upmap": upmap, "pg_upmap_items": items, "pg_temp": pg_temp, "primary_temp": primary_temp,
         "blocklist": block(&m.blocklist), "range_blocklist": block(&m.range_blocklist),
@@ -301,10 +302,15 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
             "degraded_stretch_mode": m.stretch.degraded, "recovering_stretch_mode": m.stretch.recovering,
             "stretch_mode_bucket": m.stretch.bucket,
         },
-    })
+    });
+
+    if m.require_osd_release >= release::REEF {
+        let entry = |(pg, osd): (&types::PgId, &OsdId)| json!({"pgid": pg.to_string(), "primary_osd": osd.0});
+        out["pg_upmap_primaries"] = m.pg_upmap_primaries.iter().map(entry).collect();
+    }
+    out
 }
 
-/// The oldest client that can use the map's features.
 fn node_flags(m: &OsdMap) -> serde_json::Map<String, Value> {
     let name = |id: &i32| m.crush.shown_name(*id);
     m.crush_node_flags.iter().map(|(id, f)| (name(id), json!(types::osdmap::state::names(*f)))).collect()
@@ -313,11 +319,6 @@ fn node_flags(m: &OsdMap) -> serde_json::Map<String, Value> {
 fn class_flags(m: &OsdMap) -> serde_json::Map<String, Value> {
     let name = |id: &i32| m.crush.class_name.get(id).cloned().unwrap_or_default();
     m.device_class_flags.iter().map(|(id, f)| (name(id), json!(types::osdmap::state::names(*f)))).collect()
-}
-
-/// The oldest release whose clients can work with the map.
-pub(crate) fn min_compat(m: &OsdMap) -> &'static str {
-    if !m.pg_upmap.is_empty() || !m.pg_upmap_items.is_empty() { "luminous" } else { "jewel" }
 }
 
 /// `OSDMap::print`.
@@ -338,7 +339,7 @@ pub(crate) fn map_text(m: &OsdMap) -> String {
     s += &format!(
         "require_min_compat_client {}\nmin_compat_client {}\nrequire_osd_release {}\nstretch_mode_enabled {}\n",
         release::name(m.require_min_compat_client),
-        min_compat(m),
+        release::name(m.min_compat_client()),
         release::name(m.require_osd_release),
         m.stretch.enabled
     );
@@ -359,6 +360,10 @@ pub(crate) fn map_text(m: &OsdMap) -> String {
     for (p, l) in m.pg_upmap_items.iter() {
         let v: Vec<String> = l.iter().map(|(a, b)| format!("{a},{b}")).collect();
         s += &format!("pg_upmap_items {p} [{}]\n", v.join(","));
+    }
+
+    for (pg, osd) in m.pg_upmap_primaries.iter() {
+        s += &format!("pg_upmap_primary {pg} {osd}\n");
     }
 
     for (p, o) in m.pg_temp.iter() {

@@ -130,6 +130,41 @@ fn int(p: &Profile, key: &str, default: i64) -> Result<i64, (Errno, String)> {
     })
 }
 
+/// How a profile spreads its shards over failure domains.
+pub(super) struct Spread {
+    /// 0 for as many as there are shards.
+    pub domains: u8,
+    pub osds_per_domain: u8,
+}
+
+impl Spread {
+    /// Refuses numbers that leave a shard without a place.
+    pub(super) fn of(p: &Profile) -> Result<Spread, (Errno, String)> {
+        let count = |key: &str| {
+            u8::try_from(int(p, key, 0)?).map_err(|_| (Errno::EINVAL, format!("{key} must be 0 to 255")))
+        };
+        let domains = count("crush-num-failure-domains")?;
+        let osds_per_domain = count("crush-osds-per-failure-domain")?.max(1);
+
+        let shards = int(p, "k", 0)?.saturating_add(int(p, "m", 0)?);
+        let places = i64::from(domains) * i64::from(osds_per_domain);
+        if (domains > 0 || osds_per_domain > 1) && places < shards {
+            let text = format!(
+                "crush-num-failure-domains {domains} times crush-osds-per-failure-domain {osds_per_domain} \
+                 must be at least k+m={shards}"
+            );
+            return Err((Errno::EINVAL, text));
+        }
+
+        if osds_per_domain > 1 && p.get("crush-failure-domain").is_some_and(|domain| domain == "osd") {
+            let text = "crush-osds-per-failure-domain needs a crush-failure-domain above osd";
+            return Err((Errno::EINVAL, text.to_owned()));
+        }
+
+        Ok(Spread { domains, osds_per_domain })
+    }
+}
+
 /// Fills in what was left out and refuses what no code can do.
 fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
     let bad = |t: String| Err((Errno::EINVAL, t));
@@ -241,6 +276,7 @@ fn set(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     }
 
     normalize(&mut p)?;
+    Spread::of(&p)?;
     check_stripe_unit(&p, force)?;
     if let Some(have) = osd.peek().erasure_code_profiles.get(&name) {
         if *have == p {

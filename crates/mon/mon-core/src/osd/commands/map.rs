@@ -4,12 +4,12 @@ use crate::health::status::{osd_summary, osd_summary_json};
 use crate::mon::commands::osd_versions_map;
 use crate::osd;
 use crate::osd::commands::dump::{map_json, map_text, osd_json, osd_line};
-use crate::run::Run::{self, Osd, Read, Report};
+use crate::run::Run::{self, Across, Osd, Read, Report};
 use crate::state::View;
 use crate::volatile::VolatileState;
 use command::print::{Align, TextTable, addrvec, fmt_g, osd_list};
 use command::{
-    Answer, CommandRequest, Output, as_json, done, fail, need, need_float, need_int, render, text, text_outs,
+    Answer, CommandRequest, Output, as_json, done, fail, need, need_float, need_int, render, text,
 };
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -41,9 +41,9 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd set-full-ratio", Osd(set_ratio)),
     ("osd set-nearfull-ratio", Osd(set_ratio)),
     ("osd set-backfillfull-ratio", Osd(set_ratio)),
-    ("osd set-require-min-compat-client", Osd(set_compat)),
+    ("osd set-require-min-compat-client", Across(osd::releases::require_min_compat_client)),
     ("osd get-require-min-compat-client", Read(get_compat)),
-    ("osd require-osd-release", Osd(require_release)),
+    ("osd require-osd-release", Across(osd::releases::require_osd_release)),
 ];
 
 fn stat(v: &View, a: &CommandRequest) -> Answer {
@@ -135,7 +135,7 @@ fn getmap(v: &View, a: &CommandRequest) -> Answer {
     let m = map_at(v, a)?;
     Ok(Output {
         outs: format!("got osdmap epoch {}", m.epoch),
-        data: m.to_bytes(crate::osd::STORED).to_vec(),
+        data: m.to_bytes(v.release().map_features(&m)).to_vec(),
         ret: 0,
     })
 }
@@ -395,46 +395,9 @@ fn set_ratio(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer
     done(format!("{} {}", a.prefix, fmt_g(r, 6)))
 }
 
-fn set_compat(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let out = need(a, "version")?;
-    let Some(r) = release::parse(&out) else {
-        return fail(Errno::EINVAL, format!("version {out} is not recognized"));
-    };
-
-    let used = crate::osd::commands::dump::min_compat(osd.peek());
-    if release::parse(used).is_some_and(|u| r < u) {
-        return fail(
-            Errno::EPERM,
-            format!(
-                "osdmap current utilizes features that require {used}; cannot set require_min_compat_client below that to {out}"
-            ),
-        );
-    }
-
-    osd.next().require_min_compat_client = r;
-    done(format!("set require_min_compat_client to {out}"))
-}
-
 /// (In every format.)
 fn get_compat(v: &View, _: &CommandRequest) -> Answer {
     text(release::name(v.osd.map.require_min_compat_client).to_owned() + "\n")
-}
-
-fn require_release(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let out = need(a, "release")?;
-    let Some(r) = release::parse(&out) else {
-        return fail(Errno::EINVAL, format!("unrecognized release {out}"));
-    };
-
-    let have = osd.peek().require_osd_release;
-    if r == have {
-        return text_outs("", "");
-    }
-    if r < have {
-        return fail(Errno::EPERM, "not supported for this release yet");
-    }
-
-    fail(Errno::EPERM, format!("not all up OSDs have CEPH_FEATURE_SERVER_{} feature", out.to_uppercase()))
 }
 
 /// Pool id and name of a pool that exists in the map to come.

@@ -165,7 +165,7 @@ fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         (None, Redundancy::Replicated(_)) => default_rule(v, &osd.peek().crush)?,
         (None, Redundancy::Erasure { profile, .. }) => pool_erasure::implicit_rule(osd, &name, profile)?,
     };
-    check_rule(&osd.peek().crush, rule, redundancy.kind(), redundancy.size())?;
+    check_rule(osd.peek(), rule, redundancy.kind(), redundancy.size())?;
 
     let id = prepare_new_pool(v, osd, &name, pg_num as u32, rule as u8, redundancy);
     if let Some(p) = osd.pool_mut(id) {

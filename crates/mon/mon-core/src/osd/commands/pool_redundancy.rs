@@ -1,10 +1,10 @@
 //! A pool's copies or shards, and whether a CRUSH rule fits them.
 
 use crate::state::View;
-use crush::CrushMap;
-use types::Errno;
-use types::osdmap::OsdMap;
+use crush::{CrushMap, MsrTunables, Rule};
+use types::osdmap::{OsdMap, release};
 use types::pool::PoolType;
+use types::{Errno, Release};
 
 /// How a new pool keeps its objects.
 pub(crate) enum Redundancy {
@@ -40,10 +40,24 @@ impl Redundancy {
     }
 }
 
+/// Refuses MSR rules while a daemon or a client may not know them.
+pub(super) fn check_msr(map: &OsdMap) -> Result<(), (Errno, String)> {
+    // No map requires squid before the upgrade is finalized.
+    Release::NEWEST.check_feature(map, release::SQUID, "an MSR rule")
+}
+
+/// Refuses a rule that such a pool cannot use.
+pub(crate) fn check_rule(map: &OsdMap, id: i32, kind: PoolType, size: u8) -> Result<(), (Errno, String)> {
+    if map.crush.rule(id).is_some_and(Rule::is_msr) {
+        check_msr(map)?;
+    }
+    check_fit(&map.crush, id, kind, size)
+}
+
 /// Refuses a rule that would place no PG of such a pool.
-pub(crate) fn check_rule(crush: &CrushMap, id: i32, kind: PoolType, size: u8) -> Result<(), (Errno, String)> {
+fn check_fit(crush: &CrushMap, id: i32, kind: PoolType, size: u8) -> Result<(), (Errno, String)> {
     let text = match crush.rule(id) {
-        Some(rule) if rule.kind != kind as u8 => format!("crush rule {id} type does not match pool"),
+        Some(rule) if rule.pool_type() != kind as u8 => format!("crush rule {id} type does not match pool"),
         Some(rule) if size < rule.min_size => "pool size is smaller than the crush rule min size".to_owned(),
         Some(rule) if size > rule.max_size => "pool size is bigger than the crush rule max size".to_owned(),
         _ => return Ok(()),
@@ -51,11 +65,23 @@ pub(crate) fn check_rule(crush: &CrushMap, id: i32, kind: PoolType, size: u8) ->
     Err((Errno::EINVAL, text))
 }
 
-/// Refuses a CRUSH map in which the rule of an erasure coded pool no longer fits it.
+/// Refuses a CRUSH map that not everybody could follow, or in which the rule of an erasure coded pool no
+/// longer fits it.
 pub(super) fn check_rules(map: &OsdMap, crush: &CrushMap) -> Result<(), (Errno, String)> {
+    if crush.has_msr_rules() {
+        check_msr(map)?;
+    }
+
+    // Ceph's full OSDMaps omit these two, so a new client would place objects elsewhere than a running one.
+    if crush.tunables.msr != MsrTunables::DEFAULT {
+        let text = "the tunables msr_descents and msr_collision_tries cannot change: begin the rule with the \
+                    steps set_msr_descents and set_msr_collision_tries instead";
+        return Err((Errno::EINVAL, text.to_owned()));
+    }
+
     for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.is_erasure()) {
         let named = |(e, why)| (e, format!("pool '{}': {why}", map.pool_name(*id).unwrap_or_default()));
-        check_rule(crush, pool.crush_rule.into(), pool.kind, pool.size).map_err(named)?;
+        check_fit(crush, pool.crush_rule.into(), pool.kind, pool.size).map_err(named)?;
     }
     Ok(())
 }

@@ -207,7 +207,7 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                 return fail(Errno::ENOENT, format!("crush rule {val} does not exist"));
             };
 
-            check_rule(c, r, have.kind, have.size)?;
+            check_rule(osd.peek(), r, have.kind, have.size)?;
             if let Some(p) = osd.pool_mut(id) {
                 p.crush_rule = r as u8;
             }

@@ -17,6 +17,9 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd rm-pg-upmap", Osd(rm_upmap)),
     ("osd pg-upmap-items", Osd(upmap_items)),
     ("osd rm-pg-upmap-items", Osd(rm_upmap_items)),
+    ("osd pg-upmap-primary", Osd(upmap_primary)),
+    ("osd rm-pg-upmap-primary", Osd(rm_upmap_primary)),
+    ("osd rm-pg-upmap-primary-all", Osd(rm_upmap_primaries)),
 ];
 
 /// The PG that a command names, which must exist.
@@ -29,13 +32,18 @@ pub(crate) fn pg_arg(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<PgId,
     Err((Errno::ENOENT, format!("pg {pg} does not exist")))
 }
 
-/// OSDs of `id`: numbers or `osd.N`.
+/// A number, or `osd.N`.
+fn parse_osd(word: &str) -> Result<OsdId, (Errno, String)> {
+    let number = word.strip_prefix("osd.").unwrap_or(word);
+    number.parse().map(OsdId).map_err(|_| (Errno::EINVAL, format!("unable to parse osd id '{word}'")))
+}
+
+fn id(a: &CommandRequest) -> Result<OsdId, (Errno, String)> {
+    parse_osd(&need(a, "id")?)
+}
+
 fn ids(a: &CommandRequest) -> Result<Vec<OsdId>, (Errno, String)> {
-    let one = |w: &String| {
-        let n = w.strip_prefix("osd.").unwrap_or(w);
-        n.parse().map(OsdId).map_err(|_| (Errno::EINVAL, format!("unable to parse osd id '{w}'")))
-    };
-    a.list("id").iter().map(one).collect()
+    a.list("id").iter().map(|word| parse_osd(word)).collect()
 }
 
 fn exists(osd: &osd::Pending<'_>, o: OsdId) -> Result<(), (Errno, String)> {
@@ -83,9 +91,7 @@ fn pg_temp(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
 
 fn primary_temp(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let pg = pg_arg(osd, a)?;
-    let t = need(a, "id")?;
-    let o = t.strip_prefix("osd.").unwrap_or(&t).parse().map(OsdId);
-    let o = o.map_err(|_| (Errno::EINVAL, format!("unable to parse osd id '{t}'")))?;
+    let o = id(a)?;
     if o.0 == -1 {
         Arc::make_mut(&mut osd.next().primary_temp).remove(&pg);
     } else {
@@ -230,4 +236,39 @@ fn rm_upmap_items(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> A
     let pg = pg_arg(osd, a)?;
     Arc::make_mut(&mut osd.next().pg_upmap_items).remove(&pg);
     done(format!("clear {pg} pg_upmap_items mapping"))
+}
+
+fn upmap_primary(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
+    v.release().check_feature(osd.peek(), release::REEF, "pg-upmap-primary")?;
+    let pg = pg_arg(osd, a)?;
+    let primary = id(a)?;
+    exists(osd, primary)?;
+
+    // Two shards would change places.
+    if osd.peek().pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
+        return fail(Errno::EINVAL, "pg-upmap-primary is only supported for replicated pools");
+    }
+
+    let osds = osd.peek().pg_to_up_acting_osds(pg).unwrap_or_default();
+    let is_repeated = osd.peek().pg_upmap_primaries.get(&pg) == Some(&primary);
+    if osds.acting_primary == Some(primary) && !is_repeated {
+        return fail(Errno::EINVAL, format!("osd.{primary} is already primary for pg {pg}"));
+    }
+    if !osds.acting.contains(&primary) || !osds.up.contains(&primary) {
+        return fail(Errno::EINVAL, format!("osd.{primary} is not in acting set for pg {pg}"));
+    }
+
+    Arc::make_mut(&mut osd.next().pg_upmap_primaries).insert(pg, primary);
+    done(format!("change primary for pg {pg} to osd.{primary}"))
+}
+
+fn rm_upmap_primary(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
+    let pg = pg_arg(osd, a)?;
+    Arc::make_mut(&mut osd.next().pg_upmap_primaries).remove(&pg);
+    done(format!("clear {pg} pg_upmap_primary mapping"))
+}
+
+fn rm_upmap_primaries(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
+    osd.next().pg_upmap_primaries = Arc::default();
+    done("cleared all pg_upmap_primary mappings")
 }

@@ -12,9 +12,9 @@ use mgr_core::rbd::{Done, Job, PoolContents};
 use mon_core::rights::Channel;
 
 use mon_core::testing::{FSID, World};
-use mon_core::{MemberReport, MkfsConfig, MonConfig, MonEvent, Role, SessionId, mkfs};
+use mon_core::{MemberReport, MkfsConfig, MonConfig, MonEvent, Role, SessionId, mkfs_at};
 use std::collections::BTreeMap;
-use types::features::SUPPORTED;
+use types::features::PACIFIC;
 use types::monmap::MonMap;
 use types::osdstat::OsdStat;
 use types::pgstat::{PgStat, StoreStatfs, pg_state};
@@ -78,8 +78,13 @@ impl Cluster {
             ..MonConfig::default()
         };
 
-        let disk = mkfs(&MkfsConfig { monmap, fsid: FSID, keyring, options: options.clone() }, &env)
-            .expect("a new store");
+        // The answers are those of Ceph 16, which a cluster presents up to this level.
+        let disk = mkfs_at(
+            levels::StorageLevel::V3,
+            &MkfsConfig { monmap, fsid: FSID, keyring, options: options.clone() },
+            &env,
+        )
+        .expect("a new store");
         let mut world = World::open_as(disk, options);
         let output = [
             ("hostname", "host"),
@@ -88,6 +93,7 @@ impl Cluster {
             ("ceph_release", "pacific"),
         ];
 
+        world.peer_features = PACIFIC;
         world.worker = Some(empty_pools);
         let metadata = output.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
         world.event(MonEvent::MemberReport(MemberReport {
@@ -158,7 +164,7 @@ impl Cluster {
                 hb_back_addrs: addresses(port + 4, port + 5, 100),
                 hb_front_addrs: addresses(port + 6, port + 7, 100),
                 metadata: output.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
-                osd_features: SUPPORTED,
+                osd_features: PACIFIC,
                 ..MOsdBoot::default()
             },
         );
