@@ -4,5 +4,5 @@
 # needs-ceph-18
 # limit-seconds: 600
 export DEBIAN_13=$CEPH_18 RELEASE=reef
-# shellcheck source=tests/clients/debian13/support/takeover.sh
-. "$(dirname "$0")/support/takeover.sh"
+# shellcheck source=tests/clients/debian13/support/lib.sh
+. "$(dirname "$0")/support/lib.sh"

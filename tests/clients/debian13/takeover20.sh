@@ -4,5 +4,5 @@
 # needs-ceph-20
 # limit-seconds: 600
 export DEBIAN_13=$CEPH_20 RELEASE=tentacle
-# shellcheck source=tests/clients/debian13/support/takeover.sh
-. "$(dirname "$0")/support/takeover.sh"
+# shellcheck source=tests/clients/debian13/support/lib.sh
+. "$(dirname "$0")/support/lib.sh"

@@ -92,7 +92,9 @@ fn finalizing_turns_16_into_20_and_each_peer_can_follow_the_maps() {
             assert_eq!(map.crc_for(inc.features()), inc.full_crc);
             assert_eq!(maps.full_bytes(epoch, peer), Some(map.to_bytes(inc.features())));
         }
-        assert_eq!(maps.full_bytes(map.epoch.0, peer), Some(map.to_bytes(peer)));
+
+        let is_as_ceph_16 = maps.full_bytes(map.epoch.0, peer) == Some(map.to_bytes(Features(PACIFIC)));
+        assert_eq!(is_as_ceph_16, peer.0 == PACIFIC);
     }
 }
 

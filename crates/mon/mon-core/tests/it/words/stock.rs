@@ -181,6 +181,9 @@ fn every_command_is_covered() {
     // Stock has no answer to our own commands: `tests/it/levels.rs` asks them.
     let of_stock = mon_core::table::prefixes().into_iter().filter(|p| !p.starts_with("format-level "));
 
+    // Ceph 16 lacks these: `tests/it/releases.rs` and `tests/clients/osd/read_balancer.sh` run them.
+    let of_stock = of_stock.filter(|p| !p.contains("pg-upmap-primary"));
+
     // Volumes need an MDS: `tests/clients/fs/volumes_stock.sh` compares their commands with stock's.
     let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("volumes"));
 
