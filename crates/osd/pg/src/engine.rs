@@ -102,7 +102,7 @@ impl Engine {
             watches: &self.watches,
             next_notify_id: &mut notify_id,
             random: &mut random,
-            require_osd_release: if ctx.store.level() >= levels::StorageLevel::V4 { 20 } else { 16 },
+            require_osd_release: types::Release::at(ctx.store.level()).number,
             min_compat_client: 0,
             copies: &ctx.copies,
             snap_mapper: true,
