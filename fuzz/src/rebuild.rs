@@ -170,7 +170,7 @@ fn lived() -> BTreeMap<u32, (OsdMap, Bytes)> {
 pub fn samples() -> Vec<Vec<u8>> {
     let all = lived();
     let last = *all.keys().next_back().unwrap_or(&1);
-    let features = Features(types::features::SUPPORTED);
+    let features = Features(types::features::PACIFIC);
     let record = |flags: u8, epoch: u32| {
         let (map, inc) = &all[&epoch];
         let bytes = if flags & INC != 0 { inc.clone() } else { map.to_bytes(features) };

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use types::osdmap::{NewMap, OsdMap, OsdMapIncremental, flag};
 use types::{Epoch, Fsid, HObject, OsdId, Utime};
 
-const STORED: Features = Features(types::features::SUPPORTED);
+const STORED: Features = Features(types::features::PACIFIC);
 
 fn fsid(n: u8) -> Fsid {
     Fsid([n; 16])
