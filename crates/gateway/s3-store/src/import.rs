@@ -108,7 +108,6 @@ impl Store {
     pub async fn staging_bucket(&self, name: &str, backup: &str) -> Result<Rc<Bucket>> {
         let new = Bucket {
             id: self.io.draw().max(1),
-            // No other bucket's name has this sign.
             name: format!("{name}@restoring-{backup}"),
             created: self.now(),
             owner: STAGING_OWNER.to_owned(),
@@ -116,8 +115,11 @@ impl Store {
             ..Bucket::default()
         };
 
-        let find_or_add = async |update: &mut Update<'_>| match update.get(&key::bucket(&new.name)).await? {
-            Some(bucket) => Ok::<Bucket, Error>(bucket),
+        let name_key = key::bucket(&new.name);
+        let find_or_add = async |update: &mut Update<'_>| match update.get::<Bucket>(&name_key).await? {
+            Some(bucket) if bucket.is_staging() => Ok::<Bucket, Error>(bucket),
+            // A container of Swift can have any name.
+            Some(_) => Err(Error::BucketExists),
             None => link(update, &new).await.map(|_| new.clone()),
         };
         self.registry.update(find_or_add).await.map(Rc::new)

@@ -86,6 +86,16 @@ fn each_project_has_its_own_names_in_both_apis() {
 }
 
 #[test]
+fn a_restore_takes_no_container_for_its_staging_bucket() {
+    let rig = Rig::new();
+    ok(&rig, shop("PUT /Files%40restoring-1"), "");
+
+    let store = rig.store.clone();
+    let staging = rig.world.block_on(async move { store.staging_bucket("shop/Files", "1").await });
+    assert_eq!(staging, Err(s3_store::Error::BucketExists));
+}
+
+#[test]
 fn a_bucket_that_is_shared_with_a_project_keeps_its_name_there() {
     let rig = furnished();
     rig.ok(request("PUT /bucket"), "");
