@@ -58,6 +58,12 @@ impl BucketSettings {
             }
         }
 
+        // They may have been revoked since, and no URL that they have signed fits another name.
+        if name != old && !bucket.container.temp_url_keys.is_empty() {
+            bucket.container.temp_url_keys.clear();
+            notes.push("it has no keys for temporary URLs");
+        }
+
         // The versions keep their times, and these rules may be what has deleted them.
         if bucket.lifecycle.iter().any(|rule| rule.is_enabled) {
             bucket.lifecycle.iter_mut().for_each(|rule| rule.is_enabled = false);
@@ -94,6 +100,16 @@ mod tests {
             statement["Resource"],
             json!(["arn:aws:s3::t:new", "arn:aws:s3:::new/a:user/*", "arn:aws:s3:::new*", "*"])
         );
+    }
+
+    #[test]
+    fn keys_of_temporary_urls_come_back_only_under_the_former_name() {
+        let mut bucket = Bucket { name: "old".into(), ..Bucket::default() };
+        bucket.container.temp_url_keys.insert("temp-url-key".into(), "sealed".into());
+        let saved = BucketSettings { bucket, owner: User::default(), versions: 0 };
+
+        let key_count = |name: &str| saved.for_copy(name).0.container.temp_url_keys.len();
+        assert_eq!(["old", "new"].map(key_count), [1, 0]);
     }
 
     #[test]

@@ -32,7 +32,8 @@ impl Restorer<'_> {
 
         let Session { store, master, .. } = &Session::open(self.cluster.rados.clone(), DEFAULT_POOL).await?;
         // Somebody else may have the address by now. Its IAM users are gone, like its keys.
-        let owner = User { email: String::new(), account: None, ..saved.settings.owner.clone() };
+        let mut owner = User { email: String::new(), account: None, ..saved.settings.owner.clone() };
+        owner.temp_url_keys.clear();
         if store.import_user(&owner, None).await? {
             say::aside(&format!("its owner {} was gone, and is made anew without keys", owner.id));
         }
