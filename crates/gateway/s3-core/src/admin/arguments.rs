@@ -2,6 +2,7 @@
 
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
+use crate::names;
 use s3_store::records::{Bucket, Quota, User, bucket_name, tenant_of};
 use s3_store::registry::{Update, key};
 use s3_store::{Store, Usage};
@@ -64,6 +65,14 @@ impl Admin<'_> {
     pub(super) async fn bucket(&self) -> Result<Rc<Bucket>> {
         let name = self.need("bucket")?;
         let user = self.user_id().unwrap_or_default();
+
+        let is_plain = !user.is_empty() && !name.contains('/') && self.get("tenant").is_none();
+        if is_plain && names::scoped(self.store, &user, name).await?.is_some() {
+            let message =
+                format!("Write {user}/{name} for the project's container, or /{name} for S3's bucket.");
+            return Err(Error::invalid(message));
+        }
+
         let (tenant, name) =
             name.split_once('/').unwrap_or((self.get("tenant").unwrap_or(tenant_of(&user)), name));
         Ok(self.store.bucket(&bucket_name(tenant, name)).await?)

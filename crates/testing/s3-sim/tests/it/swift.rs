@@ -96,6 +96,20 @@ fn a_restore_takes_no_container_for_its_staging_bucket() {
 }
 
 #[test]
+fn a_purge_of_a_projects_container_misses_anothers_bucket_of_that_name() {
+    let rig = Rig::new();
+    rig.ok(request("PUT /backups"), "");
+    ok(&rig, shop("PUT /backups"), "");
+
+    let purge = |name: &str| {
+        let parameters = [("bucket", name), ("uid", "shop"), ("purge-objects", "true")];
+        rig.world.block_on(rig.admin_task("bucket rm", &parameters)).is_ok()
+    };
+    assert_eq!(["backups", "shop/backups"].map(purge), [false, true]);
+    rig.ok(request("HEAD /backups"), "");
+}
+
+#[test]
 fn a_bucket_that_is_shared_with_a_project_keeps_its_name_there() {
     let rig = furnished();
     rig.ok(request("PUT /bucket"), "");
