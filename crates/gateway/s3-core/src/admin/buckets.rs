@@ -140,6 +140,12 @@ async fn objects(admin: &Admin<'_>) -> Result<Value> {
     Ok(entries.filter_map(|entry| Some((entry.name, entry.item?))).map(describe).collect())
 }
 
+/// A bucket's full name under a new owner. A project keeps a name that S3 would refuse among its own.
+async fn name_under(store: &Store, owner: &str, name: &str) -> Result<String> {
+    let is_scoped = check_name(name).is_err() && store.user(owner).await?.is_project;
+    Ok(bucket_name(if is_scoped { owner } else { tenant_of(owner) }, name))
+}
+
 /// Gives a user a bucket's objects, and the bucket if that is another user's.
 async fn chown(admin: &Admin<'_>) -> Result<()> {
     let bucket = admin.bucket().await?;
@@ -148,7 +154,7 @@ async fn chown(admin: &Admin<'_>) -> Result<()> {
         return Ok(admin.store.chown_objects(&bucket).await?);
     }
 
-    let name = bucket_name(tenant_of(&owner), bucket.split_name().1);
+    let name = name_under(admin.store, &owner, bucket.split_name().1).await?;
     Ok(admin.store.transfer_bucket(&bucket, &owner, &name).await?)
 }
 
@@ -161,17 +167,18 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
             let bucket = admin.bucket().await?;
             let owner = admin.need_user_id()?;
             let name = admin.get("new-bucket-name").unwrap_or(bucket.split_name().1);
-            check_name(name)?;
+            // A container of Swift may keep any name, since manifests find their segments by it.
+            if name != bucket.split_name().1 || bucket.is_staging() {
+                check_name(name)?;
+            }
             admin
                 .get("bucket-id")
                 .is_none_or(|id| id == format!("{:016x}", bucket.id))
                 .then_some(())
                 .ok_or(s3_store::Error::NoSuchBucket)?;
 
-            Ok(store
-                .transfer_bucket(&bucket, &owner, &bucket_name(tenant_of(&owner), name))
-                .await
-                .map(|()| Value::Null)?)
+            let full_name = name_under(store, &owner, name).await?;
+            Ok(store.transfer_bucket(&bucket, &owner, &full_name).await.map(|()| Value::Null)?)
         }
         ("chown", _) => chown(admin).await.map(|()| Value::Null),
         ("rm", _) if admin.flag("purge-objects")? == Some(true) => {

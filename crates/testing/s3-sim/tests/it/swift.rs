@@ -110,6 +110,23 @@ fn a_purge_of_a_projects_container_misses_anothers_bucket_of_that_name() {
 }
 
 #[test]
+fn a_large_object_moves_to_another_project_with_its_segments() {
+    for command in ["bucket link", "bucket chown"] {
+        let rig = furnished();
+        ok(&rig, shop("PUT /files_segments"), "");
+        ok(&rig, shop("PUT /files_segments/p1"), "abc");
+        ok(&rig, shop("PUT /files/large").with("x-object-manifest", "files_segments/p"), "");
+        assert_eq!(status(&rig, "lab", at("lab", "HEAD /")), 204);
+
+        for name in ["files", "shop/files_segments"] {
+            rig.admin(command, &[("bucket", name), ("uid", "lab")]);
+        }
+        assert_eq!(text(&rig.send("lab", at("lab", "GET /files/large"), "")), "abc");
+        assert_eq!(rig.admin("bucket stats", &[("bucket", "lab/files_segments")])["owner"], "lab");
+    }
+}
+
+#[test]
 fn a_bucket_that_is_shared_with_a_project_keeps_its_name_there() {
     let rig = furnished();
     rig.ok(request("PUT /bucket"), "");
