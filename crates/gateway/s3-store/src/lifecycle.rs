@@ -4,7 +4,8 @@ use crate::error::{Error, Result};
 use crate::listing::{Entry, Query};
 use crate::notify::{Cause, Origin};
 use crate::objects::{Condition, Deletion};
-use crate::records::{Bucket, LifecycleRule};
+use crate::records::{Bucket, DeletedProject, LifecycleRule};
+use crate::registry::key;
 use crate::store::{Bug, Store};
 use crate::version::Version;
 
@@ -75,6 +76,12 @@ impl Store {
         self.for_each_bucket(async |bucket| self.expire(bucket).await).await
     }
 
+    /// Whether a bucket is a deleted project's, and waits for the operator's decision.
+    async fn is_kept(&self, bucket: &Bucket) -> Result<bool> {
+        let record = self.registry.get::<DeletedProject>(&key::deleted_project(&bucket.owner)).await?;
+        Ok(record.is_some() && self.user(&bucket.owner).await?.is_suspended)
+    }
+
     /// Applies a bucket's rules. Each page is judged by the rules of its moment.
     pub async fn expire(&self, bucket: &Bucket) -> Result<()> {
         if !bucket.lifecycle.iter().any(|rule| rule.is_enabled) {
@@ -89,6 +96,10 @@ impl Store {
             let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
             let page = self.list_versions(bucket, query).await?;
             let bucket = self.reload(bucket).await?;
+            if self.is_kept(&bucket).await? {
+                return Ok(());
+            }
+
             for Entry { name, item, is_latest } in page.entries {
                 let Some(version) = item else { continue };
                 newer = newer.filter(|_| !is_latest);

@@ -4,7 +4,7 @@ use crate::rig::{Rig, request};
 use s3_core::deleted_projects::{Projects, purge, review};
 use s3_core::{Code, Error};
 use s3_store::LocalFuture;
-use s3_store::records::Limits;
+use s3_store::records::{LifecycleRule, Limits};
 
 /// What it says about each project.
 #[derive(Clone, Copy, PartialEq)]
@@ -100,4 +100,23 @@ fn a_locked_version_outlasts_its_project() {
 
     let left = rig.admin("bucket list", &[("bucket", "bucket")]);
     assert_eq!(Vec::from_iter(left.as_array().unwrap().iter().map(|entry| &entry["name"])), ["held"]);
+}
+
+#[test]
+fn lifecycle_rules_rest_while_a_bucket_is_closed() {
+    let rig = furnished(None);
+    rig.edit_bucket("bucket", |bucket| {
+        bucket.lifecycle =
+            vec![LifecycleRule { is_enabled: true, days: Some(1), ..LifecycleRule::default() }];
+    });
+    after(&rig, 0, Cloud::Deleted);
+    rig.world.jump(3 * 86_400);
+
+    for expected in [200, 404] {
+        let store = rig.store.clone();
+        rig.world.block_on(async move { store.expire_all().await }).unwrap();
+
+        rig.admin("user enable", &[("uid", "shop")]);
+        assert_eq!(rig.send("shop", request("GET /bucket/key"), "").status, expected);
+    }
 }
