@@ -3,6 +3,7 @@
 use crate::call::{Call, Right};
 use crate::clock;
 use crate::error::{Code, Error, Result};
+use crate::large_objects::{DYNAMIC, STATIC};
 use crate::ops::settings::{unset, update_object};
 use crate::response::Response;
 use crate::xml::Xml;
@@ -160,6 +161,16 @@ pub async fn get_retention(call: &mut Call) -> Result<Response> {
         .into())
 }
 
+/// A manifest can be older than its bucket's object lock.
+fn check_lockable(attributes: &Attributes) -> Result<()> {
+    if attributes.headers.iter().any(|(name, _)| name == STATIC || name == DYNAMIC) {
+        return Err(Error::bad_request(
+            "A lock on a manifest would not protect its segments. Lock a copy of the object.",
+        ));
+    }
+    Ok(())
+}
+
 /// The store refuses a retention that would weaken the present one.
 pub async fn put_retention(call: &mut Call) -> Result<Response> {
     enabled(call.bucket())?;
@@ -170,6 +181,7 @@ pub async fn put_retention(call: &mut Call) -> Result<Response> {
     let change = |attributes: &mut Attributes| {
         // One that is older than the operator's limit may be repeated.
         if let Some(retention) = new.as_ref().filter(|_| new != attributes.retention) {
+            check_lockable(attributes)?;
             check_length(&config.limits, retention.until.saturating_sub(call.store.now()))?;
         }
         attributes.retention.clone_from(&new);
@@ -189,6 +201,9 @@ pub async fn put_legal_hold(call: &mut Call) -> Result<Response> {
     enabled(call.bucket())?;
     let is_on = parse(call.document.need("Status")?.text.trim(), hold_name)?;
     let change = |attributes: &mut Attributes| {
+        if is_on {
+            check_lockable(attributes)?;
+        }
         attributes.legal_hold = Some(is_on);
         Ok(())
     };

@@ -4,6 +4,7 @@ use crate::rig::{Rig, SECRET, policy, request, text};
 use aws_lc_rs::hmac;
 use http_core::Answer;
 use s3_core::Request;
+use s3_store::records::ObjectLock;
 use serde_json::json;
 
 const MANIFEST: &str =
@@ -382,4 +383,21 @@ fn only_the_owners_writers_see_the_keys_of_temporary_urls() {
         assert_eq!(["shop", "shop reader", "lab", ""].map(sees), [true, false, false, false]);
     }
     rig.edit_bucket("files", |stored| assert!(!format!("{stored:?}").contains("a secret")));
+}
+
+#[test]
+fn a_manifest_that_is_older_than_the_object_lock_takes_no_lock() {
+    let rig = with_large_objects();
+    rig.edit_bucket("files", |bucket| {
+        bucket.versioning = Some(true);
+        bucket.lock = Some(ObjectLock::default());
+    });
+
+    let retention =
+        "<Retention><Mode>GOVERNANCE</Mode><RetainUntilDate>2100-01-01</RetainUntilDate></Retention>";
+    let hold = "<LegalHold><Status>ON</Status></LegalHold>";
+    for (setting, body) in [("retention", retention), ("legal-hold", hold)] {
+        let lock = |name| rig.send("shop", request(&format!("PUT /files/{name}?{setting}")), body).status;
+        assert_eq!(["static", "dynamic", "file"].map(lock), [400, 400, 200], "{setting}");
+    }
 }
