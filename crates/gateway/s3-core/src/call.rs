@@ -86,12 +86,14 @@ pub enum Right {
 pub struct Guarded {
     pub bucket: Rc<Bucket>,
     pub policy: Policy,
+    /// The sender has a limited key, for whose project the plain name means another bucket.
+    pub is_hidden: bool,
 }
 
 impl Guarded {
-    pub fn new(bucket: Rc<Bucket>) -> Result<Guarded> {
+    pub fn new(bucket: Rc<Bucket>, is_hidden: bool) -> Result<Guarded> {
         let policy = bucket.policy.as_deref().map(Policy::parse).transpose()?.unwrap_or_default();
-        Ok(Guarded { bucket, policy })
+        Ok(Guarded { bucket, policy, is_hidden })
     }
 }
 
@@ -222,7 +224,14 @@ impl Call {
             return Err(Error::denied("The bucket has another owner than expected."));
         }
 
-        Guarded::new(bucket)
+        self.guard(bucket).await
+    }
+
+    /// Loads what the check of the sender's rights needs to know of a bucket.
+    pub async fn guard(&self, bucket: Rc<Bucket>) -> Result<Guarded> {
+        let is_hidden = self.who.actor.is_some()
+            && self.scoped_bucket(bucket.split_name().1).await?.is_some_and(|own| own.id != bucket.id);
+        Guarded::new(bucket, is_hidden)
     }
 
     /// Whether the bucket's owner or rights may have changed since the request arrived.
@@ -262,7 +271,7 @@ impl Call {
         digester.finish(Some(&self.head), &self.payload)?;
 
         if self.is_stale() && !self.bucket().name.is_empty() {
-            self.target = Guarded::new(self.store.reload(self.bucket()).await?)?;
+            self.target = Guarded::new(self.store.reload(self.bucket()).await?, self.target.is_hidden)?;
         }
         Ok(body)
     }
@@ -355,7 +364,7 @@ impl Call {
     }
 
     fn evaluate_policy(&self, subject: Subject<'_>, action: &str) -> Option<bool> {
-        let Guarded { bucket, policy } = Some(subject.of).filter(|of| !of.policy.is_empty())?;
+        let Guarded { bucket, policy, .. } = Some(subject.of).filter(|of| !of.policy.is_empty())?;
         let verdict = self.consult(subject, action, |request| policy.allows(request));
         let is_restricted =
             bucket.public_access.as_ref().is_some_and(|block| block.restricts) && policy.is_public();
@@ -367,7 +376,7 @@ impl Call {
     /// It does while the bucket's ACL lets the user write. A policy gives no more than it names, so one that
     /// allows `PutObject` only lets the writer read its uploads.
     fn is_owners_right(&self, subject: Subject<'_>, action: &str, ignores_public: bool) -> bool {
-        let Guarded { bucket, policy } = subject.of;
+        let Guarded { bucket, policy, .. } = subject.of;
         acl::allows(&bucket.grants, self.user_id(), "WRITE", ignores_public)
             || (action.starts_with("Get")
                 && self.consult(subject, "PutObject", |request| policy.could_allow(request)))

@@ -80,7 +80,7 @@ pub async fn open_container(call: &Call, home: &Bucket, name: &str) -> Result<Gu
     if call.swift.is_confined && bucket.id != home.id {
         return Err(Error::denied("A container's key does not reach segments in another container."));
     }
-    Guarded::new(bucket)
+    call.guard(bucket).await
 }
 
 /// The segment at a path of a static manifest in `home`, if there is one.

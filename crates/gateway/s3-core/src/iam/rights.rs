@@ -68,7 +68,8 @@ impl Call {
         // A key for `photos` is none for another tenant's `photos`.
         let bucket = &subject.of.bucket;
         let (tenant, name) = bucket.split_name();
-        let mut arn = if self.user_id() == Some(&bucket.owner) || self.full_name(name) == bucket.name {
+        let is_in_namespace = self.user_id() == Some(&bucket.owner) || self.full_name(name) == bucket.name;
+        let mut arn = if is_in_namespace && !subject.of.is_hidden {
             format!("arn:aws:s3:::{name}")
         } else {
             format!("arn:aws:s3:::{tenant}:{name}")

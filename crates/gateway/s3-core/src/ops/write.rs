@@ -275,7 +275,7 @@ async fn bucket_now(call: &Call, uncommitted: &UncommittedContent) -> Result<Rc<
 
     let bucket = call.store.reload(call.bucket()).await?;
     if bucket != *call.bucket() {
-        let reloaded = Guarded::new(bucket.clone())?;
+        let reloaded = Guarded::new(bucket.clone(), call.target.is_hidden)?;
         let subject = Subject { of: &reloaded, ..call.subject() };
         call.check(subject, "PutObject", Right::Bucket("WRITE"))?;
     }

@@ -1,5 +1,6 @@
 //! Swift's names, ACLs, large objects and temporary URLs. The projects are `shop` and `lab`.
 
+use crate::iam::key::{Key, allow};
 use crate::rig::{Rig, SECRET, policy, request, text};
 use aws_lc_rs::hmac;
 use http_core::Answer;
@@ -399,5 +400,18 @@ fn a_manifest_that_is_older_than_the_object_lock_takes_no_lock() {
     for (setting, body) in [("retention", retention), ("legal-hold", hold)] {
         let lock = |name| rig.send("shop", request(&format!("PUT /files/{name}?{setting}")), body).status;
         assert_eq!(["static", "dynamic", "file"].map(lock), [400, 400, 200], "{setting}");
+    }
+}
+
+#[test]
+fn a_key_for_a_container_is_none_for_the_bucket_that_it_hides() {
+    let rig = furnished();
+    rig.ok(request("PUT /photos").with("x-amz-acl", "public-read-write"), "");
+    ok(&rig, shop("PUT /photos"), "");
+
+    let project = Key::of(&rig, "shop");
+    for (user, bucket, expected) in [("own", "photos", [200, 403]), ("other", ":photos", [403, 200])] {
+        let key = project.new_user(user, allow("s3:*", &format!("arn:aws:s3:::{bucket}/*")));
+        assert_eq!(["PUT /photos/key", "PUT /:photos/key"].map(|line| key.status(line)), expected);
     }
 }
