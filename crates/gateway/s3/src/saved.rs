@@ -6,6 +6,7 @@ use anyhow::Context;
 use rados::{Local, Rados};
 use s3_core::Vault;
 use s3_core::admin::change_limits;
+use s3_core::notify::ENDPOINT_SECRET;
 use s3_store::iam::Directory;
 use s3_store::notify::Topic;
 use s3_store::records::{Config, Limits, STANDARD, User};
@@ -80,10 +81,21 @@ impl SavedStore {
         })
     }
 
-    /// Gives a restored user its topics, with empty queues.
-    pub async fn restore_topics(&self, user: &str, store: &Store) -> anyhow::Result<()> {
+    /// Gives a restored user its topics, with empty queues, and their logins sealed for another store.
+    pub async fn restore_topics(
+        &self,
+        user: &str,
+        master_key: &str,
+        session: &Session,
+    ) -> anyhow::Result<()> {
+        let former = self.vault(master_key)?;
         for topic in self.topics.iter().filter(|topic| topic.owner == user) {
-            store.put_topic::<Error>(user, &topic.name, &|_| Ok(topic.clone())).await?;
+            let mut topic = topic.clone();
+            if let Some(sealed) = &mut topic.sealed_endpoint {
+                let url = former.open(ENDPOINT_SECRET, sealed).context("a webhook's login")?;
+                *sealed = session.master.seal(&session.rados, ENDPOINT_SECRET, &url);
+            }
+            session.store.put_topic::<Error>(user, &topic.name, &|_| Ok(topic.clone())).await?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use http::{Bounds, DiscardLimit, Handler, Head, Limits, Peer, Responder, Server}
 use http_core::Answer;
 use runtime::Service;
 use runtime::daemon::{self, DaemonSignal};
+use s3_core::notify::WithLogins;
 use s3_core::{Gateway, Rates, Request, Settings, Shared, TrustedProxies};
 use std::net::{IpAddr, TcpListener};
 use std::rc::Rc;
@@ -102,7 +103,11 @@ impl Worker {
         let acceptor = Acceptor::default();
         self.renew(&session, &acceptor).await?;
         session.store.start_background();
-        session.store.start_delivery(Box::new(HttpWebhooks::start(self.webhook_metrics.clone())));
+        session.store.start_delivery(Box::new(WithLogins {
+            store: session.store.clone(),
+            master: session.master.clone(),
+            webhooks: Box::new(HttpWebhooks::start(self.webhook_metrics.clone())),
+        }));
 
         let store = session.store.clone();
         let master = session.master.clone();

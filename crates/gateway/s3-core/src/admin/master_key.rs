@@ -4,8 +4,10 @@
 //! sealed again, so that such a key alone opens nothing. The command can stop at any step, and be repeated.
 
 use crate::error::{Error, Result};
+use crate::notify::ENDPOINT_SECRET;
 use crate::vault::Vault;
 use s3_store::iam::Directory;
+use s3_store::notify::{TOPICS, Topic};
 use s3_store::records::{Bucket, Config, User};
 use s3_store::registry::{Update, key};
 use s3_store::{LocalFuture, Store};
@@ -74,11 +76,17 @@ async fn reseal_registry(store: &Store, master: &Vault) -> Result<u64> {
     let of_user = |user: &mut User| user.keys.iter_mut().chain(&mut user.temp_url_keys).for_each(reseal);
     let of_bucket = |bucket: &mut Bucket| bucket.container.temp_url_keys.iter_mut().for_each(reseal);
     let of_account = |directory: &mut Directory| directory.secrets_mut().for_each(reseal);
+    let of_topic = |topic: &mut Topic| {
+        if let Some(sealed) = &mut topic.sealed_endpoint {
+            master.reseal(&*store.io, ENDPOINT_SECRET, sealed);
+        }
+    };
 
     let mut count = change_record(store, key::CONFIG, &of_config).await?;
     count += change_records(store, &key::user(""), &of_user).await?;
     count += change_records(store, &key::bucket(""), &of_bucket).await?;
     count += change_records(store, &key::iam(""), &of_account).await?;
+    count += change_records(store, TOPICS, &of_topic).await?;
     Ok(count)
 }
 

@@ -3,7 +3,7 @@
 use super::arguments::Admin;
 use crate::error::{Code, Error, Result};
 use crate::notify::configuration::filter_parts;
-use crate::notify::topic::{arn, not_found, shown_endpoint};
+use crate::notify::topic::{arn, not_found};
 use crate::notify::{message_body, parse_network};
 use s3_store::notify::{Notification, Topic, WebhookRule};
 use s3_store::records::{Bucket, Config, User, tenant_of};
@@ -33,12 +33,11 @@ async fn stats_json(admin: &Admin<'_>, topic: &Topic) -> Result<Value> {
 }
 
 async fn topic_json(admin: &Admin<'_>, topic: &Topic) -> Result<Value> {
-    let (endpoint, has_login) = shown_endpoint(topic);
     let destination = json!({
-        "push_endpoint": endpoint,
+        "push_endpoint": topic.endpoint,
         "push_endpoint_args": "",
         "push_endpoint_topic": topic.name,
-        "stored_secret": has_login,
+        "stored_secret": topic.sealed_endpoint.is_some(),
         "persistent": true,
         "time_to_live": topic.time_to_live.to_string(),
         "max_retries": topic.max_retries.to_string(),

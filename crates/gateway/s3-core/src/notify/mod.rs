@@ -3,6 +3,7 @@
 pub(crate) mod configuration;
 mod destinations;
 mod endpoint;
+pub(crate) mod login;
 mod record;
 pub(crate) mod sns;
 pub(crate) mod topic;
@@ -10,5 +11,6 @@ pub(crate) mod topic;
 pub use destinations::is_allowed;
 pub(crate) use destinations::parse_network;
 pub use endpoint::Endpoint;
+pub use login::{ENDPOINT_SECRET, WithLogins};
 pub use record::message_body;
 pub use sns::ACTIONS as SNS_ACTIONS;

@@ -1,5 +1,6 @@
 //! The calls of SNS by which RADOS Gateway's users manage their topics.
 
+use super::login;
 use super::topic::{self, invalid, not_found};
 use crate::call::Call;
 use crate::error::{Code, Error, Result};
@@ -59,11 +60,14 @@ async fn create(call: &Call, owner: &User, parameters: &Parameters) -> Result<Va
         topic::set_attribute(&mut new, attribute, value, &config.webhook_rules)?;
     }
 
+    let sealed = login::seal(&call.master, &*call.store.io, new.clone());
+    let is_same =
+        |old: &Topic| login::open(&call.master, old.clone()) == Ok(Topic { id: old.id, ..new.clone() });
     let replace = |old: Option<Topic>| match old {
-        None => Ok(new.clone()),
+        None => Ok(sealed.clone()),
         // Programs call it with only a name to learn a topic's ARN.
-        Some(old) if attributes.is_empty() || old == (Topic { id: old.id, ..new.clone() }) => Ok(old),
-        Some(_) => authorize(call, "SetTopicAttributes", &arn).map(|()| new.clone()),
+        Some(old) if attributes.is_empty() || is_same(&old) => Ok(old),
+        Some(_) => authorize(call, "SetTopicAttributes", &arn).map(|()| sealed.clone()),
     };
     call.store.put_topic(&owner.id, name, &replace).await?;
     Ok(json!({"TopicArn": arn}))
@@ -77,18 +81,18 @@ async fn set_attribute(call: &Call, owner: &User, name: &str, parameters: &Param
     let config = call.store.config().await?;
     let change = |old: Option<Topic>| {
         let mut topic = old.ok_or_else(|| not_found(name))?;
-        topic::set_attribute(&mut topic, attribute, value, &config.webhook_rules).map(|()| topic)
+        topic::set_attribute(&mut topic, attribute, value, &config.webhook_rules)?;
+        Ok(login::seal(&call.master, &*call.store.io, topic))
     };
     call.store.put_topic(&owner.id, name, &change).await
 }
 
 fn describe(owner: &User, topic: &Topic) -> Value {
-    let (address, has_login) = topic::shown_endpoint(topic);
     let endpoint = json!({
-        "EndpointAddress": address,
+        "EndpointAddress": topic.endpoint,
         "EndpointArgs": "",
         "EndpointTopic": topic.name,
-        "HasStoredSecret": has_login,
+        "HasStoredSecret": topic.sealed_endpoint.is_some(),
         "Persistent": true,
         "TimeToLive": topic.time_to_live.to_string(),
         "MaxRetries": topic.max_retries.to_string(),

@@ -67,10 +67,12 @@ fn check_endpoint(url: &str, rules: &[WebhookRule]) -> Result<()> {
 pub fn set_attribute(topic: &mut Topic, name: &str, value: &str, rules: &[WebhookRule]) -> Result<()> {
     let number = || value.parse::<u32>().map_err(|_| invalid(format!("{name} is a number, not {value:?}.")));
     match (name, value.to_ascii_lowercase().as_str()) {
-        ("push-endpoint", "") => topic.endpoint.clear(),
         ("push-endpoint", _) => {
-            check_endpoint(value, rules)?;
+            if !value.is_empty() {
+                check_endpoint(value, rules)?;
+            }
             topic.endpoint = value.to_owned();
+            topic.sealed_endpoint = None;
         }
         ("OpaqueData", _) if value.len() > OPAQUE_BYTES_MAX => {
             return Err(invalid(format!("OpaqueData may have {OPAQUE_BYTES_MAX} bytes.")));
@@ -87,12 +89,4 @@ pub fn set_attribute(topic: &mut Topic, name: &str, value: &str, rules: &[Webhoo
         _ => return Err(invalid(format!("The attribute {name} is not implemented with this value."))),
     }
     Ok(())
-}
-
-/// The webhook's URL as it is shown, and whether a login was left out of it.
-pub fn shown_endpoint(topic: &Topic) -> (String, bool) {
-    match Endpoint::parse(&topic.endpoint) {
-        Ok(endpoint) if endpoint.authorization.is_some() => (endpoint.url_without_login(), true),
-        _ => (topic.endpoint.clone(), false),
-    }
 }

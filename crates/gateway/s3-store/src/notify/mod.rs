@@ -23,3 +23,4 @@ pub use queue::{QueueState, QueueStats};
 pub use settings::{Notification, Topic, WebhookRule};
 pub(crate) use state::Notifier;
 pub use state::{Outcome, Webhooks};
+pub use topics::TOPICS;

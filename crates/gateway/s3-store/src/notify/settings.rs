@@ -11,8 +11,11 @@ pub struct Topic {
     pub id: u64,
     pub owner: String,
     pub name: String,
-    /// The webhook's URL. While it is empty, no events are queued.
+    /// The webhook's URL, without a login. While it is empty, no events are queued.
     pub endpoint: String,
+    /// The whole URL, sealed, if it has a login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sealed_endpoint: Option<String>,
     /// Each message repeats it.
     pub opaque_data: String,
     /// An event is dropped after so many seconds. 0 is never.

@@ -7,7 +7,8 @@ use crate::registry::{Update, key};
 use crate::store::Store;
 use std::rc::Rc;
 
-const TOPICS: &str = "topic ";
+/// The prefix of the topics' keys in the registry.
+pub const TOPICS: &str = "topic ";
 /// Followed by the topic's id. The record has that id, and the second at which a sweep first saw it.
 const TOMBSTONES: &str = "deleted-topic ";
 /// Of one user.

@@ -124,7 +124,7 @@ impl Restorer<'_> {
                     }
                     imported => _ = imported?,
                 }
-                s3.restore_topics(&user.id, &session.store).await?;
+                s3.restore_topics(&user.id, master_key, session).await?;
             }
             self.say_restored(Restored::new("s3_user", &user.id), &what)?;
         }

@@ -2,6 +2,7 @@
 
 use crate::iam::key::{Key, allow};
 use crate::rig::{Rig, element, request, text};
+use crate::webhook::{GUARDED, WORKING, Webhook, sns, subscribe};
 use s3_core::admin::{Resealed, replace_master_key};
 use s3_core::{KeySource, Settings, Vault};
 use s3_store::LocalFuture;
@@ -134,5 +135,28 @@ fn the_keys_of_iam_and_swift_are_sealed_again_and_sessions_end() {
     for (path, header) in swift_keys {
         let shown = with_only(&rig, "second").ok(request(&format!("HEAD /swift/v1/AUTH_alice{path}")), "");
         assert_eq!(shown.header(header), Some("secret"));
+    }
+}
+
+#[test]
+fn a_webhooks_login_is_sealed_and_follows_the_key() {
+    for form in [None, Some(GUARDED.replace('=', "&AttributeValue="))] {
+        let rig = following(&Rig::new());
+        rig.admin("webhook allow", &[("network", "192.0.2.0/24")]);
+        rig.ok(request("PUT /bucket"), "");
+        let arn = subscribe(&rig, "alice", "bucket", if form.is_some() { WORKING } else { GUARDED });
+        if let Some(form) = form {
+            sns(&rig, "alice", &format!("SetTopicAttributes&TopicArn={arn}&AttributeName={form}"));
+        }
+
+        let store = rig.store.clone();
+        let stored = format!("{:?}", rig.world.block_on(async move { store.topics(None).await }));
+        assert!(stored.contains("guarded") && !stored.contains("password"), "{stored}");
+
+        rig.world.block_on(replacement(&rig, "second")).unwrap();
+        let rig = with_only(&rig, "second");
+        let webhook = Webhook::start(&rig);
+        rig.ok(request("PUT /bucket/key"), "");
+        assert_eq!(webhook.events(&rig), ["ObjectCreated:Put key"]);
     }
 }

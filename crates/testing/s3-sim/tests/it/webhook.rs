@@ -3,7 +3,7 @@
 use crate::iam::key::Key;
 use crate::rig::{Rig, element, request, text};
 use http_core::Answer;
-use s3_core::notify::message_body;
+use s3_core::notify::{WithLogins, message_body};
 use s3_store::LocalFuture;
 use s3_store::notify::{Message, Outcome, Topic, WebhookRule, Webhooks};
 use serde_json::Value;
@@ -12,6 +12,7 @@ use std::rc::Rc;
 
 pub const WORKING: &str = "push-endpoint=http://working.example";
 pub const DEAD: &str = "push-endpoint=http://dead.example";
+pub const GUARDED: &str = "push-endpoint=http://user:password@guarded.example";
 pub const SILENT: &str = "push-endpoint=http://silent.example";
 
 /// The records that it has accepted. It refuses those whose keys begin with `poison`.
@@ -29,8 +30,9 @@ impl Webhooks for Webhook {
             return Box::pin(std::future::pending());
         }
 
+        let lacks_login = topic.endpoint.contains("guarded") && !topic.endpoint.contains("user:password@");
         let answer = |message: &Message| {
-            if topic.endpoint.contains("dead") || message.event.key.starts_with("poison") {
+            if lacks_login || topic.endpoint.contains("dead") || message.event.key.starts_with("poison") {
                 return Err("refused".to_owned());
             }
             self.0.borrow_mut().push(message_body(topic, message)["Records"][0].take());
@@ -44,7 +46,11 @@ impl Webhook {
     pub fn start(rig: &Rig) -> Webhook {
         let webhook = Webhook::default();
         rig.admin("webhook allow", &[("network", "192.0.2.0/24")]);
-        rig.store.start_delivery(Box::new(webhook.clone()));
+        rig.store.start_delivery(Box::new(WithLogins {
+            store: rig.store.clone(),
+            master: rig.master.clone(),
+            webhooks: Box::new(webhook.clone()),
+        }));
         webhook
     }
 
