@@ -18,9 +18,10 @@ pub async fn scoped(store: &Store, project: &str, name: &str) -> Result<Option<R
     }
 }
 
-/// A container of a Swift account: one of its own, or a bucket that is shared with it by name.
+/// A container of a Swift account: one of its own, or a bucket that release 0.4 served there as shared.
 ///
-/// Being public is not enough. Otherwise a writable bucket `backups` would collect every project's backups.
+/// Being public, or shared at storage level 4, is not enough. Otherwise a stranger's writable bucket
+/// `backups` would collect a project's backups.
 pub async fn container(store: &Store, account: &str, name: &str) -> Result<Rc<Bucket>> {
     if let Some(bucket) = scoped(store, account, name).await? {
         return Ok(bucket);
@@ -30,9 +31,8 @@ pub async fn container(store: &Store, account: &str, name: &str) -> Result<Rc<Bu
     }
 
     let bucket = store.bucket(&bucket_name(tenant_of(account), name)).await?;
-    let is_in_account = bucket.owner == account
-        || bucket.grants.iter().flatten().any(|grant| grant.grantee == account)
-        || bucket.policy.as_ref().is_some_and(|policy| policy.contains(account));
+    let was_shared = bucket.former_sharing.as_ref().is_none_or(|sharing| sharing.names(account));
+    let is_in_account = bucket.owner == account || (was_shared && bucket.sharing().names(account));
     if is_in_account { Ok(bucket) } else { Err(Error::NoSuchBucket) }
 }
 

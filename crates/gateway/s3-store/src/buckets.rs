@@ -5,7 +5,7 @@
 
 use crate::error::{Error, Result};
 use crate::index::Header;
-use crate::records::{Bucket, Tombstone, User};
+use crate::records::{Bucket, Sharing, Tombstone, User};
 use crate::registry::{Update, key};
 use crate::reshape::is_settled;
 use crate::store::{Bug, Store};
@@ -44,7 +44,11 @@ pub(crate) async fn unlink(update: &mut Update<'_>, bucket: &Bucket) -> Result<(
 impl Store {
     /// Makes a bucket. It gets its id and time here.
     pub async fn create_bucket(&self, template: Bucket) -> Result<Bucket> {
-        let bucket = Bucket { id: self.io.draw().max(1), created: self.now(), ..template };
+        let mut bucket = Bucket { id: self.io.draw().max(1), created: self.now(), ..template };
+        if bucket.sharing() != Sharing::default() && self.has_level_4().await? {
+            bucket.former_sharing = Some(Sharing::default());
+        }
+
         let create = async |update: &mut Update<'_>| {
             let owner: User = update.get(&key::user(&bucket.owner)).await?.ok_or(Error::NoSuchUser)?;
             let count = link(update, &bucket).await?;
@@ -63,9 +67,15 @@ impl Store {
         bucket: &Bucket,
         change: &dyn Fn(&mut Bucket) -> Result<(), E>,
     ) -> Result<(), E> {
+        let has_level_4 = self.has_level_4().await?;
         let apply = async |update: &mut Update<'_>| {
             let mut bucket = current(update, bucket).await?;
+            let sharing = bucket.sharing();
             change(&mut bucket)?;
+            if has_level_4 && bucket.sharing() != sharing {
+                bucket.former_sharing.get_or_insert(sharing);
+            }
+
             update.put(&key::bucket(&bucket.name), &bucket);
             Ok(())
         };

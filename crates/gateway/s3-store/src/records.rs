@@ -162,10 +162,18 @@ records! {
         website: Option<Website>,
         #[serde(skip_serializing_if = "ContainerAccess::is_private")]
         container: ContainerAccess,
+        /// Whom it was shared with before storage level 4. `None` until that changes at level 4.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        former_sharing: Option<Sharing>,
         /// Of it as a Swift container.
         metadata: BTreeMap<String, String>,
         /// The attempt to delete it that may still succeed.
         deletion: Option<u64>,
+    }
+    /// The settings of a bucket that can name other users.
+    pub struct Sharing {
+        grantees: Vec<String>,
+        policy: Option<String>,
     }
     /// A deleted bucket whose index is still there.
     pub struct Tombstone {
@@ -288,7 +296,19 @@ impl ContainerAccess {
     }
 }
 
+impl Sharing {
+    pub fn names(&self, user: &str) -> bool {
+        self.grantees.iter().any(|grantee| grantee == user)
+            || self.policy.as_ref().is_some_and(|policy| policy.contains(user))
+    }
+}
+
 impl Bucket {
+    pub fn sharing(&self) -> Sharing {
+        let grantees = self.grants.iter().flatten().map(|grant| grant.grantee.clone()).collect();
+        Sharing { grantees, policy: self.policy.clone() }
+    }
+
     /// Its tenant, and its name there.
     pub fn split_name(&self) -> (&str, &str) {
         self.name.split_once('/').unwrap_or(("", &self.name))

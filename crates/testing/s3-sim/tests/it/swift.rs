@@ -128,16 +128,48 @@ fn a_large_object_moves_to_another_project_with_its_segments() {
     }
 }
 
-#[test]
-fn a_bucket_that_is_shared_with_a_project_keeps_its_name_there() {
-    let rig = furnished();
-    rig.ok(request("PUT /bucket"), "");
-    let grant =
-        json!({"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::shop:root"}, "Action": "s3:PutObject"});
+/// Lets projects upload into alice's `bucket`.
+fn share(rig: &Rig, projects: &[&str]) {
+    let roots = Vec::from_iter(projects.iter().map(|project| format!("arn:aws:iam::{project}:root")));
+    let grant = json!({"Effect": "Allow", "Principal": {"AWS": roots}, "Action": "s3:PutObject"});
     rig.ok(request("PUT /bucket?policy"), policy(&[grant]));
+}
 
+#[test]
+fn a_bucket_keeps_its_name_in_the_projects_that_shared_it_before_level_4() {
+    let rig = Rig::new();
+    rig.world.storage_level.set(3);
+    for project in ["shop", "lab"] {
+        assert_eq!(status(&rig, project, at(project, "HEAD /")), 204);
+    }
+    rig.ok(request("PUT /bucket"), "");
+    share(&rig, &["shop"]);
+
+    rig.world.storage_level.set(4);
     assert_eq!(status(&rig, "shop", shop("PUT /bucket")), 403);
     assert_eq!(status(&rig, "shop", shop("PUT /bucket/key")), 201);
+
+    for projects in [["shop", "lab"], ["lab", "shop"]] {
+        share(&rig, &projects);
+        assert_eq!(status(&rig, "shop", shop("PUT /bucket/key")), 201);
+        assert_eq!(status(&rig, "lab", at("lab", "PUT /bucket/key")), 404);
+    }
+}
+
+#[test]
+fn a_bucket_that_names_a_project_gets_none_of_its_uploads() {
+    let rig = furnished();
+    rig.ok(request("PUT /bucket"), "");
+    share(&rig, &["shop"]);
+    rig.ok(request("PUT /granted").with("x-amz-grant-write", "id=shop"), "");
+
+    for name in ["bucket", "granted"] {
+        assert_eq!(status(&rig, "shop", shop(&format!("PUT /{name}/own"))), 404);
+        for path in [name.to_owned(), format!("{name}/own"), format!(":{name}/shared")] {
+            assert_eq!(status(&rig, "shop", shop(&format!("PUT /{path}"))), 201, "{path}");
+        }
+        assert_eq!(text(&rig.ok(at("alice", &format!("GET /{name}")), "")), "shared\n");
+    }
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn only_the_account_itself_can_lift_a_denial_of_everything() {
 fn a_member_can_be_named_after_its_first_request() {
     let rig = Rig::new();
     rig.ok(request("PUT /bucket"), "");
-    let read = |member| rig.send(member, request("GET /swift/v1/AUTH_project/bucket"), "").status;
+    let read = |member| rig.send(member, request("GET /swift/v1/AUTH_project/:bucket"), "").status;
     let named = json!({"AWS": "arn:aws:iam::project:user/member"});
     let sharing =
         policy(&[json!({"Effect": "Allow", "Action": "s3:ListBucket", "Resource": "*", "Principal": named})]);
