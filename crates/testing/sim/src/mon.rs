@@ -5,6 +5,7 @@ use bytes::Bytes;
 use cephx::AuthName;
 use cephx::env::Env;
 use cephx::keyserver::{AuthConfig, EntityAuth};
+use levels::StorageLevel;
 use mon_core::{MkfsConfig, MonConfig, MonCore, Proposal};
 use rng::Rng;
 use std::cell::{Cell, RefCell};
@@ -65,7 +66,7 @@ pub struct MonNode {
 
 impl MonNode {
     /// A made store.
-    pub fn new(seed: u64, fsid: Fsid, options: BTreeMap<String, String>) -> MonNode {
+    pub fn new(seed: u64, fsid: Fsid, level: StorageLevel, options: BTreeMap<String, String>) -> MonNode {
         let env = Rc::new(SimEnv {
             now: Cell::new(Utime::from_secs(1_795_354_800)),
             rng: RefCell::new(Rng::stream(seed, 2)),
@@ -90,7 +91,7 @@ impl MonNode {
         keyring.extend((0..16).map(|i| entity(EntityType::OSD, i.to_string())));
 
         let made = MkfsConfig { monmap, fsid, keyring, options: config.clone() };
-        let disk = mon_core::mkfs(&made, &*env).expect("a new store");
+        let disk = mon_core::mkfs_at(level, &made, &*env).expect("a new store");
         MonNode {
             core: None,
             inc: 0,

@@ -51,7 +51,6 @@ pub fn run(seed: u64, opts: Options) -> Outcome {
 
 impl World {
     fn whole_run(&mut self) {
-        self.choose_format_level();
         self.set_up();
         if self.violation.is_some() {
             return;

@@ -7,13 +7,6 @@ use levels::{Level, StorageLevel};
 use objstore::ObjectStore;
 
 impl World {
-    /// Before the monitor starts.
-    pub(crate) fn choose_format_level(&mut self) {
-        if self.upgrade.enabled {
-            self.mon.disk.remove(replica::level::KEY);
-        }
-    }
-
     /// The operator may finalize now. True once the newest level is ordered.
     pub(crate) fn maybe_finalize(&mut self) -> bool {
         if !self.upgrade.enabled || self.upgrade.finalized {

@@ -13,6 +13,7 @@ use crate::osd::OsdNode;
 use crate::redundancy::Redundancy;
 use crate::trace::Trace;
 use crate::workload::Workload;
+use levels::{Level, StorageLevel};
 use objstore::CommitToken;
 use rng::Rng;
 use std::collections::BTreeMap;
@@ -261,6 +262,10 @@ impl World {
         let is_erasure = redundancy.profile.is_some();
         let osds = redundancy.size + rng.range(0, if is_erasure { 2 } else { 4 }) as usize;
 
+        let is_ordinary = !opts.healthy && opts.only.is_none() && opts.inject.is_none() && !is_erasure;
+        let upgrade = Upgrade::new(seed, is_ordinary, opts.upgrade);
+        let level = if upgrade.enabled { StorageLevel::V1 } else { StorageLevel::NEWEST };
+
         let trace = Trace::new(opts.trace, opts.keep);
         World {
             seed,
@@ -271,16 +276,12 @@ impl World {
             osds: (0..osds)
                 .map(|i| OsdNode::new(i, fsid, crate::tight::disk_bytes(seed, i), &mut rng))
                 .collect(),
-            mon: MonNode::new(seed, fsid, nemesis.mon_options()),
+            mon: MonNode::new(seed, fsid, level, nemesis.mon_options()),
             clients: Vec::new(),
             oracle: Oracle::default(),
             work: Workload::new(seed, is_erasure),
             redundancy,
-            upgrade: Upgrade::new(
-                seed,
-                !opts.healthy && opts.only.is_none() && opts.inject.is_none() && !is_erasure,
-                opts.upgrade,
-            ),
+            upgrade,
             resizer: crate::resize::Resizer::new(seed, &opts),
             nemesis,
             rot: crate::rot::Rot::new(seed),
