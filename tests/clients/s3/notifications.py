@@ -53,7 +53,9 @@ secure.rule("allow")
 encrypted = subscribe("encrypted", secure.url)
 s3.put_object(Bucket="encrypted", Key="key")
 fails_with(encrypted, "TLS")
-sns.set_topic_attributes(TopicArn=encrypted, AttributeName="push-endpoint", AttributeValue=f"https://localhost:{secure.server_port}")
+sns.set_topic_attributes(
+    TopicArn=encrypted, AttributeName="push-endpoint", AttributeValue=f"https://localhost:{secure.server_port}"
+)
 until("the event arrives by TLS", lambda: attributes(encrypted)["DeliveredEvents"] == "1")
 assert secure.notified() == {"key"}
 
