@@ -55,7 +55,7 @@ pub fn is_enabled(layout: &Layout) -> bool {
 
 async fn create(layout: &Layout, cluster: &s3::Cluster, port: Option<u16>) -> anyhow::Result<()> {
     let ip = layout.address()?;
-    let port = port.map_or_else(|| crate::up::free_ports(1), Ok)?;
+    let port = port.map_or_else(|| crate::ports::free_ports(1), Ok)?;
     TcpListener::bind((ip, port)).with_context(|| format!("S3's port {port} cannot be used at {ip}"))?;
 
     let session = cluster.init(None, None).await?;
