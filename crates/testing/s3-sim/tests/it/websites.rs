@@ -7,7 +7,7 @@ use serde_json::json;
 const WEBSITE: &str = "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument>\
     <ErrorDocument><Key>error.html</Key></ErrorDocument><RoutingRules><RoutingRule>\
     <Condition><KeyPrefixEquals>old/</KeyPrefixEquals></Condition>\
-    <Redirect><ReplaceKeyPrefixWith>docs/</ReplaceKeyPrefixWith></Redirect>\
+    <Redirect><ReplaceKeyPrefixWith>help/</ReplaceKeyPrefixWith></Redirect>\
     </RoutingRule></RoutingRules></WebsiteConfiguration>";
 
 fn visit(line: &str) -> Request {
@@ -19,7 +19,7 @@ fn site() -> Rig {
     let rig = Rig::new();
     rig.ok(request("PUT /bucket"), "");
     rig.ok(request("PUT /bucket?website"), WEBSITE);
-    for key in ["index.html", "docs/index.html", "error.html"] {
+    for key in ["index.html", "help/index.html", "error.html"] {
         rig.ok(request(&format!("PUT /bucket/{key}")), key);
     }
     rig
@@ -35,14 +35,14 @@ fn public_site() -> Rig {
 #[test]
 fn a_site_has_indexes_redirects_and_an_error_document() {
     let rig = public_site();
-    rig.ok(request("PUT /bucket/moved").with("x-amz-website-redirect-location", "/docs/"), "");
+    rig.ok(request("PUT /bucket/moved").with("x-amz-website-redirect-location", "/help/"), "");
 
     for (path, status, text_or_location) in [
         ("/", 200, "index.html"),
-        ("/docs/?q=%ff", 200, "docs/index.html"),
-        ("/docs?q=1", 302, "/docs/?q=1"),
-        ("/moved", 301, "/docs/"),
-        ("/old/a%0Ab", 301, "http://bucket.sites.test:7480/docs/a%0Ab"),
+        ("/help/?q=%ff", 200, "help/index.html"),
+        ("/help?q=1", 302, "/help/?q=1"),
+        ("/moved", 301, "/help/"),
+        ("/old/a%0Ab", 301, "http://bucket.sites.test:7480/help/a%0Ab"),
         ("/absent", 404, "error.html"),
     ] {
         let answer = rig.send("", visit(&format!("GET {path}")), "");
@@ -58,7 +58,7 @@ fn a_site_has_indexes_redirects_and_an_error_document() {
 fn a_site_shows_nothing_private_even_to_its_owner() {
     let rig = site();
     for user in ["", "eve", "alice"] {
-        for line in ["GET /", "GET /docs", "GET /absent"] {
+        for line in ["GET /", "GET /help", "GET /absent"] {
             let answer = rig.send(user, visit(line), "");
             assert_eq!(answer.status, 403);
             assert!(text(&answer).contains("<li>Code: AccessDenied</li>"));
