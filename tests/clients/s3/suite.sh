@@ -10,7 +10,7 @@
 . "$(dirname "$0")/lib.sh"
 COMMIT=8f0ae7b
 SHARES=3 SECRET=a0secret0for0the0suite
-declare -A PASSES_MIN=([s3]=480 [sts]=1 [iam]=1 [sns]=1)
+declare -A PASSES_MIN=([s3]=480 [sts]=16 [iam]=59 [sns]=4)
 LEFT_OUT='lifecycle_expiration or lifecycle_transition or cloud_transition or cloud_restore or bucket_logging or fails_on_rgw'
 # It sleeps for 15 minutes. The tests of s3-sim let sessions expire on a simulated clock.
 TOO_SLOW=test_assume_role_creds_expiry

@@ -1,5 +1,6 @@
 """What s3-tests needs around its cases, as a plugin of pytest."""
 
+import boto3
 import pytest
 
 
@@ -12,7 +13,8 @@ def remove_shared_names(request):
         for provider in iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]:
             iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=provider["Arn"])
 
-        for bucket in request.module.get_s3_resource_using_iam_creds().buckets.all():
+        session = boto3.Session(request.module.get_iam_access_key(), request.module.get_iam_secret_key(), region_name="us-east-1")
+        for bucket in session.resource("s3", endpoint_url=request.module.get_config_endpoint()).buckets.all():
             bucket.Policy().delete()
             bucket.objects.all().delete()
             bucket.delete()
