@@ -64,7 +64,9 @@ def start_loligo(name, program, address):
 
 def start_minio():
     """Four servers of one drive, with the erasure code 2+2. MinIO has no copies."""
-    addresses = [f"127.0.0.1:{9000 + node}" for node in range(4)]
+    # It may refuse to find its peers at 127.0.0.1.
+    run("ip", "address", "add", "192.0.2.1/32", "dev", "lo")
+    addresses = [f"192.0.2.1:{9000 + node}" for node in range(4)]
     drives = [f"http://{address}{HOME}/minio-{node}" for node, address in enumerate(addresses)]
     variables = {
         "MINIO_ROOT_USER": ACCESS_KEY,
