@@ -64,6 +64,12 @@ impl BucketSettings {
             notes.push("it has no keys for temporary URLs");
         }
 
+        // The original's consumers would act on what happens to the copy.
+        if name != old && !bucket.notifications.is_empty() {
+            bucket.notifications.clear();
+            notes.push("it sends no notifications");
+        }
+
         // The versions keep their times, and these rules may be what has deleted them.
         if bucket.lifecycle.iter().any(|rule| rule.is_enabled) {
             bucket.lifecycle.iter_mut().for_each(|rule| rule.is_enabled = false);
@@ -110,6 +116,16 @@ mod tests {
 
         let key_count = |name: &str| saved.for_copy(name).0.container.temp_url_keys.len();
         assert_eq!(["old", "new"].map(key_count), [1, 0]);
+    }
+
+    #[test]
+    fn notifications_come_back_only_under_the_former_name() {
+        let mut bucket = Bucket { name: "old".into(), ..Bucket::default() };
+        bucket.notifications.push(s3_store::notify::Notification::default());
+        let saved = BucketSettings { bucket, owner: User::default(), versions: 0 };
+
+        let count = |name: &str| saved.for_copy(name).0.notifications.len();
+        assert_eq!(["old", "new"].map(count), [1, 0]);
     }
 
     #[test]
