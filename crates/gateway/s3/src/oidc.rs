@@ -47,6 +47,8 @@ pub struct Allow {
     /// The CAs of its server, as PEM [default: those of each gateway's host]
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(Deserialize)]
@@ -142,7 +144,8 @@ pub(crate) async fn run(store: &Store, command: OidcCommand) -> anyhow::Result<(
         OidcCommand::Allow(allow) => {
             let keys = allow.checked_keys().await?;
             set(store, &allow.url, Some(&keys)).await?;
-            say::line(&describe(&allow.url, &keys))?;
+            allow.output.line(&describe(&allow.url, &keys))?;
+            allow.output.document(&keys)?;
         }
         OidcCommand::Remove { url } => set(store, &url, None).await?,
         OidcCommand::List { output } if output.json => output.document(&store.config().await?.issuers)?,
