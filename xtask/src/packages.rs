@@ -264,7 +264,7 @@ pub fn unpacked_ceph(release: u8, suite: &str) -> anyhow::Result<PathBuf> {
         r#"expiry=$(apt-config dump Acquire::Check-Valid-Until)
 mmdebstrap --variant=extract ${{expiry:+"--aptopt=$expiry"}} \
   --include=base-files,bash,dash,coreutils,sed,grep,procps \
-  --include=ceph-test,ceph-mon,ceph-osd,ceph-mds,ceph-base,ceph-common \
+  --include=ceph-test,ceph-mon,ceph-mgr,ceph-osd,ceph-mds,ceph-base,ceph-common \
   {suite} "$0" "deb $mirror {suite} main"
 cp /etc/passwd /etc/group /etc/hosts "$0/etc"
 chroot "$0" ceph-osd --version | grep 'version {release}[.]' || {{ echo "{suite} has no Ceph {release}"; exit 1; }}"#
