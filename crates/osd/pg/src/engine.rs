@@ -144,7 +144,9 @@ fn snap_context(op: &ClientOp, writes: bool, ctx: &ExecCtx<'_>) -> SnapContext {
     let mut snapc = op.snapc.clone();
 
     // A client that manages no snapshots of its own sends an empty context. Then the pool's snapshots count.
-    if writes && snapc.seq == SnapId(0) && snapc.snaps.is_empty() && !ctx.pool_snaps.is_empty() {
+    let is_empty = snapc.seq == SnapId(0) && snapc.snaps.is_empty();
+    let is_enforced = OsdFlags(op.flags).has(OsdFlags::ENFORCE_SNAPC);
+    if writes && is_empty && !is_enforced && !ctx.pool_snaps.is_empty() {
         snapc = SnapContext { seq: ctx.pool_snap_seq, snaps: ctx.pool_snaps.to_vec() };
     }
 
