@@ -167,6 +167,8 @@ pub struct InodeRare {
     pub random_pin_bits: u64,
     /// `ceph.dir.pin.distributed`.
     pub distributed_pin: bool,
+    /// The flags that Ceph 19 put into that pin's byte, such as `ceph.quiesce.block`.
+    pub newer_flags: u8,
     /// It has the xattr `encryption.ctx`.
     pub fscrypt: bool,
     /// No longer used.
@@ -192,6 +194,7 @@ impl Usual for InodeRare {
             export_pin: -1,
             random_pin_bits: 0,
             distributed_pin: false,
+            newer_flags: 0,
             fscrypt: false,
             file_data_version: 0,
             last_scrub_version: 0,
@@ -263,7 +266,7 @@ impl Encode for Inode {
             e.u64(self.change_attr);
             e.i32(rare.export_pin);
             e.u64(rare.random_pin_bits);
-            e.bool(rare.distributed_pin);
+            e.u8(u8::from(rare.distributed_pin) | rare.newer_flags);
             e.bool(rare.fscrypt);
         });
     }
@@ -331,7 +334,10 @@ impl Decode for Inode {
             }
 
             if v >= 16 {
-                (rare.random_pin_bits, rare.distributed_pin) = d.get()?;
+                rare.random_pin_bits = d.u64()?;
+                let flags = d.u8()?;
+                rare.distributed_pin = flags & 1 != 0;
+                rare.newer_flags = flags & !1;
             }
 
             rare.fscrypt = v >= 17 && d.bool()?;

@@ -30,7 +30,9 @@ impl Store {
             event.map_err(|e| Failure::undecodable(format_args!("the journal's event at {pos}"), e))?;
         let seq = match &event {
             Event::SubtreeMap(map) if map.event_seq > 0 => Seq(map.event_seq),
-            Event::SubtreeMap(_) | Event::ResetJournal(_) => Seq(pos),
+            Event::Segment(minor) if minor.event_seq > 0 => Seq(minor.event_seq),
+            Event::Lid(lid) if lid.event_seq > 0 => Seq(lid.event_seq),
+            Event::SubtreeMap(_) | Event::ResetJournal(_) | Event::Lid(_) => Seq(pos),
             _ => self.io.last.next(),
         };
 
@@ -38,7 +40,8 @@ impl Store {
             return Err(Failure::Damaged(format!("the journal's event at {pos} has the number {}", seq.0)));
         }
 
-        if matches!(event, Event::SubtreeMap(_) | Event::ResetJournal(_)) {
+        // A replay cannot begin at a minor segment, so that stays a part of the one before it.
+        if matches!(event, Event::SubtreeMap(_) | Event::ResetJournal(_) | Event::Lid(_)) {
             self.journal.segments.push_back(Segment { seq, pos, events: 0 });
         }
 
@@ -71,6 +74,7 @@ impl Store {
             Event::TableClient(ack) => _ = self.replay.agreed.remove(&ack.tid),
             Event::ResetJournal(_) => self.tables.reset(),
             Event::TableServer(_) | Event::NoOp(_) | Event::SubtreeMapTest(_) => {}
+            Event::Segment(_) | Event::Lid(_) => {}
             Event::Other { code, .. } if EVENTS_OF_PEERS.contains(&code) => return Err(several_ranks()),
             Event::Other { code, .. } => {
                 return Err(Failure::Unsupported(format!(

@@ -185,6 +185,18 @@ record! {
         stamp: Utime,
     }
 
+    /// From Ceph 19 on, a minor segment begins. Its events rely on those since the last [`SubtreeMap`].
+    Segment = "ESegment", 1/1 {
+        /// This event's number.
+        event_seq: u64,
+    }
+
+    /// From Ceph 19 on, the first event of a new journal, and the last one of a rank that stops.
+    Lid = "ELid", 1/1 {
+        /// This event's number, which is also that of the segment that it begins.
+        event_seq: u64,
+    }
+
     /// A repair tool has blanked events.
     NoOp = "ENoOp", 2/2 {
         /// Bytes of 0xff that fill their place.
@@ -251,4 +263,6 @@ events! {
     TableClient = 42u32,
     TableServer = 43u32,
     NoOp = 51u32,
+    Segment = 100u32,
+    Lid = 101u32,
 }

@@ -4,7 +4,7 @@ use crate::golden::messages;
 use bytes::Bytes;
 use denc::{Encoder, Features};
 use fs_types::client::*;
-use fs_types::{Ino, InodeRecord};
+use fs_types::{Ino, Inode, InodeRecord};
 use messages::{Message, MsgHeader};
 use types::mdsmap::FeatureBits;
 use types::{SnapId, Utime};
@@ -78,4 +78,15 @@ fn a_session_without_versioned_replies_gets_the_bare_fields() {
 
     let created = Created { ino: Ino(7), ..Created::default() };
     assert_eq!(created.encode_for(&old, Features::ALL), Bytes::from_static(&[7, 0, 0, 0, 0, 0, 0, 0]));
+}
+
+#[test]
+fn an_inode_keeps_the_flags_that_ceph_19_put_beside_its_distributed_pin() {
+    let mut stored = denc::to_bytes(&Inode::default(), Features::ALL).to_vec();
+    let flags = stored.len() - 2;
+    stored[flags] = 2;
+
+    let inode: Inode = denc::from_bytes(&stored.clone().into()).unwrap();
+    assert!(!inode.rare.distributed_pin);
+    assert_eq!(denc::to_bytes(&inode, Features::ALL), stored);
 }

@@ -3,7 +3,7 @@
 use crate::lab::{CLIENT, DATA, HEAD, Lab, METADATA, lookup};
 use bytes::Bytes;
 use denc::{Decoder, Encoder, Features};
-use fs_types::event::{Event, FragmentOp};
+use fs_types::event::{Event, FragmentOp, Lid, Segment};
 use fs_types::stored::{JournalHeader, read_entry, write_entry};
 use fs_types::{ClientRange, FileType, Frag, Ino, Layout};
 use mds_store::{DamageKind, Failure, Limits, Output, ScrubOptions, Store};
@@ -448,6 +448,25 @@ fn a_scrub_finds_and_repairs_sums_and_backtraces() {
     lab.restart();
     assert_eq!(lab.scrub(false), []);
     assert_eq!(lab.store.node(Ino::ROOT).unwrap().inode().rstat.rfiles, 2);
+}
+
+#[test]
+fn of_the_boundaries_of_ceph_19_only_a_lid_begins_a_segment() {
+    let segments_after = |boundary: fn(u64) -> Event| {
+        let mut lab = lab();
+        let file = lab.create(Ino::ROOT, "file", FileType::File);
+        lab.sync();
+        let event_seq = lab.store.last_seq().0 + 10;
+        append(&mut lab, &boundary(event_seq));
+
+        lab.restart();
+        assert!(lab.store.last_seq().0 > event_seq);
+        assert_eq!(lab.list(Ino::ROOT, HEAD), [("file".to_owned(), file)]);
+        lab.store.stats().segments
+    };
+
+    assert_eq!(segments_after(|event_seq| Event::Segment(Segment { event_seq })), 2);
+    assert_eq!(segments_after(|event_seq| Event::Lid(Lid { event_seq })), 3);
 }
 
 #[test]
