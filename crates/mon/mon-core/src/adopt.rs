@@ -4,6 +4,7 @@
 //! could have seen a later one, and would take the next one of ours for another history of the same epochs.
 //! What goes on from the old cluster: its fsid, OSDs, CRUSH map, pools and snapshots (the map), its users and
 //! daemons (the keyring). What does not: configuration, config-key, logs, file systems' map.
+//! [`crate::convert()`] brings those too, from a monitor's store.
 //!
 //! Global ids begin at a number made of the time, above all that the old monitors gave: an id that is given
 //! twice would make an OSD take a new client's write for an old one's, sent again.
@@ -54,6 +55,21 @@ pub fn adopt(
     fsid: Fsid,
     now: Utime,
 ) -> Result<(), AdoptError> {
+    check(&map, fsid)?;
+    let epoch = map.epoch.0;
+    if let Some(osd) = map.osds().find(|o| map.is_up(*o)) {
+        return Err(AdoptError::OsdUp { osd, epoch });
+    }
+
+    let level = begin_for(keys, &map);
+    map.crc = None;
+    keys.insert(num_key("osdmap/full/", epoch.into()), map.to_bytes(Release::at(level).map_features(&map)));
+    keys.insert("auth/max_global_id".to_owned(), encoded(&(u64::from(now.sec) * IDS_PER_SECOND)));
+    Ok(())
+}
+
+/// Refuses a map that our monitors cannot go on with.
+pub(crate) fn check(map: &OsdMap, fsid: Fsid) -> Result<(), AdoptError> {
     if map.fsid != fsid {
         return Err(AdoptError::OtherCluster { osdmap: map.fsid, monmap: fsid });
     }
@@ -61,29 +77,27 @@ pub fn adopt(
         return Err(AdoptError::Release(map.require_osd_release));
     }
 
-    if let Some(what) = map.unsupported().or_else(|| unsupported_pool(&map)) {
+    if let Some(what) = map.unsupported().or_else(|| unsupported_pool(map)) {
         return Err(AdoptError::Unsupported(what));
     }
 
-    let epoch = map.epoch.0;
-    if let Some(osd) = map.osds().find(|o| map.is_up(*o)) {
-        return Err(AdoptError::OsdUp { osd, epoch });
-    }
+    Ok(())
+}
 
-    let level = level_needed(&map);
+/// Readies a new store for `map`, and returns its format level. The store then has no OSDMap.
+pub(crate) fn begin_for(keys: &mut BTreeMap<String, Bytes>, map: &OsdMap) -> StorageLevel {
+    let level = level_needed(map);
     begin_at(keys, level);
     if level > StorageLevel::V1 {
         // As when level 1 is left: a takeover is not to resize pools.
         for (id, _) in map.pools.iter().filter(|(_, pool)| pool.pg_autoscale_mode == autoscale::ON) {
-            keys.insert(format!("config-key/{}", mgr_core::autoscaler::unconfirmed_key(*id)), Bytes::new());
+            let key = format!("config-key/{}", mgr_core::autoscaler::unconfirmed_key(*id));
+            keys.insert(key, encoded(&Bytes::new()));
         }
     }
 
     keys.retain(|k, _| !k.starts_with("osdmap/"));
-    map.crc = None;
-    keys.insert(num_key("osdmap/full/", epoch.into()), map.to_bytes(Release::at(level).map_features(&map)));
-    keys.insert("auth/max_global_id".to_owned(), encoded(&(u64::from(now.sec) * IDS_PER_SECOND)));
-    Ok(())
+    level
 }
 
 /// The first pool whose OSDs need something of their monitors that ours lack.

@@ -11,6 +11,7 @@ mod after_commit;
 mod auth;
 pub mod authz;
 mod config;
+mod convert;
 mod core;
 mod deferred;
 mod dispatch;
@@ -36,6 +37,7 @@ pub mod wire;
 
 pub use adopt::{AdoptError, adopt};
 pub use auth::{keyring_text, parse_keyring};
+pub use convert::{CephStore, ConvertError, Converted, convert};
 pub use core::MonCore;
 pub use dispatch::{VOLUMES_WORKER, WORKER, of_process, rights, table};
 pub use event::{

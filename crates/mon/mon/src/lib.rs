@@ -5,11 +5,14 @@
 //! store fails.
 
 mod admin;
+mod convert;
 mod counters;
 mod metrics;
 mod mkfs;
 mod monmap;
 pub mod rebuild;
+mod release_file;
+mod rocksdb;
 mod run;
 mod setup;
 mod shell;
@@ -22,6 +25,8 @@ const PROGRAM: Program = Program {
     kind: "mon",
     usage: "usage: loligo mon -i ID -c CONF [--mkfs [--monmap FILE] --keyring FILE [--fsid UUID]] [-f|-d]
        loligo mon rebuild ...   makes lost stores again from the OSDs (see loligo mon rebuild --help)
+       loligo mon convert FOLDER -i ID [--mon-data DIR]   makes the store from that of a stopped monitor of Ceph
+       loligo mon convert --dry-run FOLDER   only checks that store (see docs/operate/moving-from-ceph.md)
        loligo mon import-keys FILE...   restores saved config-keys, such as passphrases of OSDs
   -i, --id ID        name of the monitor
   -c, --conf FILE    ceph.conf
@@ -45,6 +50,12 @@ const ACTIONS: &[Action] = &[
 
 /// Runs `loligo mon` with the arguments behind its name.
 pub fn main(args: Vec<String>) -> anyhow::Result<()> {
+    if let Some((first, rest)) = args.split_first()
+        && first == "convert"
+    {
+        return run_convert(rest);
+    }
+
     let Some(start) = PROGRAM.start_with(args, ACTIONS)? else { return Ok(()) };
     if start.args.has("mkfs") {
         runtime::daemon::become_user(&start.config)?;
@@ -62,4 +73,18 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
 
     runtime::daemon::abort_on_panic();
     start.run(run::serve)
+}
+
+fn run_convert(args: &[String]) -> anyhow::Result<()> {
+    match args {
+        [flag, from] | [from, flag] if flag == "--dry-run" => convert::dry_run(from.as_ref()),
+        [from, flags @ ..] if !from.starts_with('-') => match PROGRAM.start_with(flags.to_vec(), &[])? {
+            Some(start) => convert::convert(from.as_ref(), &start.config),
+            None => Ok(()),
+        },
+        [flag] if flag == "--help" || flag == "-h" => Ok(runtime::say::line(PROGRAM.usage)?),
+        _ => {
+            anyhow::bail!("`mon convert` takes the folder of one of Ceph's monitors first\n{}", PROGRAM.usage)
+        }
+    }
 }

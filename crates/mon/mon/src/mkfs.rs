@@ -4,10 +4,12 @@
 //! of the map) may found the quorum with it, and only when the others know of none; they take its state over.
 //! With `--osdmap` (a flag of stock's, too) the cluster goes on with that map.
 
+use crate::release_file;
 use crate::setup::core_config;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cephx::EntityAuth;
+use levels::{Level, StorageLevel};
 use mon_core::{MkfsConfig, adopt, mkfs as core_mkfs, parse_keyring};
 use raft_group::store;
 use runtime::{Config, DaemonArgs, System, write_secret};
@@ -16,7 +18,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use types::monmap::MonMap;
 use types::osdmap::OsdMap;
-use types::{EntityType, Fsid};
+use types::{EntityType, Fsid, Release};
 
 /// The monitor map by the configuration. Names of `mon_initial_members` and addresses of `mon_host` pair up
 /// in their order.
@@ -117,7 +119,8 @@ pub fn lay_down(
     let node = quorum::NodeId(System::random_u64() | 1);
     write_secret(&dir.join("keyring"), &mon_core::keyring_text("mon.", mon, true))?;
     fs::write(dir.join("kv_backend"), "redb\n")?;
-    fs::write(dir.join("min_mon_release"), "16\n")?;
+    let level = StorageLevel::from_number(replica::level::of_state(keys))?;
+    release_file::write(dir, Release::at(level).number)?;
     store::create(dir, keys, node, bootstrap)?;
     fs::File::open(dir)?.sync_all()?;
     Ok(())

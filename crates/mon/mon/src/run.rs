@@ -2,6 +2,7 @@
 
 use crate::admin;
 use crate::metrics::Metrics;
+use crate::release_file::ReleaseFile;
 use crate::setup::core_config;
 use crate::shell::{Shell, Side};
 use anyhow::{Context, ensure};
@@ -154,6 +155,7 @@ async fn event_loop(
     }
 
     let mut metrics = Metrics::default();
+    let mut release_file = ReleaseFile::new(data);
     let mut clock = StepDetector::default();
     let mut quorum = std::pin::pin!(shell.raft_group().run());
     loop {
@@ -165,6 +167,7 @@ async fn event_loop(
                 }
                 shell.event(MonEvent::Tick);
                 metrics.follow(shell, shell.metrics_at());
+                release_file.follow(shell.min_mon_release());
             }
             _ = store.tick() => shell.report_store_usage(data),
             Some(report) = reports.recv() => shell.reported(report),

@@ -306,6 +306,10 @@ impl Shell {
         self.core().metrics_at()
     }
 
+    pub fn min_mon_release(&self) -> u8 {
+        self.core().monmap().min_mon_release
+    }
+
     /// What is counted, as of now.
     pub fn counters(&self) -> runtime::PerfCounters {
         self.counters.refresh(&self.core());

@@ -98,3 +98,18 @@ fn a_takeover_begins_at_the_lowest_level_that_knows_the_map() {
         assert_eq!(w.core.osdmap().pg_upmap_primaries, map.pg_upmap_primaries);
     }
 }
+
+#[test]
+fn the_autoscaler_leaves_the_pools_of_a_later_release_alone() {
+    let mut old = World::new(3);
+    run(&mut old, r#"{"prefix":"osd pool create","pool":"p","pg_num":4}"#);
+    run(&mut old, r#"{"prefix":"osd pool set","pool":"p","var":"pg_autoscale_mode","val":"on"}"#);
+    run(&mut old, r#"{"prefix":"osd down","ids":["0","1","2"]}"#);
+
+    let mut map = old.core.osdmap().clone();
+    map.require_osd_release = 19;
+    let key = mgr_core::autoscaler::unconfirmed_key(*map.pools.keys().next().unwrap());
+    let mut keys = new_disk(&TestEnv::new(7));
+    adopt(&mut keys, map, FSID, NOW).unwrap();
+    assert!(World::open_disk(keys).core.view().config_key.get(&key).is_some());
+}
