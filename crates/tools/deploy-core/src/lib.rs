@@ -22,6 +22,7 @@ pub mod reserved;
 mod s3;
 pub mod spec;
 mod step;
+pub mod takeover;
 mod target;
 mod text;
 pub mod vlans;

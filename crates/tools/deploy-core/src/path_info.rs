@@ -83,7 +83,7 @@ impl PathInfo {
     }
 
     /// The CRUSH class that a new OSD gets here.
-    pub(crate) fn device_class(&self) -> &'static str {
+    pub fn device_class(&self) -> &'static str {
         if self.is_rotational { "hdd" } else { "ssd" }
     }
 

@@ -16,6 +16,8 @@ pub const INSTALLED: &str = "/usr/bin/loligo";
 const LINKS: [&str; 4] =
     ["/usr/bin/ceph-mon", "/usr/bin/ceph-osd", "/usr/bin/ceph-deploy", "/usr/sbin/ceph-volume"];
 
+const HARDENING: &str = include_str!("../debian/hardening");
+
 const FILES: &[(&str, &str)] = &[
     ("/DEBIAN/control", include_str!("../debian/control")),
     ("/DEBIAN/conffiles", include_str!("../debian/conffiles")),
@@ -51,6 +53,12 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/tmpfiles.d/loligo.conf", include_str!("../debian/tmpfiles")),
     ("/usr/share/doc/loligo/copyright", include_str!("../../../../LICENSE")),
 ];
+
+/// The text of one of the package's units or settings.
+pub(crate) fn text_of(path: &str) -> anyhow::Result<String> {
+    let (_, text) = FILES.iter().find(|(own, _)| *own == path).with_context(|| format!("no file {path}"))?;
+    Ok(text.replace("@HARDENING@", HARDENING))
+}
 
 fn output_of(command: &mut Command) -> anyhow::Result<String> {
     let out = command.output().with_context(|| format!("cannot run {command:?}"))?;
@@ -109,7 +117,7 @@ pub fn build(
             .replace("@DIVERTED@", &shared.join(" "))
             .replace("@ALIASES@", &aliases.join(" "))
             .replace("@ROTATED@", &daemons::rotated_units())
-            .replace("@HARDENING@", include_str!("../debian/hardening"));
+            .replace("@HARDENING@", HARDENING);
 
         fs::write(inside(path)?, &text)?;
         if text.starts_with("#!") {

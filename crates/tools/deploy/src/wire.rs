@@ -1,6 +1,7 @@
 //! The words between the deployer and a host: one line of JSON each. Both ends are the same build.
 
 use deploy_core::facts::Host;
+use deploy_core::takeover::Task;
 use deploy_core::{Failure, Step};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,7 @@ pub enum Request {
     #[serde(rename = "Look")]
     GatherFacts(Option<Vec<String>>),
     Take(Step, Files),
+    Perform(Task),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,6 +42,8 @@ pub enum Reply {
     #[serde(rename = "Seen")]
     Facts(Box<Host>),
     Done(Files),
+    /// The answer to a [`Task`].
+    Performed(serde_json::Value),
     Failed(Failure),
 }
 

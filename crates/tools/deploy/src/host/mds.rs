@@ -6,7 +6,7 @@ use super::{setup, units};
 use deploy_core::{Daemon, MdsProgram};
 use std::fs;
 
-fn mark_as_ours(mds: &Daemon) -> anyhow::Result<()> {
+pub fn mark_as_ours(mds: &Daemon) -> anyhow::Result<()> {
     put(&format!("{}/{}", units::home(mds), units::OUR_MDS), "", 0o644, "ceph")
 }
 

@@ -28,6 +28,7 @@ mod setup;
 mod smart;
 mod steward;
 mod system;
+mod takeover;
 mod units;
 
 pub use disk_jobs::serve as serve_disk_jobs;
@@ -53,6 +54,7 @@ pub fn serve() -> io::Result<()> {
         let reply = match request {
             Request::GatherFacts(paths) => gather(paths).map(|host| Reply::Facts(host.into())),
             Request::Take(step, files) => take(&step, &files).map(Reply::Done),
+            Request::Perform(task) => takeover::perform(&task).map(Reply::Performed),
         };
         wire::send(&mut stdout(), &reply.unwrap_or_else(|e| Reply::Failed(wire::failure(e))))?;
     }

@@ -108,11 +108,9 @@ pub fn activate(path: &str) -> anyhow::Result<()> {
     osds.iter().try_for_each(units::await_serving)
 }
 
-/// Stops an OSD, and forgets it. Its disks keep their content.
-pub fn retire(id: u32) -> anyhow::Result<()> {
-    let osd = Daemon::Osd(id);
-    units::stop(&osd)?;
-    let home = units::home(&osd);
+/// Undoes [`mount`], and removes the folder if it is empty then.
+pub fn remove_home(id: u32) -> anyhow::Result<()> {
+    let home = units::home(&Daemon::Osd(id));
     devices::unmount(&home)?;
 
     match fs::symlink_metadata(&home) {
@@ -120,8 +118,14 @@ pub fn retire(id: u32) -> anyhow::Result<()> {
         Ok(_) if system::entries(&home).is_empty() => fs::remove_dir(&home)?,
         _ => {}
     }
+    system::sync()
+}
 
-    system::sync()?;
+/// Stops an OSD, and forgets it. Its disks keep their content.
+pub fn retire(id: u32) -> anyhow::Result<()> {
+    units::stop(&Daemon::Osd(id))?;
+    remove_home(id)?;
+
     let records = records::all()?;
     records.iter().filter(|r| r.id == Some(id)).try_for_each(|r| release(r).and_then(|()| records::remove(r)))
 }

@@ -8,6 +8,7 @@ use super::devices::{BLOCK, BY_GUID, DATA, DB, Device, JOURNAL};
 use super::secrets::{self, Secrets};
 use super::system::{self, entries, exists, give, new_uuid, put, read_output, read_trimmed, run, say};
 use super::{adopt, luks, osd, passphrases, path_info, records, setup, units};
+use crate::package::INSTALLED;
 use crate::wire::{Files, Level};
 use anyhow::{Context, ensure};
 use deploy_core::Daemon;
@@ -193,6 +194,8 @@ fn make_store(record: &Record, secrets: &Secrets, id: u32, home: &str) -> anyhow
 
     adopt::note_share(record, home)?;
     put(&format!("{home}/keyring"), &format!("[osd.{id}]\n\tkey = {}\n", secrets.cephx), 0o600, "ceph")?;
-    run(&["ceph-osd", "--mkfs", "-i", &id.to_string(), "--osd-data", home, "--osd-uuid", &record.uuid])
+
+    // During a takeover, `ceph-osd` is still Ceph's.
+    run(&[INSTALLED, "osd", "--mkfs", "-i", &id.to_string(), "--osd-data", home, "--osd-uuid", &record.uuid])
         .map(drop)
 }

@@ -22,7 +22,7 @@ pub fn is_stock_mds(daemon: &Daemon) -> bool {
         || exists(&format!("/etc/systemd/system/ceph-mds.target.wants/ceph-mds@{name}.service"))
 }
 
-fn unit(daemon: &Daemon) -> String {
+pub fn unit(daemon: &Daemon) -> String {
     match daemon {
         Daemon::Mds(name) if !is_stock_mds(daemon) => format!("loligo-mds@{name}.service"),
         Daemon::Iscsi | Daemon::S3 | Daemon::Cloud | Daemon::Agent => format!("loligo-{daemon}.service"),
