@@ -46,10 +46,13 @@ power_on() {
   on "$1" systemctl default
 }
 
+# Processes outside the hosts that end with the script.
+BACKGROUND=()
 leave_cluster() {
   local status=$? host
   set +e
-  [ $status = 0 ] || tail -n 6 "$D"/*.boot "$T"/h?/log/*.log
+  kill "${BACKGROUND[@]}" 2>/dev/null
+  [ $status = 0 ] || tail -n 6 "$D"/*.{boot,log} "$T"/h?/log/*.log
   for host in "${HOSTS[@]}"; do
     [ ! -e "$HOST_PIDS/$host" ] || power_off "$host"
   done
@@ -99,7 +102,7 @@ CONF
 
 # Makes a host look as if Ceph's packages, or cephadm, were installed.
 install_ceph() {
-  local host=$1 kind
+  local host=$1 kind lib
   if [ "$LAYOUT" = cephadm ]; then
     on "$host" sh -c "rm -f /lib/systemd/system/ceph*; cat >/etc/systemd/system/ceph-$FSID@.service" <<UNIT
 [Service]
@@ -120,7 +123,7 @@ UNIT
     on "$host" systemctl enable "ceph-$kind.target"
   done
   # This script only checks the OSD's folder.
-  on "$host" sh -c 'for lib in lib libexec; do install -D /bin/true /usr/$lib/ceph/ceph-osd-prestart.sh; done'
+  for lib in lib libexec; do on "$host" install -D /bin/true "/usr/$lib/ceph/ceph-osd-prestart.sh"; done
 }
 
 home_of() { if [ "$LAYOUT" = cephadm ]; then echo "/var/lib/ceph/$FSID/$1.$2"; else echo "/var/lib/ceph/$1/ceph-$2"; fi; }
@@ -163,6 +166,7 @@ has_quorum() { [ "$(ceph --connect-timeout 5 quorum_status | json 'len(d["quorum
 osds_are_up() { ceph osd stat | grep -q " $1 up"; }
 has_manager() { ceph mgr stat | grep -q '"available": *true'; }
 mds_is_active() { ceph mds stat | grep -q up:active; }
+pgs_are_clean() { ceph pg stat | grep -q "^\([0-9]*\) pgs: \1 active+clean;"; }
 
 cluster_up() {
   local host monitors=() jobs=() job
