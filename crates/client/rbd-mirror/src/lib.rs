@@ -10,7 +10,7 @@ use anyhow::Context;
 use monc::Service;
 use pool::{Job, StatusByPool};
 use rados::{Conf, Local, Pool, Rados};
-use rbd::mirror::{PoolMode, pool as records};
+use rbd::mirror::pool as records;
 use runtime::spawn_local;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ async fn report(conf: Conf, id: String, instance: u64, board: StatusByPool, leav
 
 async fn is_mirrored(local: &Local, id: PoolId) -> bool {
     let pool = Pool::new(local.clone(), id);
-    records::mode(&pool).await.is_ok_and(|mode| mode != PoolMode::Disabled)
+    records::is_enabled(&pool).await == Ok(true)
 }
 
 /// Starts a task for each mirrored pool. Each ends by itself with its pool's mirroring.

@@ -149,18 +149,15 @@ impl Session<'_> {
 
     /// The namespaces that both sites mirror.
     async fn namespaces(&self) -> anyhow::Result<Vec<String>> {
-        let mut all = vec![String::new()];
-        for name in directory::namespaces(&self.link.local).await? {
+        let named = directory::namespaces(&self.link.local).await?;
+        let mut all = Vec::new();
+        for name in [String::new()].into_iter().chain(named) {
             let Link { local, remote, .. } = self.link.in_namespace(&name);
             if ![records::mode(&local).await?, records::mode(&remote).await?].contains(&PoolMode::Disabled) {
+                check_remote_namespace(&local).await?;
+                check_remote_namespace(&remote).await?;
                 all.push(name);
             }
-        }
-
-        for name in &all {
-            let Link { local, remote, .. } = self.link.in_namespace(name);
-            check_remote_namespace(&local).await?;
-            check_remote_namespace(&remote).await?;
         }
 
         Ok(all)
@@ -205,8 +202,11 @@ impl Session<'_> {
     /// Runs until the peer is changed, or something fails.
     async fn run(&self, peer: &(Peer, site::Attributes)) -> anyhow::Result<()> {
         let namespaces = self.namespaces().await?;
+
+        // The peer looks for daemons in the default namespace, also if that is not mirrored.
         let mut watches = FuturesUnordered::new();
-        for name in &namespaces {
+        watches.push(self.attend("").await?);
+        for name in namespaces.iter().filter(|name| !name.is_empty()) {
             watches.push(self.attend(name).await?);
         }
 
@@ -279,7 +279,7 @@ async fn check_remote_namespace(pool: &Pool<Local>) -> anyhow::Result<()> {
 /// Waits for a peer and for the leadership, and then copies. False when the pool is no longer mirrored.
 async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Result<bool> {
     loop {
-        if records::mode(pool).await? == PoolMode::Disabled {
+        if !records::is_enabled(pool).await? {
             return Ok(false);
         }
 

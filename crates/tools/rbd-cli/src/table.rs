@@ -418,7 +418,7 @@ pub const COMMANDS: &[Command] = &[
         "",
         "<pool[/namespace]> <mode>",
         &["pool namespace site-name"],
-        "let images be mirrored; the mode is image",
+        "let images be mirrored; the mode is image, or init-only for namespaces alone",
     ),
     cmd(
         "mirror pool info",

@@ -33,7 +33,7 @@ extern "C" fn rbd_mirror_site_name_set(client: Handle<Client>, name: Text) -> c_
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_mode_get(io: Handle<IoCtx>, out: Out<c_uint>) -> c_int {
     answer(|| {
-        out.needed()?.set(in_pool(io.get()?, async |pool| pool::mode(&pool).await)? as c_uint);
+        out.needed()?.set(in_pool(io.get()?, async |pool| pool::mode_number(&pool).await)?);
         Ok(0)
     })
 }
@@ -41,6 +41,10 @@ extern "C" fn rbd_mirror_mode_get(io: Handle<IoCtx>, out: Out<c_uint>) -> c_int 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_mode_set(io: Handle<IoCtx>, mode: c_uint) -> c_int {
     answer(|| {
+        if mode == pool::INIT_ONLY {
+            return in_pool(io.get()?, async |pool| Ok(pool::set_init_only(&pool).await?)).map(|()| 0);
+        }
+
         let mode = numbered(mode, PoolMode::of)?;
         in_pool(io.get()?, async move |pool| Ok(pool::set_mode(&pool, mode).await?)).map(|()| 0)
     })

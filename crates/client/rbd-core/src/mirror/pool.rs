@@ -12,6 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::rbd::mirror::{Direction, ImageState, Mirror, Peer, PoolMode, Replay, SiteStatus, Status};
 use types::{EntityAddr, EntityName, Errno, Fsid};
 
+/// The number of Ceph 20's mode `init-only`. It is no [`PoolMode`], since programs match on all of those.
+pub const INIT_ONLY: u32 = 3;
+const DISABLED: u32 = PoolMode::Disabled as u32;
+const BY_JOURNAL: u32 = PoolMode::Pool as u32;
+
 const PAGE: u64 = 1024;
 pub(super) const JOURNALS: &str = "mirroring by the journal is not in loligo: use the mode snapshot";
 
@@ -42,29 +47,59 @@ async fn announce<R: Rados>(pool: &Pool<R>, payload: impl FnOnce(&mut Encoder)) 
     let _ = pool.notify(MIRRORING, input(|e| e.versioned(1, 1, payload)), NOTIFY).await;
 }
 
-/// Which of its images are mirrored.
+/// The mode's stored number: that of a [`PoolMode`], or [`INIT_ONLY`].
+pub async fn mode_number<R: Rados>(pool: &Pool<R>) -> Result<u32, Errno> {
+    Ok(get(pool, "mirror_mode_get", |_| {}).await?.unwrap_or(DISABLED))
+}
+
+/// Which of its images are mirrored. In the mode init-only, none are.
 pub async fn mode<R: Rados>(pool: &Pool<R>) -> Result<PoolMode, Errno> {
-    let number: u32 = get(pool, "mirror_mode_get", |_| {}).await?.unwrap_or(0);
-    u8::try_from(number).ok().and_then(PoolMode::of).ok_or(Errno::EIO)
+    match mode_number(pool).await? {
+        INIT_ONLY => Ok(PoolMode::Disabled),
+        number => u8::try_from(number).ok().and_then(PoolMode::of).ok_or(Errno::EIO),
+    }
+}
+
+/// Whether mirroring is set up, in any mode. Only then can a pool have peers.
+pub async fn is_enabled<R: Rados>(pool: &Pool<R>) -> Result<bool, Errno> {
+    Ok(mode_number(pool).await? != DISABLED)
 }
 
 /// Lets its images be mirrored, or ends that.
 pub async fn set_mode<R: Rados>(pool: &Pool<R>, new: PoolMode) -> Result<(), Error> {
-    match (mode(pool).await?, new) {
+    change_mode(pool, new as u32).await
+}
+
+/// Lets the pool have peers and mirrored namespaces, while its default namespace is not mirrored.
+pub async fn set_init_only<R: Rados>(pool: &Pool<R>) -> Result<(), Error> {
+    if !pool.nspace.is_empty() {
+        return refuse(Errno::EINVAL, "the mode init-only cannot be set on a namespace");
+    }
+
+    match change_mode(pool, INIT_ONLY).await {
+        Err(Error { errno: Errno::EINVAL, reason: None }) => {
+            refuse(Errno::EINVAL, "the mode init-only needs Ceph 20, or a finalized upgrade of loligo")
+        }
+        result => result,
+    }
+}
+
+async fn change_mode<R: Rados>(pool: &Pool<R>, new: u32) -> Result<(), Error> {
+    match (mode_number(pool).await?, new) {
         (old, new) if old == new => return Ok(()),
-        (_, PoolMode::Pool) => return refuse(Errno::EOPNOTSUPP, "the mode pool needs journals: use image"),
-        (PoolMode::Disabled, _) => set(pool, "mirror_uuid_set", |e| e.put(&new_uuid(&pool.rados))).await?,
-        (_, PoolMode::Disabled) if pool.nspace.is_empty() && !peers(pool).await?.is_empty() => {
+        (_, BY_JOURNAL) => return refuse(Errno::EOPNOTSUPP, "the mode pool needs journals: use image"),
+        (DISABLED, _) => set(pool, "mirror_uuid_set", |e| e.put(&new_uuid(&pool.rados))).await?,
+        (_, DISABLED) if pool.nspace.is_empty() && !peers(pool).await?.is_empty() => {
             return refuse(Errno::EBUSY, "the pool still has peers");
         }
-        (_, PoolMode::Disabled) if !images(pool).await?.is_empty() => {
+        (_, DISABLED | INIT_ONLY) if !images(pool).await?.is_empty() => {
             return refuse(Errno::EBUSY, "one or more images are still mirrored");
         }
         _ => {}
     }
 
-    set(pool, "mirror_mode_set", |e| e.u32(new as u32)).await?;
-    announce(pool, |e| e.put(&(0u32, new as u32))).await;
+    set(pool, "mirror_mode_set", |e| e.u32(new)).await?;
+    announce(pool, |e| e.put(&(0u32, new))).await;
     Ok(())
 }
 
@@ -92,7 +127,7 @@ pub async fn add_peer<R: Rados>(
     client: &str,
     direction: Direction,
 ) -> Result<String, Error> {
-    if mode(pool).await? == PoolMode::Disabled {
+    if !is_enabled(pool).await? {
         return refuse(Errno::EINVAL, "mirroring is not enabled on the pool");
     }
     if peers(pool).await?.iter().any(|peer| peer.is_source() && peer.site != site) {

@@ -99,7 +99,7 @@ impl Token {
 
     /// The token of this site. It makes the user, unless that is there.
     pub async fn create<R: Rados>(pool: &Pool<R>) -> Result<Token, Error> {
-        if pool::mode(pool).await? == PoolMode::Disabled {
+        if !pool::is_enabled(pool).await? {
             return refuse(Errno::EINVAL, "mirroring is not enabled on the pool");
         }
 
@@ -170,11 +170,11 @@ impl Token {
             return refuse(Errno::EINVAL, "this token is of the same cluster: import it at the other site");
         } else if local_name == remote_name {
             return refuse(Errno::EINVAL, "both sites have the same name");
-        } else if pool::mode(remote).await? == PoolMode::Disabled {
+        } else if !pool::is_enabled(remote).await? {
             return refuse(Errno::ENOSYS, "mirroring is not enabled on the other site's pool");
         }
 
-        if pool::mode(local).await? == PoolMode::Disabled {
+        if !pool::is_enabled(local).await? {
             pool::set_mode(local, PoolMode::Image).await?;
         }
 

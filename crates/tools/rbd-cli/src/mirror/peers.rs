@@ -10,6 +10,8 @@ use rbd::mirror::{self, Direction, PoolMode, site};
 use std::io::Read;
 use types::Errno;
 
+const INIT_ONLY: &str = "init-only";
+
 /// No token or key is longer.
 const SECRET_MAX: u64 = 64 << 10;
 
@@ -42,6 +44,9 @@ pub async fn run(call: &Call, words: &str) -> Done {
     match words {
         "pool info" => info(call, &pool).await,
         "pool disable" => pool::set_mode(&pool, PoolMode::Disabled).await.map_err(failed),
+        "pool enable" if args.positional(arg_index) == Some(INIT_ONLY) => {
+            pool::set_init_only(&pool).await.map_err(failed)
+        }
         "pool enable" => {
             let mode = args
                 .positional(arg_index)
@@ -123,10 +128,14 @@ async fn set(pool: &Pool<Local>, uuid: &str, key: &str, value: &str) -> Done {
 async fn info(call: &Call, pool: &Pool<Local>) -> Done {
     let form = Form::read(&call.args)?;
     let failed = "rbd: failed to read the pool's mirroring";
-    let mode = pool::mode(pool).await.tried(failed)?;
-    let mut fields = Fields::new().with("mode", mode.word());
-    let mut text = format!("Mode: {}\n", mode.word());
-    if mode != PoolMode::Disabled && pool.nspace.is_empty() {
+    let mode = match pool::mode_number(pool).await.tried(failed)? {
+        pool::INIT_ONLY => INIT_ONLY,
+        _ => pool::mode(pool).await.tried(failed)?.word(),
+    };
+
+    let mut fields = Fields::new().with("mode", mode);
+    let mut text = format!("Mode: {mode}\n");
+    if mode != PoolMode::Disabled.word() && pool.nspace.is_empty() {
         let name = site::name(&pool.rados).await.tried(failed)?;
         let peers = pool::peers(pool).await.tried(failed)?;
         text += &format!("Site Name: {name}\n\nPeer Sites: {}\n", if peers.is_empty() { "none" } else { "" });

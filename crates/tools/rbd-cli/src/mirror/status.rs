@@ -7,7 +7,7 @@ use crate::image::named;
 use crate::print::{Fields, Form, Node, truth};
 use crate::spec::Names;
 use rados::{Local, Pool};
-use rbd::mirror::{ImageState, Peer, PoolMode, Replay, SiteStatus, pool};
+use rbd::mirror::{ImageState, Peer, Replay, SiteStatus, pool};
 use rbd::{Header, directory};
 use serde_json::{Value, json};
 use types::rbd::feature;
@@ -203,7 +203,7 @@ pub async fn image(call: &Call) -> Done {
 pub async fn pool(call: &Call) -> Done {
     let pool = call.pool(&Names::read_pool(&call.args, &mut 0)?).await?;
     let form = Form::read(&call.args)?;
-    if pool::mode(&pool).await.tried(FAILED)? == PoolMode::Disabled {
+    if !pool::is_enabled(&pool).await.tried(FAILED)? {
         return Err(Fail::wrong("mirroring not enabled on the pool"));
     }
 
