@@ -23,8 +23,9 @@ const FETCHED: &[(&str, &str, Fetch)] = &[
     ("needs-kernel", "GUEST_KERNEL", packages::guest_kernel),
     ("needs-debian-13", "DEBIAN_13", packages::debian_13),
     ("needs-debian-13", "XTASK", || Ok(std::env::current_exe()?)),
-    ("needs-ceph-18", "CEPH_18", || packages::unpacked_ceph(18, "trixie")),
-    ("needs-ceph-20", "CEPH_20", || packages::unpacked_ceph(20, "forky")),
+    ("needs-ceph-14", "CEPH_14", || packages::unpacked_ceph(14, "bullseye", "ceph-common")),
+    ("needs-ceph-18", "CEPH_18", || packages::unpacked_ceph(18, "trixie", packages::WHOLE_CEPH)),
+    ("needs-ceph-20", "CEPH_20", || packages::unpacked_ceph(20, "forky", packages::WHOLE_CEPH)),
     ("needs-guest-disk", "GUEST_DISK", || crate::guest::build("guest")),
     ("needs-browser", "BROWSER_PYTHON", packages::browser_python),
     ("needs-python-tools", "PYTHON_TOOLS", packages::python_tools),
@@ -64,6 +65,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-debian: PACKAGE...` | runs what these packages bring |
 /// | `needs-debian-13` | enters `$DEBIAN_13`, a root with its Ceph; `$XTASK` is this program |
+/// | `needs-ceph-14` | enters `$CEPH_14`, with its clients |
 /// | `needs-ceph-18`, `needs-ceph-20` | enters `$CEPH_18` or `$CEPH_20`, with its daemons and test suites |
 /// | `needs-guest-disk` | boots the demo's disk, `$GUEST_DISK` |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |

@@ -257,17 +257,20 @@ pub fn debian_13() -> anyhow::Result<PathBuf> {
     )
 }
 
-/// A root with the Ceph of a suite of Debian, and its tests. The packages are only unpacked.
-pub fn unpacked_ceph(release: u8, suite: &str) -> anyhow::Result<PathBuf> {
+/// Ceph's clients, daemons and test suites.
+pub const WHOLE_CEPH: &str = "ceph-test,ceph-mon,ceph-mgr,ceph-osd,ceph-mds,ceph-base,ceph-common";
+
+/// A root with these packages of the Ceph of a suite of Debian. They are only unpacked.
+pub fn unpacked_ceph(release: u8, suite: &str, packages: &str) -> anyhow::Result<PathBuf> {
     // A machine whose mirror is a snapshot accepts expired lists, and mmdebstrap does not inherit that.
     let script = format!(
         r#"expiry=$(apt-config dump Acquire::Check-Valid-Until)
 mmdebstrap --variant=extract ${{expiry:+"--aptopt=$expiry"}} \
   --include=base-files,bash,dash,coreutils,sed,grep,procps \
-  --include=ceph-test,ceph-mon,ceph-mgr,ceph-osd,ceph-mds,ceph-base,ceph-common \
+  --include={packages} \
   {suite} "$0" "deb $mirror {suite} main"
 cp /etc/passwd /etc/group /etc/hosts "$0/etc"
-chroot "$0" ceph-osd --version | grep 'version {release}[.]' || {{ echo "{suite} has no Ceph {release}"; exit 1; }}"#
+chroot "$0" rados --version | grep 'version {release}[.]' || {{ echo "{suite} has no Ceph {release}"; exit 1; }}"#
     );
     debian_root(&format!("ceph-{release}"), &script)
 }

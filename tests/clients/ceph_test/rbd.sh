@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Ceph 20's C++ tests of librbd.
+# Ceph's C++ tests of librbd.
 # loligo-only
+# needs-ceph-18
 # needs-ceph-20
-# limit-seconds: 3000
-RELEASES=20
+# limit-seconds: 5000
 # shellcheck source=tests/clients/ceph_test/lib.sh
 . "$(dirname "$0")/lib.sh"
 
