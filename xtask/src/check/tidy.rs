@@ -53,9 +53,9 @@ const RINGS: &[(u8, &[&str])] = &[
     (2, CLOUD),
     (2, &["fs-client", "fs-volumes"]),
     (2, &["iscsi-core", "s3-store", "s3-core"]),
-    (2, &["schedule", "backup-api", "backup-core", "steward-core", "import-core"]),
+    (2, &["schedule", "backup-api", "backup-core", "steward-core", "import-core", "takeover-core"]),
     (3, &["observer", "web-ops", "backup", "cloud-client", "cmdline"]),
-    (4, &["dashboard", "s3", "s3-sim", "steward", "rbd-mirror", "import"]),
+    (4, &["dashboard", "s3", "s3-sim", "steward", "rbd-mirror", "import", "takeover"]),
     (
         3,
         &[

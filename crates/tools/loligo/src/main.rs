@@ -36,6 +36,8 @@ enum Command {
     Tls(deploy::tls_command::Args),
     /// Take over an OpenStack, or guests of Proxmox, with their disks in place
     Import(import::Args),
+    /// Turn a running Ceph cluster into loligo, in place
+    Takeover(takeover::Args),
     /// Make OSDs on this host's disks (command line of ceph-volume, in part)
     Volume(deploy::volume::Args),
     /// Work on the store of a stopped OSD (command line of ceph-objectstore-tool, in part)
@@ -200,6 +202,7 @@ fn run() -> anyhow::Result<()> {
         Command::Deploy(args) => std::process::exit(deploy::main(args)),
         Command::Tls(args) => deploy::tls_command::main(args),
         Command::Import(args) => import::main(args),
+        Command::Takeover(args) => takeover::main(args),
         Command::Volume(args) => deploy::volume::main(args),
         Command::ObjectstoreTool(args) => osd::tool::main(args),
         Command::Iscsi(args) => {

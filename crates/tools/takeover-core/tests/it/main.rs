@@ -1,0 +1,10 @@
+mod caps;
+mod cluster;
+mod copies;
+mod images;
+mod model;
+mod pools;
+mod settings;
+mod survey;
+mod translation;
+mod twins;
