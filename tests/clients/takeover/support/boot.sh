@@ -23,6 +23,14 @@ if $is_new; then
   # The kernel is the machine's, and keeps its settings.
   ln -sf /bin/true "$root/lib/systemd/systemd-sysctl"
   chown ceph:ceph "$disk"/{lib,log}
+
+  # loligo's package depends on these for disks, which a host here does not have.
+  for package in udev fdisk; do
+    grep -qx "Package: $package" "$root/var/lib/dpkg/status" && continue
+    printf 'Package: %s\nStatus: install ok installed\nArchitecture: all\nVersion: 1\nMaintainer: none\nDescription: none\n\n' \
+      $package >>"$root/var/lib/dpkg/status"
+    touch "$root/var/lib/dpkg/info/$package.list"
+  done
 fi
 
 # A host has none of the machine's disks.
