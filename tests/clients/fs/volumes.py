@@ -2,6 +2,7 @@
 
 import errno
 import os
+import re
 import stat
 import sys
 
@@ -96,7 +97,11 @@ def csi():
     await_clone("copy", **CSI)
     client.close(unflushed)
 
-    snapshot = tree(client, f"{base}/.snap/s/{data}")
+    snapshot_path = f"{base}/.snap/s/{data}"
+    assert fs("subvolume snapshot getpath", snap_name="s", **pv) == snapshot_path
+    refused(errno.ENOENT, "does not exist", "subvolume snapshot getpath", snap_name="none", **pv)
+
+    snapshot = tree(client, snapshot_path)
     info = fs("subvolume info", sub_name="copy", **CSI)
     copy = tree(client, info["path"])
     assert copy == snapshot, [(name, entry, copy.get(name)) for name, entry in snapshot.items() if copy.get(name) != entry]
@@ -115,7 +120,10 @@ def csi():
     fs("subvolume snapshot clone", snap_name="s", target_sub_name="pv", target_group_name="csi", **pv)
     await_clone("pv", **CSI)
     assert tree(client, fs("subvolume getpath", **pv)) == snapshot
+    # The snapshot still leads to the former data, beside a namesake and without one.
+    assert fs("subvolume snapshot getpath", snap_name="s", **pv) == snapshot_path
     fs("subvolume rm", retain_snapshots=True, **pv)
+    assert fs("subvolume snapshot getpath", snap_name="s", **pv) == snapshot_path
     wait("the snapshot is free", lambda: send("subvolume snapshot rm", snap_name="s", **pv)[0] == 0)
     wait("the last snapshot takes the subvolume along", lambda: fs("subvolume ls", **CSI) == [{"name": "copy"}])
     fs("subvolume snapshot create", snap_name="s", sub_name="copy", **CSI)
@@ -183,6 +191,13 @@ def clone(name, **more):
     fs("subvolume snapshot clone", sub_name="copy", snap_name="s", target_sub_name=name, **CSI, **more)
 
 
+def check_progress(report):
+    """The totals are those of the tree that `fill` makes."""
+    assert 0 <= float(report["percentage cloned"].removesuffix("%")) <= 100, report
+    assert re.fullmatch(r"[\d.]+[KM]?i?B/[23]\dMiB", report["amount cloned"]), report
+    assert re.fullmatch(r"\d+/31\d", report["files cloned"]), report
+
+
 def cancel():
     """A clone that waits, one that is being copied, and one that its group has no room for."""
     set_option("max_concurrent_clones", 1)
@@ -190,6 +205,8 @@ def cancel():
     clone("waiting")
     wait("the first clone runs", lambda: clone_state("running") != "pending")
     assert clone_state("waiting") == "pending"
+    assert "progress_report" not in fs("clone status", clone_name="waiting")["status"]
+    check_progress(fs("clone status", clone_name="running")["status"]["progress_report"])
     assert "Cloning /volumes/_nogroup/running" in str(mon("status")["progress_events"])
     refused(errno.EAGAIN, "has pending clones", "subvolume snapshot rm", sub_name="copy", snap_name="s", **CSI)
     refused(errno.EAGAIN, "cancel the clone", "subvolume rm", sub_name="running", force=True)

@@ -14,6 +14,7 @@ use crate::subvolume::{State, Subvolume};
 use crate::subvolumes::{CLONE_FAILURE, Plan, SOURCE};
 use crate::volume::{Volume, link_target};
 use command::CommandRequest;
+use command::print::{byte_u, si_u};
 use fs_client::{Mount, Node, WhenFull};
 use rados_core::Rados;
 use serde_json::{Value, json};
@@ -34,7 +35,7 @@ fn set_failure(clone: &mut Subvolume, (errno, why): &Failure) {
     clone.meta.set(CLONE_FAILURE, "error_msg", why);
 }
 
-pub(crate) fn status(clone: &Subvolume) -> Value {
+fn status(clone: &Subvolume) -> Value {
     let section = |name, keys: &[&str]| -> Value {
         keys.iter().filter_map(|key| Some((key.to_string(), clone.meta.get(name, key)?))).collect()
     };
@@ -47,10 +48,44 @@ pub(crate) fn status(clone: &Subvolume) -> Value {
         status["failure"] = section(CLONE_FAILURE, &["errno", "error_msg"]);
     }
 
-    json!({"status": status})
+    status
 }
 
 impl<M: Mount> Volume<M> {
+    /// The answer of `fs clone status`.
+    pub(crate) async fn clone_status(&self, clone: &Subvolume) -> Value {
+        let mut status = status(clone);
+
+        // Callers wait for the state, so they get it also when the progress cannot be read.
+        if clone.state == State::InProgress
+            && let Some(report) = self.progress_report(clone).await
+        {
+            status["progress_report"] = report;
+        }
+
+        json!({"status": status})
+    }
+
+    /// Compares the recursive statistics of a clone with those of its snapshot. Both are estimates.
+    async fn progress_report(&self, clone: &Subvolume) -> Option<Value> {
+        let (source_id, snapshot) = source_of(clone)?;
+        let source = self.read(&source_id).await.ok()??;
+        let total = self.snapshot_data(&source, &snapshot).await.ok()?.stat.rstat;
+        let done = self.fs.stat(clone.data().ok()?).await.ok()?.stat.rstat;
+
+        let percent = (done.rbytes as f64 / total.rbytes.max(1) as f64 * 100.0).clamp(0.0, 100.0);
+        let bytes = |count: i64| byte_u(count.max(0) as u64).replace(' ', "");
+        let entries = |files: i64, dirs: i64| si_u(files.saturating_add(dirs).max(0) as u64);
+        let entries_done = entries(done.rfiles, done.rsubdirs);
+        let entries_total = entries(total.rfiles, total.rsubdirs);
+
+        Some(json!({
+            "percentage cloned": format!("{percent:.2}%"),
+            "amount cloned": format!("{}/{}", bytes(done.rbytes), bytes(total.rbytes)),
+            "files cloned": format!("{entries_done}/{entries_total}"),
+        }))
+    }
+
     /// Makes a pending clone.
     pub(crate) async fn create_clone(&self, source_id: &SubvolumeId, request: &CommandRequest) -> Result<()> {
         let snapshot = command::need(request, "snap_name")?;

@@ -1,7 +1,6 @@
 //! From a command to the work behind it, and from its result to stock's output.
 
 use crate::attrs::{Attrs, Owner};
-use crate::clones;
 use crate::failure::{FsResult, Result, fail};
 use crate::locks::Key;
 use crate::names::{BASE, GroupId, SubvolumeId, TRASH};
@@ -33,6 +32,7 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("subvolume snapshot rm", "snap-rm"),
     ("subvolume snapshot ls", "snap-ls"),
     ("subvolume snapshot info", "snap-info"),
+    ("subvolume snapshot getpath", "snap-getpath"),
     ("subvolume snapshot protect", "snap-protect"),
     ("subvolume snapshot unprotect", "snap-unprotect"),
     ("subvolume snapshot metadata set", "snap-metadata-set"),
@@ -201,11 +201,12 @@ impl<M: Mount> Volume<M> {
             "snap-rm" => self.remove_snapshot(subvolume, &snapshot()?).await.and_then(nothing),
             "snap-ls" => name_list(self.snapshots(subvolume.snapshot_dir()?).await?),
             "snap-info" => indented(self.snapshot_info(&subvolume, &snapshot()?).await?),
+            "snap-getpath" => line(self.snapshot_path(&subvolume, &snapshot()?).await?),
             "snap-protect" | "snap-unprotect" => command::done(format!(
                 "Deprecation warning: 'snapshot {}' call is deprecated and will be removed in a future release",
                 operation.trim_start_matches("snap-")
             )),
-            "clone-status" => line(format!("{:#}", clones::status(&subvolume))),
+            "clone-status" => line(format!("{:#}", self.clone_status(&subvolume).await)),
             _ => unknown(request),
         }
     }

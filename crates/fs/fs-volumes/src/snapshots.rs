@@ -5,6 +5,7 @@ use crate::failure::{Failure, FsResult, Result, fail};
 use crate::names::{self, CLONE_INDEX, SubvolumeId};
 use crate::subvolume::Subvolume;
 use crate::volume::{Volume, link_target};
+use bytes::Bytes;
 use fs_client::{Mount, Node, WhenFull};
 use serde_json::{Value, json};
 use types::Errno;
@@ -38,10 +39,27 @@ impl<M: Mount> Volume<M> {
             return Ok(root);
         }
 
+        let (_, data) = self.data_entry(&root, name).await?;
+        self.fs.stat(&data).await.during("stat")
+    }
+
+    /// The path of [`Self::snapshot_data`].
+    pub(crate) async fn snapshot_path(&self, subvolume: &Subvolume, name: &str) -> Result<String> {
+        let root = self.open_snapshot(subvolume.snapshot_dir()?, name).await?;
+        if !subvolume.is_v2() {
+            return Ok(format!("{}/.snap/{name}", subvolume.path()));
+        }
+
+        let (data_name, _) = self.data_entry(&root, name).await?;
+        Ok(format!("{}/.snap/{name}/{}", subvolume.id.path(), String::from_utf8_lossy(&data_name)))
+    }
+
+    /// The directory with the data, in a snapshot of a subvolume of version 2.
+    async fn data_entry(&self, root: &Node, snapshot: &str) -> Result<(Bytes, Node)> {
         let is_uuid = |name: &[u8]| uuid::Uuid::try_parse_ascii(name).is_ok();
-        let entries = self.fs.list(&root).await.during("readdir")?;
-        let data = entries.iter().find(|(name, node)| node.is_dir() && is_uuid(name));
-        self.fs.stat(&data.ok_or_else(|| no_snapshot(name))?.1).await.during("stat")
+        let entries = self.fs.list(root).await.during("readdir")?;
+        let data = entries.into_iter().find(|(name, node)| node.is_dir() && is_uuid(name));
+        data.ok_or_else(|| no_snapshot(snapshot))
     }
 
     pub(crate) async fn create_snapshot(&self, mut subvolume: Subvolume, name: &str) -> Result<()> {

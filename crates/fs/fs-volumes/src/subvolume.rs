@@ -116,9 +116,8 @@ impl Subvolume {
 
         match (self.state, operation) {
             (State::Retained, "rm" | "rm-force" | "info" | "clone-source") => Ok(()),
-            (State::Retained, "snap-rm" | "snap-ls" | "snap-info" | "snap-protect" | "snap-unprotect") => {
-                Ok(())
-            }
+            (State::Retained, "snap-rm" | "snap-ls" | "snap-info" | "snap-getpath") => Ok(()),
+            (State::Retained, "snap-protect" | "snap-unprotect") => Ok(()),
             (State::Retained, _) => {
                 fail(Errno::ENOENT, format!("subvolume '{name}' is removed and has only snapshots retained"))
             }

@@ -39,6 +39,7 @@ pub(crate) const TABLE: &[(&str, Run)] = table![
     "subvolume metadata set", "subvolume metadata get", "subvolume metadata ls", "subvolume metadata rm",
     "subvolume snapshot ls", "subvolume snapshot create", "subvolume snapshot rm", "subvolume snapshot info",
     "subvolume snapshot protect", "subvolume snapshot unprotect", "subvolume snapshot clone",
+    "subvolume snapshot getpath",
     "subvolume snapshot metadata set", "subvolume snapshot metadata get",
     "subvolume snapshot metadata ls", "subvolume snapshot metadata rm",
     "clone status", "clone cancel",
