@@ -29,7 +29,17 @@ const RELEASE: u32 = 16;
 
 /// Modules of stock's manager whose work is done here while the role is the monitors' own; programs turn them
 /// on before they use them.
-const OURS: [&str; 5] = ["balancer", "crash", "iostat", "progress", "status"];
+const OURS: [&str; 9] = [
+    "balancer",
+    "crash",
+    "iostat",
+    "pg_autoscaler",
+    "progress",
+    "rbd_support",
+    "snap_schedule",
+    "status",
+    "volumes",
+];
 
 /// Refuses what only an external manager can be told.
 fn external_only(mgr: &mgr::Pending<'_>) -> Result<(), (Errno, String)> {
@@ -140,7 +150,12 @@ fn module_ls(v: &View, a: &CommandRequest) -> Answer {
     let enabled: Vec<String> = enabled_modules(v).difference(&always).cloned().collect();
     let off =
         m.available_modules.iter().filter(|i| !m.modules.contains(&i.name) && !always.contains(&i.name));
-    let disabled: Vec<Value> = off.map(module_json).collect();
+    let mut disabled: Vec<Value> = off.map(module_json).collect();
+    if !v.mgr.external && prometheus::url(v).is_none() {
+        let name = prometheus::MODULE.to_owned();
+        disabled.push(module_json(&ModuleInfo { name, can_run: true, ..ModuleInfo::default() }));
+    }
+
     as_json(
         a,
         &json!({"always_on_modules": always, "enabled_modules": enabled, "disabled_modules": disabled}),
@@ -165,9 +180,6 @@ fn module_enable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comm
 
     if always_on(mgr.peek_external(), mgr.peek()).contains(&module) {
         return done(format!("module '{module}' is already enabled (always-on)"));
-    }
-    if module == "snap_schedule" && !mgr.peek_external() {
-        return done(format!("module '{module}' is built in"));
     }
 
     external_only(mgr)?;

@@ -31,6 +31,11 @@ fn url(w: &mut World) -> Option<String> {
     let url = services["prometheus"].as_str().map(str::to_owned);
     let enabled = json!(url.iter().map(|_| "prometheus").collect::<Vec<_>>());
     assert_eq!([&status["mgrmap"]["modules"], &dump["modules"], &modules["enabled_modules"]], [&enabled; 3]);
+
+    let disabled = modules["disabled_modules"].as_array().unwrap();
+    let can_be_enabled =
+        disabled.iter().any(|module| module["name"] == "prometheus" && module["can_run"] == true);
+    assert_eq!(can_be_enabled, url.is_none());
     assert_eq!(w.core.metrics_at().is_some(), url.is_some());
     url
 }
@@ -64,5 +69,19 @@ fn the_operators_port_and_address_count() {
     for (address, expected) in [("0.0.0.0", "http://127.0.0.1:9000/"), ("::1", "http://[::1]:9000/")] {
         set(&mut w, "mgr", "server_addr", address);
         assert_eq!(url(&mut w).unwrap(), expected);
+    }
+}
+
+#[test]
+fn the_other_built_in_modules_are_always_on() {
+    let mut w = World::new(0);
+    let (_, _, data) = w.command(Role::Mon, r#"{"prefix":"mgr module ls","format":"json"}"#);
+    let modules: Value = serde_json::from_slice(&data).unwrap();
+
+    for module in ["balancer", "pg_autoscaler", "rbd_support", "snap_schedule", "volumes"] {
+        assert!(modules["always_on_modules"].as_array().unwrap().contains(&json!(module)), "{module}");
+
+        let answer = run(&mut w, json!({"prefix": "mgr module enable", "module": module}));
+        assert_eq!(answer, format!("module '{module}' is already enabled (always-on)"));
     }
 }
