@@ -1,8 +1,8 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use crate::common::{
-    Body, CountedPage, ZONE, body, counted_page, invalid, is_admin, links_of, listable, need_admin, project,
-    whole,
+    Body, CountedPage, ZONE, body, check_zone, counted_page, invalid, is_admin, links_of, listable,
+    need_admin, project, whole,
 };
 use crate::quotas::check;
 use crate::{find, snapshots, volumes, writers};
@@ -106,6 +106,9 @@ pub fn create(
     let incremental = new.incremental?.unwrap_or(false);
     let v = find::volume(ctx, state, &new.volume_id?)?.clone();
     crate::move_status::check_idle(state, &v.id)?;
+
+    let zones = state.storage().backends.values().map(|backend| backend.zone());
+    check_zone(new.availability_zone?.as_deref(), zones.chain([ZONE]))?;
 
     let pool = &state.storage().backups.name;
     if let Some(other) = new.container?.filter(|c| !c.is_empty() && c != pool) {

@@ -5,8 +5,8 @@
 //! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `volume_types`, `qos`,
 //!   `quotas`: a file for each kind of resource. `metadata` is common to volumes and snapshots; `about` tells
 //!   of the service itself.
-//! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
-//!   backends as Cinder shows them.
+//! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `hints`:
+//!   the volumes that it shall be with, or apart from. `services`: backends as Cinder shows them.
 //! - `retype`, [`moves`]: a volume goes to another type or backend. `swaps`: another takes its place at a
 //!   server. `manage`: foreign images.
 //! - `groups`, with their types and snapshots. `encryption`: encrypted types, and keys. `default_types`.
@@ -36,6 +36,7 @@ mod filters;
 mod find;
 mod groups;
 pub mod half_written;
+mod hints;
 pub mod literal;
 mod manage;
 mod messages;

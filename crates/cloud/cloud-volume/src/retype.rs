@@ -164,7 +164,8 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) ->
     } else {
         // It stays in its zone, unless the type names zones.
         let zone = (!new.specs.contains_key(scheduler::ZONES_SPEC)).then(|| from.zone());
-        let request = scheduler::BackendRequest { specs: &new.specs, gib: v.size, near: None, zone };
+        let request =
+            scheduler::BackendRequest { specs: &new.specs, gib: v.size, near: None, zone, affinity: None };
         let why = match scheduler::choose(ctx.local, &state.volume, &request).cloned() {
             Ok(to) if may_move => return go(ctx, state, v, &to, Some(new.id), Status::Retyping),
             Ok(_) => "It needs another backend, and its migration_policy is 'never'.".to_owned(),
@@ -199,7 +200,7 @@ pub fn check_backend(
         ctx.local,
         &state.volume,
         to,
-        &scheduler::BackendRequest { specs: &specs, gib, near: None, zone: None },
+        &scheduler::BackendRequest { specs: &specs, gib, near: None, zone: None, affinity: None },
     );
 
     fits.map_err(|_| {

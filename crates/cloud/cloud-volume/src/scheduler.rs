@@ -1,6 +1,7 @@
 //! The scheduler: the backend for a volume, by its type's extra specs and by capacity. It follows Cinder's
 //! capabilities filter, capacity filter and capacity weigher.
 
+use crate::hints::Affinity;
 use cloud_state::storage::{Backend, Capacity, HOST_USER, Health, Owner, Protocol};
 use cloud_state::vault::mac;
 use cloud_state::volume::{Metadata, Tables, VolumesBy};
@@ -22,6 +23,8 @@ pub struct BackendRequest<'a> {
     pub near: Option<&'a str>,
     /// The availability zone that it must be in. Without one, the default zone is preferred.
     pub zone: Option<&'a str>,
+    /// The scheduler hints of a new volume.
+    pub affinity: Option<&'a Affinity>,
 }
 
 fn gib(bytes: u64) -> f64 {
@@ -174,6 +177,9 @@ pub fn check(
     request: &BackendRequest<'_>,
 ) -> Result<(), String> {
     check_specs(local, all, backend, request.specs)?;
+    if request.affinity.is_some_and(|affinity| !affinity.allows(backend)) {
+        return Err("No backend for the volume's type meets the scheduler hints.".to_owned());
+    }
     if backend.disabled.is_some() {
         return Err("The backends for the volume's type are disabled.".to_owned());
     }
@@ -208,7 +214,10 @@ pub fn choose<'s>(
 
     let best = backends().filter(|b| check(local, all, b, request).is_ok()).max_by_key(|b| rank(b));
     best.ok_or_else(|| {
-        let closest = backends().max_by_key(|b| check_specs(local, all, b, request.specs).is_ok());
+        let closest = backends().max_by_key(|b| {
+            let has_specs = check_specs(local, all, b, request.specs).is_ok();
+            (has_specs, request.affinity.is_none_or(|affinity| affinity.allows(b)))
+        });
         let why = closest.and_then(|backend| check(local, all, backend, request).err());
         format!("No valid backend was found. {}", why.as_deref().unwrap_or("The cloud has none."))
     })

@@ -4,6 +4,7 @@ use crate::common::{
     Body, CountedPage, check_zone, counted_page, invalid, is_admin, links_of, listable, lost, project,
     service_id,
 };
+use crate::hints::Affinity;
 use crate::quotas::{check, check_size};
 use crate::{encryption, find, move_status, moves, scheduler, snapshots, volume_types, work, writers};
 use cloud_api::volume::volumes::{self as api, NewVolume, VolumeResponse, VolumeUpdate};
@@ -160,6 +161,8 @@ pub struct VolumeSpec {
     pub volume_type: Option<String>,
     /// Its availability zone, if it must be in one.
     pub zone: Option<String>,
+    /// The volumes whose backends it must share, or avoid.
+    pub affinity: Affinity,
     /// Keys and values of the user.
     pub metadata: Metadata,
     /// The image that it begins with; of this and the next three at most one is there.
@@ -318,9 +321,12 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume,
             gib: v.size,
             near,
             zone: spec.zone.as_deref(),
+            affinity: Some(&spec.affinity),
         },
     ) {
         Ok(backend) => v.placement.backend = Some(backend.name.clone()),
+        // cinder-csi does not wait for a new volume, and would bind its claim to one in `error`.
+        Err(why) if !spec.affinity.is_empty() => return Err(Fault::bad_request(why)),
         // No record can say yet that a volume has no backend.
         Err(why) if state.level() < CloudLevel::V2 => return Err(Fault::bad_request(why)),
         Err(why) => (v.placement.backend, v.status, v.task, v.why) = (None, Status::Error, None, Some(why)),
@@ -357,6 +363,7 @@ pub fn create(
         size: new.size_gib?,
         volume_type: new.volume_type?,
         zone,
+        affinity: Affinity::of_request(ctx, state)?,
         metadata: new.metadata?.unwrap_or_default(),
         image: match new.image_ref? {
             Some(image) => Some(image),

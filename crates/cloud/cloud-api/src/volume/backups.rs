@@ -18,6 +18,8 @@ request! {
         incremental: Late<Boolean>,
         /// Only the name of the backups' pool is taken.
         container: Late<Option<Label>>,
+        /// Any zone of volumes is taken: one pool has the backups of all.
+        availability_zone: Late<Option<Label>>,
         name: Late<DisplayText>,
         description: Late<DisplayText>,
         /// Before 3.43 it is checked, and has no effect.

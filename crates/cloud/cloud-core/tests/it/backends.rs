@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 const KEY: &str = "the key of a user";
 
 /// A backend with a cluster, a pool and a user of its own name.
-fn backend(name: &str, volume_backend_name: &str) -> Backend {
+pub fn backend(name: &str, volume_backend_name: &str) -> Backend {
     let account = Account { cluster: Some(format!("fsid-{name}")), user: name.into() };
     let backend = Backend::new(name, CephPool { account, name: name.into() }, Owner::Command);
     Backend { volume_backend_name: volume_backend_name.into(), ..backend }
@@ -34,11 +34,11 @@ fn command(backends: &[Backend], rest: Update) -> Command {
     })))
 }
 
-fn add(w: &mut World, backends: &[Backend]) {
+pub fn add(w: &mut World, backends: &[Backend]) {
     run(w, 0, &command(backends, Update::default())).unwrap();
 }
 
-fn report(w: &mut World, backend: &str, gib: Option<u64>) {
+pub fn report(w: &mut World, backend: &str, gib: Option<u64>) {
     let up = |gib: u64| Health::Up(Some(Capacity { total_bytes: gib << 30, free_bytes: gib << 30 }));
     let health = gib.map_or(Health::Down("it is silent".into()), up);
     w.event(0, Event::Own(CloudEvent::Backend(backend.into(), health)));
@@ -54,7 +54,7 @@ fn add_type(w: &mut World, name: &str, specs: Value) {
     admin(w, Post, "types", json!({"volume_type": {"name": name, "extra_specs": specs}}));
 }
 
-fn host(w: &mut World, volume: &str) -> Value {
+pub fn host(w: &mut World, volume: &str) -> Value {
     admin(w, Get, &format!("volumes/{volume}"), Value::Null)["volume"]["os-vol-host-attr:host"].take()
 }
 

@@ -1,4 +1,4 @@
-//! The requests of Kubernetes' drivers, whose programs cannot be built here. `golden/kubernetes.txt` retells
+//! The requests of Kubernetes' drivers, whose programs are run only by hand. `golden/kubernetes.txt` retells
 //! them, with what the drivers read of each response.
 
 use cloud_core::fuzz::Scene;

@@ -58,6 +58,7 @@ mod typed_routes;
 mod unified_limits;
 mod volume_extra_specs;
 mod volume_features;
+mod volume_hints;
 mod volume_literals;
 mod volume_policy;
 mod volume_swaps;

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 /// A client of one project.
 pub struct Client {
-    token: String,
-    project: String,
+    pub token: String,
+    pub project: String,
 }
 
 impl Client {
