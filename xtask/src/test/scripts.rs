@@ -113,6 +113,7 @@ pub const SCRIPTS: &[Row] = &[
     ("fs/namespace", "fs", Short, 20, 0.4),
     ("fs/offline_tools", "fs", Long, 70, 0.4),
     ("fs/posix", "fs", Long, 150, 0.7),
+    ("fs/quiesce", "fs", Long, 60, 0.6),
     ("fs/releases", "fs", Long, 90, 0.5),
     ("fs/root_squash", "fs", Long, 25, 0.2),
     ("fs/sessions", "fs", Short, 6, 0.8),

@@ -7,7 +7,7 @@ use fs_types::client::{
     SetxattrArgs,
 };
 use fs_types::{Caps, Frag, Ino, Mode, Xattrs};
-use messages::MCommand;
+use messages::{MCommand, MCommandReply};
 use rados_core::{Host, Rados};
 use types::{Errno, SnapId};
 
@@ -292,7 +292,15 @@ impl<M: Mount> Client<M> {
 
     /// Gives the MDS a command, as JSON.
     pub async fn tell(&self, command: String) -> Result<(), Errno> {
-        let command = MCommand { fsid: self.0.rados().map().fsid, cmd: vec![command], data: Bytes::new() };
-        self.0.call(Call::Command(command)).await.map(drop)
+        self.0.call(Call::Command(self.command(command))).await.map(drop)
+    }
+
+    /// The same as a [`Call::CommandOnce`], with the whole answer.
+    pub async fn tell_once(&self, command: String) -> Result<MCommandReply, Errno> {
+        self.0.call(Call::CommandOnce(self.command(command))).await?.command.ok_or(Errno::EIO)
+    }
+
+    fn command(&self, json: String) -> MCommand {
+        MCommand { fsid: self.0.rados().map().fsid, cmd: vec![json], data: Bytes::new() }
     }
 }

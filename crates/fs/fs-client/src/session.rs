@@ -23,10 +23,13 @@ pub enum Call {
     Request(Box<MClientRequest>),
     /// A command, as `ceph tell` sends it.
     Command(MCommand),
+    /// A command about what one daemon has in its memory. It is not sent to the next, but fails with
+    /// ECANCELED. Its own error is part of its reply.
+    CommandOnce(MCommand),
 }
 
 /// The result of a call that succeeded.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Reply {
     /// The inode. A repeated change may lack it.
     pub target: Option<InodeStat>,
@@ -36,6 +39,8 @@ pub struct Reply {
     pub listing: Listing,
     /// The value that a getvxattr found.
     pub vxattr: Bytes,
+    /// The answer to a [`Call::CommandOnce`].
+    pub command: Option<MCommandReply>,
 }
 
 /// What the shell must do.
@@ -201,6 +206,9 @@ impl Session {
             self.effects.push(Effect::Disconnect);
         }
 
+        self.fail(Errno::ECANCELED, |pending| {
+            pending.is_sent && matches!(pending.call, Call::CommandOnce(_))
+        });
         (self.state, self.push_seq) = (state, 0);
         for call in self.calls.values_mut() {
             (call.is_sent, call.early) = (false, None);
@@ -257,7 +265,7 @@ impl Session {
                     request.num_retry = pending.attempts;
                     message(&**request)
                 }
-                Call::Command(command) => message(command),
+                Call::Command(command) | Call::CommandOnce(command) => message(command),
             };
             (pending.is_sent, pending.attempts) = (true, pending.attempts + 1);
             self.effects.push(Effect::Send(msg.with_tid(*tid)));
@@ -270,7 +278,13 @@ impl Session {
             kinds::CLIENT_REPLY => self.handle_reply(msg.header.tid, &msg.decode()?)?,
             kinds::COMMAND_REPLY => {
                 let reply: MCommandReply = msg.decode()?;
-                self.finish(msg.header.tid, reply.r, Reply::default());
+                let tid = msg.header.tid;
+                match self.calls.get(&tid).map(|pending| &pending.call) {
+                    Some(Call::CommandOnce(_)) => {
+                        self.finish(tid, 0, Reply { command: Some(reply), ..Reply::default() });
+                    }
+                    _ => self.finish(tid, reply.r, Reply::default()),
+                }
             }
             kinds::CLIENT_CAPS => {
                 // Any other message about a cap has crossed its release.
@@ -341,7 +355,8 @@ impl Session {
         let has_vxattr = m.op == Op::Getvxattr.code() && m.result == 0;
         let vxattr = if has_vxattr { denc::from_bytes::<VxattrValue>(&m.extra)?.value } else { Bytes::new() };
 
-        let reply = Reply { target: trace.target, snap_trace: m.snap_trace.clone(), listing, vxattr };
+        let reply =
+            Reply { target: trace.target, snap_trace: m.snap_trace.clone(), listing, vxattr, command: None };
         if m.safe {
             self.finish(tid, m.result, reply);
         } else if let Some(pending) = self.calls.get_mut(&tid) {

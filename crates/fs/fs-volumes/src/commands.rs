@@ -79,6 +79,7 @@ impl<M: Mount> Volume<M> {
         let answer = match words.split_once(' ') {
             Some(("volume", "info")) => self.volume_info(mon_addrs).await.and_then(indented),
             Some(("subvolumegroup", verb)) => self.run_on_group(verb, request, mon_addrs).await,
+            None if words == "quiesce" => self.quiesce(request).await,
             _ => self.run_on_subvolume(words, request, mon_addrs).await,
         };
 

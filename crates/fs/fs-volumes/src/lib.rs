@@ -1,5 +1,5 @@
-//! `ceph fs volume`, `subvolumegroup`, `subvolume` and `clone`: the work of stock's manager module `volumes`,
-//! with its layout in the file system, its outputs and its error texts.
+//! `ceph fs volume`, `subvolumegroup`, `subvolume`, `clone` and `quiesce`: the work of stock's manager module
+//! `volumes`, with its layout in the file system, its outputs and its error texts.
 //!
 //! Ring 2, written over [`fs_client::Mount`]. All state is in the file system, so any manager, stock's too,
 //! goes on where another one ended. Every change is ordered so that a crash leaves it undone, done, or
@@ -32,6 +32,7 @@ mod jobs;
 mod locks;
 pub mod names;
 pub mod pools;
+mod quiesce;
 mod snapshots;
 mod subvolume;
 mod subvolumes;

@@ -26,6 +26,8 @@ pub(crate) enum Blocked {
     MdsMap(Epoch),
     /// After a failover, some inodes with caps are not in the cache yet.
     Rejoin,
+    /// The end of a quiesce set.
+    Quiesce,
 }
 
 /// How a handler ends without a reply of its own. It has changed nothing.

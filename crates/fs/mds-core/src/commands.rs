@@ -1,4 +1,4 @@
-//! Admin commands about a rank, with the output of stock's: sessions, cache, journal, scrub and damage.
+//! Admin commands about a rank, with the output of stock's: sessions, cache, journal, quiesce, scrub and damage.
 
 use crate::{Rank, RankEffect};
 use command::{Answer, CommandRequest, as_json, done, fail, need, need_int};
@@ -17,6 +17,8 @@ enum Stage {
     New,
     Evicting(Vec<ClientId>),
     Trimming,
+    /// It has this ticket.
+    Quiescing(u64),
 }
 
 impl Running {
@@ -37,6 +39,7 @@ impl Running {
             Stage::Evicting(clients) => (!clients.iter().any(|c| rank.is_evicting(*c))).then(|| done("")),
             Stage::Trimming if rank.store().is_trimming() => None,
             Stage::Trimming => Some(as_json(request, &json!({"message": "", "return_code": 0}))),
+            Stage::Quiescing(ticket) => rank.quiesce_answer(*ticket),
             Stage::New => {
                 if let Some(value) = query(rank, request) {
                     return Some(value.and_then(|value| as_json(request, &value)));
@@ -49,6 +52,10 @@ impl Running {
                         Err(refusal) => return Some(Err(refusal)),
                     },
                     _ if !is_active => return Some(fail(Errno::EAGAIN, "this MDS is not active")),
+                    "quiesce db" => match rank.quiesce(now, request, out) {
+                        Ok(ticket) => Stage::Quiescing(ticket),
+                        Err(refusal) => return Some(Err(refusal)),
+                    },
                     "flush journal" => {
                         rank.state.store.trim_journal();
                         Stage::Trimming

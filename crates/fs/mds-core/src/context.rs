@@ -149,6 +149,10 @@ impl<'a> Context<'a> {
     /// Succeeds when no client holds a cap or lease that is in the way of what was named so far. Otherwise
     /// all of them are revoked at once.
     pub fn acquire(&mut self) -> Result<(), Stop> {
+        if self.state.disturbs_pause(&self.footprint) {
+            return Err(Blocked::Quiesce.into());
+        }
+
         let state = &mut *self.state;
         let client = self.client;
         let mut blocked = None;

@@ -149,9 +149,9 @@ impl State {
         let limit = self.settings.complaint_time;
         let seconds = self.settings.complaint_time.as_secs();
 
-        // A wait for a file lock may last as long as its holder likes.
-        let waiting =
-            self.requests.waiting.values().filter(|r| !matches!(r.blocked, Some(Blocked::FileLock(..))));
+        // A wait for a file lock may last as long as its holder likes, and a pause until it expires.
+        let is_meant = |blocked| matches!(blocked, Some(Blocked::FileLock(..) | Blocked::Quiesce));
+        let waiting = self.requests.waiting.values().filter(|request| !is_meant(request.blocked));
         let mut slow = waiting.filter(|request| now.since(request.arrived) > limit);
         if let Some(oldest) = slow.next() {
             let count = 1 + slow.count();
@@ -190,6 +190,7 @@ impl State {
             Some(Blocked::OsdMap(epoch)) => format!("waiting for OSD map {}", epoch.0),
             Some(Blocked::MdsMap(epoch)) => format!("waiting for MDS map {}", epoch.0),
             Some(Blocked::Rejoin) => "waiting for the inodes of reconnected caps".into(),
+            Some(Blocked::Quiesce) => "waiting for the end of a quiesce set".into(),
             None => "waiting for its turn".into(),
         }
     }

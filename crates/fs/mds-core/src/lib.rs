@@ -6,6 +6,7 @@
 //! - `dispatch`, `session` and `recovery` take clients' messages, through all states of the rank.
 //! - `requests` runs the handlers of `ops`, which see caps and the journal through `context`.
 //! - `caps` decides what each client may cache, and `undurable` which messages must wait for the journal.
+//! - `quiesce` pauses the changes below directories, for consistent snapshots.
 //! - [`daemon`] is the process's life around a rank, and `commands` what operators can tell it.
 //!
 //! Absent: several ranks, and caps for asynchronous creates and unlinks.
@@ -38,6 +39,7 @@ mod file_locks;
 mod health;
 mod namespace;
 mod ops;
+mod quiesce;
 mod quotas;
 mod rank;
 mod realms;

@@ -2,8 +2,10 @@
 
 use crate::blocked::{Blocked, Waiter};
 use crate::event::{RankEffect, RankEvent};
+use crate::quiesce::QuiesceRequest;
 use crate::settings::Settings;
 use crate::state::{Counters, State};
+use command::{Answer, CommandRequest};
 use fs_types::ClientId;
 use mds_store::{Config, Failure, Output, Store};
 use messages::{MRemoveSnaps, MdsHealthMetric, Message, PaxosHeader};
@@ -12,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::Level;
 use types::mdsmap::{MdsMap, state};
-use types::{Epoch, OsdMap, PoolId, Utime};
+use types::{Epoch, Errno, OsdMap, PoolId, Utime};
 
 /// How often timeouts are checked and caps recalled.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -194,6 +196,7 @@ impl Rank {
         state.rejoin_step();
         if state.is_serving() {
             state.namespace_step();
+            state.quiesce_step();
         }
         state.store.set_extra_bytes(state.caps.bytes());
         state.store.step(state.now);
@@ -364,6 +367,25 @@ impl Rank {
         }
         self.handle(now, RankEvent::Flush, out);
         Ok(clients)
+    }
+
+    /// Begins a command `quiesce db` of an active rank, and returns the ticket for its answer.
+    pub fn quiesce(
+        &mut self,
+        now: Utime,
+        command: &CommandRequest,
+        out: &mut Vec<RankEffect>,
+    ) -> Result<u64, (Errno, String)> {
+        let request = QuiesceRequest::parse(command, &self.state.mdsmap.fs_name)?;
+        self.state.now = now;
+        let ticket = self.state.submit_quiesce(request);
+        self.handle(now, RankEvent::Flush, out);
+        Ok(ticket)
+    }
+
+    /// Takes the answer for such a ticket, if it is there yet.
+    pub fn quiesce_answer(&mut self, ticket: u64) -> Option<Answer> {
+        self.state.quiesce_answer(ticket, self.global_id)
     }
 
     /// True while the eviction of a client waits for the blocklist.

@@ -38,6 +38,11 @@ pub(crate) fn subvolume_of(store: &Store, dir: Ino) -> Option<Ino> {
         .last()
 }
 
+/// The subvolume that holds all names of a file with several, unless they may lie anywhere.
+pub(crate) fn subvolume_of_all_names(store: &Store, file: Ino) -> Option<Ino> {
+    if stored_realm(store, file).is_some_and(is_global) { None } else { subvolume_of(store, file) }
+}
+
 /// The snapshots in the `.snap` of a directory, oldest first.
 pub(crate) fn snapshots_of(store: &Store, dir: Ino) -> impl Iterator<Item = &SnapInfo> {
     let oldest = store.node(dir).map_or(SnapId::HEAD, |node| node.oldest_snap());

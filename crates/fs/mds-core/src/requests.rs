@@ -204,8 +204,8 @@ impl State {
         }
 
         let mut changed = Vec::new();
-        // A wait for a lock can be long, and its holder needs caps to get done.
-        if matches!(blocked, Blocked::Caps(_) | Blocked::FileLock(..)) {
+        // A wait for a lock can be long, and its holder needs caps to get done. During a pause, readers do.
+        if matches!(blocked, Blocked::Caps(_) | Blocked::FileLock(..) | Blocked::Quiesce) {
             changed = std::mem::take(&mut request.claimed);
             self.drop_claims(number, &changed);
         }

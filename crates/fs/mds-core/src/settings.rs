@@ -69,6 +69,10 @@ pub enum Planted {
     ForgetCompleted,
     /// Replays run newest first.
     ReplayBackwards,
+    /// A root counts as quiesced while clients still hold write caps below it.
+    QuiesceBeforeFlush,
+    /// A file whose primary name lies outside a quiesced root is written through its link inside.
+    QuiesceIgnoresLinks,
 }
 
 impl Default for Settings {

@@ -6,6 +6,7 @@ use crate::caps::{Activity, CapTable, Claim, Leases};
 use crate::event::RankEffect;
 use crate::file_locks::FileLocks;
 use crate::namespace::Namespace;
+use crate::quiesce::Quiesce;
 use crate::session::{Connection, Outgoing, Sessions};
 use crate::settings::Settings;
 use crate::undurable::Undurable;
@@ -119,6 +120,7 @@ pub(crate) struct State {
     pub requests: Requests,
     pub waiters: Waiters,
     pub recovery: Recovery,
+    pub quiesce: Quiesce,
     pub undurable: Undurable,
     /// Nothing leaves before the journal is durable up to here.
     pub floor: Seq,
@@ -161,6 +163,7 @@ impl State {
             requests: Requests::default(),
             waiters: Waiters::default(),
             recovery: Recovery::default(),
+            quiesce: Quiesce::default(),
             undurable: Undurable::default(),
             floor: Seq(0),
             journal_progress: now,

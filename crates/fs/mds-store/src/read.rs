@@ -201,4 +201,9 @@ impl Store {
     pub fn files_with_writers(&self) -> impl Iterator<Item = Ino> {
         self.cache.writers.iter().copied()
     }
+
+    /// The files whose objects are being cut.
+    pub fn files_being_truncated(&self) -> impl Iterator<Item = Ino> {
+        self.jobs.truncations.keys().copied()
+    }
 }

@@ -1,4 +1,5 @@
-//! The commands of stock's module `volumes`: `fs volume`, `fs subvolumegroup`, `fs subvolume` and `fs clone`.
+//! The commands of stock's module `volumes`: `fs volume`, `fs subvolumegroup`, `fs subvolume`, `fs clone` and
+//! `fs quiesce`.
 //!
 //! What the maps answer is answered here. All else goes to a worker with a client of the file system, which
 //! also runs clones and purges. Those are recorded in the file system: a new manager only has them resumed.
@@ -42,7 +43,7 @@ pub(crate) const TABLE: &[(&str, Run)] = table![
     "subvolume snapshot getpath",
     "subvolume snapshot metadata set", "subvolume snapshot metadata get",
     "subvolume snapshot metadata ls", "subvolume snapshot metadata rm",
-    "clone status", "clone cancel",
+    "clone status", "clone cancel", "quiesce",
 ];
 
 /// The module's options.
@@ -199,8 +200,32 @@ fn volume_of(c: &Cluster<'_>, a: &CommandRequest) -> Result<(String, Option<i32>
     Ok((name, None))
 }
 
+/// The answer to a `fs quiesce` that the map has. The *leader* keeps the quiesce sets: it is the active MDS.
+fn quiesce_by_map(c: &Cluster<'_>, a: &CommandRequest) -> Option<Answer> {
+    let name = a.text("vol_name");
+    let fs = visible(c, a).find(|fs| fs.mds_map.fs_name == name)?;
+    let Some(leader) = fs.mds_map.info_of_rank(0).filter(|info| info.state == state::ACTIVE) else {
+        let why = format!("Couldn't resolve the quiesce leader for volume {name} ({})", fs.fscid);
+        return Some(fail(Errno::ENOENT, why + ": no MDS is active"));
+    };
+
+    let gid = leader.global_id;
+    if a.str("with_leader").is_some_and(|named| named != gid.to_string()) {
+        return Some(fail(Errno::ENOENT, format!("the quiesce leader of volume {name} is mds.{gid}")));
+    }
+
+    let status = format!("Resolved the quiesce leader for volume '{name}' as gid {gid}");
+    a.flag("leader").then(|| command::text_outs(format!("mds.{gid}\n"), status))
+}
+
 fn submit(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, deferred: DeferredCommand) {
     let DeferredCommand { request, token, .. } = deferred;
+    if request.prefix == "fs quiesce"
+        && let Some(answer) = quiesce_by_map(c, &request)
+    {
+        return out.answers.push((token, answer));
+    }
+
     let answer = match volume_of(c, &request) {
         Err((Errno::ENOENT, _)) if request.flag("force") => Ok(Output::default()),
         Err(refusal) => Err(refusal),

@@ -101,6 +101,10 @@ impl World {
     /// Gives an admin command to the daemon that has the rank.
     pub fn command(&mut self, json: String) {
         let (id, Some(gid)) = (self.number(), self.rank_holder()) else { return };
+        self.tell(gid, id, json);
+    }
+
+    pub fn tell(&mut self, gid: Process, id: u64, json: String) {
         self.note(|| format!("operator: {json}"));
         self.commands.insert(id);
         let command = command::CommandRequest::parse(&[json]).expect("a command in JSON");
@@ -169,8 +173,9 @@ impl World {
                 }
             }
             Effect::CommandReply(id, answer) => {
-                self.note(|| format!("mds {gid} answers the operator: {:?}", answer.err()));
+                self.note(|| format!("mds {gid} answers the operator: {:?}", answer.as_ref().err()));
                 self.commands.remove(&id);
+                self.quiesce_answered(id, &answer);
             }
             Effect::Log(level, text) => self.note(|| format!("mds {gid}: {level} {text}")),
             Effect::Exit(Exit::Respawn(why)) => {

@@ -15,6 +15,7 @@ mod mounts;
 mod net;
 mod oracle;
 mod osd;
+mod quiesce;
 mod run;
 mod workload;
 mod world;

@@ -171,6 +171,11 @@ impl Model {
         self.changes[id].writes.iter().map(|(key, _)| *key).collect()
     }
 
+    /// When a change began, and what it writes.
+    pub fn change(&self, id: ChangeId) -> (Stamp, &[(Key, u64)]) {
+        (self.changes[id].began, &self.changes[id].writes)
+    }
+
     /// The MDS has acknowledged that the change is durable.
     pub fn make_safe(&mut self, id: ChangeId) {
         if self.open.remove(&id) {

@@ -62,7 +62,10 @@ impl World {
                 self.count("calls");
                 let pending = self.pending.remove(&id).ok_or("a call returns twice")?;
                 let checked = match result {
-                    Ok(outcome) => self.check_success(id, &pending, outcome),
+                    Ok(outcome) => {
+                        self.note_change(id, &pending);
+                        self.check_success(id, &pending, outcome)
+                    }
                     Err(errno) => self.check_failure(id, &pending, errno),
                 };
                 checked.map_err(|what| format!("{:?}: {what}", pending.call))?;
@@ -70,6 +73,7 @@ impl World {
             Output::Safe(id) => self.changes.remove(&id).into_iter().for_each(|id| self.model.make_safe(id)),
             Output::Buffered(id, snap_seq) => {
                 self.count("buffered changes");
+                self.note_buffered(id);
                 self.model.buffer(
                     self.changes[&id],
                     snap_seq,

@@ -69,6 +69,7 @@ impl World {
             daemons: BTreeMap::new(),
             lost_sessions: BTreeSet::new(),
             commands: BTreeSet::new(),
+            pause: None,
             mounts: BTreeMap::new(),
             dead_clients: Vec::new(),
             model: Model::default(),

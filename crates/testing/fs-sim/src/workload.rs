@@ -119,6 +119,10 @@ impl World {
             let wait = self.rng.below(10 * MS);
             self.after(wait, Ev::Fault);
         }
+
+        if self.rng.one_in(30) {
+            self.quiesce();
+        }
     }
 
     /// One of a client's cached inodes, often one that has just changed.

@@ -5,6 +5,7 @@ use crate::client::{Call, CallId, Client, Handle};
 use crate::model::{ChangeId, Model, Node, Stamp, Values};
 use crate::net::{Net, Process};
 use crate::osd::Osd;
+use crate::quiesce::Pause;
 use fs_types::Ino;
 use mds_core::Planted;
 use mds_core::daemon::{self, Daemon, Event};
@@ -32,13 +33,15 @@ pub struct Options {
 }
 
 /// The bugs that can be planted, by name.
-pub const PLANTED: [(&str, Planted); 6] = [
+pub const PLANTED: [(&str, Planted); 8] = [
     ("grant-before-release", Planted::GrantBeforeRelease),
     ("ignore-leases", Planted::IgnoreLeases),
     ("skip-size-recovery", Planted::SkipSizeRecovery),
     ("acknowledge-early", Planted::AcknowledgeEarly),
     ("forget-completed", Planted::ForgetCompleted),
     ("replay-backwards", Planted::ReplayBackwards),
+    ("quiesce-before-flush", Planted::QuiesceBeforeFlush),
+    ("quiesce-ignores-links", Planted::QuiesceIgnoresLinks),
 ];
 
 /// What happens. An event for a process that has ended is lost.
@@ -56,6 +59,8 @@ pub enum Ev {
     WrittenBack(Process, Ino),
     NextCall(Process),
     Fault,
+    /// The operator releases the quiesce set with this number.
+    Release(u64),
 }
 
 pub struct MdsProcess {
@@ -118,6 +123,7 @@ pub struct World {
     pub lost_sessions: BTreeSet<(Process, SessionId)>,
     /// Admin commands without a reply.
     pub commands: BTreeSet<u64>,
+    pub pause: Option<Pause>,
     pub mounts: BTreeMap<Process, Mount>,
     /// Clients that ended without closing their session, since the last audit.
     pub dead_clients: Vec<Process>,
@@ -210,6 +216,7 @@ impl World {
             Ev::WrittenBack(client, ino) => self.with_client(client, |client| client.written_back(ino)),
             Ev::NextCall(client) => self.next_call(client),
             Ev::Fault => self.fault(),
+            Ev::Release(set) => self.release(set),
         }
     }
 }

@@ -4,7 +4,7 @@ use denc::Features;
 use fs_client::{Call, Effect, Reply, Session};
 use fs_types::client::*;
 use fs_types::{Caps, Ino, Mode};
-use messages::{Message, Payload};
+use messages::{MCommand, MCommandReply, Message, Payload};
 use std::time::Duration;
 use types::mdsmap::{MdsInfo, MdsMap, state};
 use types::{Errno, Utime};
@@ -147,4 +147,22 @@ fn a_close_is_repeated_for_each_message_that_crosses_it() {
 
     lab.receive(&MClientSession::new(SessionOp::Close, 0), 0);
     assert!(!lab.session.is_connected());
+}
+
+#[test]
+fn a_command_for_one_daemon_keeps_its_error_and_is_not_sent_to_the_next() {
+    let (mut lab, _) = Lab::with_request();
+    let command = MCommand { fsid: Default::default(), cmd: vec!["{}".into()], data: Default::default() };
+    let answered = lab.step(|session| session.submit(NOW, Call::CommandOnce(command.clone())));
+    let lost = lab.step(|session| session.submit(NOW, Call::CommandOnce(command.clone())));
+    assert_eq!(lab.take::<MCommand>().len(), 2);
+
+    let refusal = MCommandReply { r: Errno::EPERM.negated(), rs: "why".into(), data: "sets".into() };
+    lab.receive(&refusal, answered);
+    assert_eq!(lab.done.pop(), Some((answered, Ok(Reply { command: Some(refusal), ..Reply::default() }))));
+
+    lab.rank_is(2, state::RECONNECT);
+    lab.rank_is(2, state::ACTIVE);
+    assert_eq!(lab.done, [(lost, Err(Errno::ECANCELED))]);
+    assert_eq!((lab.take::<MCommand>().len(), lab.take::<MClientRequest>().len()), (0, 1));
 }

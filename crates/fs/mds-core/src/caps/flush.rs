@@ -103,6 +103,10 @@ impl State {
             return;
         }
 
+        if is_head && !dirty.is_empty() {
+            self.flush_arrived(client, ino);
+        }
+
         let mut txn = self.store.begin(if is_head { "cap update" } else { "snap flush" }, self.now);
         let follows = if dirty.is_empty() { SnapId(0) } else { message.snap_follows };
         if let Some(mut edit) = txn.edit_after(ino, follows, is_head) {

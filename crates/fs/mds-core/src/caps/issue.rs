@@ -4,6 +4,7 @@
 use super::policy::{self, DATA, SHARED};
 use super::table::Cap;
 use crate::blocked::Blocked;
+use crate::quiesce::WRITE_CAPS;
 use crate::state::State;
 use crate::undurable::Subject;
 use fs_types::client::{CapOp, LeaseAction, LeaseMask, MClientCaps, MClientLease};
@@ -36,8 +37,17 @@ struct Standing {
     is_unlinked: bool,
     /// Its objects are being cut or probed.
     is_frozen: bool,
+    /// The bits that nobody gets during a quiesce. Writers count as readers then, so they can go on reading.
+    paused: Caps,
     wanted: CapCounts,
     held: CapCounts,
+}
+
+impl Standing {
+    /// What the policy gives the holder of this cap on a regular file.
+    fn entitlement(&self, cap: &Cap) -> Caps {
+        policy::entitlement(cap.wanted - self.paused, self.wanted.without(cap.wanted) - self.paused)
+    }
 }
 
 impl State {
@@ -56,6 +66,7 @@ impl State {
             mode: node.inode().mode,
             is_unlinked: node.inode().nlink == 0,
             is_frozen,
+            paused: WRITE_CAPS.when(self.is_paused(ino)),
             wanted,
             held,
         })
@@ -79,20 +90,22 @@ impl State {
             // A loner that has closed the file drops its bits by itself, if it does not open it again.
             Caps::ANY
         } else {
-            SHARED | policy::entitlement(cap.wanted, others)
+            SHARED | standing.entitlement(cap)
         };
-        self.within_rights(client, standing.ino, limit) - self.forbidden(standing.ino, client)
+        self.within_rights(client, standing.ino, limit)
+            - self.forbidden(standing.ino, client)
+            - standing.paused
     }
 
     /// What the client may be given now.
     fn available(&self, standing: &Standing, client: ClientId, cap: &Cap) -> Caps {
         let entitled = match standing.mode {
             mode if mode.is_dir() => self.activity.entitlement(standing.ino, client, self.now),
-            mode if mode.is_file() => policy::entitlement(cap.wanted, standing.wanted.without(cap.wanted)),
+            mode if mode.is_file() => standing.entitlement(cap),
             _ => Caps::ANY_FILE_RD,
         };
 
-        let entitled = self.within_rights(client, standing.ino, entitled);
+        let entitled = self.within_rights(client, standing.ino, entitled) - standing.paused;
         let taken = policy::conflicts(standing.held.without(cap.held))
             .when(!planted!(self, GrantBeforeRelease))
             | self.forbidden(standing.ino, client);

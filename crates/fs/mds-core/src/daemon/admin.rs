@@ -22,6 +22,17 @@ pub const COMMANDS: &[(&str, &str)] = &[
     ("cache status", "show cache status"),
     ("flush journal", "flush the journal to the backing store"),
     (
+        "quiesce db \
+         name=roots,type=CephString,n=N,req=false name=set_id,type=CephString,req=false \
+         name=timeout,type=CephFloat,range=0,req=false name=expiration,type=CephFloat,range=0,req=false \
+         name=await_for,type=CephFloat,range=0,req=false name=await,type=CephBool,req=false \
+         name=if_version,type=CephInt,range=0,req=false name=include,type=CephBool,req=false \
+         name=exclude,type=CephBool,req=false name=reset,type=CephBool,req=false \
+         name=release,type=CephBool,req=false name=query,type=CephBool,req=false \
+         name=all,type=CephBool,req=false name=cancel,type=CephBool,req=false",
+        "pause the changes below directories, or manage such a quiesce set",
+    ),
+    (
         "scrub start name=path,type=CephString \
          name=scrubops,type=CephChoices,strings=force|recursive|repair,n=N,req=false",
         "check the stored metadata at a path",

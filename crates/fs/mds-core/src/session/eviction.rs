@@ -163,6 +163,11 @@ impl State {
             return false;
         }
 
+        // With lazy I/O it may have buffers without `Fb`, which a quiesce must wait for.
+        if cap.revoking().contains(Caps::FILE_LAZYIO) && self.is_paused(ino) {
+            return false;
+        }
+
         self.mark_outdated(client);
         self.caps.expire_revocation(ino, client);
 

@@ -264,6 +264,9 @@ impl State {
         if !is_flushed {
             // Or the client could bring its caps to a next daemon, after others have got them.
             self.floor = seq;
+            if !self.osdmap.is_blocklisted(&session.addr) {
+                self.writer_escaped(client);
+            }
         }
 
         if let Some(id) = session.connection {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use types::mdsmap::{MdsInfo, MdsMap, state};
-use types::{AddrType, EntityAddr, Epoch, OsdMap, PoolId, Utime};
+use types::{AddrType, EntityAddr, Epoch, Errno, OsdMap, PoolId, Utime};
 
 pub const X: u64 = 11;
 pub const Y: u64 = 12;
@@ -395,6 +395,18 @@ impl Lab {
     pub fn come_back(&mut self, client: u64) {
         self.connect(client, "allow *");
         self.reconnect(client);
+    }
+
+    /// Begins a command `quiesce db` with these arguments, and returns its ticket.
+    pub fn begin_quiesce(&mut self, arguments: serde_json::Value) -> Result<u64, Errno> {
+        let map = arguments.as_object().unwrap().clone();
+        let command = command::CommandRequest { map, ..Default::default() };
+
+        let mut effects = Vec::new();
+        let ticket = self.rank.quiesce(self.now, &command, &mut effects);
+        self.effects.extend(effects);
+        self.settle();
+        ticket.map_err(|(errno, _)| errno)
     }
 
     pub fn has_session(&self, client: u64) -> bool {

@@ -7,6 +7,7 @@ mod lab;
 mod locks;
 mod names;
 mod paths;
+mod quiesce;
 mod random;
 mod rights;
 mod sessions;

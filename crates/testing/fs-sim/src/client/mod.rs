@@ -14,4 +14,5 @@ mod session;
 mod state;
 
 pub use call::{Call, CallId, DirEntry, Handle, Outcome, Output, SnapPath};
+pub use requests::name_text;
 pub use state::Client;
