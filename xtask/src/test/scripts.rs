@@ -28,7 +28,7 @@ pub const SCRIPTS: &[Row] = &[
     ("b_rbd", "osd", Both, 35, 0.6),
     ("b_steps", "tools", Long, 30, 0.6),
     ("c_commands", "mon", Long, 45, 0.6),
-    ("ceph_test/cephfs", "fs", Long, 400, 0.6),
+    ("ceph_test/cephfs", "fs", Long, 800, 0.6),
     ("ceph_test/classes", "osd", Long, 150, 0.2),
     ("ceph_test/models", "osd", Long, 120, 1.0),
     ("ceph_test/rados", "osd", Long, 900, 0.3),

@@ -35,7 +35,7 @@ pub use inode::{
 };
 pub use layout::{Extent, Layout};
 pub use mode::{FileType, Mode};
-pub use realm::{PastParent, Realm, RealmFlags, SnapInfo};
+pub use realm::{PastParent, Realm, RealmFlags, SnapInfo, SnapdirStat};
 pub use sparse::{NewerFields, Sparse};
 pub use stats::{Fnode, FragStat, NestStat, Quota};
 pub use xattrs::Xattrs;

@@ -29,6 +29,15 @@ record! {
         /// The first snapshot for which it was the parent.
         first: SnapId,
     }
+
+    /// What `stat` shows of the `.snap` directories in a realm.
+    #[derive(Copy)]
+    SnapdirStat {
+        /// When a snapshot was last taken, renamed or removed.
+        last_modified: Utime,
+        /// Rises with each of those changes.
+        change_attr: u64,
+    }
 }
 
 impl SnapInfo {
@@ -69,6 +78,8 @@ pub struct Realm {
     /// The snapshots that it has from former parents.
     pub past_parent_snaps: BTreeSet<SnapId>,
     pub flags: RealmFlags,
+    /// From version 7 on. Readers of version 6 skip it.
+    pub snapdir: Option<SnapdirStat>,
     /// What a newer release added.
     pub newer: NewerFields,
 }
@@ -85,6 +96,7 @@ impl Default for Realm {
             past_parents: BTreeMap::new(),
             past_parent_snaps: BTreeSet::new(),
             flags: RealmFlags::NONE,
+            snapdir: None,
             newer: NewerFields::NONE,
         }
     }
@@ -92,7 +104,8 @@ impl Default for Realm {
 
 impl Encode for Realm {
     fn encode(&self, e: &mut Encoder) {
-        self.newer.encode(e, 6, 4, |e| {
+        let version = if self.snapdir.is_some() { 7 } else { 6 };
+        self.newer.encode(e, version, 4, |e| {
             for id in
                 [self.seq, self.created, self.last_created, self.last_destroyed, self.current_parent_since]
             {
@@ -102,6 +115,7 @@ impl Encode for Realm {
             e.put(&self.past_parents);
             e.put(&self.past_parent_snaps);
             e.put(&self.flags);
+            self.snapdir.iter().for_each(|snapdir| e.put(snapdir));
         });
     }
 }
@@ -112,7 +126,7 @@ impl Decode for Realm {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         // Snapshots' names share their buffer, which should not be that of a whole directory.
         let own = Bytes::copy_from_slice(d.get::<types::raw::RawStruct>()?.bytes());
-        let (realm, newer) = NewerFields::decode(&mut Decoder::new(&own), "sr_t", (4, 6), |version, d| {
+        let (realm, newer) = NewerFields::decode(&mut Decoder::new(&own), "sr_t", (4, 7), |version, d| {
             Ok(Realm {
                 seq: d.get()?,
                 created: d.get()?,
@@ -123,6 +137,7 @@ impl Decode for Realm {
                 past_parents: d.get()?,
                 past_parent_snaps: if version >= 5 { d.get()? } else { BTreeSet::new() },
                 flags: if version >= 6 { d.get()? } else { RealmFlags::NONE },
+                snapdir: if version >= 7 { Some(d.get()?) } else { None },
                 newer: NewerFields::NONE,
             })
         })?;

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(crate) struct Namespace {
-    /// Encoded snap traces by realm. Any change of a realm clears them all.
-    pub traces: BTreeMap<Ino, Bytes>,
+    /// Encoded snap traces by realm, and by whether they have the new form. Any change of a realm clears them
+    /// all.
+    pub traces: BTreeMap<(Ino, bool), Bytes>,
     /// Strays that may be ready for their purge. Each is pinned until the next step looks at it.
     pub strays: BTreeSet<Ino>,
     /// Strays that still have links, each with a name that a request has come across.

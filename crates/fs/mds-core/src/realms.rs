@@ -6,11 +6,11 @@
 
 use crate::state::State;
 use bytes::Bytes;
-use fs_types::client::{MClientSnap, RealmInfo, SnapOp, encode_snap_trace};
-use fs_types::{ClientId, Ino, Realm, RealmFlags, SnapInfo};
+use fs_types::client::{MClientSnap, RealmInfo, SnapOp, encode_new_snap_trace, encode_snap_trace, feature};
+use fs_types::{ClientId, Ino, Realm, RealmFlags, SnapInfo, SnapdirStat};
 use mds_store::{Entry, Store, Txn};
 use std::collections::{BTreeMap, BTreeSet};
-use types::SnapId;
+use types::{SnapId, Utime};
 
 /// So many traces are kept encoded.
 const CACHED_TRACES: usize = 4096;
@@ -68,8 +68,28 @@ pub(crate) fn realm_or_new(store: &Store, ino: Ino) -> Realm {
         let file = node.filter(|node| !node.inode().mode.is_dir());
         let current_parent_since = file.map_or(SnapId(1), |node| node.oldest_snap());
         let newest = store.newest_snap();
-        Realm { seq: newest, created: newest, current_parent_since, ..Realm::default() }
+
+        // The version of a directory's `.snap` must not go back.
+        let above = stored_realm(store, store.realm_of(ino)).filter(|_| file.is_none());
+        let snapdir = above.and_then(|realm| realm.snapdir);
+        Realm { seq: newest, created: newest, current_parent_since, snapdir, ..Realm::default() }
     })
+}
+
+/// Notes that a snapshot of the realm is taken, renamed or removed.
+pub(crate) fn touch_snapdir(realm: &mut Realm, stamp: Utime) {
+    let change_attr = realm.snapdir.unwrap_or_default().change_attr.wrapping_add(1);
+    realm.snapdir = Some(SnapdirStat { last_modified: stamp, change_attr });
+}
+
+/// Where no change is recorded, `.snap` is as old as the newest snapshot, or as the realm's directory.
+fn snapdir_stat(store: &Store, ino: Ino) -> SnapdirStat {
+    let Some((node, realm)) = store.node(ino).zip(stored_realm(store, ino)) else {
+        return SnapdirStat::default();
+    };
+
+    let last_modified = realm.snaps.values().next_back().map_or(node.inode().btime, |newest| newest.stamp);
+    realm.snapdir.unwrap_or(SnapdirStat { last_modified, change_attr: 0 })
 }
 
 /// An inode's new realm after a change of its names. It is computed before that change and stored after it.
@@ -243,6 +263,18 @@ fn realm_chain(store: &Store, mut ino: Ino) -> Vec<RealmInfo> {
     chain
 }
 
+fn encode_chain(store: &Store, chain: Vec<RealmInfo>, has_new_form: bool) -> Bytes {
+    if !has_new_form {
+        return encode_snap_trace(&chain);
+    }
+
+    let with_stat = |realm: RealmInfo| {
+        let stat = snapdir_stat(store, realm.ino);
+        (realm, stat)
+    };
+    encode_new_snap_trace(&chain.into_iter().map(with_stat).collect::<Vec<_>>())
+}
+
 /// What one client must move into a realm.
 #[derive(Default)]
 struct Split {
@@ -251,13 +283,20 @@ struct Split {
 }
 
 impl State {
-    /// The snap trace of a realm.
-    pub(crate) fn snap_trace(&mut self, realm: Ino) -> Bytes {
+    fn reads_new_realms(&self, client: ClientId) -> bool {
+        self.sessions.get(client).is_some_and(|session| session.features.has(feature::NEW_SNAPREALM_INFO))
+    }
+
+    /// The snap trace of a realm, in the form that this client reads.
+    pub(crate) fn snap_trace(&mut self, realm: Ino, client: ClientId) -> Bytes {
+        let has_new_form = self.reads_new_realms(client);
         let traces = &mut self.namespace.traces;
         if traces.len() >= CACHED_TRACES {
             traces.clear();
         }
-        traces.entry(realm).or_insert_with(|| encode_snap_trace(&realm_chain(&self.store, realm))).clone()
+
+        let encode = || encode_chain(&self.store, realm_chain(&self.store, realm), has_new_form);
+        traces.entry((realm, has_new_form)).or_insert_with(encode).clone()
     }
 
     /// Follows the commit of a change. `informed` learns it from its reply's trace.
@@ -306,7 +345,7 @@ impl State {
         // Clients keep an inode in a realm that was created later, against races between several ranks.
         first.created = self.store.newest_snap();
 
-        let trace = encode_snap_trace(&chain);
+        let trace = encode_chain(&self.store, chain, self.reads_new_realms(client));
         let mut split_realms: Vec<Ino> = split.realms.into_iter().collect();
         let no_inodes = split.inodes.is_empty().then_some(&[][..]);
         for inodes in split.inodes.chunks(SPLIT_INODES).chain(no_inodes) {
@@ -320,13 +359,12 @@ impl State {
         }
     }
 
-    /// Tells every client that a realm has gained or lost a snapshot.
+    /// Tells every client that a realm has gained, lost or renamed a snapshot.
     pub(crate) fn announce_snapshots(&mut self, realm: Ino, op: SnapOp) {
         self.namespace.traces.clear();
-        let update =
-            MClientSnap { op, split: realm, trace: self.snap_trace(realm), ..MClientSnap::default() };
         for client in self.sessions.clients().collect::<Vec<_>>() {
-            self.send(client, &update);
+            let trace = self.snap_trace(realm, client);
+            self.send(client, &MClientSnap { op, split: realm, trace, ..MClientSnap::default() });
         }
     }
 

@@ -7,7 +7,7 @@ use crate::undurable::Subject;
 use fs_types::client::{
     DentryTrace, DirStat, InodeStat, Lease, LeaseMask, ListingWriter, MClientReply, Trace,
 };
-use fs_types::{Caps, Frag, Ino};
+use fs_types::{Caps, FileType, Frag, Ino, Inode, InodeRecord, Mode};
 use mds_store::Entry;
 use types::SnapId;
 
@@ -22,6 +22,13 @@ pub(crate) struct ListedDir {
     /// How many more caps the client may get.
     new_caps: usize,
     gives_leases: bool,
+}
+
+/// The global realm has no inode. Stock shows it as an empty directory to clients that look its number up.
+fn global_realm_stat() -> InodeStat {
+    let mode = Mode::new(FileType::Dir, 0o755);
+    let inode = Inode { ino: Ino::GLOBAL_REALM, mode, nlink: 1, version: 1, ..Inode::default() };
+    InodeStat::new(&InodeRecord::default(), &inode, SnapId::HEAD)
 }
 
 impl Context<'_> {
@@ -145,6 +152,11 @@ impl Context<'_> {
     /// Puts the trace of a handler's reply into the message.
     pub fn fill_trace(&mut self, reply: &Reply, message: &mut MClientReply) {
         let Some(subject) = reply.target.or(reply.dentry.as_ref().map(|(dir, _)| *dir)) else { return };
+        if subject == Ino::GLOBAL_REALM {
+            return message
+                .set_trace(&Trace { dentry: None, target: Some(global_realm_stat()) }, self.features);
+        }
+
         let snap = reply.snap;
         let realm = self.state.store.realm_of(subject);
         let mut trace = Trace::default();
@@ -176,6 +188,6 @@ impl Context<'_> {
 
         trace.target = reply.target.and_then(|ino| self.stat_with_cap(ino, snap, realm, true));
         message.set_trace(&trace, self.features);
-        message.snap_trace = self.state.snap_trace(realm);
+        message.snap_trace = self.state.snap_trace(realm, self.client);
     }
 }

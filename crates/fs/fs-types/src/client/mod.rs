@@ -30,4 +30,4 @@ pub use session::{
     CapAuth, CapMatch, ClientMetadata, MClientReclaim, MClientReclaimReply, MClientSession, MetricSpec,
     ReclaimFlags, SessionFlags, SessionOp, feature,
 };
-pub use snap::{MClientSnap, RealmInfo, SnapOp, decode_snap_trace, encode_snap_trace};
+pub use snap::{MClientSnap, RealmInfo, SnapOp, decode_snap_trace, encode_new_snap_trace, encode_snap_trace};

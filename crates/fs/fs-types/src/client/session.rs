@@ -40,8 +40,9 @@ pub mod feature {
     pub const OP_GETVXATTR: usize = 17;
     /// A request's head has 32 bits for the count of retries.
     pub const WIDE_RETRY_COUNT: usize = 18;
-    /// A request's head names the owner of a new inode, which an idmapped mount needs. It does not depend on
-    /// bit 19, which would change the encoding of realms.
+    /// Realms come with the time and the version of their `.snap`, in another encoding.
+    pub const NEW_SNAPREALM_INFO: usize = 19;
+    /// A request's head names the owner of a new inode, which an idmapped mount needs.
     pub const HAS_OWNER_UIDGID: usize = 20;
     /// The client checks opens that it does not send against [`super::CapAuth`]s.
     pub const MDS_AUTH_CAPS_CHECK: usize = 21;

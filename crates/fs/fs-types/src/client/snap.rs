@@ -2,6 +2,7 @@
 
 use crate::ids::Ino;
 use crate::macros::{codes, payload, repeat};
+use crate::realm::SnapdirStat;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use types::SnapId;
@@ -61,7 +62,14 @@ pub fn encode_snap_trace<'a>(realms: impl IntoIterator<Item = &'a RealmInfo>) ->
     e.finish()
 }
 
-/// The realms of a snap trace.
+/// The same for a client with [`super::feature::NEW_SNAPREALM_INFO`] (`SnapRealmInfoNew`).
+pub fn encode_new_snap_trace(realms: &[(RealmInfo, SnapdirStat)]) -> Bytes {
+    let mut e = Encoder::new(Features::ALL);
+    realms.iter().for_each(|realm| e.versioned(1, 1, |e| e.put(realm)));
+    e.finish()
+}
+
+/// The realms of a snap trace in the first form.
 pub fn decode_snap_trace(trace: &Bytes) -> Result<Vec<RealmInfo>, DencError> {
     let mut d = Decoder::new(trace);
     std::iter::from_fn(|| (!d.is_empty()).then(|| d.get())).collect()

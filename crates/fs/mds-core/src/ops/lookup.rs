@@ -47,6 +47,11 @@ pub(super) fn by_number(
 ) -> Result<Reply, Stop> {
     let ino = request.path.ino;
     let snap = if args.snap == SnapId(0) { SnapId::HEAD } else { args.snap };
+    if (ino, snap) == (Ino::GLOBAL_REALM, SnapId::HEAD) {
+        cx.check(request, Ino::ROOT, Access::NONE)?;
+        return Ok(Reply { target: Some(ino), ..Reply::default() });
+    }
+
     let mut at = ino;
     if snap == SnapId::HEAD || args.parent == Ino::NONE {
         cx.load(ino)?;

@@ -81,6 +81,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         let id = txn.create_snapshot(dir, &name, stamp);
         realm.snaps.insert(id, SnapInfo { id, ino: dir, stamp, name, metadata: metadata(request) });
         (realm.seq, realm.created, realm.last_created) = (id, id, id);
+        realms::touch_snapdir(&mut realm, stamp);
         txn.set_realm(dir, Some(realm));
         id
     });
@@ -102,6 +103,7 @@ pub(super) fn remove(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         let seq = txn.destroy_snapshot(id);
         realm.snaps.remove(&id);
         (realm.seq, realm.last_destroyed) = (seq, seq);
+        realms::touch_snapdir(&mut realm, stamp);
         txn.set_realm(dir, Some(realm));
     });
     // After a failover this may be the first news of another snapshot, for which libcephfs would flush
@@ -124,7 +126,9 @@ pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         touch(txn.inode_mut(dir), stamp);
         txn.rename_snapshot(id, &name);
         realm.snaps.entry(id).and_modify(|snapshot| snapshot.name = name);
+        realms::touch_snapdir(&mut realm, stamp);
         txn.set_realm(dir, Some(realm));
     });
+    cx.state.announce_snapshots(dir, SnapOp::Update);
     Ok(Reply { target: Some(dir), snap: id, ..Reply::default() })
 }

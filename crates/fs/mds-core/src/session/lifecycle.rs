@@ -202,6 +202,11 @@ impl State {
             }
         }
 
+        // A client decodes realms by our bit, and we encode them by its own.
+        if has(feature::NEW_SNAPREALM_INFO) {
+            open.metadata.features.insert(feature::NEW_SNAPREALM_INFO);
+        }
+
         if has(feature::MDS_AUTH_CAPS_CHECK) {
             open.cap_auths = self.cap_auths(client);
         }

@@ -3,7 +3,7 @@
 use crate::lab::*;
 use crate::paths::write_context;
 use fs_types::client::*;
-use fs_types::{Ino, Mode};
+use fs_types::{Ino, Mode, SnapdirStat};
 use mds_core::Settings;
 use types::{Errno, SnapId};
 
@@ -58,6 +58,53 @@ fn a_snapshot_shows_its_time_and_cannot_be_changed() {
     lab.run(Op::Rmsnap, "d/.snap/s").unwrap();
     lab.drop_caps();
     assert_eq!((lab.strays(), lab.stat("d/.snap/s").err()), (0, Some(Errno::ENOENT)));
+}
+
+/// The version of `.snap` in the last message about a realm, as a client with the newer form reads it.
+fn last_snapdir(lab: &mut Lab, client: u64, realm: Ino) -> SnapdirStat {
+    let message =
+        lab.take::<MClientSnap>(client).into_iter().rfind(|message| message.split == realm).unwrap();
+    let mut decoder = denc::Decoder::new(&message.trace);
+    let ((versions, _length), info): (((u8, u8), u32), RealmInfo) = decoder.get().unwrap();
+    assert_eq!((versions, info.ino), ((1, 1), realm));
+    decoder.get().unwrap()
+}
+
+#[test]
+fn only_clients_that_ask_for_it_get_the_version_of_the_snapshots_directory() {
+    const NEW: u64 = 13;
+    let mut lab = Lab::new();
+    lab.mkdirs(&["d"]);
+    let dir = lab.ino("d");
+    assert!(!lab.mount(14, "allow *", &[]).metadata.features.has(feature::NEW_SNAPREALM_INFO));
+
+    lab.connect(NEW, "allow *");
+    let mut open = MClientSession::new(SessionOp::RequestOpen, 0);
+    open.metadata.features = feature::offered();
+    open.metadata.features.insert(feature::NEW_SNAPREALM_INFO);
+    lab.send(NEW, &open, 0);
+    assert!(lab.take::<MClientSession>(NEW)[0].metadata.features.has(feature::NEW_SNAPREALM_INFO));
+    lab.call(NEW, &getattr(dir));
+
+    mksnap(&mut lab, "d/.snap/a");
+    let last_modified = getattr(dir).stamp;
+    assert_eq!(last_snapdir(&mut lab, NEW, dir), SnapdirStat { last_modified, change_attr: 1 });
+
+    lab.two(Op::RenameSnap, "d/.snap/a", "d/.snap/b").unwrap();
+    assert_eq!(last_snapdir(&mut lab, NEW, dir).change_attr, 2);
+
+    lab.restart();
+    lab.run(Op::Rmsnap, "d/.snap/b").unwrap();
+    assert_eq!(last_snapdir(&mut lab, NEW, dir).change_attr, 3);
+    assert_eq!(decode_snap_trace(&lab.take::<MClientSnap>(Y).pop().unwrap().trace).unwrap()[0].ino, dir);
+}
+
+#[test]
+fn the_global_realm_is_found_by_its_number_and_takes_no_names() {
+    let mut lab = Lab::new();
+    let found = target(&lab.call(X, &request(Op::LookupIno(Default::default()), Ino::GLOBAL_REALM, "")));
+    assert_eq!((found.ino, found.mode.is_dir(), found.cap.cap_id), (Ino::GLOBAL_REALM, true, 0));
+    assert_eq!(lab.try_as(X, &create(Ino::GLOBAL_REALM, "f")).err(), Some(Errno::ESTALE));
 }
 
 #[test]
