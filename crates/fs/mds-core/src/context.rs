@@ -57,6 +57,8 @@ pub(crate) struct Footprint {
     pub is_synchronous: bool,
     /// The inode that it made, and whether a replay could make it again with that number.
     pub created: Option<(Ino, bool)>,
+    /// A listing that stops has found nothing up to this name. Its next run begins there.
+    pub resume_after: Option<Bytes>,
 }
 
 /// One run of a handler.

@@ -158,7 +158,7 @@ impl State {
         }
 
         let op = &request.message.op;
-        let adds_to_journal = op.is_write() && !matches!(op, Op::SetFileLock(_));
+        let adds_to_journal = op.is_write() && !matches!(op, Op::SetFileLock(_) | Op::ReaddirSnapdiff(_));
         let is_held_back = adds_to_journal && self.store.is_congested();
 
         let mut cx = Context::new(self, request.client, request.tid, request.is_replay);
@@ -174,6 +174,11 @@ impl State {
             Err(Stop::Blocked(blocked)) => {
                 let footprint = cx.footprint;
                 assert!(!footprint.has_committed, "a handler stopped after its transaction");
+                if let Some(name) = &footprint.resume_after {
+                    request.message.path2.path = name.clone();
+                    self.unpin_all(&std::mem::take(&mut request.pinned));
+                }
+
                 self.block(number, &mut request, blocked, &footprint);
                 return self.keep_waiting(number, request);
             }

@@ -18,7 +18,7 @@ pub use caps::{
 pub use filelock::{FileLock, FileLockArgs, LockRule, LockType};
 pub use op::{
     LookupInoArgs, MknodArgs, Op, OpenArgs, OpenFlags, ReaddirArgs, ReaddirFlags, SetattrArgs, SetattrMask,
-    SetxattrArgs, XattrFlags,
+    SetxattrArgs, SnapdiffArgs, XattrFlags,
 };
 pub use reconnect::{CapReconnect, MClientReconnect, RealmReconnect};
 pub use reply::{

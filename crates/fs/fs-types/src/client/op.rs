@@ -148,6 +148,14 @@ record! {
         offset_hash: u32,
     }
 
+    /// The arguments of readdir_snapdiff.
+    #[derive(Copy)]
+    SnapdiffArgs {
+        listing: ReaddirArgs,
+        /// The snapshot with which that of `path` is compared.
+        other: SnapId,
+    }
+
     /// The arguments of mknod.
     #[derive(Copy)]
     MknodArgs {
@@ -320,6 +328,8 @@ ops! {
     Rmsnap = 0x1401 "rmsnap",
     /// Renames the snapshot of `path2` to `path`.
     RenameSnap = 0x1403 "renamesnap",
+    /// Lists a part of the names that differ between two snapshots. Despite its number, it changes nothing.
+    ReaddirSnapdiff(args: SnapdiffArgs) = 0x1404 "readdir_snapdiff",
 }
 
 impl Default for Op {

@@ -13,6 +13,7 @@ mod locks;
 mod lookup;
 mod path;
 mod readdir;
+mod snapdiff;
 mod snapshots;
 mod vxattrs;
 mod xattrs;
@@ -52,6 +53,7 @@ pub(crate) fn handle(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         Op::Mksnap => snapshots::create(cx, request),
         Op::Rmsnap => snapshots::remove(cx, request),
         Op::RenameSnap => snapshots::rename(cx, request),
+        Op::ReaddirSnapdiff(args) => snapdiff::snapdiff(cx, request, args),
         Op::Unknown(_) => Err(Errno::EOPNOTSUPP.into()),
     }
 }

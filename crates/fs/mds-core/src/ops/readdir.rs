@@ -23,14 +23,14 @@ const MAX_ENTRIES: usize = 2048;
 const HEADER_BYTES: usize = 1024;
 
 /// What is left of a reply. Linux's client has allocated space for just as many names as it asks for.
-struct ReplyBudget {
+pub(super) struct ReplyBudget {
     entries: usize,
     bytes: usize,
     is_empty: bool,
 }
 
 impl ReplyBudget {
-    fn new(args: &ReaddirArgs) -> ReplyBudget {
+    pub fn new(args: &ReaddirArgs) -> ReplyBudget {
         let within = |wanted: u32, most: usize| if wanted == 0 { most } else { most.min(wanted as usize) };
         let bytes = within(args.max_bytes, MAX_BYTES).saturating_sub(HEADER_BYTES);
         ReplyBudget { entries: within(args.max_entries, MAX_ENTRIES), bytes, is_empty: true }
@@ -41,14 +41,14 @@ impl ReplyBudget {
     }
 
     /// The first entry always fits: a client would repeat an empty reply forever.
-    fn take(&mut self, bytes: usize) -> bool {
+    pub fn take(&mut self, bytes: usize) -> bool {
         let fits = std::mem::take(&mut self.is_empty) || (self.entries > 0 && bytes <= self.bytes);
         (self.entries, self.bytes) = (self.entries.saturating_sub(1), self.bytes.saturating_sub(bytes));
         fits
     }
 }
 
-fn entry_bytes(store: &Store, ino: Ino, snap: SnapId) -> usize {
+pub(super) fn entry_bytes(store: &Store, ino: Ino, snap: SnapId) -> usize {
     let tree = store.node(ino).map_or(0, |node| size_of_val(node.frag_tree().splits()));
     let variable = store.version(ino, snap).map_or(0, |version| {
         version.xattrs.as_bytes().len() + version.symlink.len() + version.inode.layout.namespace.len()
@@ -75,6 +75,14 @@ fn end_flags(from_start: bool, to_end: bool) -> ListingFlags {
     ListingFlags::FRAG_END.when(to_end) | ListingFlags::FRAG_COMPLETE.when(from_start && to_end)
 }
 
+/// The hash at which a listing goes on after a name, and one in the fragment to list.
+pub(super) fn first_hash(store: &Store, dir: Ino, after: &[u8], args: &ReaddirArgs) -> (u32, u32) {
+    let hash = if after.is_empty() { args.offset_hash } else { store.name_hash(dir, after) };
+
+    // After a fragment's end, clients ask for the next one with the last name that they got.
+    (hash, if args.frag.contains(hash) { hash } else { args.frag.first() })
+}
+
 pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &ReaddirArgs) -> Result<Reply, Stop> {
     let found = cx.resolve(&request.path)?;
     let dir = cx.checked(request, &found, Access::READ)?;
@@ -86,9 +94,7 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
     cx.acquire()?;
 
     let after = &request.path2.path[..];
-    let hash = if after.is_empty() { args.offset_hash } else { cx.state.store.name_hash(dir, after) };
-    // After a fragment's end, clients ask for the next one with the last name that they got.
-    let from = if args.frag.contains(hash) { hash } else { args.frag.first() };
+    let (hash, from) = first_hash(&cx.state.store, dir, after, args);
     let frag = cx.state.store.load_fragment(dir, from)?;
 
     // Those that fit if their inodes are plain. Each inode is looked at only once, when its turn comes.

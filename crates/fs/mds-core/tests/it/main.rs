@@ -11,5 +11,6 @@ mod quiesce;
 mod random;
 mod rights;
 mod sessions;
+mod snapdiff;
 mod snapshots;
 mod xattrs;
