@@ -11,6 +11,7 @@ use super::{adopt, luks, osd, passphrases, path_info, records, setup, units};
 use crate::package::INSTALLED;
 use crate::wire::{Files, Level};
 use anyhow::{Context, ensure};
+use cephx::KeyType;
 use deploy_core::Daemon;
 use deploy_core::disks::{Disks, LINKS, Record};
 use deploy_core::layout::Layout;
@@ -46,8 +47,9 @@ pub fn prepare(
     let Some((osd_paths, layout)) = examine(requested, share)? else { return Ok(Files::new()) };
     let ceph = Ceph::login("client.bootstrap-osd", bootstrap)?;
     ceph.query(&["fsid"]).context("the cluster does not take the key client.bootstrap-osd")?;
+    let key_type = secrets::key_type(&ceph.query(&["mon", "dump"])?);
     let begun = osd_paths.data.osd(share);
-    let mut record = begun.cloned().map_or_else(|| begin(requested, share, &osd_paths), Ok)?;
+    let mut record = begun.cloned().map_or_else(|| begin(requested, share, &osd_paths, key_type), Ok)?;
     partition(&record, &osd_paths, &layout)?;
 
     let secrets = Secrets::of(&record, begun.is_some())?;
@@ -90,7 +92,7 @@ pub fn prepare(
     Ok(passphrases::of_osd(&record.uuid, passphrase.expose(), Some(&lockbox.secret)))
 }
 
-fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths) -> anyhow::Result<Record> {
+fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths, key_type: KeyType) -> anyhow::Result<Record> {
     let OsdPaths { data, journal, db } = osd_paths;
     let uuid = new_uuid();
     let new_link = || format!("{BY_GUID}{}", new_uuid());
@@ -114,7 +116,7 @@ fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths) -> anyhow::Result<
         uuid,
     };
 
-    secrets::begin(&record)?;
+    secrets::begin(&record, key_type)?;
     records::save(&record)?;
     Ok(record)
 }

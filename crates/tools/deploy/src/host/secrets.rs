@@ -21,9 +21,15 @@ fn kept(record: &Record) -> &'static str {
     if record.requested.is_encrypted { "cephx_lockbox_secret" } else { "cephx_secret" }
 }
 
+/// The type of a new key, by the output of `mon dump`. Monitors of Ceph that name one may refuse all others.
+pub fn key_type(mon_dump: &str) -> KeyType {
+    let preferred = mon_dump.lines().find_map(|line| line.strip_prefix("auth_preferred_cipher "));
+    preferred.and_then(KeyType::parse).filter(|kind| *kind != KeyType::None).unwrap_or(KeyType::Aes)
+}
+
 /// Makes that key.
-pub fn begin(record: &Record) -> anyhow::Result<()> {
-    let key = CryptoKey::generate(KeyType::Aes, &runtime::System).to_base64();
+pub fn begin(record: &Record, kind: KeyType) -> anyhow::Result<()> {
+    let key = CryptoKey::generate(kind, &runtime::System).to_base64();
     put(&records::key_path(record), &json!({kept(record): key}).to_string(), 0o600, "root")
 }
 
@@ -36,13 +42,14 @@ impl Secrets {
         if !record.requested.is_encrypted {
             return Ok(Secrets { cephx: secret, luks: None });
         }
+        let kind = CryptoKey::from_base64(&secret)?.kind();
         let lockbox = Lockbox { uuid: record.uuid.clone(), secret };
 
         // If the monitors have a passphrase and fail to give it, `osd new` refuses the key of a new one.
         let known = is_resumed.then(|| lockbox.passphrase().ok()).flatten();
         let passphrase = known.unwrap_or_else(Passphrase::generate);
         let digest = Sha256::new().chain_update("cephx ").chain_update(passphrase.expose()).finalize();
-        let key = CryptoKey::from_secret(KeyType::Aes, runtime::System::now(), &digest[..16])?;
+        let key = CryptoKey::from_secret(kind, runtime::System::now(), &digest[..kind.secret_len()])?;
         Ok(Secrets { cephx: key.to_base64(), luks: Some((lockbox, passphrase)) })
     }
 
