@@ -53,10 +53,10 @@ impl Obstacle {
         let text = match self {
             Obstacle::FormatOne => "It has images of format 1. Convert them with `rbd migration`.",
             Obstacle::Mirroring => {
-                "It is mirrored. Run `rbd mirror pool disable`, and enable mirroring again after the takeover."
+                "It is mirrored. Run `rbd mirror pool disable`, and enable it again after the takeover."
             }
             Obstacle::Csi => {
-                "It has volumes of ceph-csi, whose handles contain the ids of pool and image. Both would change."
+                "It has volumes of ceph-csi. Their handles need the ids of pool and image, which change."
             }
             Obstacle::Tasks => "The manager has tasks for it. Wait until `ceph rbd task list` is empty.",
             Obstacle::Journaling => "It has a journal. Run `rbd feature disable IMAGE journaling`.",

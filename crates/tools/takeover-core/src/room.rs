@@ -88,8 +88,8 @@ fn place(crush: &mut CrushMap, id: PoolId, pool: &PgPool) -> Result<Vec<i32>, St
         osds.retain(|osd| *osd != ITEM_NONE);
         if osds.len() < pool.size.into() {
             return Err(format!(
-                "Its rule {name} finds {} of the {} OSDs that it needs among the new ones. Give disks in more \
-                 failure domains, and of the rule's device class if it has one.",
+                "Its rule {name} finds {} of the {} OSDs that it needs among the new ones. Give disks in \
+                 more failure domains, and of the rule's device class if it has one.",
                 osds.len(),
                 pool.size
             ));

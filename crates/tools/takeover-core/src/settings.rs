@@ -106,6 +106,12 @@ pub fn copy(name: &str, kind: PoolKind, old: &PgPool, new: &PgPool) -> Vec<Value
     commands.extend(changed.map(|(bit, setting)| set(name, setting, old.has_flag(*bit))));
 
     for (key, value) in old.opts.0.iter().filter(|(key, value)| new.opts.0.get(key) != Some(value)) {
+        // `fs new` gives a metadata pool a minimum that `osd pool set` refuses, and will at the switch.
+        let is_above_pg_num = matches!(value, PoolOpt::Int(count) if *count > new.pg_num.into());
+        if *key == opt::PG_NUM_MIN && is_above_pg_num && kind == PoolKind::FileSystem {
+            continue;
+        }
+
         commands.extend(carried(*key).map(|setting| match value {
             PoolOpt::Str(text) => set(name, setting, text),
             PoolOpt::Int(number) => set(name, setting, number),
@@ -138,7 +144,8 @@ fn applications(name: &str, kind: PoolKind, old: &PgPool, new: &PgPool) -> Vec<V
         let changed =
             pairs.iter().filter(|(key, value)| present.and_then(|own| own.get(*key)) != Some(value));
         commands.extend(changed.map(|(key, value)| {
-            json!({"prefix": "osd pool application set", "pool": name, "app": application, "key": key, "value": value})
+            let prefix = "osd pool application set";
+            json!({"prefix": prefix, "pool": name, "app": application, "key": key, "value": value})
         }));
     }
     commands

@@ -125,8 +125,8 @@ pub async fn late_writes(cluster: &Cluster, folder: &Folder, plan: &Plan) -> any
         let changed = objects::late_writes(cluster, folder, pool, pools::filter(pool)).await?;
         if !changed.is_empty() {
             let text = format!(
-                "A client has changed objects there after the switch: {}. Restart that client, copy what it wrote \
-                 to the pool {}, and add --discard-late-writes.",
+                "A client has changed objects there after the switch: {}. Restart that client, copy what \
+                 it wrote to the pool {}, and add --discard-late-writes.",
                 changed.join(", "),
                 pool.name
             );

@@ -76,7 +76,7 @@ enum Command {
 
 #[derive(clap::Args)]
 struct StartArgs {
-    /// A blank disk, partition or folder for a new OSD; repeat it. Add ,class=CLASS to choose its device class
+    /// A blank disk, partition or folder for a new OSD; repeat it. Add ,class=CLASS for a device class
     #[arg(long = "osd", value_name = "HOST:DEVICE")]
     osds: Vec<NewOsd>,
     /// Change nothing, and show the plan and what stands in its way

@@ -114,8 +114,8 @@ impl<'a> Run<'a> {
         report.findings(findings)?;
         ensure!(
             !needs_confirmation,
-            "nothing stands in the way. A commit deletes the old pools and retires Ceph's daemons, and cannot be \
-             rolled back: repeat it with --yes-i-really-mean-it"
+            "nothing stands in the way. A commit deletes the old pools and retires Ceph's daemons, and \
+             cannot be rolled back: repeat it with --yes-i-really-mean-it"
         );
         Ok(())
     }
@@ -205,9 +205,7 @@ impl<'a> Run<'a> {
             Step::ReplaceMdss => self.hosts().replace_mdss(cluster).await?,
             Step::RetireOsds => {
                 if let Some(pool) = survey::pool_on_ceph(&*cluster.osdmap().await) {
-                    bail!(
-                        "the pool {pool} is on Ceph's OSDs: copy its data to one with a rule of loligo, and delete it"
-                    );
+                    bail!("the pool {pool} is on Ceph's OSDs: save its data, and delete it");
                 }
                 self.hosts().retire_osds(cluster, &self.journal.osds).await?;
             }
@@ -260,7 +258,6 @@ impl<'a> Run<'a> {
     async fn finalize(&self, cluster: &Cluster) -> anyhow::Result<()> {
         pools::remove_managers(cluster).await?;
         rules::replace_originals(cluster).await?;
-        pools::restore_autoscaler(cluster, &self.journal.plan).await?;
 
         let commands = [
             json!({"prefix": "format-level finalize"}),
@@ -270,6 +267,8 @@ impl<'a> Run<'a> {
             cluster.mon_when_ready(command, FINALIZE_LIMIT).await?;
         }
 
+        // The monitors of a cluster that is not finalized have no autoscaler.
+        pools::restore_autoscaler(cluster, &self.journal.plan).await?;
         self.hosts().hand_over(cluster).await?;
         self.release(cluster).await
     }

@@ -34,7 +34,9 @@ proptest! {
     }
 
     #[test]
-    fn the_operators_text_comes_back(caps in "allow r( pool[ =](vms|'vms'|x))?( ?[,;] ?allow w( pool=(vms|x))?){0,3}") {
+    fn the_operators_text_comes_back(
+        caps in "allow r( pool[ =](vms|'vms'|x))?( ?[,;] ?allow w( pool=(vms|x))?){0,3}"
+    ) {
         prop_assert_eq!(without_retired_pools(&with_retired_pools(&caps, &POOLS), &POOLS), caps);
     }
 }

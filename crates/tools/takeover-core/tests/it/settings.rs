@@ -34,7 +34,7 @@ fn each_flag_that_an_operator_sets_is_carried_or_named() {
     let of_the_data = flag::SELFMANAGED_SNAPS | flag::POOL_SNAPS | flag::INCOMPLETE_CLONES | flag::HASHPSPOOL;
     let refused = flag::EIO | flag::CRIMSON;
     for (bit, name) in flag::NAMES.iter().enumerate() {
-        let flags = 1 << bit & !(states | of_the_data | refused);
+        let flags = (1 << bit) & !(states | of_the_data | refused);
         assert_eq!(mentions(&PgPool { flags, ..blank() }).contains(name), flags != 0, "{name}");
     }
 }
@@ -48,4 +48,12 @@ fn nothing_is_done_to_a_successor_that_is_equal() {
 
     assert_eq!(settings::copy("p", PoolKind::Objects, &pool, &pool), [Value::Null; 0]);
     assert_eq!(settings::limits("p", &pool, &pool), [Value::Null; 0]);
+}
+
+#[test]
+fn a_small_metadata_pool_is_not_given_a_minimum_that_the_monitors_refuse() {
+    let new = PgPool { pg_num: 4, ..blank() };
+    let mut old = new.clone();
+    old.opts.0.insert(opt::PG_NUM_MIN, PoolOpt::Int(16));
+    assert_eq!(settings::copy("p", PoolKind::FileSystem, &old, &new), [Value::Null; 0]);
 }

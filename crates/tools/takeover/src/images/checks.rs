@@ -92,8 +92,8 @@ pub async fn notes(cluster: &Cluster, pools: &[i64], all: &[Found]) -> anyhow::R
     }
 
     if !all.is_empty() {
-        let text = "Between the switch and the commit, Linux's driver (`rbd map`) cannot map them, and they cannot \
-                    be removed. They get new ids.";
+        let text = "Between the switch and the commit, Linux's driver (`rbd map`) cannot map them, and \
+                    they cannot be removed. They get new ids.";
         findings.push(Finding::note(format!("{} images", all.len()), text));
     }
 
@@ -103,7 +103,8 @@ pub async fn notes(cluster: &Cluster, pools: &[i64], all: &[Found]) -> anyhow::R
     let mib = sizes.map(|header| header.size >> 20).sum::<u64>();
     if !parents.is_empty() {
         let text = format!(
-            "They hold up to {mib} MiB, and are copied while clients are stopped, unless you switch with --parents-later."
+            "They hold up to {mib} MiB, and are copied while clients are stopped, unless you switch \
+             with --parents-later."
         );
         findings.push(Finding::note(format!("{} images with clones", parents.len()), text));
     }
@@ -143,8 +144,8 @@ pub async fn clients(cluster: &Cluster, route: &Route) -> anyhow::Result<Vec<Fin
 
 /// The images that a client which was never stopped has created in an old pool.
 pub async fn stragglers(cluster: &Cluster, route: &Route) -> anyhow::Result<Vec<Finding>> {
-    let text = "It was created in the old pool after the switch. Restart the client that made it, and move it to \
-                the new pool with `rbd migration prepare`.";
+    let text = "It was created in the old pool after the switch. Restart the client that made it, and move \
+                it to the new pool with `rbd migration prepare`.";
     let all = scan(cluster, route.sources()).await?;
     let stragglers = all.iter().filter(|image| image.as_source(route).is_none());
     Ok(stragglers.map(|image| Finding::refusal(format!("image {}", image.spec()), text)).collect())
@@ -193,8 +194,8 @@ pub async fn still_reading(cluster: &Cluster, readers: &[(ImageId, u64)]) -> any
         let pool = cluster.pool(image.pool).in_namespace(image.namespace.clone());
         let image_name = rbd::directory::name_of(&pool, &image.id).await.unwrap_or_else(|_| image.id.clone());
         let text = format!(
-            "{name} at {addr} opened it before its parent was copied, and still reads the old pool. Restart that \
-             client, or migrate its guest to another host."
+            "{name} at {addr} opened it before its parent was copied, and still reads the old pool. \
+             Restart that client, or migrate its guest to another host."
         );
         findings.push(Finding::refusal(format!("image {}/{image_name}", pool_spec(&pool)), text));
     }
