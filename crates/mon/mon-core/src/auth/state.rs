@@ -2,12 +2,14 @@
 
 use super::keys::{caps_of, key_name};
 use crate::mkfs::check_cap;
+use cephx::crypto::KeyType;
 use cephx::env::Env;
 use cephx::keyserver::{AuthConfig, EntityAuth, KeyServerData, RotatingSecrets};
 use cephx::proto::AuthName;
 use denc::Decoder;
 use replica::{Batch, PendingChanges, Stored, Table, encoded};
 use std::collections::BTreeMap;
+use types::EntityType;
 
 const ENTITY: &str = "auth/entity/";
 const GID_KEY: &str = "auth/max_global_id";
@@ -163,7 +165,15 @@ impl Pending<'_> {
             }
         }
 
-        if data.rotate(config, env) {
+        // A cluster that came from Ceph with the stronger cipher keeps it.
+        let mut config = config.clone();
+        let of_osds = data.rotating_secrets.get(&EntityType::OSD.0.into());
+        let newest = of_osds.and_then(|rotating| rotating.secrets.values().next_back());
+        if newest.is_some_and(|secret| secret.key.kind() == KeyType::Aes256k) {
+            config.service_key_type = KeyType::Aes256k;
+        }
+
+        if data.rotate(&config, env) {
             for (service, v) in data.rotating_secrets {
                 self.rotating.set(service.to_string(), v);
             }
@@ -182,6 +192,31 @@ impl Pending<'_> {
 
         if max != self.gid_max {
             batch.put(GID_KEY, encoded(&max));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cephx::env::testing::TestEnv;
+
+    #[test]
+    fn rotation_keeps_the_cipher_of_service_secrets() {
+        let env = TestEnv::new(7);
+        let osd = u32::from(EntityType::OSD.0);
+        for kind in [KeyType::Aes, KeyType::Aes256k] {
+            let mut old = RotatingSecrets::default();
+            old.rotate(kind, AuthConfig::default().service_ticket_ttl, &env);
+            old.secrets.pop_first();
+            let state = State::load(&mut Stored::from([(format!("auth/rotating/{osd}"), encoded(&old))]));
+
+            let mut work = Work::default();
+            let mut pending = state.pending_auth(&mut work);
+            pending.rotate(&AuthConfig::default(), &env);
+            let new = pending.rotating.get(&osd.to_string()).unwrap();
+            assert!(new.max_ver > old.max_ver);
+            assert_eq!(new.get(new.max_ver).unwrap().kind(), kind);
         }
     }
 }
