@@ -31,7 +31,8 @@ pub async fn disable(cluster: &Cluster, folder: &Folder) -> anyhow::Result<()> {
 pub async fn restore(cluster: &Cluster, folder: &Folder) -> anyhow::Result<()> {
     if folder.load::<String>(RECORD)?.is_some() {
         aside("Enabling the manager's module cephadm");
-        cluster.mon(json!({"prefix": "mgr module enable", "module": MODULE})).await?;
+        // A roll-back must not depend on a manager that runs and offers the module.
+        cluster.mon(json!({"prefix": "mgr module enable", "module": MODULE, "force": "--force"})).await?;
         folder.remove(RECORD)?;
     }
     Ok(())
