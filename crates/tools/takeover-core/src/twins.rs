@@ -125,6 +125,14 @@ pub fn redirect_rules(crush: &mut CrushMap) -> Result<(), CrushError> {
             crush.rules[id] = Some(rule);
         }
     }
+
+    // Ceph 20 deletes the rule of an erasure coded pool with the pool.
+    for (id, name) in crush.rule_name_map.clone() {
+        let missing = name.strip_suffix(SUFFIX).filter(|original| crush.rule_id(original).is_none());
+        if let (Some(original), Some(rule)) = (missing, crush.rule(id).cloned()) {
+            crush.add_rule(original, rule)?;
+        }
+    }
     Ok(())
 }
 

@@ -78,6 +78,7 @@ fn the_twins_end_up_with_the_former_names_and_rules() {
     map.pools = Arc::default();
     (0..6).for_each(|id| Arc::make_mut(&mut map.crush).remove_item(id).unwrap());
     Arc::make_mut(&mut map.crush).add_bucket("later", "host").unwrap();
+    Arc::make_mut(&mut map.crush).remove_rule("fast").unwrap();
 
     // A repeated step begins with the first edit again.
     for _ in 0..2 {
