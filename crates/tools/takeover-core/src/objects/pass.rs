@@ -198,9 +198,8 @@ impl<R: Rados> PoolCopy<'_, R> {
         report: &mut PassReport,
         step: &dyn Fn(),
     ) -> Result<(), CopyError> {
-        // A removed object is forgotten first: once its copy is gone, no later pass would come across it.
-        let headless = outdated.iter().filter(|observed| observed.source.head.is_none());
-        let forgotten: Vec<_> = headless.map(|observed| (observed.object.clone(), None)).collect();
+        // They are forgotten first: if one ends up in neither pool, no later pass comes across it.
+        let forgotten: Vec<_> = outdated.iter().map(|observed| (observed.object.clone(), None)).collect();
         self.ledger.update(&forgotten).map_err(CopyError::Ledger)?;
 
         let copies = stream::iter(outdated).map(|observed| async move {
