@@ -1,4 +1,5 @@
-//! The journal and the purge queue of rank 0: reading them, and writing them to another pool.
+//! The journal and the purge queue of rank 0: reading them, and writing them to another pool. Also the
+//! sessions and snapshots that its tables have.
 
 use super::translation::Translation;
 use crate::objects::CopyError;
@@ -6,12 +7,13 @@ use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, Encode, Encoder, Features};
 use fs_types::event::Event;
 use fs_types::stored::{
-    JournalHeader, JournalPointer, SessionMapHeader, SessionRecord, StreamFormat, read_entry, write_entry,
+    JournalHeader, JournalPointer, SessionMapHeader, SessionRecord, SnapTable, StreamFormat, read_entry,
+    write_entry,
 };
 use fs_types::{ClientId, Ino};
 use rados_core::{Op, Pool, Rados};
-use std::collections::BTreeMap;
-use types::Errno;
+use std::collections::{BTreeMap, BTreeSet};
+use types::{Errno, SnapId};
 
 fn refused(name: &str, why: impl ToString) -> CopyError {
     CopyError::Refused { object: format!("the object {name}"), why: why.to_string() }
@@ -181,6 +183,12 @@ pub async fn rewrite_logs<R: Rados>(
     rewrite_log(LogReader::journal(source).await?, target, |entry| translation.event(entry)).await?;
     let purge_queue = LogReader::open(source, Ino::PURGE_QUEUE).await?;
     rewrite_log(purge_queue, target, |entry| translation.purge_item(&entry)).await
+}
+
+/// The snapshots that existed when the MDS last stored their table.
+pub async fn stored_snaps<R: Rados>(pool: &Pool<R>) -> Result<BTreeSet<SnapId>, CopyError> {
+    let table: SnapTable = read_whole(pool, SnapTable::OBJECT).await?;
+    Ok(table.state.snaps.into_keys().collect())
 }
 
 /// The open sessions, as a replay would find them. One that is only in the journal lacks its key's name.

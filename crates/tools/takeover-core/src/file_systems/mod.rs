@@ -9,7 +9,7 @@ mod stage;
 mod survey;
 mod translation;
 
-pub use logs::{rewrite_logs, sessions};
+pub use logs::{rewrite_logs, sessions, stored_snaps};
 pub use settings::{FileSystem, FsDump, Settings};
 pub use stage::{Progress, Side, Stage};
 pub use survey::find_obstacles;

@@ -4,10 +4,10 @@ use crate::objects::{Part, Rules, Scope};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Features};
 use fs_types::event::{Event, MetaBlob, TableOp};
-use fs_types::stored::{Backtrace, BaseInode, Dentry, Linkage, PurgeItem, SnapTable};
+use fs_types::stored::{Backtrace, BaseInode, Dentry, Linkage, PurgeItem, SnapTable, parse_dentry_key};
 use fs_types::{Ino, Inode, InodeRecord, Layout};
 use rados_core::op::Listed;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{PoolId, SnapId};
 
@@ -17,8 +17,9 @@ const RANKS_MAX: u64 = 0x100;
 pub struct Translation {
     /// Each pool of the file system, with the one that takes its place.
     pub pools: BTreeMap<PoolId, PoolId>,
-    /// True to refuse what loligo's MDS cannot serve.
-    pub is_for_loligo: bool,
+    /// With the snapshots that exist, it refuses what loligo's MDS cannot serve in them or in the head.
+    /// What only removed snapshots see stays stored for an unknown time, and is no obstacle.
+    pub checked_snaps: Option<BTreeSet<SnapId>>,
 }
 
 fn decoded<T: Decode>(what: &str, bytes: &Bytes) -> Result<T, String> {
@@ -53,8 +54,15 @@ impl Translation {
         translated.collect()
     }
 
-    /// Why an inode cannot come. `is_present` is false for a version that only snapshots see.
-    fn obstacle(&self, inode: &Inode, is_present: bool) -> Option<String> {
+    /// True for a version of an inode that a client can reach, if there is a check at all.
+    fn is_checked(&self, inode: &Inode, first: SnapId, last: SnapId) -> bool {
+        let Some(snaps) = &self.checked_snaps else { return false };
+        let is_linked = last == SnapId::HEAD && inode.nlink > 0;
+        is_linked || snaps.range(first..).next().is_some_and(|snap| *snap <= last)
+    }
+
+    /// Why an inode cannot come.
+    fn obstacle(&self, inode: &Inode) -> Option<String> {
         let pool = inode.layout.pool;
         if inode.rare.fscrypt {
             Some(
@@ -72,19 +80,19 @@ impl Translation {
                 "has inline data, which loligo's MDS lacks. Turn inline_data off, and rewrite the file."
                     .into(),
             )
-        } else if is_present && inode.mode.is_file() && inode.size > 0 && !self.pools.contains_key(&pool) {
+        } else if inode.mode.is_file() && inode.size > 0 && !self.pools.contains_key(&pool) {
             Some(format!(
                 "has its data in pool {pool}, which is not one of the file system. Add the pool with `ceph fs \
-                 add_data_pool`, or remove the file."
+                 add_data_pool`, or remove the file and its snapshots."
             ))
         } else {
             None
         }
     }
 
-    fn inode(&self, inode: &mut Inode, is_present: bool) -> Result<(), String> {
-        if self.is_for_loligo
-            && let Some(obstacle) = self.obstacle(inode, is_present)
+    fn inode(&self, inode: &mut Inode, first: SnapId, last: SnapId) -> Result<(), String> {
+        if self.is_checked(inode, first, last)
+            && let Some(obstacle) = self.obstacle(inode)
         {
             return Err(format!("holds the inode {:#x}, which {obstacle}", inode.ino.0));
         }
@@ -98,11 +106,11 @@ impl Translation {
         Ok(())
     }
 
-    fn record(&self, record: &mut InodeRecord) -> Result<(), String> {
-        self.inode(&mut record.inode, true)?;
+    fn record(&self, record: &mut InodeRecord, first: SnapId, last: SnapId) -> Result<(), String> {
+        self.inode(&mut record.inode, first, last)?;
         if !record.rare.old_inodes.is_empty() {
-            for old in record.rare.old_inodes.values_mut() {
-                self.inode(&mut old.inode, false)?;
+            for (last, old) in &mut record.rare.old_inodes {
+                self.inode(&mut old.inode, old.first, *last)?;
             }
         }
         Ok(())
@@ -112,22 +120,22 @@ impl Translation {
         let name = key.escape_ascii();
         let mut dentry: Dentry = decoded(&format!("the entry {name}"), &value)?;
         let Linkage::Primary(record) = &mut dentry.linkage else { return Ok(value) };
-        self.record(record).map_err(|why| format!("under the key {name} {why}"))?;
+        let last = parse_dentry_key(key).map_or(SnapId::HEAD, |(_, last)| last);
+        self.record(record, dentry.first, last).map_err(|why| format!("under the key {name} {why}"))?;
         Ok(encoded(&dentry))
     }
 
     fn base_inode(&self, value: &Bytes) -> Result<Bytes, String> {
         let mut base: BaseInode = decoded("an inode", value)?;
-        self.record(&mut base.0)?;
+        self.record(&mut base.0, SnapId(0), SnapId::HEAD)?;
         Ok(encoded(&base))
     }
 
     fn snap_table(&self, value: &Bytes) -> Result<Bytes, String> {
         let mut table: SnapTable = decoded("a table", value)?;
         let state = &mut table.state;
-        if self.is_for_loligo
-            && state.snaps.keys().next().is_some_and(|oldest| *oldest < state.realms_v2_since)
-        {
+        let has_old_realms = state.snaps.keys().next().is_some_and(|oldest| *oldest < state.realms_v2_since);
+        if has_old_realms && self.checked_snaps.is_some() {
             return Err("has snapshots from before Ceph 13.2. Remove them, or scrub / and ~mdsdir with \
                         `force,recursive,repair`."
                 .into());
@@ -158,7 +166,10 @@ impl Translation {
 
     fn blob(&self, blob: &mut MetaBlob) -> Result<(), String> {
         let named = blob.lumps.iter_mut().flat_map(|(_, lump)| &mut lump.full);
-        blob.roots.iter_mut().chain(named).try_for_each(|bit| self.record(&mut bit.record))
+        blob.roots
+            .iter_mut()
+            .chain(named)
+            .try_for_each(|bit| self.record(&mut bit.record, bit.first, bit.last))
     }
 
     /// An entry of the journal.
@@ -180,8 +191,7 @@ impl Translation {
             }
             Event::Other { code, .. } => {
                 return Err(format!(
-                    "has an event of the type {code}, which is unknown or about several ranks. Run `flush \
-                     journal` on the MDS."
+                    "has an event of the type {code}, which is unknown or about several ranks."
                 ));
             }
             _ => return Ok(entry),

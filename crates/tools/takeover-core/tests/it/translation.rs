@@ -5,7 +5,8 @@ use bytes::Bytes;
 use denc::{Decode, Decoder, Encode, Encoder, Features};
 use fs_types::event::{Event, FullBit, MetaBlob, Update};
 use fs_types::stored::{
-    Backtrace, Dentry, JournalHeader, JournalPointer, Linkage, PurgeItem, StreamFormat, read_entry, write_entry,
+    Backtrace, Dentry, JournalHeader, JournalPointer, Linkage, PurgeItem, StreamFormat, read_entry,
+    write_entry,
 };
 use fs_types::{Ino, InodeRecord, Layout, OldInode};
 use rados_core::op::Listed;
@@ -17,7 +18,7 @@ const OBJECT_SIZE: u32 = 65536;
 
 fn translation() -> Translation {
     let pools = [(OLD, NEW), (PoolId(5), PoolId(16)), (PoolId(6), PoolId(15))];
-    Translation { pools: pools.into(), is_for_loligo: true }
+    Translation { pools: pools.into(), checked_snaps: Some([SnapId(4)].into()) }
 }
 
 fn named(nspace: &'static str, name: &'static str) -> Listed {
@@ -35,6 +36,7 @@ fn record(pool: i64, former: i64) -> InodeRecord {
     let old = OldInode { inode: record.inode.clone(), ..OldInode::default() };
     record.rare.old_inodes.insert(SnapId(3), old);
     record.inode.layout = Layout::in_pool(PoolId(pool)).into();
+    record.inode.nlink = 1;
     record.inode.rare.old_pools = vec![PoolId(4), PoolId(former)];
     record
 }
@@ -64,20 +66,22 @@ fn inodes_and_backtraces_name_the_new_pools_and_others_objects_stay() {
 }
 
 #[test]
-fn what_our_mds_cannot_serve_is_refused_only_on_the_way_to_it() {
+fn what_our_mds_cannot_serve_is_refused_only_on_the_way_to_it_and_where_a_client_can_see_it() {
     let mut encrypted = record(5, 6);
     encrypted.inode.rare.fscrypt = true;
     let mut inline = record(5, 6);
     inline.inode.rare.inline_data = "small".into();
 
-    let back = Translation { is_for_loligo: false, ..translation() };
+    let back = Translation { checked_snaps: None, ..translation() };
     for (record, cause) in [(encrypted, "fscrypt"), (inline, "inline data")] {
-        let rewrite = |translation: &Translation| {
-            let part = Part::OmapValue(b"f_head");
+        let rewrite = |translation: &Translation, key: &str| {
+            let part = Part::OmapValue(key.as_bytes());
             MetadataRules(translation).rewrite(&named("", "1.00000000"), part, dentry(record.clone()))
         };
-        assert!(rewrite(&translation()).unwrap_err().contains(cause));
-        assert!(rewrite(&back).is_ok());
+        assert!(rewrite(&translation(), "f_head").unwrap_err().contains(cause));
+        assert!(rewrite(&translation(), "f_4").unwrap_err().contains(cause));
+        assert!(rewrite(&translation(), "f_3").is_ok());
+        assert!(rewrite(&back, "f_head").is_ok());
     }
 }
 
@@ -125,7 +129,10 @@ fn read_log<T: Decode>(lab: &Lab, ino: Ino) -> Vec<T> {
 fn journal_and_purge_queue_are_translated_across_their_objects() {
     let events = |pool, former| {
         let roots = vec![FullBit { record: record(pool, former), ..FullBit::default() }];
-        vec![Event::Update(Update { blob: MetaBlob { roots, ..MetaBlob::default() }, ..Update::default() }); 200]
+        vec![
+            Event::Update(Update { blob: MetaBlob { roots, ..MetaBlob::default() }, ..Update::default() });
+            200
+        ]
     };
     let items = |pool, former| {
         let layout = Layout::in_pool(PoolId(pool));

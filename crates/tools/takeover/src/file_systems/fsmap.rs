@@ -8,6 +8,7 @@ use std::time::Duration;
 use takeover_core::file_systems::{FileSystem, FsDump, Settings, Side};
 use takeover_core::{FileSystemMove, PoolMove};
 use types::PoolId;
+use types::pool::{PoolOpt, opt};
 
 const ACTIVE_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -71,6 +72,31 @@ pub async fn create(cluster: &Cluster, fs: &FileSystemMove, side: Side) -> anyho
             cluster.mon(untag).await?;
         }
         cluster.mon(json!({"prefix": "fs add_data_pool", "fs_name": fs.name, "pool": name})).await?;
+    }
+    Ok(())
+}
+
+/// `fs new` sets three options of the metadata pool. This gives them the values of the pool that it replaces.
+pub async fn restore_pool_options(cluster: &Cluster, pool: &PoolMove, side: Side) -> anyhow::Result<()> {
+    let name = name_on(cluster, pool, side).await?;
+    let map = cluster.osdmap().await;
+    let former = map.pool(PoolId(id_on(pool, side.other())?)).context("the former metadata pool is gone")?;
+    let present = map.pool(PoolId(id_on(pool, side)?)).context("the metadata pool is gone")?;
+
+    for key in [opt::RECOVERY_PRIORITY, opt::PG_NUM_MIN, opt::PG_AUTOSCALE_BIAS] {
+        let value = match former.opts.0.get(&key) {
+            wanted if wanted == present.opts.0.get(&key) => continue,
+            // The monitors would refuse it.
+            Some(PoolOpt::Int(least)) if key == opt::PG_NUM_MIN && *least > i64::from(present.pg_num) => {
+                continue;
+            }
+            Some(PoolOpt::Int(number)) => number.to_string(),
+            Some(PoolOpt::Double(number)) => number.to_string(),
+            Some(PoolOpt::Str(text)) => text.clone(),
+            None => "0".to_owned(),
+        };
+        let variable = opt::NAMES[key as usize];
+        cluster.mon(json!({"prefix": "osd pool set", "pool": name, "var": variable, "val": value})).await?;
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use runtime::say::{Meter, aside};
 use serde_json::json;
 use takeover_core::file_systems::{
     DataRules, FileSystem, MetadataRules, Progress, Side, Stage, Translation, find_obstacles, rewrite_logs,
+    stored_snaps,
 };
 use takeover_core::{FileSystemMove, Finding, PoolMove};
 use types::PoolId;
@@ -41,10 +42,13 @@ pub async fn survey(cluster: &Cluster, fs: &FileSystemMove) -> anyhow::Result<Ve
 
     let metadata = cluster.pool(fs.metadata_pool.old);
     let pools = pools_of(fs).map(|pool| (PoolId(pool.old), PoolId(pool.old))).collect();
-    let trial = Translation { pools, is_for_loligo: true };
+    let trial = Translation { pools, checked_snaps: Some(stored_snaps(&metadata).await?) };
     let meter = Meter::new(&subject, count_objects(cluster, metadata.id).await?);
     let obstacles = find_obstacles(&metadata, &trial, &|| meter.step()).await?;
-    findings.extend(obstacles.into_iter().map(|text| Finding::refusal(&subject, text)));
+
+    // The MDS stores a change in its directories only later, and its journal keeps the former state.
+    let advice = format!("Then run `ceph tell mds.{}:0 flush journal`.", fs.name);
+    findings.extend(obstacles.iter().map(|text| Finding::refusal(&subject, format!("{text} {advice}"))));
     Ok(findings)
 }
 
@@ -80,9 +84,14 @@ fn record_of(fs: &FileSystemMove) -> String {
     format!("fs-{}", fs.id)
 }
 
-fn translation_to(fs: &FileSystemMove, to: Side) -> anyhow::Result<Translation> {
+async fn translation_to(cluster: &Cluster, fs: &FileSystemMove, to: Side) -> anyhow::Result<Translation> {
     let pools = pools_of(fs).map(|pool| Ok((PoolId(id_on(pool, to.other())?), PoolId(id_on(pool, to)?))));
-    Ok(Translation { pools: pools.collect::<anyhow::Result<_>>()?, is_for_loligo: to == Side::New })
+    let pools = pools.collect::<anyhow::Result<_>>()?;
+    let checked_snaps = match to {
+        Side::New => Some(stored_snaps(&cluster.pool(fs.metadata_pool.old)).await?),
+        Side::Old => None,
+    };
+    Ok(Translation { pools, checked_snaps })
 }
 
 async fn copy_pools(
@@ -92,7 +101,7 @@ async fn copy_pools(
     to: Side,
     clients: Clients,
 ) -> anyhow::Result<()> {
-    let translation = translation_to(fs, to)?;
+    let translation = translation_to(cluster, fs, to).await?;
     for pool in &fs.data_pools {
         copy_by_rules(cluster, folder, pool, to, clients, &DataRules(&translation)).await?;
     }
@@ -168,7 +177,7 @@ impl<'a> Switch<'a> {
         copy_pools(cluster, folder, fs, to, Clients::Fenced).await?;
         let source = cluster.pool(id_on(&fs.metadata_pool, to.other())?);
         let target = cluster.pool(id_on(&fs.metadata_pool, to)?);
-        rewrite_logs(&source, &target, &translation_to(fs, to)?).await?;
+        rewrite_logs(&source, &target, &translation_to(cluster, fs, to).await?).await?;
         Ok(Stage::Copied { stopped_at: Some(stopped.epoch()) })
     }
 
@@ -199,6 +208,7 @@ impl<'a> Switch<'a> {
         }
 
         fsmap::create(cluster, fs, to).await?;
+        fsmap::restore_pool_options(cluster, &fs.metadata_pool, to).await?;
         fsmap::apply(cluster, fs, &self.progress.settings).await?;
         Ok(Stage::Arrived)
     }
