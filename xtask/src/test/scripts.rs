@@ -244,6 +244,8 @@ pub const SCRIPTS: &[Row] = &[
     ("takeover/convert20", "mon", Long, 100, 0.7),
     ("takeover/daemons18", "tools mon osd fs", Long, 300, 1.0),
     ("takeover/daemons20", "tools mon osd fs", Long, 300, 1.0),
+    ("takeover/files18", "tools mon osd fs client", Long, 240, 1.0),
+    ("takeover/files20", "tools mon osd fs client", Long, 240, 1.0),
     ("takeover/from16", "tools mon osd fs client", Long, 240, 1.0),
     ("takeover/from18", "tools mon osd fs client", Long, 240, 1.0),
     ("takeover/from20", "tools mon osd fs client", Long, 240, 1.0),
