@@ -41,6 +41,23 @@ pub fn package() -> anyhow::Result<Package> {
     Ok(if is_same && env::var_os(SENT_LIBRARY).is_none() { Package::Same } else { Package::Other })
 }
 
+/// The packages that ours depends on, and that are not installed. Of alternatives it names the first.
+pub fn missing_dependencies() -> anyhow::Result<Vec<String>> {
+    let control = crate::package::text_of("/DEBIAN/control")?;
+    let depends = control.lines().find_map(|line| line.strip_prefix("Depends:")).unwrap_or_default();
+
+    let mut missing = Vec::new();
+    for dependency in depends.split(',') {
+        let names: Vec<&str> =
+            dependency.split('|').filter_map(|one| one.split_whitespace().next()).collect();
+        // A library has one status for each architecture.
+        if !names.iter().any(|name| status(name).starts_with("installed")) {
+            missing.extend(names.first().map(|name| (*name).to_owned()));
+        }
+    }
+    Ok(missing)
+}
+
 /// False once the package has another program than this one, or none.
 pub fn is_installed_program() -> bool {
     system::is_same_file(INSTALLED, THIS_PROGRAM)

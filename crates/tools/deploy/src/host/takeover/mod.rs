@@ -52,6 +52,12 @@ fn survey(fsid: &str, paths: &[String]) -> anyhow::Result<Survey> {
     if package == Some(Package::Other) {
         obstacles.push(Failure::new("it has another build of loligo", "install the package of this one"));
     }
+    if package == Some(Package::Missing) {
+        for name in setup::missing_dependencies()? {
+            let why = format!("it lacks {name}, which loligo's package needs");
+            obstacles.push(Failure::new(why, format!("apt-get install {name}")));
+        }
+    }
     if setup::conf_text()?.is_some()
         && let Some(other) = setup::conf()?.fsid().filter(|other| *other != fsid)
     {
