@@ -27,6 +27,8 @@ killed_again_and_again() {
     { timeout -s KILL "$((tenths / 10)).$((tenths % 10))" "$LOLIGO" takeover --state "$STATE" "$@" 2>&1; } 2>/dev/null || status=$?
     [ $status = 137 ] || break
     kills=$((kills + 1))
+    # timeout dies by its own signal, perhaps before the command has released its lock.
+    [ ! -d "$STATE" ] || flock "$STATE" true
     # A roll-back that has ended leaves no journal.
     [ "$1" = start ] || [ -e "$STATE/journal.json" ] || { status=0; break; }
   done
