@@ -1,4 +1,4 @@
-//! Admin commands about a rank, with the output of stock's: sessions, cache, journal, quiesce, scrub and damage.
+//! Admin commands about a rank, with stock's output: sessions, cache, journal, quiesce, scrub and damage.
 
 use crate::{Rank, RankEffect};
 use command::{Answer, CommandRequest, as_json, done, fail, need, need_int};

@@ -42,6 +42,7 @@ mod ops;
 mod quiesce;
 mod quotas;
 mod rank;
+mod realm_tree;
 mod realms;
 mod recovery;
 mod requests;

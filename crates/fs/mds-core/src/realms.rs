@@ -4,6 +4,7 @@
 //! an inode must never lose a snapshot that holds it: when it moves, it takes the old location's
 //! snapshots along in a realm of its own. An inode with several names is in the global realm, which has all.
 
+use crate::realm_tree::{is_global, realm_above, stored_realm, subvolume_of};
 use crate::state::State;
 use bytes::Bytes;
 use fs_types::client::{MClientSnap, RealmInfo, SnapOp, encode_new_snap_trace, encode_snap_trace, feature};
@@ -16,32 +17,6 @@ use types::{SnapId, Utime};
 const CACHED_TRACES: usize = 4096;
 /// The most inodes in one message.
 const SPLIT_INODES: usize = 32768;
-
-fn is_global(realm: &Realm) -> bool {
-    realm.flags.contains(RealmFlags::PARENT_GLOBAL)
-}
-
-fn stored_realm(store: &Store, ino: Ino) -> Option<&Realm> {
-    store.node(ino)?.realm()
-}
-
-/// The realm of the directory that holds `ino`.
-fn realm_above(store: &Store, ino: Ino) -> Option<Ino> {
-    Some(store.realm_of(store.node(ino)?.parent()?.0))
-}
-
-/// The directory marked by `ceph.dir.subvolume` at or above `dir`.
-pub(crate) fn subvolume_of(store: &Store, dir: Ino) -> Option<Ino> {
-    let is_subvolume = |realm: &Realm| realm.flags.contains(RealmFlags::SUBVOLUME);
-    std::iter::successors(Some(store.realm_of(dir)), |ino| realm_above(store, *ino))
-        .filter(|ino| stored_realm(store, *ino).is_some_and(is_subvolume))
-        .last()
-}
-
-/// The subvolume that holds all names of a file with several, unless they may lie anywhere.
-pub(crate) fn subvolume_of_all_names(store: &Store, file: Ino) -> Option<Ino> {
-    if stored_realm(store, file).is_some_and(is_global) { None } else { subvolume_of(store, file) }
-}
 
 /// The snapshots in the `.snap` of a directory, oldest first.
 pub(crate) fn snapshots_of(store: &Store, dir: Ino) -> impl Iterator<Item = &SnapInfo> {

@@ -7,6 +7,7 @@ use super::path::{refuse_if, touch};
 use crate::access::Access;
 use crate::blocked::{Blocked, Stop};
 use crate::context::{Context, Reply};
+use crate::realm_tree::subvolume_of;
 use crate::realms;
 use bytes::Bytes;
 use fs_types::client::{FilePath, MClientRequest, SnapOp, SnapPayload};
@@ -66,7 +67,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     let limits = &cx.state.settings;
     let node = cx.node(dir)?;
     refuse_if(node.is_stray(), Errno::ENOENT)?;
-    refuse_if(realms::subvolume_of(store, dir).is_some_and(|subvolume| subvolume != dir), Errno::EPERM)?;
+    refuse_if(subvolume_of(store, dir).is_some_and(|subvolume| subvolume != dir), Errno::EPERM)?;
     let name = new_name(&realm, &request.path)?;
     refuse_if(realms::snapshots_of(store, dir).count() as u64 >= limits.max_snaps_per_dir, Errno::EMLINK)?;
     refuse_if(request.data.len() as u64 > limits.max_xattr_pairs_size, Errno::E2BIG)?;

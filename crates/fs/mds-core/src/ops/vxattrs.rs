@@ -8,6 +8,7 @@ use super::path::{refuse_if, touch};
 use crate::access::Access;
 use crate::blocked::Stop;
 use crate::context::{Context, Reply};
+use crate::realm_tree::subvolume_of;
 use crate::realms;
 use fs_types::client::{MClientRequest, VxattrValue};
 use fs_types::{Caps, Ino, InodeRare, RealmFlags};
@@ -212,7 +213,7 @@ fn set_subvolume(cx: &mut Context, request: &MClientRequest, dir: Ino, on: bool)
         return cx.acquire().map(|()| Reply::default());
     }
 
-    refuse_if(on && realms::subvolume_of(&cx.state.store, dir).is_some(), Errno::EINVAL)?;
+    refuse_if(on && subvolume_of(&cx.state.store, dir).is_some(), Errno::EINVAL)?;
     let others = cx.node(dir)?.realm().map_or(RealmFlags::NONE, |realm| realm.flags & !RealmFlags::SUBVOLUME);
     set_policy(cx, request, dir, Some(others | RealmFlags::SUBVOLUME.when(on)), |_| {})
 }

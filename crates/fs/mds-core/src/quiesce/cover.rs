@@ -1,6 +1,6 @@
 //! [`Cover`]: the inodes that a pause of some directories concerns.
 
-use crate::realms;
+use crate::realm_tree::subvolume_of_all_names;
 use fs_types::Ino;
 use mds_store::Store;
 use std::collections::BTreeSet;
@@ -47,6 +47,6 @@ impl Cover {
         let has_other_names =
             store.node(ino).is_some_and(|node| node.inode().nlink > u32::from(!node.is_stray()));
         has_other_names
-            && realms::subvolume_of_all_names(store, ino).is_none_or(|subvolume| self.leads_to_top(subvolume))
+            && subvolume_of_all_names(store, ino).is_none_or(|subvolume| self.leads_to_top(subvolume))
     }
 }

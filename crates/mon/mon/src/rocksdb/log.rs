@@ -1,7 +1,6 @@
 //! RocksDB's log format, and the batches of writes in a write-ahead log.
 
 use super::cursor::Cursor;
-use super::{Write, masked_crc};
 use anyhow::{bail, ensure};
 
 const BLOCK_BYTES: usize = 32 << 10;
@@ -18,6 +17,20 @@ const DELETE: u8 = 0x0;
 const PUT: u8 = 0x1;
 const SINGLE_DELETE: u8 = 0x7;
 const DELETE_RANGE: u8 = 0xf;
+
+/// What a write does to its key.
+#[derive(Clone, Copy)]
+pub enum Write<'a> {
+    Put(&'a [u8]),
+    Delete,
+    /// It deletes all keys from its own up to this one, which stays.
+    DeleteUpTo(&'a [u8]),
+}
+
+/// RocksDB stores a CRC rotated and offset.
+pub fn masked_crc(bytes: &[u8]) -> u32 {
+    crc32c::crc32c(bytes).rotate_right(15).wrapping_add(0xa282_ead8)
+}
 
 /// The records of a log. One that the file's end cuts off was never acknowledged, and is left out.
 pub fn records(file: &[u8]) -> anyhow::Result<Vec<Vec<u8>>> {

@@ -10,6 +10,7 @@ mod table;
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
+use log::Write;
 use manifest::Manifest;
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,15 +18,6 @@ use std::path::Path;
 
 /// A running monitor may replace files under the reader.
 const ATTEMPTS: usize = 5;
-
-/// What a write does to its key.
-#[derive(Clone, Copy)]
-enum Write<'a> {
-    Put(&'a [u8]),
-    Delete,
-    /// It deletes all keys from its own up to this one, which stays.
-    DeleteUpTo(&'a [u8]),
-}
 
 /// The latest write to each key, with its sequence number. Writes may come in any order.
 #[derive(Default)]
@@ -110,11 +102,6 @@ fn read_files(
     }
 
     Ok(latest.into_values())
-}
-
-/// RocksDB stores a CRC rotated and offset.
-fn masked_crc(bytes: &[u8]) -> u32 {
-    crc32c::crc32c(bytes).rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! RocksDB's block-based tables, of the format versions 2 to 5, without compression.
 
 use super::cursor::Cursor;
-use super::{Write, log, masked_crc};
+use super::log::{self, Write, masked_crc};
 use anyhow::{Context, bail, ensure};
 use twox_hash::XxHash3_64;
 

@@ -1,5 +1,6 @@
 //! Small databases, built here. The scripts `takeover/hosts*` read those of Ceph's monitors.
 
+use super::log::masked_crc;
 use super::*;
 
 fn string(bytes: &[u8]) -> Vec<u8> {
