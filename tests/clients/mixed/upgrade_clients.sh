@@ -16,6 +16,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 . "$HERE/support/lib.sh"
 D=$CLUSTER
 declare -A ROOTS=([ceph14]=$CEPH_14 [ceph16]=/ [ceph18]=$CEPH_18 [ceph20]=$CEPH_20) TO FROM
+SNAPSHOTS=()
 
 connect() {
   local name mon_host to from
@@ -55,9 +56,15 @@ exchange() {
   for name in "${!ROOTS[@]}"; do same "$(guest "head -c ${#1} /mnt/$name")" "$1" "Linux reads the file of $name"; done
   guest "echo $1 | dd of=/dev/rbd0 conv=fsync status=none; echo $1 >/mnt/linux; sync"
   same "$(rbd export --no-progress linux - | head -n 1)" "$1" "the image of Linux"
+
+  # Each program must read the snapshots that the other has stored.
+  guest "mkdir /mnt/.snap/$1"
+  SNAPSHOTS+=("$1")
+  for name in "${SNAPSHOTS[@]}"; do same "$(guest cat "/mnt/.snap/$name/linux")" "$name" "the file's snapshot"; done
 }
 
 restart_with() {
+  ceph tell mds.0 flush journal >/dev/null
   "$LOLIGO" down --dir "$D" >/dev/null
   "$1" up --dir "$D" >/dev/null
 }
