@@ -1,4 +1,4 @@
-//! One state of an object: [`Reader`] reads it in bounded pieces, and [`copy_state`] makes a head equal to it.
+//! One state of an object: [`Reader`] reads it in bounded pieces, and [`copy_state`] writes it to a head.
 
 use super::error::{CopyError, describe};
 use super::rules::{Part, Rules};

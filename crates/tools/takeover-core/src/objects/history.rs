@@ -64,7 +64,7 @@ impl History {
         self.clones.iter().flat_map(|clone| &clone.snaps).copied().collect()
     }
 
-    /// The snapshots of a copy's clones that this history has lost. Only their removal from the pool does that.
+    /// The snapshots of a copy's clones that this history has lost. Only their removal does that.
     pub fn lost_since(&self, copy: &History) -> BTreeSet<SnapId> {
         &copy.snaps() - &self.snaps()
     }

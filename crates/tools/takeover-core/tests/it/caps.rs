@@ -1,3 +1,5 @@
+//! Users' caps on the pools that move.
+
 use proptest::prelude::*;
 use takeover_core::caps::{with_retired_pools, without_retired_pools};
 

@@ -57,7 +57,8 @@ fn finish(lab: &Lab, copy: &PoolCopy<'_, Lab>) {
     run(copy.remove_other_pool_snaps()).unwrap();
 }
 
-/// `ahead` gathers the objects whose copy knows a later truncation. Their originals stay behind on the way back.
+/// `ahead` gathers the objects whose copy knows a later truncation.
+/// Their originals stay behind on the way back.
 fn assert_equal(lab: &Lab, from: PoolId, to: PoolId, ahead: &mut BTreeSet<Listed>) {
     let mut state = lab.0.borrow_mut();
     for snap in state.snaps_of(from) {

@@ -1,3 +1,5 @@
+//! The order in which images move, and the objects that their migration leaves.
+
 use takeover_core::images::{self, ImageId, Parents};
 
 fn id(name: &str) -> ImageId {

@@ -1,3 +1,5 @@
+//! The decisions and copies of a takeover.
+
 mod caps;
 mod cluster;
 mod copies;

@@ -59,7 +59,9 @@ pub struct Lab(pub Rc<RefCell<State>>);
 
 pub fn objects() -> Vec<Listed> {
     let names = [("", "a", ""), ("", "b", ""), ("", "c", ""), ("space", "a", ""), ("", "a", "locator")];
-    names.map(|(nspace, name, key)| Listed { nspace: nspace.into(), name: name.into(), key: key.into() }).into()
+    names
+        .map(|(nspace, name, key)| Listed { nspace: nspace.into(), name: name.into(), key: key.into() })
+        .into()
 }
 
 fn hobject(object: &Listed, snap: SnapId) -> HObject {
@@ -268,11 +270,15 @@ impl State {
             let goes_by_pool = pool.info.is_pool_snaps_mode() && !flags.has(OsdFlags::ENFORCE_SNAPC);
             let snapc = if goes_by_pool { pool.pool_context() } else { snapc };
             let object = Listed { nspace: locator.nspace, name, key: locator.key };
-            let outcome = pool.run(&hobject(&object, snap), &ops, snapc, mtime.unwrap_or(Utime::from_secs(9)));
+            let outcome =
+                pool.run(&hobject(&object, snap), &ops, snapc, mtime.unwrap_or(Utime::from_secs(9)));
             (outcome.result, outcome.ops, outcome.user_version)
         };
 
-        let replies = ops.into_iter().zip(outputs).map(|(op, out)| OpReply { op: op.with_data(out.out), rval: out.rval });
+        let replies = ops
+            .into_iter()
+            .zip(outputs)
+            .map(|(op, out)| OpReply { op: op.with_data(out.out), rval: out.rval });
         Answer { result, ops: replies.collect(), user_version, by_replica: false }
     }
 
@@ -377,7 +383,8 @@ impl Rados for Lab {
         let pools = &self.0.borrow().pools;
         let mut map = OsdMap::default();
         map.pools = Arc::new(pools.iter().map(|(id, pool)| (*id, Arc::new(pool.info.clone()))).collect());
-        map.removed_snaps_queue = Arc::new(pools.iter().map(|(id, pool)| (*id, pool.queue.clone())).collect());
+        map.removed_snaps_queue =
+            Arc::new(pools.iter().map(|(id, pool)| (*id, pool.queue.clone())).collect());
         Arc::new(map)
     }
 

@@ -1,3 +1,5 @@
+//! Each setting of a pool reaches its successor, or is named.
+
 use serde_json::Value;
 use takeover_core::{PoolKind, settings};
 use types::PgPool;

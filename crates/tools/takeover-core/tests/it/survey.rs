@@ -1,3 +1,5 @@
+//! The plan and the findings that a cluster's facts give.
+
 use crate::cluster::{self, GIB, SSD_RULE, add_pool};
 use serde_json::json;
 use std::sync::Arc;

@@ -1,3 +1,5 @@
+//! The second CRUSH hierarchy, from its creation to its end.
+
 use crate::cluster::{self, SSD_RULE};
 use crush::CrushMap;
 use std::sync::Arc;
