@@ -59,6 +59,7 @@ killed_again_and_again roll-back
 is_ceph_alone
 
 say "back from a whole switch, after clients have worked"
+stock rbd create --size 1M vms/doomed
 takeover start "${NEW_OSDS[@]}"
 takeover switch --parents-later
 
@@ -78,6 +79,9 @@ expect_fail 1 "nothing stands in the way" takeover commit
 clients_start
 fio_once vms/guest 2
 contents change 1
+stock rbd trash mv vms/doomed
+stock rbd flatten --no-progress vms/grandchild
+stock rbd resize --no-progress --size 9M vms/coded
 expect_fail 1 "image vms/disk: It is open" takeover roll-back
 same "$(status_of next_command)" commit
 clients_stop
@@ -87,9 +91,11 @@ lasting() { contents show | grep '^\(image\|object\|file\|pool\|group\)' | grep 
 lasting >"$T/lasting"
 killed_again_and_again roll-back
 expect_unchanged "$T/lasting" lasting
+same "$(ours rbd info vms/grandchild --format json | json '"parent" in d')" False "the flattened clone has a parent"
 fio_once vms/guest 2 --verify_only
 grep '^trash' "$T/contents" >"$T/trash"
 contents show >"$T/contents"
-expect_unchanged "$T/trash" grep '^trash' "$T/contents"
+expect_unchanged "$T/trash" grep -P '^trash(?! vms/doomed)' "$T/contents"
+grep -q '^trash vms/doomed' "$T/contents" || die "an image has left the trash"
 is_ceph_alone
 say ok

@@ -102,7 +102,10 @@ pub fn locate(map: &OsdMap, osds: &mut [NewOsd]) -> Vec<Finding> {
             Some(location) => osd.location = location,
             None => findings.push(Finding::refusal(
                 format!("host {host}"),
-                format!("The CRUSH map lacks it. Run `ceph osd crush add-bucket {host} host root=default`."),
+                format!(
+                    "The CRUSH map lacks it, so no disk was looked at. Check its name with `ceph osd tree`. For a \
+                     new host, run `ceph osd crush add-bucket {host} host root=default`."
+                ),
             )),
         }
     }

@@ -7,10 +7,12 @@ say "a cluster with images, objects and a file system"
 cluster_up
 file_system_up fs
 fill_cluster
+stock rbd create --size 1M vms/doomed
 settings >"$T/settings"
 
 say "a dry run changes nothing"
-takeover start --dry-run "${NEW_OSDS[@]}"
+takeover start --dry-run "${NEW_OSDS[@]}" >"$T/plan"
+grep -q "h1:/srv/a, 4.0 GiB" "$T/plan" || die "the plan does not have the size of the OSD's file: $(cat "$T/plan")"
 [ ! -e "$STATE" ] || die "the dry run has made its folder"
 expect_unchanged "$T/settings" settings
 
@@ -44,6 +46,7 @@ expect_fail 1 "repeat it with --yes-i-really-mean-it" takeover commit --discard-
 same "$(status_of can_roll_back)" True
 
 say "the commit, while clients run"
+stock rbd trash mv vms/doomed
 killed_again_and_again commit --yes-i-really-mean-it --discard-late-writes
 expect_fail 1 "no way back" takeover roll-back
 contents wait-for-churn "$D"
@@ -56,8 +59,10 @@ same "$(ceph osd dump -f json | json 'd["require_osd_release"], len(d["osds"])')
 expect_unchanged "$T/settings" settings
 fio_once vms/guest 2 --verify_only
 
-# The clients have gone on writing to these three.
-without_busy() { grep -v '^\(image vms/disk\|image vms/guest\|file /busy\) bytes'; }
+same "$(ours rbd trash ls vms | cut -d' ' -f2)" doomed "the trash"
+
+# The clients have gone on writing to these three, and have moved one image to the trash.
+without_busy() { grep -v '^\(image vms/disk\|image vms/guest\|file /busy\) bytes\| vms/doomed '; }
 without_busy <"$T/contents" >"$T/quiet"
 show_quiet() { contents show | without_busy; }
 expect_unchanged "$T/quiet" show_quiet

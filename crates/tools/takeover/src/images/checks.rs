@@ -10,7 +10,6 @@ use rbd::{mirror, names};
 use std::collections::BTreeSet;
 use takeover_core::Finding;
 use takeover_core::images::{self, ImageId, Obstacle};
-use types::rbd::mirror::PoolMode;
 use types::rbd::{feature, snap_ns};
 
 const READS_AT_ONCE: usize = 16;
@@ -45,7 +44,7 @@ async fn obstacles_of_pool(pool: &Pool<Local>) -> Result<Vec<Obstacle>, Errno> {
 
     let all = [
         (has_format_one, Obstacle::FormatOne),
-        (mirror::pool::mode(pool).await? != PoolMode::Disabled, Obstacle::Mirroring),
+        (mirror::pool::is_enabled(pool).await?, Obstacle::Mirroring),
         (has_keys(pool, CSI_DIRECTORY).await?, Obstacle::Csi),
         (has_keys(pool, "rbd_task").await?, Obstacle::Tasks),
     ];
@@ -94,7 +93,7 @@ pub async fn notes(cluster: &Cluster, pools: &[i64], all: &[Found]) -> anyhow::R
     if !all.is_empty() {
         let text = "Between the switch and the commit, Linux's driver (`rbd map`) cannot map them, and \
                     they cannot be removed. They get new ids.";
-        findings.push(Finding::note(format!("{} images", all.len()), text));
+        findings.push(Finding::note(format!("images ({})", all.len()), text));
     }
 
     let parents: BTreeSet<ImageId> = parents_of(all).into_values().collect();
@@ -106,7 +105,7 @@ pub async fn notes(cluster: &Cluster, pools: &[i64], all: &[Found]) -> anyhow::R
             "They hold up to {mib} MiB, and are copied while clients are stopped, unless you switch \
              with --parents-later."
         );
-        findings.push(Finding::note(format!("{} images with clones", parents.len()), text));
+        findings.push(Finding::note(format!("images with clones ({})", parents.len()), text));
     }
     Ok(findings)
 }

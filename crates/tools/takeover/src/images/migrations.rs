@@ -14,8 +14,8 @@ use rbd::{Create, Header, directory, metadata, names};
 use runtime::say::Meter;
 use std::collections::{BTreeMap, BTreeSet};
 use takeover_core::images::{self, ImageId};
-use types::PoolId;
 use types::rbd::feature;
+use types::{PoolId, SnapId};
 
 const IMAGES_AT_ONCE: usize = 8;
 /// Keys of a header that a migration does not copy.
@@ -119,9 +119,22 @@ pub async fn copy_parents(cluster: &Cluster, route: &Route) -> anyhow::Result<BT
     Ok(parents)
 }
 
+/// All images, after those targets are revealed that clients have moved to the trash. A migration reaches
+/// its target by name.
+async fn scan_revealed(cluster: &Cluster, route: &Route) -> anyhow::Result<Vec<Found>> {
+    let all = scan(cluster, route.both_ends()).await?;
+    let is_trashed = |image: &Found| image.as_target(route).is_some() && image.trash.is_some();
+    if !all.iter().any(is_trashed) {
+        return Ok(all);
+    }
+
+    for_each(&all, "reading the trash", is_trashed, async |image| Ok(trash::reveal(image).await?)).await?;
+    scan(cluster, route.both_ends()).await
+}
+
 /// Copies all images. Clients may use them meanwhile.
 pub async fn copy(cluster: &Cluster, route: &Route) -> anyhow::Result<()> {
-    let all = scan(cluster, route.both_ends()).await?;
+    let all = scan_revealed(cluster, route).await?;
     for_each(&all, "copying images", |image| image.as_target(route).is_some(), execute).await
 }
 
@@ -132,7 +145,7 @@ pub async fn commit(cluster: &Cluster, route: &Route) -> anyhow::Result<()> {
 }
 
 async fn finish(cluster: &Cluster, route: &Route) -> anyhow::Result<()> {
-    let all = scan(cluster, route.both_ends()).await?;
+    let all = scan_revealed(cluster, route).await?;
     let is_target = |image: &Found| image.as_target(route).is_some();
     let is_pending = |image: &Found| image.as_target(route).is_some_and(|spec| spec.state != State::Executed);
     for_each(&all, "copying images", is_pending, execute).await?;
@@ -154,8 +167,9 @@ async fn hide_trash(cluster: &Cluster, pools: &[i64]) -> anyhow::Result<()> {
 
 /// Brings all images back to the route's sources, with all that has happened to them.
 ///
-/// An abort is quick, but would lose a new name, new features and new snapshots. Such an image ends its
-/// migration, and then migrates back, as the images do that were created after the switch.
+/// An abort is quick, but would lose a new name, new features, new snapshots, a flattening or a move to the
+/// trash. Such an image ends its migration, and then migrates back, as the images do that were created after
+/// the switch.
 pub async fn take_back(cluster: &Cluster, route: &Route) -> anyhow::Result<()> {
     let all = scan(cluster, route.both_ends()).await?;
     let by_id: BTreeMap<&ImageId, &Found> = all.iter().map(|image| (&image.id, image)).collect();
@@ -196,7 +210,10 @@ fn has_diverged(source: &Found, target: &Found) -> bool {
     let expected = old.snaps.iter().map(|(id, snap)| (spec.snaps.get(id), &snap.info.name, snap.protection));
     let present = new.snaps.iter().map(|(id, snap)| (Some(id), &snap.info.name, snap.protection));
     let changed_features = (old.features ^ new.features) & !feature::INTERNAL;
-    source.name != target.name || changed_features != 0 || !expected.eq(present)
+    let extent = |header: &Header| (header.size, header.overlap_at(SnapId::HEAD));
+    let has_moved = source.name != target.name || target.trash.is_some();
+
+    has_moved || changed_features != 0 || extent(old) != extent(new) || !expected.eq(present)
 }
 
 async fn copy_metadata(from: &Found, to: &Found) -> Result<(), Errno> {

@@ -48,7 +48,7 @@ pub async fn edit_snap(
     }
 }
 
-/// Reveals what is hidden of an image that is not migrating.
+/// Reveals what is hidden of an image. A migration's source is in the trash, too, and must stay there.
 pub async fn reveal(image: &Found) -> Result<(), Errno> {
     let Found { pool, id, .. } = image;
     let snaps = image.header.iter().flat_map(|header| header.snaps.values());

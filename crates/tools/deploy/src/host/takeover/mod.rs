@@ -10,11 +10,14 @@ use super::{mds, osd, path_info, records, setup, units};
 use anyhow::ensure;
 use deploy_core::disks::Record;
 use deploy_core::facts::Package;
-use deploy_core::path_info::PathKind;
+use deploy_core::path_info::{PathInfo, PathKind};
 use deploy_core::takeover::{StockDaemon, Survey, Task};
 use deploy_core::{Daemon, Failure};
+use runtime::{Config, Identity, Source};
 use serde_json::{Value, json};
 use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
 /// Performs a task, and returns its answer. Its work is durable then.
 pub fn perform(task: &Task) -> anyhow::Result<Value> {
@@ -66,8 +69,25 @@ fn survey(fsid: &str, paths: &[String]) -> anyhow::Result<Survey> {
     }
 
     let known = records::all()?;
-    let paths = paths.iter().map(|path| path_info::inspect(path, &known)).collect();
+    let mut paths: Vec<PathInfo> = paths.iter().map(|path| path_info::inspect(path, &known)).collect();
+    for folder in paths.iter_mut().filter(|path| path.kind == PathKind::Folder) {
+        folder.bytes = room_in(Path::new(&folder.real))?;
+    }
+
     Ok(Survey { hostname: runtime::short_host(), package, daemons, obstacles, paths })
+}
+
+/// What an OSD in this folder can store. Its file takes the whole file system only if that is mounted here.
+fn room_in(folder: &Path) -> anyhow::Result<u64> {
+    const OPTION: &str = "bluestore_block_size";
+    let mut config = Config::new(Identity::new("osd", "0"));
+    config.load_text(&setup::conf_text()?.unwrap_or_default())?;
+
+    let system = rustix::fs::statvfs(folder)?;
+    let free = system.f_bavail.saturating_mul(system.f_frsize);
+    let is_mount_point = folder.metadata()?.dev() != folder.join("..").metadata()?.dev();
+    let has_default_size = matches!(config.source(OPTION), None | Some(Source::Default));
+    Ok(if is_mount_point && has_default_size { free } else { free.min(config.uint(OPTION)) })
 }
 
 /// An MDS of Ceph's packages has its key in the right folder already.
