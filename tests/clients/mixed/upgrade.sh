@@ -108,8 +108,9 @@ all_is_there() {
 refused() { ((old == level)) || expect_fail "$@"; }
 levels_say() { "$LOLIGO" finalize --dir "$D" --dry-run | grep -qE "$1"; }
 logs() { grep -qsE "$2" "$D"/log/"$1"*; }
+# store_sums [TEST...]: of the files that pass these tests of `find`.
 store_sums() {
-  find "$D/mon" "$D/osd" "$D/cloud/store.db" "$D/cloud/secret" -type f -print0 | sort -z | xargs -0 cksum
+  find "$D/mon" "$D/osd" "$D/cloud/store.db" "$D/cloud/secret" -type f "$@" -print0 | sort -z | xargs -0 cksum
 }
 
 say "a cluster and a cloud of the release, under load"
@@ -222,13 +223,20 @@ for id in 0 1 2 3; do
 done
 expect_fail 1 "$newer" timeout 20 "$RELEASED" cloud --dir "$D/cloud" --listen 127.0.0.1:15000 -f
 expect_fail 1 "$newer" "$RELEASED" up --dir "$D"
-expect_fail 1 "there is a store already" \
-  "$RELEASED" mon -i a -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$D/ceph.mon.keyring"
+sed 's/allow \*/allow r/' "$D/ceph.mon.keyring" >"$T/other.keyring"
+expect_fail 1 "there is a store already" "$LOLIGO" mon -i a -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$T/other.keyring"
 expect_fail 1 "mkfs does not overwrite" "$RELEASED" osd -i 0 -c "$CEPH_CONF" --mkfs
 expect_fail 1 "$newer_osd" "$RELEASED" mon rebuild --dir "$D" --set-aside
 same "$(store_sums)" "$before" "the stores"
 
+# The releases write this file before they refuse. No program reads it, and the monitor corrects it.
+before=$(store_sums ! -name min_mon_release)
+expect_fail 1 "there is a store already" \
+  "$RELEASED" mon -i a -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$D/ceph.mon.keyring"
+same "$(store_sums ! -name min_mon_release)" "$before" "the stores"
+
 start "$LOLIGO"
+soon "mon.a names its release" grep -qx 20 "$D/mon/ceph-a/min_mon_release"
 all_is_there
 
 say "monitors that are rebuilt go on at the OSDs' level"

@@ -84,8 +84,8 @@ pub fn create(
     id: NodeId,
     bootstrap: bool,
 ) -> anyhow::Result<()> {
+    check_absent(data)?;
     let file = first_file(data);
-    anyhow::ensure!(!file.exists(), "{} exists: there is a store already", file.display());
     let dir = file.parent().unwrap_or(data).to_owned();
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
     fs::set_permissions(&dir, fs::Permissions::from_mode(0o700))?;
@@ -130,6 +130,13 @@ pub enum Held {
     State,
     /// A daemon has it open.
     InUse,
+}
+
+/// Refuses a folder that has a store.
+pub fn check_absent(data: &Path) -> anyhow::Result<()> {
+    let file = first_file(data);
+    anyhow::ensure!(!file.exists(), "{} exists: there is a store already", file.display());
+    Ok(())
 }
 
 /// Refuses a store of a format level above `newest`, and changes nothing. No store is no error.

@@ -116,6 +116,8 @@ pub fn lay_down(
     keys: &BTreeMap<String, Bytes>,
     bootstrap: bool,
 ) -> anyhow::Result<()> {
+    store::check_absent(dir)?;
+
     let node = quorum::NodeId(System::random_u64() | 1);
     write_secret(&dir.join("keyring"), &mon_core::keyring_text("mon.", mon, true))?;
     fs::write(dir.join("kv_backend"), "redb\n")?;
