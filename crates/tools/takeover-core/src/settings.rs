@@ -53,6 +53,28 @@ pub fn left_behind(name: &str, pool: &PgPool) -> Option<Finding> {
     (!names.is_empty()).then(|| Finding::note(format!("pool {name}"), text))
 }
 
+/// Names the settings of a successor that a roll-back does not give to the old pool.
+pub fn lost_by_roll_back(name: &str, old: &PgPool, new: &PgPool) -> Option<Finding> {
+    // A successor gets its quotas last, so it may have none yet.
+    let is_other_quota = |old: u64, new: u64| new != 0 && new != old;
+    let fields = [
+        ("size", old.size != new.size),
+        ("min_size", old.min_size != new.min_size),
+        ("pg_num", old.pg_num_target != new.pg_num_target),
+        ("max_bytes", is_other_quota(old.quota_max_bytes, new.quota_max_bytes)),
+        ("max_objects", is_other_quota(old.quota_max_objects, new.quota_max_objects)),
+    ];
+    let flags = FLAGS.map(|(bit, setting)| (setting, old.has_flag(bit) != new.has_flag(bit)));
+    let options = new.opts.0.iter().filter(|(key, value)| old.opts.0.get(key) != Some(value));
+
+    let differing = fields.into_iter().chain(flags).filter(|(_, differs)| *differs);
+    let mut names: Vec<&str> = differing.map(|(setting, _)| setting).collect();
+    names.extend(options.filter_map(|(key, _)| carried(*key)));
+
+    let text = format!("These settings return to the values of the old pool: {}.", names.join(", "));
+    (!names.is_empty()).then(|| Finding::note(format!("pool {name}"), text))
+}
+
 /// Creates the successor. Its autoscaler is off, because Ceph's would judge it by its size while it fills.
 pub fn create(name: &str, rule: &str, old: &PgPool) -> Value {
     let mut command = json!({

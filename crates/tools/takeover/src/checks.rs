@@ -146,6 +146,7 @@ pub async fn before_roll_back(
     if has_switched {
         let route = Route::forward(plan).reversed();
         findings.extend(images::obstacles(cluster, &route.sources(), &route).await?);
+        findings.extend(pools::lost_settings(cluster, plan).await);
     }
     Ok(findings)
 }
@@ -193,9 +194,15 @@ async fn monitors_option(cluster: &Cluster, option: &str) -> anyhow::Result<Vec<
     for name in &quorum.quorum_names {
         let answer = cluster.teller.monitor(name, command.clone(), Bytes::new()).await;
         let pairs = serde_json::from_slice::<BTreeMap<String, String>>(&answer.outbl);
+        ensure!(
+            answer.outs.is_empty() || pairs.is_ok(),
+            "mon.{name} refuses to tell its {option}: {}",
+            answer.outs
+        );
+
         let value = pairs.ok().and_then(|mut pairs| pairs.remove(option));
-        values
-            .push(value.with_context(|| format!("mon.{name} does not tell its {option}: {}", answer.outs))?);
+        let is_silent = || format!("mon.{name} does not tell its {option}: start its host, if that is down");
+        values.push(value.with_context(is_silent)?);
     }
 
     ensure!(!values.is_empty(), "the monitors have no quorum");

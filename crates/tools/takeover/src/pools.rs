@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 use std::time::Duration;
 use takeover_core::names::{self, Handover};
-use takeover_core::{Plan, PoolKind, PoolMove, images, settings, survey, twins};
+use takeover_core::{Finding, Plan, PoolKind, PoolMove, images, settings, survey, twins};
 use types::osdmap::OsdMap;
 use types::pool::flag;
 use types::{PgPool, PoolId};
@@ -102,6 +102,15 @@ pub async fn set_limits(cluster: &Cluster, plan: &Plan) -> anyhow::Result<()> {
         run_all(cluster, settings::limits(new.name, old.pool, new.pool)).await?;
     }
     Ok(())
+}
+
+pub async fn lost_settings(cluster: &Cluster, plan: &Plan) -> Vec<Finding> {
+    let map = cluster.osdmap().await;
+    let lost = |pool: &PoolMove| {
+        let (old, new) = pair(&map, pool).ok()?;
+        settings::lost_by_roll_back(&pool.name, old.pool, new.pool)
+    };
+    plan.all_pools().filter_map(lost).collect()
 }
 
 pub async fn restore_autoscaler(cluster: &Cluster, plan: &Plan) -> anyhow::Result<()> {

@@ -105,7 +105,7 @@ impl<'a> Run<'a> {
     async fn admit(&mut self, step: Step, is_first: bool, report: &mut Report) -> anyhow::Result<()> {
         let findings = self.check(step, is_first).await?;
         let needs_confirmation = step.goal() == Goal::Commit && is_first && !self.options.is_confirmed;
-        if self.cluster.is_some() && (needs_confirmation || !findings.is_empty()) {
+        if self.cluster.is_some() && (needs_confirmation || findings.iter().any(Finding::is_refusal)) {
             // This command has only read, so the next one need not fence it.
             self.journal.unfenced = None;
             self.save()?;
@@ -138,11 +138,12 @@ impl<'a> Run<'a> {
             _ => Vec::new(),
         };
 
-        if findings.is_empty() && step.needs_clients_stopped() {
-            findings = checks::clients(&cluster, plan).await?;
+        let may_go_on = |findings: &[Finding]| !findings.iter().any(Finding::is_refusal);
+        if may_go_on(&findings) && step.needs_clients_stopped() {
+            findings.extend(checks::clients(&cluster, plan).await?);
         }
-        if findings.is_empty() && is_first && goal >= Goal::Commit && !self.options.discards_late_writes {
-            findings = checks::late_writes(&cluster, self.folder, plan).await?;
+        if may_go_on(&findings) && is_first && goal >= Goal::Commit && !self.options.discards_late_writes {
+            findings.extend(checks::late_writes(&cluster, self.folder, plan).await?);
         }
         Ok(findings)
     }

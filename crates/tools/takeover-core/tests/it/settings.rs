@@ -59,3 +59,14 @@ fn a_small_metadata_pool_is_not_given_a_minimum_that_the_monitors_refuse() {
     old.opts.0.insert(opt::PG_NUM_MIN, PoolOpt::Int(16));
     assert_eq!(settings::copy("p", PoolKind::FileSystem, &old, &new), [Value::Null; 0]);
 }
+
+#[test]
+fn a_roll_back_names_what_was_set_on_the_successor() {
+    let old = PgPool { size: 3, min_size: 2, quota_max_bytes: 5, ..blank() };
+    let unlimited = PgPool { quota_max_bytes: 0, ..old.clone() };
+    assert_eq!(settings::lost_by_roll_back("p", &old, &unlimited), None);
+
+    let changed = PgPool { min_size: 1, quota_max_objects: 9, ..old.clone() };
+    let text = settings::lost_by_roll_back("p", &old, &changed).unwrap().text;
+    assert!(text.ends_with(": min_size, max_objects."), "{text}");
+}

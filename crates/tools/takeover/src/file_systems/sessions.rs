@@ -37,7 +37,7 @@ pub async fn list(cluster: &Cluster, fs: &FileSystem) -> anyhow::Result<Sessions
         let answer = cluster.teller.mds(&mds.to_string(), flush, Bytes::new()).await;
         ensure!(
             answer.code >= 0,
-            "the MDS did not flush its journal (error {}): {}",
+            "the MDS did not flush its journal, as when its host is down (error {}) {}",
             -answer.code,
             answer.outs
         );
