@@ -72,6 +72,8 @@ pub struct Survey {
     pub daemons: Vec<StockDaemon>,
     /// What would make a takeover fail here.
     pub obstacles: Vec<Failure>,
+    /// Options that only the private `config` of a daemon of cephadm has. loligo's daemons do not read it.
+    pub private_options: Vec<String>,
     /// The findings at the paths that were asked for.
     pub paths: Vec<PathInfo>,
 }

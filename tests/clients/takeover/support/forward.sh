@@ -11,8 +11,10 @@ stock rbd create --size 1M vms/doomed
 settings >"$T/settings"
 
 say "a dry run changes nothing"
+[ "$LAYOUT" != cephadm ] || on h1 sh -c "printf '[mon]\nmon data size warn = 99G\n' >>/var/lib/ceph/$FSID/mon.h1/config"
 takeover start --dry-run "${NEW_OSDS[@]}" >"$T/plan"
 grep -q "h1:/srv/a, 4.0 GiB" "$T/plan" || die "the plan does not have the size of the OSD's file: $(cat "$T/plan")"
+[ "$LAYOUT" != cephadm ] || grep -q "host h1: .*mon_data_size_warn" "$T/plan" || die "a daemon's own option is not named"
 [ ! -e "$STATE" ] || die "the dry run has made its folder"
 expect_unchanged "$T/settings" settings
 

@@ -64,6 +64,14 @@ fn of_host(host: &str, survey: &Survey, inventory: &Inventory) -> Vec<Finding> {
         let text = format!("ssh reaches a machine with the name {}. The names must agree.", survey.hostname);
         findings.push(Finding::refusal(&subject, text));
     }
+    if !survey.private_options.is_empty() {
+        let text = format!(
+            "cephadm's daemons have these options in their files `config`, which loligo's do not read: {}. \
+             Set those that you need with `ceph config set`.",
+            survey.private_options.join(", ")
+        );
+        findings.push(Finding::note(&subject, text));
+    }
     if survey.package.is_none() {
         let text =
             "It has no dpkg. It gets loligo's program and units, but `loligo deploy` cannot manage it.";

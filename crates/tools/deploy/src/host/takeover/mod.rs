@@ -74,7 +74,8 @@ fn survey(fsid: &str, paths: &[String]) -> anyhow::Result<Survey> {
         folder.bytes = room_in(Path::new(&folder.real))?;
     }
 
-    Ok(Survey { hostname: runtime::short_host(), package, daemons, obstacles, paths })
+    let private_options = stock::private_options(&daemons, &setup::conf_text()?.unwrap_or_default())?;
+    Ok(Survey { hostname: runtime::short_host(), package, daemons, obstacles, private_options, paths })
 }
 
 /// What an OSD in this folder can store. Its file takes the whole file system only if that is mounted here.
