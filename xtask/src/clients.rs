@@ -86,11 +86,14 @@ impl Script {
         Ok(Script { name: name.to_owned(), text })
     }
 
-    /// All scripts, by name. A `lib.sh` is none.
+    /// All scripts, by name. A `lib.sh` is none, nor is a file in a folder `support`.
     pub fn all() -> anyhow::Result<Vec<Script>> {
         let top = util::root().join("tests/clients");
         let mut names = Vec::new();
-        for path in workspace::files_below(&top, "sh").iter().filter(|path| !path.ends_with("lib.sh")) {
+        let is_part = |path: &Path| {
+            path.ends_with("lib.sh") || path.parent().is_some_and(|folder| folder.ends_with("support"))
+        };
+        for path in workspace::files_below(&top, "sh").iter().filter(|path| !is_part(path)) {
             names.push(path.strip_prefix(&top)?.with_extension("").to_string_lossy().into_owned());
         }
 

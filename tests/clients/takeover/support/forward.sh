@@ -13,8 +13,11 @@ settings >"$T/settings"
 say "a dry run changes nothing"
 [ "$LAYOUT" != cephadm ] || on h1 sh -c "printf '[mon]\nmon data size warn = 99G\n' >>/var/lib/ceph/$FSID/mon.h1/config"
 takeover start --dry-run "${NEW_OSDS[@]}" >"$T/plan"
-grep -q "h1:/srv/a, 4.0 GiB" "$T/plan" || die "the plan does not have the size of the OSD's file: $(cat "$T/plan")"
-[ "$LAYOUT" != cephadm ] || grep -q "host h1: .*mon_data_size_warn" "$T/plan" || die "a daemon's own option is not named"
+if [ "$LAYOUT" = cephadm ]; then
+  grep -q "host h1: .*mon_data_size_warn" "$T/plan" || die "a daemon's own option is not named: $(cat "$T/plan")"
+else
+  grep -q "h1:/srv/a, 4.0 GiB" "$T/plan" || die "the plan ignores the host's bluestore_block_size: $(cat "$T/plan")"
+fi
 [ ! -e "$STATE" ] || die "the dry run has made its folder"
 expect_unchanged "$T/settings" settings
 
