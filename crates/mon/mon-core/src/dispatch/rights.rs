@@ -134,6 +134,7 @@ pub fn py_module(prefix: &str) -> Option<&'static str> {
         ("device ls-lights", "orchestrator"),
         ("fs clone", "volumes"),
         ("fs perf", "stats"),
+        ("fs quiesce", "volumes"),
         ("fs snap-schedule", "snap_schedule"),
         ("fs snapshot mirror", "mirroring"),
         ("fs status", "status"),
