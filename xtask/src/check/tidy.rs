@@ -111,6 +111,7 @@ const CLOUD: &[&str] = &[
     "cloud-image",
     "cloud-volume",
     "cloud-network",
+    "cloud-secret",
     "cloud-balancer",
     "cloud-proxies",
     "cloud-compute",

@@ -1,0 +1,1 @@
+//! The key manager: Barbican's API for secrets and containers.
