@@ -117,6 +117,7 @@ pub const SCRIPTS: &[Row] = &[
     ("fs/releases", "fs", Long, 90, 0.5),
     ("fs/root_squash", "fs", Long, 25, 0.2),
     ("fs/sessions", "fs", Short, 6, 0.8),
+    ("fs/smb", "fs", Long, 40, 0.6),
     ("fs/volumes", "fs", Long, 45, 0.6),
     ("fs/volumes_stock", "fs", Long, 60, 0.5),
     ("h_eye", "mon", Long, 95, 0.3),
