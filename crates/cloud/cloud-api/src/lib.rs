@@ -46,6 +46,7 @@ pub mod object;
 pub mod quota_sets;
 mod response;
 mod scalars;
+pub mod secret;
 mod times;
 pub mod volume;
 mod wire;

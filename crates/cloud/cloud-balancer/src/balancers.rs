@@ -8,7 +8,7 @@ use cloud_api::balancer::{self as api, Operating};
 use cloud_api::{Accepted, NoContent};
 use cloud_network::balancer_ports;
 use cloud_route::Query;
-use cloud_state::balancer::{Balancer, By, ChosenZone, Listener, Placement, Pool, Resource};
+use cloud_state::balancer::{Balancer, By, ChosenZone, FilesBy, Listener, Placement, Pool, Resource};
 use cloud_state::network::Port;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
@@ -149,6 +149,7 @@ pub fn delete(
     all.members.remove_by(parts);
     all.pools.remove_by(parts);
     all.listeners.remove_by(parts);
+    all.files.remove_by(FilesBy::Balancer(id));
     all.observed.remove(id);
     all.placements.remove(id);
     all.zones.remove(id);

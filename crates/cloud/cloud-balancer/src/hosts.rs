@@ -1,5 +1,6 @@
 //! What a host gets of its balancers, and what it reports of them.
 
+use crate::files;
 use crate::kind::{ResourceKind, parts as rows};
 use cloud_state::balancer::{self as stored, Observed, Placement, PlacementsBy, Tables};
 use cloud_state::feed::{Topic, digest};
@@ -68,7 +69,7 @@ fn desired(state: &State, placement: &Placement) -> Balancer {
     let row = all.balancers.get(id).expect("a placement comes and goes with its balancer");
     let serving = (row.is_up && !placement.is_withdrawn).then_some(id);
     let ports = ports(state, placement).filter(|_| !placement.is_withdrawn).enumerate();
-    Balancer {
+    let mut balancer = Balancer {
         id: id.to_owned(),
         revision: placement.revision,
         address: row.settings.address,
@@ -79,7 +80,13 @@ fn desired(state: &State, placement: &Placement) -> Balancer {
         monitors: monitors(all, serving),
         policies: items(all, serving),
         rules: items(all, serving),
-    }
+        files: BTreeMap::new(),
+    };
+
+    // A host gets only the keys that it needs now.
+    let needed = balancer.secrets().filter_map(|secret| files::find(all, id, secret));
+    balancer.files = needed.map(|file| (file.name.clone(), file.pem.clone())).collect();
+    balancer
 }
 
 /// The balancers that have left a host's plan, and whose removal it has yet to confirm.

@@ -7,7 +7,7 @@ use cloud_api::NoContent;
 use cloud_api::balancer::{self as api, ActionType};
 use cloud_state::balancer::{By, Listener, Policy, Resource, Rule, Tables};
 use cloud_state::{Ctx, Halt, State};
-use hostnet_core::balancer::settings::{Action, Protocol};
+use hostnet_core::balancer::settings::Action;
 use http_core::Fault;
 
 /// An action's type, its pool or URL, and its status code.
@@ -119,9 +119,9 @@ pub fn insert(
     state: &mut State,
     listener: &Resource<Listener>,
     mut new: api::NewPolicy,
-) -> Result<String, Fault> {
-    if listener.settings.protocol != Protocol::Http {
-        return Err(invalid("Only an HTTP listener has L7 policies."));
+) -> Result<String, Halt> {
+    if !listener.settings.protocol.is_http() {
+        return Err(invalid("Only an HTTP or TERMINATED_HTTPS listener has L7 policies.").into());
     }
 
     required("action", new.settings.action)?;

@@ -5,6 +5,7 @@
 //! - `kind`: finding and showing a resource of any kind. `resource`: making and storing one.
 //! - `balancers`, `listeners`, `pools`, `members`, `monitors`, `l7_policies`, `l7_rules`, `quotas`, `about`:
 //!   a file for each kind.
+//! - `tls`: the TLS of listeners and pools. `files`: a balancer's copies of keys and certificates.
 //! - `tree`: the end of each change, with the checks of a whole balancer. `status`: its statuses.
 //! - `hosts`: what a host gets, and what it reports.
 //!
@@ -12,6 +13,7 @@
 
 mod about;
 mod balancers;
+mod files;
 mod hosts;
 mod kind;
 mod l7_policies;
@@ -26,8 +28,10 @@ mod quotas;
 mod resource;
 mod routes;
 mod status;
+mod tls;
 mod tree;
 
+pub use files::expiring;
 pub use hosts::{handle_reports, parts};
 
 use cloud_state::Service;

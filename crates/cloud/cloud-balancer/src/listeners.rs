@@ -3,7 +3,7 @@
 use crate::kind::{ResourceKind, children, find, invalid, of_path, pools_of};
 use crate::resource::{self, Answer, conclude, ids, of_body, set, set_common, set_number, store};
 use crate::status::{Statuses, summary};
-use crate::{l7_policies, pools, tree};
+use crate::{files, l7_policies, pools, tls, tree};
 use cloud_api::NoContent;
 use cloud_api::balancer::{self as api, IdOnly, Operating};
 use cloud_state::balancer::{Balancer, Listener, Policy, Resource};
@@ -23,6 +23,8 @@ impl ResourceKind for Listener {
     fn view(_: &Ctx<'_>, state: &State, row: &Resource<Self>, standard: api::Standard) -> api::Listener {
         let own = &row.settings;
         let cidrs: Vec<_> = own.allowed_cidrs.iter().map(IpNet::to_string).collect();
+        let has_tls = own.tls.is_some();
+        let tls = own.tls.clone().unwrap_or_default();
         api::Listener {
             standard,
             protocol: own.protocol,
@@ -41,14 +43,16 @@ impl ResourceKind for Listener {
             timeout_member_connect: own.timeouts.member_connect,
             timeout_member_data: own.timeouts.member_data,
             timeout_tcp_inspect: own.timeouts.tcp_inspect,
-            default_tls_container_ref: (),
-            sni_container_refs: Vec::new(),
-            client_ca_tls_container_ref: (),
-            client_authentication: "NONE".to_owned(),
-            client_crl_container_ref: (),
-            tls_ciphers: (),
-            tls_versions: (),
-            alpn_protocols: (),
+            default_tls_container_ref: tls::reference(&tls.common.certificate),
+            sni_container_refs: tls.sni.iter().map(|secret| secret.reference.clone()).collect(),
+            client_ca_tls_container_ref: tls::reference(&tls.common.ca),
+            client_authentication: tls.client_authentication,
+            client_crl_container_ref: tls::reference(&tls.common.crl),
+            negotiated: tls::negotiated(&tls.common, has_tls, own.protocol),
+            hsts_max_age: tls.hsts.max_age,
+            hsts_include_subdomains: Some(tls.hsts.includes_subdomains),
+            hsts_preload: Some(tls.hsts.is_preloaded),
+            tls_certificates: tls::certificates(&state.balancer, row),
         }
     }
 
@@ -71,7 +75,12 @@ fn header((name, is_on): (String, bool)) -> Result<(ForwardedHeader, bool), Faul
         .ok_or_else(|| invalid(format!("'{name}' cannot be in insert_headers.")))
 }
 
-fn change(state: &State, row: &mut Resource<Listener>, new: api::ListenerSettings) -> Result<(), Fault> {
+fn change(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    row: &mut Resource<Listener>,
+    new: api::ListenerSettings,
+) -> Result<(), Halt> {
     set_common(row, new.common);
     if let Some(Some(id)) = &new.default_pool_id {
         pools::check_in(state, &row.balancer, id)?;
@@ -89,15 +98,19 @@ fn change(state: &State, row: &mut Resource<Listener>, new: api::ListenerSetting
         own.insert_headers = headers.into_iter().flatten().map(header).collect::<Result<_, _>>()?;
     }
 
-    if own.protocol != Protocol::Http && !own.insert_headers.is_empty() {
-        return Err(invalid("Only an HTTP listener has insert_headers."));
+    if !own.protocol.is_http() && !own.insert_headers.is_empty() {
+        return Err(invalid("Only an HTTP or TERMINATED_HTTPS listener has insert_headers.").into());
+    }
+    if own.protocol != Protocol::TerminatedHttps && own.insert_headers.keys().any(|header| header.needs_tls())
+    {
+        return Err(invalid("Only a TERMINATED_HTTPS listener has X-SSL headers in insert_headers.").into());
     }
 
     set_number(&mut own.timeouts.client_data, new.timeout_client_data, defaults.client_data);
     set_number(&mut own.timeouts.member_connect, new.timeout_member_connect, defaults.member_connect);
     set_number(&mut own.timeouts.member_data, new.timeout_member_data, defaults.member_data);
     set_number(&mut own.timeouts.tcp_inspect, new.timeout_tcp_inspect, defaults.tcp_inspect);
-    Ok(())
+    tls::change_listener(ctx, state, row, new.tls)
 }
 
 pub fn insert(
@@ -105,9 +118,9 @@ pub fn insert(
     state: &mut State,
     balancer: &Resource<Balancer>,
     new: api::NewListener,
-) -> Result<String, Fault> {
+) -> Result<String, Halt> {
     if matches!(new.protocol, Protocol::Proxy | Protocol::ProxyV2) {
-        return Err(invalid("Only a pool has the protocol PROXY."));
+        return Err(invalid("Only a pool has the protocol PROXY.").into());
     }
 
     let settings = Listener {
@@ -121,14 +134,16 @@ pub fn insert(
         allowed_cidrs: Vec::new(),
         insert_headers: BTreeMap::new(),
         timeouts: Timeouts::default(),
+        tls: None,
     };
 
     let nested = settings.default_pool.clone();
     let mut row = resource::new(ctx, balancer, settings);
-    change(state, &mut row, new.settings)?;
+    change(ctx, state, &mut row, new.settings)?;
     row.settings.default_pool = nested.or(row.settings.default_pool);
 
     let id = store(ctx, state, row.clone())?;
+    files::check_count(&state.balancer, &balancer.id)?;
     for policy in new.l7policies {
         l7_policies::insert(ctx, state, &row, policy)?;
     }
@@ -144,7 +159,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateListener) -> An
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateListener) -> Answer<200, Listener> {
     let mut row = of_path(ctx, state)?;
-    change(state, &mut row, body.listener)?;
+    change(ctx, state, &mut row, body.listener)?;
     let id = store(ctx, state, row)?;
     conclude::<_, Listener>(ctx, state, &id)
 }

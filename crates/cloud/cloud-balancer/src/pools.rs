@@ -3,7 +3,7 @@
 use crate::kind::{ResourceKind, children, find, invalid, missing, monitor_of, of_path, parts, pools_of};
 use crate::resource::{self, Answer, conclude, ids, of_body, required, set_common, store};
 use crate::status::{Statuses, summary};
-use crate::{members, monitors, tree};
+use crate::{files, members, monitors, tls, tree};
 use cloud_api::NoContent;
 use cloud_api::balancer::{self as api, IdOnly, Operating};
 use cloud_state::balancer::{Balancer, By, Listener, Member, Policy, Pool, Resource, Tables};
@@ -27,6 +27,7 @@ impl ResourceKind for Pool {
             persistence_granularity: p.granularity.map(|mask| mask.to_string()),
         };
 
+        let tls = own.tls.clone().unwrap_or_default();
         api::Pool {
             standard,
             protocol: own.protocol,
@@ -36,13 +37,11 @@ impl ResourceKind for Pool {
             listeners: ids(users(all, row)),
             members: ids(children::<Member>(all, &row.id)),
             healthmonitor_id: monitor_of(all, &row.id).map(|monitor| monitor.id.clone()),
-            tls_enabled: false,
-            tls_container_ref: (),
-            ca_tls_container_ref: (),
-            crl_container_ref: (),
-            tls_ciphers: (),
-            tls_versions: (),
-            alpn_protocols: (),
+            tls_enabled: tls.is_enabled,
+            tls_container_ref: tls::reference(&tls.common.certificate),
+            ca_tls_container_ref: tls::reference(&tls.common.ca),
+            crl_container_ref: tls::reference(&tls.common.crl),
+            negotiated: tls::negotiated(&tls.common, tls.is_enabled, own.protocol),
         }
     }
 
@@ -103,20 +102,25 @@ fn persistence(
     }))
 }
 
-fn change(state: &State, row: &mut Resource<Pool>, new: api::PoolSettings) -> Result<(), Fault> {
+fn change(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    row: &mut Resource<Pool>,
+    new: api::PoolSettings,
+) -> Result<(), Halt> {
     set_common(row, new.common);
     let is_v6 = find::<Balancer>(state, &row.balancer)?.settings.address.is_ipv6();
     let own = &mut row.settings;
     own.algorithm = new.lb_algorithm.unwrap_or(own.algorithm);
     if (own.protocol, own.algorithm) == (Protocol::Udp, Algorithm::LeastConnections) {
-        return Err(Fault::absent("LEAST_CONNECTIONS for UDP"));
+        return Err(Fault::absent("LEAST_CONNECTIONS for UDP").into());
     }
 
     if let Some(new) = new.session_persistence {
         own.persistence = new.map(|new| persistence(own, is_v6, new)).transpose()?.flatten();
     }
 
-    Ok(())
+    tls::change_pool(ctx, state, row, new.tls)
 }
 
 pub fn insert(
@@ -124,13 +128,18 @@ pub fn insert(
     state: &mut State,
     balancer: &Resource<Balancer>,
     new: api::NewPool,
-) -> Result<String, Fault> {
+) -> Result<String, Halt> {
     let protocol = required("protocol", new.protocol)?;
+    if protocol == Protocol::TerminatedHttps {
+        return Err(invalid("Only a listener has the protocol TERMINATED_HTTPS.").into());
+    }
+
     let algorithm = required("lb_algorithm", new.settings.lb_algorithm)?;
-    let mut row = resource::new(ctx, balancer, Pool { protocol, algorithm, persistence: None });
-    change(state, &mut row, new.settings)?;
+    let mut row = resource::new(ctx, balancer, Pool { protocol, algorithm, persistence: None, tls: None });
+    change(ctx, state, &mut row, new.settings)?;
 
     let id = store(ctx, state, row.clone())?;
+    files::check_count(&state.balancer, &balancer.id)?;
     members::insert_all(ctx, state, &row, new.members)?;
     new.healthmonitor.map(|monitor| monitors::insert(ctx, state, &row, monitor)).transpose()?;
     Ok(id)
@@ -142,13 +151,13 @@ pub fn named_or_new(
     state: &mut State,
     balancer: &Resource<Balancer>,
     new: api::NewPool,
-) -> Result<String, Fault> {
+) -> Result<String, Halt> {
     let Some(Some(name)) = new.settings.common.name.as_ref().filter(|_| new.protocol.is_none()) else {
         return insert(ctx, state, balancer, new);
     };
     match &ids(parts::<Pool>(&state.balancer, &balancer.id).filter(|pool| pool.name == *name))[..] {
         [IdOnly { id }] => Ok(id.clone()),
-        _ => Err(invalid(format!("Exactly one pool must have the name '{name}'."))),
+        _ => Err(invalid(format!("Exactly one pool must have the name '{name}'.")).into()),
     }
 }
 
@@ -176,7 +185,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreatePool) -> Answer
 
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdatePool) -> Answer<200, Pool> {
     let mut row = of_path(ctx, state)?;
-    change(state, &mut row, body.pool)?;
+    change(ctx, state, &mut row, body.pool)?;
     let id = store(ctx, state, row)?;
     conclude::<_, Pool>(ctx, state, &id)
 }

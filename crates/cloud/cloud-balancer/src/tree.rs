@@ -1,12 +1,13 @@
 //! [`commit`]: the end of each change. It checks the balancer as a whole, so no order of calls leads to
 //! one that a host cannot run.
 
+use crate::files;
 use crate::kind::{children, find, invalid, missing, parts, pools_of};
 use cloud_network::balancer_ports;
 use cloud_state::balancer::{Balancer, Listener, Member, Placement, Resource, Tables};
 use cloud_state::network::Subnet;
 use cloud_state::{Ctx, State};
-use hostnet_core::balancer::settings::Protocol::{Http, Https, Proxy, ProxyV2, Tcp, Udp};
+use hostnet_core::balancer::settings::Protocol::{Http, Https, Proxy, ProxyV2, Tcp, TerminatedHttps, Udp};
 use http_core::Fault;
 use std::collections::BTreeSet;
 
@@ -41,9 +42,9 @@ fn check(all: &Tables, balancer: &Resource<Balancer>) -> Result<(), Fault> {
             if !matches!(
                 pair,
                 (Udp, Udp)
-                    | (Tcp | Http, Http)
+                    | (Tcp | Http | TerminatedHttps, Http)
                     | (Tcp | Https, Tcp | Https)
-                    | (Tcp | Http | Https, Proxy | ProxyV2)
+                    | (Tcp | Http | Https | TerminatedHttps, Proxy | ProxyV2)
             ) {
                 let listener = pair.0.word();
                 let pool = pair.1.word();
@@ -107,6 +108,7 @@ fn connect(
 pub fn commit(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
     let balancer = find::<Balancer>(state, id)?;
     check(&state.balancer, &balancer)?;
+    files::settle(&mut state.balancer, id)?;
 
     let old = state.balancer.placements.get(id).cloned().ok_or_else(|| missing::<Balancer>(id))?;
     let mut new = Placement { revision: old.revision + 1, ..old };

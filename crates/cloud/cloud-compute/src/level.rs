@@ -30,6 +30,9 @@ pub fn finalize(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.level() < CloudLevel::V3 && level >= CloudLevel::V3 {
         cloud_identity::register(&mut state.identity, &ctx.random(), &cloud_balancer::SERVICE);
     }
+    if state.level() < CloudLevel::V4 && level >= CloudLevel::V4 {
+        cloud_identity::register(&mut state.identity, &ctx.random(), &cloud_secret::SERVICE);
+    }
 
     state.raise_level(level);
     if level >= Incarnation::SINCE && state.members.incarnation().is_none() {

@@ -14,6 +14,34 @@ use host_state::{Power, QuestionKind};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
+use types::Utime;
+
+/// A balancer's certificate is a warning from so long before its end. ACME's clients renew at 30 days.
+const CERTIFICATE_WARNING_SECONDS: i64 = 21 * 86_400;
+
+/// One line for each balancer, about the first of its certificates, CAs and CRLs to end.
+fn certificate_checks(ctx: &Ctx<'_>, state: &State) -> Vec<HealthCheck> {
+    let now = i64::from(ctx.now.sec);
+    let mut checks = Vec::new();
+    for (balancer, file) in cloud_balancer::expiring(state, now + CERTIFICATE_WARNING_SECONDS) {
+        let end = file.validity.not_after;
+        let (code, verb) = match end < now {
+            true => ("CLOUD_CERTIFICATE_EXPIRED", "ended"),
+            false => ("CLOUD_CERTIFICATE_EXPIRING", "ends"),
+        };
+        let what = match file.validity.names.first() {
+            Some(name) => format!("a certificate for \"{:.80}\"", name.escape_debug().to_string()),
+            None => "a certificate or CRL".to_owned(),
+        };
+
+        let day = http_core::time::plain(Utime { sec: end.try_into().unwrap_or(0), nsec: 0 });
+        let name = balancer.name.escape_debug().to_string();
+        let message =
+            format!("{} (load balancer \"{name:.40}\") has {what} that {verb} on {day:.10}", balancer.id);
+        checks.push(HealthCheck { code: code.to_owned(), message });
+    }
+    checks
+}
 
 /// `GET /operator/health`. A host that is disabled is in the operator's hands.
 pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
@@ -55,7 +83,13 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
 
     let nodes = state.members.shared_address().into_iter().chain(members.iter().map(|m| m.api));
     Ok(Success::new(Health {
-        checks: absent.chain(down).chain(backends).chain(refused).chain(routers).collect(),
+        checks: absent
+            .chain(down)
+            .chain(backends)
+            .chain(refused)
+            .chain(routers)
+            .chain(certificate_checks(ctx, state))
+            .collect(),
         nodes: nodes.map(|address| address.to_string()).collect(),
         certificate_ends: state.tls().and_then(|tls| Some(tls.certificate.as_ref()?.validity.not_after)),
     }))

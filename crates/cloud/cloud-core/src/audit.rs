@@ -198,7 +198,9 @@ impl AuditEntry {
             let resources = body.as_object().into_iter().flat_map(|body| body.values());
             let resources = std::iter::once(&body).chain(resources);
             let field = |key: &str| resources.clone().find_map(|resource| resource[key].as_str()).map(cut);
-            self.id = field("id");
+            // The key manager names a resource only by its URL.
+            let url = field("secret_ref").or_else(|| field("container_ref"));
+            self.id = field("id").or_else(|| Some(url?.rsplit_once('/')?.1.to_owned()));
 
             if name_in_path(state, &self.path).is_none() {
                 // A new server's response has no name.

@@ -5,8 +5,8 @@
 //! is its shell. Not here, on purpose: sockets, threads, clocks and random number generators.
 //!
 //! **A service is a crate** with its rules, its routes and their handlers. It may depend only on earlier
-//! ones: [`identity`], [`image`], [`volume`], [`network`], `cloud_balancer`, [`compute`], [`placement`].
-//! To add one:
+//! ones: [`identity`], [`image`], [`volume`], [`network`], `cloud_secret`, `cloud_balancer`, [`compute`],
+//! [`placement`]. To add one:
 //! 1. its `Service` goes into [`service::SERVICES`], its tables into `cloud-state`;
 //! 2. a handler reads or changes the whole state. Records of another service are read and changed by that
 //!    service's functions, in the same change, so both are committed or neither is;

@@ -497,7 +497,9 @@ impl Cloud {
             Found::Nothing => return Err(Fault::not_found("The resource could not be found.").into()),
         };
         ctx.params = params;
-        limits::check_depth(&request.body)?;
+        if !cloud_secret::takes_bytes(route) {
+            limits::check_depth(&request.body)?;
+        }
 
         let run = route.entry.run.chosen(&ctx, &self.state);
         let is_change = matches!(run, Run::Change(_) | Run::Report(..));
@@ -626,6 +628,7 @@ impl Cloud {
         compute::follow_logins(&mut self.next);
         volume::exports::follow(&mut self.next.volume);
         volume::follow_groups(&mut self.next);
+        cloud_secret::follow_projects(&mut self.next);
         let mut batch = Batch::default();
         self.next.stage(&self.vault, &mut batch);
 
@@ -820,6 +823,7 @@ impl Cloud {
         if self.quorum.leads && self.can_serve() {
             identity::housekeeping(&mut self.next.identity, &self.local.options, now, random);
             members::secret::housekeeping(&mut self.next, now);
+            cloud_secret::housekeeping(&mut self.next, now);
             compute::follow_cloud_conf(&mut self.next, self.local.options.cpu.as_ref());
             compute::housekeeping(&mut self.next, &self.local.hosts, self.local.options.host_failure, now);
         }

@@ -10,6 +10,7 @@ pub const SERVICES: &[&Service] = &[
     &cloud_image::SERVICE,
     &cloud_volume::SERVICE,
     &cloud_network::SERVICE,
+    &cloud_secret::SERVICE,
     &cloud_balancer::SERVICE,
     &cloud_compute::SERVICE,
     &cloud_placement::SERVICE,

@@ -61,6 +61,7 @@ fn owner(work: &Work) -> Option<String> {
         Work::Check { who, .. } | Work::Tls(tls_core::work::Work::KeyPair { user: who, .. }) => {
             Some(who.clone())
         }
+        Work::Tls(tls_core::work::Work::Convert { user, .. }) => Some(format!("certificates of {user}")),
         // Anybody can ask each of these, so a flood of one kind must leave the others alone.
         Work::OpenId(provider, question) => {
             Some(format!("{} {:?}", provider.issuer, std::mem::discriminant(question)))

@@ -187,6 +187,11 @@ fn first(r: Record<'_>, key: &str) -> String {
 }
 
 pub fn pool(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
+    // Without its CA and its own certificate it would trust any member.
+    if r.flag("tls_enabled", false) {
+        return refuse("Its settings of TLS do not come, nor do Barbican's secrets. Make it again here.");
+    }
+
     let more = json!({"loadbalancer_id": first(r, "loadbalancers")});
     part::<Pool>(import, r, ("pools", "pool"), "protocol lb_algorithm session_persistence tls_enabled", more)
 }
@@ -197,7 +202,7 @@ pub fn listener(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 
     if r.str("protocol") == "TERMINATED_HTTPS" {
         return refuse(
-            "No balancer here ends TLS. End it at the members, behind a listener of the protocol HTTPS.",
+            "Its certificates are in Barbican, whose secrets do not come. Store them here, and make it again.",
         );
     }
 

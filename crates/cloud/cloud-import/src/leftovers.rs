@@ -132,7 +132,7 @@ fn harmless(kind: Kind) -> &'static [&'static str] {
             "project_id listeners members healthmonitor_id l7policies rules",
             // This cloud finds them out for itself.
             "provisioning_status operating_status",
-            // Octavia fills them in always. They act only with TLS, which is refused.
+            // Octavia fills them in always. They act only with TLS, and a part with that stays behind.
             "tls_ciphers tls_versions alpn_protocols",
             // These features are off.
             "client_authentication=NONE hsts_include_subdomains=false hsts_preload=false vnic_type=normal",

@@ -191,6 +191,9 @@ fn error(form: Form) -> Json {
             let own = object(json!({"faultcode": text, "faultstring": text, "debuginfo": {"type": "null"}}));
             json!({"anyOf": [own, identity]})
         }
+        Form::KeyManager => {
+            json!({"anyOf": [object(json!({"code": code, "title": text, "description": text})), identity]})
+        }
         Form::Placement => {
             let inner = object(json!({"status": code, "title": text, "detail": text, "request_id": text}));
             json!({"anyOf": [object(json!({"errors": {"type": "array", "items": inner}})), identity]})

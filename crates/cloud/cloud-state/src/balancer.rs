@@ -3,14 +3,17 @@
 use crate::Timestamp;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::table::{Migration, Row};
 use core::net::IpAddr;
 pub use hostnet_core::balancer::settings::{Listener, Member, Monitor, Policy, Pool, Rule};
+use hostnet_core::balancer::tls::Pem;
 use hostnet_core::balancer::{Health, Stats};
 use levels::CloudLevel;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
+use tls_core::Validity;
 
 /// The owner of a balancer's ports.
 pub const PORT_OWNER: &str = "network:load_balancer";
@@ -29,6 +32,7 @@ crate::table::tables! {
         zones: ChosenZone,
         observed: Observed,
         quotas: Quota,
+        files: TlsFile,
     }
 }
 
@@ -55,14 +59,26 @@ pub struct Resource<T> {
 pub trait Settings: Serialize + DeserializeOwned + Clone + PartialEq + 'static {
     /// As [`Row::PREFIX`].
     const PREFIX: &'static str;
+    /// As [`Row::MIGRATIONS`].
+    const MIGRATIONS: &'static [Migration] = &[];
     fn table(all: &Tables) -> &crate::table::Table<Resource<Self>>;
     fn table_mut(all: &mut Tables) -> &mut crate::table::Table<Resource<Self>>;
 }
 
+/// Level 4 brings TLS to listeners and pools.
+const WITH_TLS: &[Migration] = &[Migration { level: CloudLevel::V4, up: |_| (), down: remove_tls }];
+
+fn remove_tls(record: &mut Value) {
+    if let Some(settings) = record["settings"].as_object_mut() {
+        settings.remove("tls");
+    }
+}
+
 macro_rules! settings {
-    ($($type:ty: $table:ident,)*) => {$(
+    ($($type:ty: $table:ident $(by $migrations:ident)?,)*) => {$(
         impl Settings for $type {
             const PREFIX: &'static str = concat!("balancer/", stringify!($table), "/");
+            $(const MIGRATIONS: &'static [Migration] = $migrations;)?
             fn table(all: &Tables) -> &crate::table::Table<Resource<Self>> {
                 &all.$table
             }
@@ -74,13 +90,14 @@ macro_rules! settings {
 }
 
 settings! {
-    Balancer: balancers, Listener: listeners, Pool: pools, Member: members, Monitor: monitors, Policy: policies,
-    Rule: rules,
+    Balancer: balancers, Listener: listeners by WITH_TLS, Pool: pools by WITH_TLS, Member: members,
+    Monitor: monitors, Policy: policies, Rule: rules,
 }
 
 impl<T: Settings> Row for Resource<T> {
     const PREFIX: &'static str = T::PREFIX;
     const SINCE: CloudLevel = CloudLevel::V3;
+    const MIGRATIONS: &'static [Migration] = T::MIGRATIONS;
 
     fn key(&self) -> String {
         self.id.clone()
@@ -174,6 +191,48 @@ impl Row for ChosenZone {
         self.balancer.clone()
     }
 }
+
+/// A balancer's own copy of a key, of CAs or of a CRL. It outlives the secret that it was made of, and goes
+/// with the last listener or pool that names it.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct TlsFile {
+    pub balancer: String,
+    /// A digest of `pem`.
+    pub name: String,
+    pub pem: Pem,
+    pub validity: Validity,
+}
+
+impl TlsFile {
+    pub fn key_of(balancer: &str, name: &str) -> String {
+        format!("{balancer}/{name}")
+    }
+}
+
+impl Row for TlsFile {
+    const PREFIX: &'static str = "balancer/files/";
+    const SINCE: CloudLevel = CloudLevel::V4;
+
+    fn key(&self) -> String {
+        TlsFile::key_of(&self.balancer, &self.name)
+    }
+
+    fn index(&self, entries: &mut Entries<TlsFile>) {
+        entries.add(FilesBy::Balancer(&self.balancer)).sum([self.pem.0.len() as u64, 0, 0]);
+        entries.add(FilesBy::Expiry).rank(self.validity.not_after.try_into().unwrap_or(0));
+    }
+}
+
+/// The indexes of [`TlsFile`].
+#[derive(Hash, Clone, Copy)]
+pub enum FilesBy<'a> {
+    /// Its first sum is of the bytes.
+    Balancer(&'a str),
+    /// All, the earliest first.
+    Expiry,
+}
+
+impl IndexKey<TlsFile> for FilesBy<'_> {}
 
 /// What a balancer's hosts have reported.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 //! Ring 2. [`State`] holds the tables of all services, so one change can touch several of them. The handlers
 //! are in a crate for each service, above this one. Not here, on purpose: routes, and the API's JSON.
 //!
-//! - [`identity`], [`image`], [`volume`], [`network`], [`balancer`], [`compute`]: each service's records.
+//! - [`identity`], [`image`], [`volume`], [`network`], [`key_manager`], [`balancer`], [`compute`]: each
+//!   service's records.
 //! - [`members`]: those of the cloud's own members. [`storage`]: backends, pools and Ceph's users.
 //! - [`table`], [`index`]: records and their indexes. [`vault`], [`secrets`]: their encryption.
 //!   [`list`]: sorting and pages.
@@ -20,6 +21,7 @@ pub mod identity;
 pub mod image;
 pub mod index;
 pub mod jobs;
+pub mod key_manager;
 pub mod list;
 mod local_state;
 mod lookup;

@@ -3,7 +3,7 @@
 use crate::feed::Generations;
 use crate::table::Walk;
 use crate::vault::Vault;
-use crate::{balancer, compute, identity, image, members, network, volume};
+use crate::{balancer, compute, identity, image, key_manager, members, network, volume};
 use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
 
@@ -21,6 +21,8 @@ pub struct State {
     pub volume: volume::Tables,
     /// What is connected with what.
     pub network: network::Tables,
+    /// Users' secrets.
+    pub key_manager: key_manager::Tables,
     /// Load balancers.
     pub balancer: balancer::Tables,
     /// Servers and hosts.
@@ -40,6 +42,7 @@ impl Default for State {
             image,
             volume,
             network,
+            key_manager: key_manager::Tables::default(),
             balancer: balancer::Tables::default(),
             compute,
             members,
@@ -99,6 +102,7 @@ impl State {
             image: image::Tables::take(vault, keys),
             volume: volume::Tables::take(vault, keys),
             network: network::Tables::take(vault, keys),
+            key_manager: key_manager::Tables::take(vault, keys),
             balancer: balancer::Tables::take(vault, keys),
             compute: compute::Tables::take(vault, keys),
             members: members::Tables::take(vault, keys),
@@ -117,6 +121,7 @@ impl State {
         self.image.topics(batch, &mut all);
         self.volume.topics(batch, &mut all);
         self.network.topics(batch, &mut all);
+        self.key_manager.topics(batch, &mut all);
         self.balancer.topics(batch, &mut all);
         self.compute.topics(batch, &mut all);
         all
@@ -124,11 +129,12 @@ impl State {
 
     /// For tests: how many records were read from this state and its copies.
     pub fn visits(&self) -> u64 {
-        let State { identity, image, volume, network, balancer, compute, .. } = self;
+        let State { identity, image, volume, network, key_manager, balancer, compute, .. } = self;
         identity.visits()
             + image.visits()
             + volume.visits()
             + network.visits()
+            + key_manager.visits()
             + balancer.visits()
             + compute.visits()
     }
@@ -140,6 +146,7 @@ impl State {
             || self.image.is_changed()
             || self.volume.is_changed()
             || self.network.is_changed()
+            || self.key_manager.is_changed()
             || self.balancer.is_changed()
             || self.compute.is_changed()
             || self.members.is_changed()
@@ -149,6 +156,7 @@ impl State {
     pub fn restage(&mut self, walk: &mut Walk, mut remaining: usize) -> bool {
         self.identity.restage(walk, &mut remaining);
         self.network.restage(walk, &mut remaining);
+        self.key_manager.restage(walk, &mut remaining);
         self.balancer.restage(walk, &mut remaining);
         self.image.restage(walk, &mut remaining);
         self.volume.restage(walk, &mut remaining);
@@ -165,6 +173,7 @@ impl State {
 
         self.identity.stage(vault, self.level, batch);
         self.network.stage(vault, self.level, batch);
+        self.key_manager.stage(vault, self.level, batch);
         self.balancer.stage(vault, self.level, batch);
         self.image.stage(vault, self.level, batch);
         self.volume.stage(vault, self.level, batch);
@@ -180,6 +189,7 @@ impl State {
 
         self.identity.commit(vault, batch);
         self.network.commit(vault, batch);
+        self.key_manager.commit(vault, batch);
         self.balancer.commit(vault, batch);
         self.image.commit(vault, batch);
         self.volume.commit(vault, batch);

@@ -15,12 +15,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const WARNING_DAYS: i64 = 21;
 const ERROR_DAYS: i64 = 7;
 /// The checks that only the cloud can end.
-const OF_CLOUD: [&str; 5] = [
+const OF_CLOUD: [&str; 7] = [
     "CLOUD_MEMBER_DOWN",
     "CLOUD_HOST_DOWN",
     "CLOUD_BACKEND_DOWN",
     "CLOUD_AGENT_UNKNOWN",
     "CLOUD_ROUTER_FAILED",
+    "CLOUD_CERTIFICATE_EXPIRING",
+    "CLOUD_CERTIFICATE_EXPIRED",
 ];
 const EXPIRING: &str = "CERTIFICATE_EXPIRING";
 

@@ -122,7 +122,10 @@ fn catalog(source: &Source, plan: &mut Plan) {
         &["placement", "volumev2", "volume"],
     ];
     for kind in source.services().filter(|kind| known.iter().all(|kinds| !kinds.contains(kind))) {
-        let remedy = "Nothing of it comes. To keep it, add it to this cloud's catalog.";
+        let remedy = match kind {
+            "key-manager" => "Its secrets do not come. Store them again in this cloud's own key manager.",
+            _ => "Nothing of it comes. To keep it, add it to this cloud's catalog.",
+        };
         plan.findings.push(Finding::new(false, "service", &json!({"name": kind}), remedy));
     }
 

@@ -140,6 +140,10 @@ pub fn advice(code: &str) -> &'static str {
             "Its floating IPs do not work. The host tries again every 15 s. There, read the agent's log as root: \
              `journalctl --lines 50 --unit loligo-agent`."
         }
+        "CLOUD_CERTIFICATE_EXPIRING" | "CLOUD_CERTIFICATE_EXPIRED" => {
+            "Its project must store a new one, and give it to the listener or pool: `openstack loadbalancer \
+             listener set --default-tls-container-ref SECRET LISTENER`."
+        }
         "GATEWAY_DOWN" => "Check its host, and start it again. `loligo deploy status` shows all daemons.",
         "CERTIFICATE_EXPIRING" => {
             "Renew it. The cloud's own is replaced by `loligo tls certificate --cert FILE --key FILE`, and a \

@@ -107,6 +107,8 @@ pub enum Form {
     Placement,
     /// `{"faultcode", "faultstring", "debuginfo"}`.
     Balancer,
+    /// `{"code", "title", "description"}`.
+    KeyManager,
     /// As `Accept` wants it: JSON, HTML, or text.
     Image,
 }
@@ -168,6 +170,9 @@ impl Form {
                     status,
                     &json!({"faultcode": code, "faultstring": fault.message, "debuginfo": null}),
                 )
+            }
+            Form::KeyManager => {
+                Answer::json(status, &json!({"code": status, "title": title, "description": fault.message}))
             }
             Form::Placement => {
                 let error = json!({

@@ -11,6 +11,7 @@ use std::fmt;
 pub const KEPT_HEADERS: &[&str] = &[
     "accept",
     "authorization",
+    "content-encoding",
     "content-range",
     "content-type",
     "idempotency-key",

@@ -3,6 +3,7 @@
 //! Ring 2. Keys, certificates and handshakes are made in `tls`.
 
 pub mod api;
+pub mod bundle;
 pub mod token;
 pub mod work;
 

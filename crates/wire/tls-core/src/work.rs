@@ -1,5 +1,6 @@
 //! [`Work`]: what the cloud's pure machine has its shell do with keys and certificates.
 
+use crate::bundle::{Bundle, Converted};
 use crate::{Authorities, Checked, Identity};
 
 /// It needs the system's randomness or clock.
@@ -23,6 +24,12 @@ pub enum Work {
         /// Its public half is a certificate, not a line for SSH.
         is_x509: bool,
     },
+    /// Check what a user gives to a load balancer.
+    Convert {
+        /// The user's id.
+        user: String,
+        bundle: Bundle,
+    },
 }
 
 /// The result of each kind of [`Work`].
@@ -36,4 +43,6 @@ pub enum Output {
     Issued(Identity),
     /// The new key pair. `chain` is its public half.
     KeyPair(Identity),
+    /// A proxy can load it.
+    Converted(Converted),
 }

@@ -6,6 +6,7 @@
 
 mod acceptor;
 pub mod authority;
+pub mod bundle;
 pub mod client_files;
 mod connector;
 pub mod key_pair;
@@ -38,6 +39,7 @@ pub fn run(work: &Work) -> Result<Output, String> {
         }
         Work::KeyPair { user, is_x509: true } => key_pair::x509(user, now()).map(Output::KeyPair),
         Work::KeyPair { .. } => key_pair::ssh().map(Output::KeyPair),
+        Work::Convert { bundle, .. } => bundle::convert(bundle, now()).map(Output::Converted),
     };
     output.map_err(|e| format!("{e:#}"))
 }

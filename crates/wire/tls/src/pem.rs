@@ -31,7 +31,7 @@ pub fn read(chain: &Path, key: Option<&Path>) -> anyhow::Result<Identity> {
 }
 
 /// PEM is ASCII. So dropping all else undoes byte order marks, UTF-16 and the blanks of a word processor.
-fn tidy(bytes: &[u8]) -> String {
+pub(crate) fn tidy(bytes: &[u8]) -> String {
     let is_kept = |b: &&u8| b.is_ascii_graphic() || b.is_ascii_whitespace();
     let text: String = bytes.iter().filter(is_kept).map(|b| char::from(*b)).collect();
     // `cat` joins two blocks in one line when the first file lacks its last newline.
@@ -42,6 +42,15 @@ fn tidy(bytes: &[u8]) -> String {
 pub(crate) fn encode(label: &str, der: &[u8]) -> String {
     let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+}
+
+pub(crate) fn encode_key(key: &PrivateKeyDer<'_>) -> String {
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    encode(label, key.secret_der())
 }
 
 /// All certificates of a text; at least one.
@@ -63,7 +72,7 @@ pub fn private_key(text: &str) -> anyhow::Result<PrivateKeyDer<'static>> {
         .map_err(|_| anyhow!("the key's PEM is cut short or damaged"))
 }
 
-fn signing_key(key: PrivateKeyDer<'static>) -> anyhow::Result<Arc<dyn SigningKey>> {
+pub(crate) fn signing_key(key: PrivateKeyDer<'static>) -> anyhow::Result<Arc<dyn SigningKey>> {
     let kinds = "RSA of 2048 to 8192 bits, ECDSA P-256, P-384 or P-521, Ed25519";
     PROVIDER.key_provider.load_private_key(key).map_err(|_| anyhow!("the key is none of these: {kinds}"))
 }
@@ -116,15 +125,9 @@ pub fn check(given: &Identity, now: i64) -> anyhow::Result<Checked> {
     ensure!(leaf.is_for_servers, "the certificate is not for servers: its extendedKeyUsage lacks serverAuth");
     ParsedCertificate::try_from(der).context("the certificate cannot be served")?;
 
-    let label = match key {
-        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
-        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
-        _ => "PRIVATE KEY",
-    };
-
     let identity = Identity {
         chain: chain.iter().map(|(der, _)| encode("CERTIFICATE", der)).collect(),
-        key: encode(label, key.secret_der()),
+        key: encode_key(&key),
     };
     let not_after = chain.iter().fold(leaf.not_after, |end, (_, c)| end.min(c.not_after)).unix_timestamp();
     Ok(Checked { identity, validity: Validity { names: leaf.names.clone(), not_after } })

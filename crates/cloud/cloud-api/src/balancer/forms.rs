@@ -1,10 +1,12 @@
 //! Values in the bodies of this service.
 
 use crate::object::enum_schema;
-use crate::{Cause, Decode, Invalid, Json, Minor, Parse, Render, Timestamp, Wire, choice};
+use crate::{Cause, Decode, Invalid, Json, Minor, Nullable, Parse, Render, Timestamp, Wire, choice};
+use core::marker::PhantomData;
 use core::net::IpAddr;
 use hostnet_core::balancer::settings::{
-    Algorithm, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol, RuleType,
+    Algorithm, Alpn, ClientAuthentication, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol,
+    RuleType, TlsVersion,
 };
 use serde_json::json;
 use types::Utime;
@@ -48,10 +50,11 @@ macro_rules! string_enum {
 }
 
 string_enum! {
-    Protocol | "TERMINATED_HTTPS" | "SCTP" | "PROMETHEUS",
+    Protocol | "SCTP" | "PROMETHEUS",
     MonitorType | "SCTP",
     RuleType | "SSL_CONN_HAS_CERT" | "SSL_VERIFY_RESULT" | "SSL_DN_FIELD",
-    Algorithm, PersistenceType, HttpMethod, Comparison,
+    TlsVersion | "SSLv3" | "TLSv1" | "TLSv1.1",
+    Algorithm, PersistenceType, HttpMethod, Comparison, Alpn, ClientAuthentication,
 }
 
 choice! {
@@ -101,6 +104,34 @@ impl Parse for Unsupported {
 
     fn absent(_: Minor) -> Option<()> {
         Some(())
+    }
+}
+
+/// A setting of TLS. It is [`Nullable`], and clients also clear it as they do an [`Unsupported`] one.
+pub struct Clearable<T>(PhantomData<T>);
+
+impl<T: Wire> Wire for Clearable<T> {
+    type Value = Option<Option<T::Value>>;
+
+    fn schema(minor: Minor) -> Json {
+        json!({"anyOf": [T::schema(minor), Unsupported::schema(minor)]})
+    }
+}
+
+impl<T: Parse> Parse for Clearable<T> {
+    fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
+        match Unsupported::parse(json, minor) {
+            Ok(()) => Ok(Some(None)),
+            Err(_) => Nullable::<T>::parse(json, minor),
+        }
+    }
+
+    fn absent(minor: Minor) -> Option<Self::Value> {
+        Nullable::<T>::absent(minor)
+    }
+
+    fn null(minor: Minor) -> Option<Self::Value> {
+        Nullable::<T>::null(minor)
     }
 }
 

@@ -1,15 +1,18 @@
 //! Requests. A `...Settings` has the fields that can change; null gives one its default again.
 
-use super::forms::{ActionType, HttpVersion, IpAddress, SpelledAddress, Unsupported};
+use super::forms::{ActionType, Clearable, HttpVersion, IpAddress, SpelledAddress, Unsupported};
 use crate::{
     Between, Defaulted, Flag, Flatten, Ignored, Integer, List, MapOf, Nullable, Switch, Text, request,
 };
 use hostnet_core::balancer::settings::{
-    Algorithm, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol, RuleType,
+    Algorithm, Alpn, ClientAuthentication, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol,
+    RuleType, TlsVersion,
 };
 
 type Name = Text<0, 255>;
 type Reference = Text<1, 64>;
+/// The URL of a secret or a container, or its id.
+type SecretRef = Text<1, 255>;
 type Port = Between<1, 65535>;
 /// HAProxy counts milliseconds in 31 bits.
 type Timeout = Between<0, 2_147_483_647>;
@@ -27,6 +30,8 @@ pub const MEMBERS_MAX: usize = 1000;
 pub const POLICIES_MAX: usize = 200;
 /// L7 rules of one balancer.
 pub const RULES_MAX: usize = 500;
+/// References to secrets in one balancer.
+pub const SECRETS_MAX: usize = 100;
 /// Rules of one policy: a line of HAProxy has at most 64 words.
 pub const POLICY_RULES_MAX: usize = 50;
 
@@ -86,17 +91,24 @@ request! {
         timeout_member_connect: Nullable<Timeout>,
         timeout_member_data: Nullable<Timeout>,
         timeout_tcp_inspect: Nullable<Timeout>,
-        default_tls_container_ref: Unsupported,
-        sni_container_refs: Unsupported,
-        client_ca_tls_container_ref: Unsupported,
-        client_authentication: Unsupported,
-        client_crl_container_ref: Unsupported,
-        tls_ciphers: Unsupported,
-        tls_versions: Unsupported,
-        alpn_protocols: Unsupported,
-        hsts_max_age: Unsupported,
-        hsts_include_subdomains: Unsupported,
-        hsts_preload: Unsupported,
+        tls: Flatten<ListenerTlsSettings>,
+    }
+    pub struct ListenerTlsSettings: Closed {
+        default_tls_container_ref: Clearable<SecretRef>,
+        sni_container_refs: Clearable<List<SecretRef, SECRETS_MAX>>,
+        client_ca_tls_container_ref: Clearable<SecretRef>,
+        client_authentication: Clearable<ClientAuthentication>,
+        client_crl_container_ref: Clearable<SecretRef>,
+        negotiation: Flatten<Negotiation>,
+        hsts_max_age: Clearable<Integer<0>>,
+        hsts_include_subdomains: Clearable<Flag>,
+        hsts_preload: Clearable<Flag>,
+    }
+    /// What a listener or a pool offers in a handshake.
+    pub struct Negotiation: Closed {
+        tls_ciphers: Clearable<Text<1, 2048>>,
+        tls_versions: Clearable<List<TlsVersion, 5>>,
+        alpn_protocols: Clearable<List<Alpn, 3>>,
     }
     /// A listener. Within a balancer's body it needs no `loadbalancer_id`.
     pub struct NewListener: Closed {
@@ -117,13 +129,14 @@ request! {
         common: Flatten<Common>,
         lb_algorithm: Option<Algorithm>,
         session_persistence: Nullable<PersistenceSettings>,
-        tls_enabled: Unsupported,
-        tls_container_ref: Unsupported,
-        ca_tls_container_ref: Unsupported,
-        crl_container_ref: Unsupported,
-        tls_ciphers: Unsupported,
-        tls_versions: Unsupported,
-        alpn_protocols: Unsupported,
+        tls: Flatten<PoolTlsSettings>,
+    }
+    pub struct PoolTlsSettings: Closed {
+        tls_enabled: Clearable<Flag>,
+        tls_container_ref: Clearable<SecretRef>,
+        ca_tls_container_ref: Clearable<SecretRef>,
+        crl_container_ref: Clearable<SecretRef>,
+        negotiation: Flatten<Negotiation>,
     }
     /// Without a type there is no persistence.
     pub struct PersistenceSettings: Closed {

@@ -7,7 +7,8 @@ use crate::network::ports::Port;
 use crate::network::subnets::Subnet;
 use crate::{Flatten, IdOf, Link, Omit, response};
 use hostnet_core::balancer::settings::{
-    Algorithm, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol, RuleType,
+    Algorithm, Alpn, ClientAuthentication, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol,
+    RuleType, TlsVersion,
 };
 use std::collections::BTreeMap;
 
@@ -68,14 +69,31 @@ response! {
         timeout_member_connect: u32,
         timeout_member_data: u32,
         timeout_tcp_inspect: u32,
-        default_tls_container_ref: (),
+        default_tls_container_ref: Option<String>,
         sni_container_refs: Vec<String>,
-        client_ca_tls_container_ref: (),
-        client_authentication: String,
-        client_crl_container_ref: (),
-        tls_ciphers: (),
-        tls_versions: (),
-        alpn_protocols: (),
+        client_ca_tls_container_ref: Option<String>,
+        client_authentication: ClientAuthentication,
+        client_crl_container_ref: Option<String>,
+        negotiated: Flatten<Negotiated>,
+        hsts_max_age: Option<u32>,
+        hsts_include_subdomains: Option<bool>,
+        hsts_preload: Option<bool>,
+        /// Those that it serves. Octavia lacks this field.
+        tls_certificates: Omit<Vec<Certificate>>,
+    }
+
+    /// What a listener or a pool offers in a handshake. All is null without TLS.
+    pub struct Negotiated: Decode {
+        tls_ciphers: Option<String>,
+        tls_versions: Option<Vec<TlsVersion>>,
+        alpn_protocols: Option<Vec<Alpn>>,
+    }
+
+    pub struct Certificate: Decode {
+        secret_ref: String,
+        names: Vec<String>,
+        /// When the first one of its chain expires.
+        expires_at: Time,
     }
 
     pub struct Pool: Decode {
@@ -88,12 +106,10 @@ response! {
         members: Vec<IdOnly>,
         healthmonitor_id: Option<String>,
         tls_enabled: bool,
-        tls_container_ref: (),
-        ca_tls_container_ref: (),
-        crl_container_ref: (),
-        tls_ciphers: (),
-        tls_versions: (),
-        alpn_protocols: (),
+        tls_container_ref: Option<String>,
+        ca_tls_container_ref: Option<String>,
+        crl_container_ref: Option<String>,
+        negotiated: Flatten<Negotiated>,
     }
 
     /// How a pool keeps clients at their members.

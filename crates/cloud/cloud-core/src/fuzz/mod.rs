@@ -10,6 +10,7 @@ use cloud_state::identity::{Scope, Token};
 use http_core::{Answer, Method, Request};
 use replica::{Event, Machine};
 use scene::{NOW, cloud};
+use tls_core::bundle::{Bundle, Converted};
 
 /// The text as a token, and the bytes as what is inside of one.
 pub fn fuzz_token(data: &[u8]) {
@@ -111,6 +112,24 @@ pub fn wire_samples() -> Vec<Vec<u8>> {
     ]
 }
 
+/// A bundle's text stands for its PEM. One with `damaged` in it is refused, and one with `brief` ends a day
+/// after the scene's time.
+fn converted(bundle: &Bundle) -> Result<Converted, String> {
+    let pem = match bundle {
+        Bundle::Pem(identity) => format!("{}{}", identity.chain, identity.key),
+        Bundle::Pkcs12(bytes) | Bundle::Authorities(bytes) | Bundle::Revocations(bytes) => {
+            String::from_utf8_lossy(bytes).into_owned()
+        }
+    };
+    if pem.contains("damaged") {
+        return Err("it is damaged".into());
+    }
+
+    let days = if pem.contains("brief") { 1 } else { 365 };
+    let not_after = i64::from(NOW.sec) + days * 86_400;
+    Ok(Converted { pem, validity: tls_core::Validity { names: vec!["www.example.com".into()], not_after } })
+}
+
 /// Work on certificates where there is no randomness: each is a text, and the operator's is refused.
 pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::WorkResult {
     use tls_core::work::{Output, Work};
@@ -127,6 +146,7 @@ pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::WorkResult {
         }
         Work::Check(_) => Err("it is no certificate".into()),
         Work::Issue { ca, address } => Ok(Output::Issued(named(&format!("{address} by {}", ca.chain)))),
+        Work::Convert { bundle, .. } => converted(bundle).map(Output::Converted),
         Work::KeyPair { is_x509, .. } => {
             let certificate = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
             let chain = if *is_x509 { certificate } else { "ssh-rsa AAAAB3NzaC1yc2E=" }.to_owned();

@@ -210,6 +210,11 @@ impl Scene {
             if s.state().level() >= levels::CloudLevel::V3 {
                 s.play("admin", include_str!("network_vlans.txt"), signs);
             }
+
+            if s.state().level() >= levels::CloudLevel::V4 {
+                s.play(user, include_str!("secrets.txt"), signs);
+                s.play("admin", r#"PUT /key-manager/v1/project-quotas/$project {"project_quotas":{}}"#, "");
+            }
         }
 
         for user in ["reader", "admin"] {
@@ -241,7 +246,11 @@ impl Scene {
                 continue;
             }
 
-            let whole = answer.value();
+            let mut whole = answer.value();
+            // The key manager names a resource only by its URL.
+            if let Some(url) = answer.header("location").filter(|_| line.contains(" /key-manager/")) {
+                whole["id"] = url.rsplit('/').next().into();
+            }
             let inner = whole.as_object().into_iter().flatten().map(|(_, v)| v.get(0).unwrap_or(v));
             let resources: Vec<&Value> = [&whole].into_iter().chain(inner).collect();
             for (name, key) in [(name, "id"), ("secret", "secret"), ("auth_key", "auth_key")] {
@@ -335,6 +344,7 @@ impl Scene {
 
         let kind = match method {
             _ if image::takes_bytes(&r) => "application/octet-stream",
+            Method::Put if target.starts_with("/key-manager") && body.starts_with('"') => "text/plain",
             Method::Patch if target.starts_with("/image") => "application/openstack-images-v2.1-json-patch",
             _ => "application/json",
         };

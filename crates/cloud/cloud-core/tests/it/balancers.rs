@@ -36,7 +36,8 @@ fn a_refusal_names_its_cause() {
         (rules, rule("k", "("), 400, "regular expression"),
         ("listeners", listener("TCP", 80), 409, "port 80"),
         ("listeners", listener("UDP", 80), 400, "does not go with"),
-        ("listeners", listener("TERMINATED_HTTPS", 443), 501, "TERMINATED_HTTPS"),
+        ("listeners", listener("TERMINATED_HTTPS", 443), 400, "default_tls_container_ref"),
+        ("listeners", listener("SCTP", 443), 501, "SCTP"),
         ("loadbalancers", json!({"loadbalancer": {"vip_network_id": "$external"}}), 403, "no ports"),
         ("loadbalancers", json!({"loadbalancer": {"vip_port_id": "$os-interface"}}), 409, "in use"),
         (

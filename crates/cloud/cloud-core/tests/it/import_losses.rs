@@ -136,6 +136,7 @@ fn each_known_loss_is_named() {
         ("image", json!({"hw_machine_type": "pc-q35-rhel9.0.0"}), "note", "pc-q35-rhel9.0.0"),
         ("network", json!({"mtu": 8942}), "note", "MTU is 8942"),
         ("rbac-policy", json!({"action": "access_as_readonly"}), "refused", "access_as_readonly"),
+        ("balancer-pool", json!({"tls_enabled": true}), "refused", "TLS"),
         ("load-balancer", json!({"flavor_id": "big"}), "note", "flavor_id big"),
         ("load-balancer", json!({"availability_zone": "az1"}), "note", "availability_zone az1"),
         ("load-balancer", json!({"vip_qos_policy_id": id(4)}), "note", "vip_qos_policy_id"),

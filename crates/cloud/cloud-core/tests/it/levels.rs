@@ -95,12 +95,32 @@ fn finalizing_gives_the_hosts_a_new_plan() {
 }
 
 #[test]
-fn level_3_brings_load_balancers_into_the_catalogue() {
+fn an_upgrade_brings_its_services_into_the_catalogue() {
+    ["load-balancer", "key-manager"].into_iter().for_each(comes_into_the_catalogue);
+}
+
+#[test]
+fn a_key_manager_of_the_operator_stays_the_only_one() {
+    let mut w = World::on(1, Options::default(), |keys| drop(keys.remove(replica::level::KEY)));
+    let admin = w.admin.clone();
+    let services =
+        |w: &mut World| w.ok(&admin, Get, "/v3/services?type=key-manager", Value::Null)["services"].take();
+
+    let path = format!("/v3/services/{}", services(&mut w)[0]["id"].as_str().unwrap());
+    w.ok(&admin, http_core::Method::Delete, &path, Value::Null);
+    w.ok(&admin, Post, "/v3/services", json!({"service": {"type": "key-manager", "name": "stock"}}));
+    let before = services(&mut w);
+
+    assert_eq!(finalize(&mut w).status, 200);
+    assert_eq!(services(&mut w), before);
+}
+
+fn comes_into_the_catalogue(kind: &str) {
     let mut w = World::on(1, Options::default(), |keys| drop(keys.remove(replica::level::KEY)));
     let admin = w.admin.clone();
     let entries = |w: &mut World| {
         let catalogue = w.ok(&admin, Get, "/v3/auth/catalog", Value::Null)["catalog"].take();
-        let own = catalogue.as_array().unwrap().iter().filter(|service| service["type"] == "load-balancer");
+        let own = catalogue.as_array().unwrap().iter().filter(|service| service["type"] == kind);
         own.cloned().collect::<Vec<_>>()
     };
 
@@ -111,5 +131,6 @@ fn level_3_brings_load_balancers_into_the_catalogue() {
 
     let [service] = &entries(&mut w)[..] else { panic!("there must be one") };
     let endpoint = &service["endpoints"][0];
-    assert_eq!([&endpoint["url"], &endpoint["region"]], ["http://cloud:5000/load-balancer", "RegionOne"]);
+    assert_eq!(endpoint["url"], format!("http://cloud:5000/{kind}"));
+    assert_eq!(endpoint["region"], "RegionOne");
 }

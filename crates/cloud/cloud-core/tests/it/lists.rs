@@ -15,7 +15,8 @@ const UNPAGED: &str = "/identity /identity/v3/auth/catalog /identity/v3/auth/sys
     /compute/v2.1/servers/$servers/os-interface /compute/v2.1/os-aggregates /compute/v2.1/os-availability-zone \
     /compute/v2.1/os-availability-zone/detail /compute/v2.1/os-services /compute/v2.1/os-server-groups \
     /placement /placement/resource_providers /placement/resource_classes /image/v2/metadefs/resource_types \
-    /load-balancer /compute/operator/disks";
+    /load-balancer /compute/operator/disks /key-manager/v1/secrets /key-manager/v1/containers \
+    /key-manager/v1/project-quotas";
 
 /// The items of a list, if the answer is one.
 fn items(answer: &Answer) -> Option<Vec<Value>> {

@@ -3,6 +3,7 @@
 mod absent;
 mod attacks;
 mod backends;
+mod balancer_tls;
 mod balancers;
 mod blocks;
 mod compute;
@@ -19,6 +20,7 @@ mod image_policy;
 mod images;
 mod import_losses;
 mod imports;
+mod key_manager;
 mod kubernetes;
 mod levels;
 mod limits;

@@ -1,7 +1,7 @@
 //! From the results of probes to a member's health, and the bytes that a probe sends.
 
 use super::settings::{HttpProbe, Monitor, Protocol};
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::ops::RangeInclusive;
 
 /// How one member is probed.
@@ -13,6 +13,25 @@ pub struct Probe {
     pub monitor: Monitor,
     /// What the member expects at the start of each connection.
     pub proxy_header: Option<ProxyHeader>,
+    /// The pool whose TLS it needs. It then goes through [`super::proxy::RELAY`].
+    pub relayed_for: Option<String>,
+}
+
+/// The start of a connection to the relay: a header of PROXY v2 with the member's address, and the pool's id
+/// as its authority.
+pub fn relay_header(pool: &str, to: SocketAddr) -> Vec<u8> {
+    const AUTHORITY: u8 = 2;
+    let (family, address) = match to.ip() {
+        IpAddr::V4(address) => (0x11, address.octets().to_vec()),
+        IpAddr::V6(address) => (0x21, address.octets().to_vec()),
+    };
+    let length = |bytes: &[u8]| (bytes.len() as u16).to_be_bytes();
+
+    // No client is behind this connection, so the member stands for its source, too.
+    let port = to.port().to_be_bytes();
+    let pool = pool.as_bytes();
+    let body = [&address[..], &address, &port, &port, &[AUTHORITY], &length(pool), pool].concat();
+    [&b"\r\n\r\n\0\r\nQUIT\n\x21"[..], &[family], &length(&body), &body].concat()
 }
 
 /// A version of the PROXY protocol.

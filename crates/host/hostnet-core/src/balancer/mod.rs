@@ -2,7 +2,7 @@
 //!
 //! - [`settings`]: what users choose. [`devices`]: the namespace's interfaces and routes.
 //! - [`rules`]: nftables balances TCP and UDP. [`retry`]: a connection that fails there tries another member.
-//! - [`proxy`]: HAProxy takes the listeners that need more. `l7`: its policies.
+//! - [`proxy`]: HAProxy takes the listeners that need more. `l7`: its policies. [`tls`]: its TLS.
 //! - [`health`]: from probes to a member's state. [`counters`]: statistics, as the kernel gives them.
 
 pub mod counters;
@@ -13,6 +13,7 @@ pub mod proxy;
 pub mod retry;
 pub mod rules;
 pub mod settings;
+pub mod tls;
 
 use crate::plan::{Route, RouterInterface};
 use core::net::IpAddr;
@@ -40,6 +41,9 @@ pub struct Balancer {
     pub policies: Vec<Item<Policy>>,
     /// The rules of these.
     pub rules: Vec<Item<Rule>>,
+    /// The keys and certificates of its listeners and pools, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, tls::Pem>,
 }
 
 /// A part of a balancer.
@@ -102,6 +106,12 @@ fn children<'a, T>(all: &'a [Item<T>], parent: &'a str) -> impl Iterator<Item = 
     all.iter().filter(move |item| item.parent == parent)
 }
 
+/// True if the proxy makes the connections of a monitor's probes. Then they have the TLS of the traffic, and
+/// a member passes only if its certificate does.
+fn is_relayed(monitor: &Monitor, pool: &Pool) -> bool {
+    monitor.kind.is_http() && pool.tls_in_use().is_some()
+}
+
 impl Balancer {
     /// One that the host must remove, and then report with this revision.
     pub fn withdrawn(id: String, revision: u64, address: IpAddr) -> Balancer {
@@ -116,6 +126,7 @@ impl Balancer {
             monitors: Vec::new(),
             policies: Vec::new(),
             rules: Vec::new(),
+            files: BTreeMap::new(),
         }
     }
 
@@ -156,13 +167,14 @@ impl Balancer {
             matches!(pool.settings.protocol, Protocol::Proxy | Protocol::ProxyV2)
                 || pool.settings.algorithm == Algorithm::LeastConnections
                 || pool.settings.has_cookie()
+                || pool.settings.tls_in_use().is_some()
                 || children(&self.members, &pool.id)
                     .any(|member| member.settings.address.is_ipv6() != self.address.is_ipv6())
         };
 
         match listener.protocol {
             Protocol::Udp => false,
-            Protocol::Http => true,
+            Protocol::Http | Protocol::TerminatedHttps => true,
             _ => {
                 listener.timeouts != Timeouts::default()
                     || self.default_pool(listener).is_some_and(needs_proxy)
@@ -179,7 +191,13 @@ impl Balancer {
                 // As in HAProxy, a monitor's own address or port leads to another service than the traffic's.
                 let is_redirected = member.monitor_address.is_some() || member.monitor_port.is_some();
                 let proxy_header = ProxyHeader::of(pool.settings.protocol).filter(|_| !is_redirected);
-                let probe = Probe { to: member.probed(), monitor: monitor.settings.clone(), proxy_header };
+                let is_relayed = is_relayed(&monitor.settings, &pool.settings) && !is_redirected;
+                let probe = Probe {
+                    to: member.probed(),
+                    monitor: monitor.settings.clone(),
+                    proxy_header,
+                    relayed_for: is_relayed.then(|| pool.id.clone()),
+                };
                 probes.insert(id, probe);
             }
         }
@@ -199,9 +217,11 @@ impl Balancer {
         let items = ids(&self.listeners).chain(ids(&self.pools)).chain(ids(&self.members));
         let cookies = self.pools.iter().filter_map(|p| p.settings.persistence.as_ref()?.cookie_name.as_ref());
         let keys = self.rules.iter().filter_map(|rule| rule.settings.key.as_ref());
+        let domains = self.monitors.iter().filter_map(|m| m.settings.http.as_ref()?.domain_name.as_ref());
         items.chain(endpoints().map(|endpoint| &endpoint.port)).chain([&self.id]).all(is_id)
             && endpoints().all(|endpoint| crate::mac::bytes(&endpoint.mac).is_some())
-            && cookies.chain(keys).all(|name| settings::is_token(name))
+            && cookies.chain(keys).chain(domains).all(|name| settings::is_token(name))
+            && self.is_tls_well_formed()
     }
 }
 

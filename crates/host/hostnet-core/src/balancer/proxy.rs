@@ -3,15 +3,19 @@
 //! The names of headers and cookies stand in it as they are, and are tokens ([`Balancer::is_well_formed`]).
 //! All other text of users is escaped.
 
-use super::settings::{Algorithm, ForwardedHeader, Listener, PersistenceType, Pool, Protocol};
-use super::{Balancer, Health, Item, children, l7};
-use core::net::SocketAddr;
+use super::settings::{Algorithm, ForwardedHeader, Listener, Monitor, PersistenceType, Pool, Protocol};
+use super::{Balancer, Health, Item, children, is_relayed, l7, tls};
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// HAProxy's socket for commands, which only the namespace reaches. A new process could take over an
 /// abstract name only by pausing all listeners of the old one.
 pub const SOCKET: &str = "127.0.0.1:1025";
+/// Where HAProxy takes the probes of pools with TLS.
+pub const RELAY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1026);
+/// Open probes of one balancer.
+pub const PROBES_MAX: u32 = 256;
 /// Connections of one balancer's proxy. They bound its memory.
 pub const CONNECTIONS_MAX: u32 = 10_000;
 /// The memory of one balancer's replaced processes, which serve their connections to the end. An amphora has
@@ -36,10 +40,55 @@ pub fn draining_count(sizes: impl IntoIterator<Item = u64>) -> usize {
     fitting.count()
 }
 
+fn proxy_header(protocol: Protocol) -> &'static str {
+    match protocol {
+        Protocol::Proxy => " send-proxy",
+        Protocol::ProxyV2 => " send-proxy-v2",
+        _ => "",
+    }
+}
+
+/// The backend for the probes of a pool with TLS. The address 0.0.0.0 stands for that in the probe's header.
+fn relay_backend(balancer: &Balancer, item: &Item<Monitor>) -> Option<String> {
+    let monitor = &item.settings;
+    let pool = balancer.pool(&item.parent).filter(|pool| is_relayed(monitor, &pool.settings))?;
+    let domain_name = monitor.http.as_ref().and_then(|http| http.domain_name.as_deref());
+    let tls = tls::probe_options(pool.settings.tls_in_use()?, domain_name);
+
+    let header = proxy_header(pool.settings.protocol);
+    let seconds = monitor.timeout.max(1);
+    Some(format!(
+        "backend probes:{}\nretries 0\ntimeout connect {seconds}s\ntimeout server {seconds}s\n\
+         server member 0.0.0.0{header}{tls}\n",
+        pool.id
+    ))
+}
+
+fn header_line(header: ForwardedHeader, listener: &Listener) -> String {
+    let value = match header {
+        ForwardedHeader::For => return "option forwardfor\n".to_owned(),
+        ForwardedHeader::Port => "%[dst_port]",
+        ForwardedHeader::Proto if listener.tls.is_some() => "https",
+        ForwardedHeader::Proto => "http",
+        ForwardedHeader::ClientVerify => "%[ssl_c_verify]",
+        ForwardedHeader::ClientHasCert => "%[ssl_c_used]",
+        ForwardedHeader::ClientDn => "%{+Q}[ssl_c_s_dn]",
+        ForwardedHeader::ClientCn => "%{+Q}[ssl_c_s_dn(cn)]",
+        ForwardedHeader::Issuer => "%{+Q}[ssl_c_i_dn]",
+        ForwardedHeader::ClientSha1 => "%{+Q}[ssl_c_sha1,hex]",
+        ForwardedHeader::ClientNotBefore => "%{+Q}[ssl_c_notbefore]",
+        ForwardedHeader::ClientNotAfter => "%{+Q}[ssl_c_notafter]",
+    };
+    format!("http-request set-header {} {value}\n", header.word())
+}
+
 fn backend(t: &mut String, balancer: &Balancer, of: &Item<Listener>, item: &Item<Pool>) {
     let listener = &of.settings;
     let pool = &item.settings;
-    let mode = if listener.protocol == Protocol::Http || pool.has_cookie() { "http" } else { "tcp" };
+    // A member with TLS may choose HTTP/2, whatever the client speaks.
+    let negotiates_http = pool.protocol == Protocol::Http && pool.tls_in_use().is_some();
+    let mode =
+        if listener.protocol.is_http() || pool.has_cookie() || negotiates_http { "http" } else { "tcp" };
     let balance = match pool.algorithm {
         Algorithm::RoundRobin => "roundrobin",
         Algorithm::LeastConnections => "leastconn",
@@ -70,17 +119,21 @@ fn backend(t: &mut String, balancer: &Balancer, of: &Item<Listener>, item: &Item
         };
     }
 
-    let header = match pool.protocol {
-        Protocol::Proxy => " send-proxy",
-        Protocol::ProxyV2 => " send-proxy-v2",
-        _ => "",
+    let header = match (pool.protocol, &listener.tls) {
+        (Protocol::ProxyV2, Some(_)) => " send-proxy-v2-ssl-cn",
+        (protocol, _) => proxy_header(protocol),
     };
+    let tls = tls::server_options(pool);
 
     for Item { id, settings: member, .. } in children(&balancer.members, &item.id) {
         let backup = if member.is_backup { " backup" } else { "" };
         let cookie = if pool.has_cookie() { format!(" cookie {id}") } else { String::new() };
-        let _ =
-            writeln!(t, "server {id} {} weight {}{backup}{cookie}{header}", member.endpoint(), member.weight);
+        let _ = writeln!(
+            t,
+            "server {id} {} weight {}{backup}{cookie}{header}{tls}",
+            member.endpoint(),
+            member.weight
+        );
     }
 }
 
@@ -90,31 +143,39 @@ fn proxied(balancer: &Balancer) -> impl Iterator<Item = &Item<Listener>> {
 
 /// `None` for a balancer that needs no proxy. It does not depend on the members' health.
 pub fn configuration(balancer: &Balancer) -> Option<String> {
-    proxied(balancer).next()?;
+    let relays: String = balancer.monitors.iter().filter_map(|item| relay_backend(balancer, item)).collect();
+    if relays.is_empty() {
+        proxied(balancer).next()?;
+    }
+
+    // The probes have connections of their own. Else a full listener would take all members out.
+    let (connections, of_listener) = match relays.is_empty() {
+        true => (CONNECTIONS_MAX, String::new()),
+        false => (CONNECTIONS_MAX + PROBES_MAX, format!("maxconn {CONNECTIONS_MAX}\n")),
+    };
+    let global_tls = if balancer.has_tls() { tls::GLOBAL } else { "" };
 
     // The local peer hands the tables of persistence to the next process.
     let mut t = format!(
-        "global\nnbthread 1\nmaxconn {CONNECTIONS_MAX}\nno strict-limits\nlocalpeer local\n\
-         stats socket ipv4@{SOCKET} level admin\n\
-         defaults\nretries 3\noption redispatch\noption allbackups\n\
+        "global\nnbthread 1\nmaxconn {connections}\nno strict-limits\nlocalpeer local\n\
+         stats socket ipv4@{SOCKET} level admin\n{global_tls}\
+         defaults\nretries 3\noption redispatch\noption allbackups\n{of_listener}\
          peers local\npeer local 127.0.0.1:1024\n"
     );
 
     for item @ Item { id, settings: listener, .. } in proxied(balancer) {
-        let mode = if listener.protocol == Protocol::Http { "http" } else { "tcp" };
+        let mode = if listener.protocol.is_http() { "http" } else { "tcp" };
         let address = SocketAddr::new(balancer.address, listener.port);
-        let _ = writeln!(t, "frontend {id}\nmode {mode}\nbind {address}");
+        let options = listener.tls.as_ref().map(tls::bind_options).unwrap_or_default();
+        let _ = writeln!(t, "frontend {id}\nmode {mode}\nbind {address}{options}");
+        t.extend(listener.tls.as_ref().map(tls::frontend_lines));
         let _ = writeln!(t, "timeout client {}", listener.timeouts.client_data);
         if listener.timeouts.tcp_inspect > 0 {
             let _ = writeln!(t, "tcp-request inspect-delay {}", listener.timeouts.tcp_inspect);
         }
 
         for (header, _) in listener.insert_headers.iter().filter(|(_, is_on)| **is_on) {
-            let _ = match header {
-                ForwardedHeader::For => writeln!(t, "option forwardfor"),
-                ForwardedHeader::Port => writeln!(t, "http-request set-header X-Forwarded-Port %[dst_port]"),
-                ForwardedHeader::Proto => writeln!(t, "http-request set-header X-Forwarded-Proto http"),
-            };
+            t += &header_line(*header, listener);
         }
 
         l7::write_policies(&mut t, balancer, id);
@@ -122,6 +183,11 @@ pub fn configuration(balancer: &Balancer) -> Option<String> {
             let _ = writeln!(t, "default_backend {id}:{}", pool.id);
         }
         balancer.pools_of(item).into_iter().for_each(|pool| backend(&mut t, balancer, item, pool));
+    }
+
+    if !relays.is_empty() {
+        let _ = writeln!(t, "frontend probes\nbind {RELAY} accept-proxy\ntimeout client 1d");
+        let _ = write!(t, "use_backend probes:%[fc_pp_authority]\n{relays}");
     }
 
     Some(t)

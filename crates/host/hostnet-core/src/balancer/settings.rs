@@ -21,7 +21,10 @@ macro_rules! string_enum {
 }
 
 string_enum! {
-    Protocol { Tcp = "TCP", Udp = "UDP", Http = "HTTP", Https = "HTTPS", Proxy = "PROXY", ProxyV2 = "PROXYV2", }
+    Protocol {
+        Tcp = "TCP", Udp = "UDP", Http = "HTTP", Https = "HTTPS", Proxy = "PROXY", ProxyV2 = "PROXYV2",
+        TerminatedHttps = "TERMINATED_HTTPS",
+    }
     Algorithm {
         RoundRobin = "ROUND_ROBIN", LeastConnections = "LEAST_CONNECTIONS", SourceIp = "SOURCE_IP",
         SourceIpPort = "SOURCE_IP_PORT",
@@ -34,11 +37,34 @@ string_enum! {
         Get = "GET", Head = "HEAD", Post = "POST", Put = "PUT", Delete = "DELETE", Trace = "TRACE",
         Options = "OPTIONS", Connect = "CONNECT", Patch = "PATCH",
     }
-    ForwardedHeader { For = "X-Forwarded-For", Port = "X-Forwarded-Port", Proto = "X-Forwarded-Proto", }
+    ForwardedHeader {
+        For = "X-Forwarded-For", Port = "X-Forwarded-Port", Proto = "X-Forwarded-Proto",
+        ClientVerify = "X-SSL-Client-Verify", ClientHasCert = "X-SSL-Client-Has-Cert",
+        ClientDn = "X-SSL-Client-DN", ClientCn = "X-SSL-Client-CN", Issuer = "X-SSL-Issuer",
+        ClientSha1 = "X-SSL-Client-SHA1", ClientNotBefore = "X-SSL-Client-Not-Before",
+        ClientNotAfter = "X-SSL-Client-Not-After",
+    }
+    TlsVersion { V12 = "TLSv1.2", V13 = "TLSv1.3", }
+    Alpn { Http2 = "h2", Http11 = "http/1.1", Http10 = "http/1.0", }
+    ClientAuthentication { None = "NONE", Optional = "OPTIONAL", Mandatory = "MANDATORY", }
     RuleType { HostName = "HOST_NAME", Path = "PATH", FileType = "FILE_TYPE", Header = "HEADER", Cookie = "COOKIE", }
     Comparison {
         Regex = "REGEX", StartsWith = "STARTS_WITH", EndsWith = "ENDS_WITH", Contains = "CONTAINS",
         EqualTo = "EQUAL_TO",
+    }
+}
+
+impl Protocol {
+    /// True for a listener that reads its clients' requests.
+    pub fn is_http(self) -> bool {
+        matches!(self, Protocol::Http | Protocol::TerminatedHttps)
+    }
+}
+
+impl ForwardedHeader {
+    /// True if it tells of a client's certificate.
+    pub fn needs_tls(self) -> bool {
+        !matches!(self, ForwardedHeader::For | ForwardedHeader::Port | ForwardedHeader::Proto)
     }
 }
 
@@ -57,6 +83,9 @@ pub struct Listener {
     pub allowed_cidrs: Vec<IpNet>,
     pub insert_headers: BTreeMap<ForwardedHeader, bool>,
     pub timeouts: Timeouts,
+    /// Exactly those of [`Protocol::TerminatedHttps`] have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<ListenerTls>,
 }
 
 impl Listener {
@@ -64,6 +93,82 @@ impl Listener {
     pub fn transport(&self) -> &'static str {
         if self.protocol == Protocol::Udp { "udp" } else { "tcp" }
     }
+}
+
+/// A secret or container of the key manager, of which the balancer has a copy.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct SecretRef {
+    /// As its user has written it.
+    pub reference: String,
+    /// The name of the copy.
+    pub file: String,
+}
+
+/// What TLS to clients and TLS to members have in common. `None` is the default.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tls {
+    /// The balancer's own, with its key.
+    pub certificate: Option<SecretRef>,
+    /// The CAs of the peers.
+    pub ca: Option<SecretRef>,
+    pub crl: Option<SecretRef>,
+    pub versions: Option<Vec<TlsVersion>>,
+    /// OpenSSL's names, between colons.
+    pub ciphers: Option<String>,
+    pub alpn: Option<Vec<Alpn>>,
+}
+
+impl Tls {
+    pub fn secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        self.certificate.iter().chain(&self.ca).chain(&self.crl)
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct ListenerTls {
+    pub common: Tls,
+    /// The certificates that clients choose by a server's name.
+    pub sni: Vec<SecretRef>,
+    pub client_authentication: ClientAuthentication,
+    pub hsts: Hsts,
+}
+
+impl Default for ListenerTls {
+    fn default() -> ListenerTls {
+        ListenerTls {
+            common: Tls::default(),
+            sni: Vec::new(),
+            client_authentication: ClientAuthentication::None,
+            hsts: Hsts::default(),
+        }
+    }
+}
+
+impl ListenerTls {
+    /// Those that it serves. The first is for clients whose name fits none.
+    pub fn certificates(&self) -> impl Iterator<Item = &SecretRef> {
+        self.common.certificate.iter().chain(&self.sni)
+    }
+
+    pub fn secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        self.common.secrets().chain(&self.sni)
+    }
+}
+
+/// The header `Strict-Transport-Security`. It is sent if it has an age.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Hsts {
+    /// In seconds.
+    pub max_age: Option<u32>,
+    pub includes_subdomains: bool,
+    pub is_preloaded: bool,
+}
+
+/// As in Octavia, a pool keeps these settings while TLS is off.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct PoolTls {
+    pub is_enabled: bool,
+    pub common: Tls,
 }
 
 /// In milliseconds.
@@ -86,9 +191,16 @@ pub struct Pool {
     pub protocol: Protocol,
     pub algorithm: Algorithm,
     pub persistence: Option<Persistence>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<PoolTls>,
 }
 
 impl Pool {
+    /// How its members are reached, if that is by TLS.
+    pub fn tls_in_use(&self) -> Option<&Tls> {
+        self.tls.as_ref().filter(|tls| tls.is_enabled).map(|tls| &tls.common)
+    }
+
     /// True if a cookie keeps clients at their members.
     pub fn has_cookie(&self) -> bool {
         self.persistence.as_ref().is_some_and(|p| p.kind != PersistenceType::SourceIp)

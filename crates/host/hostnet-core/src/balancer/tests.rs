@@ -10,7 +10,7 @@ fn item<T>(number: u8, parent: u8, settings: T) -> Item<T> {
 
 /// One listener, and a pool with members of these weights. The last is a backup.
 fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
-    let pool = item(2, 0, Pool { protocol, algorithm: Algorithm::RoundRobin, persistence: None });
+    let pool = item(2, 0, Pool { protocol, algorithm: Algorithm::RoundRobin, persistence: None, tls: None });
     let listener = Listener {
         protocol,
         port: 80,
@@ -19,6 +19,7 @@ fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
         allowed_cidrs: Vec::new(),
         insert_headers: BTreeMap::new(),
         timeouts: Timeouts::default(),
+        tls: None,
     };
 
     let member = |(n, weight): (u8, &u16)| {
@@ -52,6 +53,7 @@ fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
         monitors: Vec::new(),
         policies: Vec::new(),
         rules: Vec::new(),
+        files: BTreeMap::new(),
     }
 }
 
@@ -188,4 +190,43 @@ fn replaced_proxies_are_bounded_by_their_memory() {
     assert_eq!(proxy::draining_count([8 * MIB; 200]), 128);
     assert_eq!(proxy::draining_count([2000 * MIB, MIB]), 1);
     assert_eq!(proxy::draining_count([proxy::worst_case_bytes(20 * MIB, 20_000); 50]), 3);
+}
+
+/// One whose listener ends TLS with the files of these names.
+fn with_certificates(names: &[&str]) -> Balancer {
+    let mut balancer = balancer(Protocol::Http, &[1]);
+    let secret = |name: &&str| SecretRef { reference: "a user's\ntext".into(), file: (*name).into() };
+    let listener = &mut balancer.listeners[0].settings;
+    listener.protocol = Protocol::TerminatedHttps;
+    listener.tls = Some(ListenerTls { sni: names.iter().map(secret).collect(), ..ListenerTls::default() });
+    balancer.files = names.iter().map(|name| ((*name).into(), tls::Pem("hush".into()))).collect();
+    balancer
+}
+
+#[test]
+fn another_certificate_is_another_configuration() {
+    let [old, new] = [["aa", "bb"], ["aa", "cc"]].map(|names| with_certificates(&names));
+    let text = proxy::configuration(&old).unwrap();
+    assert_ne!(Some(&text), proxy::configuration(&new).as_ref());
+    assert!(!text.contains("user's") && !format!("{text}{old:?}").contains("hush"));
+
+    let mut paths = BTreeMap::new();
+    let mut last = String::new();
+    for (number, (name, text)) in old.proxy_files().into_iter().enumerate() {
+        last = tls::with_paths(&text, &paths);
+        paths.insert(name, format!("/{number}"));
+    }
+    assert_eq!(last, "/0\n/1\n");
+    assert!(tls::with_paths(&text, &paths).contains(" ssl crt-list /2 "));
+}
+
+#[test]
+fn a_host_checks_the_texts_of_tls_itself() {
+    assert!(with_certificates(&["aa"]).is_well_formed());
+    assert!(!with_certificates(&["aa\nlua-load x"]).is_well_formed());
+
+    let mut balancer = with_certificates(&["aa"]);
+    balancer.listeners[0].settings.tls.as_mut().unwrap().common.ciphers =
+        Some("AES128-SHA\nlua-load x".into());
+    assert!(!balancer.is_well_formed());
 }

@@ -1,8 +1,10 @@
 //! [`Balancers`]: a host's load balancers. Each has a task of its own, so a change of one costs the same
 //! beside hundreds, and one that fails holds up no other.
 //!
-//! `namespace`: its devices and rules. `proxy`: its HAProxy. `probes`: its monitors.
+//! `namespace`: its devices and rules. `proxy`: its HAProxy. `keys`: that one's files.
+//! `probes`: its monitors.
 
+mod keys;
 mod namespace;
 pub mod probes;
 mod proxy;

@@ -17,6 +17,8 @@ use std::time::Duration;
 const SYSCTLS: &[(&str, &str)] = &[
     ("ipv4/ip_forward", "1"),
     ("ipv4/ip_unprivileged_port_start", "0"),
+    // A proxy that is replaced hands the connections in its queue to the new one.
+    ("ipv4/tcp_migrate_req", "1"),
     ("ipv4/ping_group_range", "0 0"),
     ("ipv4/conf/all/rp_filter", "0"),
     ("ipv4/conf/default/rp_filter", "0"),
@@ -61,7 +63,7 @@ pub(super) fn failed(what: &'static str) -> impl Fn(io::Error) -> Failure {
 
 fn sysctl(name: &str, value: &str) -> Result<(), Failure> {
     match fs::write(format!("/proc/sys/net/{name}"), value) {
-        // A kernel without IPv6.
+        // A kernel without IPv6, or before 5.14.
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         written => written.map_err(failed("sysctl")),
     }

@@ -1,7 +1,8 @@
 //! [`Probes`]: a balancer's monitors. They probe from its namespace, so they see what its traffic does.
 
 use crate::netns::inside;
-use hostnet_core::balancer::health::{Probe, STATUS_BYTES, Tracker};
+use hostnet_core::balancer::health::{Probe, STATUS_BYTES, Tracker, relay_header};
+use hostnet_core::balancer::proxy::{PROBES_MAX, RELAY};
 use hostnet_core::balancer::settings::MonitorType;
 use hostnet_core::balancer::{Balancer, Health};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -17,8 +18,6 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-/// Open probes of one balancer.
-const OPEN_MAX: usize = 256;
 /// Between the starts of two probes on a host. So balancers cannot keep the agent busy.
 pub const SPACING: Duration = Duration::from_millis(1);
 /// One probe of each balancer waits for it, so they take turns.
@@ -90,9 +89,16 @@ fn is_tls_refusal(error: &io::Error) -> bool {
     matches!(cause, Some(rustls::Error::AlertReceived(_) | rustls::Error::PeerIncompatible(_)))
 }
 
+/// Where a probe's own connection goes.
+fn first_hop(probe: &Probe) -> SocketAddr {
+    if probe.relayed_for.is_some() { RELAY } else { probe.to }
+}
+
 async fn probe_by_tcp(socket: Socket, probe: &Probe) -> io::Result<bool> {
-    let mut tcp = TcpSocket::from_std_stream(socket.into()).connect(probe.to).await?;
-    if let Some(header) = probe.proxy_header {
+    let mut tcp = TcpSocket::from_std_stream(socket.into()).connect(first_hop(probe)).await?;
+    if let Some(pool) = &probe.relayed_for {
+        tcp.write_all(&relay_header(pool, probe.to)).await?;
+    } else if let Some(header) = probe.proxy_header {
         let bytes = header.bytes(tcp.local_addr()?, probe.to);
         tcp.write_all(&bytes).await?;
     }
@@ -104,7 +110,9 @@ async fn probe_by_tcp(socket: Socket, probe: &Probe) -> io::Result<bool> {
 
     let Some(http) = &probe.monitor.http else { return Ok(true) };
     let mut stream: Box<dyn tls::Stream> = match probe.monitor.kind {
-        MonitorType::Https => tls::probe(tcp, http.domain_name.as_deref()).await?,
+        MonitorType::Https if probe.relayed_for.is_none() => {
+            tls::probe(tcp, http.domain_name.as_deref()).await?
+        }
         _ => Box::new(tcp),
     };
     stream.write_all(http.request(probe.to).as_bytes()).await?;
@@ -149,7 +157,7 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
         let _permit = shared.permits.acquire().await;
         await_turn(&shared.turn).await;
 
-        let socket = match open(&shared.netns, monitor.kind, probe.to) {
+        let socket = match open(&shared.netns, monitor.kind, first_hop(&probe)) {
             Ok(socket) => socket,
             // The host's own failure says nothing about the member.
             Err(e) => {
@@ -172,7 +180,8 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
 
 impl Probes {
     pub fn new(netns: String, health: watch::Sender<Health>) -> Probes {
-        let shared = Shared { netns, health, permits: Semaphore::new(OPEN_MAX), turn: Mutex::new(()) };
+        let shared =
+            Shared { netns, health, permits: Semaphore::new(PROBES_MAX as usize), turn: Mutex::new(()) };
         Probes { shared: Rc::new(shared), tasks: BTreeMap::new() }
     }
 

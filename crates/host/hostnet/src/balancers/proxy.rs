@@ -1,8 +1,9 @@
 //! [`Proxy`]: a balancer's HAProxy. All of it runs on a thread in the balancer's namespace, and blocks.
 //!
-//! HAProxy never has privileges, and has no files: its configuration is in memory. It outlives the agent,
-//! which finds it again by its namespace.
+//! HAProxy never has privileges, and has no files: its configuration and its keys are in memory. It outlives
+//! the agent, which finds it again by its namespace.
 
+use super::keys::Keys;
 use super::namespace::failed;
 use crate::program::Failure;
 use hostnet_core::balancer::{Balancer, Health, proxy};
@@ -82,19 +83,22 @@ fn command(line: &str) -> io::Result<String> {
 }
 
 /// Starts a process, which replaces the running one. That stays if it fails.
-fn start(configuration: &str) -> Result<(), Failure> {
+fn start(balancer: &Balancer, configuration: &str) -> Result<(), Failure> {
     let old = processes();
     let (draining, surplus) = old.split_at(proxy::draining_count(old.iter().map(worst_case_bytes)));
     let run = || {
+        let keys = Keys::new(balancer, NOBODY)?;
         let mut file = File::from(memfd_create("haproxy.cfg", MemfdFlags::CLOEXEC)?);
-        file.write_all(configuration.as_bytes())?;
+        file.write_all(keys.with_paths(configuration).as_bytes())?;
         file.rewind()?;
         let mut command = Command::new(PROGRAM);
         command
             .args(["-D", "-f", "/proc/self/fd/0", "-sf"])
             .args(draining.iter().map(|pid| pid.as_raw_pid().to_string()));
         command.env_clear().env("PATH", "/usr/local/sbin:/usr/sbin:/usr/bin").current_dir("/");
-        command.uid(NOBODY).gid(NOBODY).stdin(file).stdout(Stdio::null()).output()
+        command.uid(NOBODY).gid(NOBODY).stdin(file).stdout(Stdio::null());
+        keys.give_to(&mut command)?;
+        command.output()
     };
     let output = run().map_err(failed(PROGRAM))?;
     if !output.status.success() {
@@ -147,7 +151,7 @@ impl Proxy {
         let desired = proxy::configuration(balancer);
         if self.running.as_ref() != Some(&desired) {
             match &desired {
-                Some(configuration) => start(&proxy::with_health(configuration, health))?,
+                Some(configuration) => start(balancer, &proxy::with_health(configuration, health))?,
                 None if balancer.listeners.is_empty() => end_all(),
                 // nftables takes the new connections. The old ones are served to their end.
                 None => send_signal(&processes(), Signal::USR1),

@@ -7,7 +7,7 @@ use super::resource::{Listing, Operation, Outcome, Resource, no_page};
 use super::session::Session;
 use crate::format::{escape, humanize};
 use crate::{Block, Cell, Column, Row, Section, Table, Tone, Visit};
-use cloud_api::balancer::{Balancer, Listener, Member, Operating, Pool, Provisioning, Status};
+use cloud_api::balancer::{Balancer, Certificate, Listener, Member, Operating, Pool, Provisioning, Status};
 use cloud_api::network::floating::FloatingIp;
 use cloud_client::Resource as _;
 use http_core::Fault;
@@ -100,6 +100,24 @@ fn listener_row(listener: &Listener, pools: &[Pool]) -> Row {
     Row::new(&status.id, [Cell::text(name(status)), health(status), Cell::code(port), Cell::text(pool)])
 }
 
+fn certificate_row(listener: &Listener, certificate: &Certificate) -> Row {
+    let status = &listener.standard.status;
+    let names = Cell::list(certificate.names.iter().map(Cell::code));
+    let expires = Cell::time(&http_core::time::zulu(certificate.expires_at));
+    Row::new(format!("{} {}", status.id, certificate.secret_ref), [Cell::text(name(status)), names, expires])
+}
+
+/// `None` if no listener ends TLS.
+fn certificates_section(listeners: &[Listener]) -> Option<Section> {
+    let mut rows = Vec::new();
+    for listener in listeners {
+        rows.extend(listener.tls_certificates.iter().flatten().map(|one| certificate_row(listener, one)));
+    }
+
+    let columns = ["Listener", "Names", "Expires"].map(|c| Column(c, ""));
+    (!rows.is_empty()).then(|| Section::new("Certificates").with(Table::new("certificates", &columns, rows)))
+}
+
 fn member_row(member: &Member) -> Row {
     let status = &member.standard.status;
     let [port, weight] = [member.protocol_port, member.weight].map(|number| Cell::text(number.to_string()));
@@ -137,6 +155,9 @@ async fn show(s: &Session, balancer: &Balancer) -> Outcome {
         .with(Block::Facts(facts))
         .with(Section::new("Listeners").with(Table::new("listeners", &columns, rows)));
 
+    if let Some(section) = certificates_section(&listeners) {
+        page = page.with(section);
+    }
     for pool in &pools {
         page = page.with(pool_section(s, balancer, pool).await?);
     }

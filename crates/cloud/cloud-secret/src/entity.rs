@@ -1,0 +1,111 @@
+//! What secrets and containers share: finding, making and removing one.
+
+use crate::policy::{self, Access};
+use crate::quotas;
+use cloud_api::{NoContent, secret as api};
+use cloud_state::key_manager::{By, Details, Entity};
+use cloud_state::{Ctx, Halt, State, Timestamp};
+use http_core::Fault;
+use levels::CloudLevel;
+use types::Utime;
+
+pub fn url<T: Details>(ctx: &Ctx<'_>, id: &str) -> String {
+    format!("{}/v1/{}/{id}", ctx.root, T::PLURAL)
+}
+
+/// The id at the end of a reference. Its host is not compared, since a cloud has several addresses, and it is
+/// never fetched.
+pub fn id_in(reference: &str) -> &str {
+    reference.trim_end_matches('/').rsplit('/').next().unwrap_or_default()
+}
+
+pub fn standard(created: Timestamp, updated: Timestamp) -> api::Standard {
+    api::Standard { status: "ACTIVE".to_owned(), created: created.utime(), updated: updated.utime() }
+}
+
+fn has_expired<T>(entity: &Entity<T>, now: Utime) -> bool {
+    entity.expiration.is_some_and(|end| end <= Timestamp::from(now))
+}
+
+/// One that has expired is gone at once, though its record waits for [`housekeeping`].
+pub fn find<'s, T: Details>(
+    ctx: &Ctx<'_>,
+    state: &'s State,
+    id: &str,
+    access: Access,
+) -> Result<&'s Entity<T>, Fault> {
+    let entity = T::table(&state.key_manager).get(id).filter(|entity| !has_expired(entity, ctx.now));
+    let entity = entity.ok_or_else(|| Fault::not_found(format!("{} {id:.64} not found.", T::TITLE)))?;
+    if policy::allows(ctx, entity, access) { Ok(entity) } else { Err(policy::denied()) }
+}
+
+/// The one in the path.
+pub fn of_path<'s, T: Details>(
+    ctx: &Ctx<'_>,
+    state: &'s State,
+    access: Access,
+) -> Result<&'s Entity<T>, Fault> {
+    find(ctx, state, ctx.param("id"), access)
+}
+
+/// Those under an index key that the caller may see, the oldest first.
+pub fn visible<'s, T: Details>(ctx: &Ctx<'_>, state: &'s State, key: By<'_>) -> Vec<&'s Entity<T>> {
+    let all = T::table(&state.key_manager).by(key);
+    all.filter(|entity| !has_expired(entity, ctx.now) && policy::allows(ctx, entity, Access::Show)).collect()
+}
+
+/// One of the caller's project, which is within its quota and not stored yet.
+pub fn new<T: Details>(
+    ctx: &Ctx<'_>,
+    state: &State,
+    name: Option<String>,
+    details: T,
+) -> Result<Entity<T>, Fault> {
+    state.check_level(CloudLevel::V4, T::PLURAL)?;
+    let project = policy::project(ctx)?;
+    let count = T::table(&state.key_manager).totals(By::Project(project)).count;
+    quotas::check(state, project, T::PLURAL, count as u64)?;
+
+    Ok(Entity {
+        id: ctx.new_uuid(),
+        project: project.to_owned(),
+        creator: ctx.caller().token.user.clone(),
+        name,
+        created: ctx.now.into(),
+        updated: ctx.now.into(),
+        expiration: None,
+        acl: None,
+        consumers: Vec::new(),
+        details,
+    })
+}
+
+pub fn store<T: Details>(state: &mut State, entity: Entity<T>) {
+    T::table_mut(&mut state.key_manager).put(entity);
+}
+
+pub fn delete<T: Details>(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    of_path::<T>(ctx, state, Access::Manage)?;
+    T::table_mut(&mut state.key_manager).remove(ctx.param("id"));
+    Ok(NoContent::EMPTY)
+}
+
+/// Removes the secrets that have expired.
+pub fn housekeeping(state: &mut State, now: Utime) {
+    let secrets = &mut state.key_manager.secrets;
+    let expired = secrets.by(By::Expiration).take_while(|secret| has_expired(secret, now));
+    for id in expired.map(|secret| secret.id.clone()).collect::<Vec<_>>() {
+        secrets.remove(&id);
+    }
+}
+
+/// Removes all that belonged to the projects which this change deletes. Nobody could do that afterwards.
+pub fn follow_projects(state: &mut State) {
+    let projects = &state.identity.projects;
+    for project in projects.changed_keys().filter(|id| projects.get(id).is_none()) {
+        let all = &mut state.key_manager;
+        all.secrets.remove_by(By::Project(project));
+        all.containers.remove_by(By::Project(project));
+        all.quotas.remove(project);
+    }
+}
