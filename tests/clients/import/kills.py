@@ -69,7 +69,7 @@ def refusals_are_named(site, calm):
     before, said = count(calm), calm.run("openstack clouds.yaml --dry-run --hashes hashes", code=1)
     for subject, cause in [
         ("server s900", "has not come"), ("server s901", "Confirm it"), ("volume s902", "No backend here has its image"),
-        ("volume sealed?[2J", "Barbican"), ("port card", "direct"), ("listener tls", "ends TLS"),
+        ("volume sealed?[2J", "Barbican"), ("port card", "direct"), ("listener tls", "in Barbican"),
         ("server renamed", "changed at the source"), ("service orchestration", "Nothing of it comes"),
     ]:
         assert any(subject in line and cause in line for line in said.splitlines()), f"FAILED: {subject} in {said}"

@@ -6,7 +6,7 @@
 # needs-octavia
 # needs-iscsi
 # needs-s3-client
-# needs-debian: python3-bcrypt python3-swiftclient jq curl openssl qemu-utils
+# needs-debian: python3-barbicanclient python3-bcrypt python3-swiftclient jq curl openssl qemu-utils
 # limit-seconds: 3600
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"

@@ -20,7 +20,7 @@ from o_http import Cloud
 HERE = pathlib.Path(__file__).parent
 SCENE = HERE.parents[3] / "crates/cloud/cloud-core/src/fuzz"
 SCENE_FILES = ["common", "volume_types", "project", "network_policies", "volume_groups"]
-SERVICES = ["identity", "image", "volume", "network", "load-balancer", "compute", "placement"]
+SERVICES = ["identity", "image", "volume", "network", "key-manager", "load-balancer", "compute", "placement"]
 # So that no request changes or deletes the administrator's own records.
 IDENTITY = """
 POST /identity/v3/domains {"domain":{"name":"k"}} => domains
