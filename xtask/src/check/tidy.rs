@@ -16,6 +16,7 @@ const RINGS: &[(u8, &[&str])] = &[
     (1, &["rng", "denc", "levels", "crush", "types", "command", "messages", "objstore", "ec"]),
     (1, &["fs-types"]),
     (2, &["mds-store", "mds-core"]),
+    (2, &["ldap-core"]),
     (
         2,
         &[

@@ -64,6 +64,11 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
         _ => None,
     });
 
+    let directories = ctx.local.directory_faults.iter().filter_map(|(domain, fault)| {
+        let name = &state.identity.projects.get(domain)?.name;
+        Some(check("CLOUD_DIRECTORY_DOWN", format!("{name} (LDAP directory) {fault}")))
+    });
+
     let refused =
         state.compute.hosts.iter().filter(|h| h.enabled && ctx.local.hosts.is_refused(ctx.now, &h.name));
     let refused = refused.map(|host| {
@@ -88,6 +93,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
             .chain(backends)
             .chain(refused)
             .chain(routers)
+            .chain(directories)
             .chain(certificate_checks(ctx, state))
             .collect(),
         nodes: nodes.map(|address| address.to_string()).collect(),

@@ -68,6 +68,8 @@ pub enum CloudEvent {
     Ceph(Ceph),
     /// The status of the backend with this name.
     Backend(String, Health),
+    /// What is wrong with the LDAP directory of the domain with this id, if anything.
+    Directory(String, Option<String>),
     /// Time passes; with random bytes. Needed every few seconds.
     Tick([u8; 32]),
     /// As [`CloudEffect::Resume`] has asked.
@@ -896,6 +898,10 @@ impl Machine for Cloud {
             Event::Own(CloudEvent::Backend(name, health)) => {
                 self.local.backends.insert(name, health);
                 self.local.backends.retain(|name, _| self.state.storage().backends.contains_key(name));
+            }
+            Event::Own(CloudEvent::Directory(domain, fault)) => {
+                self.local.directory_faults.remove(&domain);
+                self.local.directory_faults.extend(fault.map(|fault| (domain, fault)));
             }
             Event::Own(CloudEvent::Resume) => self.run_woken(now, &mut out),
             Event::Own(CloudEvent::Tick(random)) => self.tick(now, random, &mut out),

@@ -54,6 +54,8 @@ impl Waits for InFlightRequest {
 const OF_ONE_MAX: usize = 32;
 /// Requests that wait for any password.
 const ALL_MAX: usize = 200;
+/// Logins that wait for one LDAP directory. They do not count above, so one that hangs hinders nobody else.
+const OF_DIRECTORY_MAX: usize = 64;
 
 /// The user whose work is done one piece at a time, so that nobody keeps the workers from others' logins.
 fn owner(work: &Work) -> Option<String> {
@@ -81,6 +83,18 @@ pub struct Checks {
 }
 
 impl Checks {
+    fn has_room_for(&self, work: &Work) -> bool {
+        let domains = self.working.values().filter_map(|(_, work)| match work {
+            Work::Ldap(login) => Some(&login.domain),
+            _ => None,
+        });
+
+        match work {
+            Work::Ldap(login) => domains.filter(|domain| **domain == login.domain).count() < OF_DIRECTORY_MAX,
+            _ => self.count - domains.count() < ALL_MAX,
+        }
+    }
+
     /// Takes a request that needs this work. Gives the work's number, if it has to begin now; gives the
     /// request back, when too many wait.
     pub fn add(
@@ -88,7 +102,7 @@ impl Checks {
         in_flight: InFlightRequest,
         work: &Work,
     ) -> Result<Option<u64>, Box<InFlightRequest>> {
-        if self.count >= ALL_MAX {
+        if !self.has_room_for(work) {
             return Err(Box::new(in_flight));
         }
 

@@ -2,7 +2,7 @@
 
 use crate::factors::{TOTP, credentials, fits, totp_key};
 use crate::passwords::is_right;
-use crate::{user_credentials, users};
+use crate::{directory, user_credentials, users};
 use cloud_api::NoContent;
 use cloud_api::identity::logins::EnrollTotp;
 use cloud_state::identity::{MULTI_FACTOR_ENABLED, MULTI_FACTOR_RULES, UserCredential, micros};
@@ -18,7 +18,12 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     state.check_level(CloudLevel::V3, "logins with several factors")?;
 
     let mut user = users::find(&state.identity, ctx.param("user_id"))?.clone();
-    if !is_right(ctx, &user.id, Some(&user), user.password.as_deref(), &Password::new(&body.password))? {
+    let password = Password::new(&body.password);
+    let is_right = match directory::is_right(ctx, &state.identity, &user, &password)? {
+        Some(is_right) => is_right,
+        None => is_right(ctx, &user.id, Some(&user), user.password.as_deref(), &password)?,
+    };
+    if !is_right {
         return Err(Fault::bad_request("The password is wrong.").into());
     }
     if !fits(ctx, &totp_key(&body.secret)?, &body.passcode) {

@@ -2,7 +2,7 @@
 
 use crate::lists::{collection, page_of_table, respond};
 use crate::projects::find_domain;
-use crate::users;
+use crate::{directory, users};
 use cloud_api::Success;
 use cloud_api::identity::Users;
 use cloud_state::identity::{Group, GroupsBy, MembersBy, Membership, Tables};
@@ -68,6 +68,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         extra: f.unknown_fields(KNOWN),
     };
 
+    directory::check_new(all, &group.domain)?;
     check_name(all, &group)?;
     let answer = shown(ctx, 201, &group);
     all.groups.put(group);
@@ -83,6 +84,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
     let mut group = find(all, ctx.param("group_id"))?.clone();
+    directory::check_local_group(all, &group)?;
     let body = Fields::body(ctx.request, "group")?;
     let f = Fields(&body);
     if f.text("domain_id", 0..=64)?.is_some_and(|d| d != group.domain) {
@@ -107,7 +109,11 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /v3/groups/{group_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("group_id");
-    find(&state.identity, id)?;
+    let all = &state.identity;
+    if all.mirror_of_group(find(all, id)?).is_some_and(|mirrored| !mirrored.is_removed) {
+        return Err(directory::read_only().into());
+    }
+
     state.identity.drop_group(id);
     Ok(Answer::empty(204))
 }
@@ -138,6 +144,15 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
     let group = find(all, ctx.param("group_id"))?;
     let user = users::find(all, ctx.param("user_id"))?;
+    directory::check_local_group(all, group)?;
+    if all.mirror_of_user(user).is_some() {
+        let message = format!(
+            "Group membership across backend boundaries is not allowed. Group in question is {}, user is {}.",
+            group.id, user.id
+        );
+        return Err(Fault::forbidden(message).into());
+    }
+
     let member = Membership { user: user.id.clone(), group: group.id.clone() };
     all.members.put(member);
     Ok(Answer::empty(204))
@@ -146,6 +161,11 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /v3/groups/{group_id}/users/{user_id}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     has(ctx, state)?;
+    let all = &state.identity;
+    if all.mirror_of_user(users::find(all, ctx.param("user_id"))?).is_some() {
+        directory::check_local_group(all, find(all, ctx.param("group_id"))?)?;
+    }
+
     state.identity.members.remove(&format!("{}/{}", ctx.param("user_id"), ctx.param("group_id")));
     Ok(Answer::empty(204))
 }

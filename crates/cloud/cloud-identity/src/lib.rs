@@ -4,6 +4,7 @@
 //! - `routes`: paths with their rules. `policy`: the rules. `bootstrap`: the records of a new cloud.
 //! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
 //! - `factors`, `enroll`: TOTP. `openid`: single sign-on. `federated_users`: whom that logs in.
+//! - `directory`: logins by LDAP. `mirror`: how users and groups follow such a directory.
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
 //!   each kind of resource. `lists`: their filters and pages.
 //! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
@@ -11,6 +12,7 @@
 mod bootstrap;
 mod catalog;
 mod credentials;
+mod directory;
 pub mod ec2;
 mod enroll;
 pub mod factors;
@@ -20,6 +22,7 @@ mod groups;
 mod limits;
 mod lists;
 mod login;
+pub mod mirror;
 pub mod openid;
 mod passwords;
 pub mod policy;
@@ -33,6 +36,7 @@ mod users;
 
 pub use bootstrap::{BootstrapOptions, begin, housekeeping, register};
 pub use cloud_state::identity::IMPORTED_HASH;
+pub use cloud_state::identity::{Directory, DirectoryLogin, DirectoryVerdict, MirroredKind, Tables};
 pub use cloud_state::identity::{Provider, Question};
 pub use passwords::nobodys;
 pub use tokens::authenticate;

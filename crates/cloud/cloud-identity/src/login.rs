@@ -7,7 +7,7 @@
 use crate::credentials::secret_hash;
 use crate::factors::{self, TOTP};
 use crate::passwords::{is_expired, is_right};
-use crate::tokens;
+use crate::{directory, tokens};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_api::Created;
@@ -83,10 +83,36 @@ fn user<'s>(state: &'s State, f: Fields<'_>) -> Result<(Option<&'s User>, String
     Ok((found, login_key))
 }
 
+/// The domain and name of a login that is a directory's to judge. It may know a user who is new here, and
+/// compares names in its own way.
+fn directory_name<'a>(
+    state: &'a State,
+    f: Fields<'a>,
+    user: Option<&'a User>,
+) -> Result<Option<(&'a str, &'a str)>, Fault> {
+    let all = &state.identity;
+    if let Some(user) = user {
+        return Ok(all.mirror_of_user(user).map(|_| (user.domain.as_str(), user.name.as_str())));
+    }
+    if f.text("id", 0..=TEXT_MAX)?.is_some() {
+        return Ok(None);
+    }
+
+    let domain = domain(state, f, "user")?.filter(|domain| all.directories.get(domain).is_some());
+    Ok(domain.zip(f.text("name", 0..=TEXT_MAX)?))
+}
+
 fn by_password(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
     let f = f.need_object("password")?.need_object("user")?;
     let password = Password::new(f.need_text("password", 0..=TEXT_MAX)?);
     let (user, login_key) = user(state, f)?;
+    if let Some((domain, name)) = directory_name(state, f, user)? {
+        let found = directory::log_in(ctx, &state.identity, domain, name, &password)?;
+        let id = f.text("id", 0..=TEXT_MAX)?;
+        let found = found.filter(|found| id.is_none_or(|id| id == found.id));
+        return Ok(Proven::by(found.ok_or_else(Fault::unauthorized)?.id.clone(), "password"));
+    }
+
     let hash = user.and_then(|u| u.password.as_deref());
     let right = is_right(ctx, &login_key, user, hash, &password)?;
     let Some(user) = user.filter(|u| right && state.identity.active_user(&u.id).is_some()) else {
@@ -262,7 +288,15 @@ pub fn counting(ctx: &Ctx<'_>, state: &State) -> Option<Run> {
 fn by_passcode(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, before: Option<Proven>) -> Result<Proven, Fault> {
     let f = f.need_object(TOTP)?.need_object("user")?;
     let passcode = f.need_text("passcode", 0..=TEXT_MAX)?;
-    let user = user(state, f)?.0.and_then(|user| state.identity.active_user(&user.id));
+    let all = &state.identity;
+
+    // A directory has taken the name in any case of letters.
+    let name = f.text("name", 0..=TEXT_MAX)?.map(str::to_lowercase);
+    let is_named =
+        |user: &&User| all.mirror_of_user(user).is_some() && name == Some(user.name.to_lowercase());
+    let of_directory = before.as_ref().and_then(|proven| all.users.get(&proven.user)).filter(is_named);
+
+    let user = user(state, f)?.0.or(of_directory).and_then(|user| all.active_user(&user.id));
     let is_due = |user: &&User| match &before {
         Some(proven) => proven.user == user.id,
         None => user.login_rules().iter().any(|rule| rule == &[TOTP]),

@@ -1,9 +1,9 @@
 //! Users and their passwords.
 
-use crate::factors;
 use crate::lists::{link, page, page_of_table};
 use crate::passwords::{self, SetBy, is_right};
 use crate::projects::{self, find_domain};
+use crate::{directory, factors};
 use cloud_api::identity::{
     self as api, Attribute, PasswordChange, Projects, UserRequest, UserResponse, Users,
 };
@@ -146,6 +146,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, request: UserRequest) -> Result<
     let name = request.name.required("name")?.to_owned();
     let own = ctx.only_domain().unwrap_or("default");
     let domain = find_domain(all, request.domain_id.text()?.unwrap_or(own))?.id.clone();
+    directory::check_new(all, &domain)?;
+
     let mut user = User {
         id: ctx.new_id(),
         name,
@@ -201,10 +203,14 @@ pub fn update(
     let is_disabled = request.enabled.flag()? == Some(false) && user.enabled;
     user.enabled = request.enabled.flag()?.unwrap_or(user.enabled);
     user.extra.extend(request.extra);
-    check_name(all, &user)?;
+    directory::check_update(all, &user)?;
+    if all.mirror_of_user(&user).is_none() {
+        check_name(all, &user)?;
+    }
 
     let password = request.password.text()?;
     if let Some(password) = password {
+        directory::check_local_user(all, &user)?;
         passwords::set(ctx, state, &mut user, password, SetBy::Administrator)?;
     }
 
@@ -227,7 +233,11 @@ pub fn update(
 /// `DELETE /v3/users/{user_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let id = ctx.param("user_id");
-    find(&state.identity, id)?;
+    let all = &state.identity;
+    if all.mirror_of_user(find(all, id)?).is_some_and(|mirrored| !mirrored.is_removed) {
+        return Err(directory::read_only().into());
+    }
+
     state.identity.drop_user(id);
     Ok(NoContent::EMPTY)
 }
@@ -241,6 +251,11 @@ pub fn change_password(ctx: &Ctx<'_>, state: &mut State, request: PasswordChange
     let id = ctx.param("user_id");
     let all = &state.identity;
     let user = all.users.get(id);
+    if let Some(user) = user
+        && let Some(is_right) = directory::is_right(ctx, all, user, &old)?
+    {
+        return Err(if is_right { directory::read_only() } else { Fault::unauthorized() }.into());
+    }
     if !is_right(ctx, id, user, user.and_then(|u| u.password.as_deref()), &old)? {
         return Err(Fault::unauthorized().into());
     }

@@ -225,10 +225,15 @@ fn is_locked_out(user: &User) -> bool {
     !rules.is_empty() && rules.iter().all(|rule| rule.iter().any(is_unknown))
 }
 
+/// With `backward_compatible_ids`, users and groups have a directory's own ids, such as `j.doe`.
+fn actor_id(r: Record<'_>) -> Result<String, Fault> {
+    r.nonempty("id").filter(|id| ldap_core::is_usable_id(id)).map_or_else(|| r.id("id"), Ok)
+}
+
 pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let state = &mut *import.state;
     let mut row = User {
-        id: r.id("id")?,
+        id: actor_id(r)?,
         name: r.text("name"),
         domain: need(&state.identity.projects, "domain", r.str("domain_id"))?.id.clone(),
         enabled: r.flag("enabled", true),
@@ -240,6 +245,12 @@ pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             .without("id name domain_id enabled default_project_id password_expires_at options links hash"),
         tokens_from: 0,
     };
+
+    // The domain's directory has brought it already.
+    if state.identity.mirror_of_user(&row).is_some() {
+        return Ok(());
+    }
+
     check_new(&state.identity.users, &row.id)?;
     let own = state.identity.users.by(UsersBy::Name(&row.domain, &row.name)).next().cloned();
     let note = match own {
@@ -259,15 +270,21 @@ pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             "It logs in by single sign-on. In [openid], set name to its provider's id, and link_claim to the claim \
              that Keystone's mapping took for its id.",
         ),
-        None if row.password.is_none() => {
-            Some("It has no hash, as users of LDAP and of single sign-on have none. Give it a password here.")
-        }
+        None if row.seems_mirrored() && state.identity.directories.get(&row.domain).is_some() => None,
+        None if row.seems_mirrored() && row.password.is_none() => Some(
+            "It seems to come from LDAP. It logs in once its domain has the same [ldap] options here: see `loligo \
+             cloud directory apply`.",
+        ),
+        None if row.password.is_none() => Some("It has no hash. Give it a password here."),
         None if is_locked_out(&row) => {
             Some("Each of its rules for logins has a method that is unknown here. Give it other rules.")
         }
         None => None,
     };
+
+    let id = row.id.clone();
     state.identity.users.put(row);
+    state.identity.claim_user(&id);
     note.into_iter().for_each(|note| import.note(note));
 
     if let Some(why) = hashes::too_costly(r.str("hash")) {
@@ -279,19 +296,25 @@ pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 pub fn group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let all = &mut import.state.identity;
     let row = Group {
-        id: r.id("id")?,
+        id: actor_id(r)?,
         name: r.text("name"),
         domain: need(&all.projects, "domain", r.str("domain_id"))?.id.clone(),
         description: r.text("description"),
         extra: r.without("id name domain_id description links"),
     };
 
+    if all.mirror_of_group(&row).is_some() {
+        return Ok(());
+    }
+
     check_new(&all.groups, &row.id)?;
     if all.groups.by(GroupsBy::Name(&row.domain, &row.name)).next().is_some() {
         return refuse(NAME_TAKEN);
     }
 
+    let id = row.id.clone();
     all.groups.put(row);
+    all.claim_group(&id);
     Ok(())
 }
 

@@ -106,6 +106,8 @@ pub struct LocalState {
     pub ceph: Option<Ceph>,
     /// By backend; nothing before the first probe of it.
     pub backends: BTreeMap<String, Health>,
+    /// At the leader, by domain: what is wrong with its LDAP directory.
+    pub directory_faults: BTreeMap<String, String>,
     /// The id of an import's dry run, and the state as it would be so far.
     pub dry_run: RefCell<Option<(String, crate::State)>>,
 }
@@ -124,6 +126,7 @@ impl LocalState {
             announced: Announced::default(),
             ceph: None,
             backends: BTreeMap::new(),
+            directory_faults: BTreeMap::new(),
             dry_run: RefCell::default(),
         }
     }

@@ -1,7 +1,7 @@
 //! [`Work`]: what takes too long for the machine's thread. A handler that needs some stops
 //! ([`crate::ctx::Halt::Work`]), and runs again from its beginning when it is done.
 
-use crate::identity::{Provider, Question};
+use crate::identity::{DirectoryLogin, DirectoryVerdict, Provider, Question};
 use crate::storage::CephPool;
 use crate::volume::FoundImage;
 use std::fmt;
@@ -53,6 +53,8 @@ pub enum Work {
     Tls(tls_core::work::Work),
     /// Ask the server for single sign-on.
     OpenId(Box<Provider>, Question),
+    /// Ask an LDAP directory about a password.
+    Ldap(DirectoryLogin),
     /// Read which images a pool has.
     Inventory {
         pool: CephPool,
@@ -73,6 +75,7 @@ pub enum WorkResult {
     Tls(Result<tls_core::work::Output, String>),
     /// The answer; nothing if the server refuses. Or why it gave none.
     OpenId(Result<Option<serde_json::Value>, String>),
+    Ldap(DirectoryVerdict),
     /// The images, or why they cannot be read.
     Inventory(Result<Vec<FoundImage>, String>),
 }

@@ -4,12 +4,11 @@ use crate::folder::CommonFiles;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::shell::Shell;
-use crate::{backends, backup, bootstrap, secret, shared_address};
+use crate::{backends, backup, bootstrap, directory, secret, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
 use cloud_core::volume::settings::Change;
-use http_core::{Method, Request};
 use runtime::asok::{AdminSocket, CommandGuard};
 use runtime::{System, spawn_local};
 use serde::de::DeserializeOwned;
@@ -62,6 +61,7 @@ pub enum Operation {
     RemoveBackend(String),
     /// Gives what the users of all pools lack.
     CheckStorage,
+    Directory(directory::Operation),
     /// Writes a backup into the folder, and gives its path and the number of its keys.
     Backup,
     /// As [`Command::ReplaceSecret`].
@@ -204,12 +204,13 @@ impl Admin {
             }
             Operation::RemoveBackend(name) => self.command(Command::Storage(Change::Remove(name))).await,
             Operation::CheckStorage => Ok(json!(backends::check(&self.shell.ceph()).await)),
+            Operation::Directory(operation) => Ok(json!(self.shell.directories.operate(operation).await?)),
             Operation::Backup => self.backup().await,
             Operation::ReplaceSecret { ends_sessions } => {
                 self.command(Command::ReplaceSecret { ends_sessions }).await
             }
             Operation::SecretProgress => {
-                self.catch_up().await?;
+                self.shell.requests.catch_up().await?;
                 Ok(json!(secret::pending(&self.shell)))
             }
         }
@@ -262,15 +263,8 @@ impl Admin {
         Ok(Member::new(name, api, peer))
     }
 
-    /// A read is answered only from a state with every change that was acknowledged, at whichever member.
-    async fn catch_up(&self) -> anyhow::Result<()> {
-        let read = self.shell.requests.request(Request::new(Method::Get, "/identity/v3")).await;
-        ensure!(read.status == 200, "this member reaches no majority, so its state may be outdated");
-        Ok(())
-    }
-
     async fn backup(&self) -> anyhow::Result<Value> {
-        self.catch_up().await?;
+        self.shell.requests.catch_up().await?;
         let state = self.shell.requests.raft_group.snapshot().await?;
         let files = CommonFiles::read(&self.dir)?;
         let path = self.dir.join(format!("backup-{:x}.tmp", System::random_u64()));

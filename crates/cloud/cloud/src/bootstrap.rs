@@ -97,6 +97,10 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     let set = options.openid.get_or_insert_with(Provider::default).set(key, value);
                     set.map_err(|why| anyhow::anyhow!("{}: [openid] {key}: {why}", path.display()))?;
                 }
+                ("ldap", _) => anyhow::bail!(
+                    "{}: move [ldap] into a file for `loligo cloud directory apply`, which encrypts its password",
+                    path.display()
+                ),
                 ("api", "rate_limit_per_user") => options.rate_limit_per_user = number?,
                 ("host_failure", "enabled") => {
                     let enabled = http_core::query::parse_bool(value);

@@ -4,6 +4,7 @@
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
 use crate::bootstrap::{self, random};
+use crate::directory::cli::DirectoryCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::JoinFile;
@@ -70,6 +71,9 @@ enum Command {
     /// List, add or remove the pools and clusters that keep volumes
     #[command(subcommand)]
     Backend(BackendCommand),
+    /// Take a domain's users and groups from LDAP or Active Directory
+    #[command(subcommand)]
+    Directory(DirectoryCommand),
     /// End an upgrade: new formats are written, and it cannot be rolled back
     Finalize,
     /// Write the records and the secret of a running cloud into one file; disks are not in it
@@ -190,6 +194,7 @@ pub fn main(Args { command, dir }: Args) -> anyhow::Result<()> {
         Command::Host(HostCommand::Reserve(command)) => command.run(&member()?),
         Command::Cpu(command) => command.run(&member()?),
         Command::Backend(command) => command.run(&dir),
+        Command::Directory(command) => command.run(&member()?),
         Command::Finalize => order(Operation::Finalize),
         Command::Backup { file, output } => back_up(&member()?, &file, output),
         Command::RecordsKey => {

@@ -46,7 +46,7 @@ fn work(work: &Work) -> WorkResult {
         },
         Work::Check { password, hash, .. } => WorkResult::Check(is_right(password, hash)),
         Work::Tls(work) => WorkResult::Tls(tls::run(work)),
-        Work::Inventory { .. } | Work::Directory(_) | Work::OpenId(..) => {
+        Work::Inventory { .. } | Work::Directory(_) | Work::OpenId(..) | Work::Ldap(_) => {
             unreachable!("the shell gives it to a client")
         }
     }

@@ -97,6 +97,13 @@ impl Requests {
         Response::of(&self.request(command.request(random)).await)
     }
 
+    /// A read is answered only from a state with every change that was acknowledged, at whichever member.
+    pub async fn catch_up(&self) -> anyhow::Result<()> {
+        let read = self.request(Request::new(http_core::Method::Get, "/identity/v3")).await;
+        anyhow::ensure!(read.status == 200, "this member reaches no majority, so its state may be outdated");
+        Ok(())
+    }
+
     /// The machine has answered.
     pub fn answer(&self, number: u64, answer: Answer) {
         if let Some(to) = self.waiting.borrow_mut().remove(&number) {

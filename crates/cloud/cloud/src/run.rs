@@ -171,6 +171,7 @@ pub async fn serve(
         serve(listener).map(Rc::new).inspect(|server| drop(shared_server.replace(Rc::downgrade(server))))
     }));
     let mut secrets = std::pin::pin!(crate::secret::follow(&this, &peers, secret));
+    let mut directories = Box::pin(this.directories.clone().watch());
     let mut is_stopping = false;
     let mut drained = Box::pin(async {
         page.close();
@@ -185,6 +186,7 @@ pub async fn serve(
             _ = tls_poll.tick() => this.refresh_tls(),
             never = &mut health => match never {},
             never = &mut secrets => match never {},
+            never = &mut directories => match never {},
             () = &mut leader => {}
             () = &mut shared => {}
             () = &mut drained, if is_stopping => break Ok(()),

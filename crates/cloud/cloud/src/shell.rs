@@ -5,6 +5,7 @@ use crate::backup_relay::BackupRelay;
 use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::clusters::Clusters;
+use crate::directory::Directories;
 use crate::job_runner::JobRunner;
 use crate::ownership::Ownership;
 use crate::passwords::Workers;
@@ -37,6 +38,7 @@ pub struct Shell {
     pub downloads: Transfers,
     pub ownership: Rc<Ownership>,
     pub clusters: Clusters,
+    pub directories: Rc<Directories>,
     pub backups: BackupRelay,
     certificates: Certificates,
     pub audit: Rc<AuditLog>,
@@ -61,6 +63,7 @@ impl Shell {
         let membership = watch::Sender::new(requests.raft_group.machine().membership().clone());
         Shell {
             clusters: Clusters::new(ownership.ceph.clone(), requests.clone()),
+            directories: Directories::new(requests.clone()),
             backups: BackupRelay::default(),
             dir,
             requests,
@@ -142,6 +145,14 @@ impl Host<Cloud> for Shell {
                     let answer =
                         crate::openid::query(&provider, question).await.map_err(|e| format!("{e:#}"));
                     requests.event(CloudEvent::Done(number, WorkResult::OpenId(answer)));
+                });
+            }
+            CloudEffect::Work(number, Work::Ldap(login)) => {
+                let directories = self.directories.clone();
+                let requests = self.requests.clone();
+                runtime::spawn_local(async move {
+                    let verdict = directories.log_in(login).await;
+                    requests.event(CloudEvent::Done(number, WorkResult::Ldap(verdict)));
                 });
             }
             CloudEffect::Work(number, work) => self.workers.submit(number, work),

@@ -15,10 +15,11 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const WARNING_DAYS: i64 = 21;
 const ERROR_DAYS: i64 = 7;
 /// The checks that only the cloud can end.
-const OF_CLOUD: [&str; 7] = [
+const OF_CLOUD: &[&str] = &[
     "CLOUD_MEMBER_DOWN",
     "CLOUD_HOST_DOWN",
     "CLOUD_BACKEND_DOWN",
+    "CLOUD_DIRECTORY_DOWN",
     "CLOUD_AGENT_UNKNOWN",
     "CLOUD_ROUTER_FAILED",
     "CLOUD_CERTIFICATE_EXPIRING",

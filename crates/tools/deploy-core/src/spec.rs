@@ -153,6 +153,10 @@ pub struct Spec {
     pub backends: Option<Backends>,
     /// Single sign-on by OpenID Connect.
     pub openid: Option<crate::openid::OpenId>,
+    /// LDAP or Active Directory. Each `[ldap.DOMAIN]` takes Keystone's options, such as `url`. A domain whose
+    /// table is taken out keeps its directory. See `docs/cloud/directory.md`.
+    #[serde(default, deserialize_with = "crate::directories::read")]
+    pub ldap: crate::directories::Directories,
     /// The HTTP proxy for S3 stores, webhooks and single sign-on.
     pub proxy: Option<crate::proxy::Proxy>,
     /// The VLAN ids for projects' networks, by physical network, as in `office = [[100, 199]]`. Without this
@@ -211,6 +215,7 @@ impl Spec {
         needed.extend(steward.key_files());
 
         needed.extend(self.openid.iter().flat_map(|openid| openid.files()));
+        needed.extend(self.ldap.files());
         needed.extend(self.proxy.iter().filter_map(|proxy| proxy.password_file.clone()));
         needed.extend(self.backends.iter().flat_map(Backends::files_of_other_clusters));
         needed
@@ -281,6 +286,7 @@ impl Spec {
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.openid.is_some() => Err("openid needs a host with the role \"cloud\"".into()),
+            [_, 0, _] if !spec.ldap.0.is_empty() => Err("ldap needs a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.manage_from_cloud.is_some() => {
                 Err("manage_from_cloud needs a host with the role \"cloud\"".into())
             }

@@ -5,6 +5,7 @@
 
 use crate::backends::Backends;
 use crate::cpu::CpuChoice;
+use crate::directories::Directories;
 use crate::disks::Disks;
 use crate::erasure::{ErasureCode, data_pool};
 use crate::files;
@@ -188,6 +189,8 @@ pub enum Step {
     BackendPools(String, Vec<String>),
     /// Gives the cloud these backends, in place of those that an earlier file had.
     ApplyBackends(Backends),
+    /// Gives domains their LDAP directories.
+    ApplyDirectories(Directories),
     /// Gives a pool's new images an erasure coded data pool, and these users their rights to it.
     DataPool(String, ErasureCode, Vec<String>),
     /// Fetches the login of the cloud's administrator.
@@ -256,6 +259,7 @@ impl Step {
             Step::OperatorKey(true) => vec![files::OPERATOR.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
             Step::ApplyBackends(backends) => backends.files(),
+            Step::ApplyDirectories(directories) => directories.files(),
             Step::ConfigureSteward(all) | Step::RestoreDisks(all, _) | Step::RestoreCloud(all, _) => {
                 all.files()
             }
@@ -375,6 +379,7 @@ impl fmt::Display for Step {
                 write!(f, "make client.{user} and its pools {}", pools.join(", "))
             }
             Step::ApplyBackends(backends) => write!(f, "configure the backends {:?}", backends.names()),
+            Step::ApplyDirectories(all) => write!(f, "connect the domains {:?} to LDAP", all.0.keys()),
             Step::DataPool(pool, code, _) => {
                 write!(f, "keep the data of new images in {pool} in the {code} pool {}", data_pool(pool))
             }

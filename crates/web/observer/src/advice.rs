@@ -132,6 +132,10 @@ pub fn advice(code: &str) -> &'static str {
             "Check the host, and its unit `loligo-agent`. For maintenance: `loligo cloud host drain NAME`."
         }
         "CLOUD_BACKEND_DOWN" => "Check the backend's cluster and pool: `loligo cloud backend check`.",
+        "CLOUD_DIRECTORY_DOWN" => {
+            "While no server answers, its users cannot log in, and those who are disabled there keep their access \
+             here. Check the servers, and try them: `loligo cloud directory sync NAME`."
+        }
         "CLOUD_AGENT_UNKNOWN" => {
             "Its servers cannot be changed. In the working folder of `deploy`, remove the host's secret: `rm \
              agent.NAME.secret`. Then admit it again: `loligo deploy apply`."

@@ -402,6 +402,7 @@ impl Scene {
                             Work::Hash { .. } => WorkResult::Hash("h".into()),
                             Work::Check { .. } => WorkResult::Check(true),
                             Work::OpenId(..) => WorkResult::OpenId(Ok(None)),
+                            Work::Ldap(_) => WorkResult::Ldap(crate::identity::DirectoryVerdict::Refused),
                             Work::Directory(_) => WorkResult::Inventory(Ok(Vec::new())),
                             Work::Inventory { only, .. } => {
                                 let name = only.unwrap_or_default();

@@ -5,6 +5,7 @@
 
 use super::{Membership, Stage, secret};
 use cloud_compute::{DrainReport, HostSettings, HostsReport};
+use cloud_identity::mirror::{self, DirectoryChange};
 use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
 use cloud_state::service::{May, change, no_jobs, none_finished};
@@ -63,6 +64,8 @@ pub enum Command {
     Hosts(HostSettings),
     /// Changes backends, pools and Ceph's users.
     Storage(settings::Change),
+    /// Changes the LDAP directory of a domain, or the users and groups that come from it.
+    Directory(DirectoryChange),
     /// The leader is about to run jobs by this client. Refused if another member leads.
     RecordJobClient(JobClient),
     /// The clients with these addresses are blocklisted.
@@ -133,6 +136,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::Drain { host, since } => drain = Some(cloud_compute::drain(ctx, state, &host, since)?),
         Command::EnableHost(host) => cloud_compute::enable(ctx, state, &host)?,
         Command::Hosts(settings) => hosts = Some(settings.apply(state)?),
+        Command::Directory(change) => mirror::apply(state, ctx.now, change)?,
         // Until then there is one member, and its folder names its last clients.
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
         _ if !has_tables => state.check_level(CloudLevel::V2, "this command")?,

@@ -49,6 +49,7 @@ fn worked(work: &Work) -> WorkResult {
         Work::Hash { password, .. } => WorkResult::Hash(text(password)),
         Work::Inventory { .. } | Work::Directory(_) => WorkResult::Inventory(Ok(Vec::new())),
         Work::OpenId(..) => WorkResult::OpenId(Ok(None)),
+        Work::Ldap(_) => WorkResult::Ldap(cloud_core::identity::DirectoryVerdict::Unavailable),
         Work::Tls(work) => cloud_core::fuzz::tls_without_keys(work),
         Work::Check { password, hash, .. } => WorkResult::Check(text(password) == *hash),
     }

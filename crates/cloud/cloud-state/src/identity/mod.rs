@@ -2,6 +2,7 @@
 
 mod caller;
 mod delegation;
+mod directory;
 mod limits;
 mod logins;
 mod openid;
@@ -12,6 +13,7 @@ mod token;
 
 pub use caller::*;
 pub use delegation::*;
+pub use directory::*;
 pub use limits::*;
 pub use logins::*;
 pub use openid::*;

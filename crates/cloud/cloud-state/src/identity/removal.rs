@@ -15,7 +15,7 @@ impl Tables {
         self.trusts.remove_by(TrustsBy::Trustor(id));
         self.trusts.remove_by(TrustsBy::Trustee(id));
         self.user_credentials.remove_by(UserCredentialsBy::User(id));
-        self.users.remove(id);
+        self.remove_user_record(id);
     }
 
     /// Removes a group, with its members' places in it and its roles.
@@ -23,7 +23,7 @@ impl Tables {
         let actor = Actor::Group(id.to_owned());
         self.assignments.remove_all(|a| a.actor == actor);
         self.members.remove_all(|m| m.group == id);
-        self.groups.remove(id);
+        self.remove_group_record(id);
     }
 
     /// Removes a role, wherever somebody has it.
@@ -43,6 +43,7 @@ impl Tables {
         self.trusts.remove_by(TrustsBy::Project(id));
         self.user_credentials.remove_by(UserCredentialsBy::Project(id));
         self.limits.remove_by(LimitsBy::Holder(id));
+        self.directories.remove(id);
 
         let homeless: Vec<_> =
             self.users.iter().filter(|u| u.default_project.as_deref() == Some(id)).cloned().collect();

@@ -1,6 +1,7 @@
 //! The records of identity.
 
 use super::delegation::{Trust, UserCredential};
+use super::directory::{Directory, Mirrored};
 use super::limits::{Limit, RegisteredLimit};
 use super::openid::{FEDERATED, FederatedId};
 use super::password_rules::PasswordState;
@@ -49,6 +50,10 @@ crate::table::tables! {
         registered_limits: RegisteredLimit,
         /// The limits of single projects and domains.
         limits: Limit,
+        /// The LDAP directories of domains.
+        directories: Directory,
+        /// The users and groups that come from those.
+        mirrored: Mirrored,
     }
 }
 

@@ -36,6 +36,7 @@ impl Planner<'_> {
             let named =
                 spec.steward().files().into_iter().chain(spec.backends.iter().flat_map(|all| all.files()));
             let named = named.chain(spec.openid.iter().flat_map(|openid| openid.files()));
+            let named = named.chain(spec.ldap.files());
             let named = named.chain(spec.proxy.iter().filter_map(|proxy| proxy.password_file.clone()));
             self.files.extend(named.filter(|file| self.world.files.contains(file)));
         }

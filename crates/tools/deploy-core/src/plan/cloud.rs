@@ -3,6 +3,7 @@
 use super::line::Line;
 use super::planner::{Planner, Stage};
 use crate::backends::Backends;
+use crate::directories::Directories;
 use crate::facts::{Host, Package};
 use crate::failure::Failure;
 use crate::files;
@@ -90,6 +91,7 @@ impl<'w> Planner<'w> {
             self.backends(first, backends)?;
         }
         self.sign_on(spec)?;
+        self.directories(first, &spec.ldap)?;
         // An `openrc` that lies here may have a newer password than the host's.
         if staying.is_empty() || !self.files.contains(files::OPENRC) {
             self.alone(first, Step::FetchLogin)?;
@@ -132,6 +134,17 @@ impl<'w> Planner<'w> {
         }
 
         Ok(())
+    }
+
+    fn directories(&mut self, member: &str, directories: &Directories) -> Result<(), Failure> {
+        if directories.0.is_empty() {
+            return Ok(());
+        }
+        if let Some(file) = directories.files().iter().find(|file| !self.files.contains(*file)) {
+            return Err(Failure::new(format!("{file} is missing"), "put it into the working folder"));
+        }
+
+        self.alone(member, Step::ApplyDirectories(directories.clone()))
     }
 
     fn reserve(&mut self, spec: &Spec, member: &str) -> Result<(), Failure> {

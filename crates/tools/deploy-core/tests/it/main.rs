@@ -2,6 +2,7 @@
 
 mod backends;
 mod conf;
+mod directories;
 mod erasure;
 mod openid;
 mod plans;

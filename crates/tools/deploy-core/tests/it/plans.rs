@@ -176,6 +176,18 @@ fn only_the_clouds_nodes_get_the_operator_tabs_key_and_the_file_can_withhold_it(
 }
 
 #[test]
+fn a_directory_is_connected_once_its_password_is_in_the_folder() {
+    let table =
+        "[ldap.corp]\nurl = 'ldaps://a.test'\nsuffix = 'dc=test'\nuser = 'u'\npassword_file = 'secret'";
+    let spec = format!("{}\n{table}", SPEC.replacen("'mon'", "'mon', 'cloud'", 1));
+    let mut world = running();
+    has_in_order(&apply(&world, &spec), &["refused: secret is missing"]);
+
+    world.files.insert("secret".into());
+    has_in_order(&apply(&world, &spec), &["a: connect the domains [\"corp\"] to LDAP"]);
+}
+
+#[test]
 fn the_steward_watches_each_web_page() {
     let watched = |spec: &str| {
         let world = running();

@@ -8,6 +8,7 @@ mod compute;
 mod dashboard;
 mod db;
 mod devices;
+mod directories;
 mod disk_jobs;
 mod facts;
 mod gateways;
@@ -137,6 +138,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,
         Step::DataPool(pool, code, users) => cloud::make_data_pool(pool, code, users)?,
         Step::ApplyBackends(all) => backends::apply(all, files)?,
+        Step::ApplyDirectories(all) => directories::apply(all, files)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
         Step::Reserve(all) => compute::reserve(all)?,

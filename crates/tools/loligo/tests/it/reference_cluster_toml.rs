@@ -88,6 +88,7 @@ const VALUES: &[(&str, &str)] = &[
     ("Retention", "table of counts"),
     ("Disks", "string or [table](#hostsnameosds)"),
     ("Backends", "tables by name"),
+    ("Directories", "tables by domain"),
     ("VlanRanges", "lists of ranges by name"),
 ];
 
