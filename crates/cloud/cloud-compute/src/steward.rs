@@ -86,6 +86,10 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
         Some(check("CLOUD_ROUTER_FAILED", text))
     });
 
+    let names =
+        ctx.local.options.designate.iter().flat_map(|_| cloud_network::external_dns::health(&state.network));
+    let names = names.map(|(code, text)| check(code, text));
+
     let nodes = state.members.shared_address().into_iter().chain(members.iter().map(|m| m.api));
     Ok(Success::new(Health {
         checks: absent
@@ -93,6 +97,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
             .chain(backends)
             .chain(refused)
             .chain(routers)
+            .chain(names)
             .chain(directories)
             .chain(certificate_checks(ctx, state))
             .collect(),

@@ -825,6 +825,7 @@ impl Cloud {
         if self.quorum.leads && self.can_serve() {
             identity::housekeeping(&mut self.next.identity, &self.local.options, now, random);
             members::secret::housekeeping(&mut self.next, now);
+            cloud_network::external_dns::housekeeping(&mut self.next, self.local.options.designate.as_ref());
             cloud_secret::housekeeping(&mut self.next, now);
             compute::follow_cloud_conf(&mut self.next, self.local.options.cpu.as_ref());
             compute::housekeeping(&mut self.next, &self.local.hosts, self.local.options.host_failure, now);

@@ -7,8 +7,10 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
 use cloud_api::identity::TokenResponse;
 use cloud_api::identity::credentials::{CheckS3Signature, CreateEc2Key, Ec2Key, Ec2KeyResponse, Ec2Keys};
-use cloud_api::{Created, NoContent, Success};
-use cloud_state::identity::{Scope, Token, UserCredential, UserCredentialsBy, micros};
+use cloud_api::{Created, Json, NoContent, Success};
+use cloud_state::identity::{
+    BY_SIGNATURE, Caller, Scope, Tables, Token, UserCredential, UserCredentialsBy, micros,
+};
 use cloud_state::{Ctx, Halt, State};
 use hmac::digest::{KeyInit, Output};
 use hmac::{Hmac, Mac};
@@ -19,12 +21,64 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
 const VERSION_4: &str = "AWS4-HMAC-SHA256\n";
+/// The services that an object store answers for, as a scope of version 4 names them.
+pub(crate) const OBJECT_STORES: [&str; 3] = ["s3", "iam", "sts"];
+
+/// The id of the trust, or the like, that limits a key. Keystone keeps it in the blob.
+fn delegation(credential: &UserCredential, key: &str) -> Option<String> {
+    let blob: Json = serde_json::from_str(&credential.blob).ok()?;
+    match &blob[key] {
+        Json::Null => None,
+        Json::String(id) => Some(id.clone()).filter(|id| !id.is_empty()),
+        other => Some(other.to_string()),
+    }
+}
+
+/// The caller that a key signs for, with a new token. A key of a trust or of an application credential has
+/// only their roles, and ends with them.
+pub(crate) fn signer(ctx: &Ctx<'_>, all: &Tables, key: &UserCredential) -> Option<Caller> {
+    let project = key.project.as_ref()?;
+    let mut token = Token {
+        user: key.user.clone(),
+        scope: Scope::Project(project.clone()),
+        methods: vec![BY_SIGNATURE.into()],
+        issued: micros(ctx.now),
+        expires: micros(ctx.now) + ctx.local.options.expiration * 1_000_000,
+        audit: vec![URL_SAFE_NO_PAD.encode(&ctx.random()[..16])],
+        credential: delegation(key, "app_cred_id"),
+        trust: delegation(key, "trust_id"),
+    };
+
+    // A key's user writes its blob, so the delegation that it names may be somebody else's.
+    if let Some(id) = &token.trust {
+        let trust = all.trusts.get(id)?;
+        let user = if trust.impersonation { &trust.trustor } else { &trust.trustee };
+        if *user != key.user || trust.project != key.project || trust.remaining_uses.is_some() {
+            return None;
+        }
+        token.expires = trust.expires.map_or(token.expires, |end| end.as_micros().min(token.expires));
+    }
+
+    // An object store would not look at access rules.
+    if let Some(id) = &token.credential {
+        let credential = all.credentials.get(id)?;
+        if credential.user != key.user || credential.project != *project || credential.access_rules.is_some()
+        {
+            return None;
+        }
+        token.expires = credential.expires.map_or(token.expires, |end| end.min(token.expires));
+    }
+
+    let is_of_oauth = delegation(key, "access_token_id").is_some();
+    all.caller(&token, ctx.now).filter(|_| !is_of_oauth)
+}
 
 fn view(ctx: &Ctx<'_>, credential: &UserCredential) -> Option<Ec2Key> {
     let (access, secret) = ec2_keys(credential)?;
     let user_id = credential.user.clone();
     let links = link(ctx, &format!("/v3/users/{user_id}/credentials/OS-EC2/{access}"));
-    Some(Ec2Key { user_id, tenant_id: credential.project.clone()?, access, secret, trust_id: (), links })
+    let trust_id = delegation(credential, "trust_id");
+    Some(Ec2Key { user_id, tenant_id: credential.project.clone()?, access, secret, trust_id, links })
 }
 
 /// The keys of the user in the path.
@@ -71,7 +125,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
 }
 
-fn hmac<M: Mac + KeyInit>(key: &[u8], text: &str) -> Output<M> {
+pub(crate) fn hmac<M: Mac + KeyInit>(key: &[u8], text: &str) -> Output<M> {
     <M as Mac>::new_from_slice(key).expect("any length is a key").chain_update(text).finalize().into_bytes()
 }
 
@@ -80,20 +134,28 @@ pub fn scope_in(text: &str) -> Option<&str> {
     text.strip_prefix(VERSION_4)?.split('\n').nth(1)
 }
 
-/// The key of a scope's day and region.
-fn signing_key(secret: &str, scope: &str) -> Option<Output<Hmac<Sha256>>> {
-    let scope: Vec<&str> = scope.split('/').collect();
-    let [date, region, service @ ("s3" | "iam" | "sts"), end @ "aws4_request"] = scope[..] else {
-        return None;
-    };
-    let first = hmac::<Hmac<Sha256>>(format!("AWS4{secret}").as_bytes(), date);
-    Some([region, service, end].into_iter().fold(first, |key, part| hmac::<Hmac<Sha256>>(&key, part)))
+/// The service in a well-formed scope.
+pub(crate) fn service_of(scope: &str) -> Option<&str> {
+    let [_, _, service, "aws4_request"] = Vec::from_iter(scope.split('/'))[..] else { return None };
+    Some(service)
 }
 
-/// AWS's signature of a string: version 4 with a scope, and version 2 without.
+/// The key of a scope's day, region and service.
+fn signing_key(secret: &str, scope: &str) -> Option<Output<Hmac<Sha256>>> {
+    let (date, rest) = scope.split_once('/')?;
+    let first = hmac::<Hmac<Sha256>>(format!("AWS4{secret}").as_bytes(), date);
+    Some(rest.split('/').fold(first, |key, part| hmac::<Hmac<Sha256>>(&key, part)))
+}
+
+pub(crate) fn signature_4(secret: &str, text: &str, scope: &str) -> Option<String> {
+    Some(format!("{:x}", hmac::<Hmac<Sha256>>(&signing_key(secret, scope)?, text)))
+}
+
+/// S3's signature of a string: version 4 with a scope, and version 2 without.
 pub fn signature(secret: &str, text: &str, scope: Option<&str>) -> Option<String> {
     match scope {
-        Some(scope) => Some(format!("{:x}", hmac::<Hmac<Sha256>>(&signing_key(secret, scope)?, text))),
+        Some(scope) if OBJECT_STORES.contains(&service_of(scope)?) => signature_4(secret, text, scope),
+        Some(_) => None,
         None => Some(STANDARD.encode(hmac::<Hmac<Sha1>>(secret.as_bytes(), text))),
     }
 }
@@ -112,7 +174,7 @@ pub fn check_signature(
     let all = &state.identity;
     let signed = body.credentials;
     let given_scope = ctx.request.query("scope");
-    let signer = || {
+    let verify = || {
         let credential = all.user_credentials.get(&ec2_id(&signed.access))?;
         let text = STANDARD.decode(&signed.token).or_else(|_| URL_SAFE.decode(&signed.token)).ok()?;
         let secret = ec2_keys(credential)?.1;
@@ -122,18 +184,8 @@ pub fn check_signature(
         let wants_key = ctx.request.query("signing_key").is_some();
         let key = scope.filter(|_| wants_key).and_then(|scope| signing_key(&secret, scope));
 
-        let token = Token {
-            user: credential.user.clone(),
-            scope: Scope::Project(credential.project.clone()?),
-            methods: vec!["ec2credential".into()],
-            issued: micros(ctx.now),
-            expires: micros(ctx.now) + ctx.local.options.expiration * 1_000_000,
-            audit: vec![URL_SAFE_NO_PAD.encode(&ctx.random()[..16])],
-            credential: None,
-            trust: None,
-        };
         let is_right = expected.as_bytes().ct_eq(signed.signature.as_bytes()).into();
-        Some((all.caller(&token, ctx.now).filter(|_| is_right)?, key))
+        Some((signer(ctx, all, credential).filter(|_| is_right)?, key))
     };
 
     // RADOS Gateway tells an unknown key from a wrong signature by the status.
@@ -141,7 +193,7 @@ pub fn check_signature(
         return Err(Fault::not_found("EC2 access key not found.").into());
     }
 
-    let (caller, key) = signer().ok_or_else(Fault::unauthorized)?;
+    let (caller, key) = verify().ok_or_else(Fault::unauthorized)?;
     let mut token = tokens::view(ctx, state, &caller, true);
     token.signing_key = key.map(|key| STANDARD.encode(key));
     Ok(Success::new(TokenResponse { token }))

@@ -8,12 +8,14 @@
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
 //!   each kind of resource. `lists`: their filters and pages.
 //! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
+//! - `ec2_tokens`: logins by a signature. `own_tokens`: the cloud's logins at stock services.
 
 mod bootstrap;
 mod catalog;
 mod credentials;
 mod directory;
 pub mod ec2;
+mod ec2_tokens;
 mod enroll;
 pub mod factors;
 mod federated_users;
@@ -24,6 +26,7 @@ mod lists;
 mod login;
 pub mod mirror;
 pub mod openid;
+mod own_tokens;
 mod passwords;
 pub mod policy;
 mod projects;
@@ -38,6 +41,7 @@ pub use bootstrap::{BootstrapOptions, begin, housekeeping, register};
 pub use cloud_state::identity::IMPORTED_HASH;
 pub use cloud_state::identity::{Directory, DirectoryLogin, DirectoryVerdict, MirroredKind, Tables};
 pub use cloud_state::identity::{Provider, Question};
+pub use own_tokens::admin_token;
 pub use passwords::nobodys;
 pub use tokens::authenticate;
 

@@ -65,7 +65,11 @@ fn domain<'s>(state: &'s State, of: Fields<'_>, location: &str) -> Result<Option
     let all = &state.identity.projects;
     let found = match (d.text("id", 0..=TEXT_MAX)?, d.text("name", 0..=TEXT_MAX)?) {
         (Some(id), _) => all.get(id).filter(|p| p.is_domain()),
-        (None, Some(name)) => all.by(ProjectsBy::Name(None, name)).next(),
+        // Keystone on MySQL ignores the case, so Debian's and OpenStack's own examples write `default`.
+        (None, Some(name)) => all
+            .by(ProjectsBy::Name(None, name))
+            .next()
+            .or(all.get("default").filter(|domain| domain.name.eq_ignore_ascii_case(name))),
         (None, None) => return Err(expecting("id or name", "domain")),
     };
     Ok(found.map(|p| p.id.as_str()))
@@ -138,6 +142,10 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
 
     if token.trust.is_some() {
         return Err(Fault::forbidden("A token of a trust cannot be exchanged for another token.").into());
+    }
+
+    if token.is_by_signature() {
+        return Err(Fault::forbidden("A token of EC2 keys cannot be exchanged for another token.").into());
     }
 
     let mut methods = token.methods.clone();

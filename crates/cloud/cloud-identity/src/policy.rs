@@ -97,6 +97,7 @@ pub const RULES: &[Rule] = &[
     ("use_ec2_keys", &[Admin, Owner]),
     // (Whoever has seen one signed URL must not learn more by it: CVE-2025-65073.)
     ("s3tokens_validate", &[Admin, Service]),
+    ("ec2tokens_validate", &[Admin, Service]),
     ("list_limits", &[Token]),
     ("get_limit", &[Admin, SystemReader, Service, DomainReader, InProject]),
     ("modify_limits", ADMIN),

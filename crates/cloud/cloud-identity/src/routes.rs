@@ -83,7 +83,6 @@ pub const ABSENT: &[Absent] = &[
     ("/v3/endpoints/{endpoint_id}/OS-ENDPOINT-POLICY", "policies"),
     ("/v3/domains/config", "an API for the configuration of domains"),
     ("/v3/domains/{domain_id}/config", "an API for the configuration of domains"),
-    ("/v3/ec2tokens", "logins by an EC2 signature"),
     ("/v3/OS-REVOKE", "a list of revocations"),
     ("/v3/auth/tokens/OS-PKI", "PKI tokens"),
     ("/v3/OS-SIMPLE-CERT", "PKI tokens"),
@@ -473,6 +472,8 @@ pub const ROUTES: &[Route<Entry>] = &[
         ec2::delete
     ),
     route!(Post as Read, "/v3/s3tokens", Rule("s3tokens_validate", none), ec2::check_signature),
+    // Its handler applies the rule `ec2tokens_validate`, with one exception.
+    route!(Post as Read, "/v3/ec2tokens", Everybody, crate::ec2_tokens::create),
     // Limits.
     route!(Get, "/v3/registered_limits", Rule("list_limits", none), limits::list_registered),
     route!(Post, "/v3/registered_limits", Rule("modify_limits", none), limits::register),

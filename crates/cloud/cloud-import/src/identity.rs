@@ -392,7 +392,7 @@ pub fn credential(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     };
     check_new(&all.user_credentials, &row.id)?;
 
-    // Keystone gives such a key only the roles of what it was made with. Here it would get all of its user's.
+    // Such a key has only the roles of what it was made with, which may not have come.
     let blob: Value = serde_json::from_str(&row.blob).unwrap_or_default();
     for delegation in ["trust_id", "app_cred_id", "access_token_id"] {
         if blob[delegation].as_str().is_some_and(|id| !id.is_empty()) {

@@ -8,6 +8,7 @@ use cloud_state::network::{GroupRule, Port};
 use http_core::Fault;
 
 pub use crate::dns::{parse_domain, set_name};
+pub use crate::floating::set_name as set_floating_name;
 pub use crate::input::mac;
 pub use crate::quotas::DEFAULTS as QUOTAS;
 

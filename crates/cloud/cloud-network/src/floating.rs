@@ -21,6 +21,8 @@ use core::net::IpAddr;
 use http_core::Fault;
 
 const OWNER: &str = "network:floatingip";
+/// With the last dot.
+const FQDN_MAX: usize = 254;
 
 pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Floating, Fault> {
     let found = all.floating.get(id).filter(|f| visibility.floating(f));
@@ -169,12 +171,20 @@ fn set_target(
     Ok(())
 }
 
-/// Stores the name of a new floating IP, for tools that publish it in an external DNS.
-fn set_name(state: &mut State, id: &str, new: &api::NewFloatingIp) -> Result<(), Fault> {
-    let dns_name = dns::parse_relative_name(new.dns_name.as_deref().unwrap_or_default())?;
-    let dns_domain = dns::parse_domain(new.dns_domain.as_deref().unwrap_or_default())?;
+/// Stores the name of a new floating IP, for an external DNS.
+pub fn set_name(ctx: &Ctx<'_>, state: &mut State, id: &str, name: &str, domain: &str) -> Result<(), Fault> {
+    let dns_name = dns::parse_relative_name(name)?;
+    let dns_domain = dns::parse_domain(domain)?;
     if dns_name.is_empty() && dns_domain.is_empty() {
         return Ok(());
+    }
+
+    // Half a name could never be published. Without Designate, another tool may know the other half.
+    if ctx.local.options.designate.is_some() && (dns_name.is_empty() || dns_domain.is_empty()) {
+        return Err(bad_of("floatingip", "dns_name and dns_domain can only be specified together"));
+    }
+    if dns_name.len() + 1 + dns_domain.len() > FQDN_MAX {
+        return Err(bad_of("floatingip", format!("dns_name and dns_domain exceed {FQDN_MAX} characters")));
     }
 
     state.check_level(FloatingName::SINCE, "DNS names of floating IPs")?;
@@ -193,7 +203,8 @@ pub fn create(
         let requested = new.floating_ip_address;
         visibility.only_admin("create_floatingip", &[("floating_ip_address", requested.is_some())])?;
         let id = uuid(&ctx.random());
-        set_name(state, &id, &new)?;
+        let dns_name = new.dns_name.as_deref().unwrap_or_default();
+        set_name(ctx, state, &id, dns_name, new.dns_domain.as_deref().unwrap_or_default())?;
 
         let all = &mut state.network;
         let project = input::project(ctx, &new.owner)?;

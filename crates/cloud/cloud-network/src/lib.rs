@@ -14,6 +14,7 @@
 //! - `placement`: the hosts of routers and load balancers. [`balancer_ports`]: the ports of the latter.
 //! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
+//! - [`external_dns`]: the names of floating IPs in Designate.
 //! - [`checks`]: for imports.
 
 mod about;
@@ -24,6 +25,7 @@ mod default_rules;
 mod dependents;
 mod dhcp_options;
 mod dns;
+pub mod external_dns;
 mod faults;
 mod filters;
 mod floating;
@@ -75,7 +77,6 @@ pub use servers::{
 };
 
 use cloud_state::Service;
-use cloud_state::service::{no_jobs, none_finished};
 use http_core::Form;
 
 /// Its names in the catalogue and in paths.
@@ -90,6 +91,6 @@ pub const SERVICE: Service = Service {
     routes: routes::ROUTES,
     absent: routes::ABSENT,
     rules: policy::RULES,
-    jobs: no_jobs,
-    finished: none_finished,
+    jobs: external_dns::jobs,
+    finished: external_dns::finished,
 };

@@ -6,7 +6,7 @@
 //! therefore run twice.
 
 use crate::storage::CephPool;
-use crate::{compute, image, volume};
+use crate::{compute, image, network, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ pub enum JobSpec {
     Disks(compute::DiskJob),
     /// Of compute: the fence of a host.
     Fence(compute::FenceJob),
+    /// Of the network service: a name in Designate.
+    Dns(network::DnsJob),
     /// Of the image service.
     Image(image::ImageJob),
     /// Of the volume service.
@@ -25,7 +27,7 @@ pub enum JobSpec {
 }
 
 impl JobSpec {
-    /// The FSIDs of the clusters that it needs besides the cloud's own.
+    /// The FSIDs of the clusters that it needs besides the cloud's own, or the name of a service.
     pub fn clusters(&self) -> BTreeSet<String> {
         let pools: Vec<&CephPool> = match self {
             JobSpec::Disks(
@@ -37,6 +39,8 @@ impl JobSpec {
             JobSpec::Image(image::ImageJob::Copy { volume, .. }) => vec![&volume.pool],
             JobSpec::Volume(job) => job.pools(),
             JobSpec::Fence(job) => return job.cluster().into_iter().cloned().collect(),
+            // It may not answer either, and must not hold up the storage's jobs then.
+            JobSpec::Dns(_) => return ["designate".to_owned()].into(),
             JobSpec::Disks(_) | JobSpec::Image(_) => Vec::new(),
         };
         pools.into_iter().filter_map(|pool| pool.account.cluster.clone()).collect()

@@ -7,7 +7,7 @@ use crate::feed::Generations;
 use crate::identity::{Logins, PasswordRules, Provider};
 use crate::image::ImageOptions;
 use crate::members::{MemberId, View};
-use crate::network::{MtuOptions, PlanCache};
+use crate::network::{DesignateOptions, MtuOptions, PlanCache};
 use crate::rights::RoleOptions;
 use crate::secrets::Secrets;
 use crate::storage::Health;
@@ -35,6 +35,10 @@ pub struct Options {
     pub images: ImageOptions,
     /// What bounds the MTU of networks.
     pub mtu: MtuOptions,
+    /// `[designate]`.
+    pub designate: Option<DesignateOptions>,
+    /// `[credential] auth_ttl`: how far the time of a request that is signed with EC2 keys may be off.
+    pub auth_ttl: Duration,
     /// `[host_failure]`.
     pub host_failure: HostFailure,
     /// `[api] rate_limit_per_user`: requests a second at each member; 0 for no limit.
@@ -68,6 +72,8 @@ impl Default for Options {
             roles: RoleOptions::default(),
             images: ImageOptions::default(),
             mtu: MtuOptions::default(),
+            designate: None,
+            auth_ttl: Duration::from_secs(15 * 60),
             host_failure: HostFailure { enabled: true, timeout: HostFailure::TIMEOUT_MIN },
             rate_limit_per_user: 1000,
             cpu: None,

@@ -64,6 +64,10 @@ impl RoleOptions {
 
     /// True if the caller's roles do not reach for a request to a service other than identity.
     pub fn bars(&self, caller: &Caller, is_change: bool) -> bool {
+        if is_stack_user(caller) {
+            return true;
+        }
+
         if only_reads(caller) { is_change } else { self.are_scoped && !may_change(caller) }
     }
 }
@@ -131,6 +135,12 @@ impl Grant {
 
 fn may_change(caller: &Caller) -> bool {
     ["member", "_member_", "admin", "service"].iter().any(|role| caller.has(role))
+}
+
+/// True for a user that Heat has made for a stack's guests, who only signal to Heat. In Zed, any role lets
+/// its holder create servers.
+pub fn is_stack_user(caller: &Caller) -> bool {
+    caller.role_names.iter().eq(["heat_stack_user"])
 }
 
 /// True for a caller whose highest role is `reader`. Zed lets such a one change all resources of the project.

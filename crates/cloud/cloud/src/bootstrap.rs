@@ -102,6 +102,12 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     path.display()
                 ),
                 ("api", "rate_limit_per_user") => options.rate_limit_per_user = number?,
+                ("credential", "auth_ttl") => options.auth_ttl = Duration::from_secs(60 * u64::from(number?)),
+                ("designate", _) => {
+                    // Neutron's section has a password, which must not reach the log.
+                    let set = options.designate.get_or_insert_default().set(key, value);
+                    set.map_err(|why| anyhow::anyhow!("{}: [designate] {key}: {why}", path.display()))?;
+                }
                 ("host_failure", "enabled") => {
                     let enabled = http_core::query::parse_bool(value);
                     options.host_failure.enabled = enabled.with_context(|| {
@@ -120,6 +126,9 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
         }
     }
 
+    if let Some(designate) = &options.designate {
+        crate::designate::check(designate).with_context(|| format!("{}: [designate]", path.display()))?;
+    }
     if let Some(provider) = &options.openid {
         crate::openid::check(provider).with_context(|| format!("{}: [openid]", path.display()))?;
     }

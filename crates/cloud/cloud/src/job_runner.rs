@@ -123,8 +123,11 @@ impl JobRunner {
                 let leadership = self.fencing.leadership();
                 self.running.borrow_mut().insert(number, stop.clone());
                 spawn_local(async move {
+                    let uses_storage = !matches!(job, JobSpec::Dns(_));
                     let outcome = this.run(leadership, job, stop).await;
-                    this.sweeper.wake();
+                    if uses_storage {
+                        this.sweeper.wake();
+                    }
                     this.running.borrow_mut().remove(&number);
                     let _ = this.done.send((number, outcome));
                 });
@@ -141,6 +144,7 @@ impl JobRunner {
         match job {
             JobSpec::Disks(job) => for_disks(leader, job, stop).await.map(|()| JobOutcome::Done),
             JobSpec::Fence(job) => for_fence(leader, job).await.map(|()| JobOutcome::Done),
+            JobSpec::Dns(job) => Ok(crate::designate::run(&self.requests, &job).await),
             JobSpec::Image(job) => self.for_image(leader, job, stop).await,
             // (The end of any job wakes the sweeper.)
             JobSpec::Volume(volume::VolumeJob::Sweep) => Ok(JobOutcome::Later(SWEEP)),

@@ -23,6 +23,7 @@ mod certificates;
 mod cli;
 mod clusters;
 mod dashboard;
+mod designate;
 mod directory;
 mod disks;
 mod downloads;

@@ -69,6 +69,9 @@ pub struct Host {
     /// An `apply` has given that member single sign-on.
     #[serde(default)]
     pub cloud_has_sign_on: bool,
+    /// An `apply` has given that member the section `[designate]`.
+    #[serde(default)]
+    pub cloud_has_designate: bool,
     /// It was told to reboot, and has not yet.
     #[serde(default)]
     pub is_rebooting: bool,

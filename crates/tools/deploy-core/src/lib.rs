@@ -6,6 +6,7 @@
 pub mod backends;
 pub mod conf;
 pub mod cpu;
+pub mod designate;
 pub mod directories;
 pub mod disks;
 pub mod erasure;

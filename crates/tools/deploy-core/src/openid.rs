@@ -70,13 +70,18 @@ impl OpenId {
             ("other_clients", others.as_deref()),
         ];
 
-        let line = |(key, value): (&str, &str)| match value.is_empty() || value.contains(char::is_control) {
-            true => Err(format!("[openid]: {key} is not one line of text")),
-            false => Ok(format!("{key} = \"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\""))),
-        };
-        let lines = options.into_iter().filter_map(|(key, value)| Some((key, value?))).map(line);
-        Ok(format!("{BEGIN}[openid]\n{}{END}", lines.collect::<Result<String, _>>()?))
+        Ok(format!("{BEGIN}{}{END}", section_of("openid", &options)?))
     }
+}
+
+/// A section of `cloud.conf` with the options that have a value.
+pub(crate) fn section_of(name: &str, options: &[(&str, Option<&str>)]) -> Result<String, String> {
+    let line = |(key, value): (&str, &str)| match value.is_empty() || value.contains(char::is_control) {
+        true => Err(format!("[{name}]: {key} is not one line of text")),
+        false => Ok(format!("{key} = \"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\""))),
+    };
+    let lines = options.iter().filter_map(|&(key, value)| Some((key, value?))).map(line);
+    Ok(format!("[{name}]\n{}", lines.collect::<Result<String, _>>()?))
 }
 
 /// A `cloud.conf` with a [`OpenId::section`] at its end, or an empty one, in place of the last.

@@ -151,6 +151,8 @@ pub struct Spec {
     /// Without this table the cloud's backends stay as they are. See `docs/cloud/volumes.md#add-a-backend`.
     #[serde(default, deserialize_with = "backends::read")]
     pub backends: Option<Backends>,
+    /// Publishes the names of floating IPs in OpenStack's DNS service.
+    pub designate: Option<crate::designate::Designate>,
     /// Single sign-on by OpenID Connect.
     pub openid: Option<crate::openid::OpenId>,
     /// LDAP or Active Directory. Each `[ldap.DOMAIN]` takes Keystone's options, such as `url`. A domain whose
@@ -269,6 +271,7 @@ impl Spec {
 
         spec.s3.iter().try_for_each(|s3| s3.check(spec.with(Role::S3).count()))?;
         spec.initial.check()?;
+        spec.designate.iter().try_for_each(|designate| designate.section().map(drop))?;
         spec.openid.iter().try_for_each(|openid| openid.check())?;
         spec.proxy.iter().try_for_each(|proxy| proxy.check())?;
         spec.vlan_ranges.iter().try_for_each(|ranges| ranges.check(&spec))?;
@@ -284,6 +287,9 @@ impl Spec {
                 Err("cloud_address needs a host with the role \"cloud\"".into())
             }
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
+            [_, 0, _] if spec.designate.is_some() => {
+                Err("designate needs a host with the role \"cloud\"".into())
+            }
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.openid.is_some() => Err("openid needs a host with the role \"cloud\"".into()),
             [_, 0, _] if !spec.ldap.0.is_empty() => Err("ldap needs a host with the role \"cloud\"".into()),

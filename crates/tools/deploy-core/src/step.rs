@@ -179,6 +179,8 @@ pub enum Step {
     JoinCloud(String),
     /// Writes the member's section `[openid]`, or removes it. A change restarts the member.
     SetSignOn(Option<Box<OpenId>>),
+    /// The same for its section `[designate]`.
+    SetDesignate(Option<Box<crate::designate::Designate>>),
     /// Gives the steward and the cloud an HTTP proxy, or takes it away. A change restarts them.
     SetProxy(Option<Proxy>),
     /// Gives the member the capabilities for the shared address.
@@ -349,6 +351,8 @@ impl fmt::Display for Step {
             Step::ServeDisks(_, false) => write!(f, "take no more disk jobs"),
             Step::SetSignOn(Some(_)) => write!(f, "set up single sign-on"),
             Step::SetSignOn(None) => write!(f, "end single sign-on"),
+            Step::SetDesignate(Some(_)) => write!(f, "publish names in Designate"),
+            Step::SetDesignate(None) => write!(f, "stop publishing names in Designate"),
             Step::SetProxy(proxy) => {
                 write!(f, "{} the HTTP proxy", if proxy.is_some() { "set" } else { "remove" })
             }

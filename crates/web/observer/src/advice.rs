@@ -136,6 +136,12 @@ pub fn advice(code: &str) -> &'static str {
             "While no server answers, its users cannot log in, and those who are disabled there keep their access \
              here. Check the servers, and try them: `loligo cloud directory sync NAME`."
         }
+        "CLOUD_DNS_FAILED" => {
+            "Check Designate, and `[designate]` in `cloud.conf`. The cloud tries again every minute."
+        }
+        "CLOUD_DNS_REFUSED" => {
+            "The address's project must create the zone, or delete the record that is in the way."
+        }
         "CLOUD_AGENT_UNKNOWN" => {
             "Its servers cannot be changed. In the working folder of `deploy`, remove the host's secret: `rm \
              agent.NAME.secret`. Then admit it again: `loligo deploy apply`."

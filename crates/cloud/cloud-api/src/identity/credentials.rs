@@ -1,7 +1,7 @@
 //! Credentials that users keep in the identity service, and EC2 keys, which are one type of them.
 
 use super::common::{ListLinks, Reference, SelfLink};
-use crate::{Nullable, Selected, Text, request, response};
+use crate::{Defaulted, MapOf, Nullable, Selected, Text, request, response};
 
 type Blob = Text<0, 16_384>;
 
@@ -41,6 +41,25 @@ request! {
         token: Text<1, 65_535>,
         signature: Text<1, 255>,
     }
+    /// `POST /v3/ec2tokens`. Keystone takes the request under any of three names.
+    pub struct CheckEc2Signature: Open {
+        credentials: Option<Ec2Request>,
+        credential: Option<Ec2Request>,
+        ec2_credentials: Option<Ec2Request> as "ec2Credentials",
+    }
+    /// A request that is signed with EC2 keys, as its server has got it.
+    pub struct Ec2Request: Open {
+        access: Defaulted<Text<0, 255>>,
+        signature: Defaulted<Text<0, 255>>,
+        verb: Defaulted<Text<0, 16>>,
+        host: Defaulted<Text<0, 300>>,
+        path: Defaulted<Text<0, 8192>>,
+        /// Those of its query and of its form, without `Signature`. One may be a whole template.
+        params: Defaulted<MapOf<Text<1, 255>, Text<0, 1_048_576>, 1000>>,
+        headers: Defaulted<MapOf<Text<1, 255>, Text<0, 16_384>, 100>>,
+        /// The SHA-256 of its body, for version 4.
+        body_hash: Defaulted<Text<0, 64>>,
+    }
 }
 
 response! {
@@ -66,7 +85,7 @@ response! {
         tenant_id: String,
         access: String,
         secret: String,
-        trust_id: (),
+        trust_id: Option<String>,
         links: SelfLink,
     }
     pub struct Ec2KeyResponse {

@@ -69,6 +69,7 @@ pub fn request_samples() -> Vec<Vec<u8>> {
         "POST /v3/users/$admin/application_credentials {\"application_credential\":{\"name\":\"c\",\"roles\":[{\"name\":\"admin\"}],\"expires_at\":\"2099-01-01T00:00:00Z\",\"access_rules\":[{\"service\":\"identity\",\"method\":\"GET\",\"path\":\"/**\"}]}}",
         "POST /v3/endpoints {\"endpoint\":{\"interface\":\"public\",\"service_id\":\"x\",\"url\":\"$(project_id)s\"}}",
         "GET /v3/role_assignments?effective&include_names=True&user.id=$admin",
+        r#"POST /v3/ec2tokens {"ec2Credentials":{"access":"a","signature":"s","verb":"PUT","host":"h:1","path":"/","params":{"SignatureVersion":"2"}}}"#,
         "GET /v3/auth/catalog",
         "PUT /v3/regions/a%20b {\"region\":{\"parent_region_id\":\"RegionOne\"}}",
         "DELETE /v3/domains/default",

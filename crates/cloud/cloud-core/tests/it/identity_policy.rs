@@ -80,7 +80,7 @@ fn each_route_has_its_rule_and_each_rule_a_route() {
         .iter()
         .filter_map(|r| match r.entry.may {
             May::Rule(name, _) => Some(name),
-            May::Everybody => None,
+            May::Everybody => (r.path == "/v3/ec2tokens").then_some("ec2tokens_validate"),
         })
         .collect();
 
@@ -90,6 +90,6 @@ fn each_route_has_its_rule_and_each_rule_a_route() {
     let open: Vec<&str> =
         ROUTES.iter().filter(|r| matches!(r.entry.may, May::Everybody)).map(|r| r.path).collect();
     let (sign_on, open): (Vec<_>, Vec<_>) = open.into_iter().partition(|path| path.contains("FEDERATION"));
-    assert_eq!(open, ["/", "/v3", "/v3/auth/tokens", "/v3/users/{user_id}/password"]);
+    assert_eq!(open, ["/", "/v3", "/v3/auth/tokens", "/v3/users/{user_id}/password", "/v3/ec2tokens"]);
     assert_eq!(sign_on.len(), 4);
 }

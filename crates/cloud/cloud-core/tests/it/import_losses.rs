@@ -135,6 +135,8 @@ fn each_known_loss_is_named() {
         ("flavor", json!({"rxtx_factor": "1e999"}), "refused", "rxtx_factor inf"),
         ("image", json!({"hw_machine_type": "pc-q35-rhel9.0.0"}), "note", "pc-q35-rhel9.0.0"),
         ("network", json!({"mtu": 8942}), "note", "MTU is 8942"),
+        ("floating-ip", json!({"dns_name": "www", "dns_domain": "example.org."}), "note", "DNS records"),
+        ("floating-ip", json!({"dns_name": "a b"}), "note", "without its DNS name"),
         ("rbac-policy", json!({"action": "access_as_readonly"}), "refused", "access_as_readonly"),
         ("balancer-pool", json!({"tls_enabled": true}), "refused", "TLS"),
         ("load-balancer", json!({"flavor_id": "big"}), "note", "flavor_id big"),

@@ -160,3 +160,15 @@ fn a_token_is_checked_without_a_hash_by_any_member_alone() {
     assert_eq!(w.send(1, request).map(|answer| answer.status), Some(200));
     assert_eq!(w.hashed, before);
 }
+
+/// Debian's `heat.conf` has `user_domain_name = default`.
+#[test]
+fn the_default_domain_is_found_by_its_name_in_lower_case() {
+    let mut w = World::new(1);
+    let mut status = |domain: &str| {
+        let user = json!({"name": "admin", "domain": {"name": domain}, "password": "secret"});
+        let scope = json!({"project": {"name": "admin", "domain": {"name": domain}}});
+        w.login(json!({"methods": ["password"], "password": {"user": user}}), scope).status
+    };
+    assert_eq!(["Default", "default", "other"].map(&mut status), [201, 201, 401]);
+}

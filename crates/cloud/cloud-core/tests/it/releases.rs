@@ -11,7 +11,6 @@ const ABSENT: &[&str] = &[
     "GET /identity/v3/OS-EP-FILTER/endpoint_groups",
     "GET /identity/v3/policies",
     "GET /identity/v3/domains/{domain_id}/config",
-    "POST /identity/v3/ec2tokens",
     "GET /image/v2/tasks",
 ];
 

@@ -118,7 +118,9 @@ impl Store {
                 self.images.remove(image);
             }
             JobSpec::Volume(job) => return self.for_volume(job, late),
-            JobSpec::Disks(_) | JobSpec::Fence(_) => panic!("there is no server here: {job:?}"),
+            JobSpec::Disks(_) | JobSpec::Fence(_) | JobSpec::Dns(_) => {
+                panic!("there is no server here: {job:?}")
+            }
         }
 
         JobOutcome::Done
@@ -211,7 +213,7 @@ fn target(job: &JobSpec) -> String {
             | image::ImageJob::Download { image, .. }
             | image::ImageJob::Delete { image },
         ) => image.clone(),
-        JobSpec::Disks(_) | JobSpec::Fence(_) => panic!("there is no server here: {job:?}"),
+        JobSpec::Disks(_) | JobSpec::Fence(_) | JobSpec::Dns(_) => panic!("there is no server here: {job:?}"),
         JobSpec::Volume(job) => match job {
             O::Sweep => "sweep".into(),
             O::Export { volume, .. } => format!("export {volume}"),

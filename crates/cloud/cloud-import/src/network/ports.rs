@@ -220,9 +220,17 @@ pub fn floating_ip(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
         id,
     };
 
+    let id = row.id.clone();
     forwardings.into_iter().for_each(|forwarding| all.forwardings.put(forwarding));
     all.floating.put(row);
     import.note_lost(r, "qos_policy_id", "Set that policy on its port.");
-    import.note_lost(r, "dns_name", "Keep that name in your own DNS.");
+
+    let name = r.str("dns_name");
+    match checks::set_floating_name(import.ctx, import.state, &id, name, r.str("dns_domain")) {
+        Err(fault) => import.note(format!("It comes without its DNS name: {}", fault.message)),
+        Ok(()) if name.is_empty() => {}
+        Ok(()) => import.note("The DNS records that Neutron has made for it will not be deleted with it."),
+    }
+
     Ok(())
 }

@@ -35,8 +35,13 @@ impl Caller {
         }
     }
 
-    /// True unless the token came from an application credential that is confined to other requests.
+    /// True unless the token came from an application credential that is confined to other requests. One
+    /// from an EC2 signature is not for identity, where it could get a lasting login.
     pub fn may_call(&self, state: &State, service: &str, method: Method, path: &str) -> bool {
+        if service == "identity" && self.token.is_by_signature() {
+            return false;
+        }
+
         let credential = self.token.credential.as_ref().and_then(|c| state.identity.credentials.get(c));
         let Some(rules) = credential.and_then(|c| c.access_rules.as_ref()) else { return true };
         let rules = rules.iter().filter_map(|id| state.identity.access_rules.get(id));

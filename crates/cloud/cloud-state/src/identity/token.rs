@@ -29,6 +29,9 @@ pub const KEY_SETTLES_US: u64 = 60_000_000;
 /// what began before (`[token] allow_expired_window`, two days).
 pub const GRACE_US: u64 = 2 * 86_400 * 1_000_000;
 
+/// The method of a token that a signature with EC2 keys has got.
+pub const BY_SIGNATURE: &str = "ec2credential";
+
 /// The scope that a token is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -127,6 +130,10 @@ fn mac(key: &Key, bytes: &[u8]) -> Hmac<Sha256> {
 }
 
 impl Token {
+    pub fn is_by_signature(&self) -> bool {
+        self.methods.iter().any(|method| method == BY_SIGNATURE)
+    }
+
     /// Seals it with the newest key that every member has.
     ///
     /// # Panics

@@ -2,6 +2,7 @@
 
 mod attributes;
 mod default_rules;
+mod external_dns;
 mod forwarding;
 mod meta;
 mod mtu;
@@ -16,6 +17,7 @@ mod vlans;
 
 pub use attributes::*;
 pub use default_rules::*;
+pub use external_dns::*;
 pub use forwarding::*;
 pub use meta::*;
 pub use mtu::*;

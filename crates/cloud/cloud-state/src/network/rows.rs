@@ -2,6 +2,7 @@
 
 use super::attributes::{FloatingName, PortAttributes};
 use super::default_rules::DefaultRules;
+use super::external_dns::Publication;
 use super::forwarding::PortForwarding;
 use super::meta::Meta;
 use super::qos::QosPolicy;
@@ -49,6 +50,8 @@ crate::table::tables! {
         floating: Floating,
         /// DNS names of floating addresses, by the addresses' ids.
         floating_names: FloatingName,
+        /// The names that Designate may have, likewise.
+        publications: Publication,
         /// Limits of projects that have their own.
         quotas: Quota,
         /// Hosts that carry networks.

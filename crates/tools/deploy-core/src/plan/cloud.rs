@@ -90,6 +90,7 @@ impl<'w> Planner<'w> {
         if let Some(backends) = &spec.backends {
             self.backends(first, backends)?;
         }
+        self.designate(spec)?;
         self.sign_on(spec)?;
         self.directories(first, &spec.ldap)?;
         // An `openrc` that lies here may have a newer password than the host's.
@@ -113,6 +114,22 @@ impl<'w> Planner<'w> {
         self.agents(spec, &urls.join(","), has_tls)?;
         let choice = spec.cpu().map_err(|e| Failure::new(e.to_string(), "correct the file"))?;
         self.alone(first, Step::ChooseCpu(choice, computes))
+    }
+
+    /// One member at a time.
+    fn designate(&mut self, spec: &Spec) -> Result<(), Failure> {
+        if spec.designate.is_none() && !self.world.members().any(|(_, host)| host.cloud_has_designate) {
+            return Ok(());
+        }
+
+        for (name, _) in spec.with(Role::Cloud) {
+            if self.world.host(name)?.package == Package::Other {
+                return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(name));
+            }
+            self.alone(name, Step::SetDesignate(spec.designate.clone().map(Box::new)))?;
+        }
+
+        Ok(())
     }
 
     /// One member at a time. A new one has got the section with its join file, and needs the CA.

@@ -2,6 +2,7 @@
 
 mod backends;
 mod conf;
+mod designate;
 mod directories;
 mod erasure;
 mod openid;

@@ -8,6 +8,7 @@ use crate::data_pools;
 use crate::wire::{Files, Level};
 use anyhow::Context;
 use cloud_client::Api;
+use deploy_core::designate::{self, Designate};
 use deploy_core::erasure::{ErasureCode, data_pool};
 use deploy_core::openid::{self, OpenId};
 use deploy_core::spec::NOVNC;
@@ -112,14 +113,24 @@ pub fn has_sign_on() -> bool {
     read_trimmed(home().join(OPTIONS)).is_ok_and(|text| text.contains(openid::BEGIN))
 }
 
-/// A member that does not start with the new options gets its old ones back. `spare` waits until the others
-/// can do without this one.
+pub fn has_designate() -> bool {
+    read_trimmed(home().join(OPTIONS)).is_ok_and(|text| text.contains(designate::BEGIN))
+}
+
+pub fn set_designate(
+    desired: Option<&Designate>,
+    spare: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let section = desired.map(Designate::section).transpose().map_err(anyhow::Error::msg)?;
+    change_options(|old| designate::with_section(old, &section.unwrap_or_default()), spare)
+}
+
 pub fn set_sign_on(
     desired: Option<&OpenId>,
     files: &Files,
     spare: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let [path, ca] = [OPTIONS, "openid-ca.pem"].map(|name| home().join(name).display().to_string());
+    let ca = home().join("openid-ca.pem").display().to_string();
     let file = |name: &String| files.get(name).with_context(|| format!("{name} was not sent"));
     let mut section = String::new();
     if let Some(desired) = desired {
@@ -127,8 +138,18 @@ pub fn set_sign_on(
         desired.ca_file.iter().try_for_each(|name| put(&ca, file(name)?, 0o644, "loligo"))?;
     }
 
+    change_options(|old| openid::with_section(old, &section), spare)
+}
+
+/// A member that does not start with the new options gets its old ones back. `spare` waits until the others
+/// can do without this one.
+fn change_options(
+    change: impl FnOnce(&str) -> String,
+    spare: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let path = home().join(OPTIONS).display().to_string();
     let old = if exists(&path) { std::fs::read_to_string(&path)? } else { String::new() };
-    let new = openid::with_section(&old, &section);
+    let new = change(&old);
     let start_with =
         |text: &str| put(&path, text, 0o600, "loligo").and_then(|()| units::restart(&Daemon::Cloud));
     if new != old {

@@ -54,6 +54,7 @@ pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         cloud_member: members::own_name(),
         cloud_has_tls: cloud::has_tls(),
         cloud_has_sign_on: cloud::has_sign_on(),
+        cloud_has_designate: cloud::has_designate(),
         has_mirror: exists(super::steward::MIRROR_HOME),
         has_proxy: exists(super::system::PROXY_FILE),
         serves_disks: exists(&format!("{}/keyring", super::disk_jobs::HOME)),

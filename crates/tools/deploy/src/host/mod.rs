@@ -129,6 +129,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::KeepMembers(names) => members::keep(names)?,
         Step::AddMember(host, at) => given = members::add(host, *at)?,
         Step::JoinCloud(host) => members::join(file(&files::join(host))?)?,
+        Step::SetDesignate(desired) => cloud::set_designate(desired.as_deref(), members::await_spare_if_any)?,
         Step::SetSignOn(desired) => {
             cloud::set_sign_on(desired.as_deref(), files, members::await_spare_if_any)?
         }

@@ -49,6 +49,11 @@ const TABLES: &[Table] = &[
     Table { header: "[erasure_codes.NAME]", name: "ErasureCode", guide: "storage/erasure-codes.md" },
     Table { header: "[s3]", name: "S3", guide: "storage/s3.md" },
     Table { header: "[s3.limits]", name: "S3Limits", guide: "storage/s3-tenants.md" },
+    Table {
+        header: "[designate]",
+        name: "Designate",
+        guide: "cloud/other-services.md#names-of-floating-ips",
+    },
     Table { header: "[openid]", name: "OpenId", guide: "cloud/identity.md#single-sign-on" },
     Table { header: "[proxy]", name: "Proxy", guide: "operate/backup-stores.md#http-proxies" },
     Table { header: "[notify.NAME]", name: "Target", guide: "operate/notifications.md" },
