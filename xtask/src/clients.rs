@@ -27,6 +27,7 @@ const FETCHED: &[(&str, &str, Fetch)] = &[
     ("needs-ceph-18", "CEPH_18", || packages::unpacked_ceph(18, "trixie", packages::WHOLE_CEPH)),
     ("needs-ceph-20", "CEPH_20", || packages::unpacked_ceph(20, "forky", packages::WHOLE_CEPH)),
     ("needs-guest-disk", "GUEST_DISK", || crate::guest::build("guest")),
+    ("needs-other-services", "OTHER_SERVICES", packages::other_services),
     ("needs-browser", "BROWSER_PYTHON", packages::browser_python),
     ("needs-python-tools", "PYTHON_TOOLS", packages::python_tools),
 ];
@@ -67,6 +68,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-debian-13` | enters `$DEBIAN_13`, a root with its Ceph; `$XTASK` is this program |
 /// | `needs-ceph-14` | enters `$CEPH_14`, with its clients |
 /// | `needs-ceph-18`, `needs-ceph-20` | enters `$CEPH_18` or `$CEPH_20`, with its daemons and test suites |
+/// | `needs-other-services` | boots `$OTHER_SERVICES`, a root with Heat, Designate and Manila |
 /// | `needs-guest-disk` | boots the demo's disk, `$GUEST_DISK` |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
 /// | `needs-image` | runs the container image `$IMAGE` |

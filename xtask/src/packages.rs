@@ -257,6 +257,21 @@ pub fn debian_13() -> anyhow::Result<PathBuf> {
     )
 }
 
+/// A root of Debian 12 with the packages of `docs/cloud/other-services.md`. On the machine itself they would
+/// start daemons, and slow down `openstack` by a dozen plugins. Those that need a configuration do not start.
+pub fn other_services() -> anyhow::Result<PathBuf> {
+    let script = r#"expiry=$(apt-config dump Acquire::Check-Valid-Until)
+services="heat-api heat-api-cfn heat-engine manila-api manila-scheduler manila-share \
+  designate-api designate-central designate-mdns designate-producer designate-worker"
+mmdebstrap --variant=minbase ${expiry:+"--aptopt=$expiry"} --dpkgopt=force-unsafe-io \
+  --include=systemd-sysv,dbus,libnss-myhostname,iproute2,procps,curl,crudini,openssl,ceph-fuse \
+  --include="python3-openstackclient mariadb-server rabbitmq-server bind9 bind9-dnsutils $services" \
+  bookworm "$0" "deb $mirror bookworm main"
+chroot "$0" systemctl disable named $services
+chroot "$0" systemctl mask timers.target getty.target systemd-logind e2scrub_reap"#;
+    debian_root("other-services", script)
+}
+
 /// Ceph's clients, daemons and test suites.
 pub const WHOLE_CEPH: &str = "ceph-test,ceph-mon,ceph-mgr,ceph-osd,ceph-mds,ceph-base,ceph-common";
 

@@ -67,6 +67,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/network_features", "host cloud", Long, 40, 0.3),
     ("cloud/network_guest", "cloud host", Long, 120, 1.0),
     ("cloud/networks", "host cloud", Short, 20, 0.3),
+    ("cloud/other_services", "cloud fs mon", Long, 500, 1.2),
     ("cloud/random_networks", "host cloud", Both, 15, 0.9),
     ("cloud/restore", "cloud host", Short, 25, 0.4),
     ("cloud/secrets", "cloud host ops", Short, 25, 1.0),
