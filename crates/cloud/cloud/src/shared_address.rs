@@ -4,12 +4,11 @@
 //! before another can be elected. Members on loopback are on one machine, and hand on the port alone.
 
 use crate::shell::Shell;
-use anyhow::{Context, bail};
-use hostnet::VirtualIp;
+use anyhow::bail;
+use hostnet::{HeldIp, VirtualIp};
 use http::Server;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::spawn_blocking;
@@ -19,10 +18,6 @@ use tokio::time::sleep;
 const POLL: Duration = Duration::from_millis(50);
 /// Between two renewals of the IP, and two attempts after a failure.
 const RENEW: Duration = Duration::from_millis(500);
-/// For so long each renewal is announced: a killed holder answers ARP until its IP expires.
-const ANNOUNCE_OFTEN: Duration = VirtualIp::LIFETIME.saturating_mul(2);
-/// Later it does so at this interval.
-const ANNOUNCE: Duration = Duration::from_secs(10);
 
 /// The IP that a member with the listener `own` has to add to its machine, if any.
 pub fn virtual_ip(own: SocketAddr, shared: SocketAddr) -> anyhow::Result<Option<VirtualIp>> {
@@ -43,21 +38,6 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     rustix::net::sockopt::set_ip_freebind(&socket, true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
-}
-
-/// The IP, while this machine has it.
-struct HeldIp {
-    ip: Arc<VirtualIp>,
-    since: Instant,
-    announced: Option<Instant>,
-}
-
-impl Drop for HeldIp {
-    fn drop(&mut self) {
-        if let Err(e) = self.ip.remove() {
-            tracing::debug!("the shared address is left to expire: {e}");
-        }
-    }
 }
 
 /// What the leader holds.
@@ -86,19 +66,11 @@ impl Holder {
 
         if self.ip.is_none() {
             let ip = spawn_blocking(move || virtual_ip(own, address)).await??;
-            self.ip = ip.map(|ip| HeldIp { ip: Arc::new(ip), since: Instant::now(), announced: None });
+            self.ip = ip.map(HeldIp::new);
         }
 
-        if let Some(ip) = self.ip.as_ref().map(|held| held.ip.clone()) {
-            spawn_blocking(move || ip.renew()).await?.context("that needs CAP_NET_ADMIN")?;
-        }
-
-        if let Some(held) = &mut self.ip
-            && (held.since.elapsed() < ANNOUNCE_OFTEN
-                || held.announced.is_none_or(|at| at.elapsed() > ANNOUNCE))
-        {
-            held.ip.announce()?;
-            held.announced = Some(Instant::now());
+        if let Some(ip) = &mut self.ip {
+            ip.renew().await?;
         }
 
         Ok(())

@@ -32,4 +32,4 @@ pub use kernel::{Applied, Kernel};
 pub use program::Failure;
 pub use services::{Metadata, MetadataClient, Served, Services};
 pub use tool::run;
-pub use virtual_ip::{VirtualIp, VirtualIpError};
+pub use virtual_ip::{HeldIp, VirtualIp, VirtualIpError};

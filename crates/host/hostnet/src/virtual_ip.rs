@@ -9,7 +9,9 @@ use serde_json::Value;
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::io;
 use std::net::Ipv4Addr;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::spawn_blocking;
 
 const ETHERTYPE_ARP: u16 = 0x0806;
 
@@ -28,6 +30,12 @@ pub enum VirtualIpError {
     /// The neighbours cannot be told.
     #[error("cannot send ARP (that needs CAP_NET_RAW): {0}")]
     Arp(#[from] io::Error),
+    /// The kernel does not take the address.
+    #[error("that needs CAP_NET_ADMIN: {0}")]
+    NotAdded(Box<VirtualIpError>),
+    /// The thread that runs `ip` has failed.
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -137,5 +145,59 @@ impl VirtualIp {
     /// Removes the address.
     pub fn remove(&self) -> Result<(), VirtualIpError> {
         self.change("delete", &[])
+    }
+
+    fn has_carrier(&self) -> Result<bool, VirtualIpError> {
+        let link = run("ip", &["-json", "link", "show", "dev", &self.interface.name], "", false)?;
+        Ok(link.contains("\"LOWER_UP\""))
+    }
+}
+
+/// A virtual IP that this machine takes with its first renewal. Dropping it removes the address.
+pub struct HeldIp {
+    ip: Arc<VirtualIp>,
+    since: Option<Instant>,
+    announced: Option<Instant>,
+}
+
+impl HeldIp {
+    /// For so long each renewal is announced: a killed holder answers ARP until its IP expires.
+    const ANNOUNCE_OFTEN: Duration = VirtualIp::LIFETIME.saturating_mul(2);
+    /// Later it is announced at this interval.
+    const ANNOUNCE: Duration = Duration::from_secs(10);
+
+    /// Changes nothing yet.
+    pub fn new(ip: VirtualIp) -> HeldIp {
+        HeldIp { ip: Arc::new(ip), since: None, announced: None }
+    }
+
+    /// Adds the address or renews it, and tells the neighbours when that is due.
+    pub async fn renew(&mut self) -> Result<(), VirtualIpError> {
+        let since = *self.since.get_or_insert_with(Instant::now);
+        let ip = self.ip.clone();
+        spawn_blocking(move || ip.renew()).await?.map_err(|e| VirtualIpError::NotAdded(e.into()))?;
+
+        let is_due = self.announced.is_none_or(|at| at.elapsed() > Self::ANNOUNCE);
+        if is_due || since.elapsed() < Self::ANNOUNCE_OFTEN {
+            self.ip.announce()?;
+            self.announced = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// False while the address's interface is down, or has no link.
+    pub async fn has_carrier(&self) -> Result<bool, VirtualIpError> {
+        let ip = self.ip.clone();
+        spawn_blocking(move || ip.has_carrier()).await?
+    }
+}
+
+impl Drop for HeldIp {
+    fn drop(&mut self) {
+        if self.since.is_some()
+            && let Err(e) = self.ip.remove()
+        {
+            tracing::debug!("the virtual IP is left to expire: {e}");
+        }
     }
 }
