@@ -6,10 +6,12 @@
 # needs-octavia
 # needs-iscsi
 # needs-s3-client
-# needs-debian: python3-barbicanclient python3-bcrypt python3-swiftclient jq curl openssl qemu-utils
+# needs-debian: nfs-ganesha nfs-ganesha-ceph python3-barbicanclient python3-bcrypt python3-swiftclient jq curl openssl qemu-utils
 # limit-seconds: 3600
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"
+# shellcheck source=tests/clients/nfs/lib.sh
+. "$(dirname "$0")/../nfs/lib.sh"
 
 # A guide's setup may start a stand-in from this folder.
 CLIENT_TESTS=$(realpath "$(dirname "$0")/..")

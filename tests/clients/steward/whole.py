@@ -129,6 +129,11 @@ def lose_and_repack(folder):
     assert_equal(restic_files(last, "-r", store), files.describe(folder, with_layouts=False))
 
 
+def nfs_state():
+    commands = ["cluster info", "cluster config get shares", "export ls shares --detailed"]
+    return [loligo("ceph", "nfs", *command.split()) for command in commands]
+
+
 def steward_settings():
     return {key: value for key, value in ceph("config-key", "dump", "steward/").items() if re.match("steward/(not|sto|sch)", key)}
 
@@ -144,6 +149,13 @@ buckets.fill_photos(s3, SMALL_OBJECTS)
 buckets.fill_vault(s3)
 admin("quota", "set", "--bucket", "photos", "--max-objects", "5000")
 share = files.make_subvolume()
+loligo("ceph", "nfs", "cluster", "create", "shares", "--ingress", "--virtual-ip", "192.0.2.9", "--port", "2050")
+Path(T, "ganesha.conf").write_text("NFSv4 { Lease_Lifetime = 60; }")
+loligo("ceph", "nfs", "cluster", "config", "set", "shares", "-i", f"{T}/ganesha.conf")
+for pseudo in "/removed", "/share":
+    loligo("ceph", "nfs", "export", "create", "cephfs", "shares", pseudo, "cephfs", share, "--client_addr", "192.0.2.1")
+loligo("ceph", "nfs", "export", "rm", "shares", "/removed")
+nfs = nfs_state()
 
 backup("store", "add", "here")
 loligo("schedule", "add", "nightly", "backup", "cloud", "--store", "here", "--when", "monthly 1 02:30", "--keep", "last=2")
@@ -241,6 +253,7 @@ def assert_restored(folder):
     assert loligo("ceph", "fs", "subvolume", "getpath", "cephfs", "share").strip() == share
     assert loligo("ceph", "fs", "subvolume", "metadata", "get", "cephfs", "share", "team").strip() == "blue"
     assert loligo("ceph", "auth", "get", "client.guest") == guest
+    assert nfs_state() == nfs
 
     s3 = buckets.client(folder, ANN)
     assert [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]] == list(saved)

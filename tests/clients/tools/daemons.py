@@ -21,6 +21,7 @@ DAEMONS = {daemon["command"]: daemon for daemon in json.loads(loligo("daemons"))
 INSTANCES = {
     "rbd-mirror": "mirror",
     "iscsi serve": "iscsi",
+    "nfs serve": "nfs",
     "s3 serve": "s3",
     "dashboard": "page",
     "agent": "agent",
@@ -80,7 +81,8 @@ def command_line(pid):
 def check_processes_are_listed():
     for folder in Path("/proc").glob("[0-9]*"):
         words = command_line(folder.name)
-        if any(word.startswith(f"{OWN}/") for word in words):
+        # Ganesha is the child of a listed daemon.
+        if any(word.startswith(f"{OWN}/") for word in words) and words[0] != "ganesha.nfsd":
             command_of(words)
 
 

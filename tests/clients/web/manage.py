@@ -51,6 +51,21 @@ with chromium() as browser:
     browser.submit()
     assert IQN not in loligo("iscsi", "export", "ls")
 
+    print("-- an NFS export")
+    loligo("ceph", "nfs", "cluster", "create", "shares", "--ingress", "--virtual-ip", "192.0.2.9")
+    browser.go("NFS exports")
+    expect(browser.row("192.0.2.9")).to_contain_text("nobody")
+    browser.click("Export a folder")
+    browser.submit({"File system": "cephfs", "Folder": "/none", "Mounted as": "/<b>", "Clients": "192.0.2.0/24, a.test"})
+    expect(main).to_contain_text("/none does not exist")
+    browser.submit({"Folder": "/"})
+    expect(browser.row("/<b>")).to_contain_text("192.0.2.0/24, a.test: rw")
+    check(browser, "nfs")
+    assert ceph("nfs", "export", "info", "shares", "/<b>")["clients"][0]["squash"] == "root"
+    browser.click("Remove")
+    browser.submit()
+    assert ceph("nfs", "export", "ls", "shares") == []
+
     print("-- a schedule and a target")
     browser.go("Schedules")
     browser.click("Schedule snapshots")

@@ -10,6 +10,6 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 . "$HERE/../cloud/api/lib.sh"
 
 trap fake_cloud_down EXIT
-"$LOLIGO" up --dir "$D" --osd-size 256M --steward >"$T/up"
+"$LOLIGO" up --dir "$D" --osd-size 256M --fs --steward >"$T/up"
 "$BROWSER_PYTHON" -B "$HERE/manage.py" "$D" "$T"
 say ok

@@ -38,6 +38,8 @@ pub struct Cluster<'a> {
     pub osd_metadata: &'a BTreeMap<String, Texts>,
     /// loligo's OSDs scrub: the format level allows it.
     pub can_scrub: bool,
+    /// NFS clusters may be made: the format level allows it.
+    pub can_serve_nfs: bool,
     /// The release of Ceph that the format level allows.
     pub release: types::Release,
     /// The committed FSMap.

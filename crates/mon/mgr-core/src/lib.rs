@@ -25,6 +25,7 @@ mod health;
 pub mod hierarchy;
 mod manager;
 mod metrics;
+mod nfs;
 pub mod pgmap;
 pub mod primaries;
 pub mod progress;

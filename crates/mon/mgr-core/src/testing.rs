@@ -135,6 +135,7 @@ impl World {
             can_resize: true,
             osd_metadata: &self.metadata,
             can_scrub: self.can_scrub,
+            can_serve_nfs: true,
             release: types::Release::NEWEST,
             fsmap: &self.fsmap,
             mds_metadata: &self.metadata,

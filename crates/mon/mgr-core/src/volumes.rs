@@ -74,6 +74,9 @@ pub struct Command {
     pub token: u64,
     pub prefix: String,
     pub arguments: Map<String, Value>,
+    pub input: bytes::Bytes,
+    /// The names of the file systems that the sender may know of.
+    pub file_systems: Vec<String>,
     /// The monitors' addresses, as `info` shows them.
     pub mon_addrs: Vec<String>,
 }
@@ -229,26 +232,39 @@ fn submit(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, deferred
     let answer = match volume_of(c, &request) {
         Err((Errno::ENOENT, _)) if request.flag("force") => Ok(Output::default()),
         Err(refusal) => Err(refusal),
-        Ok(_) if mgr.volumes.waiting.len() >= WAITING_MAX => {
-            fail(Errno::EAGAIN, format!("{WAITING_MAX} commands about volumes are under way, try again"))
-        }
-        Ok((volume, fscid)) => {
-            let addrs = c.monmap.ranks.iter().filter_map(|name| c.monmap.mons.get(name));
-            let mon_addrs =
-                addrs.filter_map(|mon| mon.public_addrs.legacy_or_front().sock).map(|a| a.to_string());
-            let command = Command {
-                token,
-                prefix: request.prefix.clone(),
-                arguments: request.map.clone(),
-                mon_addrs: mon_addrs.collect(),
-            };
-
-            let work = VolumeRequest { volume, fscid, settings: Settings::of(c), command: Some(command) };
-            mgr.volumes.waiting.insert(token, request);
-            return out.jobs.push(rbd::WorkerRequest::Volumes(Box::new(work)));
-        }
+        Ok(volume) => return enqueue(mgr, c, out, token, request, volume),
     };
     out.answers.push((token, answer));
+}
+
+/// Gives a command to the worker, with the name and id of its volume.
+pub(crate) fn enqueue(
+    mgr: &mut Manager,
+    c: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    token: u64,
+    request: CommandRequest,
+    (volume, fscid): (String, Option<i32>),
+) {
+    if mgr.volumes.waiting.len() >= WAITING_MAX {
+        let why = format!("{WAITING_MAX} commands about volumes are under way, try again");
+        return out.answers.push((token, fail(Errno::EAGAIN, why)));
+    }
+
+    let addrs = c.monmap.ranks.iter().filter_map(|name| c.monmap.mons.get(name));
+    let mon_addrs = addrs.filter_map(|mon| mon.public_addrs.legacy_or_front().sock).map(|a| a.to_string());
+    let command = Command {
+        token,
+        prefix: request.prefix.clone(),
+        arguments: request.map.clone(),
+        input: request.input.clone(),
+        file_systems: visible(c, &request).map(|fs| fs.mds_map.fs_name.clone()).collect(),
+        mon_addrs: mon_addrs.collect(),
+    };
+
+    let work = VolumeRequest { volume, fscid, settings: Settings::of(c), command: Some(command) };
+    mgr.volumes.waiting.insert(token, request);
+    out.jobs.push(rbd::WorkerRequest::Volumes(Box::new(work)));
 }
 
 /// Adds the pools to the worker's part of `fs volume info`.

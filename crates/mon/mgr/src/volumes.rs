@@ -1,6 +1,7 @@
 //! [`VolumeWorker`]: the thread that carries out commands about volumes, and runs their clones and purges.
 
 use crate::mounts::FsMount;
+use crate::nfs::NfsCommands;
 use crate::worker;
 use command::{Answer, CommandRequest, fail};
 use fs_client::Session;
@@ -103,6 +104,7 @@ async fn run(
         fsmap: None,
         volumes: BTreeMap::new(),
         commands: Rc::default(),
+        nfs: Rc::new(NfsCommands::new(conf)),
     };
 
     let is_blocklisted = tokio::select! {
@@ -131,6 +133,7 @@ struct Mounts {
     volumes: BTreeMap<i32, (FsMount, Rc<Volume<FsMount>>)>,
     /// The tokens of the commands under way.
     commands: Rc<RefCell<BTreeSet<u64>>>,
+    nfs: Rc<NfsCommands>,
 }
 
 impl Mounts {
@@ -237,6 +240,7 @@ impl Mounts {
         let Some(command) = command else { return };
         let rados = self.rados.clone();
         let reports = self.reports.clone();
+        let nfs = self.nfs.clone();
         let commands = self.commands.clone();
         commands.borrow_mut().insert(command.token);
 
@@ -244,11 +248,14 @@ impl Mounts {
             let command_request = CommandRequest {
                 prefix: command.prefix,
                 map: command.arguments,
+                input: command.input,
+                file_systems: Some(command.file_systems),
                 ..CommandRequest::default()
             };
 
             let answer: Answer = match volume {
                 Some(volume) => volume.run(&command_request, &command.mon_addrs).await,
+                None if command_request.prefix.starts_with("nfs ") => nfs.run(&rados, &command_request).await,
                 None if command_request.prefix == "fs volume create" => {
                     pools::create_volume(&rados, &name).await
                 }

@@ -218,6 +218,7 @@ impl View {
             can_resize: self.can_resize(),
             osd_metadata: self.osd.metadata.records(),
             can_scrub: self.mon.level >= levels::StorageLevel::V2,
+            can_serve_nfs: self.mon.level >= levels::StorageLevel::V4,
             release: self.release(),
             fsmap: &self.mds.map,
             mds_metadata: self.mds.metadata.records(),

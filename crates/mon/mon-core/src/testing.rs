@@ -385,10 +385,12 @@ impl World {
             }
             (Role::Mgr, _) => {
                 self.send(id, &MMgrCommand { fsid, cmd, data });
+                self.finish_volume_commands();
                 self.take::<MMgrCommandReply>(id).pop().map(|r| (r.r, r.rs, r.data))
             }
             _ => {
                 self.send(id, &MMonCommand::new(fsid, &json, data));
+                self.finish_volume_commands();
                 self.take::<MMonCommandAck>(id).pop().map(|r| (r.r, r.rs, r.data))
             }
         };

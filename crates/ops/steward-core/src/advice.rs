@@ -170,8 +170,13 @@ fn template_for_package(problem: &Problem) -> Option<String> {
         "STEWARD_STANDBY_DOWN" => start(&format!("the host of {subject}"), "loligo-steward@NAME"),
         "DISK_SERVICE_DOWN" => start(subject, "loligo-disks"),
         "CLOUD_HOST_DOWN" => start(subject, "loligo-agent"),
+        "GATEWAY_DOWN" if subject == "nfs" => {
+            "No host serves NFS. `ceph nfs cluster info` lists the daemons \
+             that run. On their hosts, read the log: `journalctl -u loligo-nfs`."
+                .into()
+        }
         "GATEWAY_DOWN" => match subject.split_once(['.', '@'])? {
-            (kind @ ("s3" | "iscsi"), host) => start(host, &format!("loligo-{kind}")),
+            (kind @ ("s3" | "iscsi" | "nfs"), host) => start(host, &format!("loligo-{kind}")),
             ("dashboard", host) => start(host, "loligo-dashboard@NAME"),
             _ => return None,
         },

@@ -63,9 +63,17 @@ fn users_with(keyring: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<(&str, Str
 /// The users of a keyring that `fs authorize` or `fs subvolume authorize` has made, each with its section.
 /// Their rights at the MDS are bound to a file system or a path, which those of daemons are not.
 pub fn file_system_users(keyring: &str) -> Vec<(&str, String)> {
-    users_with(keyring, |line| {
+    let mut users = users_with(keyring, |line| {
         line.starts_with("caps mds") && ["path=", "fsname="].iter().any(|word| line.contains(word))
-    })
+    });
+
+    // The user of an NFS export comes back with that export, or not at all.
+    let is_of_export = |name: &str| {
+        let rest = name.strip_prefix("client.nfs.").and_then(|rest| rest.rsplit_once('.'));
+        rest.is_some_and(|(_, id)| id.parse::<u16>().is_ok())
+    };
+    users.retain(|(name, _)| !is_of_export(name));
+    users
 }
 
 /// The users of a keyring that open RBD images, as those of the cloud and its backends do.

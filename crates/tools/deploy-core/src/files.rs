@@ -21,6 +21,8 @@ pub const CINDER: &str = "ceph.client.cinder.keyring";
 pub const OPERATOR: &str = "ceph.client.cloud-operator.keyring";
 /// The key of the iSCSI gateways.
 pub const ISCSI: &str = "ceph.client.iscsi.keyring";
+/// The key of the NFS daemons.
+pub const NFS: &str = "ceph.client.nfs-server.keyring";
 /// The key of the S3 gateways.
 pub const S3: &str = "ceph.client.s3.keyring";
 /// The key that encrypts S3's secrets. `forgetkeys` keeps it, since it may be the last copy.
@@ -99,5 +101,5 @@ pub fn is_key(name: &str) -> bool {
         || is_join
         || is_backends
         || GATHERED.contains(&name)
-        || [GLANCE, CINDER, OPERATOR, ISCSI, S3, RECORDS_KEY].contains(&name)
+        || [GLANCE, CINDER, OPERATOR, ISCSI, NFS, S3, RECORDS_KEY].contains(&name)
 }

@@ -15,6 +15,7 @@ mod failure;
 pub mod files;
 pub mod initial;
 pub mod layout;
+mod nfs;
 pub mod openid;
 mod overlaps;
 pub mod path_info;

@@ -13,8 +13,8 @@ const DEFAULT_TARGET_MIB: u64 = 4096;
 /// For the system and the agent: Nova's default.
 const SYSTEM_MIB: u64 = 512;
 /// The roles whose memory no option bounds. These figures fit some hundred hosts.
-const FIXED_MIB: [(Role, u64); 4] =
-    [(Role::Mon, 512), (Role::Cloud, 1024), (Role::Iscsi, 512), (Role::S3, 1024)];
+const FIXED_MIB: [(Role, u64); 5] =
+    [(Role::Mon, 512), (Role::Cloud, 1024), (Role::Iscsi, 512), (Role::Nfs, 1024), (Role::S3, 1024)];
 
 /// What one host keeps for itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,8 +95,10 @@ pub(crate) fn of_daemons(
     let memory = osds.iter().map(osd).chain(caches).chain(fixed).fold(SYSTEM_MIB, u64::saturating_add);
 
     // Each has one busy thread. A monitor and the cloud are mostly idle, and share one.
-    let others: usize =
-        [has(Role::Iscsi), has(Role::S3), has(Role::Mon) || has(Role::Cloud)].map(usize::from).iter().sum();
+    let others: usize = [has(Role::Iscsi), has(Role::Nfs), has(Role::S3), has(Role::Mon) || has(Role::Cloud)]
+        .map(usize::from)
+        .iter()
+        .sum();
     (memory, u32::try_from(osds.len() + mds.len() + others).unwrap_or(u32::MAX))
 }
 

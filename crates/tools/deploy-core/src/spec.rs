@@ -7,6 +7,7 @@ use crate::cpu::{self, CpuChoice};
 use crate::disks::{Disks, Item};
 use crate::erasure::ErasureCode;
 use crate::initial::{Initial, PUBLIC};
+use crate::nfs::{self, Nfs};
 use crate::overlaps;
 use crate::s3::S3;
 use crate::target::Target;
@@ -36,6 +37,8 @@ pub enum Role {
     Mds,
     /// The host runs an iSCSI gateway.
     Iscsi,
+    /// The host serves the file systems by NFS, or stands by for the host that does.
+    Nfs,
     /// The host runs an S3 gateway.
     S3,
     /// The host is a member of the cloud, and serves its API. At most 7 hosts can have this role.
@@ -139,6 +142,8 @@ pub struct Spec {
     /// The pools whose images the iSCSI gateways may open. The role `iscsi` requires this key.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
+    /// The settings of NFS.
+    pub nfs: Option<Nfs>,
     /// The settings of the S3 gateways.
     pub s3: Option<S3>,
     /// The pools whose new images keep their data in an erasure coded pool. NAME is the pool's.
@@ -269,6 +274,7 @@ impl Spec {
                 .map_err(|why| format!("erasure_codes.{pool}: {why}"))?;
         }
 
+        nfs::check(spec.nfs.as_ref(), spec.with(Role::Nfs).count(), spec.cloud_address)?;
         spec.s3.iter().try_for_each(|s3| s3.check(spec.with(Role::S3).count()))?;
         spec.initial.check()?;
         spec.designate.iter().try_for_each(|designate| designate.section().map(drop))?;

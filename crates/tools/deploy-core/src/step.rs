@@ -12,7 +12,7 @@ use crate::files;
 use crate::openid::OpenId;
 use crate::proxy::Proxy;
 use crate::reserved::Reservation;
-use core::net::{IpAddr, SocketAddr};
+use core::net::{IpAddr, SocketAddr, SocketAddrV4};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use steward_core::Described;
@@ -28,6 +28,8 @@ pub enum Daemon {
     Mds(String),
     /// The iSCSI gateway.
     Iscsi,
+    /// The daemon that runs Ganesha.
+    Nfs,
     /// The S3 gateway.
     S3,
     /// The cloud's services.
@@ -43,6 +45,7 @@ impl fmt::Display for Daemon {
             Daemon::Osd(id) => write!(f, "osd.{id}"),
             Daemon::Mds(name) => write!(f, "mds.{name}"),
             Daemon::Iscsi => f.write_str("iscsi"),
+            Daemon::Nfs => f.write_str("nfs"),
             Daemon::S3 => f.write_str("s3"),
             Daemon::Cloud => f.write_str("cloud"),
             Daemon::Agent => f.write_str("agent"),
@@ -133,6 +136,10 @@ pub enum Step {
     IscsiUser(Vec<String>),
     /// Starts the iSCSI gateway at an address.
     StartIscsi(IpAddr),
+    /// Makes the NFS cluster with this id at an address, and fetches the key of its daemons.
+    PrepareNfs(String, SocketAddrV4),
+    /// Installs Ganesha, and starts that cluster's daemon. It accepts probes at an address.
+    StartNfs(String, SocketAddr),
     /// Makes S3's pools, unless one for the data is named, and fetches its keys and its CA.
     PrepareS3(Option<String>),
     /// Starts the S3 gateway at an address, with these further flags of `s3 serve`.
@@ -252,6 +259,7 @@ impl Step {
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
             Step::StartIscsi(_) => vec![files::ISCSI.into()],
+            Step::StartNfs(..) => vec![files::NFS.into()],
             Step::StartS3(..) => vec![files::S3.into()],
             Step::ServeDisks(host, true) => vec![files::disk_keyring(host)],
             Step::SetSignOn(Some(openid)) => openid.files(),
@@ -286,6 +294,7 @@ impl Step {
         match self {
             Step::GatherKeys => files::GATHERED.map(String::from).into(),
             Step::IscsiUser(_) => vec![files::ISCSI.into()],
+            Step::PrepareNfs(..) => vec![files::NFS.into()],
             Step::PrepareS3(_) => [files::S3, files::S3_MASTER_KEY, files::S3_CA].map(String::from).into(),
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::OperatorUser(true) => vec![files::OPERATOR.into()],
@@ -338,6 +347,8 @@ impl fmt::Display for Step {
             Step::SwitchMds(name, MdsProgram::Stock) => write!(f, "switch mds.{name} to Debian's ceph-mds"),
             Step::CheckFileSystems => write!(f, "check that each file system has one rank"),
             Step::IscsiUser(pools) => write!(f, "let iSCSI gateways use the pools {}", pools.join(", ")),
+            Step::PrepareNfs(id, at) => write!(f, "make the NFS cluster {id} at {at}"),
+            Step::StartNfs(id, _) => write!(f, "install Ganesha, and run the daemon of the NFS cluster {id}"),
             Step::PrepareS3(_) => write!(f, "prepare the pools and keys of S3"),
             Step::StartS3(at, _) => write!(f, "run the S3 gateway at {at}"),
             Step::LimitS3(flags) => write!(f, "set S3's limits: {}", flags.join(" ")),

@@ -34,6 +34,7 @@ pub const DAEMONS: &[DaemonKind] = &[
     with_log_file("cloud", "loligo-cloud", &["CLOUD_MEMBER_DOWN", "CLOUD_DOWN"]),
     with_log_file("s3 serve", "loligo-s3", &["GATEWAY_DOWN"]),
     with_log_file("iscsi serve", "loligo-iscsi", &["GATEWAY_DOWN"]),
+    with_log_file("nfs serve", "loligo-nfs", &["GATEWAY_DOWN"]),
     with_journal("agent", "loligo-agent", &["CLOUD_HOST_DOWN"]),
     with_journal("dashboard", "loligo-dashboard@", &["GATEWAY_DOWN"]),
     with_journal("rbd-mirror", "loligo-mirror@", &["RBD_MIRROR_DOWN"]),

@@ -35,6 +35,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/systemd/system/loligo-mds@.service", include_str!("../debian/loligo-mds@.service")),
     ("/usr/lib/systemd/system/loligo-cloud.service", include_str!("../debian/loligo-cloud.service")),
     ("/usr/lib/systemd/system/loligo-agent.service", include_str!("../debian/loligo-agent.service")),
+    ("/usr/lib/systemd/system/loligo-nfs.service", include_str!("../debian/loligo-nfs.service")),
     ("/usr/lib/systemd/system/loligo-s3.service", include_str!("../debian/loligo-s3.service")),
     ("/usr/lib/systemd/system/loligo-iscsi.service", include_str!("../debian/loligo-iscsi.service")),
     (

@@ -9,7 +9,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("A cluster on this machine", &["up", "status", "down", "finalize"]),
     ("A cluster on several hosts", &["deploy", "volume", "package", "takeover"]),
     ("The cloud", &["cloud", "tls", "import"]),
-    ("Storage", &["ceph", "rbd", "rados", "iscsi", "s3", "radosgw-admin"]),
+    ("Storage", &["ceph", "rbd", "rados", "iscsi", "nfs", "s3", "radosgw-admin"]),
     ("Backups and alerts", &["backup", "snapshot", "schedule", "notify"]),
     ("Troubleshooting", &["support-bundle", "objectstore-tool"]),
     ("Your shell", &["completions", "man-pages"]),
@@ -17,7 +17,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
 ];
 
 const FOOTER: &str = "\
-`loligo cloud --dir DIR`, `loligo iscsi serve` and `loligo s3 serve` run daemons, too.
+`loligo cloud --dir DIR`, `loligo iscsi serve`, `loligo nfs serve` and `loligo s3 serve` run daemons, too.
 
 Name a cluster by --dir DIR, or once for a shell by `. DIR/env`. Commands that report something take --json.
 `loligo help COMMAND` explains a command.";

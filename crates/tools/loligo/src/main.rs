@@ -44,6 +44,8 @@ enum Command {
     ObjectstoreTool(osd::tool::Args),
     /// Serve images by iSCSI: run a gateway, and manage exports and logins
     Iscsi(iscsi::Args),
+    /// Serve CephFS by NFS: run Ganesha, with failover between hosts
+    Nfs(nfs::Args),
     /// Run the daemon that copies the peers' mirrored images to this site
     RbdMirror(rbd_mirror::Args),
     /// Serve buckets by S3: prepare pools, run a gateway, check the store
@@ -209,6 +211,7 @@ fn run() -> anyhow::Result<()> {
             heap::give_back_soon();
             iscsi::main(args)
         }
+        Command::Nfs(args) => nfs::main(args),
         Command::RbdMirror(args) => {
             heap::give_back_soon();
             rbd_mirror::main(args)

@@ -1,8 +1,8 @@
 //! `loligo down` and `loligo status`: stopping and looking at a cluster of `loligo up`.
 
-use crate::layout::{DASHBOARD, Layout, S3, STEWARD};
+use crate::layout::{DASHBOARD, Layout, NFS, S3, STEWARD};
 use crate::up_cloud::{self, Settings};
-use crate::{process, up_s3, up_steward};
+use crate::{process, up_nfs, up_s3, up_steward};
 use anyhow::ensure;
 use cmdline::{ClusterDir, Output};
 use runtime::say::Progress;
@@ -53,7 +53,11 @@ impl DaemonStatus {
 
 /// Each kind before those that it needs to say goodbye.
 fn daemons(layout: &Layout) -> Vec<String> {
-    let optional = [(STEWARD, up_steward::is_enabled(layout)), (S3, up_s3::is_enabled(layout))];
+    let optional = [
+        (STEWARD, up_steward::is_enabled(layout)),
+        (S3, up_s3::is_enabled(layout)),
+        (NFS, up_nfs::is_enabled(layout)),
+    ];
     let optional =
         optional.into_iter().filter(|(_, is_enabled)| *is_enabled).map(|(name, _)| name.to_owned());
     let of_kind = |kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}"));

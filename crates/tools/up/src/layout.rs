@@ -17,6 +17,8 @@ const CONF_NEW: &str = "ceph.conf.new";
 /// those, and take each pid file in `run` for one.
 pub const DASHBOARD: &str = "dashboard";
 
+/// The NFS daemon's name.
+pub const NFS: &str = "nfs";
 /// The S3 gateway's name as a daemon.
 pub const S3: &str = "s3";
 

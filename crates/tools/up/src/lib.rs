@@ -13,6 +13,7 @@ mod up;
 mod up_cloud;
 mod up_dashboard;
 mod up_fs;
+mod up_nfs;
 mod up_restore;
 mod up_s3;
 mod up_steward;

@@ -4,7 +4,7 @@
 //! wait until `health` is good. Every step is repeatable: what exists is kept, what runs is left alone.
 
 use crate::foreground::Supervisor;
-use crate::layout::{DASHBOARD, Layout, S3};
+use crate::layout::{DASHBOARD, Layout, NFS, S3};
 use crate::monitors;
 use crate::ports::free_ports;
 use crate::process::{self, TIMEOUT};
@@ -12,7 +12,7 @@ use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
 use crate::up_restore::{self, Restore, RestoreArgs};
 use crate::up_steward::{self, StewardArgs};
-use crate::{up_dashboard, up_fs, up_s3};
+use crate::{up_dashboard, up_fs, up_nfs, up_s3};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use cmdline::Output;
@@ -50,7 +50,7 @@ pub struct UpArgs {
     #[arg(long)]
     osds: Option<usize>,
     /// Make the monitors alone, for OSDs that join from elsewhere
-    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud", "fs", "s3"])]
+    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud", "fs", "nfs", "s3"])]
     no_osds: bool,
     /// Journals of new OSDs: a folder (one file per OSD in it), instead of a file beside the data
     #[arg(long)]
@@ -74,6 +74,9 @@ pub struct UpArgs {
     /// Also make the file system `cephfs`, with an active and a standby MDS
     #[arg(long, conflicts_with = "ceph_conf")]
     fs: bool,
+    /// Also serve NFS, by Debian's Ganesha, as the NFS cluster `shares`; it implies --fs
+    #[arg(long, conflicts_with = "ceph_conf")]
+    nfs: bool,
     /// Also start an S3 gateway, and write the keys of its first user into DIR/s3rc
     #[arg(long, conflicts_with = "ceph_conf")]
     s3: bool,
@@ -351,7 +354,7 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
         }
     }
 
-    if args.fs {
+    if args.fs || args.nfs {
         up_fs::create(layout, &mon).await?;
     }
 
@@ -374,6 +377,7 @@ struct Summary<'a> {
     ceph_conf: &'a Path,
     web_page: Option<String>,
     openrc: Option<PathBuf>,
+    nfs_address: Option<std::net::SocketAddr>,
     s3rc: Option<PathBuf>,
     s3_endpoint: Option<String>,
     restore: Option<up_restore::Summary<'a>>,
@@ -385,6 +389,9 @@ pub fn main(args: UpArgs) -> anyhow::Result<()> {
 
 async fn run(mut args: UpArgs) -> anyhow::Result<()> {
     args.check()?;
+    if args.nfs {
+        nfs::check_installed()?;
+    }
     if !args.foreground {
         return start(&args).await;
     }
@@ -414,6 +421,7 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
     let mut cloud = Settings::desired(&layout, &args.cloud)?;
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
+    ensure!(!args.nfs || other_cluster.is_none(), "--nfs: this folder has a cloud on another cluster");
     ensure!(!args.s3 || other_cluster.is_none(), "--s3: this folder has a cloud on another cluster");
     ensure!(
         !args.steward.steward || other_cluster.is_none(),
@@ -448,6 +456,11 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
         gateway = Some(up_s3::start(&layout, &progress, args.s3_port, cloud.is_some()).await?);
     }
 
+    let mut nfs_address = None;
+    if args.nfs || up_nfs::is_enabled(&layout) {
+        nfs_address = Some(up_nfs::start(&layout, &progress, !args.no_wait).await?);
+    }
+
     let mut page = None;
     if cloud.is_none() {
         // The storage does not need its page.
@@ -456,7 +469,8 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
     }
 
     if up_steward::is_enabled(&layout) {
-        let servers = [(S3, gateway.as_deref()), (DASHBOARD, page.as_deref())];
+        let nfs_url = nfs_address.map(|address| format!("nfs://{address}"));
+        let servers = [(S3, gateway.as_deref()), (NFS, nfs_url.as_deref()), (DASHBOARD, page.as_deref())];
         up_steward::start(&layout, &progress, cloud.is_some(), &servers).await?;
     }
 
@@ -476,6 +490,7 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
             ceph_conf: &conf,
             web_page: page.or_else(cloud_page),
             openrc,
+            nfs_address,
             s3rc: gateway.is_some().then(|| up_s3::rc(&layout)),
             s3_endpoint: gateway,
             restore: restored,
@@ -488,6 +503,7 @@ async fn start(args: &UpArgs) -> anyhow::Result<()> {
 
     say::line("  ceph -s")?;
     up_fs::print_next_steps(&layout)?;
+    up_nfs::print_next_steps(&layout)?;
     up_s3::print_next_steps(&layout)?;
 
     if let Some(settings) = &cloud {

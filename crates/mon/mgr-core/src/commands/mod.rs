@@ -26,7 +26,7 @@ mod snap_schedule;
 
 pub use run::Run;
 
-const TABLES: [&[(&str, Run)]; 18] = [
+const TABLES: [&[(&str, Run)]; 19] = [
     autoscale::TABLE,
     balancer::TABLE,
     config_show::TABLE,
@@ -43,6 +43,7 @@ const TABLES: [&[(&str, Run)]; 18] = [
     scrub::TABLE,
     services::TABLE,
     snap_schedule::TABLE,
+    crate::nfs::TABLE,
     crate::rbd::TABLE,
     crate::volumes::TABLE,
 ];

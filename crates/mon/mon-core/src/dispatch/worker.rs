@@ -19,6 +19,10 @@ pub const WORKER: &str = "client.rbd_support";
 /// The same for volumes. (`client.volumes` is a usual name of Cinder's user.)
 pub const VOLUMES_WORKER: &str = "client.mgr_volumes";
 
+const VOLUMES_OSD_CAPS: &str = "allow rw tag cephfs data=*, allow rw pool=.nfs";
+/// What earlier releases have given that user. Other caps are the operator's choice, and stay.
+const FORMER_VOLUMES_OSD_CAPS: &str = "allow rw tag cephfs data=*";
+
 type Later = fn(&mut Manager, &Cluster<'_>, &mut ManagerEffects, mgr_core::DeferredCommand);
 
 impl MonCore {
@@ -59,7 +63,7 @@ impl MonCore {
             );
         }
 
-        let caps = ["mon", "profile mgr", "mds", "allow *", "osd", "allow rw tag cephfs data=*"];
+        let caps = ["mon", "profile mgr", "mds", "allow *", "osd", VOLUMES_OSD_CAPS];
         self.submit_work_as(VOLUMES_WORKER, &caps, of_volumes);
     }
 
@@ -68,14 +72,18 @@ impl MonCore {
         if requests.is_empty() || !self.leads() {
             return;
         }
-        if self.view.auth.entities.get(user).is_some() {
+        let known = self.view.auth.entities.get(user);
+        let is_outdated =
+            known.is_some_and(|auth| auth.caps_text("osd").as_deref() == Some(FORMER_VOLUMES_OSD_CAPS));
+        if known.is_some() && !is_outdated {
             return self.effects.extend(requests.into_iter().map(MonEffect::Work));
         }
         if self.proposals.is_in_flight() {
             return self.defer(MonEvent::WorkerRequests(requests));
         }
 
-        let command = json!({"prefix": "auth get-or-create", "entity": user, "caps": caps});
+        let prefix = if is_outdated { "auth caps" } else { "auth get-or-create" };
+        let command = json!({"prefix": prefix, "entity": user, "caps": caps});
         match self.run_mon_command(&command) {
             Ok(_) => self.later(AfterCommit::WorkerRequests(requests)),
             Err((e, why)) => {

@@ -29,10 +29,11 @@ const RELEASE: u32 = 16;
 
 /// Modules of stock's manager whose work is done here while the role is the monitors' own; programs turn them
 /// on before they use them.
-const OURS: [&str; 9] = [
+const OURS: [&str; 10] = [
     "balancer",
     "crash",
     "iostat",
+    "nfs",
     "pg_autoscaler",
     "progress",
     "rbd_support",

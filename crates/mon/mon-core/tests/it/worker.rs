@@ -167,3 +167,19 @@ fn volumes_have_a_worker_and_a_user_of_their_own_from_the_first_command_on() {
     w.advance(1);
     assert!([1, 2].iter().all(|port| w.core.osdmap().is_blocklisted(&at(*port).0[0])));
 }
+
+#[test]
+fn the_volumes_user_of_an_earlier_release_gets_the_pool_of_nfs() {
+    let mut w = images();
+    let caps = r#"["mon","profile mgr","mds","allow *","osd","allow rw tag cephfs data=*"]"#;
+    let create = format!(r#"{{"prefix":"auth get-or-create","entity":"{VOLUMES_WORKER}","caps":{caps}}}"#);
+    assert_eq!(w.command(Role::Mon, &create).0, 0);
+
+    let manila = w.open(Role::Mgr, "client.manila", 9000, "allow module nfs r");
+    send(&mut w, manila, r#"{"prefix":"nfs cluster ls"}"#);
+    assert!(matches!(w.worker_requests.pop(), Some(WorkerRequest::Volumes(_))));
+
+    let (_, _, keyring) =
+        w.command(Role::Mon, &format!(r#"{{"prefix":"auth get","entity":"{VOLUMES_WORKER}"}}"#));
+    assert!(String::from_utf8_lossy(keyring.as_ref()).contains("data=*, allow rw pool=.nfs"));
+}

@@ -178,12 +178,16 @@ impl<'a> Saver<'a> {
         let s3 = records::of_s3(self.cluster)
             .await
             .map(|file| fetched.extend(file.map(|b| (records::S3_FILE, b))));
+        let nfs = records::of_nfs(self.cluster)
+            .await
+            .map(|file| fetched.extend(file.map(|b| (records::NFS_FILE, b))));
         for (name, bytes) in fetched {
             files.nodes.insert(name.into(), self.repository.put_bytes(name, self.run.at, bytes).await?);
         }
 
         let is_whole = self.run.schedule().select.contains(&Selector::Cloud);
         self.commit(&records_item(), if is_whole { WHOLE_CLOUD } else { "" }, files).await?;
+        nfs.context("they are saved without the NFS exports")?;
         s3.context("they are saved without S3's users")
     }
 

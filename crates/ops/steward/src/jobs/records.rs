@@ -1,4 +1,4 @@
-//! The records of monitors, cloud and S3, as files of a backup.
+//! The records of monitors, cloud, NFS and S3, as files of a backup.
 
 use crate::{Cluster, cloud};
 use anyhow::Context;
@@ -8,10 +8,14 @@ use serde_json::json;
 use std::time::Duration;
 use steward_core::CloudLink;
 
+const OSD_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// What `loligo cloud restore` reads.
 pub const CLOUD_FILE: &str = "cloud.backup";
 /// S3's users and settings, if the cluster has S3.
 pub const S3_FILE: &str = "s3.json";
+/// The NFS clusters and their exports, if there are any.
+pub const NFS_FILE: &str = "nfs.json";
 pub const CONFIG_KEY_FILE: &str = "config-key.json";
 pub const KEYRING_FILE: &str = "keyring";
 /// Each file with its command. A JSON file has the command's JSON.
@@ -32,13 +36,18 @@ async fn of_cloud(link: &CloudLink) -> anyhow::Result<Bytes> {
     Ok(opened.context("the steward's key does not open the cloud's records: join the cloud again")?.into())
 }
 
-/// The bytes of [`S3_FILE`]. It is the only one that needs OSDs, and the others must not wait for those.
+/// The bytes of [`S3_FILE`]. It needs OSDs, and the files of [`fetch`] must not wait for those.
 pub async fn of_s3(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
-    const TIMEOUT: Duration = Duration::from_secs(120);
-
-    let read = tokio::time::timeout(TIMEOUT, s3::SavedStore::read(&cluster.rados)).await;
+    let read = tokio::time::timeout(OSD_TIMEOUT, s3::SavedStore::read(&cluster.rados)).await;
     let store = read.context("S3's pool does not answer")??;
     Ok(store.map(|store| serde_json::to_vec_pretty(&store)).transpose()?.map(Bytes::from))
+}
+
+/// The same for [`NFS_FILE`].
+pub async fn of_nfs(cluster: &Cluster) -> anyhow::Result<Option<Bytes>> {
+    let read = tokio::time::timeout(OSD_TIMEOUT, nfs_core::saved::read(&cluster.rados)).await;
+    let clusters = read.context("the pool .nfs does not answer")?.map_err(|(_, why)| anyhow::anyhow!(why))?;
+    Ok(if clusters.is_empty() { None } else { Some(serde_json::to_vec_pretty(&clusters)?.into()) })
 }
 
 /// The name and bytes of each other file.

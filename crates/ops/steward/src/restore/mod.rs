@@ -6,6 +6,7 @@ pub mod hold;
 mod in_place;
 pub mod leftovers;
 pub mod new;
+mod nfs;
 pub mod observer;
 pub mod plan;
 mod report;

@@ -2,8 +2,9 @@
 
 use super::Restorer;
 use super::report::Restored;
-use crate::jobs::records::{CONFIG_KEY_FILE, KEYRING_FILE, S3_FILE};
+use crate::jobs::records::{CONFIG_KEY_FILE, KEYRING_FILE, NFS_FILE, S3_FILE};
 use anyhow::{Context, bail, ensure};
+use nfs_core::saved::SavedCluster;
 use rados::{Errno, monitors};
 use runtime::say;
 use s3::{DEFAULT_POOL, SavedStore, Session};
@@ -14,12 +15,13 @@ use steward_core::keys;
 use steward_core::restorable::{self, DeployedEntries};
 
 /// Those of a backup of the records that [`SavedSettings`] come from.
-pub const FILES: [&str; 3] = [CONFIG_KEY_FILE, KEYRING_FILE, S3_FILE];
+pub const FILES: [&str; 4] = [CONFIG_KEY_FILE, KEYRING_FILE, NFS_FILE, S3_FILE];
 
 pub struct SavedSettings {
     /// The monitors' config-keys.
     keys: BTreeMap<String, String>,
     keyring: String,
+    pub(super) nfs: Vec<SavedCluster>,
     s3: Option<SavedStore>,
 }
 
@@ -29,6 +31,11 @@ impl SavedSettings {
         Ok(SavedSettings {
             keys: serde_json::from_slice(file(CONFIG_KEY_FILE)?)?,
             keyring: String::from_utf8_lossy(file(KEYRING_FILE)?).into_owned(),
+            nfs: files
+                .get(NFS_FILE)
+                .map(|bytes| serde_json::from_slice(bytes))
+                .transpose()?
+                .unwrap_or_default(),
             s3: files.get(S3_FILE).map(|bytes| serde_json::from_slice(bytes)).transpose()?,
         })
     }

@@ -130,6 +130,7 @@ impl Restorer<'_> {
         for (backup, restored) in self.missing_disks(with_disks).await {
             note(&backup.item, restored);
         }
+        note(&"the list of NFS exports", self.missing_nfs_exports(&saved.nfs).await);
         note(&"the list of file systems' users", self.missing_file_system_users(&saved).await);
 
         // A schedule would save half a cloud, and that backup would be the newest.

@@ -93,6 +93,8 @@ impl Planner<'_> {
         self.proxy(spec)?;
         self.cloud(spec)?;
         self.s3(spec)?;
+        // A restore brings the NFS cluster back with its former address, so the file's comes after that.
+        self.nfs(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
         spec.vlan_ranges.iter().for_each(|ranges| self.local(Stage::SetVlanRanges(ranges.clone())));
@@ -264,6 +266,7 @@ impl Planner<'_> {
                 match daemon {
                     Daemon::Mds(_) if !desired.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
                     Daemon::Iscsi if !desired.roles.contains(&Role::Iscsi) => self.retire(name, daemon)?,
+                    Daemon::Nfs if !desired.roles.contains(&Role::Nfs) => self.retire(name, daemon)?,
                     Daemon::S3 if !desired.roles.contains(&Role::S3) => self.retire(name, daemon)?,
                     Daemon::Agent if !desired.roles.contains(&Role::Compute) => self.retire(name, daemon)?,
                     _ => {}

@@ -202,9 +202,9 @@ impl Planner<'_> {
         }
 
         self.destroy_mon(name)?;
-        for daemon in
-            daemons().filter(|d| matches!(d, Daemon::Mds(_) | Daemon::Iscsi | Daemon::S3 | Daemon::Agent))
-        {
+        for daemon in daemons().filter(|d| {
+            matches!(d, Daemon::Mds(_) | Daemon::Iscsi | Daemon::Nfs | Daemon::S3 | Daemon::Agent)
+        }) {
             self.retire(name, daemon)?;
         }
 

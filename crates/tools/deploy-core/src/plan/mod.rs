@@ -6,6 +6,7 @@ mod drives;
 mod hosts;
 mod line;
 mod monitors;
+mod nfs;
 mod operator_tab;
 mod osds;
 mod planner;

@@ -57,6 +57,10 @@ impl Planner<'_> {
             described.gateways.insert(format!("s3.{name}"), Gateway { address, tls: true });
         }
 
+        for (name, address) in self.nfs_probes(spec)? {
+            described.gateways.insert(name, Gateway { address, tls: false });
+        }
+
         for (name, address) in dashboards {
             described
                 .gateways

@@ -47,7 +47,7 @@ impl Planner<'_> {
                     Daemon::Mon(_) => 0,
                     Daemon::Osd(id) if !host.lost.contains(id) => 1,
                     Daemon::Mds(_) if !host.stock_mds.contains(daemon) => 2,
-                    Daemon::Iscsi | Daemon::S3 => 3,
+                    Daemon::Iscsi | Daemon::Nfs | Daemon::S3 => 3,
                     Daemon::Cloud => 4,
                     Daemon::Agent => 5,
                     Daemon::Osd(_) | Daemon::Mds(_) => continue,

@@ -442,6 +442,24 @@ fn s3_gets_the_limits_of_the_file() {
 }
 
 #[test]
+fn nfs_daemons_come_and_go_with_their_role() {
+    let mut world = running();
+    let on = |hosts| SPEC.replacen("'mon'", "'mon', 'nfs'", hosts);
+    has_in_order(&apply(&world, &on(1)), &["NFS cluster shares at 10.0.0.0:2049", "a: install Ganesha"]);
+
+    let steps = ["NFS cluster office at 10.0.0.99:2049", "a: install Ganesha", "b: install Ganesha"];
+    let table = "nfs = { address = '10.0.0.99', cluster_id = 'office' }";
+    has_in_order(&apply(&world, &format!("{table}\n{}", on(2))), &steps);
+
+    for bad in [on(2), format!("{table}\n{SPEC}"), format!("nfs.cluster_id = 'a --b'\n{}", on(1))] {
+        assert!(Spec::parse(&bad).unwrap_err().contains("[nfs]"), "{bad}");
+    }
+
+    host(&mut world, "a").daemons.push((Daemon::Nfs, State::Running));
+    has_in_order(&apply(&world, SPEC), &["a: retire nfs"]);
+}
+
+#[test]
 fn s3_gateways_come_and_go_with_their_role() {
     let mut world = running();
     let with_role = SPEC.replacen("'mon'", "'mon', 's3'", 2);

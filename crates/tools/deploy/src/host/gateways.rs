@@ -28,7 +28,7 @@ pub fn make_iscsi_user(image_pools: &[String]) -> anyhow::Result<Files> {
     Ok([(files::ISCSI.to_owned(), ceph.keyring(CEPH_USER, &caps)?)].into())
 }
 
-fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {
+pub fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {
     let home = units::home(daemon);
     let user = format!("loligo-{daemon}");
     DirBuilder::new().recursive(true).mode(0o700).create(&home)?;

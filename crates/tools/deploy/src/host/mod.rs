@@ -16,6 +16,7 @@ mod luks;
 mod mds;
 mod members;
 mod mon;
+mod nfs;
 mod operator_tab;
 mod osd;
 pub mod passphrases;
@@ -102,6 +103,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::CheckFileSystems => Ceph::admin()?.check_file_systems()?,
         Step::IscsiUser(pools) => given = gateways::make_iscsi_user(pools)?,
         Step::StartIscsi(at) => gateways::start_iscsi(*at, file(files::ISCSI)?)?,
+        Step::PrepareNfs(id, at) => given = nfs::prepare(id, *at)?,
+        Step::StartNfs(id, monitor) => nfs::start(id, *monitor, file(files::NFS)?)?,
         Step::PrepareS3(data_pool) => given = gateways::prepare_s3(data_pool.as_deref())?,
         Step::StartS3(at, flags) => gateways::start_s3(*at, flags, file(files::S3)?)?,
         Step::JoinS3(endpoint) => gateways::join_s3(endpoint, file(files::OPENRC)?)?,

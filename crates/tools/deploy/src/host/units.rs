@@ -25,7 +25,9 @@ pub fn is_stock_mds(daemon: &Daemon) -> bool {
 pub fn unit(daemon: &Daemon) -> String {
     match daemon {
         Daemon::Mds(name) if !is_stock_mds(daemon) => format!("loligo-mds@{name}.service"),
-        Daemon::Iscsi | Daemon::S3 | Daemon::Cloud | Daemon::Agent => format!("loligo-{daemon}.service"),
+        Daemon::Iscsi | Daemon::Nfs | Daemon::S3 | Daemon::Cloud | Daemon::Agent => {
+            format!("loligo-{daemon}.service")
+        }
         _ => format!("ceph-{}.service", daemon.to_string().replacen('.', "@", 1)),
     }
 }
@@ -33,7 +35,9 @@ pub fn unit(daemon: &Daemon) -> String {
 /// A daemon's folder.
 pub fn home(daemon: &Daemon) -> String {
     match daemon {
-        Daemon::Iscsi | Daemon::S3 | Daemon::Cloud | Daemon::Agent => format!("/var/lib/loligo/{daemon}"),
+        Daemon::Iscsi | Daemon::Nfs | Daemon::S3 | Daemon::Cloud | Daemon::Agent => {
+            format!("/var/lib/loligo/{daemon}")
+        }
         _ => format!("/var/lib/ceph/{}", daemon.to_string().replacen('.', "/ceph-", 1)),
     }
 }
@@ -46,6 +50,7 @@ pub fn set_up() -> Vec<Daemon> {
     };
     let all = names("mon").map(Daemon::Mon).chain(names("mds").map(Daemon::Mds)).chain([
         Daemon::Iscsi,
+        Daemon::Nfs,
         Daemon::S3,
         Daemon::Cloud,
         Daemon::Agent,
@@ -54,7 +59,7 @@ pub fn set_up() -> Vec<Daemon> {
     all.filter(|daemon| {
         let sign = match daemon {
             Daemon::Mon(_) => "store.db/kv.redb",
-            Daemon::Mds(_) | Daemon::Iscsi | Daemon::S3 => "keyring",
+            Daemon::Mds(_) | Daemon::Iscsi | Daemon::Nfs | Daemon::S3 => "keyring",
             _ => "secret",
         };
         exists(&format!("{}/{sign}", home(daemon)))
@@ -89,7 +94,7 @@ pub fn status(daemon: &Daemon) -> anyhow::Result<Value> {
 
 /// Succeeds when a daemon does its work.
 pub fn check_serving(daemon: &Daemon) -> anyhow::Result<()> {
-    if matches!(daemon, Daemon::Iscsi | Daemon::S3 | Daemon::Cloud | Daemon::Agent) {
+    if matches!(daemon, Daemon::Iscsi | Daemon::Nfs | Daemon::S3 | Daemon::Cloud | Daemon::Agent) {
         let socket = UnixStream::connect(format!("{}/{daemon}.asok", home(daemon)));
         socket.with_context(|| format!("the {daemon} does not answer"))?;
         return if *daemon == Daemon::Cloud { members::check_voting() } else { Ok(()) };

@@ -47,6 +47,7 @@ const TABLES: &[Table] = &[
         guide: "operate/deploying.md#first-resources",
     },
     Table { header: "[erasure_codes.NAME]", name: "ErasureCode", guide: "storage/erasure-codes.md" },
+    Table { header: "[nfs]", name: "Nfs", guide: "storage/nfs.md" },
     Table { header: "[s3]", name: "S3", guide: "storage/s3.md" },
     Table { header: "[s3.limits]", name: "S3Limits", guide: "storage/s3-tenants.md" },
     Table {

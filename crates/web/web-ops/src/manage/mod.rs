@@ -7,6 +7,7 @@ mod disks;
 mod exports;
 mod images;
 mod manager;
+mod nfs;
 mod pools;
 mod s3_store;
 mod s3_users;
@@ -26,6 +27,7 @@ pub fn nav() -> [NavGroup; 2] {
     let storage = vec![
         ("Pools", "/dashboard/storage/pools"),
         ("File systems", "/dashboard/storage/filesystems"),
+        ("NFS exports", nfs::URL),
         ("iSCSI exports", exports::URL),
         ("S3 users", s3_users::URL),
         ("Disks", disks::URL),
@@ -88,6 +90,7 @@ pub fn route<'a>(
         ["manage", "pool"] => Box::pin(pools::new_pool(manager, visit)),
         ["manage", "filesystem"] => Box::pin(pools::new_file_system(manager, visit)),
         ["manage", "exports", rest @ ..] => Box::pin(exports::route(manager, visit, rest)),
+        ["manage", "nfs", rest @ ..] => Box::pin(nfs::route(manager, visit, rest)),
         ["manage", "stores", rest @ ..] => Box::pin(stores::route(manager, visit, rest)),
         ["manage", "schedules", rest @ ..] => Box::pin(schedules::route(manager, visit, rest)),
         ["manage", "notifications", rest @ ..] => Box::pin(alerts::route(manager, visit, rest)),

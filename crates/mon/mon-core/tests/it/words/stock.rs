@@ -187,6 +187,9 @@ fn every_command_is_covered() {
     // Volumes need an MDS: `tests/clients/fs/volumes_stock.sh` compares their commands with stock's.
     let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("volumes"));
 
+    // NFS needs OSDs and an MDS: `tests/clients/nfs/stock.sh` compares its commands with stock's.
+    let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("nfs"));
+
     // These need disks and a steward: `tests/clients/steward` runs them.
     let of_stock = of_stock
         .filter(|p| !matches!(mon_core::rights::py_module(p), Some("devicehealth" | "snap_schedule")));

@@ -1,0 +1,4 @@
+//! The tests of `nfs-core`. The scripts in `tests/clients/nfs` run its commands.
+
+mod exports;
+mod holders;
