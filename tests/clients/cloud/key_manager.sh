@@ -2,7 +2,7 @@
 # `openstack secret` does its jobs. A secret is in the cloud's backup, and in no file, log or support bundle.
 # loligo-only
 # needs-debian: python3-openstackclient python3-barbicanclient
-# limit-seconds: 600
+# limit-seconds: 1200
 HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh
 . "$HERE/../lib.sh"

@@ -3,12 +3,10 @@
 With a disk that boots, the day includes the guest's console and log.
 """
 
-import base64
 import html
 import os
 import pathlib
 import re
-import subprocess
 import sys
 
 from browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
@@ -205,19 +203,6 @@ def shows_port_forwardings(bob: Client, admin: Cloud, project: str) -> None:
     assert "TCP 2222 → 10.7.0.9:22" in bob.ask("/dashboard/floating")[1], "FAILED: a port forwarding does not show"
 
 
-def shows_a_certificate(b: Browser, admin: Cloud, balancer: str) -> None:
-    script = """openssl req -x509 -nodes -newkey rsa:2048 -subj '/CN=<b>.example.com' -keyout - 2>/dev/null |
-        openssl pkcs12 -export -passout pass:"""
-    encoded = {"payload": base64.b64encode(subprocess.check_output(script, shell=True)).decode()}
-    encoded |= {"payload_content_type": "application/octet-stream", "payload_content_encoding": "base64"}
-    secret = admin.ok("POST", "/key-manager/v1/secrets", encoded)["secret_ref"]
-    listener = {"loadbalancer_id": balancer, "protocol": "TERMINATED_HTTPS", "protocol_port": 443}
-    admin.ok("POST", "/load-balancer/v2/lbaas/listeners", {"listener": listener | {"default_tls_container_ref": secret}})
-    b.page.reload()
-    b.sees("tr:has-text('TERMINATED_HTTPS 443') .badge", "Online")
-    b.sees("tr:has(time) code", "<b>.example.com")
-
-
 def shows_a_balancer(b: Browser, bob: Client, admin: Cloud, project: str) -> None:
     network = admin.ok("POST", "/network/v2.0/networks", {"network": {"project_id": project}})["network"]["id"]
     admin.ok("POST", "/network/v2.0/subnets", {"subnet": {"network_id": network, "ip_version": 4, "cidr": "10.6.0.0/24"}})
@@ -231,7 +216,6 @@ def shows_a_balancer(b: Browser, bob: Client, admin: Cloud, project: str) -> Non
     b.click("balancer <")
     b.sees(".title .badge", "Online")
     b.sees("tr:has-text('member <img') .badge", "Draining")
-    shows_a_certificate(b, admin, made)
     b.shot("balancer")
     same(bob.ask(f"/dashboard/balancers/{made}")[0], 404)
     admin.ok("DELETE", f"{api}/{made}?cascade=true")

@@ -10,8 +10,9 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric import ed25519, rsa
 from lblab import API, BalancerLab, Server, connect, fetch
 from netlab import PATIENCE, TAG, inside, say, sh, wait
-from o_http import same
-from tlslab import SECRETS, Certificate, Client, Load, serve, serving, store, store_container, trusting
+from o_http import openrc, same
+from tlslab import DAY, NOW, SECRETS, Certificate, Client, Load, serve, serving, store, store_container, trusting
+from web.members import Client as WebPage
 
 LIMIT = 20 * PATIENCE
 
@@ -93,6 +94,10 @@ with client() as one:
     assert "x-forwarded-proto: https" in body, body
 shown = lab.api("GET", listener_path)["listener"]["tls_certificates"]
 same([one["names"] for one in shown], [["www.example.com"], ["shop.example.com"], ["blog.example.com"]])
+page = WebPage(lab.cloud.address, "admin", openrc(f"{lab.folder}/cloud")["OS_PASSWORD"])
+html = page.ask(f"/dashboard/balancers/{site['id']}")[1]
+for text in "TERMINATED_HTTPS 443", "shop.example.com", f"{NOW + 90 * DAY:%Y-%m-%dT%H:%M:%S}":
+    assert text in html, (text, html)
 
 say("what is unfit is refused, and the listener stays as it is")
 with www.file() as path:
