@@ -21,6 +21,7 @@ trees() { backup list --json | jq '[.[] | select(.item | test("^(fs|bucket):"))]
 say "before the upgrade is finalized"
 expect_fail 1 'level 4' schedule
 expect_fail 1 'level 4' backup create fs:cephfs:/
+expect_fail 1 'level 4' backup create storage
 backup create cloud | grep 'need format level 4'
 same "$(trees)" 0 "the backups of buckets and file systems"
 

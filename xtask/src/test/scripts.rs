@@ -250,6 +250,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/stores", "ops", Short, 15, 0.3),
     ("steward/stores_s3", "ops wire", Long, 380, 0.1),
     ("steward/whole", "ops cloud fs gateway", Both, 60, 0.4),
+    ("steward/whole_storage", "ops fs gateway", Long, 25, 0.5),
     ("steward/whole_unfinalized", "ops cloud fs", Long, 30, 0.5),
     ("t_takeover", "mon", Long, 20, 0.6),
     ("t_tasks", "mon", Long, 65, 0.2),

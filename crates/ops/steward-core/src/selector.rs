@@ -10,6 +10,8 @@ use std::str::FromStr;
 pub enum Selector {
     /// The records, and all servers, volumes, images, buckets and file systems.
     Cloud,
+    /// The records, and all buckets and file systems. It needs no cloud.
+    Storage,
     /// The records of monitors and cloud.
     Records,
     /// The servers, volumes, images and buckets of the project with this id.
@@ -33,9 +35,14 @@ pub enum Selector {
 impl Selector {
     /// True if only the cloud's API resolves it.
     pub fn needs_cloud(&self) -> bool {
-        use Selector::{Bucket, Fs, Pool, Rbd, Records};
+        use Selector::{Bucket, Fs, Pool, Rbd, Records, Storage};
 
-        !matches!(self, Records | Pool(_) | Rbd(..) | Fs(..) | Bucket(_))
+        !matches!(self, Storage | Records | Pool(_) | Rbd(..) | Fs(..) | Bucket(_))
+    }
+
+    /// True if a backup of it has the records with every bucket and file system, as `restore-all` needs them.
+    pub fn is_whole(&self) -> bool {
+        matches!(self, Selector::Cloud | Selector::Storage)
     }
 }
 
@@ -47,6 +54,7 @@ impl FromStr for Selector {
             |(a, b): (&str, &str)| (!a.is_empty() && !b.is_empty()).then(|| (a.to_owned(), b.to_owned()));
         let selector = match text.split_once(':').filter(|(_, rest)| !rest.is_empty()) {
             None if text == "cloud" => Some(Selector::Cloud),
+            None if text == "storage" => Some(Selector::Storage),
             None if text == "records" => Some(Selector::Records),
             Some(("project", id)) => Some(Selector::Project(id.into())),
             Some(("tag", tag)) => Some(Selector::Tag(tag.into())),
@@ -65,8 +73,8 @@ impl FromStr for Selector {
 
         selector.ok_or_else(|| {
             format!(
-                "{text:?} selects nothing: write cloud, records, project:ID, tag:TAG, server:ID, volume:ID, \
-                 pool:POOL, rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME"
+                "{text:?} selects nothing: write cloud, storage, records, project:ID, tag:TAG, server:ID, \
+                 volume:ID, pool:POOL, rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME"
             )
         })
     }
@@ -76,6 +84,7 @@ impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Selector::Cloud => f.write_str("cloud"),
+            Selector::Storage => f.write_str("storage"),
             Selector::Records => f.write_str("records"),
             Selector::Project(id) => write!(f, "project:{id}"),
             Selector::Tag(tag) => write!(f, "tag:{tag}"),

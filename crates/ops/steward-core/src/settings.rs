@@ -272,7 +272,9 @@ impl Entry for Schedule {
     const TABLE: &str = "schedules";
 
     fn field_of_level_4(&self) -> Option<&'static str> {
-        let is_tree = |selector: &Selector| matches!(selector, Selector::Bucket(_) | Selector::Fs(..));
+        let is_tree = |selector: &Selector| {
+            matches!(selector, Selector::Storage | Selector::Bucket(_) | Selector::Fs(..))
+        };
         let saves_tree = self.job == Job::Backup && self.select.iter().any(is_tree);
         saves_tree.then_some("a backup of a bucket or a folder")
     }
@@ -282,6 +284,9 @@ impl Entry for Schedule {
         let refusal = match self.job {
             Job::Snapshot if self.store.is_some() => "snapshots take no store",
             Job::Snapshot if has(|s| *s == Selector::Records) => "records have no snapshots",
+            Job::Snapshot if has(|s| *s == Selector::Storage) => {
+                "storage is for backups: write fs:NAME:/PATH"
+            }
             Job::Backup | Job::Verify | Job::Prune if self.store.is_none() => "its job needs a store",
             Job::Snapshot if has(|s| matches!(s, Selector::Bucket(_))) => "buckets have no snapshots",
             Job::Backup if has(|s| matches!(s, Selector::Fs(_, path) if !path.starts_with('/'))) => {

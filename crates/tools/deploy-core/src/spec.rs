@@ -233,6 +233,11 @@ impl Spec {
             Some(store) if !self.stores.contains_key(store) => {
                 Err(format!("restore_from needs [stores.{store}]"))
             }
+            Some(_) if self.with(Role::Cloud).next().is_none() => Err(
+                "restore_from restores a cloud, and no host has that role. For storage alone, apply without \
+                 it, and then run `loligo backup restore-all`"
+                    .into(),
+            ),
             _ => self.steward().check(),
         }
     }

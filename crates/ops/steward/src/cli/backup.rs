@@ -2,10 +2,11 @@
 
 use super::stores::LimitArgs;
 use super::{print_outcome, read_optional, table};
+use crate::jobs::backups::is_whole_cloud;
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
 use crate::restore::new::NewOptions;
-use crate::restore::{Report, Restorer, undo, whole_cloud};
+use crate::restore::{Report, Restorer, undo, whole_cloud, whole_run};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
@@ -76,7 +77,7 @@ enum Command {
     Store(StoreCommand),
     /// Make backups now, from this machine; they stay until they are forgotten
     Create {
-        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
+        /// cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE,
         /// fs:NAME:/PATH or bucket:NAME
         #[arg(required = true)]
         select: Vec<Selector>,
@@ -103,9 +104,9 @@ enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Restore each disk, bucket, file system and setting that this cluster lacks of a saved cloud
+    /// Restore each disk, bucket, file system and setting that this cluster lacks of a saved cloud or storage
     RestoreAll {
-        /// The backup of the records [default: the newest of a whole cloud]
+        /// The backup of the records [default: the newest of a whole cloud, or else of `storage`]
         backup: Option<String>,
         /// Only list what would be restored
         #[arg(long)]
@@ -301,6 +302,16 @@ pub(super) async fn find(repository: &Repository, all: &[Backup], digits: &str) 
         .context("that backup is damaged, or is not one of loligo's")
 }
 
+/// The records of a whole cloud: those whose id begins with `digits`, or else the newest.
+pub(super) async fn find_whole_cloud(
+    repository: &Repository,
+    digits: Option<&str>,
+) -> anyhow::Result<Backup> {
+    let all = repository.backups().await?;
+    let named = find(repository, &all, digits.unwrap_or("cloud")).await?;
+    whole_cloud(&all, Some(&named)).cloned()
+}
+
 async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     let (settings, _) = cluster.settings().await?;
@@ -484,8 +495,11 @@ pub(super) async fn restore_all(
 ) -> anyhow::Result<Backup> {
     let all = repository.backups().await?;
     let cluster = cluster.connect().await?;
-    let named = find(repository, &all, backup.unwrap_or("cloud")).await?;
-    let records = whole_cloud(&all, Some(&named))?;
+    let named = match backup {
+        Some(digits) => Some(find(repository, &all, digits).await?),
+        None => None,
+    };
+    let records = whole_run(&all, named.as_ref())?;
 
     let restorer = Restorer { repository, cluster: &cluster, is_dry_run, report };
     repository.reading(restorer.whole(&all, records, deployed)).await?;
@@ -561,6 +575,10 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
 
             let state = if dry_run { "nothing was changed" } else { "the disks are restored" };
             let result = records.and_then(|records| {
+                if !is_whole_cloud(&records) {
+                    return report.say(if dry_run { state } else { "the storage is restored" });
+                }
+
                 let id = records.id.short();
                 report.say(&format!("{state}. `loligo backup dump {id} {CLOUD_FILE}` gives the records"))
             });

@@ -1,8 +1,8 @@
 //! [`CloudBackup`]: the backup of a whole cloud, for `loligo up --restore-from`.
 
-use super::backup::{AccessArgs, find, open, restore_all};
+use super::backup::{AccessArgs, find_whole_cloud, open, restore_all};
 use crate::jobs::records::{CLOUD_FILE, KEYRING_FILE, S3_FILE};
-use crate::restore::{Report, Restorer, whole_cloud};
+use crate::restore::{Report, Restorer};
 use crate::{Cluster, ClusterArgs};
 use anyhow::Context;
 use backup::{Backup, Repository};
@@ -43,9 +43,7 @@ impl CloudBackup {
         async move {
             let store = access.settings(url)?;
             let repository = open(&store).await?;
-            let all = repository.backups().await?;
-            let named = find(&repository, &all, digits.unwrap_or("cloud")).await?;
-            let records = whole_cloud(&all, Some(&named))?.clone();
+            let records = find_whole_cloud(&repository, digits).await?;
 
             let read = async {
                 let files = repository.files(&records).await?;

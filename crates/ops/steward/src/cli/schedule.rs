@@ -39,7 +39,7 @@ enum Command {
         /// What it does: backup, snapshot, verify or prune
         #[arg(value_parser = job)]
         job: Job,
-        /// What it saves: cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL,
+        /// What it saves: cloud, storage, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL,
         /// rbd:POOL/IMAGE, fs:NAME:/PATH or bucket:NAME. Names work in place of ids
         select: Vec<Selector>,
         /// When it runs: hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"

@@ -147,11 +147,12 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
             let repository = backup::open(&store).await?;
             let backup = backup.as_deref();
             let Some(records) = records else {
+                let id = backup::find_whole_cloud(&repository, backup).await?.id.to_string();
                 let deployed = DeployedEntries::Leave;
                 return backup::restore_all(
                     &repository,
                     &cluster,
-                    backup,
+                    Some(&id),
                     false,
                     deployed,
                     &Report::default(),

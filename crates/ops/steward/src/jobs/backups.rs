@@ -185,8 +185,7 @@ impl<'a> Saver<'a> {
             files.nodes.insert(name.into(), self.repository.put_bytes(name, self.run.at, bytes).await?);
         }
 
-        let is_whole = self.run.schedule().select.contains(&Selector::Cloud);
-        self.commit(&records_item(), if is_whole { WHOLE_CLOUD } else { "" }, files).await?;
+        self.commit(&records_item(), records_name(&self.run.schedule().select), files).await?;
         nfs.context("they are saved without the NFS exports")?;
         s3.context("they are saved without S3's users")
     }
@@ -317,6 +316,23 @@ impl<'a> Saver<'a> {
 
 /// The name of the records of a run that has saved the whole cloud.
 const WHOLE_CLOUD: &str = "whole cloud";
+/// The same for all buckets and file systems, without a cloud's disks.
+const WHOLE_STORAGE: &str = "whole storage";
+
+fn records_name(selectors: &[Selector]) -> &'static str {
+    if selectors.contains(&Selector::Cloud) {
+        WHOLE_CLOUD
+    } else if selectors.contains(&Selector::Storage) {
+        WHOLE_STORAGE
+    } else {
+        ""
+    }
+}
+
+/// True for the records of a run of `cloud` or `storage`.
+pub fn is_whole(backup: &Backup) -> bool {
+    backup.item.kind == Kind::Records && [WHOLE_CLOUD, WHOLE_STORAGE].contains(&backup.name())
+}
 
 pub fn is_whole_cloud(backup: &Backup) -> bool {
     backup.item.kind == Kind::Records && backup.name() == WHOLE_CLOUD
@@ -399,7 +415,7 @@ async fn save_and_expire(
 
     // The records come first, so that they name the disks that are saved.
     let saves_records =
-        selectors.iter().any(|selector| matches!(selector, Selector::Cloud | Selector::Records));
+        selectors.iter().any(|selector| selector.is_whole() || *selector == Selector::Records);
     if saves_records {
         match saver.save_records().await {
             Ok(()) => summary.made += 1,

@@ -1,6 +1,6 @@
 //! [`Trees`]: the buckets and the folders of CephFS that a backup job saves.
 
-use super::backups::{is_whole_cloud, snapshot_prefix};
+use super::backups::{is_whole, snapshot_prefix};
 use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::file_systems::{FileSystems, split_id};
@@ -96,7 +96,7 @@ impl Trees {
             }
         }
 
-        let has_all = selectors.contains(&Selector::Cloud);
+        let has_all = selectors.iter().any(Selector::is_whole);
         if !has_all && !selectors.iter().any(|selector| matches!(selector, Selector::Project(_))) {
             return Ok(());
         }
@@ -125,7 +125,7 @@ impl Trees {
             }
         }
 
-        if selectors.contains(&Selector::Cloud) {
+        if selectors.iter().any(Selector::is_whole) {
             self.items.extend(FileSystems::read(cluster).await?.iter().map(|fs| folder_item(&fs.name, "/")));
         }
         Ok(())
@@ -141,7 +141,7 @@ impl Trees {
         // Records also name the items whose own backups have failed. Without them, any item may still exist.
         let mut known = Vec::new();
         let mut since = i64::MIN;
-        if let Some(records) = earlier.iter().rfind(|backup| is_whole_cloud(backup))
+        if let Some(records) = earlier.iter().rfind(|backup| is_whole(backup))
             && let Ok(files) = repository.files(records).await
         {
             known = files.manifest.items;

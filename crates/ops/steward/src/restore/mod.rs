@@ -18,7 +18,7 @@ pub use report::Report;
 
 use self::observer::Terminal;
 use crate::Cluster;
-use crate::jobs::backups::{IMAGE_SNAPSHOT, is_whole_cloud, with_images};
+use crate::jobs::backups::{IMAGE_SNAPSHOT, is_whole, is_whole_cloud, with_images};
 use anyhow::{Context, bail, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository, size};
@@ -54,11 +54,34 @@ async fn exists(pool: &Pool<Local>, image: &str) -> anyhow::Result<bool> {
 
 /// The records that a restore of the whole cloud begins with: the named ones, or else the newest.
 pub fn whole_cloud<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::Result<&'b Backup> {
-    let is_whole = |backup: &&Backup| is_whole_cloud(backup);
+    let is_of_cloud = |backup: &&Backup| is_whole_cloud(backup);
+    let advice = if all.iter().any(is_whole) && !all.iter().any(is_whole_cloud) {
+        ". For its backups of `storage`, start a cluster, and run `loligo backup restore-all` there"
+    } else {
+        ""
+    };
+
     match named {
-        Some(named) => Some(named).filter(is_whole).context("that is no backup of a whole cloud's records"),
-        None => all.iter().rfind(is_whole).context("the store has no backup of a whole cloud"),
+        Some(named) => {
+            Some(named).filter(is_of_cloud).context("that is no backup of a whole cloud's records")
+        }
+        None => all
+            .iter()
+            .rfind(is_of_cloud)
+            .with_context(|| format!("the store has no backup of a whole cloud{advice}")),
     }
+}
+
+/// The records that `restore-all` begins with. A run of `cloud` goes before a newer one of `storage`, which
+/// would leave the cloud's disks out.
+pub fn whole_run<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::Result<&'b Backup> {
+    if let Some(named) = named {
+        ensure!(is_whole(named), "that is no backup of the records in a run of `cloud` or `storage`");
+        return Ok(named);
+    }
+
+    let newest = |test: fn(&Backup) -> bool| all.iter().rfind(|backup| test(backup));
+    newest(is_whole_cloud).or(newest(is_whole)).context("the store has no backup of `cloud` or `storage`")
 }
 
 impl Restorer<'_> {

@@ -52,6 +52,7 @@ async fn name_of(api: &Api, selector: &Selector) -> Option<String> {
 fn label(selector: &Selector, name: Option<&str>) -> String {
     match selector {
         Selector::Cloud => "The whole cloud".to_owned(),
+        Selector::Storage => "All buckets and file systems, with their users".to_owned(),
         Selector::Records => "The cluster's records, without disks".to_owned(),
         Selector::Project(id) => format!("Project {}", name.unwrap_or(id)),
         Selector::Server(id) => format!("Server {}", name.unwrap_or(id)),
@@ -132,7 +133,12 @@ async fn buckets(manager: &Manager<'_>) -> Choices {
 async fn choices(steward: &Steward<'_>, job: Job) -> Result<Vec<Choices>, Fault> {
     let manager = steward.manager;
     let has_cloud = manager.cloud.is_some() || steward.settings.cloud.is_some();
-    let wholes = [has_cloud.then_some(Selector::Cloud), (job == Job::Backup).then_some(Selector::Records)];
+    let is_backup = job == Job::Backup;
+    let wholes = [
+        has_cloud.then_some(Selector::Cloud),
+        is_backup.then_some(Selector::Storage),
+        is_backup.then_some(Selector::Records),
+    ];
     let wholes = wholes.into_iter().flatten().map(|selector| (selector.clone(), label(&selector, None)));
 
     let mut cloud_groups: [Choices; 4] = Default::default();
