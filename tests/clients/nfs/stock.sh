@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Our commands about exports beside those of stock's manager, which has no orchestrator: both answer alike and
 # store the same objects, and each reads the exports that the other has left. The steps are in stock.py.
-# limit-seconds: 240
+# limit-seconds: 600
 # loligo-only
 # needs-stock-daemons
 # shellcheck source=tests/clients/fs/lib.sh

@@ -6,6 +6,7 @@ from lab import boot, until
 from storagelab import APPLY, THREE, write_file
 
 HAS_COMPUTE_HOSTS = False
+DOWNLOADS = ["nfs-ganesha", "nfs-ganesha-ceph", "libnfs-utils"]
 ADDRESS = "10.77.0.100"
 FILE = """
 [hosts.ceph1]
@@ -28,7 +29,7 @@ def story(lab):
     write_file(admin, FILE.format(role=""))
     admin(APPLY)
     admin("loligo ceph fs volume create cephfs")
-    admin("apt-get install -qq --no-install-recommends libnfs-utils || (apt-get -qq update; apt-get install -qq libnfs-utils)")
+    admin("apt-get install -qq --no-install-recommends libnfs-utils")
 
     started = time.monotonic()
     write_file(admin, FILE.format(role='"nfs"') + f'\n[nfs]\naddress = "{ADDRESS}"\n')
