@@ -9,8 +9,6 @@ use crate::settings::{Enabled, Nesting, Settings};
 use crate::syntax::{equals, normalized};
 use std::collections::BTreeSet;
 
-/// Active Directory's LDAP_MATCHING_RULE_IN_CHAIN.
-const IN_CHAIN: &str = "1.2.840.113556.1.4.1941";
 /// Asks a search for no attributes.
 const NO_ATTRIBUTES: &str = "1.1";
 /// The groups that one login walks through. Active Directory lets nobody log in who has more than 1,015.
@@ -55,7 +53,10 @@ fn has_any(settings: &Settings, members: &[String]) -> String {
     format!("(|{})", String::from_iter(filters))
 }
 
-/// A member, and all groups of the tree that it is in. Each level of nesting takes one search.
+/// A member, and all groups that it is in. Each level of nesting takes one search.
+///
+/// Active Directory's matching rule (`member:1.2.840.113556.1.4.1941:`) gives the same in one search. But
+/// Samba then visits every member of every group, and a login times out beside a group of thousands.
 async fn with_ancestors(
     server: &mut impl Server,
     settings: &Settings,
@@ -65,15 +66,8 @@ async fn with_ancestors(
     let mut all = vec![member];
     let mut asked = 0;
     while asked < all.len() {
-        let search = Search {
-            filter: format!(
-                "(&(objectClass={}){})",
-                settings.groups.object_class,
-                has_any(settings, &all[asked..])
-            ),
-            attributes: vec![NO_ATTRIBUTES.to_owned()],
-            ..settings.group_search("")
-        };
+        let filter = has_any(settings, &all[asked..]);
+        let search = settings.link_search(&filter, NO_ATTRIBUTES.to_owned());
         asked = all.len();
 
         let parents = settings.find_groups(server, &search).await?;
@@ -95,8 +89,9 @@ async fn groups_of(
     let member = members.value_for(user, &settings.users);
     let filter = match settings.nesting {
         Nesting::None => equals(&members.attribute, member.as_bytes()),
-        Nesting::Tree => has_any(settings, &with_ancestors(server, settings, member).await?),
-        Nesting::ActiveDirectory => equals(&format!("{}:{IN_CHAIN}:", members.attribute), member.as_bytes()),
+        Nesting::Tree | Nesting::ActiveDirectory => {
+            has_any(settings, &with_ancestors(server, settings, member).await?)
+        }
     };
 
     let groups = settings.find_groups(server, &settings.group_search(&filter)).await?;

@@ -1,8 +1,8 @@
 //! From entries to a [`User`] or a [`Group`], with the ids that Keystone gives them.
 
 use crate::entry::{Entry, decoded};
-use crate::server::{Error, NO_SUCH_OBJECT, Search, Server};
-use crate::settings::{Enabled, Members, Settings, Tree};
+use crate::server::{Error, NO_SUCH_OBJECT, Scope, Search, Server};
+use crate::settings::{Enabled, Members, Nesting, Settings, Tree};
 use crate::syntax;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -110,6 +110,17 @@ impl Settings {
             filter: groups.filter_with(filter),
             attributes: attributes.into_iter().cloned().collect(),
         }
+    }
+
+    /// The search for one attribute of the groups that match `filter`, among all that nesting passes through.
+    pub(crate) fn link_search(&self, filter: &str, attribute: String) -> Search {
+        let (base, scope) = match self.nesting {
+            Nesting::ActiveDirectory => (syntax::naming_context(&self.groups.base), Scope::Subtree),
+            Nesting::None | Nesting::Tree => (self.groups.base.clone(), self.scope),
+        };
+
+        let filter = format!("(&(objectClass={}){filter})", self.groups.object_class);
+        Search { base, scope, filter, attributes: vec![attribute] }
     }
 
     /// Runs a search in the groups' tree. A tree that nobody has named, and that is absent, has no groups.

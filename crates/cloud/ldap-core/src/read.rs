@@ -129,17 +129,10 @@ async fn read_groups(server: &mut impl Server, settings: &Settings) -> Result<(V
     let mut groups = settings.find_groups(server, &search).await?;
 
     // A group that is not the domain's can still pass its members on to one that is.
-    let class = format!("(objectClass={})", tree.object_class);
-    let attributes = vec![member_attribute];
     let links = match nesting {
-        Nesting::Tree if !tree.filter.is_empty() => Some(Search { filter: class, attributes, ..search }),
+        Nesting::Tree if !tree.filter.is_empty() => Some(settings.link_search("", member_attribute)),
+        Nesting::ActiveDirectory => Some(settings.link_search("(memberOf=*)", member_attribute)),
         Nesting::None | Nesting::Tree => None,
-        Nesting::ActiveDirectory => Some(Search {
-            base: syntax::naming_context(&tree.base),
-            scope: Scope::Subtree,
-            filter: format!("(&{class}(memberOf=*))"),
-            attributes,
-        }),
     };
     let mut links = match links {
         Some(search) => settings.find_groups(server, &search).await?,
@@ -153,7 +146,7 @@ async fn read_groups(server: &mut impl Server, settings: &Settings) -> Result<(V
     Ok((groups, graph))
 }
 
-/// Another server would find no group by the matching rule, and say nothing.
+/// Another server would know neither ranges nor `memberOf`, show empty groups, and say nothing.
 async fn check_active_directory(server: &mut impl Server) -> Result<(), Error> {
     const CAPABILITIES: &str = "supportedcapabilities";
     let root = server.search(&entry_search("", CAPABILITIES.to_owned())).await?;

@@ -193,7 +193,7 @@ class Samba(Daemon):
             "netbios name": "DC1", "realm": "EXAMPLE.COM", "workgroup": "EXAMPLE", "server services": "ldap",
             "server role": "active directory domain controller", "interfaces": f"{address}/8", "bind interfaces only": "yes",
             "log file": self.folder / "log", "posix:eadb": self.folder / "eadb.tdb", "tls cafile": scratch / "corp-ca.pem",
-            "tls certfile": scratch / "server.pem", "tls keyfile": scratch / "server.key",
+            "tls certfile": scratch / "server.pem", "tls keyfile": scratch / "server.key", "prefork children": 2,
         }
         shares = "".join(f"[{share}]\npath = {self.folder}/{share}\n" for share in ["sysvol", "netlogon"])
         self.conf.write_text("[global]\n" + "".join(f"{key} = {value}\n" for key, value in settings.items()) + shares)
@@ -204,7 +204,7 @@ class Samba(Daemon):
             run("/usr/bin/python3", "-c", LOAD, self.conf, text=self.company(bulk))
 
     def start(self):
-        self.launch(["samba", "--interactive", "--model=single", "--configfile", self.conf], (self.address, 636))
+        self.launch(["samba", "--interactive", "--configfile", self.conf], (self.address, 636))
 
     def dn(self, name):
         if name == "engineers":
