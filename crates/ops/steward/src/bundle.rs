@@ -23,9 +23,12 @@ const BLANK: &str = "[secret]";
 const LOG_BYTES_MAX: u64 = 8 << 20;
 /// A shorter secret would blank harmless words.
 const SECRET_BYTES_MIN: usize = 6;
-/// The first two match whole: cephx keys, and the cloud's tokens. The others keep their first group.
+/// The first two match whole: cephx keys, and the cloud's tokens. The others keep their first group. A value
+/// ends with its line in a file of options, with its quotes if it has any, and else with its word.
 const PATTERN: &str = r#"(?x) AQ[A-Za-z0-9+/]{36}== | gAAAA[A-Za-z0-9_=-]{40,}
-    | (?i)((?:password|passwd|secret|token|signature|passphrase|[\ _"]key)\w*(?:\\?"?\ ?[:=]\ ?\\?"?))[^\s"'\\,&]+
+    | (?i)^(\s*\w*(?:password|passwd|secret|token|passphrase|_key)\w*\s*=\s*)\S.*
+    | (?i)((?:password|passwd|secret|token|signature|passphrase|[\ _"]key)\w*\\?"?\ ?[:=]\ ?)
+      (?: (")(?:[^"\\\n]|\\.)+ | (\\")(?:[^"\\\n]|\\[^"])+ | (')[^'\n]+ | [^\s"'\\,&]+ )
     | (://[^/\s:]+:)[^/\s@]+@"#;
 const COMMANDS: [&str; 16] = [
     "status",
@@ -97,7 +100,7 @@ impl Redactor {
 
         // The pattern is slow, and most lines need none of it.
         let line = |line: &str| match MARKS.iter().any(|mark| line.to_lowercase().contains(mark)) {
-            true => self.pattern.replace_all(line, format!("${{1}}${{2}}{BLANK}")).into_owned(),
+            true => self.pattern.replace_all(line, format!("$1$2$3$4$5${{6}}{BLANK}")).into_owned(),
             false => line.to_owned(),
         };
         text.split_inclusive('\n').map(line).collect()

@@ -18,6 +18,10 @@ fn secrets_go_by_their_form_their_name_or_their_value() {
             "rbd_secret = [secret]\nGET /b?X-Amz-Signature=[secret]&c=1",
         ),
         ("at https://u:p3@host/ said open sesame".into(), "at https://u:[secret]host/ said [secret]"),
+        ("client_secret = two words, & more\n".into(), "client_secret = [secret]\n"),
+        (r#"{"password": "a \" b, c", "a": 1}"#.into(), r#"{"password": "[secret]", "a": 1}"#),
+        (r#"cmd={\"token\": \"a b\"} done"#.into(), r#"cmd={\"token\": \"[secret]\"} done"#),
+        ("with passphrase='a b' set".into(), "with passphrase='[secret]' set"),
         ("osd.1 is down at http://host:80/a@b".into(), "osd.1 is down at http://host:80/a@b"),
     ] {
         assert_eq!(redactor.redact(&line), redacted);
