@@ -607,7 +607,7 @@ impl World {
             Job::Volume(volume::VolumeJob::Export { volume, logins, .. }) => {
                 return self.targets.apply(volume, logins);
             }
-            Job::Volume(_) | Job::Image(_) => {}
+            Job::Volume(_) | Job::Image(_) | Job::Dns(_) => {}
         }
 
         JobOutcome::Done
