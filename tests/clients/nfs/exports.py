@@ -17,6 +17,7 @@ T = Path(sys.argv[1])
 LOLIGO = os.environ["LOLIGO"]
 PATIENCE = int(os.environ.get("PATIENCE", "1"))
 ODD = "/o d;d} #'{,=é"
+ODD_PSEUDO = ODD.removesuffix("é")
 FSAL = {"name": "CEPH", "fs_name": "cephfs"}
 
 
@@ -101,14 +102,15 @@ def check_texts():
     assert create("/odd", ODD)[0] == 0
     assert read("/odd/file") == "odd"
     assert nfs("export info", pseudo_path="/odd")["path"] == ODD
-    assert create(ODD, "/one")[0] == 0
-    assert ODD[1:] in run("nfs-ls", url("/")).stdout
+    assert create(ODD, "/one")[0] == errno.EINVAL, "`ceph` could not remove it"
+    assert create(ODD_PSEUDO, "/one")[0] == 0
+    assert ODD_PSEUDO[1:] in run("nfs-ls", url("/")).stdout
 
     assert create('/a"; path="/', "/one")[0] == errno.EINVAL
     assert create("/a", "/one", client_addr=["127.0.0.1; access_type=rw"])[0] == errno.EINVAL
     assert create("/a", "/one/file")[0] == errno.ENOTDIR
     assert send("export create rgw", pseudo_path="/a", bucket="b")[0] == errno.EOPNOTSUPP
-    assert nfs("export ls") == ["/odd", ODD]
+    assert nfs("export ls") == ["/odd", ODD_PSEUDO]
 
     say("an export that Ganesha refuses is reported, and stays closed")
     code, _, status = send("export apply", share("/one", "rw", "on"))
@@ -116,7 +118,26 @@ def check_texts():
     until("the problem is listed", lambda: nfs("cluster info")["shares"].get("problems"))
     assert (read("/share/file"), read("/odd/file")) == (None, "odd")
     nfs("export rm", pseudo_path="/share")
-    nfs("export rm", pseudo_path=ODD)
+    nfs("export rm", pseudo_path=ODD_PSEUDO)
+
+
+def check_nesting():
+    assert create("/x/y", "/one")[0] == 0
+    assert create("/x/yy", "/two")[0] == 0
+    for pseudo in "/x", "/x/y/z":
+        assert "cannot be nested" in create(pseudo, "/two")[2]
+        assert "cannot be nested" in send("export apply", {**share("/two", "rw"), "pseudo": pseudo})[2]
+
+    # As stock's manager may have stored it.
+    pool = objects()
+    name = f"export-{nfs('export info', pseudo_path='/x/yy')['export_id']}"
+    pool.write_full(name, pool.read(name).replace(b'"/x/yy"', b'"/x/y/z"'))
+    pool.notify("conf-nfs.shares", "", 20_000)
+    until("the inner one is left out", lambda: "nested" in str(nfs("cluster info")["shares"].get("problems")))
+    assert read("/x/y/file") == "one"
+
+    for pseudo in "/x/y/z", "/x/y":
+        nfs("export rm", pseudo_path=pseudo)
 
 
 def check_repeats():
@@ -183,6 +204,8 @@ say("an export is added, narrowed, moved and removed")
 check_changes()
 say("odd texts")
 check_texts()
+say("nested pseudo paths, with which Ganesha would not start")
+check_nesting()
 say("commands that were cut off, rights, and secrets")
 check_repeats()
 check_rights()

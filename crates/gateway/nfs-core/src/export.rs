@@ -267,6 +267,22 @@ impl Export {
         Ok(())
     }
 
+    /// Refuses a pseudo path above or below another export's. Ganesha looks the inner one up in the outer one's
+    /// folder, where any client can remove it, and does not start without it.
+    pub fn check_beside<'a>(&self, others: impl IntoIterator<Item = &'a Export>) -> Result<()> {
+        let pseudo = &self.pseudo;
+        let is_nested =
+            |other: &&Export| is_within(pseudo, &other.pseudo) || is_within(&other.pseudo, pseudo);
+
+        let mut others = others.into_iter().filter(|other| other.export_id != self.export_id);
+        match others.find(is_nested) {
+            Some(other) => {
+                invalid(format!("pseudo paths cannot be nested, as {pseudo} and {} are", other.pseudo))
+            }
+            None => Ok(()),
+        }
+    }
+
     fn check_paths(&self) -> Result<()> {
         let Export { path, pseudo, .. } = self;
         check_text("the pseudo path", pseudo)?;

@@ -290,6 +290,16 @@ impl<R: Rados> Store<R> {
                 None => {}
             }
         }
+
+        // Stock's manager admits nested exports. The outer ones are served.
+        let mut checked = std::mem::take(&mut desired.exports);
+        checked.sort_by_key(|keyed| keyed.export.pseudo.len());
+        for keyed in checked {
+            match keyed.export.check_beside(desired.exports.iter().map(|served| &served.export)) {
+                Ok(()) => desired.exports.push(keyed),
+                Err((_, why)) => desired.problems.push(not_served(&keyed.export, &why)),
+            }
+        }
         Ok(Some(desired))
     }
 

@@ -36,6 +36,15 @@ fn check_file_system(file_systems: &impl FileSystems, export: &Export) -> Result
     }
 }
 
+/// For a pseudo path that an export does not have yet.
+fn check_new_pseudo(export: &Export, all: &[Export]) -> Result<()> {
+    // The command `ceph` takes only ASCII, so it could never show or remove that export.
+    if !export.pseudo.is_ascii() {
+        return invalid(format!("pseudo path {} is invalid. It can have only ASCII.", export.pseudo));
+    }
+    export.check_beside(all)
+}
+
 /// Makes the user and the object of an export that has passed its check, or brings them up to date.
 async fn save<R: Rados>(store: &Store<R>, export: &mut Export) -> Result<()> {
     export.cluster_id = store.id.clone();
@@ -109,6 +118,7 @@ pub async fn create<R: Rados>(
     }
 
     export.export_id = free_id(&all)?;
+    check_new_pseudo(&export, &all)?;
     save(store, &mut export).await?;
     let result = json!({
         "bind": export.pseudo, "fs": export.fsal.fs_name, "path": export.path, "cluster": store.id,
@@ -143,6 +153,10 @@ async fn apply_one<R: Rados>(
     let is_former_user = old.is_some_and(|old| old.fsal.user_id == export.fsal.user_id);
     if !export.fsal.user_id.is_empty() && export.fsal.user_id != user && !is_former_user {
         return invalid(format!("export FSAL user_id must be '{user}'"));
+    }
+
+    if old.is_none_or(|old| old.pseudo != export.pseudo) {
+        check_new_pseudo(&export, all)?;
     }
 
     // Access can be narrowed while no MDS is active.
