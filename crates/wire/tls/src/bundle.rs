@@ -18,6 +18,8 @@ use x509_parser::signature_algorithm::SignatureAlgorithm;
 
 /// Rounds of key derivation in a whole archive. OpenSSL's have about 6,000, and Java's up to 250,000.
 const KDF_ROUNDS_MAX: u64 = 400_000;
+/// A CA's clock may be so far ahead of ours, in seconds.
+const CLOCK_SKEW: i64 = 300;
 /// Certificates that come with a key.
 const CHAIN_MAX: usize = 10;
 
@@ -135,6 +137,14 @@ fn check_served(certificate: &X509Certificate<'_>, now: i64) -> anyhow::Result<(
     let name = common_name(certificate).unwrap_or_default();
     let end = certificate.validity().not_after;
     ensure!(now <= end.timestamp(), "the certificate {name:?} expired on {}", day(end));
+
+    let start = certificate.validity().not_before;
+    ensure!(
+        start.timestamp() <= now + CLOCK_SKEW,
+        "the certificate {name:?} is valid only from {}",
+        day(start)
+    );
+
     ensure!(has_strong_signature(certificate), "the signature of {name:?} is weaker than SHA-256");
     ensure!(has_strong_key(certificate), "the key of {name:?} is weaker than RSA of 2048 bits");
     Ok(())

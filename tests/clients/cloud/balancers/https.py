@@ -108,6 +108,7 @@ for cause, reference in {
     "iterations": store(lab, shop.pkcs12("-nomac", "-certpbe", "NONE", "-iter", "400001")),
     "no PKCS#12": store(lab, shop.pem),
     "0 keys": store(lab, shop.pkcs12("-nokeys")),
+    "valid only from": store(lab, Certificate("early.example.com", root, age=-30).pkcs12()),
     "expired on": store(lab, Certificate("late.example.com", root, days=-1).pkcs12()),
     "neither RSA": store(lab, Certificate("ed.example.com", root, ed25519.Ed25519PrivateKey.generate()).pkcs12()),
     "weaker than RSA": store(lab, Certificate("weak.example.com", weak_ca).pkcs12()),

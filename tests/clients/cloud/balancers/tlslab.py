@@ -28,12 +28,14 @@ DAY = datetime.timedelta(days=1)
 class Certificate:
     """One with its key. Without an issuer it is a root."""
 
-    def __init__(self, name: str, issuer: "Certificate | None" = None, key=None, days: int = 90, is_ca: bool = False):
+    def __init__(
+        self, name: str, issuer: "Certificate | None" = None, key=None, days: int = 90, is_ca: bool = False, age: int = 9
+    ):
         self.key = key or ec.generate_private_key(ec.SECP256R1())
         self.subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         self.serial, signer = x509.random_serial_number(), issuer or self
         new = x509.CertificateBuilder(
-            signer.subject, self.subject, self.key.public_key(), self.serial, NOW - 9 * DAY, NOW + days * DAY
+            signer.subject, self.subject, self.key.public_key(), self.serial, NOW - age * DAY, NOW + days * DAY
         )
         is_ca = is_ca or not issuer
         purpose = x509.BasicConstraints(True, None) if is_ca else x509.SubjectAlternativeName([x509.DNSName(name)])
