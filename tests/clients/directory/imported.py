@@ -67,6 +67,9 @@ operator = Operator(target.folder, HOME)
 options = OPENLDAP | {"url": slapd.url, "user_id_attribute": "uid", "group_id_attribute": "cn"}
 assert "none of the 3 users" in operator.apply(options | {"user_id_attribute": "entryUUID"}, code=1)
 operator.apply(options)
+assert "groups would get other ids" in operator.apply(options | {"group_id_attribute": "entryUUID"}, code=1)
+for slip in "default", "CORP":
+    assert "but one named" in operator.apply(options, slip, code=1)
 same(operator.log_in("ann", project=site.shop)[1].answer["token"]["user"]["id"], public_id("user", "ann"))
 same([operator.status("eve", project=project) for project in [site.lab, site.shop]], [201, 401])
 same(operator.all("users")["left (removed)"]["enabled"], False)

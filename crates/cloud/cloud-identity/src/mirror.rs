@@ -153,6 +153,21 @@ impl<'t> Mirror<'t> {
         (!users.is_empty() && users.iter().all(|user| !listing.users.contains_key(&user.id)))
             .then_some(users.len())
     }
+
+    /// The same for the groups with roles that the listing has under other ids.
+    pub fn unmatched_groups(&self, listing: &Listing) -> Option<usize> {
+        let groups = Vec::from_iter(self.all.mirrored_in(self.domain, MirroredKind::Group));
+        if groups.iter().any(|group| listing.groups.contains_key(&group.id)) {
+            return None;
+        }
+
+        // A filter that is changed on purpose brings groups of other names.
+        let names = BTreeSet::from_iter(listing.groups.values().map(|group| &group.name));
+        let records = groups.iter().filter_map(|group| self.all.groups.get(&group.id));
+        let renumbered = records.filter(|group| names.contains(&group.name));
+        let count = renumbered.filter(|group| has_roles(self.all, &Actor::Group(group.id.clone()))).count();
+        (count > 0).then_some(count)
+    }
 }
 
 fn marked_as_removed(name: &str) -> String {
@@ -306,6 +321,12 @@ fn forget(all: &mut Tables, directory: &Directory) -> Result<(), Fault> {
     }
     all.directories.remove(domain);
     Ok(())
+}
+
+/// The domain that a slip in this name would mean: one whose name differs only in case, or whose id it is.
+pub fn domain_like<'t>(all: &'t Tables, name: &str) -> Option<&'t str> {
+    let is_like = |domain: &&Project| domain.id == name || domain.name.to_lowercase() == name.to_lowercase();
+    all.projects.iter().filter(|project| project.is_domain()).find(is_like).map(|domain| domain.name.as_str())
 }
 
 pub fn check_level(state: &State) -> Result<(), Fault> {

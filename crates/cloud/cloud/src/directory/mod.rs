@@ -14,7 +14,9 @@ use crate::bootstrap::random;
 use crate::requests::Requests;
 use anyhow::{Context, anyhow, bail, ensure};
 use cloud_core::CloudEvent;
-use cloud_core::identity::mirror::{DirectoryAction, DirectoryChange, Mirror, Update, check_level, version};
+use cloud_core::identity::mirror::{
+    DirectoryAction, DirectoryChange, Mirror, Update, check_level, domain_like, version,
+};
 use cloud_core::identity::{Directory, DirectoryLogin, DirectoryVerdict, MirroredKind, Tables};
 use cloud_core::members::Command;
 use ldap_core::{Listing, Options, Settings};
@@ -260,6 +262,10 @@ impl Directories {
         check_level(self.requests.raft_group.machine().state()).map_err(|fault| anyhow!(fault.message))?;
 
         let before = self.tables();
+        if let (None, Some(other)) = (before.domain_named(name), domain_like(&before, name)) {
+            bail!("there is no domain {name}, but one named {other}: write that, or choose another name");
+        }
+
         let new_id = || String::from_iter(random()[..16].iter().map(|byte| format!("{byte:02x}")));
         let domain = before.domain_named(name).map_or_else(new_id, str::to_owned);
         let directory = Directory { domain: domain.clone(), options: options.clone(), is_leaving: false };
@@ -271,11 +277,15 @@ impl Directories {
 
         let servers = Servers::new(Settings::parse(&options, &domain)?);
         let (listing, down) = servers.read_all().await.map_err(anyhow::Error::msg)?;
-        if let Some(count) = (Mirror { all: &before, domain: &domain }).unmatched_users(&listing) {
+        let mirror = Mirror { all: &before, domain: &domain };
+        if let Some(count) = mirror.unmatched_users(&listing) {
             bail!(
                 "none of the {count} users that the domain has from a directory is found by its id, so all would \
                  lose their roles. Check user_id_attribute, user_tree_dn and backward_compatible_ids"
             );
+        }
+        if let Some(count) = mirror.unmatched_groups(&listing) {
+            bail!("{count} groups would get other ids, and so lose their roles. Check group_id_attribute");
         }
 
         self.commit(&domain, DirectoryAction::Set { name: name.to_owned(), options }).await?;
