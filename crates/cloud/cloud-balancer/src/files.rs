@@ -10,8 +10,7 @@ use cloud_state::balancer::{Balancer, FilesBy, Listener, Pool, Resource, Tables,
 use cloud_state::table::Row;
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, State, Work, WorkResult};
-use hostnet_core::balancer::settings::SecretRef;
-use hostnet_core::balancer::tls::Pem;
+use hostnet_core::balancer::settings::{Pem, SecretRef};
 use http_core::Fault;
 use std::collections::{BTreeMap, BTreeSet};
 use tls_core::bundle::Converted;

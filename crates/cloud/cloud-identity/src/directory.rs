@@ -1,7 +1,7 @@
 //! Domains with an LDAP directory, as requests meet them: their logins, and the writes that they refuse.
 
-use cloud_state::identity::{DirectoryLogin, DirectoryVerdict, Group, Tables, User};
-use cloud_state::{Ctx, Halt, Password, Work, WorkResult};
+use cloud_state::identity::{Group, Tables, User};
+use cloud_state::{Ctx, DirectoryLogin, DirectoryVerdict, Halt, Password, Work, WorkResult};
 use http_core::Fault;
 use ldap_core::DEFAULT_DOMAIN;
 

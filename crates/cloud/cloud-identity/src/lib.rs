@@ -39,8 +39,9 @@ mod users;
 
 pub use bootstrap::{BootstrapOptions, begin, housekeeping, register};
 pub use cloud_state::identity::IMPORTED_HASH;
-pub use cloud_state::identity::{Directory, DirectoryLogin, DirectoryVerdict, MirroredKind, Tables};
+pub use cloud_state::identity::{Directory, MirroredKind, Tables};
 pub use cloud_state::identity::{Provider, Question};
+pub use cloud_state::{DirectoryLogin, DirectoryVerdict};
 pub use own_tokens::admin_token;
 pub use passwords::nobodys;
 pub use tokens::authenticate;

@@ -47,4 +47,4 @@ pub use local_state::{Ceph, HostFailure, LocalState, Options};
 pub use service::Service;
 pub use state::State;
 pub use timestamp::Timestamp;
-pub use work::{Password, Work, WorkResult};
+pub use work::{DirectoryLogin, DirectoryVerdict, Password, Work, WorkResult};

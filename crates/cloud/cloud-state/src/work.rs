@@ -1,7 +1,7 @@
 //! [`Work`]: what takes too long for the machine's thread. A handler that needs some stops
 //! ([`crate::ctx::Halt::Work`]), and runs again from its beginning when it is done.
 
-use crate::identity::{DirectoryLogin, DirectoryVerdict, Provider, Question};
+use crate::identity::{Provider, Question};
 use crate::storage::CephPool;
 use crate::volume::FoundImage;
 use std::fmt;
@@ -30,6 +30,23 @@ impl fmt::Debug for Password {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")
     }
+}
+
+/// A password that a domain's directory is asked about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DirectoryLogin {
+    pub domain: String,
+    pub name: String,
+    pub password: Password,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DirectoryVerdict {
+    /// With the user's id. Its record and memberships are up to date.
+    Accepted(String),
+    Refused,
+    /// The log has the cause, which is none of a stranger's business.
+    Unavailable,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

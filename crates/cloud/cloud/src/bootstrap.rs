@@ -5,6 +5,7 @@
 
 use crate::backends::{Definitions, ini};
 use crate::host_settings::cpu_choice;
+use crate::random::random;
 use crate::{folder, passwords};
 use anyhow::{Context, ensure};
 use base64::Engine;
@@ -24,12 +25,6 @@ use std::time::Duration;
 use types::conf::ConfFile;
 
 const REGION: &str = "RegionOne";
-
-pub fn random() -> [u8; 32] {
-    let mut bytes = [0; 32];
-    System::random(&mut bytes);
-    bytes
-}
 
 /// The cloud's secret. With it the store can be read, and without it the store is worth nothing.
 pub fn secret(dir: &Path) -> anyhow::Result<Secrets> {

@@ -3,11 +3,12 @@
 
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
-use crate::bootstrap::{self, random};
+use crate::bootstrap;
 use crate::directory::cli::DirectoryCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::JoinFile;
+use crate::random::random;
 use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::Subcommand;

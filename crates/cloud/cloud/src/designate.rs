@@ -4,7 +4,7 @@
 //! description and the value that it got is ever deleted, and none is ever updated. So a job can run twice,
 //! and what users have made or changed stays.
 
-use crate::bootstrap::random;
+use crate::random::random;
 use crate::requests::Requests;
 use anyhow::{Context, ensure};
 use cloud_core::identity::admin_token;

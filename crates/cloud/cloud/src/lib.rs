@@ -45,6 +45,7 @@ mod ownership;
 mod passwords;
 mod peers;
 mod rados_thread;
+mod random;
 mod requests;
 mod run;
 pub mod saved_site;

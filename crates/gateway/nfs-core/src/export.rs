@@ -267,8 +267,8 @@ impl Export {
         Ok(())
     }
 
-    /// Refuses a pseudo path above or below another export's. Ganesha looks the inner one up in the outer one's
-    /// folder, where any client can remove it, and does not start without it.
+    /// Refuses a pseudo path above or below another export's. Ganesha looks the inner one up in the outer
+    /// one's folder, where any client can remove it, and does not start without it.
     pub fn check_beside<'a>(&self, others: impl IntoIterator<Item = &'a Export>) -> Result<()> {
         let pseudo = &self.pseudo;
         let is_nested =

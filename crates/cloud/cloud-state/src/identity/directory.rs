@@ -4,7 +4,6 @@
 
 use super::rows::{Group, GroupsBy, ProjectsBy, Tables, User, UsersBy};
 use crate::table::Row;
-use crate::work::Password;
 use ldap_core::{DEFAULT_DOMAIN, Options};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -59,23 +58,6 @@ impl Row for Mirrored {
     fn key(&self) -> String {
         self.kind.key(&self.domain, &self.id)
     }
-}
-
-/// A password that a domain's directory is asked about.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirectoryLogin {
-    pub domain: String,
-    pub name: String,
-    pub password: Password,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DirectoryVerdict {
-    /// With the user's id. Its record and memberships are up to date.
-    Accepted(String),
-    Refused,
-    /// The log has the cause, which is none of a stranger's business.
-    Unavailable,
 }
 
 fn is_hex(id: &str, digits: usize) -> bool {

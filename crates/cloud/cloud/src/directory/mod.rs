@@ -10,7 +10,7 @@ mod servers;
 mod thread;
 mod trust;
 
-use crate::bootstrap::random;
+use crate::random::random;
 use crate::requests::Requests;
 use anyhow::{Context, anyhow, bail, ensure};
 use cloud_core::CloudEvent;

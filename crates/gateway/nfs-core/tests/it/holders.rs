@@ -112,15 +112,10 @@ impl Host {
         let clock = self.clock(now);
         let sent = if bug == Some(Bug::CountsFromTheAnswer) { clock } else { sent };
         match (reply, &mut self.tenure) {
-            (Reply::Read(version, record), _) => {
-                if self.standby.should_claim(clock, version, &record) {
-                    let holder = Holder { host: String::new(), id: 0, address: ([0; 4], 0).into() };
-                    self.send(
-                        now,
-                        Request::Claim(version, record.claimed_by(holder, clock.as_secs() as u32)),
-                        delay,
-                    );
-                }
+            (Reply::Read(version, record), _) if self.standby.should_claim(clock, version, &record) => {
+                let holder = Holder { host: String::new(), id: 0, address: ([0; 4], 0).into() };
+                let claimed = record.claimed_by(holder, clock.as_secs() as u32);
+                self.send(now, Request::Claim(version, claimed), delay);
             }
             (Reply::Claimed(epoch), _) => self.tenure = Some((Tenure::claimed(sent), epoch)),
             (Reply::Renewed, Some((tenure, _))) => tenure.renewed(clock, sent),

@@ -19,7 +19,7 @@ use crate::plan::{Route, RouterInterface};
 use core::net::IpAddr;
 use health::{Probe, ProxyHeader};
 use serde::{Deserialize, Serialize};
-use settings::{Action, Algorithm, Listener, Member, Monitor, Policy, Pool, Protocol, Rule, Timeouts};
+use settings::{Action, Algorithm, Listener, Member, Monitor, Pem, Policy, Pool, Protocol, Rule, Timeouts};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A load balancer. It has only those items that are administratively up.
@@ -43,7 +43,7 @@ pub struct Balancer {
     pub rules: Vec<Item<Rule>>,
     /// The keys and certificates of its listeners and pools, by their names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub files: BTreeMap<String, tls::Pem>,
+    pub files: BTreeMap<String, Pem>,
 }
 
 /// A part of a balancer.

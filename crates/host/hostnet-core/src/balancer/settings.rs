@@ -5,6 +5,7 @@ use core::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// Enums whose values have Octavia's names.
 macro_rules! string_enum {
@@ -92,6 +93,17 @@ impl Listener {
     /// The protocol that carries it.
     pub fn transport(&self) -> &'static str {
         if self.protocol == Protocol::Udp { "udp" } else { "tcp" }
+    }
+}
+
+/// Certificates, a key or a CRL. It is never printed.
+#[derive(Serialize, Deserialize, Clone, PartialEq, Eq)]
+#[serde(transparent)]
+pub struct Pem(pub String);
+
+impl fmt::Debug for Pem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Pem")
     }
 }
 

@@ -199,7 +199,7 @@ fn with_certificates(names: &[&str]) -> Balancer {
     let listener = &mut balancer.listeners[0].settings;
     listener.protocol = Protocol::TerminatedHttps;
     listener.tls = Some(ListenerTls { sni: names.iter().map(secret).collect(), ..ListenerTls::default() });
-    balancer.files = names.iter().map(|name| ((*name).into(), tls::Pem("hush".into()))).collect();
+    balancer.files = names.iter().map(|name| ((*name).into(), settings::Pem("hush".into()))).collect();
     balancer
 }
 

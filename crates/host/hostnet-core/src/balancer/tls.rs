@@ -7,9 +7,8 @@ use super::settings::{
     Alpn, ClientAuthentication, Hsts, ListenerTls, Pool, Protocol, SecretRef, Tls, TlsVersion,
 };
 use super::{Balancer, Item};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt::{self, Write};
+use std::fmt::Write;
 
 const FILE: &str = "file:";
 
@@ -34,17 +33,6 @@ const OLDER_CIPHERS: &str = "ECDHE-ECDSA-AES128-SHA256 ECDHE-RSA-AES128-SHA256 E
 
 /// The lines of the section `global`. Without the second, the ciphers of DHE would never be chosen.
 pub(super) const GLOBAL: &str = "ssl-load-extra-files none\ntune.ssl.default-dh-param 2048\n";
-
-/// Certificates, a key or a CRL. It is never printed.
-#[derive(Serialize, Deserialize, Clone, PartialEq, Eq)]
-#[serde(transparent)]
-pub struct Pem(pub String);
-
-impl fmt::Debug for Pem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Pem")
-    }
-}
 
 /// True for a cipher of TLS 1.3.
 pub fn is_suite(name: &str) -> bool {
