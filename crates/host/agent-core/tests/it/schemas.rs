@@ -129,6 +129,7 @@ fn undescribed(
     match response["content"]["application/json"].get("schema") {
         Some(_) if answer.body.is_empty() && response["x-may-be-empty"] == true => None,
         Some(schema) => misfit(schema, &answer.value(), &format!("{user}: {line}: ")),
+        None if response["content"].get("application/octet-stream").is_some() => None,
         None => {
             (!answer.body.is_empty() && responses.get("2XX").is_none()).then(|| format!("{line}: a body"))
         }
