@@ -50,6 +50,7 @@ as_alice() { smbclient "//localhost/$1" -U alice%first-secret -c "$2"; }
 as_bob() { smbclient "//localhost/$1" -U bob%second-secret -c "$2"; }
 # fuse USER FOLDER: mounts the root of the file system with one of the guide's keys.
 fuse() { mkdir -p "$2"; ceph-fuse --conf /etc/samba/ceph.conf --id "$1" "$2"; }
+is_full() { [[ $(as_alice "$1" 'put twice' 2>&1) == *NT_STATUS_DISK_FULL* ]]; }
 active_mds() { ceph fs dump -f json 2>/dev/null | jq -r '.filesystems[].mdsmap.info[] | select(.state == "up:active").name'; }
 has_standby() { ceph mds stat | grep -q 'up:active.* 1 up:standby'; }
 
@@ -100,7 +101,8 @@ for share in team scans; do
   say "$share: the quota holds"
   as_alice $share 'del whole'
   ceph fs subvolume resize cephfs $share $((32 << 20)) >/dev/null
-  expect_fail 1 NT_STATUS_DISK_FULL as_alice $share 'put twice'
+  # A mount learns of a new quota, and of the bytes in use, after a delay.
+  wait_until $((20 * PATIENCE)) "a write beyond the quota is refused" is_full $share
   as_alice $share 'del twice'
   ceph fs subvolume resize cephfs $share inf >/dev/null
 done
