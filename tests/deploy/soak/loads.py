@@ -92,6 +92,7 @@ class Objects(Load):
     def __init__(self, cluster, pool):
         super().__init__(f"objects in {pool}")
         self.pool = cluster.open_ioctx(pool)
+        self.closers = [self.pool.close]
 
     def write(self, slot, data):
         self.pool.write_full(f"slot{slot}", data)
@@ -109,8 +110,9 @@ class Image(Load):
         import rbd
 
         super().__init__(f"image {name}")
-        self.image = rbd.Image(cluster.open_ioctx(pool), name)
-        self.closers = [self.image.close]
+        ioctx = cluster.open_ioctx(pool)
+        self.image = rbd.Image(ioctx, name)
+        self.closers = [self.image.close, ioctx.close]
 
     def write(self, slot, data):
         self.image.write(data, slot * 7 * self.SIZE)

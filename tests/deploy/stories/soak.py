@@ -57,6 +57,7 @@ class Site(Cloud):
 
     def __init__(self, lab, files):
         self.files, self.spares = files, dict.fromkeys(STORAGE_HOSTS, "sdd")
+        self.clients = []
         Disk.can_hang = True
         sh(f'strip -o {WORK}/shared/released "{os.environ["LAST_RELEASED"]}"')
         super().__init__(lab, program="/lab/released")
@@ -89,6 +90,7 @@ class Site(Cloud):
         options = {"keyring": str(self.folder / "ceph.client.admin.keyring"), "rbd_cache": "false", "log_file": ""}
         cluster = rados.Rados(conffile=str(self.folder / "ceph.conf"), conf=options)
         cluster.connect()
+        self.clients.append(cluster)
         return cluster
 
     def balance(self):
@@ -187,6 +189,9 @@ def soak(site):
     for load in running:
         load.finish()
         print(f"  {load.name:18} {load.rounds:6} rounds {load.errors:4} errors, longest pause {load.longest_pause:.0f} s")
+    for client in site.clients:
+        client.shutdown()
+
     check_backups(site, [load for load in running if isinstance(load, loads.Volume)])
     check_compression(site)
     healthy(site.admin, 6)

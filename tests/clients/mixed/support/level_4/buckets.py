@@ -1,4 +1,4 @@
-"""S3's format 2: limits, a former master key, IAM, a topic with a waiting event, a website, and Swift's records."""
+"""S3's format 2: limits, a former master key, IAM and OIDC, a waiting event, a website, Swift, and a deleted project."""
 
 import hmac
 import http.client
@@ -9,14 +9,18 @@ from contextlib import closing
 import boto3
 from botocore.config import Config
 from contents import digest, pattern
+from issuer import Signer
 from o_http import LIMIT, Cloud, same, wait
-from program import loligo, report
+from program import loligo, report, without
 
 ADDRESS = "127.0.0.1:17480"
+IDENTITY = "/identity/v3"
 OBJECTS = ["index.html", "sealed"]
 # The name is invalid in S3.
 CONTAINER = "Reports"
 URL_KEY = "saved"
+ISSUER = "https://127.0.0.1:9/saved"
+NEVER = 2**32 - 1
 
 
 def allowing(action, **more):
@@ -39,7 +43,7 @@ class Part:
         self.folder = folder
         exported = dict(re.findall(r"(AWS_\w+)='?([^'\s]+)", (folder / "s3rc").read_text()))
         keys = exported["AWS_ACCESS_KEY_ID"], exported["AWS_SECRET_ACCESS_KEY"]
-        self.s3, self.iam, self.sns = (self.client(service, *keys) for service in ["s3", "iam", "sns"])
+        self.s3, self.iam, self.sns, self.sts = (self.client(service, *keys) for service in ["s3", "iam", "sns", "sts"])
 
         self.swift = Cloud(folder)
         self.swift.address = ADDRESS
@@ -82,6 +86,27 @@ class Part:
         iam.create_role(RoleName="saved", AssumeRolePolicyDocument=allowing("sts:AssumeRole", Principal={"AWS": "*"}))
         (self.folder / "reader.json").write_text(json.dumps(plain(iam.create_access_key(UserName="reader")["AccessKey"])))
 
+    def fill_oidc(self):
+        signer = Signer(self.folder)
+        loligo(f"s3 oidc allow {ISSUER} --keys {self.folder}/keys.json")
+        provider = self.iam.create_open_id_connect_provider(Url=ISSUER, ClientIDList=["saved"], ThumbprintList=[])
+
+        trust = allowing("sts:AssumeRoleWithWebIdentity", Principal={"Federated": provider["OpenIDConnectProviderArn"]})
+        self.iam.create_role(RoleName="pod", AssumeRolePolicyDocument=trust)
+        (self.folder / "pod.token").write_text(signer.token(iss=ISSUER, aud="saved", sub="pod", exp=NEVER))
+
+    def fill_deleted_project(self):
+        cloud = Cloud(self.folder)
+        project = cloud.ok("POST", f"{IDENTITY}/projects", {"project": {"name": "deleted"}})["project"]["id"]
+        user = cloud.ok("POST", f"{IDENTITY}/users", {"user": {"name": "former"}})["user"]["id"]
+        [role] = cloud.ok("GET", f"{IDENTITY}/roles?name=member")["roles"]
+        cloud.ok("PUT", f"{IDENTITY}/projects/{project}/users/{user}/roles/{role['id']}")
+
+        key = cloud.ok("POST", f"{IDENTITY}/users/{user}/credentials/OS-EC2", {"tenant_id": project})["credential"]
+        self.client("s3", key["access"], key["secret"]).create_bucket(Bucket="orphaned")
+        cloud.ok("DELETE", f"{IDENTITY}/projects/{project}")
+        same([fate["closed"] for fate in report("s3 deleted-projects --json")], [True])
+
     def fill_swift(self):
         self.put(CONTAINER, headers={"x-container-read": ".r:saved.test", "x-container-meta-temp-url-key": URL_KEY})
         segments = [f"{CONTAINER}/segments/{number}" for number in range(2)]
@@ -91,10 +116,13 @@ class Part:
         self.put(f"{CONTAINER}/dynamic", headers={"x-object-manifest": f"{CONTAINER}/segments/"})
 
     def fill(self):
-        loligo("s3 limits set --user-size 1G --retention-days 366 --deleted-project-days 30")
+        # No later test must find the deleted project purged.
+        loligo("s3 limits set --user-size 1G --retention-days 366 --deleted-project-days 36500")
         self.fill_bucket()
         self.fill_iam()
+        self.fill_oidc()
         self.fill_swift()
+        self.fill_deleted_project()
         loligo(f"s3 replace-master-key {self.folder}/new-master-key")
 
     def show_topic(self):
@@ -113,6 +141,9 @@ class Part:
             "objects": [digest(self.s3.get_object(Bucket="saved", Key=key)["Body"].read()) for key in OBJECTS],
             "topic": self.show_topic(),
             "iam": [plain(listed()) for listed in [self.iam.list_users, self.iam.list_groups, self.iam.list_roles]],
+            "issuers": report("s3 oidc list --json"),
+            "providers": plain(self.iam.list_open_id_connect_providers()),
+            "deleted projects": without(report("s3 deleted-projects --json"), "purged_in_days"),
             "large objects": [digest(self.swift.ok("GET", path)) for path in large],
         }
 
@@ -121,8 +152,12 @@ class Part:
         reader = self.client("s3", key["AccessKeyId"], key["SecretAccessKey"])
         same(reader.get_object(Bucket="saved", Key="index.html")["Body"].read(), b"saved")
 
-        path, expires = f"{self.account}/{CONTAINER}/static", 2**32 - 1
-        signature = hmac.new(URL_KEY.encode(), f"GET\n{expires}\n{path}".encode(), "sha256").hexdigest()
-        same(anonymous_status(f"{path}?temp_url_sig={signature}&temp_url_expires={expires}"), 200)
+        role, token = self.iam.get_role(RoleName="pod")["Role"]["Arn"], (self.folder / "pod.token").read_text()
+        session = self.sts.assume_role_with_web_identity(RoleArn=role, RoleSessionName="saved", WebIdentityToken=token)
+        same(session["SubjectFromWebIdentityToken"], "pod")
+
+        path = f"{self.account}/{CONTAINER}/static"
+        signature = hmac.new(URL_KEY.encode(), f"GET\n{NEVER}\n{path}".encode(), "sha256").hexdigest()
+        same(anonymous_status(f"{path}?temp_url_sig={signature}&temp_url_expires={NEVER}"), 200)
         same(anonymous_status(path, referer="http://saved.test/"), 200)
         same(anonymous_status(path), 401)

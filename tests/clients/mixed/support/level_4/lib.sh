@@ -28,5 +28,6 @@ trap clean_up EXIT
 up() { "$LOLIGO" up --dir "$D" --steward >/dev/null; }
 # level_4 ACTION: see main.py.
 level_4() {
-  PYTHONPATH="$SUPPORT:$SUPPORT/../..:$SUPPORT/../../directory/support" /usr/bin/python3 -B "$LEVEL_4/main.py" "$1" "$D"
+  local clients=$SUPPORT/../..
+  PYTHONPATH="$SUPPORT:$clients:$clients/directory/support:$clients/s3/support" /usr/bin/python3 -B "$LEVEL_4/main.py" "$1" "$D"
 }

@@ -1,4 +1,4 @@
-"""What format level 4 adds to a saved cluster. Its maps turn Ceph 16's clients away, so LOLIGO is its only client of RADOS.
+"""What format level 4 adds to a saved cluster. Its maps turn Ceph 16's clients away, so only LOLIGO reads its storage.
 
 main.py fill DIR         makes it
 main.py append DIR       changes it, for the journals
@@ -28,6 +28,7 @@ def main(action, folder):
 
     match action:
         case "fill":
+            steward.fill_files()
             for part in parts.values():
                 part.fill()
         case "append":

@@ -12,6 +12,14 @@ def loligo(line, stdin=b""):
     return done.stdout
 
 
+def said(line, code):
+    """All that a command prints, which must end with this code."""
+    words = [os.environ["LOLIGO"], *shlex.split(line)]
+    done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    assert done.returncode == code, f"FAILED: {line}: {done.stdout}"
+    return done.stdout
+
+
 def report(line):
     return json.loads(loligo(line))
 

@@ -1,11 +1,37 @@
 """The steward's new settings, a store with backups of a bucket and of a file system, and a restore by the API."""
 
+import os
 import time
 
-from o_http import Cloud, wait
-from program import loligo, report, without
+from o_http import Cloud, same, wait
+from program import loligo, report, said, without
 
 API = "/backup/v1"
+# Behind a hole that takes a long blob of zeros.
+ISLAND, ISLAND_OBJECT = b"island", 70
+LEFT_OUT = "is without /huge"
+
+
+def fill_files():
+    """It needs Ceph 16's client, so it comes before the new maps."""
+    import cephfs
+
+    loligo(f"ceph fs set cephfs max_file_size {1 << 50}")
+    with cephfs.LibCephFS(conffile=os.environ["CEPH_CONF"]) as fs:
+        for name in [b"sparse", b"huge"]:
+            fs.close(fs.open(name, "w", 0o600))
+        fs.truncate(b"huge", 257 << 40)
+
+        sparse = fs.open(b"sparse", "r+")
+        fs.write(sparse, ISLAND, ISLAND_OBJECT << 22)
+        fs.fsync(sparse, 0)
+        fs.close(sparse)
+
+
+def islands():
+    rados = "rados -p cephfs.cephfs.data"
+    names = [name for name in loligo(f"{rados} ls").decode().split() if name.endswith(f".{ISLAND_OBJECT:08x}")]
+    return [loligo(f"{rados} get {name} -") for name in names]
 
 
 class Part:
@@ -35,7 +61,7 @@ class Part:
         loligo("schedule add saved backup bucket:saved fs:cephfs:/ --when 'monthly 1 02:30' --store saved")
 
         loligo("ceph fs subvolume create cephfs saved --size 1048576")
-        loligo("backup create storage")
+        assert LEFT_OUT in said("backup create storage", code=1)
         self.restore_volume()
 
     def show(self):
@@ -51,5 +77,8 @@ class Part:
 
         # A restore takes no name twice.
         copy = f"copy-{time.time_ns()}"
-        loligo(f"backup restore {self.backup_of('fs:cephfs:/')} --to fs:cephfs:/{copy}")
+        before = islands()
+        assert LEFT_OUT in said(f"backup restore {self.backup_of('fs:cephfs:/')} --to fs:cephfs:/{copy}", code=0)
+        same(islands(), [*before, ISLAND])
+
         loligo(f"backup restore {self.backup_of('bucket:saved')} --to bucket:{copy}")
