@@ -141,7 +141,7 @@ def a_volume_is_restored(site, dice):
     until("the volume is made", lambda: api("GET", f"{volumes}/{volume}")["volume"]["status"] == "available")
 
     image = f"volumes/volume-{volume}"
-    checksum = f"loligo rbd export --no-progress {image} - | head -c 64M | cksum"
+    checksum = f"loligo rbd export --no-progress {image} - | cksum"
     saved = admin(checksum)
     admin(f"loligo backup create volume:{volume}")
     admin(f"loligo rbd bench --io-type write --io-size 64K --io-total 4M {image}")
@@ -151,7 +151,7 @@ def a_volume_is_restored(site, dice):
     backups = json.loads(admin(f"loligo backup list --json volume:{volume}"))
     [backup] = [backup["id"] for backup in backups if backup["schedule"] == "manual"]
     admin(f"loligo backup restore {backup} --in-place")
-    assert admin(checksum) == saved
+    admin(checksum, saved)
     admin(f"loligo backup forget {backup}")
     api("DELETE", f"{volumes}/{volume}")
 
