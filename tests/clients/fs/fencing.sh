@@ -2,6 +2,7 @@
 # A range on the blocklist, as ceph-csi fences a node: its watches end, its mounts are evicted, its I/O fails, and others go on.
 # loligo-only
 # needs-stock-mds
+# needs-ceph-20
 [ -n "${FENCING_NETWORK:-}" ] || FENCING_NETWORK=1 CEPH_CONF='' exec unshare --net bash "$0"
 # shellcheck source=tests/clients/fs/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -12,6 +13,8 @@ connect_from() { ip route replace table local local 127.0.0.1 dev lo src "$1"; }
 watchers_are() { rados -p data listwatchers object >"$T/watchers" && [ "$(grep -c =127.0.9.5: "$T/watchers")" = "$1" ]; }
 sessions_are() { [ "$(ceph tell mds.a session ls | jq length)" = "$1" ]; }
 csi() { command ceph --id csi --keyring "$T/csi" osd blocklist range "$@"; }
+# The file of `getmap` has Ceph 20's pools, which Ceph 16's tool cannot decode.
+print_map() { unshare --mount sh -ec 'mount --bind "$1" "$0/tmp"; chroot "$0" osdmaptool --print /tmp/map' "$CEPH_20" "$T"; }
 
 fs_up
 mds_start a; await_active a
@@ -37,7 +40,7 @@ expect_fail 1 "after transport endpoint shutdown" rados -p data put object /etc/
 echo after >>"$T/other/file"
 same "$(cat "$T/other/file")" $'before\nafter'
 ceph osd getmap -o "$T/map" 2>/dev/null
-same "$(osdmaptool --print "$T/map" 2>/dev/null | grep ^range)" "$(ceph osd dump | grep '^range blocklist cidr:127.0.9.0:0/24 ')" "stock's reading of the map"
+same "$(print_map 2>/dev/null | grep ^range)" "$(ceph osd dump | grep '^range blocklist cidr:127.0.9.0:0/24 ')" "stock's reading of the map"
 
 say "the fence is lifted"
 csi rm 127.0.9.0/24
