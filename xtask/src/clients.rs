@@ -32,6 +32,16 @@ const FETCHED: &[(&str, &str, Fetch)] = &[
     ("needs-python-tools", "PYTHON_TOOLS", packages::python_tools),
 ];
 
+/// The roots of Debian that scripts enter. A tier fetches each ahead: most scripts have no network.
+pub const ROOTS: [&str; 5] = ["debian-13", "ceph-14", "ceph-18", "ceph-20", "other-services"];
+
+/// Makes what the directive `needs-NAME` gives a script, and answers where it is.
+pub fn fetch(name: &str) -> anyhow::Result<PathBuf> {
+    let row = FETCHED.iter().find(|(directive, ..)| directive.strip_prefix("needs-") == Some(name));
+    let (_, _, fetch) = row.with_context(|| format!("no script needs {name:?}"))?;
+    fetch()
+}
+
 /// Short and long forms: what the scripts read from the environment, unless the caller has set it.
 fn environment(short: bool) -> [(&'static str, &'static str); 3] {
     if short {

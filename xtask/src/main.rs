@@ -45,7 +45,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "build",
-        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages [--long] | --horizon | --python-tools]",
+        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages [--long] | --horizon | --python-tools | --root NAME]",
         run: prepare::task,
     },
     Task {

@@ -3,7 +3,7 @@
 use crate::build::{Profile, released};
 use crate::cluster::Kind;
 use crate::test::jobs::{self, Tier};
-use crate::{client_lib, packages, releases};
+use crate::{client_lib, clients, packages, releases};
 use anyhow::bail;
 
 /// Packages with a program or an example that tests run.
@@ -12,19 +12,15 @@ const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "r
 /// Most scripts run in a network of their own, where they cannot reach apt.
 fn install_for(tier: Tier) -> anyhow::Result<()> {
     let scripts = jobs::scripts_of(tier)?;
-    let scripts = || scripts.iter().filter(|script| !script.has_directive("downloads"));
+    let offline = scripts.iter().filter(|script| !script.has_directive("downloads"));
     let mut wanted = packages::ALL.concat();
-    wanted.extend(scripts().flat_map(|script| script.packages(Kind::Loligo)));
+    wanted.extend(offline.flat_map(|script| script.packages(Kind::Loligo)));
     wanted.sort_unstable();
 
     wanted.dedup();
     packages::ensure(&wanted)?;
     packages::guest_kernel()?;
     packages::browser_python()?;
-    if scripts().any(|script| script.has_directive("needs-debian-13")) {
-        packages::debian_13()?;
-    }
-
     Ok(())
 }
 
@@ -51,8 +47,10 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
         [flag, tier] if flag == "--packages" && tier == "--long" => install_for(Tier::Long)?,
         [flag] if flag == "--horizon" => packages::ensure(packages::HORIZON)?,
         [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
+        [flag, name] if flag == "--root" => println!("{}", clients::fetch(name)?.display()),
         _ => bail!(
-            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages [--long] | --horizon | --python-tools]"
+            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages [--long] | --horizon | \
+             --python-tools | --root NAME]"
         ),
     }
 

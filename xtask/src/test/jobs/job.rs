@@ -1,6 +1,6 @@
 //! What a job is, what it needs of the machine, and what its result depends on.
 
-use crate::clients::Script;
+use crate::clients::{ROOTS, Script};
 use crate::test::changes::Input;
 use crate::test::schedule::Needs;
 use crate::test::scripts::{Row, Runs, SCRIPTS};
@@ -243,7 +243,7 @@ pub(super) fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> 
             job = job.after(&["build"]);
         }
 
-        for preparation in ["python-tools", "horizon"] {
+        for preparation in ["python-tools", "horizon"].into_iter().chain(ROOTS) {
             if script.has_directive(&format!("needs-{preparation}")) {
                 job = job.after(&[preparation]);
             }

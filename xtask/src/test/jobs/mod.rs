@@ -6,7 +6,7 @@ mod long;
 mod short;
 
 use super::scripts::{SCENARIOS, SCRIPTS};
-use crate::clients::Script;
+use crate::clients::{ROOTS, Script};
 use crate::{util, workspace};
 use anyhow::ensure;
 pub use job::{Job, Tier, scripts_of};
@@ -33,16 +33,26 @@ pub fn ensure_all_have_rows() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Adds a job that fetches each root of Debian that a script enters, before the first such script.
+fn add_roots(jobs: &mut Vec<Job>) {
+    for root in ROOTS {
+        let Some(first) = jobs.iter().position(|job| job.needs.after.contains(&root)) else { continue };
+        let fetch = Job::new(root, "", &format!("xtask build --root {root}"), 200, 0.6);
+        jobs.insert(first, fetch.after(&["packages"]));
+    }
+}
+
 /// The jobs of a tier. Each stands behind those that it comes after.
 pub fn of(tier: Tier) -> anyhow::Result<Vec<Job>> {
-    let jobs = match tier {
+    let mut jobs = match tier {
         Tier::Short => short::jobs(),
         Tier::Long => long::jobs(),
         Tier::Gate => gate::jobs(),
-    };
+    }?;
+    add_roots(&mut jobs);
 
     let with_source = |job: Job| if job.is_preparation() { job } else { job.reading(&tier.source()) };
-    Ok(jobs?.into_iter().map(with_source).collect())
+    Ok(jobs.into_iter().map(with_source).collect())
 }
 
 #[cfg(test)]
@@ -80,6 +90,14 @@ mod tests {
                 assert_eq!(job.inputs.iter().find(|input| !exists(input)), None, "{}", job.name);
             }
         }
+    }
+
+    #[test]
+    fn a_script_without_a_network_waits_for_its_roots() {
+        let all = of(Tier::Long).unwrap();
+        let job = all.iter().find(|job| job.name == "mixed/upgrade_clients@0.4").unwrap();
+        assert!(job.is_isolated);
+        assert!(["ceph-14", "ceph-18", "ceph-20"].iter().all(|root| job.needs.after.contains(root)));
     }
 
     #[test]
