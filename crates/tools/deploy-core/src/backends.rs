@@ -107,12 +107,18 @@ impl Backends {
             .collect()
     }
 
-    /// The `ceph.conf` and the keyring of each backend that lies in another cluster.
+    /// The `ceph.conf` and the keyring of each backend that lies in another cluster. A backend may also name
+    /// the deployed cluster's files, which `apply` makes.
     pub fn files_of_other_clusters(&self) -> Vec<String> {
         let files = |options: &BTreeMap<String, String>| {
             Some([options.get(CEPH_CONF)?.clone(), options[KEYRING].clone()])
         };
-        self.0.values().filter_map(files).flatten().collect()
+        let own_keyrings: Vec<String> = self.own_pools().keys().map(|user| files::keyring(user)).collect();
+        let is_made = |file: &String| {
+            [files::CONF, files::ADMIN, files::CINDER].contains(&file.as_str()) || own_keyrings.contains(file)
+        };
+
+        self.0.values().filter_map(files).flatten().filter(|file| !is_made(file)).collect()
     }
 
     /// As sections of `cinder.conf`.

@@ -25,7 +25,9 @@ fn deploy(dir: &TempDir, line: &str) -> Run {
 fn a_sound_file_passes_without_the_files_that_apply_makes() {
     let tables = format!(
         "{SCHEDULE}when = 'daily 02:30'\ntimezone = 'Europe/Berlin'\n[stores.nas]\nurl = '/mnt/nas'\n\
-         [notify.chat]\nwebhook_file = 'hook'\n[backends.fast]\n"
+         [notify.chat]\nwebhook_file = 'hook'\n[backends.fast]\n\
+         [backends.same]\nrbd_ceph_conf = 'ceph.conf'\nrbd_keyring_conf = 'ceph.client.cinder.keyring'\n\
+         [backends.too]\nrbd_ceph_conf = 'ceph.conf'\nrbd_keyring_conf = 'ceph.client.cinder-fast.keyring'\n"
     );
     let dir = folder(&tables, &[("hook", "\u{feff}https://chat.example.org/x\r\n")]);
 
