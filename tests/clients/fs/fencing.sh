@@ -14,6 +14,7 @@ watchers_are() { rados -p data listwatchers object >"$T/watchers" && [ "$(grep -
 sessions_are() { [ "$(ceph tell mds.a session ls | jq length)" = "$1" ]; }
 csi() { command ceph --id csi --keyring "$T/csi" osd blocklist range "$@"; }
 # The file of `getmap` has Ceph 20's pools, which Ceph 16's tool cannot decode.
+# shellcheck disable=SC2016
 print_map() { unshare --mount sh -ec 'mount --bind "$1" "$0/tmp"; chroot "$0" osdmaptool --print /tmp/map' "$CEPH_20" "$T"; }
 
 fs_up
