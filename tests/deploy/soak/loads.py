@@ -43,7 +43,8 @@ class Load(threading.Thread):
     def content(self, slot, version):
         """Two of three versions compress well, so compressed and plain extents replace each other."""
         dice = random.Random(f"{self.name} {slot} {version}")
-        unit = dice.randbytes(min(self.SIZE, 1000) if version % 3 else self.SIZE)
+        # It is text, since an OSD's sample of repeated random bytes looks random.
+        unit = dice.randbytes(500).hex().encode() if version % 3 else dice.randbytes(self.SIZE)
         return (unit * (self.SIZE // len(unit) + 1))[: self.SIZE]
 
     def check(self, slot, found):
