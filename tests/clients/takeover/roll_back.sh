@@ -13,7 +13,7 @@ is_ceph_alone() {
   same "$(ls -A "$STATE")" "" "the takeover's folder"
   expect_unchanged "$T/settings" settings
   expect_unchanged "$T/contents" contents show
-  wait_until $((120 * PATIENCE)) "the PGs are not clean" pgs_are_clean
+  await_clean_pgs
 }
 
 say "a cluster with images, objects and a file system"
@@ -29,7 +29,7 @@ stock rbd create --size 1M --image-feature exclusive-lock,journaling vms/journal
 stock rbd group snap create vms/pair@both
 stock rbd mirror pool enable base image
 ceph tell mon.h2 config set mon_allow_pool_delete false
-wait_until $((120 * PATIENCE)) "the PGs are not clean" pgs_are_clean
+await_clean_pgs
 if takeover start --osd h1:/srv/a --osd h2:/srv/a >"$T/refusals"; then die "the start was not refused"; fi
 for text in "gateway: It belongs to the RADOS gateway" "vms/journaled: It has a journal" "base: It is mirrored" \
   "vms/coded: It has snapshots of a group" "pool vms: Its rule replicated_rule finds 2 of the 3" mon_allow_pool_delete; do
@@ -46,6 +46,7 @@ is_ceph_alone
 
 say "back from a switch that was killed while it prepared images"
 takeover start "${NEW_OSDS[@]}"
+await_clean_pgs
 expect_fail 1 "has begun in .*$STATE" "$LOLIGO" takeover --state "$T/other" start "${NEW_OSDS[@]}"
 "$LOLIGO" takeover --state "$STATE" switch &
 switch_pid=$!
@@ -61,6 +62,7 @@ is_ceph_alone
 say "back from a whole switch, after clients have worked"
 stock rbd create --size 1M vms/doomed
 takeover start "${NEW_OSDS[@]}"
+await_clean_pgs
 takeover switch --parents-later
 
 # A client opens a clone before the copy has ended. This is the journal of a switch that was killed then.

@@ -29,7 +29,7 @@ fill_state
 # The manager lacks the module, but the monitors list it as enabled.
 ceph mgr module enable cephadm --force
 state=$(show_state)
-wait_until $((120 * PATIENCE)) "the PGs are not clean" pgs_are_clean
+await_clean_pgs
 
 say "what cannot be done is refused"
 on h1 touch /srv/b/file

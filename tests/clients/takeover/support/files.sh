@@ -50,7 +50,7 @@ fi
 files fill
 files change 1
 OLD_POOLS=$(pools_of_fs)
-wait_until $((120 * PATIENCE)) "the PGs are not clean" pgs_are_clean
+await_clean_pgs
 
 say "the survey names what cannot come"
 ceph fs set fs max_mds 2 --yes-i-really-mean-it
@@ -72,6 +72,7 @@ files churn "$D/churning" >"$T/churn" &
 churn_pid=$!
 wait_until $((60 * PATIENCE)) "the client does not write" test -s "$T/churn"
 killed_again_and_again start "${NEW_OSDS[@]}"
+await_clean_pgs
 expect_fail 1 "It is mounted.*user admin, host" takeover switch
 rm "$D/churning"
 wait $churn_pid
@@ -95,6 +96,7 @@ is_as_remembered "after the roll-back"
 
 say "once more, and on to loligo's MDS"
 takeover start "${NEW_OSDS[@]}"
+await_clean_pgs
 takeover switch
 files change 5
 remember

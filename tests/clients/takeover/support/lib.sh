@@ -149,7 +149,9 @@ add_daemon() {
   if [ "$LAYOUT" = cephadm ]; then
     on "$host" sh -c "cat >$home/unit.run" <<<"exec ${command[*]/%$home.conf/$home/config} -f"
   else
-    on "$host" chown -R ceph:ceph /var/lib/ceph /var/log/ceph
+    # The folders of running daemons are left out, since their files come and go.
+    on "$host" chown ceph:ceph /var/lib/ceph "$(dirname "$home")"
+    on "$host" chown -R ceph:ceph "$home" /var/log/ceph
   fi
   on "$host" systemctl enable --now "$(unit_of "$kind" "$id")"
 }
@@ -166,7 +168,6 @@ has_quorum() { [ "$(ceph --connect-timeout 5 quorum_status | json 'len(d["quorum
 osds_are_up() { ceph osd stat | grep -q " $1 up"; }
 has_manager() { ceph mgr stat | grep -q '"available": *true'; }
 mds_is_active() { ceph mds stat | grep -q up:active; }
-pgs_are_clean() { ceph pg stat | grep -q "^\([0-9]*\) pgs: \1 active+clean;"; }
 
 cluster_up() {
   local host monitors=() jobs=() job
