@@ -127,15 +127,27 @@ impl Script {
         Script { path: path.to_owned(), imported: words.map(str::to_owned).collect(), code }
     }
 
-    /// Whether it may read a file. A name that several files have, as `lib.sh`, needs a folder before it,
-    /// unless the file lies beside or above the script.
-    fn names(&self, file: &str, is_ambiguous: bool) -> bool {
-        let (folder, name) = file.rsplit_once('/').unwrap_or(("", file));
-        let qualified = format!("{}/{name}", folder.rsplit('/').next().unwrap_or_default());
-        self.code.contains(&qualified)
-            || self.code.contains(name) && (!is_ambiguous || is_within(&self.path, folder))
+    /// Whether it may read a file, of which no other script's path has the end `unique_end`. A shorter end,
+    /// as `lib.sh` or `support/lib.sh`, counts only if it begins beside or above the script.
+    fn names(&self, file: &str, unique_end: &str) -> bool {
+        let begins_nearby = |end: &str| is_within(&self.path, &file[..file.len() - end.len()]);
+        let name = file.rsplit('/').next().unwrap_or(file);
+
+        self.has_name(unique_end)
+            || ends_of(file).any(|end| begins_nearby(end) && self.has_name(end))
             || name.strip_suffix(".py").is_some_and(|module| self.imported.contains(module))
     }
+
+    /// `hashlib.sha256` does not have the name `lib.sh`.
+    fn has_name(&self, name: &str) -> bool {
+        let is_in_word = |c: char| c.is_alphanumeric() || c == '_';
+        self.code.match_indices(name).any(|(at, _)| !self.code[at + name.len()..].starts_with(is_in_word))
+    }
+}
+
+/// The ends of a path below its first folder, shortest first: `c` and `b/c` of `a/b/c`.
+fn ends_of(path: &str) -> impl Iterator<Item = &str> {
+    path.rmatch_indices('/').map(|(slash, _)| &path[slash + 1..])
 }
 
 /// Who depends on what in this checkout.
@@ -182,13 +194,18 @@ impl Dependencies {
         Ok(self.of(&git::changed_since(revision)?))
     }
 
+    /// The shortest end of a path that no other script's has.
+    fn unique_end<'a>(&self, file: &'a str) -> &'a str {
+        let is_shared =
+            |end| self.scripts.iter().any(|s| s.path != file && Path::new(&s.path).ends_with(end));
+        ends_of(file).find(|end| !is_shared(*end)).unwrap_or(file)
+    }
+
     /// A file, the scripts that name it, and those that name them.
     fn users(&self, file: &str) -> BTreeSet<String> {
         util::reachable(vec![file.to_owned()], |file| {
-            let name = Path::new(file).file_name();
-            let is_ambiguous =
-                self.scripts.iter().any(|s| s.path != *file && Path::new(&s.path).file_name() == name);
-            self.scripts.iter().filter(|s| s.names(file, is_ambiguous)).map(|s| s.path.clone()).collect()
+            let unique_end = self.unique_end(file);
+            self.scripts.iter().filter(|s| s.names(file, unique_end)).map(|s| s.path.clone()).collect()
         })
     }
 
@@ -300,6 +317,12 @@ mod tests {
         check("tests/clients/fs/tree_model.py", &["fs/handover"], &["r_rados"]);
         check("tests/clients/fs/lib.sh", &["fs/daemon", "fs/cases/many_caps"], &["r_rados", "cloud/tls"]);
         check("tests/clients/lib.sh", &["fs/daemon", "r_rados", "cloud/tls"], &["sim"]);
+        check("tests/clients/mon/support/lib.sh", &["mon/autoscaler", "erasure/damage"], &["kernel/mds"]);
+        check(
+            "tests/clients/takeover/support/lib.sh",
+            &["takeover/from16"],
+            &["osd/rot", "mixed/saved_stores"],
+        );
         check("tests/clients/o_http.py", &["o_servers", "mixed/saved_stores"], &["r_rados"]);
         check("tests/deploy/stories/iscsi.py", &["deploy/iscsi"], &["deploy/guests"]);
         check("tests/deploy/cloudlab.py", &["deploy/iscsi", "deploy/guests"], &["r_rados"]);
@@ -307,6 +330,25 @@ mod tests {
 
         // `json.load` in tests/clients/lib.sh is no use of it.
         check("tests/deploy/load.py", &["deploy/released_cloud"], &["r_rados"]);
+    }
+
+    #[test]
+    fn a_script_uses_each_file_that_it_names_to_shellcheck() {
+        let mut checked = 0;
+        for script in &DEPENDENCIES.scripts {
+            let text = fs::read_to_string(util::root().join(&script.path)).unwrap();
+            let sources = text.lines().filter_map(|line| line.trim().strip_prefix("# shellcheck source="));
+            for source in sources.filter(|source| source.starts_with("tests/")) {
+                assert!(
+                    script.names(source, DEPENDENCIES.unique_end(source)),
+                    "{} reads {source}",
+                    script.path
+                );
+                checked += 1;
+            }
+        }
+
+        assert!(checked > 100, "only {checked} directives");
     }
 
     #[test]
