@@ -7,7 +7,7 @@ use crate::{client_lib, clients, packages, releases};
 use anyhow::bail;
 
 /// Packages with a program or an example that tests run.
-const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
+const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "rbd", "libvirt", "backup"];
 
 /// Most scripts run in a network of their own, where they cannot reach apt.
 fn install_for(tier: Tier) -> anyhow::Result<()> {
@@ -55,4 +55,20 @@ pub fn task(args: Vec<String>) -> anyhow::Result<()> {
     }
 
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A script in the queue builds nothing by itself.
+    #[test]
+    fn each_example_that_a_script_needs_is_built_ahead() {
+        let scripts = [Tier::Short, Tier::Long].into_iter().flat_map(|tier| jobs::scripts_of(tier).unwrap());
+        for script in scripts {
+            for example in script.values("needs-example") {
+                assert!(TOOLS.contains(&example.split(' ').next().unwrap()), "{example} is not built");
+            }
+        }
+    }
 }
