@@ -4,6 +4,9 @@
 # needs-stock-mds
 # downloads
 # limit-seconds: 600
+
+# The namespace of a job that starts meanwhile would copy the mounts, and keep ceph-fuse from ending.
+[ -n "${HAS_MOUNTS:-}" ] || HAS_MOUNTS=1 exec unshare --mount bash "$0"
 # shellcheck source=tests/clients/fs/lib.sh
 . "$(dirname "$0")/lib.sh"
 FSX=$DOWNLOADS/fsx-0.3.2/bin/fsx
