@@ -327,8 +327,8 @@ impl Store {
             }
 
             // The bucket may have got versions since its record was read.
-            let has_versions =
-                bucket.versioning.is_some() || history.newest.iter().any(|s| !s.version.is_null);
+            let shows_versioning = |stored: &Stored| !stored.version.is_null || stored.version.is_marker;
+            let has_versions = bucket.versioning.is_some() || history.newest.iter().any(shows_versioning);
             let adds_marker = id.is_none() && has_versions;
             let result = match target {
                 _ if adds_marker => {

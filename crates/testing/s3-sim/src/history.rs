@@ -51,7 +51,7 @@ fn apply(versions: &mut Versions, operation: &Operation) -> Outcome {
             return Outcome::Tokens(versions.iter().rev().map(|version| version.token).collect());
         }
         Operation::Put(_, Some(expected)) if *expected != current => return Outcome::Refused,
-        Operation::Delete(_, true) if versions.iter().all(|version| version.is_null) => {
+        Operation::Delete(_, true) if versions.iter().all(|old| old.is_null && !old.is_marker) => {
             (versions.len().checked_sub(1), None)
         }
         Operation::Put(new, _) | Operation::Delete(new, _) => {

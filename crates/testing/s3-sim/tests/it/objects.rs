@@ -181,3 +181,17 @@ fn a_repeated_attribute_comes_once_and_an_empty_part_number_is_none() {
     assert_eq!(text(&rig.ok(attributes, "")).matches("<ETag>").count(), 1);
     assert_eq!(text(&rig.ok(request("GET /bucket/key?partNumber="), "")), "payload");
 }
+
+#[test]
+fn a_gateway_that_has_not_heard_of_versioning_keeps_a_delete_marker() {
+    let rig = with_bucket();
+    let store = rig.store.clone();
+    let stale_record = rig.world.block_on(async move { store.bucket("bucket").await }).unwrap();
+    rig.edit_bucket("bucket", |bucket| bucket.versioning = Some(false));
+    rig.ok(request("DELETE /bucket/key"), "");
+
+    let store = rig.store.clone();
+    rig.world.block_on(async move { store.delete(&stale_record, "key", &Default::default()).await }).unwrap();
+
+    assert_eq!(text(&rig.ok(request("GET /bucket?versions"), "")).matches("<DeleteMarker>").count(), 1);
+}
