@@ -3,7 +3,7 @@
 A container's kernel may lack VLAN devices and bonds, so both compute hosts are emulated, and their guests doubly so.
 compute1 reaches the physical network by a bridge, and compute2 by a bond that has an address of the host.
 The lab itself is the plain machine. Beside the two real guests, network namespaces on the hosts play guests.
-Each real guest keeps a processor busy, and does not boot in time beside other jobs.
+Each real guest keeps a processor busy while it boots, so the story runs alone.
 """
 # runs-alone
 
