@@ -46,7 +46,6 @@ is_ceph_alone
 
 say "back from a switch that was killed while it prepared images"
 takeover start "${NEW_OSDS[@]}"
-await_clean_pgs
 expect_fail 1 "has begun in .*$STATE" "$LOLIGO" takeover --state "$T/other" start "${NEW_OSDS[@]}"
 "$LOLIGO" takeover --state "$STATE" switch &
 switch_pid=$!
@@ -62,7 +61,6 @@ is_ceph_alone
 say "back from a whole switch, after clients have worked"
 stock rbd create --size 1M vms/doomed
 takeover start "${NEW_OSDS[@]}"
-await_clean_pgs
 takeover switch --parents-later
 
 # A client opens a clone before the copy has ended. This is the journal of a switch that was killed then.

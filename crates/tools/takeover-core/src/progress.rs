@@ -109,6 +109,22 @@ impl Step {
             || (Step::ReturnGroups..=Step::ReturnPools).contains(&self)
     }
 
+    pub fn opens_images(self) -> bool {
+        use Step::{
+            CommitImages, CopyImages, CopyParents, MoveGroups, PrepareImages, ReturnGroups, ReturnImages,
+        };
+        matches!(
+            self,
+            PrepareImages
+                | MoveGroups
+                | CopyParents
+                | CopyImages
+                | CommitImages
+                | ReturnGroups
+                | ReturnImages
+        )
+    }
+
     pub fn description(self) -> &'static str {
         match self {
             Step::Claim => "mark the cluster as being taken over",

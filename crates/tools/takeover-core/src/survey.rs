@@ -42,6 +42,12 @@ pub struct PgState {
     pub count: u64,
 }
 
+impl PgState {
+    fn is(&self, part: &str) -> bool {
+        self.state_name.split('+').any(|own| own == part)
+    }
+}
+
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct MgrMap {
     pub available: bool,
@@ -178,9 +184,7 @@ pub fn availability(map: &OsdMap, status: &Status) -> Vec<Finding> {
         refuse(format!("osd.{} is down. Start it, or mark it out and let the cluster recover.", osd.0));
     }
 
-    let is_clean = |state: &PgState| {
-        ["active", "clean"].iter().all(|part| state.state_name.split('+').any(|own| own == *part))
-    };
+    let is_clean = |state: &PgState| state.is("active") && state.is("clean");
     for state in status.pgmap.pgs_by_state.iter().filter(|state| !is_clean(state)) {
         refuse(format!("{} PGs are {}. Wait until all are active and clean.", state.count, state.state_name));
     }
@@ -191,6 +195,13 @@ pub fn availability(map: &OsdMap, status: &Status) -> Vec<Finding> {
     }
 
     findings
+}
+
+/// The status lags behind the map: it lacks a new pool's PGs at first, and then calls them `unknown`.
+pub fn shows_all_pgs_active(map: &OsdMap, status: &Status) -> bool {
+    let active = status.pgmap.pgs_by_state.iter().filter(|state| state.is("active"));
+    let expected: u64 = map.pools.values().map(|pool| u64::from(pool.pg_num)).sum();
+    active.map(|state| state.count).sum::<u64>() >= expected
 }
 
 fn health(facts: &Facts<'_>) -> Vec<Finding> {

@@ -74,6 +74,15 @@ pub async fn create_successor(cluster: &Cluster, pool: &PoolMove) -> anyhow::Res
     Ok(id.0)
 }
 
+/// The switch judges the PGs by the manager's status, which hears of new ones some seconds late.
+pub async fn await_active_pgs(cluster: &Cluster) -> anyhow::Result<()> {
+    let are_active = async || {
+        let status = cluster.mon_json(json!({"prefix": "status"})).await?;
+        Ok(survey::shows_all_pgs_active(&*cluster.osdmap().await, &status))
+    };
+    wait_until("`ceph status` shows all PGs active", CREATION_LIMIT, are_active).await
+}
+
 async fn copy_settings(cluster: &Cluster, pool: &PoolMove) -> anyhow::Result<()> {
     let map = cluster.osdmap().await;
     let (old, new) = pair(&map, pool)?;

@@ -99,6 +99,9 @@ impl<'a> Run<'a> {
         self.journal.unfenced = cluster.rados.addrs().0.first().map(rbd::blocklist_name);
         self.save()?;
 
+        if self.journal.progress.interrupted().is_some_and(Step::opens_images) {
+            images::outwait_fenced_clients(&cluster, &Route::forward(&self.journal.plan)).await?;
+        }
         Ok(self.cluster.insert(cluster).clone())
     }
 
@@ -175,6 +178,7 @@ impl<'a> Run<'a> {
                 for fs in &plan.file_systems {
                     file_systems::first_copy(cluster, folder, fs).await?;
                 }
+                pools::await_active_pgs(cluster).await?;
             }
 
             Step::PrepareImages => {

@@ -72,7 +72,6 @@ files churn "$D/churning" >"$T/churn" &
 churn_pid=$!
 wait_until $((60 * PATIENCE)) "the client does not write" test -s "$T/churn"
 killed_again_and_again start "${NEW_OSDS[@]}"
-await_clean_pgs
 expect_fail 1 "It is mounted.*user admin, host" takeover switch
 rm "$D/churning"
 wait $churn_pid
@@ -96,7 +95,6 @@ is_as_remembered "after the roll-back"
 
 say "once more, and on to loligo's MDS"
 takeover start "${NEW_OSDS[@]}"
-await_clean_pgs
 takeover switch
 files change 5
 remember

@@ -24,7 +24,6 @@ expect_unchanged "$T/settings" settings
 say "the start, while clients run"
 clients_start
 killed_again_and_again start "${NEW_OSDS[@]}"
-await_clean_pgs
 expect_fail 1 "image vms/disk: It is open by client" takeover switch
 expect_fail 1 "file system fs: It is mounted" takeover switch
 expect_fail 1 "takeover switch. has not ended" takeover commit --yes-i-really-mean-it

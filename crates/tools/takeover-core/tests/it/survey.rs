@@ -188,3 +188,23 @@ fn pools_that_changed_after_the_start_are_noticed() {
     Arc::make_mut(&mut map.pool_names).insert(PoolId(1), "other".into());
     assert_refused(&survey::strays(&map, &plan, true), "renamed to other");
 }
+
+#[test]
+fn a_status_from_before_a_new_pool_does_not_show_all_pgs() {
+    let mut map = cluster::map();
+    let pgs_of = |map: &OsdMap| map.pools.values().map(|pool| pool.pg_num).sum::<u32>();
+    let old = pgs_of(&map);
+    add_pool(&mut map, "successor", "rbd");
+    let new = pgs_of(&map) - old;
+
+    let shows_all = |states: &[(&str, u32)]| {
+        let states: Vec<_> =
+            states.iter().map(|(name, count)| json!({"state_name": name, "count": count})).collect();
+        let status = json!({"health": {"checks": {}}, "pgmap": {"pgs_by_state": states}, "mgrmap": {"available": true}});
+        survey::shows_all_pgs_active(&map, &serde_json::from_value(status).unwrap())
+    };
+    assert!(!shows_all(&[("active+clean", old)]));
+    assert!(!shows_all(&[("active+clean", old), ("unknown", new)]));
+    assert!(!shows_all(&[("active+clean", old), ("creating+activating", new)]));
+    assert!(shows_all(&[("active+clean+scrubbing", old), ("active+clean", new)]));
+}

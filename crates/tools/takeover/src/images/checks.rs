@@ -1,13 +1,14 @@
 //! What images have to say before a command goes on.
 
 use super::scan::{Found, Route, namespaces, parents_of, pool_spec, scan};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait_until};
 use anyhow::bail;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use rados::op::Watcher;
 use rados::{Errno, Local, Op, Pool};
 use rbd::{mirror, names};
 use std::collections::BTreeSet;
+use std::time::Duration;
 use takeover_core::Finding;
 use takeover_core::images::{self, ImageId, Obstacle};
 use types::rbd::{feature, snap_ns};
@@ -18,6 +19,8 @@ const EMPTY_LIST_SIZE: u64 = 8;
 /// Begins the cookie of the exclusive lock. Other locks were taken by `rbd lock add`.
 const AUTOMATIC_COOKIE: &[u8] = b"auto ";
 const CSI_DIRECTORY: &str = "csi.volumes.default";
+/// Four times the default of `osd_client_watch_timeout`.
+const WATCH_END_LIMIT: Duration = Duration::from_secs(120);
 
 /// What keeps the images of these pools from migrating. Migrations along `route` are the takeover's own.
 pub async fn obstacles(cluster: &Cluster, pools: &[i64], route: &Route) -> anyhow::Result<Vec<Finding>> {
@@ -116,6 +119,23 @@ async fn watchers(cluster: &Cluster, image: &ImageId) -> Result<Vec<Watcher>, Er
         Err(Errno::ENOENT) => Ok(Vec::new()),
         watchers => watchers,
     }
+}
+
+/// Waits until no image is watched by a client on the blocklist. Ceph's OSDs may list such a watch until it
+/// times out, and the image counts as open for so long.
+pub async fn outwait_fenced_clients(cluster: &Cluster, route: &Route) -> anyhow::Result<()> {
+    let map = cluster.osdmap().await;
+    let outwait = async |image: Found| {
+        let has_ended = async || {
+            let all = watchers(cluster, &image.id).await?;
+            Ok(!all.iter().any(|watcher| map.is_blocklisted(&watcher.addr)))
+        };
+        let what = format!("a blocklisted client's watch of the image {} has ended", image.spec());
+        wait_until(&what, WATCH_END_LIMIT, has_ended).await
+    };
+
+    let all = scan(cluster, route.both_ends()).await?;
+    stream::iter(all).map(outwait).buffered(READS_AT_ONCE).try_collect().await
 }
 
 /// The images that are open or locked, at either end of the route.

@@ -10,7 +10,9 @@ mod migrations;
 mod scan;
 mod trash;
 
-pub use checks::{check_empty, clients, notes, obstacles, stale_readers, still_reading, stragglers};
+pub use checks::{
+    check_empty, clients, notes, obstacles, outwait_fenced_clients, stale_readers, still_reading, stragglers,
+};
 pub use groups::move_groups;
 pub use migrations::{commit, copy, copy_parents, prepare, take_back};
 pub use scan::{Route, pools_of, scan};
