@@ -6,21 +6,29 @@ from storagelab import healthy, spread_over_osds
 
 DOWNLOADS, HAS_COMPUTE_HOSTS = PACKAGES, False
 CREATE = "ceph-deploy osd create --dmcrypt --block-db vdb ceph2:vda"
-# It stands in for a program. After a call with the word in /run/cut, it kills its caller.
-CUTTER = """#!/bin/bash
-(exec -a "${0##*/}" "/opt/${0##*/}" "$@") || exit
-if [ -e /run/cut ] && [ "$1" = "$(</run/cut)" ]; then rm /run/cut; kill -9 $PPID; fi
+# It stands in for cryptsetup. After a call with the word in /run/cut, it does what /run/action says.
+CRYPTSETUP = """#!/bin/bash
+/opt/cryptsetup "$@" || exit
+if [ -e /run/cut ] && [ "$1" = "$(</run/cut)" ]; then rm /run/cut; . /run/action; fi
 """
+KILL_CALLER = "kill -9 $PPID"
+# It stands in for the installed program, and kills whoever has made a store.
+LOLIGO = """#!/bin/bash
+(exec -a "${0##*/}" /run/loligo "$@") || exit
+if [ "$2" = --mkfs ]; then kill -9 $PPID; fi
+"""
+# A session checks the program's digest when it begins, so this comes halfway through one. It lasts until the next boot.
+COVER_LOLIGO = "touch /run/loligo; mount --bind /usr/bin/loligo /run/loligo; mount --bind /opt/loligo /usr/bin/loligo"
 
 
 def install_cutters(container):
-    container(f"""apt-get -qq install --no-install-recommends cryptsetup-bin
-        mv /usr/sbin/cryptsetup /opt; ln -s /usr/bin/loligo /opt/ceph-osd
-        cat >/usr/sbin/cryptsetup <<'END'\n{CUTTER}END\nchmod +x /usr/sbin/cryptsetup; ln -s cryptsetup /usr/sbin/ceph-osd""")
+    container("apt-get -qq install --no-install-recommends cryptsetup-bin; mv /usr/sbin/cryptsetup /opt")
+    for path, script in [("/usr/sbin/cryptsetup", CRYPTSETUP), ("/opt/loligo", LOLIGO)]:
+        container(f"cat >{path} <<'END'\n{script}END\nchmod +x {path}")
 
 
-def cut_off(admin, host, word):
-    host(f"echo {word} >/run/cut")
+def cut_off(admin, host, word, action=KILL_CALLER):
+    host(f"echo {word} >/run/cut; echo '{action}' >/run/action")
     admin(CREATE, code=1)
     host("test ! -e /run/cut")
 
@@ -39,8 +47,9 @@ def story(lab):
         host("test $(ls /dev/mapper) = control")
 
         # The next one has a header without a lockbox, then an open partition, then a whole store.
-        for word in ["luksFormat", "open", "--mkfs"]:
-            cut_off(admin, host, word)
+        cut_off(admin, host, "luksFormat")
+        cut_off(admin, host, "open")
+        cut_off(admin, host, "luksFormat", COVER_LOLIGO)
         host.cut_power()
         boot(host)
         assert "luksFormat" not in admin(f"{CREATE} --verbose"), "a whole store was made again"
