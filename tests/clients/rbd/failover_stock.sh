@@ -8,6 +8,7 @@
 # shellcheck source=tests/clients/rbd/sites/lib.sh
 . "$(dirname "$0")/sites/lib.sh"
 STOCK=$(dirname "$0")/../../bench/stock.sh
+STOCK_SITE=b
 
 has_manager() { on b ceph mgr stat | grep -q '"available": true'; }
 site_up() {

@@ -96,6 +96,8 @@ forced() {
   say "a forced failover from $1 to $2"
   local safe found
   writer "$1"; safe=$(cat "$T/acked"); synced "$1" "$2"; more_writes
+  # Stock's daemon writes a difference after it has taken the snapshot for it, so its rollback loses one snapshot more.
+  if [ "$2" = "${STOCK_SITE:-}" ]; then synced "$1" "$2"; more_writes; fi
   # The daemon dies with a snapshot on its way.
   tool "$1" mirror image snapshot $IMAGE >/dev/null; sleep "0.$((RANDOM % 10))"; kill -9 "${DAEMON[$2]}"
   more_writes; tool "$1" mirror image snapshot $IMAGE >/dev/null
