@@ -70,7 +70,7 @@ def await_mds_pair(ceph1):
 
 def check_as_the_article(ceph1):
     healthy(ceph1, 5)
-    ceph1("ceph -v; ceph -s", "ceph version 20.2.4", "HEALTH_OK", "quorum ceph1,ceph2,ceph3", "5 osds: 5 up")
+    ceph1("ceph -s", "HEALTH_OK", "quorum ceph1,ceph2,ceph3", "5 osds: 5 up")
     ceph1("ceph mon_status -f json", '"quorum":[0,1,2]', '"outside_quorum":[]', '"addr":"10.77.0.3:6789/0"')
     assert tree(ceph1) == {"ceph1": [0, 1], "ceph2": [2, 3], "ceph3": [4]}
     await_mds_pair(ceph1)
@@ -84,6 +84,7 @@ def article(hosts):
     ceph1("ceph-deploy new ceph1 nohost", "[nohost][ERROR ] connecting to host", "next: ", code=1)
     deploy_as_the_article(ceph1, ceph2)
     check_as_the_article(ceph1)
+    ceph1("ceph -v", "ceph version 20.2.4")
     ceph1("findmnt /var/lib/ceph/osd/ceph-0", "xfs", "noatime", "inode64")
     ceph1("cd /var/lib/ceph/osd; test ceph-0/journal -ef /dev/sdd1; test ceph-1/journal -ef /dev/sdd2")
     assert set(ceph1("stat -c %a *.keyring /etc/ceph/*.keyring /var/lib/ceph/*/*/keyring").split()) == {"600"}
@@ -111,6 +112,8 @@ def article(hosts):
     ceph1.disks["sdb"], ceph1.disks["sdd"] = ceph1.disks["sdd"], ceph1.disks["sdb"]
     boot(*hosts.hosts)
     check_as_the_article(ceph1)
+    # Stock's MDS has brought the package ceph-common, whose commands come before ours.
+    ceph1("ceph -v", "ceph version 20.2.4" if IS_SHORT else "ceph version 16.2.15")
 
     ceph1("ceph-deploy purgedata ceph3", "still installed", code=1)
     ceph1("echo no | script -qec 'ceph-deploy purge ceph3' /dev/null", "mon.ceph3, osd.4 will stop", "nothing was changed", code=1)

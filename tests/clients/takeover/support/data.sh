@@ -36,13 +36,6 @@ killed_again_and_again() {
   say "$1 was killed $kills times"
 }
 
-pgs_are_clean() {
-  ceph status -f json | json '[s["state_name"] for s in d["pgmap"]["pgs_by_state"]], d["pgmap"]["num_pools"]' |
-    grep -qxF "['active+clean'] $(ceph osd pool ls | wc -l)"
-}
-# The manager hears of new pools' PGs some seconds late, and `takeover start` refuses until then.
-await_clean_pgs() { wait_until $((120 * PATIENCE)) "the PGs are not clean" pgs_are_clean; }
-
 # Each session with a host checks the installed program's digest. A build for tests is large, so hosts remember a match.
 remember_digests() {
   local host

@@ -209,3 +209,10 @@ file_system_up() {
   done
   wait_until $((120 * PATIENCE)) "no MDS is active" mds_is_active
 }
+
+pgs_are_clean() {
+  ceph status -f json | json '[s["state_name"] for s in d["pgmap"]["pgs_by_state"]], d["pgmap"]["num_pools"]' |
+    grep -qxF "['active+clean'] $(ceph osd pool ls | wc -l)"
+}
+# The manager hears of new pools' PGs some seconds late, and `takeover start` refuses until then.
+await_clean_pgs() { wait_until $((120 * PATIENCE)) "the PGs are not clean" pgs_are_clean; }
