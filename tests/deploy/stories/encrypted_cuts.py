@@ -14,11 +14,11 @@ if [ -e /run/cut ] && [ "$1" = "$(</run/cut)" ]; then rm /run/cut; . /run/action
 KILL_CALLER = "kill -9 $PPID"
 # It stands in for the installed program, and kills whoever has made a store.
 LOLIGO = """#!/bin/bash
-(exec -a "${0##*/}" /run/loligo "$@") || exit
+(exec -a "${0##*/}" /opt/installed "$@") || exit
 if [ "$2" = --mkfs ]; then kill -9 $PPID; fi
 """
 # A session checks the program's digest when it begins, so this comes halfway through one. It lasts until the next boot.
-COVER_LOLIGO = "touch /run/loligo; mount --bind /usr/bin/loligo /run/loligo; mount --bind /opt/loligo /usr/bin/loligo"
+COVER_LOLIGO = "ln /usr/bin/loligo /opt/installed; mount --bind /opt/loligo /usr/bin/loligo"
 
 
 def install_cutters(container):
