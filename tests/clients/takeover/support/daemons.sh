@@ -58,7 +58,10 @@ power_on h3
 have_booted() { [ "$(ceph osd dump -f json | json "sum(o['up'] and o['up_from'] > $last_boot for o in d['osds'])")" -ge 2 ]; }
 wait_until $((240 * PATIENCE)) "the OSDs of h3 do not boot" have_booted
 same "$(osd_places)" "$places"
-wait_until $((240 * PATIENCE)) "the PGs are not clean" pgs_are_clean
+# A monitor of Ceph admits no new client in its first seconds. The status is the old manager's until a new one answers.
+have_answered() { ceph tell mon.h3 version >/dev/null && ceph pg stat | grep -qE '^([0-9]+) pgs: \1 active\+clean;'; }
+wait_until $((240 * PATIENCE)) "h3's monitor or the manager does not answer" have_answered
+await_clean_pgs
 takeover switch
 client_start fs.data
 
