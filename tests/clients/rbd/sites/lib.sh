@@ -70,6 +70,8 @@ planned() {
 called_off() {
   say "a failover from $1 to $2 is called off"
   kill "${DAEMON[$1]}"; wait "${DAEMON[$1]}" || :
+  # A daemon that was at work leaves its watch until that times out, and stock's `resync` fails for so long.
+  wait_until 400 "the image at $1 stays watched" is_unwatched "$1"
   on "$1" rbd mirror image demote $IMAGE >/dev/null
   on "$1" rbd mirror image resync $IMAGE >/dev/null
   on "$1" rbd mirror image promote $IMAGE >/dev/null
@@ -77,6 +79,7 @@ called_off() {
   start "$1"; synced "$1" "$2"
 }
 image_id() { tool "$1" info $IMAGE --format json | jq -r .id; }
+is_unwatched() { tool "$1" status $IMAGE --format json | jq -e '.watchers == []' >/dev/null; }
 
 # hasty FROM TO: FROM takes the image back before its daemon has seen that TO was primary.
 hasty() {
