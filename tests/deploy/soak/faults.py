@@ -5,7 +5,6 @@ from contextlib import contextmanager
 
 from lab import boot, sh, until
 from soak import logs
-from stories.migration import start_flusher
 
 UNITS = "systemctl list-units --plain --no-legend --state=running --type=service 'ceph-*' 'loligo*' | cut -d' ' -f1"
 OPEN_ROTATED_LOGS = "ls -l /proc/[0-9]*/fd 2>/dev/null | grep -E '/var/log/(ceph|loligo)/.*[.]log[.]1'"
@@ -106,12 +105,11 @@ def a_guest_moves(site, dice):
     """No fault, but it spreads the guests again after those of their hosts."""
     name = dice.choice(list(site.guests))
     guest = site.guests[name]
-    source = guest.host()
-    start_flusher(guest)
+    source, boot_id = guest.host(), guest.boot_id()
     guest.action({"os-migrateLive": {"host": None, "block_migration": "auto"}})
     until(f"{name} has moved", lambda: guest.host() is not source and guest.show()["status"] == "ACTIVE", 180)
     guest.await_ssh()
-    guest("kill -- -$(cat /tmp/flusher); rm /tmp/ball")
+    assert guest.boot_id() == boot_id, f"{name} has restarted"
     yield name
 
 
