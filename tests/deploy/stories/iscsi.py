@@ -8,8 +8,9 @@ import re
 import time
 
 from cloudlab import Cloud
+from emulator import track_all_writes
 from lab import until
-from stories.migration import WRITER, start_flusher, stop_writer
+from stories.migration import WRITER, stop_writer
 
 UNIT = "gateway"
 OSD_CAPS = "profile rbd pool=iscsi, profile rbd pool=volumes"
@@ -21,6 +22,7 @@ class Site:
 
     def __init__(self, lab):
         self.cloud = cloud = Cloud(lab, members=1)
+        track_all_writes(cloud.hosts.values())
         self.volumes, self.gateway = f"/volume/v3/{cloud.api.project}/volumes", cloud.admin
         self.gateway(f"""ceph osd pool create iscsi 4; rbd pool init iscsi; umask 077
             ceph auth get-or-create client.iscsi mon 'profile rbd' osd '{OSD_CAPS}' -o {KEYRING}
@@ -59,7 +61,6 @@ class Site:
     def start_writer(self):
         self.guest(f"""cat >/tmp/writer <<'END'{WRITER}END
             touch /tmp/written; setsid sh /tmp/writer {self.device} </dev/null >/dev/null 2>&1 &""")
-        start_flusher(self.guest)
 
     def await_writes(self):
         """Returns the number of blocks that were acknowledged."""

@@ -20,8 +20,9 @@ import time
 
 from cloudlab import NETWORK, SERVERS, SSH_KEY, STORAGE_HOSTS, Cloud, Guest
 from emulated import SECONDS, Emulated
+from emulator import track_all_writes
 from lab import WORK, sh, until, write
-from stories.migration import check_echo, start_flusher
+from stories.migration import check_echo
 
 DOWNLOADS = ["kmod"]
 TUNSETIFF, TAP_WITHOUT_HEADER = 0x400454CA, 0x1002
@@ -86,6 +87,7 @@ class VlanCloud(Cloud):
         shutil.copy(os.environ["GUEST_DISK"], WORK / "shared/tiny.raw")
         self.apply(ranges=[[200, 209]])
         self.apply(ranges=[[OTHER, OTHER]])
+        track_all_writes(self.hosts.values())
         for name, files in [("compute1", BRIDGE), ("compute2", BOND)]:
             for file, text in files.items():
                 write(self.hosts[name].root / "etc/systemd/network" / file, text)
@@ -310,11 +312,9 @@ def story(lab):
             check_echo(echo, 120)
         # QEMU clears a card's VLAN filter in a migration. vhost-net has no such filter, but needs KVM.
         one("ip link set eth0 promisc on")
-        start_flusher(one)
         migrate(cloud, one, second)
         for echo in echoes:
             check_echo(echo, SECONDS)
-        until("the flusher is stopped", lambda: one.holds("kill -TERM -$(cat /tmp/flusher)"), SECONDS)
         assert one.boot_id() == boot
         await_ping(two, one.floating)
         await_reach(floating)
