@@ -14,7 +14,7 @@ import time
 from cloudlab import STORAGE_HOSTS, Cloud
 from emulator import track_all_writes
 from lab import WORK, Disk, sh, until, write
-from soak import faults, loads, logs
+from soak import faults, loads, logs, pg_logs
 from soak.growth import Growth
 from storagelab import healthy
 from stories import fire_drill
@@ -174,6 +174,9 @@ def soak(site):
     site.upgrade()
     running.append(loads.Share(NFS_ADDRESS))
     running[-1].start()
+    await_recovery(site, running)
+
+    pg_logs.fill(site)
     await_recovery(site, running)
 
     growth.start()
