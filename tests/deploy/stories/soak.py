@@ -207,8 +207,8 @@ def soak(site):
 
 
 def story(lab):
-    # In an hour, each OSD writes all of its journal.
-    sh(f"mount -o remount,size=65% {WORK}")
+    # Each OSD writes all of its journal, and the disks come to hold about 15 GiB.
+    sh(f"mount -o remount,size=75% {WORK}")
 
     store = WORK / "minio"
     minio = fire_drill.start_minio(store)
