@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Each release's encrypted OSD is unlocked and has all its contents, also after finalizing and a crash.
+# So is one that this program records, which keeps the recorder working from release to release.
 # It is the cluster's only OSD, so nothing can come from another copy.
 # loligo-only
 # needs-kernel
@@ -21,13 +22,10 @@ osd_levels() {
 }
 osd_has_level() { [ "$(osd_levels)" = "$1 $1" ]; }
 
-# Release 0.4 brought encrypted OSDs.
-mapfile -t releases < <(releases_since 0.4)
-((${#releases[@]} > 0)) || die "no release is listed"
-for release in "${releases[@]}"; do
-  say "the encrypted OSD of $release"
-  rm -rf "$D"
-  unpack "$release" encrypted
+opens() {
+  say "the encrypted OSD of $1"
+  rm -rf "$D" "$T"/*.raw
+  unpack "$1" encrypted
   "$LOLIGO" up --dir "$D" >/dev/null
   ceph osd down 0 2>/dev/null
   packed_disks unpack
@@ -48,5 +46,18 @@ for release in "${releases[@]}"; do
 
   cut_power
   "$LOLIGO" down --dir "$D" >/dev/null
-done
+}
+
+# Release 0.4 brought encrypted OSDs.
+mapfile -t releases < <(releases_since 0.4)
+((${#releases[@]} > 0)) || die "no release is listed"
+for release in "${releases[@]}"; do opens "$release"; done
+
+say "this program records"
+recorder=$RECORDS/record-encrypted.sh
+export RECORDS=$T/releases
+mkdir -p "$RECORDS/unreleased"
+# The recorder makes a network of its own.
+env -u KERNEL_TEST_NETWORK "$recorder" unreleased "$LOLIGO"
+opens unreleased
 say "ok"

@@ -28,6 +28,7 @@ ceph_releases() {
     xargs "$LOLIGO" ceph -c "$D/ceph.conf" <<<"$report" 2>/dev/null
   done | grep -oE 'pacific|tentacle' | sort -u
 }
+ceph_release_at() { if (($1 < 4)); then echo pacific; else echo tentacle; fi; }
 tool() { "$LOLIGO" objectstore-tool --data-path "$D/osd/ceph-$osd" "$@" >/dev/null; }
 
 # Release 0.4 brought block.db.
@@ -43,7 +44,7 @@ for archive in "${archives[@]}"; do
   check
   [[ $archive != */block-db ]] || uses_block_db
   same "$(storage_level in_use) $(superblock_levels 0)" "${levels% *} $levels" "the levels before finalizing"
-  same "$(ceph_releases)" pacific "the release before finalizing"
+  same "$(ceph_releases)" "$(ceph_release_at "${levels% *}")" "the release before finalizing"
 
   say "finalized, killed, and started again"
   soon "all daemons have announced their level" can_finalize

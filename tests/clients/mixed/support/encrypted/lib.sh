@@ -14,6 +14,9 @@ install_tools() {
   done
   ln -s /program/loligo "$T/root/tools/ceph-osd"
   ln -s /program/loligo "$T/root/tools/ceph-volume"
+  # `ceph-volume` makes a store with the program where the package has it.
+  mkdir -p "$T/root/usr/bin"
+  ln -s /program/loligo "$T/root/usr/bin/loligo"
 
   install /dev/stdin "$T/root/tools/udevadm" <<'END'
 #!/bin/sh
