@@ -7,6 +7,9 @@ use std::process::Command;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(3600);
+/// Long enough for each kind of fault to come before the last quarter. The first replacement of a disk raises
+/// the OSDs' memory, which would count as growth there.
+const STORY_SOAK_MINUTES: u64 = 20;
 
 /// A copy of a program or library without debug information.
 fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
@@ -47,7 +50,11 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
 
 /// Runs `tests/deploy/run.py`, which has the usage.
 pub fn test(args: Vec<String>) -> anyhow::Result<()> {
-    util::run_limited(&mut lab(args)?, LIMIT)
+    let mut script = lab(args)?;
+    if std::env::var_os("SOAK_MINUTES").is_none() {
+        script.env("SOAK_MINUTES", STORY_SOAK_MINUTES.to_string());
+    }
+    util::run_limited(&mut script, LIMIT)
 }
 
 /// Runs the story `soak`.

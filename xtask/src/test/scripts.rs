@@ -324,7 +324,7 @@ pub const SCENARIOS: &[(&str, u32)] = &[
     ("released_cloud", 200),
     ("rolling_upgrade", 160),
     ("s3", 80),
-    ("soak", 900),
+    ("soak", 2000),
     ("tutorial", 240),
     ("unattended", 400),
     ("up_cloud", 200),
