@@ -9,7 +9,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(3600);
 /// Long enough for each kind of fault to come before the last quarter. The first replacement of a disk raises
 /// the OSDs' memory, which would count as growth there.
-const STORY_SOAK_MINUTES: u64 = 20;
+const SHORT_SOAK_MINUTES: u64 = 20;
 
 /// A copy of a program or library without debug information.
 fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
@@ -49,12 +49,26 @@ pub fn package(mut args: Vec<String>) -> anyhow::Result<()> {
 }
 
 /// Runs `tests/deploy/run.py`, which has the usage.
-pub fn test(args: Vec<String>) -> anyhow::Result<()> {
-    let mut script = lab(args)?;
-    if std::env::var_os("SOAK_MINUTES").is_none() {
-        script.env("SOAK_MINUTES", STORY_SOAK_MINUTES.to_string());
+pub fn test(mut args: Vec<String>) -> anyhow::Result<()> {
+    let mut script = lab(&mut args)?;
+    if is_selected(&args, "soak") {
+        prepare_short_soak(&mut script)?;
     }
     util::run_limited(&mut script, LIMIT)
+}
+
+fn is_selected(stories: &[String], name: &str) -> bool {
+    stories.is_empty() || stories.iter().any(|story| story == name)
+}
+
+/// Keeps rises of memory that are no leaks out of the last quarter, which lasts only minutes.
+fn prepare_short_soak(script: &mut Command) -> anyhow::Result<()> {
+    if std::env::var_os("SOAK_MINUTES").is_none() {
+        script.env("SOAK_MINUTES", SHORT_SOAK_MINUTES.to_string());
+    }
+
+    // At a time of its own, `khugepaged` fills an OSD's freed memory again. The lab inherits this setting.
+    rustix::thread::disable_transparent_huge_pages(true).context("cannot turn huge pages off")
 }
 
 /// Runs the story `soak`.
@@ -63,14 +77,14 @@ pub fn soak(mut args: Vec<String>) -> anyhow::Result<()> {
     let minutes: u64 = util::take_number(&mut args, "--minutes")?.unwrap_or(60);
     anyhow::ensure!(args.is_empty(), "usage: cargo xtask soak [--seed N] [--minutes N]");
 
-    let mut script = lab(vec!["soak".to_owned()])?;
+    let mut script = lab(&mut vec!["soak".to_owned()])?;
     script.env("SOAK_SEED", seed.to_string()).env("SOAK_MINUTES", minutes.to_string());
     util::run_limited(&mut script, LIMIT + Duration::from_secs(minutes * 60))
 }
 
 /// Prepares what the named stories need, and answers the command that runs them.
-fn lab(mut args: Vec<String>) -> anyhow::Result<Command> {
-    let given = util::take_value(&mut args, "--loligo")?;
+fn lab(args: &mut Vec<String>) -> anyhow::Result<Command> {
+    let given = util::take_value(args, "--loligo")?;
     packages::ensure(&[packages::CLIENTS, packages::OPENSTACK, packages::LAB].concat())?;
 
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
@@ -81,24 +95,23 @@ fn lab(mut args: Vec<String>) -> anyhow::Result<Command> {
         script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);
 
-        let is_selected = |name: &str| args.is_empty() || args.iter().any(|scenario| scenario == name);
-        if is_selected("debian13") {
+        if is_selected(args, "debian13") {
             packages::ensure(&["tpm2-tools"])?;
             script.env("REPOSITORY", repository::build(&build_package(&program, &library)?, None)?);
         }
 
-        if is_selected("soak") {
+        if is_selected(args, "soak") {
             packages::ensure(&["python3-cephfs", "libnfs13"])?;
             let release = releases::find("last")?.context("there is no release")?;
             script.env("LAST_RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }
 
-        if is_selected("page_disks") {
+        if is_selected(args, "page_disks") {
             packages::ensure(packages::BROWSER)?;
             script.env("BROWSER_PYTHON", packages::browser_python()?);
         }
 
-        if is_selected("released_cloud") {
+        if is_selected(args, "released_cloud") {
             let release = releases::find("0.2")?.context("0.2 is no release")?;
             script.env("RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }
