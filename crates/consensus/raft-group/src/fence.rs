@@ -15,7 +15,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-const FIRST_FILE: &str = "kv.redb";
+pub(crate) const FIRST_FILE: &str = "kv.redb";
 const LATER_FILE: &str = "state.redb";
 
 /// The marker's text follows redb's header.

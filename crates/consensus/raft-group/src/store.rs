@@ -14,7 +14,7 @@
 //! when the entry goes into the log, not when it is applied: once a level is committed, older programs cannot
 //! open a majority of the stores. The keys that a store was made with count only if it founds the quorum.
 
-use crate::fence::{Fence, first_file};
+use crate::fence::{FIRST_FILE, Fence, first_file};
 use anyhow::Context;
 use bytes::Bytes;
 use quorum::{Loaded, NodeId, Persist};
@@ -85,12 +85,26 @@ pub fn create(
     bootstrap: bool,
 ) -> anyhow::Result<()> {
     check_absent(data)?;
-    let file = first_file(data);
-    let dir = file.parent().unwrap_or(data).to_owned();
-    fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
-    fs::set_permissions(&dir, fs::Permissions::from_mode(0o700))?;
+    let dir = data.join("store.db");
+    if dir.exists() {
+        return write_new(&dir, keys, id, bootstrap);
+    }
+
+    // Callers take the folder for a store, so it gets its name when it has one.
+    let unfinished = data.join("store.db.new");
+    write_new(&unfinished, keys, id, bootstrap)?;
+    fs::rename(&unfinished, &dir).with_context(|| dir.display().to_string())?;
+    fs::File::open(data)?.sync_all()?;
+    Ok(())
+}
+
+/// Writes the database of [`create`] into a folder.
+fn write_new(dir: &Path, keys: &BTreeMap<String, Bytes>, id: NodeId, bootstrap: bool) -> anyhow::Result<()> {
+    fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
+    fs::set_permissions(dir, fs::Permissions::from_mode(0o700))?;
 
     // Written under another name first: a crash half way leaves no store that looks whole.
+    let file = dir.join(FIRST_FILE);
     let tmp = file.with_extension("new");
     let _ = fs::remove_file(&tmp);
     let db = open_at(&tmp, true)?;
@@ -115,7 +129,7 @@ pub fn create(
     t.commit()?;
     drop(db);
     fs::rename(&tmp, &file)?;
-    fs::File::open(&dir)?.sync_all()?;
+    fs::File::open(dir)?.sync_all()?;
     Ok(())
 }
 
@@ -571,6 +585,35 @@ mod tests {
 
     fn stage_of(records: &[(&str, &str)], first: bool) -> Write {
         Write::Stage(Stage { transfer: 7, first, records: keys(records).into_iter().collect(), last: false })
+    }
+
+    #[test]
+    fn the_folder_of_a_new_store_is_never_there_without_it() {
+        let d = tempfile::tempdir().unwrap();
+        let data = d.path();
+
+        std::thread::scope(|scope| {
+            let creating = scope.spawn(|| create(data, &keys(&[("a", "1")]), NodeId(5), true).unwrap());
+            while !creating.is_finished() {
+                assert!(!data.join("store.db").exists() || first_file(data).exists());
+            }
+        });
+    }
+
+    #[test]
+    fn what_an_interrupted_creation_has_left_is_replaced() {
+        for left in ["store.db.new/kv.new", "store.db.new/kv.redb", "store.db/kv.new"] {
+            let d = tempfile::tempdir().unwrap();
+            let left = d.path().join(left);
+            fs::create_dir(left.parent().unwrap()).unwrap();
+            fs::write(left, "half").unwrap();
+
+            create(d.path(), &keys(&[("a", "1")]), NodeId(5), true).unwrap();
+
+            let store = open(d.path(), "a", NodeId(5), 2).unwrap();
+            assert_eq!(read_all(&store).unwrap().keys, keys(&[("a", "1")]));
+            assert!(!d.path().join("store.db.new").exists());
+        }
     }
 
     #[test]
