@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A cluster and a cloud of a release are upgraded daemon by daemon under load, rolled back, upgraded again and
 # finalized. Then the release does not start on their stores, and changes nothing in them. A release of the newest
-# level has nothing to finalize.
+# levels has nothing to finalize, and the storage's level may rise without the cloud's.
 # limit-seconds: 600
 # loligo-only
 # needs-release: 0.2..
@@ -107,6 +107,8 @@ all_is_there() {
 # refused STATUS TEXT COMMAND...: it does not finalize, because a daemon lags.
 refused() { ((old == level)) || expect_fail "$@"; }
 levels_say() { "$LOLIGO" finalize --dir "$D" --dry-run | grep -qE "$1"; }
+# cloud_level FIELD: a field of the cloud's status.
+cloud_level() { "$LOLIGO" finalize --dir "$D" --dry-run --json | jq -e ".cloud.$1"; }
 logs() { grep -qsE "$2" "$D"/log/"$1"*; }
 # store_sums [TEST...]: of the files that pass these tests of `find`.
 store_sums() {
@@ -135,7 +137,11 @@ switch "$LOLIGO" mon.a mon.b mon.c osd.0
 level=$(storage_level newest)
 refused 16 "not been announced by osd.1, osd.2:" ceph format-level finalize
 switch "$LOLIGO" osd.1 osd.2 cloud
-refused 1 "nothing is finalized: cloud: .* by agent\." "$LOLIGO" finalize --dir "$D"
+cloud_old=$(cloud_level in_use)
+cloud_new=$(cloud_level newest)
+if ((cloud_old < cloud_new)); then
+  expect_fail 1 "nothing is finalized: cloud: .* by agent\." "$LOLIGO" finalize --dir "$D"
+fi
 switch "$LOLIGO" agent
 say "the new program makes an OSD and a monitor's store"
 "$LOLIGO" up --dir "$D" --osds 4 --osd-size 256M >/dev/null
@@ -167,7 +173,11 @@ if ((old == level)); then
   exit
 fi
 soon "the storage can be finalized" levels_say "^storage: format level $old .* can be finalized"
-soon "the cloud can be finalized" levels_say "^cloud: format level $old .* can be finalized"
+if ((cloud_old < cloud_new)); then
+  soon "the cloud can be finalized" levels_say "^cloud: format level $cloud_old .* can be finalized"
+else
+  levels_say "^cloud: format level $cloud_old .* nothing to finalize" || die "the cloud has something to finalize"
+fi
 
 say "an erasure coded pool and S3 wait for the level"
 ceph osd erasure-code-profile set coded k=2 m=1 crush-failure-domain=osd
@@ -185,7 +195,7 @@ for id in 0 1 2; do soon "the store of osd.$id is at level $level" osd_is_at $id
 same "$(superblock_levels 3)" "$old $old" "the store of osd.3"
 loads_go_on
 
-say "an OSD, a monitor and an agent of the release are refused"
+say "an OSD and a monitor of the release are refused, and so is an agent that lacks the cloud's level"
 by_hand "$RELEASED" osd 3
 soon "osd.3 is told why" logs osd.3 "osd.3 (may not boot|stops): format level $level is in use"
 same "$("$LOLIGO" ceph osd dump -f json | jq '.osds[3].up')" 0 "osd.3 is up"
@@ -202,10 +212,12 @@ soon "the store of osd.3 is at level $level" osd_is_at 3 "$level"
 create_coded_pool
 ceph osd pool application enable coded rbd
 timeout $((60 * PATIENCE)) rados -p coded put object "$D/contents.json"
-stop TERM agent
-"$RELEASED" up --dir "$D" >/dev/null
-soon "the agent is told why" logs agent "is in use, and this agent reads up to level $old"
-switch "$LOLIGO" agent
+if ((cloud_old < cloud_new)); then
+  stop TERM agent
+  "$RELEASED" up --dir "$D" >/dev/null
+  soon "the agent is told why" logs agent "is in use, and this agent reads up to level $cloud_old"
+  switch "$LOLIGO" agent
+fi
 end_loads
 
 say "the release does not start on the stores, and changes nothing"
@@ -213,15 +225,21 @@ say "the release does not start on the stores, and changes nothing"
 before=$(store_sums)
 # Stores of level 1 name no level, so release 0.2 is stopped by redb's.
 if ((old == 1)); then
-  newer="Expected file format version <= 3, found 10" newer_osd="store format version.* $level"
+  newer="Expected file format version <= 3, found 10"
+  newer_osd="store format version.* $level"
+  newer_cloud=$newer
 else
-  newer="format level $level is in use" newer_osd=$newer
+  newer="format level $level is in use"
+  newer_osd=$newer
+  newer_cloud="format level $cloud_new is in use"
 fi
 for id in a b c; do expect_fail 1 "$newer" timeout 20 "$RELEASED" mon -i $id -c "$CEPH_CONF" -f; done
 for id in 0 1 2 3; do
   expect_fail 1 "$newer_osd" timeout 20 "$RELEASED" osd -i $id -c "$CEPH_CONF" -f
 done
-expect_fail 1 "$newer" timeout 20 "$RELEASED" cloud --dir "$D/cloud" --listen 127.0.0.1:15000 -f
+if ((cloud_old < cloud_new)); then
+  expect_fail 1 "$newer_cloud" timeout 20 "$RELEASED" cloud --dir "$D/cloud" --listen 127.0.0.1:15000 -f
+fi
 expect_fail 1 "$newer" "$RELEASED" up --dir "$D"
 sed 's/allow \*/allow r/' "$D/ceph.mon.keyring" >"$T/other.keyring"
 expect_fail 1 "there is a store already" "$LOLIGO" mon -i a -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$T/other.keyring"

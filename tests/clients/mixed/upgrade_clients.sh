@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Clients of Ceph 14, 16, 18 and 20 and of Linux stay connected while a release is upgraded, rolled back and finalized.
-# The cluster is Ceph 16 until it is finalized, and new clients of each kind work afterwards.
+# The cluster keeps its release of Ceph until it is finalized, and new clients of each kind work afterwards.
 # limit-seconds: 600
 # loligo-only
 # needs-release: 0.4..
@@ -83,11 +83,12 @@ MONITOR=$(grep -o "v1:[0-9.:]*" "$CEPH_CONF" | head -n 1 | cut -d: -f2-)
 boot admin rbd ceph
 connect
 exchange released
+ceph_release=$(ceph osd dump -f json | jq -er .require_osd_release)
 
 say "upgrade"
 restart_with "$LOLIGO"
 exchange upgraded
-release_is pacific || die "before it is finalized, the cluster is not Ceph 16: $(ceph versions)"
+release_is "$ceph_release" || die "before it is finalized, the cluster is not $ceph_release: $(ceph versions)"
 
 say "rollback"
 restart_with "$RELEASED"
