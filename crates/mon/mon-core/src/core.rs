@@ -158,6 +158,12 @@ impl MonCore {
         Ok(core)
     }
 
+    /// Plants a bug for the life of this process.
+    #[cfg(feature = "planted")]
+    pub fn plant(&mut self, bug: crate::Planted) {
+        self.view.planted = Some(bug);
+    }
+
     /// The committed state.
     pub fn view(&self) -> &View {
         &self.view

@@ -6,6 +6,21 @@
 
 #![recursion_limit = "512"]
 
+/// True when the named bug is planted (tests only; nothing in any other build).
+macro_rules! planted {
+    ($view:expr, $bug:ident) => {{
+        #[cfg(feature = "planted")]
+        {
+            $view.planted == Some(crate::Planted::$bug)
+        }
+        #[cfg(not(feature = "planted"))]
+        {
+            let _ = $view;
+            false
+        }
+    }};
+}
+
 mod adopt;
 mod after_commit;
 mod auth;
@@ -47,5 +62,7 @@ pub use mkfs::{MkfsConfig, mkfs, mkfs_at};
 pub use mon::injection::{InjectError, StoredMonMap};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};
 pub use replica::{Batch, Proposal};
+#[cfg(feature = "planted")]
+pub use state::Planted;
 pub use state::{MonConfig, View};
 pub use types::options;

@@ -35,6 +35,16 @@ pub struct MonConfig {
     pub auth: AuthConfig,
 }
 
+/// Bugs that the simulation must find (feature `planted`, tests only).
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Planted {
+    /// Only the last beacons of OSDs that are up hold old maps back, so a PG without a live primary does not.
+    TrimWithoutPrimary,
+    /// Any OSD may ask for a `pg_temp`, and one that equals the up set still raises its `up_thru`.
+    PgTempFromAnybody,
+}
+
 /// A line that somebody wrote.
 pub(crate) enum Line {
     /// For the cluster's log: channel, priority, text.
@@ -75,6 +85,8 @@ pub struct View {
     pub log: log::State,
     /// Muted health checks.
     pub health: health::State,
+    #[cfg(feature = "planted")]
+    pub(crate) planted: Option<Planted>,
     lines: RefCell<Vec<Line>>,
 }
 
@@ -123,6 +135,8 @@ impl View {
             mgr: mgr::State::load(stored),
             log: log::State::load(stored),
             health: health::State::load(stored),
+            #[cfg(feature = "planted")]
+            planted: None,
             lines: RefCell::default(),
             cfg,
         })

@@ -65,6 +65,10 @@ impl MonCore {
             Ok(mut view) => {
                 view.quorum = quorum;
                 view.started = self.view.started;
+                #[cfg(feature = "planted")]
+                {
+                    view.planted = self.view.planted;
+                }
                 self.view = view;
             }
             // A member gave this state, and serves its own clients from the same.

@@ -2,6 +2,7 @@
 
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Pending;
+use super::trim::Beacon;
 use crate::event::LogLevel;
 use crate::response::Response;
 use crate::session::Session;
@@ -140,7 +141,7 @@ impl Pending<'_> {
         self.metadata.set(osd.0.to_string(), metadata);
         self.failures.forget(osd);
         self.down_since.remove(&osd);
-        self.beacons.insert(osd, (Epoch(0), v.now));
+        self.beacons.insert(osd, Beacon::awaited(v.now));
         v.clog(LogPrio::INFO, format!("osd.{osd} {addrs} boot"));
         let first = m.superblock.current_epoch.0.max(m.boot_epoch.0) + 1;
         Response::MapsLater(first)

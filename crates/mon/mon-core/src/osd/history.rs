@@ -1,9 +1,10 @@
 //! [`History`]: every increment of the OSDMap since an epoch, and full maps at some of them.
 //!
 //! A full map is kept at each [`FULL_EVERY`]th epoch. Every member derives it from the increments, so it is
-//! in no proposal; any map in between is rebuilt. A store that was rebuilt from the OSDs has gaps
-//! ([`History::jump`]): epochs that nobody will ever see. Behind each is a full map.
+//! in no proposal; any map in between is rebuilt. History begins with a full map. A store that was rebuilt
+//! from the OSDs has gaps ([`History::jump`]): epochs that nobody will ever see. Behind each is a full map.
 
+use super::state::crc_of;
 use bytes::Bytes;
 use denc::Features;
 use replica::{Batch, Stored, Table, num_key};
@@ -18,10 +19,6 @@ pub(crate) const GAP: &str = "osdmap/gap/";
 /// Behind these an epoch: its increment, and its full map.
 const INC: &str = "osdmap/inc/";
 const FULL: &str = "osdmap/full/";
-/// `mon_min_osdmap_epochs`: at least so many increments are kept.
-const EPOCHS_MIN: u32 = 500;
-/// However dirty the PGs, no more than so many.
-const EPOCHS_MAX: u32 = 20_000;
 
 /// The key of an epoch's increment.
 pub(super) fn inc_key(epoch: u32) -> String {
@@ -96,15 +93,26 @@ impl History {
         derived
     }
 
-    /// Prepares the removal of what nobody needs any more when `epoch` comes. Every PG was clean at `clean`.
-    pub(super) fn trim(&self, batch: &mut Batch, epoch: u32, clean: u32) {
-        let floor = epoch.saturating_sub(EPOCHS_MIN).min(clean).max(epoch.saturating_sub(EPOCHS_MAX));
-        let target = floor / FULL_EVERY * FULL_EVERY;
-        if target <= self.first {
+    /// Prepares the removal of maps before `floor`, about `step` of them at most. `epochs_min` is how many
+    /// the monitors are meant to keep.
+    pub(super) fn trim(&self, batch: &mut Batch, floor: u32, step: u32, epochs_min: u32) {
+        if floor <= self.first {
             return;
         }
-        if self.jump(target).is_some_and(|behind| behind != target) {
-            // Nothing is kept of an epoch in a gap: it goes with what is before it, later.
+
+        let fulls = self.full.range(self.first + 1..=floor).map(|(epoch, _)| *epoch);
+        let mut target = fulls.take((step / FULL_EVERY).max(1) as usize).last().unwrap_or(self.first);
+
+        // A history that is shorter than the distance of two full maps brings its own first one.
+        if epochs_min < FULL_EVERY
+            && (1..FULL_EVERY).contains(&(floor - target))
+            && let Some(full) = self.rebuilt_bytes(floor)
+        {
+            batch.put(full_key(floor), full);
+            target = floor;
+        }
+
+        if target == self.first {
             return;
         }
 
@@ -112,12 +120,23 @@ impl History {
             batch.delete(format!("{GAP}{behind}"));
         }
 
-        for e in self.first..target {
-            batch.delete(inc_key(e));
-            batch.delete(full_key(e));
+        for (epoch, _) in self.full.range(..target) {
+            batch.delete(full_key(*epoch));
         }
 
+        for (epoch, _) in self.inc.range(..target) {
+            batch.delete(inc_key(*epoch));
+        }
+
+        // This key tells each member where history begins, also behind a gap, where it never existed.
         batch.delete(inc_key(target));
+    }
+
+    /// The full map of an epoch, if it can be rebuilt with the very bytes that it was published with.
+    fn rebuilt_bytes(&self, epoch: u32) -> Option<Bytes> {
+        let inc = self.increment(epoch)?;
+        let bytes = self.map(epoch)?.to_bytes(inc.features());
+        (crc_of(&bytes) == inc.full_crc).then_some(bytes)
     }
 
     /// Where history goes on for someone who has maps up to the one before `epoch`, when `epoch` is in a gap

@@ -22,6 +22,7 @@ mod stalls;
 mod state;
 mod temps;
 mod tick;
+mod trim;
 
 pub(crate) use creating::Creating;
 pub(crate) use diff::diff;

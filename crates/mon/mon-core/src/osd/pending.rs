@@ -82,9 +82,7 @@ fn encode_incremental(
     let epoch = inc.epoch.0;
     batch.put(inc_key(epoch), denc::to_bytes(&inc, features));
     follow_creating(osd, &inc, &m, now);
-
-    let clean = is.osds().filter_map(|o| osd.beacons.get(&o)).map(|b| b.0.0).min().unwrap_or(0);
-    osd.is.history.trim(batch, epoch, clean);
+    osd.last_epoch_clean.follow(&m);
     *osd.ready = Some(Full { map: m, bytes });
 }
 

@@ -3,6 +3,7 @@
 use super::failure::Report;
 use super::flags::set_state;
 use super::state::Pending;
+use super::trim::Beacon;
 use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::logentry::LogPrio;
 use types::osdmap::state;
-use types::{Epoch, OsdId, Utime};
+use types::{Epoch, OsdId, PgId, Utime};
 
 /// True when the session is the OSD that the map has as up, at the same addresses.
 pub(super) fn is_current(v: &View, s: &Session, osd: OsdId) -> bool {
@@ -114,7 +115,10 @@ impl Pending<'_> {
         if !is_current(v, s, osd) {
             return Response::Maps(m.paxos.version as u32 + 1);
         }
-        self.beacons.insert(osd, (m.min_last_epoch_clean, v.now));
+
+        let epoch = Epoch(u32::try_from(m.paxos.version).unwrap_or(u32::MAX));
+        self.beacons.insert(osd, Beacon { at: v.now, epoch, min_last_epoch_clean: m.min_last_epoch_clean });
+        self.last_epoch_clean.report(&v.osd.map, &m);
         Response::Nothing
     }
 
@@ -125,30 +129,14 @@ impl Pending<'_> {
 
         let mut any = false;
         for (pg, osds) in &m.pg_temp {
-            // (A primary from before may act besides all the replicas that the pool places.)
-            let pool = v.osd.map.pool(pg.pool);
-            let most = pool.map_or(0, |p| usize::from(p.size) + usize::from(p.can_shift_osds()));
-            if !v.osd.map.pg_exists(*pg) || osds.len() > most {
-                continue;
+            // An OSD that leads no more speaks of a past interval. Its request would undo its successor's.
+            let is_primary = v.osd.map.acting_primary(*pg) == Some(osd);
+            if is_primary || m.forced || planted!(v, PgTempFromAnybody) {
+                any |= self.set_pg_temp(v, *pg, osds, m.forced);
             }
-
-            let real = osds.iter().all(|o| *o == OsdId::NONE || self.peek().is_up(*o));
-            let have = self.peek().pg_temp.get(pg);
-            // Requests that name OSDs that are not up are stale; the primary sees the new map and asks again.
-            if !real || have.map(Vec::as_slice) == (!osds.is_empty()).then_some(osds.as_slice()) {
-                continue;
-            }
-
-            let t = Arc::make_mut(&mut self.next().pg_temp);
-            if osds.is_empty() {
-                t.remove(pg);
-            } else {
-                t.insert(*pg, osds.clone());
-            }
-
-            any = true;
         }
 
+        // Only with a change: else a request that is repeated with each map would make the next one.
         if any {
             let epoch = m.map_epoch.min(v.osd.map.epoch);
             let info = &mut Arc::make_mut(&mut self.next().osd_info)[osd.0 as usize];
@@ -156,6 +144,50 @@ impl Pending<'_> {
         }
 
         Response::MapsLater(m.map_epoch.0 + 1)
+    }
+
+    /// Lets `osds` act for a PG, or its up set if there are none. True if that changes the next map.
+    fn set_pg_temp(&mut self, v: &View, pg: PgId, osds: &[OsdId], forced: bool) -> bool {
+        let map = self.peek();
+        let Some(pool) = map.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num) else { return false };
+
+        // (A primary from before may act besides all the replicas that the pool places.)
+        if osds.len() > usize::from(pool.size) + usize::from(pool.can_shift_osds()) {
+            return false;
+        }
+
+        // Requests that name OSDs that are not up are stale; the primary sees the new map and asks again.
+        // Stock's OSD forces a new interval on a PG of one copy by adding -1.
+        let is_hole = |osd: &OsdId| *osd == OsdId::NONE || (forced && osd.0 == -1);
+        if !osds.iter().all(|osd| is_hole(osd) || map.is_up(*osd)) {
+            return false;
+        }
+        if !osds.is_empty() && osds.iter().all(is_hole) {
+            return false;
+        }
+
+        let is_up_set = map.pg_to_up_acting_osds(pg).is_some_and(|placement| placement.up == osds);
+        let is_redundant = is_up_set && !planted!(v, PgTempFromAnybody);
+        let wanted = if is_redundant { &[] } else { osds };
+        let present = map.pg_temp.get(&pg).map_or(&[][..], Vec::as_slice);
+        let has_primary_temp = map.primary_temp.contains_key(&pg);
+        if present == wanted && !has_primary_temp {
+            return false;
+        }
+
+        let next = self.next();
+        if wanted.is_empty() {
+            Arc::make_mut(&mut next.pg_temp).remove(&pg);
+        } else {
+            Arc::make_mut(&mut next.pg_temp).insert(pg, wanted.to_vec());
+        }
+
+        // The request names its primary by the order, and would wait for good behind another one.
+        if has_primary_temp {
+            Arc::make_mut(&mut next.primary_temp).remove(&pg);
+        }
+
+        true
     }
 
     pub(crate) fn pg_created(&mut self, v: &View, osd: OsdId, m: MOsdPgCreated) -> Response {

@@ -9,6 +9,7 @@ use super::creating::Creating;
 use super::failure::Failures;
 use super::history::History;
 use super::pending;
+use super::trim::{Beacon, LastEpochClean};
 use bytes::Bytes;
 use replica::{Batch, PendingChanges, Stored, Table};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use types::interval_set::IntervalSet;
 use types::osdmap::{OsdMap, OsdMapIncremental};
 use types::pool::PgPool;
-use types::{Epoch, OsdId, PgId, PoolId, Release, SnapId, Utime};
+use types::{OsdId, PgId, PoolId, Release, SnapId, Utime};
 
 type Texts = BTreeMap<String, String>;
 
@@ -167,6 +168,8 @@ impl State {
             failures: &mut work.failures,
             down_since: &mut work.down_since,
             beacons: &mut work.beacons,
+            last_epoch_clean: &mut work.last_epoch_clean,
+            trimmed: &mut work.trimmed,
         }
     }
 }
@@ -186,7 +189,9 @@ pub struct Work {
     new_creating: BTreeSet<PgId>,
     failures: Failures,
     down_since: BTreeMap<OsdId, Utime>,
-    beacons: BTreeMap<OsdId, (Epoch, Utime)>,
+    beacons: BTreeMap<OsdId, Beacon>,
+    last_epoch_clean: LastEpochClean,
+    trimmed: Batch,
 }
 
 impl Work {
@@ -202,14 +207,16 @@ impl Work {
             new_creating: BTreeSet::new(),
             failures: Failures::default(),
             down_since: m.osds().filter(|o| m.is_down(*o)).map(|o| (o, now)).collect(),
-            beacons: m.osds().filter(|o| m.is_up(*o)).map(|o| (o, (Epoch(0), now))).collect(),
+            beacons: m.osds().filter(|o| m.is_up(*o)).map(|o| (o, Beacon::awaited(now))).collect(),
+            last_epoch_clean: LastEpochClean::default(),
+            trimmed: Batch::default(),
         }
     }
 
     /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
         let tables = [self.metadata.is_empty(), self.purged.is_empty(), self.creating.is_empty()];
-        self.next.is_some() || tables.contains(&false)
+        self.next.is_some() || !self.trimmed.is_empty() || tables.contains(&false)
     }
 }
 
@@ -231,8 +238,12 @@ pub struct Pending<'a> {
     pub failures: &'a mut Failures,
     /// Since when an OSD has been down, as this monitor saw it.
     pub down_since: &'a mut BTreeMap<OsdId, Utime>,
-    /// Lower bound of the last clean epoch, by OSD, from its beacon; and when that came.
-    pub beacons: &'a mut BTreeMap<OsdId, (Epoch, Utime)>,
+    /// The last beacon of each OSD that is up.
+    pub(super) beacons: &'a mut BTreeMap<OsdId, Beacon>,
+    /// What all beacons have said of the PGs.
+    pub(super) last_epoch_clean: &'a mut LastEpochClean,
+    /// The removal of old maps.
+    pub(super) trimmed: &'a mut Batch,
 }
 
 impl Pending<'_> {
@@ -273,6 +284,7 @@ impl Pending<'_> {
     pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime, release: Release) {
         self.metadata.encode_pending(batch);
         self.purged.encode_pending(batch);
+        batch.changes.append(&mut self.trimmed.changes);
         pending::end_creating(self);
         if let Some(next) = self.next.take() {
             pending::propose(self, next, batch, now, release);

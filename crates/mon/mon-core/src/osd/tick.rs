@@ -3,6 +3,7 @@
 use super::failure::Failures;
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Pending;
+use super::trim::Beacon;
 use crate::state::View;
 use mgr_core::pgmap::PgMap;
 use std::sync::Arc;
@@ -32,11 +33,12 @@ impl Pending<'_> {
         self.end_blocklist(v);
         self.full_flags(v, pgs);
         self.purge_snaps(v, pgs);
+        self.trim_maps(v);
     }
 
     /// Every OSD has its whole grace from `now` on.
     pub(crate) fn restart_timeouts(&mut self, now: Utime) {
-        self.beacons.values_mut().for_each(|(_, at)| *at = now);
+        self.beacons.values_mut().for_each(|beacon| beacon.at = now);
         self.down_since.values_mut().for_each(|since| *since = now);
         // Reporters repeat what still holds.
         *self.failures = Failures::default();
@@ -50,12 +52,12 @@ impl Pending<'_> {
             .map
             .osds()
             .filter(|o| v.osd.map.is_up(*o))
-            .filter(|o| self.beacons.get(o).is_none_or(|(_, at)| v.now.since(*at) > limit))
+            .filter(|o| self.beacons.get(o).is_none_or(|beacon| v.now.since(beacon.at) > limit))
             .collect();
 
         for o in silent {
             match self.beacons.get(&o) {
-                None => drop(self.beacons.insert(o, (types::Epoch(0), v.now))),
+                None => drop(self.beacons.insert(o, Beacon::awaited(v.now))),
                 Some(_) if self.can_mark_down(v, o) => {
                     self.mark_down(v, o, "no beacon");
                 }

@@ -76,7 +76,7 @@ fn a_temporary_mapping_names_as_many_osds_as_act() {
     assert_eq!(ret, 0, "{text}");
 
     let pg = PgId { pool: *w.core.osdmap().pools.keys().next().unwrap(), seed: 0 };
-    let id = w.boot(0);
+    let id = w.boot(w.core.osdmap().acting_primary(pg).unwrap().0);
     let map_epoch = w.core.osdmap().epoch;
     let mut request_temp = |n: usize| {
         let osds: Vec<OsdId> = (0..n).map(|i| OsdId((i % 3) as i32)).collect();

@@ -28,6 +28,7 @@ mod keys;
 mod leader;
 mod levels;
 mod map_sharing;
+mod map_trimming;
 mod mds;
 mod mixed;
 mod osd_removal;

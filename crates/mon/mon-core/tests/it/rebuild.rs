@@ -219,7 +219,12 @@ fn history_is_trimmed_beyond_the_gap_when_the_time_comes() {
     for n in 0..560 {
         if n % 100 == 99 {
             let newest = new.core.osdmap().epoch;
-            let beacon = MOsdBeacon { min_last_epoch_clean: newest, ..MOsdBeacon::default() };
+            let beacon = MOsdBeacon {
+                paxos: messages::PaxosHeader::new(newest.0.into()),
+                pgs: all_pgs(&w).into_iter().collect(),
+                min_last_epoch_clean: newest,
+                ..MOsdBeacon::default()
+            };
             for id in &sessions {
                 new.send(*id, &beacon);
             }
@@ -228,6 +233,7 @@ fn history_is_trimmed_beyond_the_gap_when_the_time_comes() {
         ok(&mut new, &format!(r#"{{"prefix":"{prefix}","key":"noout"}}"#));
     }
 
+    new.advance(1);
     assert!(!new.disk.keys().any(|k| k.starts_with("osdmap/gap/")), "the gap is forgotten");
     let first = new.disk.keys().find_map(|k| k.strip_prefix("osdmap/full/")).unwrap().parse::<u32>().unwrap();
     assert!(first >= r.epoch.0);

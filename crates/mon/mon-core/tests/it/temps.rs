@@ -76,3 +76,47 @@ fn a_temporary_primary_that_is_primary_anyway_goes() {
     run(&mut w, &format!(r#"{{"prefix":"osd down","ids":["{}"]}}"#, up[0].0));
     assert!(w.core.osdmap().primary_temp.is_empty(), "it is the first of what is up");
 }
+
+/// `from` asks for `osds` to act for the PG.
+fn request(w: &mut World, from: OsdId, pg: types::PgId, osds: &[OsdId], forced: bool) {
+    let id = w.open(Role::Mon, &format!("osd.{from}"), 7000 + from.0 as u16, "allow *");
+    let request = messages::MOsdPgTemp {
+        paxos: messages::PaxosHeader::default(),
+        map_epoch: w.core.osdmap().epoch,
+        pg_temp: [(pg, osds.to_vec())].into(),
+        forced,
+    };
+    w.send(id, &request);
+}
+
+#[test]
+fn only_the_acting_primary_gets_a_mapping_unless_it_is_forced() {
+    let (mut w, pg, up) = world();
+    request(&mut w, up[1], pg, &[up[1], up[2]], false);
+    assert!(w.core.osdmap().pg_temp.is_empty());
+
+    request(&mut w, up[0], pg, &[up[1], up[2]], false);
+    assert_eq!(w.core.osdmap().pg_temp[&pg], [up[1], up[2]]);
+
+    request(&mut w, up[0], pg, &[], false);
+    assert_eq!(w.core.osdmap().pg_temp[&pg], [up[1], up[2]], "it leads no more");
+
+    request(&mut w, up[0], pg, &[up[0]], true);
+    assert_eq!(w.core.osdmap().pg_temp[&pg], [up[0]]);
+}
+
+#[test]
+fn a_request_for_the_up_set_makes_no_epoch() {
+    let (mut w, pg, up) = world();
+    let epoch = w.core.osdmap().epoch;
+    request(&mut w, up[0], pg, &up, false);
+    assert_eq!(w.core.osdmap().epoch, epoch);
+}
+
+#[test]
+fn a_request_ends_a_temporary_primary() {
+    let (mut w, pg, up) = world();
+    run(&mut w, &format!(r#"{{"prefix":"osd primary-temp","pgid":"1.0","id":"{}"}}"#, up[1].0));
+    request(&mut w, up[1], pg, &[], false);
+    assert_eq!(w.core.osdmap().acting_primary(pg), Some(up[0]));
+}
