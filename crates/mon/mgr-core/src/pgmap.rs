@@ -12,6 +12,7 @@ use crate::shards::present;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
+use types::interval_set::IntervalSet;
 use types::pgdigest::PgMapDigest;
 use types::pgstat::{ObjectStatSum, OsdStat, PgStat, PoolStat, StoreStatfs, pg_state};
 use types::{Epoch, OsdId, PgId, PoolId, Utime};
@@ -324,15 +325,30 @@ impl PgMap {
         Some(d.avail_space_by_rule.get(&rule).map_or(0, |n| (*n).max(0) as u64))
     }
 
-    /// True when all PGs of a pool, which has `pg_num` of them, have purged a snapshot.
-    pub fn purged_everywhere(&self, pool: PoolId, pg_num: u32, snap: u64) -> bool {
-        match &self.digest {
-            Some(d) => d.purged_snaps.get(&pool).is_some_and(|s| s.contains(snap)),
-            None => {
-                let all = self.pool_pgs(pool).filter(|(_, s)| s.purged_snaps.contains(snap));
-                all.count() as u32 == pg_num
+    /// The snapshots of `queue` that all PGs of a pool, which has `pg_num` of them, have purged.
+    pub fn purged_everywhere(&self, pool: PoolId, pg_num: u32, queue: &IntervalSet) -> IntervalSet {
+        let mut sets: Vec<&IntervalSet> = Vec::new();
+        if let Some(digest) = &self.digest {
+            sets.extend(digest.purged_snaps.get(&pool));
+        } else if self.pool_pgs(pool).count() == pg_num as usize {
+            sets.extend(self.pool_pgs(pool).map(|(_, s)| &s.purged_snaps));
+        }
+
+        // The PG that is furthest behind goes first, so that a backlog costs nothing while it waits for one.
+        let Some(shortest) = sets.iter().min_by_key(|set| set.num_intervals()) else {
+            return IntervalSet::new();
+        };
+
+        let mut purged = (*shortest).clone();
+        for set in sets.iter().copied().chain([queue]) {
+            if !purged.is_subset_of(set) {
+                let mut lacking = purged.clone();
+                lacking.subtract(set);
+                purged.subtract(&lacking);
             }
         }
+
+        purged
     }
 
     /// PGs (all, and as primary) on each OSD, by acting set.
@@ -491,7 +507,8 @@ mod tests {
         assert_eq!((m.rates().wr_ops, m.rates().wr_bytes, m.rates().rd_ops), (10, 40 * 1024, 0));
         assert_eq!((m.last_seq(OsdId(1)), m.last_seq(OsdId(2)), m.last_seq(OsdId(-1))), (6, 0, 0));
         assert_eq!((m.digest_rule_avail(0), m.digest_rule_avail(1)), (Some(100), Some(0)));
-        assert!(m.purged_everywhere(PoolId(1), 4, 3) && !m.purged_everywhere(PoolId(1), 4, 4));
+        let queue = [(3, 2)].into_iter().collect();
+        assert_eq!(m.purged_everywhere(PoolId(1), 4, &queue), [(3, 1)].into_iter().collect());
         assert_eq!(m.unknown_and_active(), (0, 3));
     }
 

@@ -285,9 +285,7 @@ fn convert_osds(store: &CephStore, monmap: &MonMap, keys: &mut Stored) -> Result
             let (begin, end): (u64, u64) = store.get("osd_snap", name)?;
             purged.insert_range(begin, end.saturating_sub(begin));
         }
-        if !purged.is_empty() {
-            keys.insert(format!("osd/purged/{}", pool.0), encoded(&purged));
-        }
+        crate::osd::purged::store(keys, *pool, &purged);
     }
     Ok(())
 }

@@ -59,9 +59,10 @@ pub struct MonCore {
     pub(crate) proposals: Proposals<AfterCommit>,
     pub(crate) deferred: Deferred<MonEvent>,
     pub(crate) effects: Vec<MonEffect>,
-    /// Since when a proposal has been in flight, and its bytes.
+    /// Since when a proposal has been in flight, its bytes, and the key of its largest value.
     in_flight_since: Utime,
     pub(crate) in_flight_bytes: usize,
+    pub(crate) in_flight_largest: String,
     /// When the OSDMap changed last.
     pub(crate) map_changed: Utime,
     /// Commands that the manager's worker helps to answer.
@@ -123,6 +124,7 @@ impl MonCore {
             manager: mgr_core::Manager::new(),
             probes: Probes::default(),
             stalls: Default::default(),
+            periodic: Default::default(),
             announced: BTreeMap::new(),
             sessions: BTreeMap::new(),
             unproposed: None,
@@ -139,6 +141,7 @@ impl MonCore {
             effects: Vec::new(),
             in_flight_since: now,
             in_flight_bytes: 0,
+            in_flight_largest: String::new(),
             map_changed: Utime::ZERO,
             deferred_replies: DeferredReplies::default(),
             members: Members::default(),
@@ -371,6 +374,7 @@ impl MonCore {
 
         let mut batch = self.work.pending(&self.view).encode_pending(self.view.now);
         if batch.is_empty() {
+            self.volatile.periodic.succeeded();
             return self.release_next();
         }
 
@@ -381,6 +385,9 @@ impl MonCore {
         self.answers.remember(answered, &mut batch);
         self.in_flight_since = self.view.now;
         self.in_flight_bytes = batch.len_bytes();
+
+        let largest = batch.changes.iter().max_by_key(|(_, value)| value.as_ref().map(Bytes::len));
+        self.in_flight_largest = largest.map(|(key, _)| key.clone()).unwrap_or_default();
         self.effects.push(MonEffect::Propose(self.proposals.propose(batch)));
     }
 

@@ -41,6 +41,7 @@ mod mgr;
 mod mkfs;
 mod mon;
 mod osd;
+mod periodic;
 mod rebuild;
 mod response;
 mod run;

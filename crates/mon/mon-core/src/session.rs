@@ -20,6 +20,8 @@ pub struct Session {
     pub config_sent: Option<BTreeMap<String, String>>,
     /// Newest OSDMap epoch it was sent.
     pub osd_epoch: u32,
+    /// Its subscription lacks more OSDMaps than are sent at once. It gets the next ones with each tick.
+    pub is_lagging: bool,
     /// It asked for one OSDMap and is told of newer ones until then.
     pub maps_until: Utime,
     /// PGs it was told to create, each with the interval in which it was told.
@@ -41,6 +43,7 @@ impl Session {
             subs: BTreeMap::new(),
             config_sent: None,
             osd_epoch: 0,
+            is_lagging: false,
             maps_until: Utime::ZERO,
             creates_sent: BTreeMap::new(),
             hostname: String::new(),

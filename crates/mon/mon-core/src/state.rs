@@ -316,6 +316,13 @@ impl Work {
         }
     }
 
+    /// Drops the pending changes. The OSDs' timeouts run on: else a change that is refused again and again
+    /// would keep a dead OSD in for good.
+    pub fn drop_changes(&mut self, v: &View) {
+        let old = std::mem::replace(self, Work::new(v));
+        self.osd.keep_observations(old.osd);
+    }
+
     /// True when something is pending.
     pub fn is_dirty(&self, v: &View) -> bool {
         self.osd.is_dirty()
@@ -359,7 +366,7 @@ impl PendingState<'_> {
     /// Moves all that is pending into one batch.
     pub fn encode_pending(&mut self, now: Utime) -> Batch {
         let mut batch = Batch::default();
-        self.osd.encode_osdmap(&mut batch, now, self.mon.release());
+        self.osd.encode_osdmap(&mut batch, now, self.mon.level());
         self.auth.encode_auth(&mut batch);
         self.config.encode_config(&mut batch);
 

@@ -3,6 +3,7 @@
 use crate::event::SessionId;
 use crate::mon::probes::Probes;
 use crate::osd::Stalls;
+use crate::periodic::Periodic;
 use crate::session::Session;
 use crate::state::View;
 use mgr_core::Manager;
@@ -19,6 +20,8 @@ pub struct VolatileState {
     pub(crate) probes: Probes,
     /// OSDs whose disks do not answer.
     pub(crate) stalls: Stalls,
+    /// The leader's regular jobs.
+    pub(crate) periodic: Periodic,
     /// The newest format level that each other monitor read when it last connected.
     pub(crate) announced: BTreeMap<String, u16>,
     /// Sessions with this monitor.

@@ -48,11 +48,16 @@ impl MonCore {
             self.view.clog(LogPrio::DEBUG, format!("mgrmap e{}: {line}", self.view.mgr.map.epoch));
         }
 
+        self.volatile.periodic.succeeded();
         for a in self.proposals.committed(p) {
             self.release(a);
         }
         self.resize_pools();
-        self.handle_deferred();
+
+        // Requests that keep a proposal in flight at every tick must not keep the regular jobs from running.
+        if !self.run_due_jobs() {
+            self.handle_deferred();
+        }
     }
 
     /// The quorum's state replaces ours.

@@ -62,7 +62,9 @@ impl MonCore {
             }
 
             if c.osdmap {
-                out.extend(maps.subscribed(v, s));
+                if !s.is_lagging {
+                    out.extend(maps.subscribed(v, s));
+                }
                 out.extend(osd::publish::creates(v, s));
             }
 
@@ -168,10 +170,18 @@ impl MonCore {
         self.effects.extend(msg.map(|m| MonEffect::Send(id, m)));
     }
 
-    /// Sends a session the OSDMaps from `first` to the newest.
+    /// Subscribers that lag get their next OSDMaps.
+    pub(crate) fn send_lagging_maps(&mut self) {
+        for (id, s) in self.volatile.sessions.iter_mut().filter(|(_, s)| s.is_lagging) {
+            let maps = self.published.maps.subscribed(&self.view, s);
+            self.effects.extend(maps.into_iter().map(|m| MonEffect::Send(*id, m)));
+        }
+    }
+
+    /// Sends a session the OSDMaps from `first` on. For more than are sent at once, it has to subscribe.
     pub(crate) fn send_osdmaps(&mut self, id: SessionId, first: u32) {
         let Some(s) = self.volatile.sessions.get_mut(&id) else { return };
-        let maps = self.published.maps.maps(&self.view, s, first, false);
+        let (maps, _) = self.published.maps.maps(&self.view, s, first, osd::publish::MESSAGES_MAX);
         self.effects.extend(maps.into_iter().map(|m| MonEffect::Send(id, m)));
     }
 

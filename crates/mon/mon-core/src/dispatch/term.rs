@@ -17,6 +17,7 @@ impl MonCore {
     /// Everything that is pending is forgotten, with all that this monitor saw as the leader.
     pub(crate) fn discard_pending(&mut self) {
         self.work = Work::new(&self.view);
+        self.volatile.periodic = Default::default();
     }
 
     /// The quorum changed, or our part in it.
@@ -249,7 +250,8 @@ impl MonCore {
         let bytes = self.in_flight_bytes;
         let text =
             format!("this change takes {bytes} bytes, more than the {max} of an entry of the monitors' log");
-        self.own_line(format!("batch {version} is dropped: {text}"));
+        let why = format!("{text}; its largest key is {}", self.in_flight_largest);
+        self.own_line(format!("batch {version} is dropped: {why}"));
 
         for a in self.proposals.refused() {
             match a {
@@ -268,8 +270,15 @@ impl MonCore {
             }
         }
 
-        self.discard_pending();
-        self.prepare_own();
+        self.work.drop_changes(&self.view);
+        if let Some(line) = self.volatile.periodic.refused(self.view.now, &why) {
+            self.view.clog(LogPrio::ERROR, line);
+        }
+
+        // The leader's own changes may be what was too large, so they come after the search for that.
+        if !self.run_due_jobs() && !self.volatile.periodic.has_stuck_jobs() {
+            self.prepare_own();
+        }
     }
 
     /// Clients of a monitor that has been out of the quorum for long find another one.

@@ -3,6 +3,7 @@
 use crate::core::MonCore;
 use crate::event::{MonEffect, Role, SessionId};
 use crate::health;
+use crate::periodic::Job;
 use command::{Answer, CommandRequest};
 use mgr_core::ManagerEffects;
 use serde_json::Value;
@@ -16,6 +17,7 @@ impl MonCore {
             return;
         }
 
+        self.send_lagging_maps();
         if !self.leads() {
             if self.ids.refill_request().is_some() {
                 self.request_global_ids();
@@ -29,34 +31,81 @@ impl MonCore {
         self.effects.extend(probes.into_iter().map(|(name, probe)| MonEffect::Probe(name, probe)));
         self.send_digests();
 
-        let may_change = !self.proposals.is_in_flight();
-        if !self.view.mgr.external {
-            self.resize_pools();
-            let mut effects = ManagerEffects::default();
-            let manager = &mut self.volatile.manager;
-            self.view.with_cluster(|c| manager.tick(c, may_change, &mut effects));
-            if let Err((_, why)) = self.carry_out(effects) {
-                self.own_line(format!("the manager's command was refused: {why}"));
+        self.volatile.periodic.tick(self.view.now);
+        if self.proposals.is_in_flight() {
+            self.tick_manager(false);
+        } else {
+            self.run_due_jobs();
+        }
+        self.expire_sessions();
+    }
+
+    /// Runs the regular jobs that are due, up to the first that have a change to propose. True if there is
+    /// one.
+    pub(crate) fn run_due_jobs(&mut self) -> bool {
+        while self.leads() && self.can_serve() && !self.proposals.is_in_flight() {
+            let jobs = self.volatile.periodic.start();
+            if jobs.is_empty() {
+                break;
             }
+
+            for job in jobs {
+                self.run_job(job);
+            }
+
+            self.write_lines();
+            if self.is_dirty() {
+                return true;
+            }
+            self.volatile.periodic.succeeded();
         }
 
-        if !may_change {
+        false
+    }
+
+    fn run_job(&mut self, job: Job) {
+        let v = &self.view;
+        let pgs = &self.volatile.manager.pgmap;
+        let mut d = self.work.pending(v);
+        match job {
+            Job::Manager => {
+                self.tick_manager(true);
+                self.mgr_tick();
+            }
+            Job::Auth => {
+                if let Some(incarnation) = self.ids.refill_request() {
+                    d.auth.reserve_global_ids(&v.cfg.name, incarnation);
+                }
+                d.auth.rotate(&v.cfg.auth, &*v.env);
+            }
+            Job::MarkDown => {
+                d.osd.check_failures(v);
+                d.osd.silent_osds(v);
+            }
+            Job::MarkOut => d.osd.down_to_out(v),
+            Job::Blocklist => d.osd.end_blocklist(v),
+            Job::Quotas => d.osd.full_flags(v, pgs),
+            Job::PurgeSnaps => d.osd.purge_snaps(v, pgs),
+            Job::TrimMaps => d.osd.trim_maps(v),
+            Job::Mds => d.mds.tick(v, &mut d.osd),
+            Job::Levels => crate::mon::level::tick(v, &self.volatile, &mut d.mon),
+            Job::Health => d.health.tick(v, &health::checks(v, &self.volatile)),
+        }
+    }
+
+    /// The built-in manager's regular work. With `may_change` it can give commands.
+    fn tick_manager(&mut self, may_change: bool) {
+        if self.view.mgr.external {
             return;
         }
 
-        self.mgr_tick();
-        let v = &self.view;
-        let mut d = self.work.pending(v);
-        if let Some(incarnation) = self.ids.refill_request() {
-            d.auth.reserve_global_ids(&v.cfg.name, incarnation);
+        self.resize_pools();
+        let mut effects = ManagerEffects::default();
+        let manager = &mut self.volatile.manager;
+        self.view.with_cluster(|c| manager.tick(c, may_change, &mut effects));
+        if let Err((_, why)) = self.carry_out(effects) {
+            self.own_line(format!("the manager's command was refused: {why}"));
         }
-
-        d.auth.rotate(&v.cfg.auth, &*v.env);
-        d.osd.tick(v, &self.volatile.manager.pgmap);
-        d.mds.tick(v, &mut d.osd);
-        crate::mon::level::tick(v, &self.volatile, &mut d.mon);
-        d.health.tick(v, &health::checks(v, &self.volatile));
-        self.expire_sessions();
     }
 
     /// Lets the built-in manager take the next step of pools whose `pg_num` or `pgp_num` changes.

@@ -25,7 +25,7 @@ impl Pending<'_> {
     }
 
     /// Entries whose time is over go.
-    pub(super) fn end_blocklist(&mut self, v: &View) {
+    pub(crate) fn end_blocklist(&mut self, v: &View) {
         let expired = |list: &Blocklist| -> Vec<EntityAddr> {
             list.iter().filter(|(_, until)| **until < v.now).map(|(entry, _)| *entry).collect()
         };

@@ -15,6 +15,7 @@ mod mixed;
 mod pending;
 mod poolop;
 pub(crate) mod publish;
+pub(crate) mod purged;
 pub(crate) mod releases;
 mod remove_snaps;
 mod reports;

@@ -199,6 +199,11 @@ impl Pending<'_> {
 
                 let new = std::sync::Arc::make_mut(&mut self.next().new_removed_snaps);
                 new.entry(pool).or_default().insert(m.snapid.0);
+
+                // An MDS counts by itself, and may give that id to a snapshot.
+                if !mds.peek().pool_in_use(pool.0) {
+                    self.note_unused_snap_id(pool);
+                }
                 Ok(None)
             }
             _ => Err(Errno::EOPNOTSUPP),

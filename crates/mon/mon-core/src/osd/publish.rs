@@ -5,16 +5,17 @@ use crate::session::Session;
 use crate::state::View;
 use denc::Features;
 use messages::PaxosHeader;
+use messages::mon::SubItem;
 use messages::osd_mon::PgCreateExtra;
 use messages::{MMonGetOsdMap, MMonGetPurgedSnaps, MMonGetPurgedSnapsReply, MOsdMap, MOsdPgCreate2, Message};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, OsdId, Utime};
 
-/// Maps in one message (`osd_map_message_max`).
-const MAPS_MAX: u32 = 40;
-/// Bytes of maps in one message (`osd_map_message_max_bytes`).
-const MAP_BYTES_MAX: usize = 10 << 20;
+/// Messages with maps that a session is sent at once. They wait in memory until the peer has read them.
+pub(crate) const MESSAGES_MAX: usize = 16;
+/// Epochs that one answer to `mon_get_purged_snaps` covers. The OSD asks again for the rest.
+const PURGED_EPOCHS_MAX: u32 = 1000;
 /// Encoded messages that are kept for others who need the same.
 const MADE_MAX: usize = 8;
 /// A client that has asked for the next map is told of those behind it for so long. When several OSDs fail or
@@ -27,6 +28,16 @@ const FOLLOW_UP: Duration = Duration::from_secs(15);
 /// sessions need the same.
 #[derive(Default)]
 pub(crate) struct MapMessageCache(BTreeMap<(u32, u64), (Message, u32)>);
+
+/// Maps in one message.
+fn maps_max(v: &View) -> usize {
+    (v.cfg.settings.num("osd_map_message_max") as usize).max(1)
+}
+
+/// A message takes no further map once it has so many bytes.
+fn map_bytes_max(v: &View) -> usize {
+    (v.cfg.settings.num("osd_map_message_max_bytes") as usize).max(1)
+}
 
 fn message(v: &View, oldest: u32) -> MOsdMap {
     let newest = v.osd.map.epoch;
@@ -49,27 +60,23 @@ impl MapMessageCache {
         self.0.clear();
     }
 
-    /// The maps from `first` to the newest: increments, or a full map where history does not go back that
-    /// far. With `once` one message at most.
-    pub fn maps(&mut self, v: &View, s: &mut Session, first: u32, once: bool) -> Vec<Message> {
+    /// The maps from `first` on, in so many messages at most, and the epoch behind them. They are increments,
+    /// or a full map where history does not go back that far.
+    pub fn maps(&mut self, v: &View, s: &mut Session, first: u32, messages: usize) -> (Vec<Message>, u32) {
         let newest = v.osd.map.epoch.0;
         let mut at = first.max(1);
         let mut out = Vec::new();
-        while at <= newest {
+        while at <= newest && out.len() < messages {
             let Some((msg, next)) = self.from(v, at, s.features()) else {
                 out.extend(full(v, s));
-                return out;
+                return (out, newest + 1);
             };
             out.push(msg);
             s.osd_epoch = s.osd_epoch.max(next - 1);
             at = next;
-
-            if once {
-                break;
-            }
         }
 
-        out
+        (out, at)
     }
 
     /// One message with the maps from `first` on, as many as it may hold, and the epoch behind it.
@@ -96,29 +103,32 @@ impl MapMessageCache {
     /// Serves a session's subscription to `osdmap`.
     pub fn subscribed(&mut self, v: &View, s: &mut Session) -> Vec<Message> {
         let newest = v.osd.map.epoch.0;
-        let Some(sub) = s.subs.get_mut("osdmap") else {
+        s.is_lagging = false;
+        let Some(sub) = s.subs.get("osdmap").copied() else {
             let next = s.osd_epoch + 1;
             let follows = v.now < s.maps_until && next <= newest;
-            return if follows { self.maps(v, s, next, true) } else { Vec::new() };
+            return if follows { self.maps(v, s, next, 1).0 } else { Vec::new() };
         };
         if sub.start > u64::from(newest) {
             return Vec::new();
         }
 
-        let start = sub.start;
-        let once = sub.is_onetime();
-        if once {
+        let messages = if sub.is_onetime() { 1 } else { MESSAGES_MAX };
+        let (maps, next) = match sub.start {
+            0 => (full(v, s).into_iter().collect(), newest + 1),
+            start => self.maps(v, s, start as u32, messages),
+        };
+
+        if sub.is_onetime() {
             s.subs.remove("osdmap");
             // (A stock OSD hears of maps from its peers.)
             s.maps_until = if s.osd_id().is_none() { v.now + FOLLOW_UP } else { Utime::ZERO };
         } else {
-            sub.start = u64::from(newest) + 1;
+            s.subs.insert("osdmap".to_owned(), SubItem { start: next.into(), ..sub });
+            s.is_lagging = next <= newest;
         }
 
-        match start {
-            0 => full(v, s).into_iter().collect(),
-            _ => self.maps(v, s, u32::try_from(start).unwrap_or(u32::MAX), once),
-        }
+        maps
     }
 
     /// Tells one OSD of a new epoch; it tells its heartbeat peers. Stock's OSDs do not stay subscribed to
@@ -126,7 +136,8 @@ impl MapMessageCache {
     pub fn shared(&mut self, v: &View, s: &mut Session) -> Vec<Message> {
         // Not noted as sent: an OSD that lacks the maps before it asks for them.
         let known = s.osd_epoch;
-        let maps = self.maps(v, s, v.osd.map.epoch.0.saturating_sub(1), true);
+        let before = u32::from(maps_max(v) > 1);
+        let (maps, _) = self.maps(v, s, v.osd.map.epoch.0.saturating_sub(before), 1);
         s.osd_epoch = known;
         maps
     }
@@ -154,13 +165,13 @@ fn maps_from(v: &View, first: u32, f: Features) -> (MOsdMap, u32) {
         at += 1;
     }
 
-    let mut n = 0;
-    while at <= newest && n < MAPS_MAX && bytes < MAP_BYTES_MAX {
+    let maps_max = maps_max(v);
+    let bytes_max = map_bytes_max(v);
+    while at <= newest && m.incremental_maps.len() < maps_max && bytes < bytes_max {
         let Some(b) = osd.inc_bytes(at, f) else { break };
         bytes += b.len();
         m.incremental_maps.insert(Epoch(at), b);
         at += 1;
-        n += 1;
     }
 
     (m, at)
@@ -200,15 +211,23 @@ pub(crate) fn requested_maps(v: &View, m: &MMonGetOsdMap, f: Features) -> Messag
     let newest = map.epoch.0;
     let there = |e: &u32| history.jump(*e).is_none_or(|behind| behind == *e);
     let named =
-        |from: Epoch, to: Epoch| (from.0.max(first)..=to.0.min(newest)).filter(there).take(MAPS_MAX as usize);
+        |from: Epoch, to: Epoch| (from.0.max(first)..=to.0.min(newest)).filter(there).take(maps_max(v));
 
     let mut r = message(v, first);
+    let mut room = map_bytes_max(v);
     for e in named(m.full_first, m.full_last) {
-        r.maps.extend(v.osd.full_bytes(e, f).map(|b| (Epoch(e), b)));
+        let Some(full) = v.osd.full_bytes(e, f).filter(|_| room > 0) else { break };
+        room = room.saturating_sub(full.len());
+        r.maps.insert(Epoch(e), full);
     }
 
     for e in named(m.inc_first, m.inc_last) {
-        r.incremental_maps.extend(v.osd.inc_bytes(e, f).map(|b| (Epoch(e), b)));
+        if room == 0 {
+            break;
+        }
+        let Some(inc) = v.osd.inc_bytes(e, f) else { continue };
+        room = room.saturating_sub(inc.len());
+        r.incremental_maps.insert(Epoch(e), inc);
     }
 
     Message::new(&r, f)
@@ -218,7 +237,7 @@ pub(crate) fn requested_maps(v: &View, m: &MMonGetOsdMap, f: Features) -> Messag
 pub(crate) fn purged_snaps(v: &View, m: &MMonGetPurgedSnaps) -> MMonGetPurgedSnapsReply {
     let history = &v.osd.history;
     let start = m.start.0.max(history.first);
-    let last = m.last.0.min(v.osd.map.epoch.0);
+    let last = m.last.0.min(v.osd.map.epoch.0).min(start.saturating_add(PURGED_EPOCHS_MAX));
     let purged = |e: u32| Some((Epoch(e), history.increment(e)?.new_purged_snaps));
     let purged_snaps = (start..=last).filter_map(purged).filter(|(_, p)| !p.is_empty()).collect();
     MMonGetPurgedSnapsReply {

@@ -9,15 +9,17 @@ use super::creating::Creating;
 use super::failure::Failures;
 use super::history::History;
 use super::pending;
+use super::purged::Purged;
 use super::trim::{Beacon, LastEpochClean};
 use bytes::Bytes;
+use levels::StorageLevel;
 use replica::{Batch, PendingChanges, Stored, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::interval_set::IntervalSet;
 use types::osdmap::{OsdMap, OsdMapIncremental};
 use types::pool::PgPool;
-use types::{OsdId, PgId, PoolId, Release, SnapId, Utime};
+use types::{OsdId, PgId, PoolId, Release, Utime};
 
 type Texts = BTreeMap<String, String>;
 
@@ -38,8 +40,8 @@ pub struct State {
     pub creating: Table<Creating>,
     /// The same by the OSD that is to create them.
     pub to_create: BTreeMap<OsdId, BTreeSet<PgId>>,
-    /// Snapshots that all PGs of a pool have purged, by pool.
-    pub purged: Table<IntervalSet>,
+    /// Snapshots that all PGs of a pool have purged.
+    pub(super) purged: Purged,
 }
 
 /// A full map with its bytes.
@@ -95,7 +97,7 @@ impl State {
             metadata: Table::take("osd/metadata/", stored),
             creating,
             to_create,
-            purged: Table::take("osd/purged/", stored),
+            purged: Purged::load(stored),
         })
     }
 
@@ -164,7 +166,7 @@ impl State {
             new_creating: &mut work.new_creating,
             metadata: replica::PendingTable::new(&self.metadata, &mut work.metadata),
             creating: replica::PendingTable::new(&self.creating, &mut work.creating),
-            purged: replica::PendingTable::new(&self.purged, &mut work.purged),
+            new_purged: &mut work.new_purged,
             failures: &mut work.failures,
             down_since: &mut work.down_since,
             beacons: &mut work.beacons,
@@ -185,7 +187,7 @@ pub struct Work {
     ready: Option<Full>,
     metadata: PendingChanges<Texts>,
     creating: PendingChanges<Creating>,
-    purged: PendingChanges<IntervalSet>,
+    new_purged: BTreeMap<PoolId, IntervalSet>,
     new_creating: BTreeSet<PgId>,
     failures: Failures,
     down_since: BTreeMap<OsdId, Utime>,
@@ -203,7 +205,7 @@ impl Work {
             ready: None,
             metadata: PendingChanges::default(),
             creating: PendingChanges::default(),
-            purged: PendingChanges::default(),
+            new_purged: BTreeMap::new(),
             new_creating: BTreeSet::new(),
             failures: Failures::default(),
             down_since: m.osds().filter(|o| m.is_down(*o)).map(|o| (o, now)).collect(),
@@ -213,9 +215,24 @@ impl Work {
         }
     }
 
+    /// Takes over what `old` has seen of the OSDs, without its pending changes.
+    pub fn keep_observations(&mut self, old: Work) {
+        self.failures = old.failures;
+        self.last_epoch_clean = old.last_epoch_clean;
+
+        // Only of OSDs that the dropped changes would have left as they are.
+        for (osd, since) in old.down_since {
+            self.down_since.entry(osd).and_modify(|known| *known = since);
+        }
+
+        for (osd, beacon) in old.beacons {
+            self.beacons.entry(osd).and_modify(|known| *known = beacon);
+        }
+    }
+
     /// True when something is pending.
     pub fn is_dirty(&self) -> bool {
-        let tables = [self.metadata.is_empty(), self.purged.is_empty(), self.creating.is_empty()];
+        let tables = [self.metadata.is_empty(), self.new_purged.is_empty(), self.creating.is_empty()];
         self.next.is_some() || !self.trimmed.is_empty() || tables.contains(&false)
     }
 }
@@ -232,8 +249,8 @@ pub struct Pending<'a> {
     pub metadata: replica::PendingTable<'a, Texts>,
     /// See [`State::creating`].
     pub creating: replica::PendingTable<'a, Creating>,
-    /// See [`State::purged`].
-    pub purged: replica::PendingTable<'a, IntervalSet>,
+    /// What [`State::purged`] gains, by pool. An empty set has the pool's keys brought up to date.
+    pub(super) new_purged: &'a mut BTreeMap<PoolId, IntervalSet>,
     /// Reports of unreachable OSDs.
     pub failures: &'a mut Failures,
     /// Since when an OSD has been down, as this monitor saw it.
@@ -275,19 +292,14 @@ impl Pending<'_> {
         self.new_creating.extend((0..pg_num).map(|seed| PgId { pool, seed }));
     }
 
-    /// True when the snapshot's objects are gone from every PG.
-    pub fn was_purged(&self, pool: PoolId, snap: SnapId) -> bool {
-        self.purged.get(&pool.0.to_string()).is_some_and(|s| s.contains(snap.0))
-    }
-
     /// Moves what is pending into `batch`.
-    pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime, release: Release) {
+    pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime, level: StorageLevel) {
         self.metadata.encode_pending(batch);
-        self.purged.encode_pending(batch);
+        self.encode_purged(batch, level);
         batch.changes.append(&mut self.trimmed.changes);
         pending::end_creating(self);
         if let Some(next) = self.next.take() {
-            pending::propose(self, next, batch, now, release);
+            pending::propose(self, next, batch, now, Release::at(level));
         }
 
         self.creating.encode_pending(batch);

@@ -8,11 +8,10 @@ use crate::state::View;
 use mgr_core::pgmap::PgMap;
 use std::sync::Arc;
 use std::time::Duration;
-use types::interval_set::IntervalSet;
 use types::logentry::LogPrio;
 use types::osdmap::{OsdMap, flag, state};
 use types::pool::flag as pool_flag;
-use types::{OsdId, PoolId, Utime};
+use types::{OsdId, Utime};
 
 /// No CRUSH tree is deeper.
 const DEPTH_MAX: usize = 64;
@@ -25,17 +24,6 @@ fn subtree_is_down(m: &OsdMap, osd: OsdId, kind: i32) -> bool {
 }
 
 impl Pending<'_> {
-    /// The leader's, every second or so. `pgs` is what is known of the PGs.
-    pub(crate) fn tick(&mut self, v: &View, pgs: &PgMap) {
-        self.check_failures(v);
-        self.silent_osds(v);
-        self.down_to_out(v);
-        self.end_blocklist(v);
-        self.full_flags(v, pgs);
-        self.purge_snaps(v, pgs);
-        self.trim_maps(v);
-    }
-
     /// Every OSD has its whole grace from `now` on.
     pub(crate) fn restart_timeouts(&mut self, now: Utime) {
         self.beacons.values_mut().for_each(|beacon| beacon.at = now);
@@ -45,7 +33,7 @@ impl Pending<'_> {
     }
 
     /// An OSD without a beacon for `mon_osd_report_timeout` is down.
-    fn silent_osds(&mut self, v: &View) {
+    pub(crate) fn silent_osds(&mut self, v: &View) {
         let limit = v.cfg.settings.secs("mon_osd_report_timeout").max(Duration::from_secs(1));
         let silent: Vec<OsdId> = v
             .osd
@@ -66,7 +54,7 @@ impl Pending<'_> {
         }
     }
 
-    fn down_to_out(&mut self, v: &View) {
+    pub(crate) fn down_to_out(&mut self, v: &View) {
         let interval = v.cfg.settings.secs("mon_osd_down_out_interval");
         if interval.is_zero() || v.osd.map.has_flag(flag::NOOUT) {
             return;
@@ -112,7 +100,7 @@ impl Pending<'_> {
     }
 
     /// Pools over their quota.
-    fn full_flags(&mut self, v: &View, pgs: &PgMap) {
+    pub(crate) fn full_flags(&mut self, v: &View, pgs: &PgMap) {
         let over: Vec<_> = v
             .osd
             .map
@@ -150,38 +138,6 @@ impl Pending<'_> {
                 format!("pool '{name}' no longer out of quota; removing NO_QUOTA flag")
             };
             v.clog(if over { LogPrio::WARN } else { LogPrio::INFO }, text);
-        }
-    }
-
-    /// Snapshots that every PG of their pool reports as purged leave the queue.
-    fn purge_snaps(&mut self, v: &View, pgs: &PgMap) {
-        let mut done: Vec<(PoolId, IntervalSet)> = Vec::new();
-        for (pool, queue) in v.osd.map.removed_snaps_queue.iter() {
-            let Some(p) = v.osd.map.pool(*pool) else {
-                done.push((*pool, queue.clone()));
-                continue;
-            };
-
-            let mut purged = IntervalSet::new();
-            for (start, len) in queue.iter() {
-                for snap in start..start.saturating_add(len) {
-                    if pgs.purged_everywhere(*pool, p.pg_num, snap) {
-                        purged.insert(snap);
-                    }
-                }
-            }
-
-            if !purged.is_empty() {
-                done.push((*pool, purged));
-            }
-        }
-
-        for (pool, purged) in done {
-            let key = pool.0.to_string();
-            let mut all = self.purged.get(&key).cloned().unwrap_or_default();
-            all.union_with(&purged);
-            self.purged.set(key, all);
-            Arc::make_mut(&mut self.next().new_purged_snaps).insert(pool, purged);
         }
     }
 }

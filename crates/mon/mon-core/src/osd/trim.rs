@@ -103,7 +103,7 @@ impl Pending<'_> {
     }
 
     /// Prepares one step of trimming, if any maps may go.
-    pub(super) fn trim_maps(&mut self, v: &View) {
+    pub(crate) fn trim_maps(&mut self, v: &View) {
         let settings = &v.cfg.settings;
         let epochs_min = (settings.num("mon_min_osdmap_epochs") as u32).max(1);
         let history = &v.osd.history;

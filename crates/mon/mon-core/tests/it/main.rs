@@ -39,6 +39,7 @@ mod pool_settings;
 mod probes;
 mod progress;
 mod prometheus;
+mod purged_snaps;
 mod rebuild;
 mod releases;
 mod remove_snaps;

@@ -43,3 +43,33 @@ fn a_client_that_asked_for_one_map_is_told_of_what_follows_soon() {
     w.advance(20);
     assert_eq!(received(&mut w, 2), [0; 0], "by now it has asked again, if it waits for anything");
 }
+
+#[test]
+fn an_osd_that_lags_far_gets_its_maps_over_several_ticks() {
+    let mut w = World::new(1);
+    let set = r#"{"prefix":"config set","who":"mon","name":"osd_map_message_max","value":"2"}"#;
+    assert_eq!(w.command(Role::Mon, set).0, 0);
+    let make_two_epochs = |w: &mut World| {
+        w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#);
+        w.command(Role::Mon, r#"{"prefix":"osd unset","key":"noout"}"#);
+    };
+    for _ in 0..40 {
+        make_two_epochs(&mut w);
+    }
+
+    let id = w.open(Role::Mon, "osd.0", 7000, "allow *");
+    let received = |w: &mut World| {
+        let maps = w.take::<MOsdMap>(id);
+        maps.iter().flat_map(|m| m.incremental_maps.keys().map(|e| e.0)).collect::<Vec<_>>()
+    };
+    w.subscribe(id, "osdmap", 2);
+    make_two_epochs(&mut w);
+    let mut epochs = received(&mut w);
+    assert_eq!(epochs.len(), 32);
+
+    w.advance(1);
+    w.advance(1);
+    make_two_epochs(&mut w);
+    epochs.extend(received(&mut w));
+    assert_eq!(epochs, Vec::from_iter(2..=w.core.osdmap().epoch.0));
+}

@@ -352,6 +352,7 @@ pub(crate) fn prepare_rmsnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, s
     }
 
     Arc::make_mut(&mut osd.next().new_removed_snaps).entry(id).or_default().insert(snap.0);
+    osd.note_unused_snap_id(id);
 }
 
 fn rmsnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
