@@ -2,16 +2,20 @@
 //!
 //! The last two only check here, from the reports that the manager has. The monitors do the work: `osd
 //! destroy-actual` and `osd purge-actual`, whose answer is the command's.
+//!
+//! A report can be seconds older than the map, so it counts only while its PG has stayed on the same OSDs.
 
 use super::args::{joined, osd_number, osds_arg};
 use super::run::Run::{self, Change, Read};
+use crate::shards::{data_shards, present};
 use crate::{Cluster, Manager, ManagerEffects};
 use command::print::{compact, pretty};
 use command::{Answer, CommandRequest, Format, Output, as_json, done, fail, text_outs};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
-use types::pgstat::pg_state;
-use types::{Errno, OsdId};
+use std::collections::{BTreeMap, BTreeSet};
+use types::osdmap::OsdMap;
+use types::pgstat::{PgStat, pg_state};
+use types::{Errno, OsdId, PgId, ShardId};
 
 pub(super) const TABLE: &[(&str, Run)] = &[
     ("osd ok-to-stop", Read(ok_to_stop)),
@@ -19,6 +23,88 @@ pub(super) const TABLE: &[(&str, Run)] = &[
     ("osd destroy", Change(destroy)),
     ("osd purge", Change(destroy)),
 ];
+
+/// A PG's report, beside its place in the present map.
+struct PgReport<'a> {
+    id: PgId,
+    stat: &'a PgStat,
+    /// The report is of the interval that the map has.
+    is_current: bool,
+    /// Its acting set, by the report or by the map.
+    acting: BTreeSet<OsdId>,
+    /// The same with its up set.
+    mapped: BTreeSet<OsdId>,
+}
+
+impl<'a> PgReport<'a> {
+    fn all(mgr: &'a Manager, cluster: &Cluster<'_>) -> Vec<PgReport<'a>> {
+        let map = cluster.osdmap;
+        let mut all = Vec::new();
+        for (id, stat) in &mgr.pgmap.pgs {
+            let now = map.pg_to_up_acting_osds(*id).unwrap_or_default();
+            let has_moved = now.up != stat.up || now.acting != stat.acting;
+            let has_booted_since = |osd| map.info(osd).is_some_and(|i| i.up_from > stat.reported_epoch);
+            let is_current =
+                mgr.pgmap.current(*id).is_some() && !has_moved && !present(&now.acting).any(has_booted_since);
+
+            let acting: BTreeSet<OsdId> = present(&stat.acting).chain(present(&now.acting)).collect();
+            let mut mapped = acting.clone();
+            mapped.extend(present(&stat.up).chain(present(&now.up)));
+            all.push(PgReport { id: *id, stat, is_current, acting, mapped });
+        }
+
+        all
+    }
+
+    fn is_active(&self) -> bool {
+        self.is_current && self.stat.state & pg_state::ACTIVE != 0
+    }
+
+    /// True if no copy outside its acting set can be of use, not even to repair a damaged one.
+    fn is_clean(&self) -> bool {
+        self.is_active() && self.stat.state & (pg_state::CLEAN | pg_state::INCONSISTENT) == pg_state::CLEAN
+    }
+
+    /// The copies or shards that act and miss no object, without those on `stopped`.
+    fn complete_copies(&self, stopped: &BTreeSet<OsdId>) -> usize {
+        let acting = present(&self.stat.acting).filter(|osd| !stopped.contains(osd)).count();
+        if self.stat.state & pg_state::DEGRADED == 0 {
+            return acting;
+        }
+
+        // Stock also lists members that do not act, so a shard can be there twice.
+        let mut copies = BTreeSet::new();
+        for member in self.stat.avail_no_missing.iter().filter(|member| !stopped.contains(&member.osd)) {
+            let replica = (member.shard == ShardId::NO_SHARD).then_some(member.osd);
+            copies.insert((member.shard, replica));
+        }
+
+        acting.min(copies.len())
+    }
+}
+
+/// The number of PGs that are mapped to each OSD.
+fn count_mapped(pgs: &[PgReport<'_>]) -> BTreeMap<OsdId, usize> {
+    let mut counts = BTreeMap::new();
+    for osd in pgs.iter().flat_map(|pg| &pg.mapped) {
+        *counts.entry(*osd).or_default() += 1;
+    }
+
+    counts
+}
+
+/// The OSDs that are up and store more PGs than are mapped to them.
+fn stray_holders(mgr: &Manager, cluster: &Cluster<'_>, pgs: &[PgReport<'_>]) -> BTreeSet<OsdId> {
+    let mapped = count_mapped(pgs);
+    let mut holders = BTreeSet::new();
+    for (osd, stat) in &mgr.pgmap.osds {
+        if cluster.osdmap.is_up(*osd) && stat.num_pgs as usize > mapped.get(osd).copied().unwrap_or(0) {
+            holders.insert(*osd);
+        }
+    }
+
+    holders
+}
 
 /// The fate of PGs when some OSDs stop.
 #[derive(Default)]
@@ -31,38 +117,35 @@ struct Offline {
 }
 
 impl Offline {
-    fn of(mgr: &Manager, cluster: &Cluster<'_>, ids: &BTreeSet<OsdId>) -> Offline {
+    /// `strays` are the OSDs that have copies of PGs which are not mapped to them.
+    fn of(map: &OsdMap, pgs: &[PgReport<'_>], strays: &BTreeSet<OsdId>, ids: &BTreeSet<OsdId>) -> Offline {
+        let stops_strays = !strays.is_disjoint(ids);
         let mut r = Offline::default();
-        for (pg, s) in &mgr.pgmap.pgs {
-            if s.state == 0 {
-                r.unknown.push(pg.to_string());
+        for pg in pgs {
+            let Some(pool) = map.pool(pg.id.pool).filter(|_| pg.stat.state != 0) else {
+                r.unknown.push(pg.id.to_string());
                 continue;
+            };
+
+            let left = pg.complete_copies(ids);
+            if pg.acting.is_disjoint(ids) {
+                // Nobody tells which PGs a stray has. Any that cannot help itself may be fetching from it.
+                let may_need_others = !pg.is_active() || left < data_shards(map, pool).into();
+                if !may_need_others || (!stops_strays && pg.mapped.is_disjoint(ids)) {
+                    continue;
+                }
             }
 
-            let real = || s.acting.iter().filter(|o| **o != OsdId::NONE);
-            if !real().any(|o| ids.contains(o)) {
-                continue;
-            }
-            let pool = cluster.osdmap.pool(pg.pool);
-            let mut left = real().filter(|o| !ids.contains(o)).count();
-
-            // Shards that still miss objects act, but cannot help to decode those.
-            if pool.is_some_and(|p| p.is_erasure()) && s.state & pg_state::DEGRADED != 0 {
-                let complete = s.avail_no_missing.iter().filter(|member| !ids.contains(&member.osd));
-                left = left.min(complete.map(|member| member.shard).collect::<BTreeSet<_>>().len());
-            }
-
-            let (min, size) = pool.map_or((1, 1), |p| (usize::from(p.min_size), usize::from(p.size)));
-            let list = if s.state & pg_state::ACTIVE == 0 {
+            let list = if !pg.is_active() {
                 &mut r.bad_already
-            } else if left < min {
+            } else if left < pool.min_size.into() {
                 &mut r.bad_become
-            } else if real().count() < size {
+            } else if pg.acting.len() < pool.size.into() {
                 &mut r.ok_already
             } else {
                 &mut r.ok_become
             };
-            list.push(pg.to_string());
+            list.push(pg.id.to_string());
         }
 
         r
@@ -98,7 +181,10 @@ impl Offline {
 fn ok_to_stop(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut ids = osds_arg(cluster, a, "ids")?;
     let max = a.int("max").unwrap_or(1).clamp(1, 10_000) as usize;
-    let mut r = Offline::of(mgr, cluster, &ids);
+
+    let pgs = PgReport::all(mgr, cluster);
+    let strays = stray_holders(mgr, cluster, &pgs);
+    let mut r = Offline::of(cluster.osdmap, &pgs, &strays, &ids);
     if r.bad() == 0 && ids.len() < max {
         // More of the same host, then of the buckets above it, as long as nothing becomes unavailable.
         let crush = &cluster.osdmap.crush;
@@ -111,7 +197,7 @@ fn ok_to_stop(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answe
                 }
                 let mut more = ids.clone();
                 more.insert(o);
-                let next = Offline::of(mgr, cluster, &more);
+                let next = Offline::of(cluster.osdmap, &pgs, &strays, &more);
                 if next.bad() == 0 {
                     (ids, r) = (more, next);
                 }
@@ -151,19 +237,19 @@ struct Safety {
 impl Safety {
     /// Fails when too little is known of the PGs.
     fn of(mgr: &Manager, cluster: &Cluster<'_>, ids: &BTreeSet<OsdId>) -> Result<Safety, (Errno, String)> {
-        let pgs = &mgr.pgmap.pgs;
-        let unknown = pgs.values().filter(|s| s.state == 0).count();
+        let pgs = PgReport::all(mgr, cluster);
+        let unknown = pgs.iter().filter(|pg| pg.stat.state == 0).count();
         if unknown > 0 {
             let text = format!("{unknown} pgs have unknown state; cannot draw any conclusions");
             return Err((Errno::EAGAIN, text));
         }
 
-        const WELL: u64 = pg_state::ACTIVE | pg_state::CLEAN;
-        let all_well = pgs.values().all(|s| s.state & WELL == WELL);
-        let by_osd = mgr.pgmap.pgs_by_osd();
+        // A PG whose OSDs have all failed was `active+clean` in its last report. A stray may be all it has.
+        let all_well = pgs.iter().all(PgReport::is_clean);
+        let by_osd = count_mapped(&pgs);
         let mut s = Safety::default();
         for o in ids {
-            let mapped = by_osd.get(o).map_or(0, |n| n.0);
+            let mapped = by_osd.get(o).copied().unwrap_or(0);
             let stat = mgr.pgmap.osds.get(o).filter(|_| cluster.osdmap.is_up(*o));
             let list = if !cluster.osdmap.exists(*o) {
                 &mut s.safe

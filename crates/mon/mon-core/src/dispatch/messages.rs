@@ -184,13 +184,12 @@ impl MonCore {
 
     /// An OSD's report on another one, or on its own disk.
     fn failure_report(&mut self, id: SessionId, m: MOsdFailure) -> Response {
-        let Some(from) = self.volatile.sessions.get(&id).and_then(Session::osd_id).map(OsdId) else {
-            return Response::Nothing;
-        };
+        let Some(s) = self.volatile.sessions.get(&id) else { return Response::Nothing };
+        let Some(from) = s.osd_id().map(OsdId) else { return Response::Nothing };
 
         let mut osd = self.work.pending(&self.view).osd;
         if m.target_osd != from {
-            return osd.failure(&self.view, from, m);
+            return osd.failure(&self.view, s, from, m);
         }
 
         self.volatile.stalls.report(&self.view, &mut osd, &m);

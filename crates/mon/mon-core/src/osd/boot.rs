@@ -2,6 +2,7 @@
 
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Pending;
+use super::tick::may_lose_one;
 use super::trim::Beacon;
 use crate::event::LogLevel;
 use crate::response::Response;
@@ -70,6 +71,13 @@ impl Pending<'_> {
             && map.info(osd).is_some_and(|i| i.up_from > m.boot_epoch)
         {
             return Response::Maps(m.boot_epoch.0 + 1);
+        }
+
+        // A repeat of a boot that was granted may come late, when its sender has failed since.
+        let sent_in = m.paxos.version.max(m.superblock.current_epoch.0.into());
+        let was_granted = map.info(osd).is_some_and(|i| u64::from(i.up_from.0) > sent_in);
+        if was_granted && !map.is_up(osd) && map.addrs(osd) == Some(&addrs) {
+            return Response::Maps(m.superblock.current_epoch.0.saturating_add(1));
         }
 
         let metadata = Release::at(level).shown_metadata(m.metadata.clone());
@@ -162,23 +170,21 @@ impl Pending<'_> {
 
     /// Records in the pending map that a process that was up is not only silent but gone: new primaries need
     /// not wait for its leases.
-    pub(super) fn mark_dead(&mut self, osd: OsdId) {
+    pub(crate) fn mark_dead(&mut self, osd: OsdId) {
         let epoch = self.is.map.epoch;
         if let Some(x) = Arc::make_mut(&mut self.next().osd_xinfo).get_mut(osd.0 as usize) {
             x.dead_epoch = x.dead_epoch.max(epoch);
         }
     }
 
-    /// `can_mark_down`: the flags allow it, and enough OSDs would be left.
+    /// `can_mark_down`: the flags allow it, and enough OSDs are up.
     pub(crate) fn can_mark_down(&self, v: &View, osd: OsdId) -> bool {
         let m = self.peek();
         if m.has_flag(flag::NODOWN) || flags_of(m, osd) & state::NODOWN != 0 {
             return false;
         }
 
-        let up = m.num_up() as f64 - 1.0;
-        let total = m.num_osds() as f64;
-        total > 0.0 && up / total >= v.cfg.settings.num("mon_osd_min_up_ratio").min(1.0)
+        may_lose_one(m.num_up() as f64, m, v.cfg.settings.num("mon_osd_min_up_ratio"))
     }
 
     pub(crate) fn mark_me_down(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdMarkMeDown) -> Response {

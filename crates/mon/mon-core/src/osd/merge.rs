@@ -10,7 +10,7 @@ use crate::session::Session;
 use crate::state::View;
 use messages::MOsdPgReadyToMerge;
 use types::osdmap::{OsdMap, UpActing};
-use types::pool::PgMergeMeta;
+use types::pool::{PgMergeMeta, flag};
 use types::{Epoch, OsdId, PgId};
 
 /// A report from a map that is older by more epochs is not checked, and counts as outdated.
@@ -53,7 +53,9 @@ impl Pending<'_> {
             return maps;
         }
 
-        let merges = m.ready && self.is_still_ready(osd, m.pgid, sent_in);
+        // A request to create the source must not outlive it: nobody would ever answer that.
+        let is_creating = self.peek().pool(m.pgid.pool).is_some_and(|p| p.has_flag(flag::CREATING));
+        let merges = m.ready && !is_creating && self.is_still_ready(osd, m.pgid, sent_in);
         let epoch = v.osd.map.epoch.next();
         let Some(pool) = self.pool_mut(m.pgid.pool) else { return maps };
         if merges {

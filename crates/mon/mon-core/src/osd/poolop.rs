@@ -132,6 +132,11 @@ impl Pending<'_> {
                     return Ok(None);
                 }
 
+                // Its removal would trim the clones of the file system's snapshot with the same id.
+                if mds.peek().pool_in_use(pool.0) {
+                    return Err(Errno::EOPNOTSUPP);
+                }
+
                 prepare_mksnap(v, self, pool, &m.name);
                 Ok(None)
             }

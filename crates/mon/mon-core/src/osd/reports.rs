@@ -37,14 +37,17 @@ impl Pending<'_> {
         Response::MapsLater(m.paxos.version as u32 + 1)
     }
 
-    pub(crate) fn failure(&mut self, v: &View, reporter: OsdId, m: MOsdFailure) -> Response {
+    pub(crate) fn failure(&mut self, v: &View, s: &Session, reporter: OsdId, m: MOsdFailure) -> Response {
         let target = m.target_osd;
-        if m.fsid != v.fsid() || !v.osd.map.is_up(reporter) {
+        if m.fsid != v.fsid() || !is_current(v, s, reporter) {
             return Response::Nothing;
         }
 
+        // An OSD that was marked down boots again at the same address. A late report that its port was closed
+        // would mark it dead, and a new primary would take writes while it still serves reads.
         let map = &v.osd.map;
-        if !map.is_up(target) || map.addrs(target) != Some(&m.target_addrs) {
+        let has_booted_since = map.info(target).is_some_and(|info| info.up_from > m.epoch);
+        if !map.is_up(target) || map.addrs(target) != Some(&m.target_addrs) || has_booted_since {
             // It is about a former incarnation of the target: the reporter needs newer maps.
             return Response::Maps(m.epoch.0 + 1);
         }

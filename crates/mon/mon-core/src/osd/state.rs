@@ -253,7 +253,7 @@ pub struct Pending<'a> {
     pub(super) new_purged: &'a mut BTreeMap<PoolId, IntervalSet>,
     /// Reports of unreachable OSDs.
     pub failures: &'a mut Failures,
-    /// Since when an OSD has been down, as this monitor saw it.
+    /// Since when an OSD has been down and in, as this monitor saw it.
     pub down_since: &'a mut BTreeMap<OsdId, Utime>,
     /// The last beacon of each OSD that is up.
     pub(super) beacons: &'a mut BTreeMap<OsdId, Beacon>,

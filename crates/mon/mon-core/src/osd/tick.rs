@@ -6,6 +6,7 @@ use super::state::Pending;
 use super::trim::Beacon;
 use crate::state::View;
 use mgr_core::pgmap::PgMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::logentry::LogPrio;
@@ -21,6 +22,13 @@ fn subtree_is_down(m: &OsdMap, osd: OsdId, kind: i32) -> bool {
     let above = std::iter::successors(m.crush.parent(osd.0), |id| m.crush.parent(*id));
     let bucket = above.take(DEPTH_MAX).find(|id| m.crush.item_type(*id).is_some_and(|t| t >= kind));
     bucket.is_some_and(|b| m.crush.devices_under(b).iter().all(|o| !m.is_up(OsdId(*o))))
+}
+
+/// True if `count` OSDs, which are up or in, may become one fewer. As in stock, it is the share before the
+/// change that must reach `ratio`. Only a ratio of 0 lets the last one go.
+pub(super) fn may_lose_one(count: f64, map: &OsdMap, ratio: f64) -> bool {
+    let share = count / (map.num_osds() as f64).max(1.0);
+    ratio <= 0.0 || (count > 1.0 && share >= ratio)
 }
 
 impl Pending<'_> {
@@ -55,6 +63,14 @@ impl Pending<'_> {
     }
 
     pub(crate) fn down_to_out(&mut self, v: &View) {
+        // The interval runs while an OSD is both down and in, however it came to that.
+        let map = self.peek();
+        let waiting: BTreeSet<OsdId> = map.osds().filter(|o| map.is_down(*o) && map.is_in(*o)).collect();
+        self.down_since.retain(|o, _| waiting.contains(o));
+        for o in waiting {
+            self.down_since.entry(o).or_insert(v.now);
+        }
+
         let interval = v.cfg.settings.secs("mon_osd_down_out_interval");
         if interval.is_zero() || v.osd.map.has_flag(flag::NOOUT) {
             return;
@@ -84,8 +100,7 @@ impl Pending<'_> {
                 continue;
             }
 
-            let left = (m.num_in() as f64 - 1.0) / (m.num_osds() as f64).max(1.0);
-            if left < ratio {
+            if !may_lose_one(m.num_in() as f64, m, ratio) {
                 continue;
             }
 
@@ -94,6 +109,8 @@ impl Pending<'_> {
             set_weight(next, o, 0);
             set_state(next, o, state::AUTOOUT, true);
             Arc::make_mut(&mut next.osd_xinfo)[o.0 as usize].old_weight = old;
+            self.down_since.remove(&o);
+
             let secs = interval.as_secs();
             v.clog(LogPrio::INFO, format!("Marking osd.{o} out (has been down for {secs} seconds)"));
         }

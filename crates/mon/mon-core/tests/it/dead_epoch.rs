@@ -84,3 +84,41 @@ fn an_osd_that_an_operator_marks_down_is_dead_when_it_says_so_itself() {
     assert_eq!(down_and_dead(&w), (true, true));
     assert!(w.core.osdmap().xinfo(ONE).is_some_and(|x| x.dead_epoch <= map.epoch), "no epoch to come");
 }
+
+#[test]
+fn a_report_from_before_an_osds_boot_is_ignored() {
+    let (mut w, s) = cluster();
+    let late = failure(&w, failure_flags::IMMEDIATE);
+    w.command(Role::Mon, r#"{"prefix":"osd down","ids":["1"]}"#);
+    w.boot(1);
+
+    w.send(s[0], &late);
+    assert_eq!(down_and_dead(&w), (false, false));
+}
+
+#[test]
+fn a_report_of_a_former_process_is_ignored() {
+    let (mut w, _) = cluster();
+    let former = w.open(Role::Mon, "osd.0", 7900, "allow *");
+    let m = failure(&w, failure_flags::IMMEDIATE);
+    w.send(former, &m);
+    assert_eq!(down_and_dead(&w), (false, false));
+}
+
+#[test]
+fn an_operator_can_declare_an_osd_dead_that_is_down_already() {
+    let (mut w, _) = cluster();
+    w.command(Role::Mon, r#"{"prefix":"osd down","ids":["1"]}"#);
+    w.command(Role::Mon, r#"{"prefix":"osd down","ids":["1"],"definitely_dead":true}"#);
+    assert_eq!(down_and_dead(&w), (true, true));
+}
+
+#[test]
+fn the_ratio_of_osds_that_are_up_counts_before_a_failure() {
+    let mut w = World::new(5);
+    w.command(Role::Mon, r#"{"prefix":"osd down","ids":["2","3","4"]}"#);
+    let reporter = w.open(Role::Mon, "osd.0", 7000, "allow *");
+    let m = failure(&w, failure_flags::IMMEDIATE);
+    w.send(reporter, &m);
+    assert_eq!(down_and_dead(&w), (true, true));
+}

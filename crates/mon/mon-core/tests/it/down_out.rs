@@ -1,8 +1,8 @@
 //! Which OSDs that are down become out, and when: not those of a bucket as large as
 //! `mon_osd_down_out_subtree_limit` that is down as a whole.
 
-use mon_core::Role;
 use mon_core::testing::World;
+use mon_core::{MonEffect, MonEvent, Role};
 use types::OsdId;
 
 const NONE: [i32; 0] = [];
@@ -83,4 +83,54 @@ fn the_limit_is_a_kind_of_bucket_and_nothing_larger_goes_out_either() {
         w.advance(61);
         assert_eq!(out(&w), [4, 5, 6, 7], "{limit:?}");
     }
+}
+
+#[test]
+fn an_osd_that_is_marked_in_while_it_is_down_has_the_whole_interval_again() {
+    let mut w = world();
+    down(&mut w, &[0]);
+    w.advance(61);
+    assert_eq!(out(&w), [0]);
+
+    ok(&mut w, r#"{"prefix":"osd in","ids":["0"]}"#);
+    w.advance(1);
+    assert_eq!(out(&w), NONE);
+    w.advance(61);
+    assert_eq!(out(&w), [0]);
+}
+
+#[test]
+fn a_new_osd_that_never_boots_becomes_out() {
+    let mut w = world();
+    ok(&mut w, r#"{"prefix":"osd create"}"#);
+    w.advance(1);
+    w.advance(61);
+    assert_eq!(out(&w), [8]);
+}
+
+#[test]
+fn the_ratio_of_osds_that_are_in_counts_before_one_goes_out() {
+    let mut w = World::new(6);
+    set(&mut w, "mon_osd_down_out_interval", "60");
+    down(&mut w, &[0, 1, 2]);
+    w.advance(61);
+    assert_eq!(out(&w), [0, 1]);
+}
+
+#[test]
+fn a_monitor_that_is_busy_at_each_tick_still_marks_osds_out() {
+    let mut w = world();
+    down(&mut w, &[0]);
+    w.env.advance(61);
+
+    let command = serde_json::json!({"prefix": "osd set", "key": "noscrub"});
+    let effects = w.core.handle(w.now(), MonEvent::LocalCommand { token: 1, command: command.to_string() });
+    w.event(MonEvent::Tick);
+    for effect in effects {
+        if let MonEffect::Propose(proposal) = effect {
+            w.event(MonEvent::Committed(proposal));
+        }
+    }
+
+    assert_eq!(out(&w), [0]);
 }

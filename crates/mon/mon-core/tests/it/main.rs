@@ -42,6 +42,7 @@ mod prometheus;
 mod purged_snaps;
 mod rebuild;
 mod releases;
+mod removal_advice;
 mod remove_snaps;
 mod services;
 mod store_alerts;

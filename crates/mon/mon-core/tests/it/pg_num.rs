@@ -212,3 +212,21 @@ fn little_is_misplaced_and_nothing_moves_while_degraded_whatever_happens_when() 
         assert!(is_done, "seed {seed}");
     }
 }
+
+/// Else the request to create the source would outlive it, and keep all maps for good.
+#[test]
+fn a_merge_is_called_off_when_its_source_is_being_created() {
+    let (mut m, source) = merging();
+    m.run(json!({"prefix": "osd force-create-pg", "pgid": source.to_string(), "yes_i_really_mean_it": true}));
+    m.report_ready(source, m.world.core.osdmap().epoch, true);
+    assert_eq!(m.pool("p").pg_num, 8);
+}
+
+#[test]
+fn more_copies_count_against_the_limit_of_pgs() {
+    let mut m = Model::new(1, 4);
+    m.create("p", 8, 0);
+    m.configure("mon", "mon_max_pg_per_osd", 7);
+    assert_eq!(m.try_set("p", "size", 4).0, types::Errno::ERANGE.negated());
+    m.set("p", "size", 2);
+}

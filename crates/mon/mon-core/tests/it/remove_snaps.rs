@@ -57,3 +57,23 @@ fn a_pool_snapshot_with_the_same_id_is_spared() {
     assert_eq!(remove(&mut w, "allow profile mds", POOL, &[1]), Some(BTreeMap::new()));
     assert_eq!(queue(&w), []);
 }
+
+/// The removal of a pool snapshot would trim the clones of the file system's snapshot with the same id.
+#[test]
+fn a_file_systems_pool_takes_no_pool_snapshots() {
+    let mut w = world();
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"meta","pg_num":8}"#).0, 0);
+    assert_eq!(
+        w.command(Role::Mon, r#"{"prefix":"fs new","fs_name":"a","metadata":"meta","data":"p"}"#).0,
+        0
+    );
+
+    let refusal = types::Errno::EOPNOTSUPP.negated();
+    assert_eq!(w.command(Role::Mon, r#"{"prefix":"osd pool mksnap","pool":"p","snap":"s"}"#).0, refusal);
+
+    let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
+    let op = messages::mon::pool_op::CREATE_SNAP;
+    let fsid = w.core.fsid();
+    w.send(id, &messages::MPoolOp { fsid, pool: 1, op, name: "s".to_owned(), ..Default::default() });
+    assert_eq!(w.take::<messages::MPoolOpReply>(id)[0].reply_code, refusal);
+}

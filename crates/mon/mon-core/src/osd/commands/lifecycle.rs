@@ -294,15 +294,18 @@ fn down(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     for o in ids {
         if !osd.peek().exists(o) {
             text += &format!("osd.{o} does not exist. ");
-        } else if osd.peek().is_down(o) {
+            continue;
+        }
+
+        if osd.peek().is_down(o) {
             text += &format!("osd.{o} is already down. ");
         } else {
             osd.mark_down(v, o, "by command");
-            if a.flag("definitely_dead") {
-                let e = v.osd.map.epoch;
-                Arc::make_mut(&mut osd.next().osd_xinfo)[o.0 as usize].dead_epoch = e;
-            }
             text += &format!("marked down osd.{o}. ");
+        }
+
+        if a.flag("definitely_dead") {
+            osd.mark_dead(o);
         }
     }
 
@@ -366,7 +369,7 @@ fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if busy { fail(Errno::EBUSY, text) } else { done(text) }
 }
 
-fn lost(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
+fn lost(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let o = osd_id(a, "id")?;
     if !a.flag("yes_i_really_mean_it") {
         return fail(
@@ -379,7 +382,9 @@ fn lost(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if !m.exists(o) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
-    if m.is_up(o) {
+
+    // Until its end is committed, `down_at` is that of an earlier time, and the loss would not cover this one.
+    if m.is_up(o) || v.osd.map.is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not down"));
     }
 

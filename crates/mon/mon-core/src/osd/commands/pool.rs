@@ -26,7 +26,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd pool rename", Osd(rename)),
     ("osd pool ls", Read(ls)),
     ("osd lspools", Read(lspools)),
-    ("osd pool mksnap", Osd(mksnap)),
+    ("osd pool mksnap", Across(mksnap)),
     ("osd pool rmsnap", Osd(rmsnap)),
     ("osd pool get-quota", Report(get_quota)),
     ("osd pool set-quota", Osd(set_quota)),
@@ -315,7 +315,8 @@ fn lspools(v: &View, a: &CommandRequest) -> Answer {
     render(a, &Value::Array(out), || m.pool_names.iter().map(|(id, n)| format!("{id} {n}\n")).collect())
 }
 
-fn mksnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
+fn mksnap(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
+    let osd = &mut d.osd;
     let (id, pool) = pool_arg(osd, a)?;
     let snap = need(a, "snap")?;
     let p = osd.peek().pool(id).cloned().unwrap_or_default();
@@ -324,6 +325,14 @@ fn mksnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     }
     if p.snaps.values().any(|s| s.name == snap) {
         return text_outs("", format!("pool {pool} snap {snap} already exists"));
+    }
+
+    // Its removal would trim the clones of the file system's snapshot with the same id.
+    if d.mds.peek().pool_in_use(id.0) {
+        return fail(
+            Errno::EOPNOTSUPP,
+            format!("pool {pool} belongs to a file system: it takes no pool snapshots"),
+        );
     }
 
     prepare_mksnap(v, osd, id, &snap);

@@ -162,6 +162,14 @@ pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Com
                 }
             }
 
+            if n as u8 != have.size {
+                check_rule(osd.peek(), have.crush_rule.into(), have.kind, n as u8)?;
+            }
+
+            if n as u8 > have.size {
+                pool_pg_num::check_pgs_per_osd(v, osd, Some(id), have.pg_num_target, n as u8)?;
+            }
+
             if let Some(p) = osd.pool_mut(id) {
                 p.size = n as u8;
                 p.min_size = if p.min_size > p.size { p.size } else { p.min_size };
