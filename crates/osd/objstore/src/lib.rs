@@ -22,4 +22,4 @@ pub use read::{
     CommitToken, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs, UNIT_BYTES,
 };
 pub use times::{DeviceTimes, Times};
-pub use txn::{CollId, Transaction, TxnOp};
+pub use txn::{CollId, Transaction, TxnOp, name_bytes};

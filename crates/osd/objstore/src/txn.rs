@@ -1,6 +1,7 @@
 //! The writing half. A [`Transaction`] is an ordered list of changes that becomes durable as a whole or not
 //! at all.
 
+use crate::CompressionHint;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use types::{HObject, SpgId};
@@ -114,6 +115,34 @@ txn_ops! {
 }
 
 impl TxnOp {
+    /// The most that its encoding takes, without the payload of a `Write`.
+    fn metadata_bytes(&self) -> usize {
+        use TxnOp::*;
+        const FIXED_BYTES: usize = 160;
+
+        let variable = match self {
+            CreateColl { .. } | RemoveColl { .. } | SplitColl { .. } | MergeColl { .. } => 0,
+            Touch { oid, .. }
+            | Write { oid, .. }
+            | Zero { oid, .. }
+            | Truncate { oid, .. }
+            | Remove { oid, .. }
+            | OmapClear { oid, .. } => name_bytes(oid),
+            Clone { src, dst, .. } | CloneRange { src, dst, .. } | Rename { src, dst, .. } => {
+                name_bytes(src) + name_bytes(dst)
+            }
+            SetAttr { oid, name, value, .. } => name_bytes(oid) + name.len() + value.len(),
+            RmAttr { oid, name, .. } => name_bytes(oid) + name.len(),
+            OmapSet { oid, pairs, .. } => {
+                name_bytes(oid) + pairs.iter().map(|(key, value)| 8 + key.len() + value.len()).sum::<usize>()
+            }
+            OmapRm { oid, keys, .. } => name_bytes(oid) + keys.iter().map(|key| 4 + key.len()).sum::<usize>(),
+            OmapRmRange { oid, first, last, .. } => name_bytes(oid) + first.len() + last.len(),
+            OmapSetHeader { oid, header, .. } => name_bytes(oid) + header.len(),
+        };
+        FIXED_BYTES + variable
+    }
+
     /// The same change in another collection.
     pub fn in_coll(mut self, other: CollId) -> TxnOp {
         use TxnOp::*;
@@ -155,6 +184,16 @@ pub struct Transaction {
     /// Space was found or reserved for its data before: the store may take it out of the reserve, which
     /// others may have used a part of since. Does not travel either.
     pub space_reserved: bool,
+    /// A hint to the store: this data will soon be cloned, so even small writes should take a form that can
+    /// be shared. Does not travel either.
+    pub will_clone: bool,
+    /// The hint for those of its objects that have none of their own. Does not travel either.
+    pub compression_hint: Option<CompressionHint>,
+}
+
+/// Bytes of the parts of an object's name whose length varies.
+pub fn name_bytes(oid: &HObject) -> usize {
+    oid.name.len() + oid.key.len() + oid.nspace.len()
 }
 
 impl From<Vec<TxnOp>> for Transaction {
@@ -182,6 +221,11 @@ impl Transaction {
     /// True without changes.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
+    }
+
+    /// The most that its ops take in the metadata part of [`Transaction::encode_split`].
+    pub fn metadata_bytes(&self) -> usize {
+        self.ops.iter().map(TxnOp::metadata_bytes).sum()
     }
 
     /// Bytes of object data in it: what throttles count.

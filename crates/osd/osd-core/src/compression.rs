@@ -3,7 +3,6 @@
 use crate::mapstore::MapStore;
 use crate::superblock::{LoadError, Superblock};
 use bytes::Bytes;
-use messages::AllocHint;
 use objstore::{CompressionHint, CompressionPolicy, ObjectStore, PoolCompression};
 use osd_ops::ObjectInfo;
 use osd_ops::info::OI_ATTR;
@@ -25,9 +24,5 @@ pub fn follow_stored_map(store: &mut dyn ObjectStore, superblock: &Superblock) -
 }
 
 fn parse_hint(object_info: &Bytes) -> Option<CompressionHint> {
-    let flags = denc::from_bytes::<ObjectInfo>(object_info).ok()?.alloc_hint_flags;
-    if flags & AllocHint::INCOMPRESSIBLE != 0 {
-        return Some(CompressionHint::Incompressible);
-    }
-    (flags & AllocHint::COMPRESSIBLE != 0).then_some(CompressionHint::Compressible)
+    denc::from_bytes::<ObjectInfo>(object_info).ok()?.compression_hint()
 }

@@ -333,7 +333,8 @@ fn make_clone(
     let id = x.env.snapc.seq;
     let oid = old.oid.at(id);
 
-    // The version that users see is the head's. Watches stay with the head.
+    // The version that users see is the head's. Watches stay with the head. Unlike stock's, the clone keeps
+    // the hint's flags, so that recovery compresses it as the head was.
     let info = ObjectInfo {
         soid: oid.clone(),
         version,
@@ -341,7 +342,6 @@ fn make_clone(
         watchers: Default::default(),
         expected_object_size: 0,
         expected_write_size: 0,
-        alloc_hint_flags: 0,
         ..old.info.clone()
     };
 

@@ -6,6 +6,8 @@
 use crate::interval::IntervalSet;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
+use messages::AllocHint;
+use objstore::CompressionHint;
 use std::collections::BTreeMap;
 use types::{EVersion, EntityAddr, EntityName, HObject, ObjectLocator, ReqId, SnapId, Utime};
 
@@ -145,6 +147,14 @@ impl ObjectInfo {
     /// A head that stands for a deleted object whose clones live on.
     pub fn is_whiteout(&self) -> bool {
         self.has(oi_flag::WHITEOUT)
+    }
+
+    /// What a client has said about the data.
+    pub fn compression_hint(&self) -> Option<CompressionHint> {
+        if self.alloc_hint_flags & AllocHint::INCOMPRESSIBLE != 0 {
+            return Some(CompressionHint::Incompressible);
+        }
+        (self.alloc_hint_flags & AllocHint::COMPRESSIBLE != 0).then_some(CompressionHint::Compressible)
     }
 
     /// Forgets the digests: the content changed.

@@ -54,11 +54,15 @@ impl State {
         let read_soon = txn.will_read;
         let mut compressed = self.compress_writes(&txn);
 
+        // Clones share only units that have a place on the device. Those in memory are copied.
+        let big_write_bytes = if txn.will_clone { UNIT_BYTES } else { self.config.big_write_bytes };
+
         for (index, op) in txn.ops.into_iter().enumerate() {
             match op {
                 TxnOp::Write { coll, oid, off, data } => {
                     let parts = compressed.remove(&index);
-                    let segments = self.place_write(off, &data, parts, read_soon, &mut extent_writes);
+                    let segments =
+                        self.place_write(off, &data, parts, big_write_bytes, read_soon, &mut extent_writes);
                     record.write(coll, &oid, off, &segments);
                     self.write(coll, &oid, off, segments, read_soon)?;
                 }
@@ -109,6 +113,7 @@ impl State {
         offset: u64,
         data: &Bytes,
         compressed: Option<Vec<StoredPart>>,
+        big_write_bytes: u64,
         read_soon: bool,
         extent_writes: &mut Vec<UnitWrite>,
     ) -> Vec<Seg> {
@@ -116,7 +121,7 @@ impl State {
         let Some(body) = whole_units(offset, data.len()) else { return inline() };
         let parts = match compressed {
             Some(parts) => parts,
-            None if (body.len() as u64) < self.config.big_write_bytes => return inline(),
+            None if (body.len() as u64) < big_write_bytes => return inline(),
             None => vec![StoredPart { header: None, bytes: data.slice(body.clone()) }],
         };
 

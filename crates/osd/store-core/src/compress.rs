@@ -117,8 +117,12 @@ impl State {
         Some((oid.hash, Input { method, first_unit: off.div_ceil(UNIT_BYTES), bytes: data.slice(body) }))
     }
 
-    /// The hint that `txn` gives the object, or else the one that it has.
     fn hint(&mut self, txn: &Transaction, coll: CollId, object: &HObject) -> Option<CompressionHint> {
+        self.own_hint(txn, coll, object).or(txn.compression_hint)
+    }
+
+    /// The hint in the xattr that `txn` gives the object, or else in the one that it has.
+    fn own_hint(&mut self, txn: &Transaction, coll: CollId, object: &HObject) -> Option<CompressionHint> {
         let attr = self.compression.hint_attr;
         let parse = self.compression.parse_hint;
 

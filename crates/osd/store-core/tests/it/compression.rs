@@ -236,6 +236,36 @@ fn modes_follow_the_hint_that_comes_with_a_write_or_came_before() {
 }
 
 #[test]
+fn the_hint_of_a_transaction_counts_for_objects_without_their_own() {
+    let mut rng = Rng::new(3);
+    let mut w = world(&mut rng);
+    set_pool(&mut w, PoolCompression { mode: Some(CompressionMode::Passive), ..Default::default() });
+
+    for (own_hint, blobs) in [("no", 0), ("", 1)] {
+        let mut txn = write(1, 0, compressible(&mut rng, BLOB, 20));
+        txn.push(TxnOp::SetAttr { coll: pg(0), oid: object(1), name: "hint".into(), value: own_hint.into() });
+        txn.compression_hint = Some(CompressionHint::Compressible);
+        w.queue(txn).unwrap();
+        assert_eq!(usage(&w).compressed.original / BLOB, blobs);
+    }
+}
+
+#[test]
+fn a_small_write_that_announces_its_clone_is_shared_before_any_checkpoint() {
+    for (will_clone, units) in [(false, 2), (true, 1)] {
+        let mut rng = Rng::new(3);
+        let mut w = world(&mut rng);
+        w.queue(Transaction { will_clone, ..write(1, 0, noise(&mut rng, UNIT)) }).unwrap();
+
+        let src = object(1);
+        let dst = object(2);
+        let range = TxnOp::CloneRange { coll: pg(0), src, dst, src_off: 0, len: UNIT, dst_off: 0 };
+        w.queue(vec![range].into()).unwrap();
+        assert_eq!(usage(&w).allocated, units * UNIT);
+    }
+}
+
+#[test]
 fn the_ratio_and_the_blob_sizes_decide_what_is_compressed() {
     let mut rng = Rng::new(4);
     let usual = PoolCompression::default();
