@@ -190,7 +190,7 @@ impl OsdCore {
         }
 
         let pgid = SpgId { shard: first.shard, ..from };
-        let msg = PgMessage { pgid, from: from.shard, epoch, body }.at_level(self.level);
+        let msg = PgMessage { pgid, from: from.shard, epoch, body }.within(self.level, &self.cfg.pg);
         for Member { osd, .. } in peers {
             // Messages of a PG keep their order.
             if let Some(acks) = self.acks.remove(osd) {

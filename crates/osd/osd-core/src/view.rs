@@ -1,8 +1,10 @@
 //! [`MapView`]: an OSDMap in the form in which PGs ask it (`pg::ClusterMap`).
 
 use pg::{ClusterMap, ErasurePool, Fullness, Placement, PoolView, Ratios, ScrubPolicy};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use types::interval_set::IntervalSet;
 use types::osdmap::{OsdMap, flag, state};
 use types::pool::{PgPool, PoolOpt, flag as pool_flag, opt};
 use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, ShardId, SnapId, SpgId};
@@ -125,8 +127,8 @@ impl ClusterMap for MapView {
             .unwrap_or_default()
     }
 
-    fn removed_snaps(&self, pool: PoolId) -> BTreeSet<SnapId> {
-        snaps(self.0.removed_snaps_queue.get(&pool))
+    fn removed_snaps(&self, pool: PoolId) -> Cow<'_, IntervalSet> {
+        self.0.removed_snaps_queue.get(&pool).map_or_else(Cow::default, Cow::Borrowed)
     }
 
     fn new_purged_snaps(&self, pool: PoolId) -> BTreeSet<SnapId> {
@@ -176,8 +178,8 @@ impl ClusterMap for MapView {
     }
 }
 
-fn snaps(set: Option<&types::interval_set::IntervalSet>) -> BTreeSet<SnapId> {
-    /// Snapshots of one pool that are looked at together; the rest comes with later maps.
+fn snaps(set: Option<&IntervalSet>) -> BTreeSet<SnapId> {
+    /// A PG forgets further ones when it next stores its purged snapshots.
     const AT_ONCE_MAX: usize = 10_000;
 
     set.into_iter()

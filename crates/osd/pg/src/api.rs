@@ -303,6 +303,18 @@ pub struct PgConfig {
     pub held_messages_max: usize,
     /// Objects in one transaction of a copy's removal.
     pub removal_step: usize,
+    /// The messenger's limit for the front of a message.
+    pub front_bytes_max: usize,
+    /// The messenger's limit for the data part of a message.
+    pub data_bytes_max: usize,
+    /// Bytes in one piece of an object, unless that is a single omap value or the object's xattrs.
+    pub piece_bytes_max: u64,
+    /// Bytes of objects' names in one message of backfill. A scan adds the rest of its last family.
+    pub listing_bytes_max: usize,
+    /// Snapshots that are stored as purged at once.
+    pub snap_trim_batch: usize,
+    /// Only so many snapshots at the start of the map's queue are trimmed. It bounds `purged_snaps`.
+    pub snap_trim_window: usize,
     /// A bug to show that the cluster tests see it.
     #[cfg(feature = "planted")]
     pub planted: Option<Planted>,
@@ -370,6 +382,12 @@ impl Default for PgConfig {
             backfill_scan_max: 256,
             held_messages_max: 4096,
             removal_step: 30,
+            front_bytes_max: 64 << 20,
+            data_bytes_max: 512 << 20,
+            piece_bytes_max: 8 << 20,
+            listing_bytes_max: 1 << 20,
+            snap_trim_batch: 256,
+            snap_trim_window: 10_000,
             #[cfg(feature = "planted")]
             planted: None,
         }

@@ -7,6 +7,7 @@ use crate::api::{ClientOp, PgEffect, SessionId, WatchNotify};
 use crate::exec::{ExecCtx, OpClass, Outcome, WatchEffects};
 use crate::info::PgCounters;
 use crate::log::{EntryKind, LogEntry};
+use crate::message_size::check_change;
 use bytes::Bytes;
 use messages::{OpCode, OsdFlags};
 use objstore::{CollId, ObjectStore, Transaction};
@@ -150,7 +151,7 @@ fn snap_context(op: &ClientOp, writes: bool, ctx: &ExecCtx<'_>) -> SnapContext {
         snapc = SnapContext { seq: ctx.pool_snap_seq, snaps: ctx.pool_snaps.to_vec() };
     }
 
-    osd_ops::filter_snapc(&mut snapc, |snap| ctx.removed_snaps.contains(&snap));
+    osd_ops::filter_snapc(&mut snapc, |snap| ctx.removed_snaps.contains(snap.0));
     snapc
 }
 
@@ -269,7 +270,11 @@ impl Engine {
         if !outcome.copy_from.is_empty() && !ctx.copies.is_empty() {
             return refuse(Errno::EIO);
         }
-        outcome
+
+        match check_change(ctx, &oid, &outcome) {
+            Ok(()) => outcome,
+            Err(errno) => Outcome { log_answer: true, ..refuse(errno) },
+        }
     }
 
     /// Runs an op that names no object, such as a listing.
@@ -404,20 +409,12 @@ impl Engine {
         SnapMapper::new(coll).snaps_of(store, oid).ok().flatten().unwrap_or_default()
     }
 
-    /// Trims one clone for a removed snapshot; `None` when there is nothing to do for it.
-    pub fn trim_snap(&mut self, clone: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
-        let removed = ctx.removed_snaps;
-        let t = osd_ops::snap::trim_object(
-            ctx.store,
-            ctx.coll,
-            clone,
-            &|s| removed.contains(&s),
-            ctx.at_version,
-            ctx.now,
-        )
-        .ok()?;
+    /// Takes the removed snapshots off a clone.
+    pub fn trim_snap(&mut self, clone: &HObject, ctx: &mut ExecCtx<'_>) -> Result<Outcome, Errno> {
+        let is_removed = |snap: SnapId| ctx.removed_snaps.contains(snap.0);
+        let t = osd_ops::snap::trim_object(ctx.store, ctx.coll, clone, &is_removed, ctx.at_version, ctx.now)?;
 
-        Some(Outcome {
+        Ok(Outcome {
             txn: t.txn,
             entries: t.log.into_iter().map(entry).collect(),
             delta: counters(&t.stats),
@@ -427,7 +424,13 @@ impl Engine {
     }
 
     /// Clones that mention `snap`, a few at a time.
-    pub fn clones_of(&self, snap: SnapId, max: usize, store: &dyn ObjectStore, coll: CollId) -> Vec<HObject> {
-        SnapMapper::new(coll).next_objects_to_trim(store, snap, max).unwrap_or_default()
+    pub fn clones_of(
+        &self,
+        snap: SnapId,
+        max: usize,
+        store: &dyn ObjectStore,
+        coll: CollId,
+    ) -> Result<Vec<HObject>, Errno> {
+        SnapMapper::new(coll).next_objects_to_trim(store, snap, max)
     }
 }

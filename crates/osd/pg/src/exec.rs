@@ -1,5 +1,6 @@
 //! What a PG gives its [`Engine`](crate::engine::Engine) to run an operation, and what it gets back.
 
+use crate::api::PgConfig;
 use crate::info::PgCounters;
 use crate::log::LogEntry;
 use crate::missing::Missing;
@@ -7,7 +8,7 @@ use bytes::Bytes;
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::watch::WatchOrigin;
 use osd_ops::{CopyRequest, CopyResult, ObjectInfo, WatchEffect};
-use std::collections::BTreeSet;
+use types::interval_set::IntervalSet;
 use types::{EVersion, EntityAddr, Epoch, Errno, HObject, SnapId, SpgId, Utime};
 
 /// How an op must be ordered.
@@ -29,6 +30,7 @@ pub struct OpClass {
 
 /// Everything that the engine may look at while it runs an op.
 pub struct ExecCtx<'a> {
+    pub cfg: &'a PgConfig,
     pub pgid: SpgId,
     /// This copy leads, so it keeps the watches.
     pub is_primary: bool,
@@ -48,7 +50,7 @@ pub struct ExecCtx<'a> {
     /// What the last scrub found.
     pub scrub_findings: Option<&'a osd_ops::inconsistent::Findings>,
     /// Snapshots that the map says are removed: not cloned for.
-    pub removed_snaps: &'a BTreeSet<SnapId>,
+    pub removed_snaps: &'a IntervalSet,
     /// The pool's own snapshots, descending (for ops without a snap context).
     pub pool_snaps: &'a [SnapId],
     pub pool_snap_seq: SnapId,

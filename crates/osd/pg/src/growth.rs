@@ -22,7 +22,7 @@ use crate::wait_state::Wait;
 use objstore::{ObjectStore, Transaction, TxnOp, UNIT_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
-use types::Errno;
+use types::{Errno, HObject};
 
 /// A change without new data is small up to here.
 const SMALL_BYTES: u64 = 64 << 10;
@@ -131,19 +131,21 @@ impl Pg {
 
     // ---- recovery ---------------------------------------------------------------------------------------
 
-    /// True when a piece of an object does not fit here: recovery stops at `full_ratio`, backfill at
-    /// `backfillfull_ratio`.
+    /// True when a piece of an object does not fit here: recovery stops at `full_ratio`, but backfill and the
+    /// filling of a new copy at `backfillfull_ratio`.
     pub(crate) fn is_too_full_for(&self, ctx: &mut PgCtx<'_>, p: &Push) -> bool {
         let data: u64 = p.data.iter().map(|(off, d)| whole_units(*off, d.len() as u64)).sum();
-        let more =
-            data + p.omap.iter().map(|(k, v)| (k.len() + v.len()) as u64 + 96).sum::<u64>() + UNIT_BYTES;
+        let pairs: u64 = p.omap.iter().chain(&p.attrs).map(|(k, v)| (k.len() + v.len()) as u64 + 96).sum();
+        let more = data + pairs + p.omap_header.len() as u64 + UNIT_BYTES;
+
         let fs = ctx.store.statfs();
-        let limit = if p.backfill { Fullness::Backfill } else { Fullness::Full };
+        let can_wait = p.backfill || self.only_fills(self.whoami, &p.oid);
+        let limit = if can_wait { Fullness::Backfill } else { Fullness::Full };
         let too_full = self.map.ratios().level(&fs, more) >= limit || more > ctx.space.free(fs.available);
 
         if too_full {
             ctx.store.reclaim_space();
-            if !p.backfill {
+            if !can_wait {
                 ctx.space.refuse(more);
             }
         }
@@ -151,9 +153,13 @@ impl Pg {
         too_full
     }
 
-    /// `peer` (maybe we) refuses pieces of objects for a while.
-    pub(crate) fn note_no_space(&mut self, ctx: &PgCtx<'_>, peer: Member) {
-        self.primary.out_of_space.insert(peer, ctx.mono + AGAIN);
+    /// `peer` (maybe we) has refused a piece of `oid`, and gets no more of that kind for a while.
+    fn note_no_space(&mut self, ctx: &PgCtx<'_>, peer: Member, oid: &HObject) {
+        if self.primary.recovering.contains_key(oid) && self.only_fills(peer, oid) {
+            self.primary.transfers.filling_paused.insert(peer, ctx.mono + AGAIN);
+        } else {
+            self.primary.out_of_space.insert(peer, ctx.mono + AGAIN);
+        }
     }
 
     /// True when `peer` takes no pieces now, according to itself or to the map.
@@ -163,7 +169,7 @@ impl Pg {
     }
 
     pub(crate) fn on_no_space(&mut self, ctx: &mut PgCtx<'_>, from: Member, n: NoSpace) {
-        self.note_no_space(ctx, from);
+        self.note_no_space(ctx, from, &n.oid);
         if self.primary.backfills.get_mut(&from).is_some_and(|t| t.has(&n.oid)) {
             return self.backfill_again(ctx, from);
         }
@@ -188,8 +194,9 @@ impl Pg {
         }
 
         if self.is_primary() {
+            self.note_no_space(ctx, self.whoami, &p.oid);
             self.primary.recovering.remove(&p.oid);
-            return self.note_no_space(ctx, self.whoami);
+            return;
         }
 
         self.send(ctx, from, PgMsg::NoSpace(NoSpace { oid: p.oid.clone(), version: p.version }));

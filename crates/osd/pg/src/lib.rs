@@ -54,6 +54,7 @@ mod log_space;
 pub mod lost;
 pub mod map;
 pub mod merge;
+mod message_size;
 pub mod missing;
 pub mod msg;
 pub mod offline;

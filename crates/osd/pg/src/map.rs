@@ -4,7 +4,9 @@
 //! The questions are those that Ceph's `PeeringState` and `PrimaryLogPG` ask `OSDMap`. Nothing here decides.
 
 use crate::fullness::{Fullness, Ratios};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use types::interval_set::IntervalSet;
 use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, ShardId, SnapId, SpgId};
 
 /// One copy of a PG: its OSD, and in an erasure coded pool its position. An OSD may have several.
@@ -127,7 +129,7 @@ pub trait ClusterMap {
     }
 
     /// Snapshots of a pool to be trimmed (`removed_snaps_queue`).
-    fn removed_snaps(&self, pool: PoolId) -> BTreeSet<SnapId>;
+    fn removed_snaps(&self, pool: PoolId) -> Cow<'_, IntervalSet>;
 
     /// Snapshots that this very map newly declares purged (`new_purged_snaps`): they may be forgotten.
     fn new_purged_snaps(&self, _pool: PoolId) -> BTreeSet<SnapId> {

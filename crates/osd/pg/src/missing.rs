@@ -62,7 +62,10 @@ impl Missing {
     }
 
     /// Head and clones of `oid` that are missing.
-    pub fn family<'a>(&'a self, oid: &HObject) -> impl Iterator<Item = (&'a HObject, &'a MissingItem)> {
+    pub fn family<'a>(
+        &'a self,
+        oid: &HObject,
+    ) -> impl DoubleEndedIterator<Item = (&'a HObject, &'a MissingItem)> {
         let first = oid.at(types::SnapId(0));
         let last = oid.at(types::SnapId(u64::MAX));
         self.items.range(first..=last)

@@ -5,6 +5,7 @@
 //! that map. A receiver that has begun a newer interval drops it. Large payloads travel in the data part of
 //! the message, and are shared, not copied.
 
+use crate::api::PgConfig;
 use crate::info::{PastInterval, PgCounters, PgHistory, PgInfo, record};
 use crate::jobs::scrub::messages as scrub;
 use crate::lease::RemainingLeases;
@@ -20,6 +21,10 @@ use types::{EVersion, Epoch, HObject, ShardId, SnapId, SpgId};
 
 /// Message type of [`PgMessage`].
 pub const MSG_LOLIGO_PG: u16 = 0x4010;
+/// In the place of a message's tag: its front lies at the start of the data part. From level 5 on.
+const FRONT_IN_DATA: u8 = 255;
+/// The most that a message's front has before its tag.
+const ADDRESS_BYTES_MAX: usize = 64;
 
 /// A message between two copies of a PG.
 #[derive(Clone, PartialEq, Debug)]
@@ -262,7 +267,7 @@ pub struct Push {
     pub first: bool,
     /// Last piece: the object is whole with it.
     pub last: bool,
-    /// Pushed by backfill, not by the log.
+    /// Pushed by backfill, or into a new copy: it must stay below `backfillfull_ratio`.
     pub backfill: bool,
     /// Final size.
     pub size: u64,
@@ -478,8 +483,8 @@ impl Push {
     /// Bytes in it, for throttles.
     pub fn cost_bytes(&self) -> u64 {
         let data: usize = self.data.iter().map(|(_, b)| b.len()).sum();
-        let omap: usize = self.omap.iter().map(|(k, v)| k.len() + v.len()).sum();
-        (data + omap) as u64
+        let pairs: usize = self.omap.iter().chain(&self.attrs).map(|(k, v)| k.len() + v.len()).sum();
+        (data + pairs + self.omap_header.len()) as u64
     }
 
     fn encode_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
@@ -589,7 +594,56 @@ tags! {
     split { 8 RepOp(RepOp) V1, 12 Push(Push) V1, 51 ShardData(ShardData) V3 }
 }
 
+impl PgMsg {
+    /// The most that the front and the data part of its message take.
+    pub(crate) fn encoded_bytes(&self) -> (usize, usize) {
+        let mut e = Encoder::new(Features::ALL);
+        let mut data = Vec::new();
+        self.encode_parts(&mut e, &mut data);
+        (ADDRESS_BYTES_MAX + e.finish().len(), data.iter().map(Bytes::len).sum())
+    }
+}
+
 impl PgMessage {
+    /// As [`PgMessage::at_level`]. From level 5 on, a front that is too large for the messenger moves into
+    /// the data part, whose limit is higher.
+    pub fn within(&self, level: StorageLevel, limits: &PgConfig) -> Message {
+        let msg = self.at_level(level);
+        if msg.front.len() <= limits.front_bytes_max || level < StorageLevel::V5 {
+            return msg;
+        }
+
+        let mut e = Encoder::new(Features::ALL);
+        self.encode_address(&mut e);
+        e.u8(FRONT_IN_DATA);
+        e.count(msg.front.len());
+
+        let data = [&msg.front[..], &msg.data[..]].concat().into();
+        Message { front: e.finish(), data, data_crc: None, ..msg }
+    }
+
+    fn encode_address(&self, e: &mut Encoder) {
+        e.put(&self.pgid);
+        if self.pgid.shard != ShardId::NO_SHARD {
+            e.put(&self.from);
+        }
+        e.put(&self.epoch);
+    }
+
+    fn decode_address(d: &mut Decoder<'_>) -> Result<(SpgId, ShardId, Epoch), DencError> {
+        let pgid: SpgId = d.get()?;
+        let from = if pgid.shard == ShardId::NO_SHARD { pgid.shard } else { d.get()? };
+        Ok((pgid, from, d.get()?))
+    }
+
+    fn decode_whole(front: &Bytes, data: &Bytes) -> Result<Self, DencError> {
+        let mut d = Decoder::new(front);
+        let (pgid, from, epoch) = Self::decode_address(&mut d)?;
+        let body = PgMsg::decode_parts(&mut d, data)?;
+        d.expect_end("pg message")?;
+        Ok(PgMessage { pgid, from, epoch, body })
+    }
+
     /// The message as an OSD sends it while `level` is in use. The header's version is that level: a peer may
     /// not have heard of it from the monitors yet, and must raise its store before it takes the message.
     ///
@@ -616,11 +670,7 @@ impl Payload for PgMessage {
         );
 
         let mut data = Vec::new();
-        e.put(&self.pgid);
-        if self.pgid.shard != ShardId::NO_SHARD {
-            e.put(&self.from);
-        }
-        e.put(&self.epoch);
+        self.encode_address(&mut e);
         self.body.encode_parts(&mut e, &mut data);
 
         let data = match data.len() {
@@ -637,11 +687,14 @@ impl Payload for PgMessage {
 
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
-        let pgid: SpgId = d.get()?;
-        let from = if pgid.shard == ShardId::NO_SHARD { pgid.shard } else { d.get()? };
-        let epoch = d.get()?;
-        let body = PgMsg::decode_parts(&mut d, &msg.data)?;
+        Self::decode_address(&mut d)?;
+        if d.u8()? != FRONT_IN_DATA {
+            return Self::decode_whole(&msg.front, &msg.data);
+        }
+
+        let front_bytes = d.u32()? as usize;
         d.expect_end("pg message")?;
-        Ok(PgMessage { pgid, from, epoch, body })
+        let front = Decoder::new(&msg.data).take(front_bytes)?;
+        Self::decode_whole(&front, &msg.data.slice(front_bytes..))
     }
 }

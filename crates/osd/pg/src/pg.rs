@@ -17,7 +17,7 @@ use crate::primary_state::{Incoming, Primary};
 use crate::status::state;
 use crate::wait_state::Stalled;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use types::{EVersion, Epoch, HObject, OsdId, SpgId, Utime};
 
@@ -68,6 +68,8 @@ pub(crate) enum OnCommit {
     Pulled(HObject),
     /// History that says "clean" is durable: strays may go.
     CleanRecorded,
+    /// A batch of purged snapshots is durable.
+    PurgedSnaps,
     /// A step of the copy's removal is durable.
     RemovalStep,
     /// The collection is gone.
@@ -111,8 +113,6 @@ pub struct Pg {
 
     pub(crate) map: Arc<dyn ClusterMap>,
     pub(crate) pool: Option<PoolView>,
-    /// Snapshots that the map has queued for removal.
-    pub(crate) removed_snaps: BTreeSet<types::SnapId>,
     pub(crate) placement: Placement,
     /// `_info` says this epoch.
     pub(crate) persisted_epoch: Epoch,
@@ -235,7 +235,6 @@ impl Pg {
             engine: Engine::new(init.whoami, init.limits),
             backend: Backend::of(pool.as_ref()),
             pool,
-            removed_snaps: map.removed_snaps(init.pgid.pg.pool),
             placement,
             persisted_epoch: map.epoch(),
             map,
@@ -517,6 +516,7 @@ impl Pg {
                 self.primary.clean_recorded = true;
                 self.purge_strays(ctx);
             }
+            OnCommit::PurgedSnaps => self.purged_snaps_committed(ctx),
             OnCommit::RemovalStep => self.removal_committed(ctx),
             OnCommit::Removed => ctx.out.push(PgEffect::Gone(self.pgid)),
         }
@@ -525,6 +525,7 @@ impl Pg {
     pub(crate) fn send(&mut self, ctx: &mut PgCtx<'_>, peer: Member, mut msg: PgMsg) {
         assert_ne!(peer, self.whoami, "a PG does not write to itself: {}", msg.name());
         self.complete_message(ctx, peer.osd, &mut msg);
+        let Some(msg) = self.sendable(ctx, peer, msg) else { return };
         ctx.out.push(PgEffect::SendToPeer { peer, epoch: self.map.epoch(), msg });
     }
 
@@ -594,7 +595,6 @@ impl Pg {
             self.info.purged_snaps.retain(|s| !purged.contains(s));
         }
 
-        self.removed_snaps = map.removed_snaps(self.pgid.pg.pool);
         self.map = map;
         self.pool = pool;
     }

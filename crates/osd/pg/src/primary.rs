@@ -160,7 +160,9 @@ impl Pg {
         };
 
         let map = &self.map;
+        let removed_snaps = map.removed_snaps(self.pgid.pg.pool);
         let mut ex = ExecCtx {
+            cfg: &self.cfg,
             pgid: self.pgid,
             is_primary: self.is_primary(),
             coll: self.coll,
@@ -172,7 +174,7 @@ impl Pg {
             last_user_version: self.info.last_user_version,
             missing: &self.missing,
             scrub_findings: self.scrub.findings.as_ref(),
-            removed_snaps: &self.removed_snaps,
+            removed_snaps: &removed_snaps,
             pool_snaps: &pool.pool_snaps,
             pool_snap_seq: pool.snap_seq,
             pg_num: pool.pg_num,

@@ -7,6 +7,7 @@ use crate::api::{ClientOp, ClientReply};
 use crate::erasure::ShardReads;
 use crate::exec::WatchEffects;
 use crate::info::PgInfo;
+use crate::jobs::sharing::Relatives;
 use crate::jobs::state::{Reservation, Sent, SnapTrim, Transfers};
 use crate::lease::LeaseGrant;
 use crate::map::Member;
@@ -143,6 +144,7 @@ pub(crate) struct PriorSet {
 /// An object that arrives in pieces.
 pub(crate) struct Incoming {
     pub version: EVersion,
+    pub relatives: Relatives,
 }
 
 /// An object in recovery, on the primary.

@@ -44,11 +44,7 @@ impl Pg {
                     s |= state::RECOVERY_UNFOUND;
                 }
 
-                if self.primary.snap_trimming {
-                    s |= state::SNAPTRIM;
-                } else if !self.primary.snap_trimq.is_empty() {
-                    s |= state::SNAPTRIM_WAIT;
-                }
+                s |= self.snap_trim_state();
             }
             PgState::Activating => s |= state::ACTIVATING,
             PgState::Down => s |= state::DOWN,
@@ -119,7 +115,7 @@ impl Pg {
             last_epoch_clean: self.info.history.last_epoch_clean,
             mapping_epoch: self.info.history.same_interval_since,
             purged_snaps: self.info.purged_snaps.clone(),
-            snaptrimq_len: self.primary.snap_trimq.len() as u64,
+            snaptrimq_len: self.snap_trim_backlog(),
             complete_members: self.complete_members(),
             backfill_targets: self.primary.backfill_targets.iter().copied().collect(),
             stamps: self.stamps,

@@ -1,7 +1,8 @@
 //! Backfill, as the primary does it. A *target* is a member whose log is too old for recovery. It gets every
 //! object, in the order of objects.
 //!
-//! Objects travel in families: a head with its clones. For each target:
+//! Objects travel in families: a head with its clones. They go one by one, the head first, so that each can
+//! [share](super::sharing) its data with those before it. For each target:
 //! - Families up to `started` get every change.
 //! - A family that is being copied may not be changed.
 //! - Families behind `started` get log entries only. The primary compares them when their turn comes.
@@ -17,6 +18,7 @@ use crate::budget::Job;
 use crate::jobs::backfill_target::Listing;
 use crate::jobs::state::{Sent, Transfer};
 use crate::map::Member;
+use crate::message_size::listed_bytes;
 use crate::missing::{Missing, MissingItem};
 use crate::msg::{BackfillProgress, PgMsg, PushAck, Scan, ScanReply};
 use crate::pg::{Pg, PgState};
@@ -170,7 +172,8 @@ impl Pg {
             }
         }
 
-        let progress = self.progress(head, there.into_keys().collect());
+        let remove = self.send_excess_removals(ctx, peer, there.into_keys().collect());
+        let progress = self.progress(head, remove);
         self.send(ctx, peer, PgMsg::BackfillProgress(BackfillProgress { missing, ..progress }));
         self.primary.recovery_due = true;
         true
@@ -268,14 +271,13 @@ impl Pg {
         }
 
         t.paid_families = 0;
-        let oids: Vec<HObject> = todo.keys().cloned().collect();
+        let newest = todo.keys().next_back().cloned();
         t.copying.push_back(Family { head, todo, remove: there.into_keys().collect() });
-        for (n, oid) in oids.iter().enumerate() {
-            self.queue_piece(oid, peer, Transfer::Backfill, n == 0);
+        match newest {
+            Some(oid) => self.queue_piece(&oid, peer, Transfer::Backfill, true),
+            // No ack will come for it, and so no further step.
+            None => self.primary.recovery_due = true,
         }
-
-        // No ack will come for it, and so no further step.
-        self.primary.recovery_due |= oids.is_empty();
     }
 
     /// A piece of `oid` has left.
@@ -296,6 +298,10 @@ impl Pg {
 
         if a.done {
             c.todo.remove(&a.oid);
+            if let Some(next) = c.todo.keys().next_back().cloned() {
+                self.queue_piece(&next, from, Transfer::Backfill, false);
+            }
+
             self.info.counters.num_objects_recovered += 1;
             self.backfill_advance(ctx, from);
         } else {
@@ -333,9 +339,29 @@ impl Pg {
         last_backfill: HObject,
         remove: Vec<HObject>,
     ) -> u64 {
+        let remove = self.send_excess_removals(ctx, peer, remove);
         let progress = self.progress(last_backfill, remove);
         self.send(ctx, peer, PgMsg::BackfillProgress(progress));
         self.primary.next_seq
+    }
+
+    /// Sends removals ahead until the rest fits one message, and returns that rest.
+    fn send_excess_removals(&mut self, ctx: &mut PgCtx<'_>, peer: Member, all: Vec<HObject>) -> Vec<HObject> {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for oid in all {
+            if bytes >= self.cfg.listing_bytes_max {
+                // The target must not count as complete up to an object whose removal a crash may still lose.
+                let progress = self.progress(HObject::MIN, std::mem::take(&mut batch));
+                self.send(ctx, peer, PgMsg::BackfillProgress(progress));
+                bytes = 0;
+            }
+
+            bytes += listed_bytes(&oid);
+            batch.push(oid);
+        }
+
+        batch
     }
 
     fn progress(&mut self, last_backfill: HObject, remove: Vec<HObject>) -> BackfillProgress {

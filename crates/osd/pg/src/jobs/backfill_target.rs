@@ -4,6 +4,7 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::map::Member;
+use crate::message_size::listed_bytes;
 use crate::msg::{BackfillProgress, PgMsg, RepOpAck, Scan, ScanReply};
 use crate::persist::{MetaDelta, is_user_object};
 use crate::pg::{OnCommit, Pg, PgState};
@@ -19,7 +20,8 @@ impl Pg {
         HObject { pool: self.pgid.pg.pool, ..HObject::MIN }
     }
 
-    /// Up to `max` families behind the head `after`, and up to which head the list is complete.
+    /// Up to `max` families behind the head `after`, and up to which head the list is complete. It ends
+    /// earlier when it has `listing_bytes_max`.
     pub(crate) fn list_versions(
         &self,
         store: &dyn ObjectStore,
@@ -30,17 +32,20 @@ impl Pg {
         let mut out = Listing::new();
         let mut from = after.clone().max(self.first_user_object());
         let mut heads = 0;
+        let mut bytes = 0;
         loop {
             let mut page = store.list(self.coll, &from, page_len)?;
             let next = if page.len() == page_len { page.pop() } else { None };
             for oid in page.into_iter().filter(|o| is_user_object(self.pgid, o) && o.head() > *after) {
                 let last = out.last().map(|(o, _)| o.head());
                 if last != Some(oid.head()) {
-                    if heads == max {
+                    if heads == max || (heads > 0 && bytes >= self.cfg.listing_bytes_max) {
                         return Ok((out, last.unwrap_or_else(|| after.clone())));
                     }
                     heads += 1;
                 }
+
+                bytes += listed_bytes(&oid);
                 let version = self.engine.object_version(store, self.coll, &oid);
                 out.push((oid, version));
             }

@@ -2,10 +2,12 @@
 
 mod backfill;
 mod backfill_target;
+mod new_copies;
 mod recovery;
 mod removal;
 mod reserve;
 pub mod scrub;
+pub(crate) mod sharing;
 mod snap_index;
 mod snap_trim;
 pub(crate) mod state;

@@ -1,6 +1,9 @@
 //! Recovery by the log: the primary first pulls the objects that it lacks, and then pushes those that members
 //! lack, piece by piece.
 //!
+//! The objects of a family travel one by one, the head first, so that each can [share](super::sharing) its
+//! data with those before it.
+//!
 //! Invariants: nobody changes an object while it is being recovered. A copy removes an object from its
 //! missing set in the same transaction that makes the object whole. A source gives durable bytes of exactly
 //! the wanted version, or refuses.
@@ -16,7 +19,7 @@ use crate::pg::{Pg, PgState};
 use crate::primary_state::{How, Recovering};
 use crate::status::state;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, HObject};
+use types::{EVersion, HObject, SnapId};
 
 impl Pg {
     pub(crate) fn any_missing(&self) -> bool {
@@ -50,6 +53,7 @@ impl Pg {
 
     fn recovery_step(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary.out_of_space.retain(|_, until| *until > ctx.mono);
+        self.track_new_copies(ctx);
         self.start_urgent(ctx);
         self.sweep_full_targets(ctx);
 
@@ -77,7 +81,7 @@ impl Pg {
             return (None, BTreeSet::new());
         }
         if recoverable {
-            let lacking = self.member_missing().filter(|(_, m)| !m.is_empty());
+            let lacking = self.member_missing(false).filter(|(_, m)| !m.is_empty());
             return (Some(Job::Recovery), lacking.map(|(peer, _)| peer).collect());
         }
 
@@ -93,7 +97,7 @@ impl Pg {
         let recovery = match p.reservation.granted {
             _ if !missing => 0,
             Some(Job::Recovery) => state::RECOVERING,
-            _ if p.recovering.is_empty() && copies.any(|o| self.is_out_of_space(*o, false)) => {
+            _ if p.recovering.is_empty() && copies.any(|o| !self.takes_recovery(*o, false)) => {
                 state::RECOVERY_TOOFULL
             }
             _ if self.missing.len() <= p.unfound.len() && !p.unfound.is_empty() && !p.reservation.waits => 0,
@@ -113,16 +117,27 @@ impl Pg {
     /// Objects that clients wait for need neither a reservation nor the budget.
     fn start_urgent(&mut self, ctx: &mut PgCtx<'_>) {
         for head in self.primary.urgent.clone() {
-            let wanted: BTreeSet<HObject> = self
-                .missing
-                .family(&head)
-                .chain(self.member_missing().flat_map(|(_, m)| m.family(&head)))
-                .map(|(o, _)| o.clone())
-                .collect();
+            if self.is_family_recovering(&head) {
+                continue;
+            }
+
+            // Reads need only our own copy, so that comes first.
+            let mut wanted: Vec<HObject> = self.missing.family(&head).rev().map(|(o, _)| o.clone()).collect();
+            let at_members = self.member_missing(true).flat_map(|(_, m)| m.family(&head));
+            let at_members: BTreeSet<&HObject> = at_members.map(|(o, _)| o).collect();
+            wanted.extend(at_members.into_iter().rev().cloned());
+
             for oid in wanted {
                 self.start_recovery(ctx, &oid, false);
+                if self.is_family_recovering(&head) {
+                    break;
+                }
             }
         }
+    }
+
+    fn is_family_recovering(&self, oid: &HObject) -> bool {
+        self.primary.recovering.range(oid.at(SnapId(0))..=oid.head()).next().is_some()
     }
 
     fn start_objects(&mut self, ctx: &mut PgCtx<'_>) {
@@ -139,25 +154,31 @@ impl Pg {
 
     /// The next object whose recovery can start. Those before it that have no source are noted as unfound.
     fn next_to_recover(&mut self, ctx: &mut PgCtx<'_>) -> Option<HObject> {
-        let waits =
-            |o: &&HObject| !self.primary.recovering.contains_key(o) && !self.primary.unfound.contains(o);
+        let waits = |o: &&HObject| !self.is_family_recovering(o) && !self.primary.unfound.contains(o);
         let mut next = None;
         let mut unfound = Vec::new();
 
         // Nothing comes here while there is no space, and what is not here cannot be sent on.
-        if !self.is_out_of_space(self.whoami, false) {
+        if self.takes_recovery(self.whoami, false) {
             for oid in self.missing.iter().map(|(o, _)| o).filter(waits) {
                 if self.source_of(oid).is_some() {
-                    next = Some(oid);
+                    let newest_first = self.missing.family(oid).rev().map(|(o, _)| o);
+                    next = newest_first.filter(waits).find(|o| self.source_of(o).is_some());
                     break;
                 }
                 unfound.push(oid.clone());
             }
         }
 
-        let mut at_members = self.member_missing().flat_map(|(_, m)| m.iter()).map(|(o, _)| o);
-        let next = next.or_else(|| at_members.find(|o| waits(o) && !self.missing.contains(o))).cloned();
-        drop(at_members);
+        let can_push = |o: &&HObject| waits(o) && !self.missing.contains(o);
+        let next_push = || {
+            let oid =
+                self.member_missing(false).flat_map(|(_, m)| m.iter()).map(|(o, _)| o).find(can_push)?;
+            let families = self.member_missing(false).map(|(_, m)| m.family(oid));
+            families.filter_map(|family| family.rev().map(|(o, _)| o).find(can_push)).max()
+        };
+
+        let next = next.or_else(next_push).cloned();
         if !unfound.is_empty() {
             self.primary.unfound.extend(unfound);
             self.search_for_unfound(ctx);
@@ -167,8 +188,8 @@ impl Pg {
     }
 
     /// The missing sets of those members that have space for recovery.
-    fn member_missing(&self) -> impl Iterator<Item = (Member, &crate::missing::Missing)> {
-        let members = self.primary.members.iter().filter(|o| !self.is_out_of_space(**o, false));
+    fn member_missing(&self, urgent: bool) -> impl Iterator<Item = (Member, &crate::missing::Missing)> {
+        let members = self.primary.members.iter().filter(move |o| self.takes_recovery(**o, urgent));
         members.filter_map(|o| Some((*o, self.primary.peer_missing.get(o)?)))
     }
 
@@ -180,7 +201,7 @@ impl Pg {
         let Some(need) = self.missing.get(oid).map(|item| item.need) else {
             return self.start_push(oid, paid);
         };
-        if self.is_out_of_space(self.whoami, false) {
+        if !self.takes_recovery(self.whoami, self.is_urgent(oid)) {
             return;
         }
 
@@ -340,8 +361,10 @@ impl Pg {
     // ---- pushes -----------------------------------------------------------------------------------------
 
     fn start_push(&mut self, oid: &HObject, mut paid: bool) {
-        let needs: BTreeMap<Member, EVersion> =
-            self.member_missing().filter_map(|(peer, m)| Some((peer, m.get(oid)?.need))).collect();
+        let needs: BTreeMap<Member, EVersion> = self
+            .member_missing(self.is_urgent(oid))
+            .filter_map(|(peer, m)| Some((peer, m.get(oid)?.need)))
+            .collect();
         let Some(version) = needs.values().max().copied() else { return };
         let to = needs.keys().map(|peer| (*peer, Sent::default())).collect();
         self.primary.recovering.insert(oid.clone(), Recovering { version, how: How::Push { to } });

@@ -6,9 +6,9 @@ use crate::map::Member;
 use crate::msg::{PgMsg, ReserveReply};
 use bytes::Bytes;
 use objstore::Fetch;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::HObject;
+use types::{HObject, SnapId};
 
 /// The state of jobs that is not a primary's for one interval.
 #[derive(Default)]
@@ -52,6 +52,10 @@ pub(crate) struct Transfers {
     /// The next piece is paid for before its size is known, so it pays for the size of this one.
     pub last_piece_bytes: u64,
     pub paused_until: Duration,
+    /// The copies that have never been complete. `None` before the first step of recovery.
+    pub new_copies: Option<BTreeSet<Member>>,
+    /// New copies that are too full to be filled, and until when they are not asked again.
+    pub filling_paused: BTreeMap<Member, Duration>,
 }
 
 pub(crate) struct Piece {
@@ -69,11 +73,22 @@ pub(crate) enum Transfer {
     Backfill,
 }
 
-/// The clone whose turn it is.
+/// How far the trimming of a batch of snapshots is.
 #[derive(Default)]
 pub(crate) struct SnapTrim {
+    /// The budget was taken for the next clone.
     pub paid: bool,
     pub fetch: Option<Fetch>,
+    /// Clones of the present snapshot that cannot be trimmed.
+    pub skipped: BTreeSet<HObject>,
+    /// Snapshots without further clones, which the PG's info does not list yet.
+    pub purged: BTreeSet<SnapId>,
+    /// Clones that were trimmed since the last batch was stored.
+    pub clones_trimmed: usize,
+    /// Snapshots that have clones left, and wait for `retry_at`.
+    pub failed: BTreeSet<SnapId>,
+    pub has_new_failure: bool,
+    pub retry_at: Duration,
 }
 
 pub(crate) struct Removal {

@@ -8,19 +8,28 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::{BudgetRequest, DEBT_MAX, Job};
+use crate::jobs::sharing::Relatives;
 use crate::jobs::state::{Piece, Sent, Transfer};
 use crate::map::Member;
 use crate::msg::{Pause, PgMsg, Pull, PullMiss, Push, PushAck};
 use crate::persist::{MetaDelta, temp_object};
 use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::{How, Incoming};
+use bytes::Bytes;
 use levels::StorageLevel;
-use objstore::{Fetch, ObjectStore, StoreError, Transaction, TxnOp, attempt};
+use objstore::{Fetch, ObjectStore, StoreError, Transaction, TxnOp, UNIT_BYTES, attempt};
 use std::time::Duration;
 use types::{EVersion, HObject};
 
-/// A source gives no larger piece, whatever it is asked for.
-const PULL_BYTES_MAX: u64 = 64 << 20;
+/// Omap pairs that are read at once.
+const OMAP_PAGE: u64 = 64;
+/// The space that a store may set aside for the records of one op.
+const OP_RECORD_BYTES: u64 = 3 * UNIT_BYTES;
+
+/// What an xattr or an omap pair counts in a piece.
+fn pair_bytes((key, value): &(Bytes, Bytes)) -> u64 {
+    (key.len() + value.len() + 16) as u64
+}
 
 impl Pg {
     /// The next piece of `oid`, to or from `peer`, is due.
@@ -50,7 +59,7 @@ impl Pg {
             let Some((version, sent)) = self.position(oid, peer, &piece.kind) else { continue };
             let (job, urgent) = match piece.kind {
                 Transfer::Backfill => (Job::Backfill, self.holds_up_clients(peer)),
-                _ => (Job::Recovery, self.primary.urgent.contains(&oid.head())),
+                _ => (Job::Recovery, self.is_urgent(oid)),
             };
 
             if piece.fetch.is_none() {
@@ -62,7 +71,7 @@ impl Pg {
                 piece.fetch = (urgent || affordable).then(|| Fetch::new(self.coll));
             }
 
-            let max_bytes = ctx.budget.piece_bytes(urgent, ctx.mono);
+            let max_bytes = ctx.budget.piece_bytes(urgent, ctx.mono).min(self.cfg.piece_bytes_max);
             let done = match (piece.fetch.as_mut().filter(|f| !f.is_pending()), &piece.kind) {
                 (None, _) => false,
                 _ if self.backend.striping().is_some() => {
@@ -127,6 +136,7 @@ impl Pg {
                 }
 
                 self.primary.transfers.last_piece_bytes = push.cost_bytes();
+                let backfill = backfill || self.only_fills(peer, oid);
                 self.send(ctx, peer, PgMsg::Push(Push { backfill, ..push }));
             }
             Err(StoreError::Corrupt { .. } | StoreError::NoObject(_)) => {
@@ -166,7 +176,8 @@ impl Pg {
             sent.started = true;
         }
 
-        let mut left = max_bytes.max(4096);
+        // Only whole units can be shared with a clone.
+        let mut left = (max_bytes / UNIT_BYTES).max(1) * UNIT_BYTES;
         if sent.data_done < size {
             // All extents are asked for before the first error counts, so that their reads run together.
             let mut reads = Vec::new();
@@ -186,26 +197,57 @@ impl Pg {
             }
         }
 
-        while sent.data_done >= size && left > 0 && !sent.omap_done {
-            let page = store.omap_list(self.coll, oid, sent.omap_after.as_deref(), 64)?;
-            match page.last() {
-                None => sent.omap_done = true,
-                Some((k, _)) => sent.omap_after = Some(k.clone()),
-            }
-            let bytes: usize = page.iter().map(|(k, v)| k.len() + v.len() + 16).sum();
-            left = left.saturating_sub(bytes as u64);
-            p.omap.extend(page);
+        if sent.data_done >= size && !sent.omap_done {
+            let metadata = p.attrs.iter().map(pair_bytes).sum::<u64>() + p.omap_header.len() as u64;
+            self.read_omap(store, &mut p, &mut sent, left.saturating_sub(metadata))?;
         }
 
-        // Without this look, an object that fills its last piece would need another, empty one.
-        if sent.data_done >= size && !sent.omap_done {
-            sent.omap_done = store.omap_list(self.coll, oid, sent.omap_after.as_deref(), 1)?.is_empty();
+        // A pull shows that it has begun only by its position. Without one, a piece that has nothing but
+        // xattrs would be asked for again and again.
+        if size == 0 && !sent.omap_done {
+            sent.data_done = 1;
         }
 
         p.data_done = sent.data_done;
         p.omap_done = sent.omap_done;
         p.last = sent.data_done >= size && sent.omap_done;
         Ok((p, sent))
+    }
+
+    /// Adds the next omap pairs to a piece, up to `left` bytes. A larger pair gets a piece of its own.
+    fn read_omap(
+        &self,
+        store: &dyn ObjectStore,
+        piece: &mut Push,
+        sent: &mut Sent,
+        mut left: u64,
+    ) -> Result<(), StoreError> {
+        // Pages follow the size of the values, so that little is read in vain.
+        let mut page_len = 1;
+        loop {
+            let page = store.omap_list(self.coll, &piece.oid, sent.omap_after.as_deref(), page_len)?;
+            let is_last_page = page.len() < page_len;
+
+            let mut largest = 1;
+            for pair in page {
+                let bytes = pair_bytes(&pair);
+                let is_empty = !piece.first && piece.data.is_empty() && piece.omap.is_empty();
+                if bytes > left && !is_empty {
+                    return Ok(());
+                }
+
+                left = left.saturating_sub(bytes);
+                largest = largest.max(bytes);
+                sent.omap_after = Some(pair.0.clone());
+                piece.omap.push(pair);
+            }
+
+            if is_last_page {
+                sent.omap_done = true;
+                return Ok(());
+            }
+            page_len = (left / largest).clamp(1, OMAP_PAGE) as usize;
+        }
     }
 
     // ---- the pace of peers ------------------------------------------------------------------------------
@@ -268,7 +310,7 @@ impl Pg {
         };
 
         let store = &*ctx.store;
-        let max_bytes = p.max_bytes.min(PULL_BYTES_MAX);
+        let max_bytes = p.max_bytes.min(self.cfg.piece_bytes_max);
         let msg = match attempt(store, fetch, || self.read_piece(store, &p.oid, p.version, sent, max_bytes)) {
             None => return false,
             Some(Ok((push, _))) => {
@@ -303,17 +345,28 @@ impl Pg {
             return true; // the beginning was never here
         }
 
+        // See `shared_writes`.
+        if !fetch.is_uncached() {
+            *fetch = Fetch::uncached(self.coll);
+        }
+
         let store = &*ctx.store;
+        let free_bytes = ctx.space.free(store.statfs().available);
         let prepared = attempt(store, fetch, || {
-            let txn = self.piece_transaction(store, p);
+            let relatives = match self.incoming.get(&p.oid) {
+                Some(incoming) if !p.first => incoming.relatives.clone(),
+                _ => self.find_relatives(store, p),
+            };
+
+            let txn = self.piece_transaction(store, p, &relatives, free_bytes);
             self.prepare_change(store, &txn);
-            txn
+            (txn, relatives)
         });
 
-        let Some(txn) = prepared else { return false };
+        let Some((txn, relatives)) = prepared else { return false };
         let mut meta = MetaDelta::default();
         if !p.last {
-            self.incoming.insert(p.oid.clone(), Incoming { version: p.version });
+            self.incoming.insert(p.oid.clone(), Incoming { version: p.version, relatives });
         } else {
             self.incoming.remove(&p.oid);
             if self.missing.get(&p.oid).is_some_and(|i| i.need == p.version) {
@@ -343,9 +396,21 @@ impl Pg {
     }
 
     /// An object of several pieces is put together under another name, and replaces the old one at the end.
-    fn piece_transaction(&self, store: &dyn ObjectStore, p: &Push) -> Transaction {
+    fn piece_transaction(
+        &self,
+        store: &dyn ObjectStore,
+        p: &Push,
+        relatives: &Relatives,
+        free_bytes: u64,
+    ) -> Transaction {
         let coll = self.coll;
-        let mut txn = Transaction { space_reserved: true, ..Transaction::new() };
+        let mut txn = Transaction {
+            space_reserved: true,
+            will_clone: relatives.has_clones,
+            compression_hint: relatives.compression_hint,
+            ..Transaction::new()
+        };
+
         let whole = p.first && p.last;
         let temp = temp_object(self.pgid, &p.oid);
         if p.first && (!whole || self.incoming.contains_key(&p.oid)) {
@@ -373,9 +438,12 @@ impl Pg {
             }
         }
 
-        for (off, data) in p.data.iter().cloned() {
-            txn.push(TxnOp::Write { coll, oid: oid.clone(), off, data });
+        // Space was found for the bytes of the piece, but not for the records of many small ranges.
+        let mut writes = self.shared_writes(store, &relatives.neighbours, &oid, &p.data);
+        if p.cost_bytes() + writes.len() as u64 * OP_RECORD_BYTES > free_bytes {
+            writes = self.shared_writes(store, &[], &oid, &p.data);
         }
+        txn.ops.append(&mut writes);
 
         if !p.omap.is_empty() {
             txn.push(TxnOp::OmapSet { coll, oid: oid.clone(), pairs: p.omap.clone() });

@@ -168,6 +168,26 @@ fn acknowledgements_of_several_pgs_round_trip_and_every_cut_is_an_error() {
 }
 
 #[test]
+fn from_level_5_on_a_large_front_travels_in_the_data_part() {
+    let limits = pg::PgConfig { front_bytes_max: 0, ..Default::default() };
+    for body in all() {
+        let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
+        if m.body.since() <= StorageLevel::V4 {
+            assert_eq!(m.within(StorageLevel::V4, &limits), m.at_level(StorageLevel::V4));
+        }
+
+        let wire = m.within(StorageLevel::V5, &limits);
+        let whole = m.at_level(StorageLevel::V5);
+        assert!(wire.front.ends_with(&[&[255], &(whole.front.len() as u32).to_le_bytes()[..]].concat()));
+        assert_eq!(wire.data, [whole.front.clone(), whole.data].concat());
+        assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
+
+        let cut = Message { data: wire.data.slice(..whole.front.len() - 1), ..wire };
+        assert!(PgMessage::decode_parts(&cut).is_err());
+    }
+}
+
+#[test]
 fn a_single_payload_is_sent_without_a_copy() {
     let data = Bytes::from(vec![1u8; 4096]);
     let mut txn = Transaction::new();

@@ -1,7 +1,9 @@
 //! The cluster map of the tests: one pool, one PG, `up` by decree.
 
 use pg::{ClusterMap, Placement, PoolView};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use types::interval_set::IntervalSet;
 use types::{Epoch, OsdId, PgId, PoolId, SnapId};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -103,7 +105,7 @@ impl ClusterMap for Map {
         false
     }
 
-    fn removed_snaps(&self, _: PoolId) -> BTreeSet<SnapId> {
-        self.removed.clone()
+    fn removed_snaps(&self, _: PoolId) -> Cow<'_, IntervalSet> {
+        Cow::Owned(self.removed.iter().map(|snap| (snap.0, 1)).collect())
     }
 }

@@ -39,6 +39,8 @@ pub struct Opts {
     /// Stores are at format level 1 for so many steps.
     pub old_format_steps: u64,
     pub erasure: Option<ErasurePool>,
+    /// Changes the bounds of the PGs.
+    pub bounds: fn(&mut PgConfig),
 }
 
 impl Default for Opts {
@@ -57,6 +59,7 @@ impl Default for Opts {
             miss_every: 0,
             old_format_steps: 0,
             erasure: None,
+            bounds: |_| {},
         }
     }
 }
@@ -189,6 +192,7 @@ impl Sim {
             dups_tracked: 200,
             removal_step: 3,
             backfill_scan_max: 3,
+            listing_bytes_max: 200,
             planted: self.o.planted,
             ..PgConfig::default()
         }
@@ -196,7 +200,9 @@ impl Sim {
 
     fn init(&self, n: usize) -> PgInit {
         let whoami = OsdId(n as i32);
-        PgInit { pgid: self.pgid(n), whoami, config: self.config(), limits: Default::default() }
+        let mut config = self.config();
+        (self.o.bounds)(&mut config);
+        PgInit { pgid: self.pgid(n), whoami, config, limits: Default::default() }
     }
 
     // ---- nodes ------------------------------------------------------------------------------------------

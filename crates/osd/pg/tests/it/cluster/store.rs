@@ -26,6 +26,10 @@ pub struct CrashStore {
     pub old_format: bool,
     /// Inside an attempt, one read in so many misses, unless its block was fetched. 0: none.
     pub miss_every: u64,
+    /// Bytes of data that transactions have written, and not cloned.
+    pub written_bytes: u64,
+    /// The same, of transactions that bring a hint for compression.
+    pub hinted_bytes: u64,
     reads: Cell<u64>,
     /// Each running attempt's fetch, and the blocks that it has missed.
     attempts: RefCell<Vec<(Fetch, Vec<Block>)>>,
@@ -165,6 +169,11 @@ impl ObjectStore for CrashStore {
             if let TxnOp::Remove { oid, .. } = op {
                 self.bad.remove(oid);
             }
+        }
+
+        self.written_bytes += txn.data_bytes();
+        if txn.compression_hint.is_some() {
+            self.hinted_bytes += txn.data_bytes();
         }
 
         self.live.apply(&txn);

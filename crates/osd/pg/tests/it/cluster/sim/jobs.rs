@@ -1,5 +1,9 @@
 //! The nodes' budgets and reservations, and tests that steer recovery, backfill and removal step by step.
 
+mod requests;
+mod snap_trim;
+mod transfers;
+
 use super::{COLL, ClientRequest, Opts, PGID, Sim};
 use objstore::ObjectStore;
 use pg::{Budget, ClusterMap, Pacing, PgEvent, PgMsg, Reservations, state};

@@ -5,7 +5,7 @@ use super::{COLL, OBJECTS, Opts, Sim};
 use messages::{AllocHint, OpCode, OsdOp};
 use objstore::{ObjectStore, StoreStatfs};
 use osd_ops::ObjectInfo;
-use pg::{ErasurePool, PgMsg};
+use pg::{ErasurePool, PgConfig, PgMsg};
 use types::{Errno, SnapId};
 
 const UNIT: usize = 4096;
@@ -66,8 +66,15 @@ fn a_piece_has_no_more_metadata_than_its_size_unless_that_is_one_item() {
 
 #[test]
 fn a_write_is_refused_if_no_message_could_carry_it_or_its_object() {
-    const HALF_A_FRONT: usize = 32 << 20;
-    let mut sim = Sim::empty(Opts { osds: 1, size: 1, min_size: 1, ..Opts::default() });
+    const HALF_A_FRONT: usize = 32 << 10;
+    let bounds = |config: &mut PgConfig| {
+        config.front_bytes_max = 2 * HALF_A_FRONT;
+        config.data_bytes_max = 1 << 20;
+    };
+    let mut sim = Sim::empty(Opts { bounds, ..Opts::default() });
+
+    let two_writes = vec![write(0, vec![1; 1 << 20]), write(0, vec![1])];
+    assert_eq!(sim.run_ops("x", 0, two_writes), Errno::EMSGSIZE.negated());
 
     let both = vec![set_omap("a", HALF_A_FRONT), set_omap("b", HALF_A_FRONT)];
     assert_eq!(sim.run_ops("x", 0, both), Errno::EMSGSIZE.negated());
@@ -78,8 +85,51 @@ fn a_write_is_refused_if_no_message_could_carry_it_or_its_object() {
 }
 
 #[test]
+#[should_panic(expected = "the message Activate is too large for osd.2")]
+fn a_log_that_no_message_can_carry_is_reported() {
+    let bounds = |config: &mut PgConfig| config.front_bytes_max = 4000;
+    let mut sim = Sim::empty(Opts { bounds, ..Opts::default() });
+    (0..100).for_each(|_| sim.change("x", 0, write(0, vec![1])));
+
+    sim.replace_disk(2);
+    sim.finish();
+}
+
+#[test]
+fn backfill_bounds_its_lists_by_their_bytes() {
+    let bounds = |config: &mut PgConfig| config.backfill_scan_max = 256;
+    let mut sim = Sim::empty(Opts { osds: 3, log_max: BACKFILL, bounds, ..Opts::default() });
+    let names: Vec<String> = (0..40).map(|n| format!("{n:0100}")).collect();
+    names.iter().for_each(|name| sim.change(name, 0, write(0, vec![1])));
+    (1..10).for_each(|snap| sim.change(&names[0], snap, write(0, vec![1])));
+
+    sim.until("an idle PG", Sim::quiet);
+    sim.crash(2);
+    sim.pending.osds[2].up = false;
+    sim.until_state("active+undersized+degraded");
+    names[1..].iter().for_each(|name| sim.change(name, 0, OsdOp::new(OpCode::DELETE)));
+    sim.restart(2);
+    sim.finish();
+
+    let mut scans = 0;
+    for msg in sim.sent() {
+        match msg {
+            PgMsg::ScanReply(reply) => {
+                assert!(reply.objects.iter().filter(|(oid, _)| oid.is_head()).count() <= 2);
+                scans += 1;
+            }
+            PgMsg::BackfillProgress(progress) => assert!(progress.remove.len() <= 2),
+            _ => {}
+        }
+    }
+    assert!(scans >= names.len() / 2);
+}
+
+#[test]
 fn clones_share_their_data_on_a_new_disk() {
-    for (log_max, replaced, miss_every) in [(BACKFILL, 2, 0), (BACKFILL, 0, 1), (RECOVERY, 2, 3), (RECOVERY, 0, 2)] {
+    for (log_max, replaced, miss_every) in
+        [(BACKFILL, 2, 0), (BACKFILL, 0, 1), (RECOVERY, 2, 3), (RECOVERY, 0, 2)]
+    {
         let mut sim = Sim::with_snapshots(Opts { log_max, miss_every, ..Opts::default() });
         sim.replace_disk(replaced);
         sim.finish();
@@ -144,6 +194,17 @@ fn a_clone_keeps_the_hint_of_its_head() {
     let attr = sim.nodes[1].store.getattr(COLL, &clone, osd_ops::info::OI_ATTR).unwrap().unwrap();
     let info: ObjectInfo = denc::from_bytes(&attr).unwrap();
     assert_eq!(info.alloc_hint_flags, AllocHint::COMPRESSIBLE);
+}
+
+#[test]
+fn a_clone_without_a_hint_is_recovered_with_that_of_its_head() {
+    for (log_max, replaced) in [(BACKFILL, 2), (RECOVERY, 2), (RECOVERY, 0)] {
+        let mut sim = Sim::with_snapshots(Opts { log_max, ..Opts::default() });
+        sim.change("x", SNAPS, hint(AllocHint::COMPRESSIBLE));
+        sim.replace_disk(replaced);
+        sim.finish();
+        assert_eq!(sim.nodes[replaced].store.hinted_bytes, SNAPS * UNIT as u64);
+    }
 }
 
 fn hint(flags: u32) -> OsdOp {
