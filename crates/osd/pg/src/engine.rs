@@ -406,7 +406,13 @@ impl Engine {
 
     /// The snapshots that hold a stored clone, for [`Engine::recovered`] at another copy.
     pub fn clone_snaps(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Vec<SnapId> {
-        SnapMapper::new(coll).snaps_of(store, oid).ok().flatten().unwrap_or_default()
+        if let Ok(Some(snaps)) = SnapMapper::new(coll).snaps_of(store, oid) {
+            return snaps;
+        }
+
+        // A gap in our index must not reach the new copy, which would never trim the clone.
+        let head = osd_ops::load_object_context(store, coll, &oid.head());
+        head.ok().and_then(|mut head| head.snapset.clone_snaps.remove(&oid.snap)).unwrap_or_default()
     }
 
     /// Takes the removed snapshots off a clone.

@@ -77,3 +77,16 @@ fn a_snapshot_whose_clone_cannot_be_trimmed_is_not_purged_and_holds_up_no_other(
     assert!(sim.nodes[0].store.stat(COLL, &clone).is_err());
     sim.until_state("active+clean");
 }
+
+#[test]
+fn recovery_does_not_spread_a_gap_in_the_index_of_clones() {
+    let (mut sim, clone) = Sim::with_clone(Opts::default());
+    let mapper = SnapMapper::new(COLL);
+    let mut ops = Vec::new();
+    mapper.set(&sim.nodes[0].store, &clone, &[], &mut ops).unwrap();
+    sim.tamper(ops);
+
+    sim.replace_disk(2);
+    sim.finish();
+    assert_eq!(mapper.snaps_of(&sim.nodes[2].store, &clone), Ok(Some(vec![SnapId(1)])));
+}
