@@ -31,7 +31,7 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
     while done < txns {
         match rng.below(20) {
             0..=9 => {
-                let t = random_txn(&mut rng, w.now());
+                let t = Transaction { will_clone: done % 5 == 0, ..random_txn(&mut rng, w.now()) };
                 match w.queue(t) {
                     Ok(()) => done += 1,
                     Err(StoreError::Full) => {
