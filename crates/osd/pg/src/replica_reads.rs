@@ -82,6 +82,7 @@ impl Pg {
         let head = op.oid.head();
         self.serves_reads()
             && !self.missing.contains_family(&head)
+            && !self.has_gap(&head)
             && self.is_stable(&head)
             && self.has_leases(ctx)
     }

@@ -41,8 +41,8 @@ pub(super) struct Damage {
     pub good_version: Option<EVersion>,
     /// Each bad copy gives itself away, by a checksum or its own metadata. No vote was needed.
     pub is_certain: bool,
-    /// The newest version and the copies without it, if the primary is one of them or too few others are
-    /// left. Clients would be told that the object is absent, or whole.
+    /// The newest version and the copies without it. Clients could be told that the object is absent, or
+    /// whole. And a partial write would give stale copies the newest version, and so a vote.
     pub gap: Option<(EVersion, BTreeSet<Member>)>,
 }
 
@@ -186,9 +186,8 @@ pub(super) fn judge<'a>(
     };
     let lacking: BTreeSet<Member> =
         (0..copies.len()).filter(|n| version(*n) != newest).map(|n| copies[n].0).collect();
-    let misleads = lacking.contains(&primary) || copies.len() - lacking.len() < backend.copies_to_read();
     let damage = Damage {
-        gap: newest.filter(|_| misleads).map(|version| (version, lacking)),
+        gap: newest.filter(|_| !lacking.is_empty()).map(|version| (version, lacking)),
         report,
         bad: bad.iter().map(|n| copies[*n].0).collect(),
         deep_errors: bad.iter().filter(|n| is_deep(**n)).count() as u32,

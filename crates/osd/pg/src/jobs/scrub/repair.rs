@@ -125,9 +125,9 @@ impl Pg {
         }
     }
 
-    /// True if a scrub has found that our copy of the object is not its newest.
+    /// True if a scrub has found a stale or absent copy of the object. A replica knows only of its own.
     pub(crate) fn has_gap(&self, head: &HObject) -> bool {
-        self.scrub.gaps.contains_key(head)
+        self.scrub.gaps.contains_key(head) || self.scrub.deferred_missing.contains_family(head)
     }
 
     /// What a repair could not restore becomes unfound. That waits for its end, since no scrub goes on in a

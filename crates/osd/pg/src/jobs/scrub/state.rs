@@ -35,7 +35,7 @@ pub(crate) struct Scrub {
     pub(super) member: Option<Box<Follower>>,
     /// Damaged copies that recovery is to replace.
     pub(super) damaged: BTreeSet<(HObject, Member)>,
-    /// By head: objects that a scrub found absent or stale here, or at too many members, and left so.
+    /// By head: objects that a scrub found absent or stale at any member, and left so.
     pub(super) gaps: BTreeMap<HObject, Vec<Repair>>,
     /// Those of the primary's `gaps` that this copy lacks. The store has them among the missing objects
     /// already, and the memory follows when the interval ends.
