@@ -91,6 +91,9 @@ impl OsdCore {
         let Some(client) = self.sessions.get(&session) else { return OpPath::General };
         let pgid = request.pgid;
         let op = client_op(session, client, msg.header.tid, request);
+        if self.drop_if_backed_off(pgid, &op, store) {
+            return OpPath::General;
+        }
 
         // The client's newer map may move the PG, or blocklist somebody. Nothing is decided without it.
         if op.epoch > self.map.epoch {
@@ -257,10 +260,7 @@ impl OsdCore {
         if self.waiting.len() >= self.cfg.waiting_ops_max {
             self.log(LogLevel::Warn, "too many ops wait for a map: the oldest one's session ends".to_owned());
             if let Some(w) = self.waiting.pop_front() {
-                // On a new session its client sends everything again, in order. No errno would keep the order
-                // of writes.
-                self.out.push(OsdEffect::Close { session: w.op.session });
-                self.on_closed(w.op.session, store);
+                self.close_session(w.op.session, store);
                 if w.op.session == op.session {
                     return;
                 }
@@ -268,6 +268,12 @@ impl OsdCore {
         }
 
         self.waiting.push_back(WaitingOp { epoch, pgid, op, since });
+    }
+
+    /// On a new session the client sends everything again, in order. No errno would keep the order of writes.
+    pub(crate) fn close_session(&mut self, session: SessionId, store: &mut dyn ObjectStore) {
+        self.out.push(OsdEffect::Close { session });
+        self.on_closed(session, store);
     }
 
     /// Runs what no longer has to wait.

@@ -70,6 +70,8 @@ pub struct OsdConfig {
     pub map_message_max: usize,
     /// Ops that wait for a map or a PG, per OSD.
     pub waiting_ops_max: usize,
+    /// `osd_client_message_size_cap`: the bytes of requests that the shell's throttle admits.
+    pub client_bytes_max: u64,
     /// `osd_op_complaint_time`.
     pub complaint_time: Duration,
     /// Which ended ops are remembered, as it is at the start.
@@ -99,6 +101,7 @@ impl OsdConfig {
             map_cache: 50,
             map_message_max: 40,
             waiting_ops_max: 10_000,
+            client_bytes_max: 500 << 20,
             complaint_time: Duration::from_secs(30),
             op_history: HistoryConfig::default(),
         }

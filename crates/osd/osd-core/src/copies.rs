@@ -3,8 +3,8 @@
 //! A PG hands in the operation with the list of contents that it needs. Each [`CopyJob`] fetches one source
 //! after the other with `copy-get`, as entity `osd.N` on the public network. It sends a request again when
 //! the map moves the source or when no answer comes. It then gives the contents back to the PG, and the PG
-//! runs the operation again. Requests only read, so to send them twice is harmless. Each sending has its own
-//! tid, and answers to older ones are ignored.
+//! runs the operation again. Requests only read, so to send them twice is harmless. A request keeps its tid
+//! while its target stays, so the answer to any sending counts, however slow the source is.
 //!
 //! The client that asked needs the right to read the source: the OSD's own rights must not become the
 //! client's.
@@ -27,8 +27,9 @@ use types::{EntityName, Epoch, Errno, HObject, OsdId, ReqId, SpgId, Utime};
 pub(crate) const OURSELVES: SessionId = SessionId(u64::MAX);
 /// Copies fetched at once: each may hold an object of the largest size in memory.
 const ACTIVE_MAX: usize = 8;
-/// A request without an answer is sent again.
-const AGAIN: Duration = Duration::from_secs(3);
+/// A request without an answer is sent again. The wait doubles, since each sending costs the source a read.
+const RESEND_AFTER_MIN: Duration = Duration::from_secs(3);
+const RESEND_AFTER_MAX: Duration = Duration::from_secs(24);
 
 /// Where a request went: when this changes it has to go elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +49,7 @@ struct CopyJob {
     results: Vec<CopyResult>,
     target: Option<Target>,
     sent: Utime,
+    resend_after: Duration,
 }
 
 /// The copies of an OSD.
@@ -68,7 +70,16 @@ impl OsdCore {
         let Some(first) = rest.pop_front() else { return };
         let sent = self.now;
         let fetch = CopyFetch::new(first);
-        let job = CopyJob { pgid, op, fetch, rest, results: Vec::new(), target: None, sent };
+        let job = CopyJob {
+            pgid,
+            op,
+            fetch,
+            rest,
+            results: Vec::new(),
+            target: None,
+            sent,
+            resend_after: RESEND_AFTER_MIN,
+        };
 
         // Started when the event is dealt with: this is called while a PG is at work.
         self.copies.queued.push_back(job);
@@ -94,25 +105,18 @@ impl OsdCore {
 
     /// Sends again what got no answer, and what the map has moved.
     pub(crate) fn repeat_copies(&mut self, store: &mut dyn ObjectStore) {
-        if self.copies.active.is_empty() {
-            return;
-        }
+        let tids: Vec<u64> = self.copies.active.keys().copied().collect();
+        for tid in tids {
+            let Some(mut job) = self.copies.active.remove(&tid) else { continue };
+            let is_overdue = self.now < job.sent || self.now.since(job.sent) >= job.resend_after;
 
-        let moved: Vec<u64> = self
-            .copies
-            .active
-            .iter()
-            .filter(|(_, j)| {
-                self.now < j.sent
-                    || self.now.since(j.sent) >= AGAIN
-                    || self.copy_target(j.fetch.request()) != j.target
-            })
-            .map(|(tid, _)| *tid)
-            .collect();
-
-        for tid in moved {
-            if let Some(job) = self.copies.active.remove(&tid) {
+            if self.copy_target(job.fetch.request()) != job.target {
                 self.copy_step(job, store);
+            } else if is_overdue {
+                job.resend_after = (2 * job.resend_after).min(RESEND_AFTER_MAX);
+                self.send_copy_request(tid, job, store);
+            } else {
+                self.copies.active.insert(tid, job);
             }
         }
     }
@@ -145,8 +149,15 @@ impl OsdCore {
         Some(s.caps.is_allow_all() || s.caps.is_capable(&info, &op.addr))
     }
 
-    /// Sends the job's next request; ends it when there is nothing to send to.
+    /// Sends the job's next request, or the same one to a new target.
     fn copy_step(&mut self, mut job: CopyJob, store: &mut dyn ObjectStore) {
+        self.copies.last_tid += 1;
+        job.resend_after = RESEND_AFTER_MIN;
+        self.send_copy_request(self.copies.last_tid, job, store);
+    }
+
+    /// Ends the job instead, if its client or its source's pool is gone.
+    fn send_copy_request(&mut self, tid: u64, mut job: CopyJob, store: &mut dyn ObjectStore) {
         let request = job.fetch.request().clone();
         match self.may_read_source(&job.op, &request) {
             Some(true) => {}
@@ -158,8 +169,6 @@ impl OsdCore {
             return self.copy_failed(job, Errno::ENOENT, store);
         }
 
-        self.copies.last_tid += 1;
-        let tid = self.copies.last_tid;
         job.sent = self.now;
         job.target = self.copy_target(&request);
 

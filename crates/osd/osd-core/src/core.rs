@@ -151,6 +151,7 @@ pub struct OsdCore {
     pub(crate) markings: BTreeMap<SpgId, (SessionId, u64)>,
     pub(crate) tracker: OpTracker,
     pub(crate) copies: crate::copies::Copies,
+    pub(crate) backoffs: crate::backoffs::Backoffs,
     pub(crate) random: Box<dyn FnMut() -> u64>,
     pub(crate) mon: MonState,
     pub(crate) mgr: MgrState,
@@ -301,6 +302,7 @@ impl OsdCore {
             markings: BTreeMap::new(),
             tracker: OpTracker::default(),
             copies: crate::copies::Copies::default(),
+            backoffs: crate::backoffs::Backoffs::default(),
             random,
             mon: MonState::default(),
             mgr: MgrState::default(),
@@ -544,6 +546,7 @@ impl OsdCore {
         self.waiting.retain(|w| w.op.session != session);
         self.cold_reads.retain(|_, read| read.op.session != session);
         self.tracker.session_closed(session);
+        self.backoffs.session_closed(session);
         let ids: Vec<SpgId> = self.pgs.keys().copied().collect();
         for pgid in ids {
             self.pg_event(pgid, pg::PgEvent::SessionReset(session), store);
@@ -560,6 +563,7 @@ impl OsdCore {
                 self.pg_event(pgid, pg::PgEvent::Tick, store);
             }
 
+            self.tick_backoffs(store);
             for (session, tid) in self.tracker.sweep(self.now) {
                 self.out.push(OsdEffect::Dropped { session, tid });
             }

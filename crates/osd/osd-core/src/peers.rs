@@ -49,9 +49,9 @@ impl OsdCore {
                 self.on_osd_op_reply(&msg, store);
             }
             MCommand::KIND => self.on_tell(session, &msg, store),
-            // Stock clients send a bare ping beside their watches' pings, and acknowledge backoffs: no
-            // answer.
-            MPing::KIND | MOsdBackoff::KIND => {}
+            MOsdBackoff::KIND => self.on_backoff_ack(session, &msg),
+            // Stock clients send a bare ping beside their watches' pings: no answer.
+            MPing::KIND => {}
             kind => self.log(LogLevel::Debug, format!("message of type {kind} from {from} ignored")),
         }
     }

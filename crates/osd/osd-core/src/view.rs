@@ -58,6 +58,7 @@ impl ClusterMap for MapView {
             flags: p.flags,
             snap_seq: p.snap_seq,
             pool_snaps,
+            is_cephfs: p.application_metadata.contains_key("cephfs"),
             erasure: p.is_erasure().then(|| self.erasure(p)).flatten(),
             last_force_op_resend: p.last_force_op_resend,
             recovery_priority: match p.opts.0.get(&opt::RECOVERY_PRIORITY) {

@@ -8,6 +8,8 @@ use types::{Errno, HObject, SnapId};
 
 /// Most ops in one message.
 const OPS_MAX: usize = 4096;
+/// Most bytes that a request's `writesame` ops expand to. No replica would accept more.
+const WRITE_SAME_BYTES_MAX: u64 = 512 << 20;
 
 /// The method that a call names; `EPERM` for an unknown class, `EOPNOTSUPP` for an unknown method.
 pub(crate) fn method_of(call: &messages::ClassCall) -> Result<&'static cls::Method, Errno> {
@@ -70,6 +72,12 @@ pub fn classify(ops: &[OsdOp]) -> Result<OpClass, Errno> {
     Ok(c)
 }
 
+/// The bytes that a request's `writesame` ops expand to. One that is longer than an object fails by itself.
+fn write_same_bytes(ops: &[OsdOp], limits: &Limits) -> u64 {
+    let lengths = ops.iter().filter(|op| op.code == OpCode::WRITESAME).map(|op| op.writesame().length);
+    lengths.filter(|length| *length <= limits.object_size_max).fold(0, u64::saturating_add)
+}
+
 /// Says what a request is, or why it is refused whatever the object is like: for its flags, a name that is
 /// too long, a write to anything but a head, more data than `osd_max_write_size`, the snap directory without
 /// `list-snaps` and the reverse.
@@ -100,6 +108,11 @@ pub fn admit(oid: &HObject, flags: OsdFlags, ops: &[OsdOp], limits: &Limits) -> 
         }
         let data: u64 = ops.iter().map(|op| op.data.len() as u64).sum();
         if limits.write_mib_max > 0 && data > limits.write_mib_max.saturating_mul(1 << 20) {
+            return Err(Errno::EMSGSIZE);
+        }
+
+        // This cannot wait for the transaction: a short request may expand to more than the OSD's memory.
+        if write_same_bytes(ops, limits) > WRITE_SAME_BYTES_MAX {
             return Err(Errno::EMSGSIZE);
         }
     }

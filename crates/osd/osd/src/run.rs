@@ -97,6 +97,7 @@ pub fn osd_config(
         *limit = config.uint(name) as usize;
     }
 
+    c.client_bytes_max = config.uint("osd_client_message_size_cap").max(1 << 20);
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
     c.heartbeat.grace = config.secs("osd_heartbeat_grace");
     c.beacon_interval = config.secs("osd_beacon_report_interval");

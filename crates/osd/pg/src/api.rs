@@ -114,6 +114,8 @@ pub enum PgEvent {
     ClientOp(Arc<ClientOp>),
     /// A client session ended: its watches go "disconnected", its waiting ops are dropped.
     SessionReset(SessionId),
+    /// The OSD has sent this session a backoff for the PG: its waiting ops are dropped.
+    BackedOff(SessionId),
     /// A transaction of ours is durable.
     Committed(CommitToken),
     /// The operator gives up the unfound objects. [`crate::Pg::marked_lost`] tells how that ends.

@@ -7,6 +7,7 @@ use crate::api::{ClientOp, PgEffect, SessionId, WatchNotify};
 use crate::exec::{ExecCtx, OpClass, Outcome, WatchEffects};
 use crate::info::PgCounters;
 use crate::log::{EntryKind, LogEntry};
+use crate::map::PoolView;
 use crate::message_size::check_change;
 use bytes::Bytes;
 use messages::{OpCode, OsdFlags};
@@ -18,6 +19,7 @@ use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
 use osd_ops::{ErasureEnv, Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PlainRead, PoolFull, WatchKey};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use types::pool::flag as pool_flag;
 use types::{EVersion, EntityAddr, Errno, HObject, OsdId, SnapContext, SnapId, Utime};
 
 /// The engine of one PG.
@@ -143,16 +145,28 @@ impl Engine {
 /// The snapshots for which a write must preserve the object.
 fn snap_context(op: &ClientOp, writes: bool, ctx: &ExecCtx<'_>) -> SnapContext {
     let mut snapc = op.snapc.clone();
-
-    // A client that manages no snapshots of its own sends an empty context. Then the pool's snapshots count.
-    let is_empty = snapc.seq == SnapId(0) && snapc.snaps.is_empty();
-    let is_enforced = OsdFlags(op.flags).has(OsdFlags::ENFORCE_SNAPC);
-    if writes && is_empty && !is_enforced && !ctx.pool_snaps.is_empty() {
-        snapc = SnapContext { seq: ctx.pool_snap_seq, snaps: ctx.pool_snaps.to_vec() };
+    if writes && uses_pool_snaps(op, ctx.pool) {
+        snapc = SnapContext { seq: ctx.pool.snap_seq, snaps: ctx.pool.pool_snaps.clone() };
     }
 
     osd_ops::filter_snapc(&mut snapc, |snap| ctx.removed_snaps.contains(snap.0));
     snapc
+}
+
+/// True if the pool's snap context counts instead of the request's.
+fn uses_pool_snaps(op: &ClientOp, pool: &PoolView) -> bool {
+    if OsdFlags(op.flags).has(OsdFlags::ENFORCE_SNAPC) {
+        return false;
+    }
+
+    // An MDS counts snapshot ids itself. With the pool's `seq` on a file's object, no write would preserve
+    // that object for a snapshot of the file system with a lower id, even for one that is taken later.
+    if pool.is_cephfs {
+        let has_context = op.snapc.seq != SnapId(0) || !op.snapc.snaps.is_empty();
+        return !has_context && !pool.pool_snaps.is_empty();
+    }
+
+    pool.flags & pool_flag::POOL_SNAPS != 0
 }
 
 fn counters(s: &osd_ops::StatsDelta) -> PgCounters {
@@ -279,7 +293,7 @@ impl Engine {
 
     /// Runs an op that names no object, such as a listing.
     fn execute_pg_op(&self, op: &ClientOp, ctx: &ExecCtx<'_>) -> Outcome {
-        let (pg_begin, pg_end) = pg_bounds(ctx.pgid.pg, ctx.pg_num);
+        let (pg_begin, pg_end) = pg_bounds(ctx.pgid.pg, ctx.pool.pg_num);
 
         // An object that awaits recovery exists, though the store lacks it.
         let missing = ctx.missing;
@@ -304,6 +318,22 @@ impl Engine {
             user_version: ctx.last_user_version,
             ..Outcome::default()
         }
+    }
+
+    /// What the log keeps of a write's outputs, to answer a resend. Only a failed write has long ones, and a
+    /// few of those would make the log too large to send.
+    pub fn logged_outputs(&self, op: &ClientOp, outputs: &[(i32, Bytes)]) -> Vec<(i32, Bytes)> {
+        if !OsdFlags(op.flags).has(OsdFlags::RETURNVEC) {
+            return Vec::new();
+        }
+
+        let mut logged = outputs.to_vec();
+        for (_, output) in &mut logged {
+            if output.len() as u64 > self.limits.write_op_reply_len_max {
+                *output = Bytes::new();
+            }
+        }
+        logged
     }
 
     /// An [`Outcome`] counts: its notify ids are not given out again.

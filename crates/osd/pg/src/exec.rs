@@ -3,13 +3,14 @@
 use crate::api::PgConfig;
 use crate::info::PgCounters;
 use crate::log::LogEntry;
+use crate::map::PoolView;
 use crate::missing::Missing;
 use bytes::Bytes;
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::watch::WatchOrigin;
 use osd_ops::{CopyRequest, CopyResult, ObjectInfo, WatchEffect};
 use types::interval_set::IntervalSet;
-use types::{EVersion, EntityAddr, Epoch, Errno, HObject, SnapId, SpgId, Utime};
+use types::{EVersion, EntityAddr, Epoch, Errno, HObject, SpgId, Utime};
 
 /// How an op must be ordered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -51,11 +52,7 @@ pub struct ExecCtx<'a> {
     pub scrub_findings: Option<&'a osd_ops::inconsistent::Findings>,
     /// Snapshots that the map says are removed: not cloned for.
     pub removed_snaps: &'a IntervalSet,
-    /// The pool's own snapshots, descending (for ops without a snap context).
-    pub pool_snaps: &'a [SnapId],
-    pub pool_snap_seq: SnapId,
-    /// Number of PGs of the pool (listing cursors).
-    pub pg_num: u32,
+    pub pool: &'a PoolView,
     /// Random bits.
     pub random: &'a mut dyn FnMut() -> u64,
     /// Why growth is refused, if it is: ENOSPC or EDQUOT.

@@ -3,7 +3,7 @@
 //! A client's change runs only when every copy has reserved space for it ([`crate::SpaceReservations`]).
 //! Until then it waits, and so do later requests to the same object. Meanwhile the OSD that lacks space
 //! reports that it is full. The map then shows the pool as full, and clients hold their writes back. The
-//! requests that waited here are answered as that map demands. Deletions that free space never wait.
+//! requests that waited here are answered as that map demands. Deletions that free space need none.
 //!
 //! This module also remembers the copies that have no space for recovery.
 

@@ -36,6 +36,7 @@ mod activation;
 pub mod api;
 mod backend;
 mod backfill_fallback;
+mod blocked;
 mod budget;
 mod engine;
 mod erasure;

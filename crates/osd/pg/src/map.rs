@@ -68,8 +68,10 @@ pub struct PoolView {
     pub flags: u64,
     /// Newest snapshot id handed out.
     pub snap_seq: SnapId,
-    /// Pool snapshots, descending (empty with self-managed snaps): the snap context of ops without one.
+    /// Pool snapshots, descending (empty with self-managed snaps): the snap context of its writes.
     pub pool_snaps: Vec<SnapId>,
+    /// The pool has the application `cephfs`.
+    pub is_cephfs: bool,
     /// `None` in a replicated pool.
     pub erasure: Option<crate::ErasurePool>,
     /// `last_force_op_resend` (newest form): ops from older maps are resent by clients.
@@ -83,6 +85,11 @@ impl PoolView {
     pub fn announces_merge_of(&self, pg: PgId) -> bool {
         self.pending_merge.is_some_and(|(source, target)| pg.seed == source || pg.seed == target)
     }
+}
+
+/// True if clients hold their writes to the pool back.
+pub(crate) fn is_full(map: &dyn ClusterMap, pool: Option<&PoolView>) -> bool {
+    map.cluster_full() || pool.is_some_and(|pool| pool.full)
 }
 
 /// One OSDMap, as a PG sees it.

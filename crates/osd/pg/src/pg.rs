@@ -9,7 +9,7 @@ use crate::hash_range::Resize;
 use crate::info::{PastInterval, PgHistory, PgInfo, close_interval, is_new_interval};
 use crate::jobs::scrub::Scrub;
 use crate::log::PgLog;
-use crate::map::{ClusterMap, Member, Placement, PoolView, members};
+use crate::map::{ClusterMap, Member, Placement, PoolView, is_full, members};
 use crate::missing::Missing;
 use crate::msg::{Notify, PgMsg, RepOpAck};
 use crate::persist::{self, MetaDelta, PgError};
@@ -113,6 +113,9 @@ pub struct Pg {
 
     pub(crate) map: Arc<dyn ClusterMap>,
     pub(crate) pool: Option<PoolView>,
+    /// The epoch in which the pool last became full. It need not be stored: a client that reaches a restarted
+    /// OSD has a newer map than the one that the PG loads with.
+    pub(crate) last_epoch_marked_full: Epoch,
     pub(crate) placement: Placement,
     /// `_info` says this epoch.
     pub(crate) persisted_epoch: Epoch,
@@ -234,6 +237,7 @@ impl Pg {
             cfg: init.config,
             engine: Engine::new(init.whoami, init.limits),
             backend: Backend::of(pool.as_ref()),
+            last_epoch_marked_full: if is_full(map.as_ref(), pool.as_ref()) { map.epoch() } else { Epoch(0) },
             pool,
             placement,
             persisted_epoch: map.epoch(),
@@ -372,8 +376,9 @@ impl Pg {
             PgEvent::ClientOp(op) => self.client_op(ctx, op),
             PgEvent::SessionReset(session) => {
                 self.engine.session_reset(session, ctx.uptime());
-                self.waiting_for_active.retain(|op| op.session != session);
+                self.drop_waiting_ops(ctx, session);
             }
+            PgEvent::BackedOff(session) => self.drop_waiting_ops(ctx, session),
             PgEvent::Copied { op, results } => self.copied(ctx, op, results),
             PgEvent::Committed(token) => self.committed(ctx, token),
             PgEvent::MarkUnfoundLost(mode) => self.begin_marking(ctx, mode),
@@ -593,6 +598,10 @@ impl Pg {
         let purged = map.new_purged_snaps(self.pgid.pg.pool);
         if !purged.is_empty() {
             self.info.purged_snaps.retain(|s| !purged.contains(s));
+        }
+
+        if is_full(map.as_ref(), pool.as_ref()) && !is_full(self.map.as_ref(), self.pool.as_ref()) {
+            self.last_epoch_marked_full = map.epoch();
         }
 
         self.map = map;

@@ -5,7 +5,7 @@
 //! Invariants:
 //! - A reply may depend on a change that is not durable yet: the reply to a read of it, or to a failed
 //!   operation behind it. It leaves after that change.
-//! - No object is changed while a member lacks it.
+//! - No object is changed while a member lacks it, except by a deletion that cannot wait for recovery.
 
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
 use crate::erasure::{self, Coder, ReadProgress, Waiter};
@@ -22,7 +22,7 @@ use crate::wait_state::{Request, Wait};
 use bytes::Bytes;
 use objstore::{Fetch, StoreError, attempt};
 use std::sync::Arc;
-use types::{EVersion, Epoch, Errno, HObject};
+use types::{EVersion, EntityType, Epoch, Errno, HObject};
 
 impl Pg {
     // ---- intake ------------------------------------------------------------------------------------------
@@ -38,7 +38,7 @@ impl Pg {
 
         if !self.takes_ops() || !self.may_answer(ctx) {
             // The queue has no limit, since a client does not resend while the primary stays the same. The
-            // shell bounds it: it stops reading from clients when too much is unanswered.
+            // OSD bounds it, by its throttle and by backoffs.
             self.waiting_for_active.push_back(op);
             return;
         }
@@ -51,6 +51,15 @@ impl Pg {
     pub(crate) fn will_be_resent(&self, op: &ClientOp) -> bool {
         let force_resend_since = self.pool.as_ref().map_or(Epoch(0), |pool| pool.last_force_op_resend);
         op.epoch < self.info.history.same_primary_since || op.epoch < force_resend_since
+    }
+
+    /// True for a write that was sent before the pool became full. Every client resends such writes in order
+    /// when there is space again. An MDS and writes with `FULL_TRY` or `FULL_FORCE` do not wait for that.
+    fn was_sent_before_full(&self, op: &ClientOp) -> bool {
+        let respects_full = op.flags & op_flags::WRITE != 0
+            && op.flags & (op_flags::FULL_TRY | op_flags::FULL_FORCE) == 0
+            && op.reqid.name.kind != EntityType::MDS;
+        respects_full && op.epoch < self.last_epoch_marked_full
     }
 
     /// True if a new op need not wait for the PG. It never passes those that wait already.
@@ -134,6 +143,25 @@ impl Pg {
         missing_sets.any(|missing| missing.contains_family(head))
     }
 
+    /// True if a deletion may run although members lack the object.
+    fn may_delete_unrecovered(&self, head: &HObject) -> bool {
+        if self.is_in_recovery(head) || self.lacks_clones(head) {
+            return false;
+        }
+        // A shard keeps what it deletes until all members have committed.
+        if self.backend.striping().is_some() {
+            return true;
+        }
+
+        // If we commit the deletion and fail, a member that lacks the object may go on without the deletion,
+        // and then finds no copy. So only a full member is not waited for: its recovery may never come.
+        self.primary.members.iter().all(|peer| {
+            let missing = self.primary.peer_missing.get(peer);
+            let lacks_object = missing.is_some_and(|missing| missing.contains_family(head));
+            !lacks_object || self.is_out_of_space(*peer, false)
+        })
+    }
+
     /// A member lacks clones of the object.
     fn lacks_clones(&self, head: &HObject) -> bool {
         let missing_sets = self.primary.members.iter().filter_map(|peer| self.primary.peer_missing.get(peer));
@@ -175,9 +203,7 @@ impl Pg {
             missing: &self.missing,
             scrub_findings: self.scrub.findings.as_ref(),
             removed_snaps: &removed_snaps,
-            pool_snaps: &pool.pool_snaps,
-            pool_snap_seq: pool.snap_seq,
-            pg_num: pool.pg_num,
+            pool,
             random: &mut *ctx.random,
             full,
             blocklisted: &|addr| map.is_blocklisted(addr),
@@ -244,9 +270,14 @@ impl Pg {
             return None;
         }
 
-        // A read needs our copy, and a write needs every member's. A deletion does not wait for the others'
-        // recovery: in a full cluster that may never come.
-        let skips_recovery = class.frees_space && !self.is_in_recovery(head) && !self.lacks_clones(head);
+        // Even a write that needs no space is dropped. It may follow one that the full pool has dropped,
+        // which would overwrite it when it is resent.
+        if class.writes && self.was_sent_before_full(&request.op) {
+            return None;
+        }
+
+        // A read needs our copy, and a write needs every member's.
+        let skips_recovery = class.frees_space && self.may_delete_unrecovered(head);
         let needs_all_copies = class.writes && !skips_recovery;
         if self.missing.contains_family(head) || (needs_all_copies && self.is_degraded(head)) {
             return Some(Wait::Recovery);

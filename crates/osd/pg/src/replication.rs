@@ -4,7 +4,7 @@
 //! Invariant: `in_flight` holds writes in the order of their versions, and is answered only from its front.
 //! So replies keep the PG's order.
 
-use crate::api::{ClientOp, ClientReply, PgCtx, op_flags};
+use crate::api::{ClientOp, ClientReply, PgCtx};
 use crate::backend::Backend;
 use crate::erasure;
 use crate::exec::Outcome;
@@ -43,9 +43,7 @@ impl Pg {
         if let Some((op, reply)) = &request {
             last_entry.reqid = op.reqid;
             last_entry.return_code = reply.result;
-            if op.flags & op_flags::RETURNVEC != 0 {
-                last_entry.op_returns = reply.outputs.clone();
-            }
+            last_entry.op_returns = self.engine.logged_outputs(op, &reply.outputs);
         }
         assert!(outcome.entries[0].version > self.info.last_update, "a change behind the head");
 

@@ -5,10 +5,11 @@
 //! - The operations of an object run in their order of arrival. Only a plain read passes others, and only
 //!   plain reads that wait for the device. The read of another primary's copy-from goes first. A deletion
 //!   passes what other clients have queued for recovery or for space, since it may free what these lack.
+//! - An operation is dropped only together with the later writes of its client, which resends them in order.
 //! - A run that ends in waiting has changed nothing.
 //! - Each run checks the lease, the blocklist and the log of answered requests anew.
 
-use crate::api::{ClientOp, PgCtx};
+use crate::api::{ClientOp, PgCtx, SessionId};
 use crate::pg::Pg;
 use crate::wait_state::{Request, Wait, passing_deletion};
 use objstore::Fetch;
@@ -188,6 +189,11 @@ impl Pg {
 
     /// The contents that an operation waited for are here. Without any, its client is gone.
     pub(crate) fn copied(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>, results: Vec<CopyResult>) {
+        // The session's reset has passed this op by, if the op was in flight then and runs again since.
+        if results.is_empty() {
+            return self.drop_waiting_ops(ctx, op.session);
+        }
+
         let head = op.oid.head();
         let Some(queue) = self.primary.waiting.0.get_mut(&head) else { return };
         let Some(at) = queue.iter().position(|r| r.wait == Wait::CopySource && Arc::ptr_eq(&r.op, &op))
@@ -195,17 +201,29 @@ impl Pg {
             return; // of an older interval
         };
 
-        if results.is_empty() {
-            queue.remove(at);
-        } else {
-            (queue[at].copies, queue[at].wait) = (results, Wait::Turn { prefetched: false });
-        }
-
-        if queue.is_empty() {
-            self.primary.waiting.0.remove(&head);
-        }
-
+        queue[at].copies = results;
+        queue[at].wait = Wait::Turn { prefetched: false };
         self.advance(ctx, &head);
+    }
+
+    /// Drops all that a session has queued, since its client resends all of it. A write that stayed behind a
+    /// dropped copy-from would be logged first, and the resent copy would overwrite it.
+    pub(crate) fn drop_waiting_ops(&mut self, ctx: &mut PgCtx<'_>, session: SessionId) {
+        self.waiting_for_active.retain(|op| op.session != session);
+
+        let mut shortened = Vec::new();
+        self.primary.waiting.0.retain(|head, queue| {
+            let len_before = queue.len();
+            queue.retain(|request| request.op.session != session);
+            if queue.len() < len_before {
+                shortened.push(head.clone());
+            }
+            !queue.is_empty()
+        });
+
+        for head in shortened {
+            self.advance(ctx, &head);
+        }
     }
 
     /// An object became whole here or everywhere, or there is space or a lease: its operations go on.

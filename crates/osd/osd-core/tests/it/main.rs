@@ -1,6 +1,7 @@
 //! A whole OSD from outside.
 
 mod blocklist;
+mod client_ops;
 mod fast_reads;
 mod history;
 mod pg_create;

@@ -102,7 +102,7 @@ impl ClusterMap for Map {
     }
 
     fn cluster_full(&self) -> bool {
-        false
+        self.flags.contains("full")
     }
 
     fn removed_snaps(&self, _: PoolId) -> Cow<'_, IntervalSet> {

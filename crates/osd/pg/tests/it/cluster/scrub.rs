@@ -3,6 +3,7 @@
 mod creation;
 mod full;
 mod gaps;
+mod requests;
 
 use crate::cluster::map::{Map, Osd};
 use crate::cluster::store::CrashStore;
