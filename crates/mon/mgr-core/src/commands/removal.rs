@@ -440,6 +440,10 @@ mod tests {
         w.change(|m| {
             let pools = Arc::make_mut(&mut m.pools).values_mut();
             pools.for_each(|pool| Arc::make_mut(pool).kind = types::PoolType::Erasure);
+
+            for rule in Arc::make_mut(&mut m.crush).rules.iter_mut().flatten() {
+                rule.kind = types::PoolType::Erasure as u8;
+            }
         });
 
         let stat = w.mgr.pgmap.pgs.values_mut().next().unwrap();

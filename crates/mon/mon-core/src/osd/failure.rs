@@ -9,6 +9,8 @@ use types::{OsdId, Utime};
 pub struct Report {
     /// When the target stopped answering, by the reporter's account.
     pub since: Utime,
+    /// When the reporter said so last.
+    pub at: Utime,
     /// Immediate: the target's address refuses connections.
     pub immediate: bool,
 }
@@ -24,6 +26,7 @@ impl Failures {
     pub fn report(&mut self, target: OsdId, reporter: OsdId, r: Report) {
         let e = self.by_target.entry(target).or_default().entry(reporter).or_insert(r);
         e.since = e.since.min(r.since);
+        e.at = r.at;
         e.immediate |= r.immediate;
     }
 
@@ -42,6 +45,14 @@ impl Failures {
         self.by_target.remove(&osd);
         for m in self.by_target.values_mut() {
             m.remove(&osd);
+        }
+        self.by_target.retain(|_, m| !m.is_empty());
+    }
+
+    /// Forgets the claims that nobody has repeated for `limit`: their withdrawal may have been lost.
+    pub fn expire(&mut self, now: Utime, limit: Duration) {
+        for m in self.by_target.values_mut() {
+            m.retain(|_, r| now.since(r.at) < limit);
         }
         self.by_target.retain(|_, m| !m.is_empty());
     }
@@ -94,7 +105,7 @@ mod tests {
     #[test]
     fn enough_reporters_from_different_hosts_are_needed() {
         let mut f = Failures::default();
-        let r = Report { since: Utime::from_secs(100), immediate: false };
+        let r = Report { since: Utime::from_secs(100), at: Utime::from_secs(100), immediate: false };
         f.report(OsdId(1), OsdId(2), r);
 
         let grace = Duration::from_secs(20);

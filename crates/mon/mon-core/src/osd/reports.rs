@@ -62,7 +62,7 @@ impl Pending<'_> {
         let waited = Duration::from_secs(m.failed_for_secs.max(0) as u64);
         let since = Utime::from_nanos(v.now.as_nanos().saturating_sub(waited.as_nanos() as u64));
         let immediate = m.flags & failure_flags::IMMEDIATE != 0;
-        self.failures.report(target, reporter, Report { since, immediate });
+        self.failures.report(target, reporter, Report { since, at: v.now, immediate });
         self.check_failures(v);
         Response::Nothing
     }
@@ -70,6 +70,8 @@ impl Pending<'_> {
     /// Marks down whoever the claims suffice against.
     pub(crate) fn check_failures(&mut self, v: &View) {
         let grace = v.cfg.settings.secs("osd_heartbeat_grace").max(Duration::from_secs(1));
+        self.failures.expire(v.now, grace + v.cfg.settings.secs("osd_heartbeat_stale"));
+
         let level = v.cfg.settings.text("mon_osd_reporter_subtree_level");
         for target in self.failures.targets() {
             // One that is down already is marked by its own record.
@@ -120,7 +122,9 @@ impl Pending<'_> {
         }
 
         let epoch = Epoch(u32::try_from(m.paxos.version).unwrap_or(u32::MAX));
-        self.beacons.insert(osd, Beacon { at: v.now, epoch, min_last_epoch_clean: m.min_last_epoch_clean });
+        let interval = Duration::from_secs(m.osd_beacon_report_interval_secs.max(0) as u64);
+        let min_last_epoch_clean = m.min_last_epoch_clean;
+        self.beacons.insert(osd, Beacon { at: v.now, interval, epoch, min_last_epoch_clean });
         self.last_epoch_clean.report(&v.osd.map, &m);
         Response::Nothing
     }

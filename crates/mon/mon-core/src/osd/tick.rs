@@ -40,15 +40,16 @@ impl Pending<'_> {
         *self.failures = Failures::default();
     }
 
-    /// An OSD without a beacon for `mon_osd_report_timeout` is down.
+    /// An OSD without a beacon for `mon_osd_report_timeout` is down, once it has missed two.
     pub(crate) fn silent_osds(&mut self, v: &View) {
         let limit = v.cfg.settings.secs("mon_osd_report_timeout").max(Duration::from_secs(1));
+        let is_overdue = |beacon: &Beacon| v.now.since(beacon.at) > limit.max(2 * beacon.interval);
         let silent: Vec<OsdId> = v
             .osd
             .map
             .osds()
             .filter(|o| v.osd.map.is_up(*o))
-            .filter(|o| self.beacons.get(o).is_none_or(|beacon| v.now.since(beacon.at) > limit))
+            .filter(|o| self.beacons.get(o).is_none_or(is_overdue))
             .collect();
 
         for o in silent {

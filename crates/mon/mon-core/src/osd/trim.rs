@@ -8,6 +8,7 @@ use crate::state::View;
 use messages::MOsdBeacon;
 use replica::Batch;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use types::osdmap::OsdMap;
 use types::{Epoch, PoolId, Utime};
 
@@ -16,6 +17,8 @@ use types::{Epoch, PoolId, Utime};
 pub struct Beacon {
     /// When it came.
     pub at: Utime,
+    /// How often the OSD sends one.
+    pub interval: Duration,
     /// The OSD's map.
     pub epoch: Epoch,
     /// Each PG that the OSD leads was clean in this epoch, or later.
@@ -25,7 +28,7 @@ pub struct Beacon {
 impl Beacon {
     /// Stands for an OSD's first beacon, which is awaited from `now` on.
     pub fn awaited(now: Utime) -> Beacon {
-        Beacon { at: now, epoch: Epoch(0), min_last_epoch_clean: Epoch(0) }
+        Beacon { at: now, interval: Duration::ZERO, epoch: Epoch(0), min_last_epoch_clean: Epoch(0) }
     }
 }
 

@@ -122,3 +122,27 @@ fn the_ratio_of_osds_that_are_up_counts_before_a_failure() {
     w.send(reporter, &m);
     assert_eq!(down_and_dead(&w), (true, true));
 }
+
+#[test]
+fn a_report_that_is_neither_repeated_nor_taken_back_expires() {
+    let (mut w, s) = cluster();
+    let m = failure(&w, 0);
+    w.send(s[0], &m);
+    w.advance(700);
+
+    w.send(s[2], &m);
+    assert_eq!(down_and_dead(&w), (false, false));
+}
+
+#[test]
+fn an_osd_with_rare_beacons_may_miss_one() {
+    let (mut w, s) = cluster();
+    for id in s {
+        w.send(id, &messages::MOsdBeacon { osd_beacon_report_interval_secs: 1000, ..Default::default() });
+    }
+
+    w.advance(1500);
+    assert_eq!(w.core.osdmap().num_up(), 3);
+    w.advance(501);
+    assert_eq!(w.core.osdmap().num_up(), 1);
+}

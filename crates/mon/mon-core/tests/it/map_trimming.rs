@@ -1,6 +1,6 @@
 //! Old OSDMaps are trimmed, but never one that a PG may need to find its newest copy.
 
-use messages::{MOsdBeacon, MOsdPgCreated, PaxosHeader};
+use messages::{MOsdBeacon, MOsdPgCreated, MOsdPgReadyToMerge, PaxosHeader};
 use mon_core::testing::World;
 use mon_core::{Role, SessionId};
 use types::{Epoch, PgId, PoolId};
@@ -141,6 +141,30 @@ fn the_child_of_a_split_and_a_pg_that_is_being_created_were_never_clean() {
         settle(&mut w);
         assert_eq!(oldest(&w), 1, "{command}");
     }
+}
+
+#[test]
+fn the_target_of_a_merge_has_to_report_again() {
+    let mut w = world();
+    make_epochs(&mut w, 40);
+    report_clean(&mut w, &[0, 1]);
+    for var in ["pg_num", "pgp_num_actual", "pg_num_actual"] {
+        run(&mut w, &format!(r#"{{"prefix":"osd pool set","pool":"p","var":"{var}","val":"1"}}"#));
+    }
+
+    let pgid = PgId { pool: POOL, seed: 1 };
+    let primary = w.core.osdmap().acting_primary(pgid).unwrap();
+    let id = session(&mut w, primary.0);
+    let paxos = PaxosHeader::new(newest(&w).into());
+    w.send(id, &MOsdPgReadyToMerge { paxos, pgid, ready: true, ..MOsdPgReadyToMerge::default() });
+    assert_eq!(w.core.osdmap().pools[&POOL].pg_num, 1);
+
+    settle(&mut w);
+    assert_eq!(oldest(&w), 1);
+
+    report_clean(&mut w, &[0]);
+    settle(&mut w);
+    assert_eq!(oldest(&w), newest(&w) - 4);
 }
 
 #[test]

@@ -230,3 +230,21 @@ fn more_copies_count_against_the_limit_of_pgs() {
     assert_eq!(m.try_set("p", "size", 4).0, types::Errno::ERANGE.negated());
     m.set("p", "size", 2);
 }
+
+/// Such a pool would have no OSDs at all.
+#[test]
+fn a_pools_size_stays_within_the_bounds_of_its_rule() {
+    let mut m = Model::new(1, 4);
+    m.create("p", 8, 0);
+    let set_max_size = |m: &mut Model, max_size: u8| {
+        let mut crush = (*m.world.core.osdmap().crush).clone();
+        crush.rules[0].as_mut().unwrap().max_size = max_size;
+        let input = denc::to_bytes(&crush, denc::Features::ALL);
+        m.world.command_with(mon_core::Role::Mon, r#"{"prefix":"osd setcrushmap"}"#, input).0
+    };
+
+    assert_eq!(set_max_size(&mut m, 3), 0);
+    let size = m.try_set("p", "size", 4).0;
+    let rule = set_max_size(&mut m, 2);
+    assert_eq!([size, rule], [types::Errno::EINVAL.negated(); 2]);
+}

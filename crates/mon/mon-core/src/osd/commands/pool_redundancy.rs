@@ -65,8 +65,7 @@ fn check_fit(crush: &CrushMap, id: i32, kind: PoolType, size: u8) -> Result<(), 
     Err((Errno::EINVAL, text))
 }
 
-/// Refuses a CRUSH map that not everybody could follow, or in which the rule of an erasure coded pool no
-/// longer fits it.
+/// Refuses a CRUSH map that not everybody could follow, or in which a pool's rule no longer fits it.
 pub(super) fn check_rules(map: &OsdMap, crush: &CrushMap) -> Result<(), (Errno, String)> {
     if crush.has_msr_rules() {
         check_msr(map)?;
@@ -79,7 +78,13 @@ pub(super) fn check_rules(map: &OsdMap, crush: &CrushMap) -> Result<(), (Errno, 
         return Err((Errno::EINVAL, text.to_owned()));
     }
 
-    for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.is_erasure()) {
+    for (id, pool) in map.pools.iter() {
+        // Earlier releases let a replicated pool lose its rule's fit. That must not block other changes.
+        if !pool.is_erasure() && check_fit(&map.crush, pool.crush_rule.into(), pool.kind, pool.size).is_err()
+        {
+            continue;
+        }
+
         let named = |(e, why)| (e, format!("pool '{}': {why}", map.pool_name(*id).unwrap_or_default()));
         check_fit(crush, pool.crush_rule.into(), pool.kind, pool.size).map_err(named)?;
     }
