@@ -244,7 +244,8 @@ options! {
     "mon_osd_down_out_subtree_limit" Str "rack" live "Larger failures do not mark out";
     "mon_osd_blocklist_default_expire" Float "3600" live "Seconds that a blocklist entry holds";
     "mon_osd_cache_size" Int "500" kept "Maps held in memory";
-    "mon_min_osdmap_epochs" Int "500" kept "Maps kept";
+    "mon_min_osdmap_epochs" Int "500" live "OSDMaps that the monitors keep at least";
+    "paxos_service_trim_max" Uint "500" live "OSDMaps that the monitors remove in one step; 0 for no limit";
     "mon_max_osd" Int "10000" live "Largest OSD id plus one";
     "mon_data_avail_warn" Int "30" live "Per cent of free space that warns";
     "mon_data_avail_crit" Int "5" live "Per cent of free space that is an error";
@@ -312,6 +313,7 @@ options! {
     "osd_client_watch_timeout" Int "30" live "Seconds that a watch outlives its client";
     "osd_heartbeat_interval" Int "6" live "Seconds between heartbeats";
     "osd_heartbeat_grace" Int "20" live "Seconds until a silent peer is reported";
+    "osd_heartbeat_stale" Int "600" live "Seconds beyond the grace until the monitors forget a failure report that is not repeated";
     "osd_heartbeat_min_peers" Int "10" kept "Peers to ping at least";
     "osd_mon_heartbeat_interval" Int "30" kept "Seconds between keepalives to the monitor";
     "osd_beacon_report_interval" Int "300" live "Seconds between beacons";
@@ -320,6 +322,7 @@ options! {
     "mgr_stats_period" Int "5" kept "Seconds between statistics";
     "osd_map_cache_size" Int "50" start "Maps held in memory";
     "osd_map_message_max" Int "40" live "Maps in one message";
+    "osd_map_message_max_bytes" Size "10485760" live "Bytes of maps in one message";
     "osd_max_backfills" Uint "1" live "PGs that an OSD recovers or backfills at once, and as many that it receives";
     "osd_recovery_max_active" Uint "0" live "Objects in recovery at once; 0 for the device's default";
     "osd_recovery_max_active_hdd" Uint "3" live "Its default for disks";
