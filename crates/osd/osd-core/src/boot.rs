@@ -2,7 +2,7 @@
 //! mappings, beacons and the goodbye.
 
 use crate::core::{OsdCore, Phase};
-use crate::event::LogLevel;
+use crate::event::{LogLevel, OsdEffect};
 use levels::{Level, StorageLevel};
 use messages::{
     MFormatLevel, MMonCommand, MMonGetVersion, MMonSubscribe, MOsdAlive, MOsdBeacon, MOsdBoot,
@@ -11,8 +11,9 @@ use messages::{
 use objstore::ObjectStore;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::Epoch;
+use types::osdmap::{flag, state};
 use types::superblock::OsdSuperblock;
-use types::{Epoch, OsdId, PgId};
 
 /// `osd_boot` is said again when nothing came of it.
 const BOOT_AGAIN: Duration = Duration::from_secs(10);
@@ -42,7 +43,7 @@ impl OsdCore {
         self.claim_crush_location();
         self.clog.reconnected();
         self.hb.forget_reports();
-        self.resend_mon_requests();
+        self.resend_up_thru();
 
         if self.phase == Phase::Preboot {
             self.send_mark_me_dead();
@@ -94,11 +95,34 @@ impl OsdCore {
         if self.map.epoch < newest || self.map.epoch == Epoch(0) {
             return;
         }
-        if self.map.has_flag(types::osdmap::flag::NOUP) {
+
+        // The operator's word holds for a process that has been up. A new process may be meant to return.
+        let me = self.cfg.whoami;
+        let has_been_up = self.mon.boot_epoch > Epoch(0);
+        if self.map.state_of(me) & state::DESTROYED != 0 || (has_been_up && !self.map.exists(me)) {
+            return self
+                .stop(format!("e{} says that osd.{me} is destroyed or removed", self.map.epoch), true);
+        }
+        if has_been_up && self.map.state_of(me) & state::STOP != 0 {
+            return self.stop(format!("e{} says that osd.{me} is to stop", self.map.epoch), false);
+        }
+
+        if !self.map.has_flag(flag::NOUP) {
+            self.send_boot();
+        }
+    }
+
+    /// Leaves the cluster as of `epoch`, and asks to be marked up under a new address. Each PG with a copy
+    /// here then begins a new interval.
+    pub(crate) fn boot_again(&mut self, epoch: Epoch) {
+        if self.phase != Phase::Active {
             return;
         }
 
-        self.send_boot();
+        self.mon.boot_epoch = epoch;
+        self.phase = Phase::Preboot;
+        self.rebinding = true;
+        self.out.push(OsdEffect::Rebind);
     }
 
     fn send_boot(&mut self) {
@@ -158,11 +182,22 @@ impl OsdCore {
         self.mon.last_beacon = self.now;
         let led = || self.pgs.iter().filter(|(_, s)| s.pg.is_primary());
         let pgs = led().map(|(id, _)| id.pg).collect();
-        let lec = led().map(|(_, s)| s.pg.info().history.last_epoch_clean).min().unwrap_or(self.map.epoch);
+
+        // Monitors of 0.5 forget the beacon of an OSD that fails, and would then trim maps that its PGs need.
+        // So until none can be left, a clean PG holds back the maps since it became clean.
+        let last_clean = |pg: &pg::Pg| {
+            if self.level >= StorageLevel::V5 {
+                pg.effective_last_epoch_clean()
+            } else {
+                pg.info().history.last_epoch_clean
+            }
+        };
+        let min_last_epoch_clean = led().map(|(_, s)| last_clean(&s.pg)).min().unwrap_or(self.map.epoch);
+
         let beacon = MOsdBeacon {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             pgs,
-            min_last_epoch_clean: lec,
+            min_last_epoch_clean,
             osd_beacon_report_interval_secs: self.cfg.beacon_interval.as_secs() as i32,
             ..MOsdBeacon::default()
         };
@@ -186,13 +221,9 @@ impl OsdCore {
         self.send_mon(&MOsdAlive { paxos, want: self.mon.up_thru_wanted });
     }
 
-    /// A PG wants another acting set for a while.
-    pub(crate) fn want_pg_temp(&mut self, pgid: PgId, osds: Vec<OsdId>) {
-        self.mon.pg_temp_wanted.insert(pgid, osds);
-        self.send_pg_temp();
-    }
-
-    fn send_pg_temp(&mut self) {
+    /// Asks for the acting sets that PGs have wished for in this event. No wish is kept here: one that
+    /// outlived its interval would be repeated for ever. The PGs repeat theirs each second.
+    pub(crate) fn settle_pg_temp(&mut self) {
         if self.mon.pg_temp_wanted.is_empty() {
             return;
         }
@@ -200,28 +231,17 @@ impl OsdCore {
         let msg = MOsdPgTemp {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             map_epoch: self.map.epoch,
-            pg_temp: self.mon.pg_temp_wanted.clone(),
+            pg_temp: std::mem::take(&mut self.mon.pg_temp_wanted),
             forced: false,
         };
         self.send_mon(&msg);
     }
 
-    /// Says again what the newest map does not show yet. Called on a new map and on a new session.
-    pub(crate) fn resend_mon_requests(&mut self) {
-        if self.phase != Phase::Active || !self.mon.open {
-            return;
-        }
-
-        if self.mon.up_thru_wanted > self.up_thru() {
+    /// Asks again for an `up_thru` that the newest map lacks. Called on a new map and on a new session.
+    pub(crate) fn resend_up_thru(&mut self) {
+        if self.phase == Phase::Active && self.mon.up_thru_wanted > self.up_thru() {
             self.send_alive();
         }
-
-        let map = self.map.clone();
-        self.mon.pg_temp_wanted.retain(|pg, osds| match (map.pg_temp.get(pg), map.pool(pg.pool)) {
-            (Some(now), Some(pool)) => *now != pool.pg_temp_of_acting(osds),
-            _ => !osds.is_empty(),
-        });
-        self.send_pg_temp();
     }
 
     /// The map has this process down: its PGs have seen that and answer nobody, so that new primaries need

@@ -68,6 +68,8 @@ pub struct OsdConfig {
     pub map_cache: usize,
     /// `osd_map_message_max`: maps in one message.
     pub map_message_max: usize,
+    /// So many maps stay beyond those that are needed, so that slow peers and clients get incrementals.
+    pub map_margin: u32,
     /// Ops that wait for a map or a PG, per OSD.
     pub waiting_ops_max: usize,
     /// `osd_client_message_size_cap`: the bytes of requests that the shell's throttle admits.
@@ -100,6 +102,7 @@ impl OsdConfig {
             beacon_interval: Duration::from_secs(300),
             map_cache: 50,
             map_message_max: 40,
+            map_margin: 50,
             waiting_ops_max: 10_000,
             client_bytes_max: 500 << 20,
             complaint_time: Duration::from_secs(30),

@@ -124,7 +124,7 @@ pub struct OsdCore {
     pub(crate) next_token: u64,
     pub(crate) waiting: VecDeque<WaitingOp>,
     pub(crate) cold_reads: BTreeMap<ReadId, ColdRead>,
-    /// Peers' messages for PGs that we do not have, until a newer map came.
+    /// Peers' messages for PGs that we do not have, until a newer map came. Nobody would repeat a dropped one.
     pub(crate) held: VecDeque<(OsdId, pg::PgMessage)>,
     /// Acknowledgements that this event made due: those for one OSD leave as one message.
     pub(crate) acks: BTreeMap<OsdId, Vec<pg::PgAck>>,
@@ -145,6 +145,8 @@ pub struct OsdCore {
     pub(crate) scrubs: pg::Scrubs,
     /// The store's repairs that have been counted.
     pub(crate) store_repairs: u64,
+    /// The last hole that a PG has found in its log, for the cluster's health.
+    pub(crate) log_hole: Option<String>,
     pub(crate) clog: crate::log_queue::LogQueue,
     pub(crate) bench: Option<crate::bench::plan::Bench>,
     /// The session and transaction id of each `mark_unfound_lost` under way.
@@ -192,6 +194,7 @@ pub(crate) struct MonState {
     /// Newest osdmap epoch that the monitors named.
     pub newest_known: Option<Epoch>,
     pub up_thru_wanted: Epoch,
+    /// The requests of this event, which leave as one message.
     pub pg_temp_wanted: BTreeMap<types::PgId, Vec<OsdId>>,
     pub last_beacon: Utime,
     pub boot_epoch: Epoch,
@@ -247,6 +250,10 @@ impl OsdCore {
         }
 
         let mut maps = MapStore::new(cfg.map_cache);
+        #[cfg(feature = "planted")]
+        {
+            maps.skips_kept_maps = cfg.pg.planted == Some(pg::Planted::SkipsKeptMaps);
+        }
         let map = match maps.get(store, sb.newest_map)? {
             Some(m) => m,
             None => Arc::new(OsdMap { fsid: sb.cluster_fsid, ..OsdMap::default() }),
@@ -269,6 +276,7 @@ impl OsdCore {
             next_tick: Duration::MAX,
             scrubs: pg::Scrubs::new(cfg.scrub.clone()),
             store_repairs: 0,
+            log_hole: None,
             clog: Default::default(),
             hb: Heartbeats::new(cfg.heartbeat),
             stalls: Default::default(),
@@ -394,6 +402,7 @@ impl OsdCore {
     fn settle(&mut self, store: &mut dyn ObjectStore) {
         self.settle_dropped(store);
         self.settle_premerges();
+        self.settle_pg_temp();
         self.settle_scrubs(store);
         self.settle_copies(store);
         self.settle_jobs(store);

@@ -11,11 +11,7 @@ use std::sync::Arc;
 use types::osdmap::OsdMap;
 use types::{AddrVec, Epoch, OsdId};
 
-/// Peer messages held for a newer map, for PGs that we do not have: a split makes many at once.
-const HELD_MAX: usize = 65_536;
-/// So many more maps stay, so that slow peers and clients get incrementals. As many go together.
-const MARGIN_EPOCHS: u32 = 50;
-/// The same on a full store.
+/// The most maps that a full store keeps beyond those that its PGs need.
 const FULL_MARGIN_EPOCHS: u32 = 15;
 /// What the maps of an epoch take of a store in the smallest cluster.
 const EPOCH_BYTES: u64 = 16 << 10;
@@ -120,8 +116,17 @@ impl OsdCore {
         self.lease_work.granted |= self.leases.set_epoch(newest.epoch);
 
         let was_active = self.phase == Phase::Active;
+        let mut previous = old.epoch;
         for map in &maps {
+            // Our PGs begin an interval at the end of a gap. The other copies must begin one, too.
+            if previous.0 > 0 && previous.next() < map.epoch {
+                let text = format!("the maps between e{previous} and e{} are trimmed", map.epoch);
+                self.log(LogLevel::Warn, text);
+                self.boot_again(map.epoch);
+            }
+
             self.watch_self(map);
+            previous = map.epoch;
         }
 
         self.log(LogLevel::Info, format!("osdmap e{} -> e{}", old.epoch, newest.epoch));
@@ -147,7 +152,7 @@ impl OsdCore {
         self.take_held(store);
         self.take_waiting(store);
         self.repeat_copies(store);
-        self.resend_mon_requests();
+        self.resend_up_thru();
         self.maybe_boot(store);
 
         if !self.map_messages.is_empty() || self.lacks_space_for_maps(store) {
@@ -176,17 +181,10 @@ impl OsdCore {
             }
             Phase::Active if !ours => {
                 self.log(LogLevel::Warn, format!("e{} wrongly marks me down", map.epoch));
-                self.mon.boot_epoch = map.epoch;
-                self.phase = Phase::Preboot;
-                self.rebinding = true;
-                self.out.push(OsdEffect::Rebind);
+                self.boot_again(map.epoch);
             }
             Phase::Stopping { .. } if !up => self.stop("marked down, as asked".to_owned(), false),
             _ => {}
-        }
-
-        if !map.exists(me) && map.epoch > Epoch(1) && self.phase == Phase::Active {
-            self.stop(format!("e{} says that osd.{me} does not exist any more", map.epoch), true);
         }
     }
 
@@ -220,13 +218,7 @@ impl OsdCore {
         if self.held.back().is_none_or(|(_, last)| last.epoch != m.epoch) {
             self.subscribe_maps();
         }
-        self.hold(from, m);
-    }
-
-    pub(crate) fn hold(&mut self, from: OsdId, m: PgMessage) {
-        if self.held.len() < HELD_MAX {
-            self.held.push_back((from, m));
-        }
+        self.held.push_back((from, m));
     }
 
     /// A PG's removal is done: whatever waited for that goes on.
@@ -247,9 +239,9 @@ impl OsdCore {
     /// clean, so a full store keeps only those of its PGs.
     fn trim_maps(&mut self, store: &mut dyn ObjectStore) {
         let (needed, margin) = if self.lacks_space_for_maps(store) {
-            (oldest_needed(self), FULL_MARGIN_EPOCHS)
+            (oldest_needed(self), self.cfg.map_margin.min(FULL_MARGIN_EPOCHS))
         } else {
-            (self.cluster_oldest.min(oldest_needed(self)), MARGIN_EPOCHS)
+            (self.cluster_oldest.min(oldest_needed(self)), self.cfg.map_margin)
         };
         let keep_from = Epoch(needed.0.saturating_sub(margin));
         if self.sb.oldest_map == Epoch(0) || keep_from <= Epoch(self.sb.oldest_map.0 + margin) {

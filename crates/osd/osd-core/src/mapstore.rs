@@ -66,6 +66,8 @@ pub struct MapStore {
     /// epochs, where there are any, and the newest full map.
     recent_incs: BTreeMap<Epoch, Option<Bytes>>,
     newest_full: Option<(Epoch, Bytes)>,
+    /// A planted bug, for the simulation.
+    pub(crate) skips_kept_maps: bool,
 }
 
 /// Epochs kept although the monitors have trimmed them would serve nobody; epochs dropped in one transaction.
@@ -133,10 +135,11 @@ impl MapStore {
 
         let mut next = sb.newest_map.next();
         if first > next {
-            let jump = sb.newest_map == Epoch(0) || msg.oldest > next;
-            let full = msg.maps.keys().next().copied();
-            match full {
-                Some(at) if jump => next = at,
+            // Only the maps before the cluster's oldest are known to hide no interval that a PG needs. A peer
+            // may send a later one, such as its newest. A new store has no PG.
+            let is_first_kept = |at: Epoch| at <= msg.oldest || (self.skips_kept_maps && msg.oldest > next);
+            match msg.maps.keys().next().copied() {
+                Some(at) if sb.newest_map == Epoch(0) || is_first_kept(at) => next = at,
                 _ => {
                     taken.missing_from = Some(next);
                     return Ok(taken);

@@ -51,7 +51,7 @@ impl OsdCore {
             let extra = msg.pg_extra.get(&pgid);
             let pgid = self.shard_for(pgid.pg);
             if let Some(slot) = self.pgs.get(&pgid) {
-                let has_activated = slot.pg.info().history.last_epoch_started > Epoch(0);
+                let is_created = slot.pg.is_created();
                 if slot.pg.info().history.epoch_created < created {
                     let text = format!(
                         "pg {pgid} is not created anew, since osd.{} has a copy: if that is of no use, remove \
@@ -63,7 +63,7 @@ impl OsdCore {
 
                 // The monitors forget a PG that is reported, so every member must have it durably. If that is
                 // not known yet, the activation reports it.
-                if has_activated {
+                if is_created {
                     self.send_mon(&messages::MOsdPgCreated { pgid: pgid.pg, ..Default::default() });
                 }
                 continue;

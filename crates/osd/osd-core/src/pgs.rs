@@ -162,7 +162,8 @@ impl OsdCore {
             PgEffect::NeedSpace => drop(self.space_work.waiting.insert(pgid)),
             PgEffect::NeedBudget(request) => self.budget.enqueue(pgid, request),
             PgEffect::RequestUpThru(epoch) => self.want_up_thru(epoch),
-            PgEffect::RequestPgTemp { pgid, osds } => self.want_pg_temp(pgid, osds),
+            PgEffect::RequestPgTemp { pgid, osds } => drop(self.mon.pg_temp_wanted.insert(pgid, osds)),
+            PgEffect::LogHole(cause) => self.on_log_hole(cause),
             PgEffect::StatsDirty => self.stats_changed(),
             PgEffect::Created(pg) => {
                 self.send_mon(&messages::MOsdPgCreated { pgid: pg, ..Default::default() })
@@ -179,6 +180,14 @@ impl OsdCore {
             }
             PgEffect::ClusterDebug(text) => self.cluster_log(LogLevel::Debug, text),
         }
+    }
+
+    /// A copy has stopped following its primary. When this OSD boots again, all its PGs peer.
+    fn on_log_hole(&mut self, cause: String) {
+        let text = format!("{cause}; osd.{} takes no further change, and boots again", self.cfg.whoami);
+        self.cluster_log(LogLevel::Error, text);
+        self.log_hole = Some(cause);
+        self.boot_again(self.map.epoch);
     }
 
     /// The receivers have the same shard, so they get the same bytes.
@@ -346,7 +355,7 @@ impl OsdCore {
             if slot.pg.state() == pg::PgState::Gone {
                 // Its removal is under way. A message that comes meanwhile is for a copy that may begin anew
                 // after it.
-                return self.hold(from, m);
+                return self.held.push_back((from, m));
             }
 
             return self.pg_event(

@@ -159,7 +159,12 @@ impl OsdCore {
     pub(crate) fn osd_stat(&self, store: &dyn ObjectStore) -> OsdStat {
         // A queued transaction is applied at once. So both numbers are the recent time until one is durable.
         let latency = self.mgr.journal.mean_ns();
+        let alerts = self
+            .log_hole
+            .iter()
+            .map(|cause| (self.cfg.whoami, [("PG_LOG_HOLE".to_owned(), cause.clone())].into()));
         OsdStat {
+            os_alerts: alerts.collect(),
             hb_peers: self.hb.peers().collect(),
             commit_latency_ns: latency,
             apply_latency_ns: latency,

@@ -84,7 +84,6 @@ impl OsdCore {
         let mut parts = Vec::new();
         for pgid in family {
             let Some(mut slot) = self.pgs.remove(pgid) else { continue };
-            self.mon.pg_temp_wanted.remove(&pgid.pg);
             self.held.extend(slot.pg.take_held());
 
             let coll = CollId::Pg(*pgid);

@@ -41,7 +41,7 @@ pub fn object_from_json(v: &Value) -> Option<HObject> {
 
 fn refusal(e: &LostError) -> (Errno, String) {
     let errno = match e {
-        LostError::NotPrimary | LostError::NotActive | LostError::Interrupted | LostError::TooFewShards => {
+        LostError::NotPrimary | LostError::NotActive | LostError::Interrupted | LostError::BelowMinSize => {
             Errno::EBUSY
         }
         LostError::NotProbed(_) | LostError::NoRevert => Errno::EINVAL,

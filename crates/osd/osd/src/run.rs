@@ -45,6 +45,10 @@ fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Conf
         // Heartbeats are lossy both ways: a broken one is opened anew by the next ping. So are the sessions
         // on which an OSD is another's client.
         mc.policies.insert(EntityType::OSD, net::Policy::lossy_client());
+    } else {
+        // A session that ended with unsent messages would leave a hole in a replica's log. The throttle of
+        // clients' requests bounds what is held, and a peer that stops reading is marked down.
+        mc.out_bytes_max = u64::MAX;
     }
 
     mc.throttle_bytes_max = config.uint("osd_client_message_size_cap").max(1 << 20);

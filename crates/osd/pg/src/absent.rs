@@ -53,11 +53,7 @@ pub fn answer(
     match msg {
         PgMsg::QueryInfo(_) if from_primary => {
             let remaining = leases.remaining(mono, |_, _| true);
-            Absent::Reply(PgMsg::Notify(Notify {
-                info: nothing,
-                past_intervals: Vec::new(),
-                rests: remaining,
-            }))
+            Absent::Reply(PgMsg::Notify(Notify { info: nothing, rests: remaining, ..Notify::default() }))
         }
         PgMsg::QueryLog(_) | PgMsg::Rewind(_) if from_primary => Absent::Reply(PgMsg::Log(LogReply {
             info: nothing,

@@ -8,18 +8,26 @@ use crate::api::{PgCtx, PgEffect};
 use crate::lease::RemainingLeases;
 use crate::map::Member;
 use crate::merge;
-use crate::msg::{Activate, ActivateAck, PgMsg, Remove, Share};
+use crate::msg::{Activate, ActivateAck, PgMsg, Share};
 use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::Target;
 use objstore::Transaction;
-use types::HObject;
+use types::{Epoch, HObject};
 
 impl Pg {
-    /// False while too few shards act to serve. They recover, but a later interval may choose a shorter log,
-    /// of which more shards are left.
+    /// False below `min_size`. The members recover then, but the interval does not count as started. If it
+    /// did, a stale copy that waited alone would win over a current one, and whole copies that were away
+    /// would be of no use once it died. Shards may also need a shorter log, of which more of them are left.
     fn decides_log(&self) -> bool {
-        self.backend.striping().is_none() || self.acting().count() >= self.min_size()
+        let is_planted = planted!(self.cfg, PeeredCountsAsStarted) && self.backend.striping().is_none();
+        self.acting().count() >= self.min_size() || is_planted
+    }
+
+    /// True once the monitors may forget that the PG is to be created. Replicas need not serve for that.
+    pub fn is_created(&self) -> bool {
+        let is_peered = self.state == PgState::Active && self.backend.striping().is_none();
+        is_peered || self.info.history.last_epoch_started.0 > 0
     }
 
     pub(crate) fn activate(&mut self, ctx: &mut PgCtx<'_>) {
@@ -128,16 +136,14 @@ impl Pg {
             return;
         }
 
-        // A member that lacked space has stored that it is incomplete. It must leave the acting set.
+        // A member has stored that it is incomplete. It must leave the acting set.
         if self.acting().any(|member| self.primary.backfill_targets.contains(&member)) {
             return self.get_log(ctx);
         }
 
         // All members have the log durably: from now on this interval is the one whose log counts.
         self.state = PgState::Active;
-        let mut reports_creation = false;
         if self.decides_log() {
-            reports_creation = std::mem::take(&mut self.creation_unreported);
             self.info.history.last_epoch_started = self.info.last_epoch_started;
             self.info.history.last_interval_started = self.interval();
         }
@@ -145,12 +151,13 @@ impl Pg {
         self.share_history(ctx, false);
 
         self.stamps.last_became_active = ctx.now;
-        if reports_creation {
+        if self.is_created() && std::mem::take(&mut self.creation_unreported) {
             ctx.out.push(PgEffect::Created(self.pgid.pg));
         }
 
         self.queue_snap_trims();
         self.search_for_unfound(ctx);
+        self.request_stand_ins(ctx);
         self.kick_recovery(ctx);
         self.resume(ctx);
     }
@@ -224,16 +231,14 @@ impl Pg {
         self.share_history(ctx, true);
     }
 
-    /// Tells the copies outside the acting set to delete themselves, once it is durable that the PG is clean.
-    pub(crate) fn purge_strays(&mut self, ctx: &mut PgCtx<'_>) {
-        if !self.primary.clean_recorded {
-            return;
-        }
+    /// True while every object is on every OSD that should have it, and that is durably recorded.
+    pub(crate) fn is_clean(&self) -> bool {
+        let is_recorded = self.primary.clean && self.primary.clean_recorded;
+        self.state == PgState::Active && !self.reset_due && is_recorded && !self.any_missing()
+    }
 
-        for stray in std::mem::take(&mut self.primary.strays) {
-            self.primary.peer_info.remove(&stray);
-            self.primary.peer_missing.remove(&stray);
-            self.send(ctx, stray, PgMsg::Remove(Remove { history: self.info.history.clone() }));
-        }
+    /// No peering of this PG will need a map before this epoch (`get_effective_last_epoch_clean`).
+    pub fn effective_last_epoch_clean(&self) -> Epoch {
+        if self.is_clean() { self.map.epoch() } else { self.info.history.last_epoch_clean }
     }
 }

@@ -211,6 +211,7 @@ pub enum PgEffect {
     /// The monitors must record that we are alive in this epoch before we can activate (`osd_alive`).
     RequestUpThru(Epoch),
     /// The monitors should let these OSDs act for the PG; empty withdraws the request (`osd_pg_temp`).
+    /// The PG repeats it with each tick, for as long as it wants that.
     RequestPgTemp {
         pgid: types::PgId,
         /// Wanted acting set.
@@ -223,6 +224,8 @@ pub enum PgEffect {
     /// The copy is gone (its collection is queued for removal): drop the [`crate::Pg`] when the token
     /// commits.
     Gone(SpgId),
+    /// This copy has missed a part of its primary's log, for the reason given. It needs a new interval.
+    LogHole(String),
     /// The store failed in a way that only a restart cures.
     StoreFailed(String),
     /// For the cluster log, at its lowest priority.
@@ -301,8 +304,6 @@ pub struct PgConfig {
     pub dups_tracked: usize,
     /// Families per backfill scan (`osd_backfill_scan_max`).
     pub backfill_scan_max: u32,
-    /// Peer messages held for a newer map at most.
-    pub held_messages_max: usize,
     /// Objects in one transaction of a copy's removal.
     pub removal_step: usize,
     /// The messenger's limit for the front of a message.
@@ -362,6 +363,15 @@ pub enum Planted {
     LongestShardLogWins,
     DeltaForgetsOldData,
     LogsIgnoreSpace,
+    PeeredCountsAsStarted,
+    LostOsdVouches,
+    NewDiskVouches,
+    GapCountsAsIdle,
+    SkipsKeptMaps,
+    PurgesWhileUnfound,
+    WaitsForDeadStandIn,
+    DropsHeldMessages,
+    ShortestShardLogWins,
 }
 
 impl PgConfig {
@@ -382,7 +392,6 @@ impl Default for PgConfig {
             max_log_entries: 10_000,
             dups_tracked: 3000,
             backfill_scan_max: 256,
-            held_messages_max: 4096,
             removal_step: 30,
             front_bytes_max: 64 << 20,
             data_bytes_max: 512 << 20,

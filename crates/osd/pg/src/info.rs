@@ -3,7 +3,7 @@
 //!
 //! The encodings are private to loligo. They are used on our disks and between our OSDs only.
 
-use crate::map::{ClusterMap, Placement};
+use crate::map::Placement;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::BTreeSet;
 use types::{EVersion, Epoch, HObject, OsdId, SnapId, SpgId, Utime};
@@ -241,6 +241,21 @@ record! {
     }
 }
 
+impl PastInterval {
+    /// An interval that took no writes.
+    pub(crate) fn new(first: Epoch, last: Epoch, placement: &Placement) -> PastInterval {
+        PastInterval {
+            first,
+            last,
+            up: placement.up.clone(),
+            acting: placement.acting.clone(),
+            primary: placement.acting_primary.unwrap_or(OsdId(-1)),
+            up_primary: placement.up_primary.unwrap_or(OsdId(-1)),
+            maybe_went_rw: false,
+        }
+    }
+}
+
 /// True when a PG must peer again between two placements (`PastIntervals::is_new_interval`), for the same PG
 /// id. Splits and merges are not seen here.
 pub fn is_new_interval(
@@ -262,42 +277,6 @@ pub fn is_new_interval(
             (None, None) => false,
             _ => true,
         }
-}
-
-/// Closes the interval that began at `first` and was `old` up to and including the epoch before `new_map`.
-/// `last_map` is the last map of the interval; `min_size` the pool's in it.
-pub fn close_interval(
-    first: Epoch,
-    old: &Placement,
-    last_map: &dyn ClusterMap,
-    new_epoch: Epoch,
-    min_size: u32,
-    last_epoch_clean: Epoch,
-) -> PastInterval {
-    let last = Epoch(new_epoch.0.saturating_sub(1));
-    let mut i = PastInterval {
-        first,
-        last,
-        up: old.up.clone(),
-        acting: old.acting.clone(),
-        primary: old.acting_primary.unwrap_or(OsdId(-1)),
-        up_primary: old.up_primary.unwrap_or(OsdId(-1)),
-        maybe_went_rw: false,
-    };
-
-    if let Some(primary) = old.acting_primary
-        && old.acting.iter().filter(|osd| **osd != OsdId::NONE).count() as u32 >= min_size.max(1)
-    {
-        // Without its up_thru in this interval recorded in the map, the primary never activated; or it is
-        // known that the PG was clean in it. Maps we skipped (a gap before `new_epoch`) may have recorded it:
-        // assume the worst.
-        let skipped = last_map.epoch() < last;
-        i.maybe_went_rw = skipped
-            || (last_map.up_thru(primary) >= first && last_map.up_from(primary) <= first)
-            || (last_epoch_clean >= first && last_epoch_clean <= last);
-    }
-
-    i
 }
 
 #[cfg(test)]

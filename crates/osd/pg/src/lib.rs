@@ -65,6 +65,7 @@ mod persist;
 mod pg;
 mod primary;
 mod primary_state;
+mod prior_set;
 mod replica;
 mod replica_reads;
 mod replication;
@@ -75,6 +76,7 @@ mod resize;
 mod space;
 mod stalled;
 pub mod status;
+mod strays;
 mod wait_state;
 mod waiting;
 

@@ -133,6 +133,10 @@ record! {
         /// The remaining times of the leases that its OSD granted to primaries of those.
         rests: RemainingLeases,
     }
+    since 2 {
+        /// A shard cannot undo its changes up to here. From level 5 on.
+        undo_limit: EVersion = EVersion::ZERO,
+    }
 }
 record! {
     /// See [`PgMsg::Log`].

@@ -3,7 +3,7 @@
 //!
 //! | State | The primary | Begins in |
 //! |---|---|---|
-//! | `GetInfo` | asks each OSD that may have taken writes for its info | [`Pg::begin_get_info`] |
+//! | `GetInfo` | asks each OSD of [the prior set](crate::prior_set) for its info | [`Pg::begin_get_info`] |
 //! | `GetLog` | chooses the authoritative log and the acting set, and merges that log | [`Pg::get_log`] |
 //! | `GetMissing` | works out which objects each member lacks | [`Pg::get_missing`] |
 //! | `WaitUpThru` | has the monitors record that this interval may take writes | [`Pg::check_up_thru`] |
@@ -21,82 +21,18 @@ use crate::backend::Backend;
 use crate::backfill_fallback::{DIVERGENT_TAIL, NO_SPACE_FOR_MISSING};
 use crate::fullness::Fullness;
 use crate::info::{PgCounters, PgInfo};
-use crate::map::{Member, members, position};
+use crate::map::{Member, position};
 use crate::merge;
 use crate::missing::Missing;
 use crate::msg::*;
 use crate::persist::MetaDelta;
 use crate::pg::{Pg, PgState};
-use crate::primary_state::PriorSet;
 use objstore::{Transaction, TxnOp};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, Epoch, HObject, OsdId};
 
 impl Pg {
-    /// The OSDs that must be heard. A write was acknowledged only when all members of its interval had it. So
-    /// one replica, or k shards, of each interval that may have taken writes are enough.
-    fn build_prior(&self) -> PriorSet {
-        let last_started = self.info.history.last_epoch_started;
-        let is_erasure = self.backend.striping().is_some();
-
-        let mut prior = PriorSet::default();
-        prior.probe.extend(self.acting().chain(self.up()));
-
-        for interval in self.past.iter().rev() {
-            // The activation at `last_started` took over all that was acknowledged before it.
-            if interval.last < last_started {
-                break;
-            }
-            if interval.acting.is_empty()
-                || !interval.maybe_went_rw
-                || planted!(self.cfg, ForgetPastIntervals)
-            {
-                continue;
-            }
-
-            // Each member of the interval that served last had a shard. One without is on a new disk.
-            let served_last = (interval.first..=interval.last).contains(&last_started);
-            let is_wiped = |peer: Member| {
-                is_erasure
-                    && served_last
-                    && self.info_of(peer).is_some_and(|info| info.last_epoch_started < interval.first)
-            };
-
-            let mut accounted_for = 0;
-            let mut may_return = BTreeSet::new();
-            for peer in members(self.pgid, &interval.acting) {
-                if self.map.is_up(peer.osd) {
-                    prior.probe.insert(peer);
-                    if !is_wiped(peer) {
-                        accounted_for += 1;
-                    }
-                    continue;
-                }
-
-                prior.down.insert(peer);
-                if !self.map.exists(peer.osd) {
-                    continue;
-                }
-                let is_marked_lost = self.map.lost_at(peer.osd) > interval.first;
-                if !is_marked_lost {
-                    may_return.insert(peer);
-                } else if !is_erasure {
-                    // An operator gave its data up: a replica's interval counts as heard.
-                    accounted_for += 1;
-                }
-            }
-
-            if accounted_for < self.backend.copies_to_read() {
-                prior.blocked_by.extend(may_return);
-            }
-        }
-
-        prior.probe.remove(&self.whoami);
-        prior.probe.retain(|peer| self.map.is_up(peer.osd));
-        prior
-    }
-
     /// Begins to peer. Within an interval it begins again when the prior set changes.
     pub(crate) fn begin_get_info(&mut self, ctx: &mut PgCtx<'_>) {
         assert!(self.is_primary());
@@ -104,11 +40,11 @@ impl Pg {
         self.primary.awaits_space_for = None;
         self.state = PgState::GetInfo;
 
-        // The infos of OSDs that are still up stay valid. What they miss depends on the log that we choose.
-        let still_up: BTreeSet<Member> =
-            self.primary.peer_info.keys().copied().filter(|peer| self.map.is_up(peer.osd)).collect();
-        self.primary.peer_info.retain(|peer, _| still_up.contains(peer));
-        self.primary.strays.retain(|peer| still_up.contains(peer));
+        // The members' infos were corrected by the log that we had chosen, so they are asked again. A stray
+        // may not be asked at all, and has sent its info only once.
+        for member in std::mem::take(&mut self.primary.members) {
+            self.primary.peer_info.remove(&member);
+        }
         self.primary.peer_missing.clear();
         self.primary.queried.clear();
 
@@ -162,6 +98,7 @@ impl Pg {
             }
         }
         self.primary.peer_info.insert(from, notify.info);
+        self.primary.peer_undo_limit.insert(from, notify.undo_limit);
 
         match self.state {
             PgState::GetInfo => {
@@ -177,19 +114,6 @@ impl Pg {
         }
     }
 
-    /// An info that arrives after peering. A stray may have unfound objects, and must be removed in the end.
-    fn on_late_notify(&mut self, ctx: &mut PgCtx<'_>, from: Member, info: PgInfo) {
-        // What we have tracked of a member since peering is newer than this.
-        if self.primary.members.contains(&from) || info.dne() {
-            return;
-        }
-
-        self.primary.strays.insert(from);
-        self.primary.peer_info.insert(from, info);
-        self.search_for_unfound(ctx);
-        self.purge_strays(ctx);
-    }
-
     /// Leaves `GetInfo` if the whole prior set has answered.
     fn got_info(&mut self, ctx: &mut PgCtx<'_>) {
         let all_answered =
@@ -198,10 +122,8 @@ impl Pg {
             return;
         }
 
-        // Only the answers show which shards are on new disks.
-        if self.backend.striping().is_some() {
-            self.primary.prior.blocked_by = self.build_prior().blocked_by;
-        }
+        // Only the answers show which copies are on new disks.
+        self.primary.prior.blocked_by = self.build_prior().blocked_by;
 
         // Acknowledged writes may be only on OSDs that are down. To go on without them would lose those.
         if !self.primary.prior.blocked_by.is_empty() {
@@ -237,11 +159,12 @@ impl Pg {
         // Each of the others has all acknowledged writes in its log, but only a complete one has the objects.
         let candidates = activated.filter(|(_, info)| !info.is_incomplete());
 
-        // One replica can give the newest change to all others. Shards have only the shortest log in common.
-        let heads = candidates.clone().map(|(_, info)| info.last_update);
-        let head = match self.backend {
-            Backend::Erasure(_) if !planted!(self.cfg, LongestShardLogWins) => heads.min()?,
-            _ => heads.max()?,
+        // One replica can give the newest change to all others. A change of shards needs k of them.
+        let head = match &self.backend {
+            Backend::Erasure(striping) if !planted!(self.cfg, LongestShardLogWins) => {
+                self.common_shard_head(striping.k, &candidates.clone().collect::<Vec<_>>())?
+            }
+            _ => candidates.clone().map(|(_, info)| info.last_update).max()?,
         };
 
         // A log that reaches further back spares more copies a backfill. Of equal ones, ours needs no query.
@@ -371,6 +294,12 @@ impl Pg {
             return;
         };
         let auth_head = auth_info.last_update;
+
+        self.primary.prior.blocked_by = self.shards_to_await(auth_head);
+        if !self.primary.prior.blocked_by.is_empty() {
+            self.state = PgState::Down;
+            return;
+        }
         self.disown_divergent_tails(auth_head);
 
         let (wanted, backfill) = self.choose_acting(auth, false);
@@ -380,7 +309,8 @@ impl Pg {
         }
 
         // Only the monitors can change the acting set. Their map begins a new interval, which peers anew.
-        if !self.acting().eq(wanted.iter().copied()) {
+        // A `primary_temp` can make a copy lead that does not act.
+        if !self.acting().eq(wanted.iter().copied()) || !wanted.contains(&self.whoami) {
             self.state = PgState::WaitActingChange;
             self.primary.wanted_acting = Some(wanted);
             self.request_pg_temp(ctx);
@@ -467,6 +397,13 @@ impl Pg {
 
     /// Makes the authoritative log ours. Our divergent entries go, and new entries' objects become missing.
     fn got_auth_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, auth: LogReply) {
+        // The copy may have been removed since it sent its info. Its empty log would undo all our changes.
+        let chosen_head = self.info_of(from).map(|info| info.last_update);
+        if auth.info.dne() || auth.info.is_incomplete() || chosen_head != Some(auth.info.last_update) {
+            self.primary.peer_info.insert(from, auth.info);
+            return self.begin_get_info(ctx);
+        }
+
         // A shard undoes its divergent writes, so that k shards are found of all that the chosen log names.
         if self.backend.striping().is_some()
             && let Some(common) = merge::common_version(&self.log, auth.since, &auth.entries)
@@ -483,18 +420,8 @@ impl Pg {
         let merged =
             merge::merge_log(&mut self.log, &mut self.missing, last_backfill, auth.since, &auth.entries);
         let Some(merged) = merged else {
-            // A full OSD may have trimmed entries that have now turned out to be divergent.
-            if !auth.info.dne() && !auth.info.is_incomplete() && self.log.tail() > auth.since {
-                return self.backfill_primary(ctx, from, DIVERGENT_TAIL);
-            }
-
-            // Otherwise `choose_acting` made sure that the logs meet, and this peer is not to be trusted.
-            ctx.out.push(PgEffect::ClusterLog {
-                error: true,
-                text: format!("pg {}: log of osd.{from} does not meet ours", self.pgid),
-            });
-            self.state = PgState::Incomplete;
-            return;
+            // Our history parted from the authoritative one before either log begins.
+            return self.backfill_primary(ctx, from, DIVERGENT_TAIL);
         };
 
         if !self.has_space_for_missing(ctx, &old_missing) {
@@ -624,13 +551,22 @@ impl Pg {
         }
 
         let tail = self.log.tail();
-        let mut replicas = self.primary.members.difference(&self.primary.backfill_targets);
-        if replicas.all(|peer| self.is_recoverable(*peer, tail)) {
-            self.check_up_thru(ctx);
-        } else {
-            // A replica's history turned out not to meet ours. It needs backfill, so it may not act.
-            self.get_log(ctx);
+        let replicas = self.primary.members.difference(&self.primary.backfill_targets);
+        let unreachable: Vec<Member> =
+            replicas.copied().filter(|peer| !self.is_recoverable(*peer, tail)).collect();
+        if self.acting().count() - unreachable.len() < self.backend.copies_to_read() {
+            self.state = PgState::Incomplete;
+            return;
         }
+
+        // A replica whose history does not meet ours needs backfill. Its info does not show that, so it must
+        // store it, by an activation. Otherwise each second interval would take it back into the acting set.
+        for peer in unreachable {
+            self.primary.peer_info.get_mut(&peer).expect("members were heard").last_backfill = HObject::MIN;
+            self.primary.backfill_targets.insert(peer);
+        }
+
+        self.check_up_thru(ctx);
     }
 
     /// Activates once the map has our `up_thru` in this interval. Later primaries skip an interval without it
@@ -651,21 +587,26 @@ impl Pg {
             return;
         }
 
+        let departed = self.forget_departed();
+        let is_deaf = planted!(self.cfg, WaitsForDeadStandIn) && self.state == PgState::WaitActingChange;
         match self.state {
-            // An OSD of a past interval may have come up, gone down, or been marked lost.
+            // An OSD of a past interval may have come up, gone down, or been marked lost. And a stray that
+            // was to give its log, or to act, may never return.
             PgState::GetInfo
             | PgState::GetLog
             | PgState::GetMissing
+            | PgState::WaitUpThru
+            | PgState::WaitActingChange
             | PgState::Down
             | PgState::Incomplete
-                if self.build_prior() != self.primary.prior =>
+                if !is_deaf && (!departed.is_empty() || self.build_prior() != self.primary.prior) =>
             {
                 self.begin_get_info(ctx);
             }
             PgState::WaitUpThru => self.check_up_thru(ctx),
             PgState::Activating | PgState::Active => {
                 self.forget_the_dead(ctx);
-                self.check_sources(ctx);
+                self.give_up_sources(ctx, &departed);
                 self.resume(ctx);
                 // The pool may be full now, or no longer.
                 self.retry_for_space(ctx);

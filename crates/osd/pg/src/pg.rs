@@ -6,7 +6,7 @@ use crate::backend::Backend;
 use crate::engine::Engine;
 use crate::erasure::undo::UndoLog;
 use crate::hash_range::Resize;
-use crate::info::{PastInterval, PgHistory, PgInfo, close_interval, is_new_interval};
+use crate::info::{PastInterval, PgHistory, PgInfo, is_new_interval};
 use crate::jobs::scrub::Scrub;
 use crate::log::PgLog;
 use crate::map::{ClusterMap, Member, Placement, PoolView, is_full, members};
@@ -16,10 +16,14 @@ use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
 use crate::status::state;
 use crate::wait_state::Stalled;
+use levels::StorageLevel;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use types::{EVersion, Epoch, HObject, OsdId, SpgId, Utime};
+
+/// The bound of the planted bug `DropsHeldMessages`.
+const PLANTED_HELD_MAX: usize = 32;
 
 /// Where the machine is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, PartialOrd, Ord)]
@@ -136,7 +140,8 @@ pub struct Pg {
     /// finds an earlier one: its primary may have been replaced before its report arrived.
     pub(crate) creation_unreported: bool,
     pub(crate) pending: VecDeque<Pending>,
-    /// Peer messages from newer maps than ours.
+    /// Peer messages from newer maps than ours. None may be dropped, since nobody repeats them. The senders
+    /// bound them: each waits for answers once its throttle of clients' requests is closed.
     pub(crate) held: VecDeque<(Member, Epoch, PgMsg)>,
     /// Peer messages that wait for the device, or behind one that does.
     pub(crate) stalled: VecDeque<Stalled>,
@@ -222,7 +227,7 @@ impl Pg {
         // The stored info does not count the objects that a scrub has left for the next interval.
         pg.complete_to();
         if !same_map {
-            pg.new_interval(map.as_ref(), map.placement(pg.pgid.pg), stored.epoch, true);
+            pg.new_interval(map.as_ref(), map.placement(pg.pgid.pg), stored.epoch);
         }
 
         Ok(pg)
@@ -578,7 +583,7 @@ impl Pg {
             || premerge
             || is_new_interval(&self.placement, &placement, self.pool.as_ref(), pool.as_ref())
         {
-            self.new_interval(map.as_ref(), placement, last_epoch, gap);
+            self.new_interval(map.as_ref(), placement, last_epoch);
         }
 
         if self.map.up_from(self.whoami.osd) != map.up_from(self.whoami.osd) {
@@ -586,14 +591,7 @@ impl Pg {
             self.reset_due = true;
         }
 
-        let is_querying = matches!(self.state, PgState::GetInfo | PgState::GetLog | PgState::GetMissing);
-        if is_querying
-            && self.primary.prior.probe.iter().any(|peer| self.map.up_from(peer.osd) != map.up_from(peer.osd))
-        {
-            // Our question went to its earlier incarnation. If the maps of its end and its start come
-            // together, the prior set looks the same.
-            self.reset_due = true;
-        }
+        self.note_departures(map.as_ref());
 
         let purged = map.new_purged_snaps(self.pgid.pg.pool);
         if !purged.is_empty() {
@@ -608,28 +606,22 @@ impl Pg {
         self.pool = pool;
     }
 
-    /// Closes the interval that lasted until before `map` and begins the next. `self.map` is still the old
-    /// map.
-    fn new_interval(&mut self, map: &dyn ClusterMap, placement: Placement, last_epoch: Epoch, gap: bool) {
+    /// Closes the interval whose last known epoch is `last_epoch`, and begins the next with `map`.
+    fn new_interval(&mut self, map: &dyn ClusterMap, placement: Placement, last_epoch: Epoch) {
+        let is_gap = last_epoch.next() < map.epoch();
+        self.close_interval(last_epoch, is_gap);
+
+        // The interval that runs at the end of a gap began at an unknown time, so its primary's `up_thru`
+        // says nothing. It is noted at once as one that took writes. Otherwise an old copy that boots first
+        // would not wait for the current ones.
+        if is_gap && !planted!(self.cfg, GapCountsAsIdle) {
+            let min_size = map.pool(self.pgid.pg.pool).map_or(1, |pool| pool.min_size as usize);
+            let mut running = PastInterval::new(map.epoch(), map.epoch(), &placement);
+            running.maybe_went_rw = members(self.pgid, &placement.acting).count() >= min_size;
+            self.past.push(running);
+        }
+
         let history = &mut self.info.history;
-        let mut closed = close_interval(
-            history.same_interval_since,
-            &self.placement,
-            self.map.as_ref(),
-            map.epoch(),
-            self.pool.as_ref().map_or(1, |pool| pool.min_size),
-            history.last_epoch_clean,
-        );
-
-        // Anything may have happened in maps that we never saw.
-        let has_skipped_maps = gap && last_epoch.0 + 1 < map.epoch().0;
-        if has_skipped_maps && !closed.acting.is_empty() {
-            closed.maybe_went_rw = true;
-        }
-        if closed.first.0 > 0 && closed.last >= closed.first {
-            self.past.push(closed);
-        }
-
         if self.placement.up != placement.up || self.placement.up_primary != placement.up_primary {
             history.same_up_since = map.epoch();
         }
@@ -642,6 +634,36 @@ impl Pg {
 
         // More maps may follow at once. Peering starts only at the newest, with `ActMap`.
         self.reset_due = true;
+    }
+
+    /// Adds the present interval to the past ones. Before a gap it ends with the last map that we have seen:
+    /// the monitors trim only maps from before the PG was clean, so the members in the gap do not matter.
+    fn close_interval(&mut self, last: Epoch, is_gap: bool) {
+        let first = self.interval();
+        if first.0 == 0 || last < first {
+            return;
+        }
+
+        // It has a record already if it began at the end of a gap.
+        let noted = self.past.pop_if(|interval| interval.first == first);
+
+        // A primary activates only when the map has its `up_thru` in the interval, and a gap may hide that.
+        let may_have_activated = self.placement.acting_primary.is_some_and(|primary| {
+            is_gap || (self.map.up_thru(primary) >= first && self.map.up_from(primary) <= first)
+        });
+        let was_clean = (first..=last).contains(&self.info.history.last_epoch_clean);
+        let could_serve = self.acting().count() >= self.min_size();
+
+        let mut closed = PastInterval::new(first, last, &self.placement);
+        closed.maybe_went_rw = noted.is_some_and(|interval| interval.maybe_went_rw)
+            || (could_serve && (may_have_activated || was_clean));
+
+        // An idle interval only names OSDs that may have objects. Without this, an OSD that keeps failing
+        // would make the list of a PG that is down grow without end.
+        if !closed.maybe_went_rw {
+            self.past.retain(|old| old.maybe_went_rw || old.acting != closed.acting || old.up != closed.up);
+        }
+        self.past.push(closed);
     }
 
     /// Limits of clients' requests have changed.
@@ -714,16 +736,17 @@ impl Pg {
         } else {
             self.state = PgState::Stray;
             if let Some(primary) = self.acting_primary() {
-                let notify = self.notify();
+                let notify = self.notify(ctx);
                 self.after_commit(ctx, OnCommit::Send(primary, Box::new(notify)));
             }
         }
     }
 
-    pub(crate) fn notify(&self) -> PgMsg {
+    pub(crate) fn notify(&self, ctx: &PgCtx<'_>) -> PgMsg {
         PgMsg::Notify(Notify {
             info: self.info.clone(),
             past_intervals: self.past.clone(),
+            undo_limit: if ctx.level() >= StorageLevel::V5 { self.undo_limit() } else { EVersion::ZERO },
             ..Notify::default()
         })
     }
@@ -732,18 +755,8 @@ impl Pg {
 
     fn message(&mut self, ctx: &mut PgCtx<'_>, from: Member, epoch: Epoch, msg: PgMsg) {
         if epoch > self.map.epoch() || self.reset_due {
-            if self.held.len() >= self.cfg.held_messages_max {
-                // The sender waits for an answer that never comes; the next interval asks anew.
-                ctx.space.arrived_with(from.osd, &msg);
-                ctx.out.push(PgEffect::ClusterLog {
-                    error: true,
-                    text: format!(
-                        "pg {}: too many messages for newer maps, dropped {}",
-                        self.pgid,
-                        msg.name()
-                    ),
-                });
-                return;
+            if planted!(self.cfg, DropsHeldMessages) && self.held.len() >= PLANTED_HELD_MAX {
+                return ctx.space.arrived_with(from.osd, &msg);
             }
 
             self.held.push_back((from, epoch, msg));
@@ -762,9 +775,9 @@ impl Pg {
         msg: PgMsg,
         fetch: &mut Fetch,
     ) -> Option<PgMsg> {
-        // Of an older interval, or an earlier incarnation of the sender.
-        let stale =
-            self.state == PgState::Gone || epoch < self.interval() || self.map.up_from(from.osd) > epoch;
+        // Of an older interval, or of a process that has ended.
+        let has_sender_gone = !self.map.is_up(from.osd) || self.map.up_from(from.osd) > epoch;
+        let stale = self.state == PgState::Gone || epoch < self.interval() || has_sender_gone;
         if !stale && !self.prepare_message(ctx, &msg, fetch) {
             return Some(msg);
         }
@@ -791,7 +804,7 @@ impl Pg {
             PgMsg::Push(_) | PgMsg::BackfillProgress(_) if from_primary => {
                 return (!self.on_job_message(ctx, from, &msg, fetch)).then_some(msg);
             }
-            PgMsg::Remove(r) if from_primary => self.on_remove(ctx, r),
+            PgMsg::Remove(_) if from_primary => self.on_remove(ctx),
             PgMsg::Reserve(r) if from_primary => self.on_reserve(ctx, from, &r),
             PgMsg::Release(r) if from_primary => self.on_release(ctx, &r),
             PgMsg::ReserveReply(r) if primary => self.on_reserve_reply(ctx, from, &r),

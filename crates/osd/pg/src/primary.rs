@@ -436,6 +436,7 @@ impl Pg {
             PgState::Active => {
                 self.yield_primary(ctx);
                 self.request_pg_temp(ctx);
+                self.purge_strays(ctx);
                 self.forget_the_dead(ctx);
                 self.resume(ctx);
                 self.retry_for_space(ctx);

@@ -53,6 +53,10 @@ pub(crate) struct Primary {
     pub prior: PriorSet,
     pub peer_info: BTreeMap<Member, PgInfo>,
     pub peer_missing: BTreeMap<Member, Missing>,
+    /// How far back each shard can undo its changes.
+    pub peer_undo_limit: BTreeMap<Member, EVersion>,
+    /// Copies whose process has ended in the maps that we have not acted on yet.
+    pub departed: BTreeSet<Member>,
     /// The copies that have sent their info, also those that do not exist.
     pub notified: BTreeSet<Member>,
     pub queried: BTreeSet<Member>,

@@ -21,7 +21,7 @@ impl Pg {
     pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: Member, query: QueryInfo) {
         self.info.history.merge(&query.history);
 
-        let notify = self.notify();
+        let notify = self.notify(ctx);
         self.after_commit(ctx, OnCommit::Send(from, Box::new(notify)));
     }
 
@@ -66,13 +66,9 @@ impl Pg {
         } else {
             let merged = merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, since, &entries);
             let Some(merged) = merged else {
-                // The primary worked from what we told it in this interval, so this cannot be. Saying nothing
-                // keeps the PG from serving, which is safe, and visible.
-                ctx.out.push(PgEffect::ClusterLog {
-                    error: true,
-                    text: format!("pg {}: activation by osd.{from} does not meet our log", self.pgid),
-                });
-                return;
+                // The primary worked from what we told it in this interval, so this cannot be.
+                return self
+                    .leave_interval(ctx, format!("the activation by osd.{from} does not meet our log"));
             };
 
             if ctx.level() >= StorageLevel::V4 && !self.has_space_for_missing(ctx, &old_missing) {
@@ -158,6 +154,16 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return;
         }
+
+        // With a hole, our log would look current at the next peering, and the objects that the lost entries
+        // changed would never be recovered.
+        let head = self.info.last_update;
+        if let Some(first) = rep_op.entries.first()
+            && first.version.version > head.version + 1
+            && !planted!(self.cfg, DropsHeldMessages)
+        {
+            return self.leave_interval(ctx, format!("osd.{from} replicates {} after {head}", first.version));
+        }
         self.stable_to = self.stable_to.max(rep_op.stable_to);
 
         self.check_shard_change(ctx, from, &mut rep_op);
@@ -207,6 +213,13 @@ impl Pg {
         self.undo.queued(undoable);
     }
 
+    /// Our log cannot follow the primary's. Nothing more is applied or acknowledged in this interval, and the
+    /// OSD brings about the next one, whose peering compares the logs.
+    fn leave_interval(&mut self, ctx: &mut PgCtx<'_>, cause: String) {
+        self.state = PgState::Stray;
+        ctx.out.push(PgEffect::LogHole(format!("pg {}: {cause}", self.pgid)));
+    }
+
     /// Adds the entries of a change, which the info shows already, to `meta`.
     pub(crate) fn store_entries(
         &self,
@@ -244,10 +257,9 @@ impl Pg {
         self.info.log_tail = self.log.tail();
     }
 
-    pub(crate) fn on_remove(&mut self, ctx: &mut PgCtx<'_>, r: Remove) {
-        let member = self.placement.names(self.pgid, self.whoami);
-        // Only when the primary was clean in the very interval in which we are a stray.
-        if self.state == PgState::Stray && !member && r.history.last_epoch_clean >= self.interval() {
+    /// The primary is clean in this very interval, or its message would have been dropped as stale.
+    pub(crate) fn on_remove(&mut self, ctx: &mut PgCtx<'_>) {
+        if self.state == PgState::Stray && !self.placement.names(self.pgid, self.whoami) {
             self.remove_stray(ctx);
         }
     }

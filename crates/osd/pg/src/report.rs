@@ -25,7 +25,6 @@ impl Pg {
     /// The [`state`] bits, as of now. Only a primary's are of interest.
     pub fn state_bits(&self) -> u64 {
         let mut s = 0;
-        let never_active = self.info.history.last_epoch_started == Epoch(0);
         match self.state {
             PgState::Active => {
                 s |= if self.serves() { state::ACTIVE } else { state::PEERED };
@@ -59,7 +58,7 @@ impl Pg {
             }
 
             s |= self.jobs.forced;
-            if never_active {
+            if !self.is_created() {
                 s |= state::CREATING;
             }
 

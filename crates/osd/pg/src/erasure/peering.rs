@@ -13,6 +13,55 @@ use std::collections::BTreeSet;
 use types::EVersion;
 
 impl Pg {
+    /// The head of the authoritative log, among the copies that were in the last activation.
+    ///
+    /// The shortest log has every acknowledged write, and every shard has all of it. But a disk with a faulty
+    /// cache forgets writes that it has reported, and to undo those would lose them. So a longer log counts
+    /// if the others cannot go back any more, or if only one copy lacks it and a shard is left to spare.
+    pub(crate) fn common_shard_head(&self, k: usize, copies: &[(Member, &PgInfo)]) -> Option<EVersion> {
+        let heads: BTreeSet<EVersion> = copies.iter().map(|(_, info)| info.last_update).collect();
+        let stable = copies.iter().map(|(copy, _)| self.undo_limit_of(*copy)).max()?;
+
+        let mut chosen = *heads.first()?;
+        for longer in heads.into_iter().skip(1) {
+            let complete = copies.iter().filter(|(_, info)| info.last_complete >= longer);
+            let shards = complete.map(|(copy, _)| copy.shard).collect::<BTreeSet<_>>().len();
+            let lagging = copies.iter().filter(|(_, info)| info.last_update < longer).count();
+
+            let is_needed = chosen < stable && shards >= k;
+            let is_affordable = lagging == 1 && shards > k;
+            if !(is_needed || is_affordable) || planted!(self.cfg, ShortestShardLogWins) {
+                break;
+            }
+            chosen = longer;
+        }
+
+        Some(chosen)
+    }
+
+    /// The absent shards to wait for, if a heard one would have to give up a stable change to go back to
+    /// `head`. They may have that change, which the shard at `head` has forgotten.
+    pub(crate) fn shards_to_await(&self, head: EVersion) -> BTreeSet<Member> {
+        let last_started = self.info.history.last_epoch_started;
+        let is_beyond = |copy: &Member| {
+            let is_current = |info: &PgInfo| info.last_epoch_started >= last_started && !info.is_incomplete();
+            self.info_of(*copy).is_some_and(is_current) && self.undo_limit_of(*copy) > head
+        };
+
+        let mut heard = self.primary.peer_info.keys().chain([&self.whoami]);
+        if !heard.any(is_beyond) || planted!(self.cfg, ShortestShardLogWins) {
+            return BTreeSet::new();
+        }
+        self.primary.prior.down.iter().copied().filter(|peer| !self.is_lost(peer.osd)).collect()
+    }
+
+    fn undo_limit_of(&self, copy: Member) -> EVersion {
+        if copy == self.whoami {
+            return self.undo_limit();
+        }
+        self.primary.peer_undo_limit.get(&copy).copied().unwrap_or_default()
+    }
+
     /// A copy for each position that has a usable one, and the copies to backfill (`calc_ec_acting`).
     pub(crate) fn choose_shards(&self, auth: &PgInfo, only_members: bool) -> (Vec<Member>, BTreeSet<Member>) {
         let usable = |member: &Member| {

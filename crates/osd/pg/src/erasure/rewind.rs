@@ -17,6 +17,22 @@ impl Pg {
         self.undo.names.len()
     }
 
+    /// The oldest version to which this shard can go back without giving up an object. Zero for a replica.
+    pub(crate) fn undo_limit(&self) -> EVersion {
+        if self.backend.striping().is_none() {
+            return EVersion::ZERO;
+        }
+
+        let has_record = |version: EVersion| {
+            let next = self.undo.names.partition_point(|name| name.version < version);
+            self.undo.names.get(next).is_some_and(|name| name.after < version)
+        };
+        let is_final = |entry: &&LogEntry| {
+            entry.changes_object() && !self.missing.contains(&entry.oid) && !has_record(entry.version)
+        };
+        self.log.entries().rev().find(is_final).map_or(self.log.tail(), |entry| entry.version)
+    }
+
     /// True when the entry's object is here as the entry found it.
     pub(super) fn has_prior(&self, store: &dyn ObjectStore, e: &LogEntry) -> bool {
         let stored = || self.engine.object_version(store, self.coll, &e.oid);

@@ -260,15 +260,9 @@ impl Pg {
         self.kick_recovery(ctx);
     }
 
-    /// Peers went down without a new interval: only strays can.
-    pub(crate) fn check_sources(&mut self, ctx: &mut PgCtx<'_>) {
-        let gone: Vec<Member> =
-            self.primary.strays.iter().copied().filter(|o| !self.map.is_up(o.osd)).collect();
-        for peer in gone {
-            self.primary.strays.remove(&peer);
-            self.primary.queried.remove(&peer);
-            self.primary.peer_info.remove(&peer);
-            self.primary.peer_missing.remove(&peer);
+    /// Strays have gone without a new interval. They answer no pull or read that is on its way.
+    pub(crate) fn give_up_sources(&mut self, ctx: &mut PgCtx<'_>, departed: &BTreeSet<Member>) {
+        for peer in departed.iter().copied() {
             self.primary.bad_sources.values_mut().for_each(|b| {
                 b.remove(&peer);
             });

@@ -47,13 +47,13 @@ impl Pg {
     /// The other OSDs that may have held the PG since it was clean. Those that are lost or gone are left out.
     pub fn might_have_unfound(&self) -> BTreeMap<Member, SourceStatus> {
         let p = &self.primary;
-        let served = self.past.iter().filter(|i| i.maybe_went_rw);
-        let former = served.flat_map(|i| members(self.pgid, &i.acting).chain(members(self.pgid, &i.up)));
+
+        // Intervals without writes count, too: objects were recovered in them.
+        let former =
+            self.past.iter().flat_map(|i| members(self.pgid, &i.acting).chain(members(self.pgid, &i.up)));
         let status = |peer: Member| {
             if !self.map.is_up(peer.osd) {
-                let is_lost =
-                    !self.map.exists(peer.osd) || self.map.lost_at(peer.osd) > self.map.up_from(peer.osd);
-                return (!is_lost).then_some(SourceStatus::Down);
+                return (!self.is_lost(peer.osd)).then_some(SourceStatus::Down);
             }
 
             // The log of a stray tells which older versions it has.
@@ -102,7 +102,7 @@ impl Pg {
             _ if is_erasure && mode == LostMode::Revert => Err(LostError::NoRevert),
             0 => Ok(0),
             // A later interval could take the change back.
-            _ if is_erasure && !self.serves() => Err(LostError::TooFewShards),
+            _ if !self.serves() => Err(LostError::BelowMinSize),
             count if !self.all_probed() => Err(LostError::NotProbed(count)),
             _ if mode == LostMode::Revert && level < StorageLevel::V2 => Err(LostError::NeedsLevel),
             count => Ok(count),

@@ -34,9 +34,9 @@ pub enum LostError {
     /// Shards keep no older versions.
     #[error("mode must be 'delete' for ec pool")]
     NoRevert,
-    /// Fewer than `min_size` shards act.
-    #[error("pg has fewer than min_size shards: add OSDs or lower min_size, and repeat")]
-    TooFewShards,
+    /// Fewer than `min_size` copies act.
+    #[error("pg has fewer than min_size shards or replicas: add OSDs or lower min_size, and repeat")]
+    BelowMinSize,
     /// The PG peered again.
     #[error("the pg began to peer while its objects were marked lost: look at list_unfound, and repeat")]
     Interrupted,

@@ -281,3 +281,14 @@ fn the_fields_of_level_4_have_their_saved_bytes() {
     }
     assert_eq!(text, std::fs::read_to_string(path).unwrap());
 }
+
+#[test]
+fn the_undo_limit_of_level_5_has_its_saved_bytes() {
+    let notify = Notify { undo_limit: EVersion::new(4, 3), ..Notify::default() };
+    let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body: PgMsg::Notify(notify) };
+    let wire = m.at_level(StorageLevel::V5);
+    assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
+
+    // The version's number, and then its epoch, end the record.
+    assert!(wire.front.ends_with(&[3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0]));
+}

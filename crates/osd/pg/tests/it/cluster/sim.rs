@@ -5,6 +5,8 @@ mod cold;
 mod erasure;
 mod jobs;
 mod lost;
+mod peering;
+mod steps;
 
 use crate::cluster::check::{Before, Checker, ClientRequest, token};
 use crate::cluster::map::{Map, Osd};
@@ -31,6 +33,8 @@ pub struct Opts {
     pub log_max: usize,
     pub remap: bool,
     pub corrupt: bool,
+    /// The test takes messages out of the network.
+    pub loses_messages: bool,
     pub steps: u64,
     pub clients: usize,
     pub planted: Option<pg::Planted>,
@@ -53,6 +57,7 @@ impl Default for Opts {
             log_max: 500,
             remap: false,
             corrupt: false,
+            loses_messages: false,
             steps: 6000,
             clients: 3,
             planted: None,
@@ -337,12 +342,12 @@ impl Sim {
             }
             PgEffect::RequestPgTemp { osds, .. } => {
                 let m = self.map(self.newest());
-                // As the monitor does: only from the primary of its newest map.
-                if m.placement(PGID.pg).acting_primary == Some(me) && self.nodes[n].alive {
-                    self.pending.temp = osds
-                        .into_iter()
-                        .filter(|o| *o != OsdId::NONE && self.pending.osds[o.0 as usize].up)
-                        .collect();
+                let osds: Vec<OsdId> = osds.into_iter().filter(|o| *o != OsdId::NONE).collect();
+
+                // As the monitor does: only from the primary of its newest map, and with no OSD that is down.
+                let leads = m.placement(PGID.pg).acting_primary == Some(me) && self.nodes[n].alive;
+                if leads && osds.iter().all(|o| self.pending.osds[o.0 as usize].up) {
+                    self.pending.temp = osds;
                 }
             }
             PgEffect::NeedBudget(request) => self.jobs.budgets[n].enqueue(pgid, request),
@@ -353,6 +358,10 @@ impl Sim {
                 }
             }
             PgEffect::Redirect(_) => unreachable!("each OSD has one shard"),
+            PgEffect::LogHole(cause) => {
+                assert!(self.o.loses_messages, "osd.{n}: {cause}");
+                self.pending.osds[n].up = false;
+            }
             PgEffect::StoreFailed(why) => panic!("osd.{n}: {why}"),
             PgEffect::ClusterLog { error, text } => {
                 if self.trace {

@@ -45,6 +45,11 @@ impl CrashStore {
         Some(token)
     }
 
+    /// Another store with what is durable here now.
+    pub fn snapshot(&self) -> CrashStore {
+        CrashStore { live: self.durable.clone(), durable: self.durable.clone(), ..CrashStore::default() }
+    }
+
     /// Forgets what was not durable.
     pub fn crash(&mut self) {
         self.queue.clear();
@@ -153,7 +158,7 @@ impl ObjectStore for CrashStore {
     }
 
     fn level(&self) -> StorageLevel {
-        if self.old_format { StorageLevel::V1 } else { StorageLevel::V4 }
+        if self.old_format { StorageLevel::V1 } else { StorageLevel::V5 }
     }
 
     fn collections(&self) -> Vec<CollId> {
