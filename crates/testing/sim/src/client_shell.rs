@@ -157,7 +157,10 @@ impl World {
         let Some(op) = self.clients[c].ops.remove(&id.0) else { return };
         self.stats.ops += 1;
         let name = &op.name;
-        let checked = if op.write {
+        let checked = if self.is_object_forfeited(op.pool, name) {
+            self.oracle.forget(name);
+            Ok(())
+        } else if op.write {
             // In a full pool, deletions pass the writes that the client holds back.
             let passed =
                 |o: &&Op| o.write && o.name == *name && o.request_id < op.request_id && !self.work.large;

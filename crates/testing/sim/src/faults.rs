@@ -1,6 +1,7 @@
 //! The faults as they happen: each begins, lasts for a while, and is healed.
 
 use crate::clock::{MS, SEC};
+use crate::cruel::Presence;
 use crate::nemesis::{Heal, Kind};
 use crate::net::Node;
 use crate::world::{Ev, World};
@@ -22,6 +23,9 @@ impl World {
 
         let wait = self.nemesis.rng.below(self.nemesis.gap) + 100 * MS;
         self.after(wait, Ev::Fault);
+        if self.nemesis.paused {
+            return;
+        }
         self.maybe_change_compression();
 
         let kinds = self.nemesis.kinds.clone();
@@ -51,6 +55,7 @@ impl World {
                 // As soon as some client has been told that its write is safe.
                 _ => self.nemesis.ambush = Some((0..self.osds.len()).collect()),
             },
+            Kind::OsdStop if self.osds[i].presence == Presence::Hung => {}
             Kind::OsdStop => self.osd_event(i, OsdEvent::Shutdown),
             Kind::CutOsd => self.cut_osd(i),
             Kind::Island => {
@@ -236,6 +241,16 @@ impl World {
     pub fn heal_all(&mut self) {
         self.nemesis.running = false;
         self.trace.line(self.now, || "HEAL everything".to_owned());
+        self.heal_passing_faults();
+
+        // Also those that the monitor took out by itself.
+        self.nemesis.out.clear();
+        let ids: Vec<String> = (0..self.osds.len()).map(|i| format!("\"{i}\"")).collect();
+        self.command(format!(r#"{{"prefix":"osd in","ids":[{}]}}"#, ids.join(",")));
+    }
+
+    pub(crate) fn heal_passing_faults(&mut self) {
+        self.nemesis.ambush = None;
         self.net.blocked.clear();
         self.net.delay = (50_000, 300_000);
         self.net.spike_permille = 0;
@@ -244,12 +259,8 @@ impl World {
 
         for i in 0..self.osds.len() {
             self.osds[i].slow = 1;
+            self.osds[i].crash_in_steps = None;
             self.after(1, Ev::OsdStart(i));
         }
-
-        // Also those that the monitor took out by itself.
-        self.nemesis.out.clear();
-        let ids: Vec<String> = (0..self.osds.len()).map(|i| format!("\"{i}\"")).collect();
-        self.command(format!(r#"{{"prefix":"osd in","ids":[{}]}}"#, ids.join(",")));
     }
 }

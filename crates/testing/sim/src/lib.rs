@@ -7,6 +7,7 @@ pub mod client;
 pub mod client_shell;
 pub mod clock;
 mod compression;
+pub mod cruel;
 pub mod faults;
 pub mod guard;
 pub mod links;

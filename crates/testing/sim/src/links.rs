@@ -118,6 +118,12 @@ impl World {
             return;
         }
 
+        // The receiver would end the session, and get the same message in the next.
+        let is_between_osds = s.chan == Chan::Osd(osd_core::Net::Cluster);
+        if self.opts.cruel && is_between_osds && msg.front.len() > self.cruelty.bounds.front_bytes_max {
+            return self.fail(format!("a message is too large: {}", crate::show::message(&msg)));
+        }
+
         let d = &mut s.dirs[end];
         let at = (now + delay).max(d.last + 1);
         d.last = at;

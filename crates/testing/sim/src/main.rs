@@ -8,6 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::Instant;
 
+/// A run takes a quarter longer with glibc's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const USAGE: &str = "\
 usage: loligo-sim [--seeds N] [--start S] [--threads N] [--inject BUG] [--only FAULT] [--healthy] [--keep-going]
        loligo-sim --seed S [--trace] [--inject BUG] [--only FAULT] [--healthy]
@@ -20,7 +24,11 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  overtake-fetch, overwrite-shared-unit, stale-space-map, lose-references,
                  scrub-ignores-writes, repair-skips-members, fast-read-passes-queue,
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy,
-                 no-undo, undo-dropped-early, undo-forgets-data, longest-shard-log-wins, delta-forgets-old-data
+                 no-undo, undo-dropped-early, undo-forgets-data, longest-shard-log-wins, delta-forgets-old-data;
+                 with --cruel: peered-counts-as-started, lost-osd-vouches, new-disk-vouches, gap-counts-as-idle,
+                 skips-kept-maps, purges-while-unfound, waits-for-dead-stand-in, drops-held-messages,
+                 shortest-shard-log-wins, trim-without-primary
+--cruel          faults last, an operator acts meanwhile, and all bounds are small
 --only FAULT     only this kind of fault, named as in the summary
 --erasure        the pools are erasure coded, with a profile that the seed draws
 --resize         PGs split and merge in every run, not only in a third of them
@@ -74,6 +82,7 @@ fn parse() -> Result<Args, String> {
                 a.opts.only = Some(known.ok_or(format!("--only {name:?}: not known"))?);
             }
             "--erasure" => a.opts.erasure = true,
+            "--cruel" => a.opts.cruel = true,
             "--resize" => a.opts.resize = true,
             "--upgrade" => a.opts.upgrade = true,
             "--long-absence" => a.opts.long_absence = true,
@@ -261,7 +270,8 @@ fn main() -> ExitCode {
         println!("\nseed {} FAILED at {:.6} virtual s: {what}", o.seed, o.virtual_secs);
         let pools = if args.opts.erasure { " --erasure" } else { "" };
         let load = if args.opts.thin_image { " --thin-image" } else { "" };
-        println!("\nreplay: cargo xtask sim{pools}{load} --seed {} --trace", o.seed);
+        let cruel = if args.opts.cruel { " --cruel" } else { "" };
+        println!("\nreplay: cargo xtask sim{cruel}{pools}{load} --seed {} --trace", o.seed);
     }
 
     println!(

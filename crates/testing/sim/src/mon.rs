@@ -61,6 +61,8 @@ pub struct MonNode {
     pub commands: std::collections::VecDeque<String>,
     /// The command that was sent and not answered.
     pub pending_command: Option<(u64, String)>,
+    /// The last result of each command.
+    pub(crate) answers: BTreeMap<String, i32>,
     pub(crate) next_token: u64,
 }
 
@@ -102,6 +104,7 @@ impl MonNode {
             config,
             commands: Default::default(),
             pending_command: None,
+            answers: BTreeMap::new(),
             next_token: 1,
         }
     }

@@ -4,7 +4,7 @@
 use crate::clock::{MS, SEC};
 use crate::mon::{mgr_address, mon_address};
 use crate::net::{Chan, End, Listener, Node, Sid, address};
-use crate::world::{Ev, World};
+use crate::world::{Ev, Inject, World};
 use mon_core::{Batch, MemberReport, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
 use std::collections::BTreeMap;
 use types::{AddrVec, EntityName, OsdId};
@@ -21,10 +21,14 @@ impl World {
         self.mon.inc += 1;
 
         let inc = self.mon.inc;
-        let core = match MonCore::new(self.mon.config.clone(), self.mon.disk.clone(), self.mon.env.clone()) {
-            Ok(c) => c,
-            Err(e) => return self.fail(format!("the monitor does not start: {e}")),
-        };
+        let mut core =
+            match MonCore::new(self.mon.config.clone(), self.mon.disk.clone(), self.mon.env.clone()) {
+                Ok(c) => c,
+                Err(e) => return self.fail(format!("the monitor does not start: {e}")),
+            };
+        if let Some(Inject::Mon(bug)) = self.opts.inject {
+            core.plant(bug);
+        }
         self.mon.core = Some(core);
 
         let end = End { node: Node::Mon, inc };
@@ -99,7 +103,10 @@ impl World {
         let now = self.utime();
         self.mon.env.now.set(now);
         let Some(core) = self.mon.core.as_mut() else { return };
-        for e in core.handle(now, event) {
+        let effects = core.handle(now, event);
+        self.note_osdmap();
+
+        for e in effects {
             self.mon_effect(e);
         }
     }
@@ -179,6 +186,14 @@ impl World {
 
     fn command_answered(&mut self, token: u64, ret: i32, outs: &str) {
         let Some((_, command)) = self.mon.pending_command.take_if(|(t, _)| *t == token) else { return };
+        self.trace.line(self.now, || format!("operator is answered: {ret} {outs}"));
+
+        // Beside faults that last, any command may come at the wrong time.
+        if self.opts.cruel {
+            self.mon.answers.insert(command, ret);
+            return self.next_command();
+        }
+
         // EEXIST: the command was asked again after a crash.
         // A single step of `pg_num` may come too late: the manager takes steps, too.
         // EAGAIN: the primary that is to scrub has just gone.

@@ -1,12 +1,13 @@
 //! What goes wrong, drawn from the seed: each run picks some kinds of faults and repeats them at random
 //! times.
 //!
-//! Limits, so that data must survive: a disk never loses what it has synced, and every OSD comes back in the
-//! end.
+//! These faults pass: a disk never loses what it has synced, and every OSD comes back. [`crate::cruel`] adds
+//! those that last.
 
 use crate::clock::SEC;
 use crate::net::Node;
-use crate::tight::is_tight;
+use crate::tight::is_tight_run;
+use crate::world::Options;
 use pg::PgConfig;
 use rng::Rng;
 use std::collections::BTreeMap;
@@ -116,6 +117,8 @@ pub struct Nemesis {
     pub(crate) gap: u64,
     /// Faults happen.
     pub running: bool,
+    /// None happens for a while.
+    pub(crate) paused: bool,
     /// How long, from the first request on.
     pub lasts: u64,
     /// Heartbeat grace in seconds.
@@ -131,7 +134,7 @@ pub struct Nemesis {
 
 impl Nemesis {
     /// Drawn from the seed, or of the one kind that is asked for; nothing goes wrong in a healthy run.
-    pub fn new(seed: u64, healthy: bool, only: Option<Kind>) -> Nemesis {
+    pub fn new(seed: u64, opts: &Options) -> Nemesis {
         let mut rng = Rng::stream(seed, 4);
         let some = *rng.pick(&[250, 400, 700]);
         let mut kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|_| rng.chance(some)).collect();
@@ -139,16 +142,17 @@ impl Nemesis {
             kinds.push(Kind::OsdPower);
         }
 
-        if seed % 16 == 5 {
+        if seed % 16 == 5 && !opts.cruel {
             // Where no OSD fails, objects may rot that clients write.
             kinds = vec![Kind::SlowDisk, Kind::Rot];
         }
 
-        if let Some(k) = only {
+        if let Some(k) = opts.only {
             kinds = vec![k];
         }
 
-        if healthy {
+        // Passing faults would seldom leave a cruel run the peace in which maps are trimmed.
+        if opts.healthy || (opts.cruel && rng.chance(500)) {
             kinds.clear();
         }
 
@@ -156,10 +160,15 @@ impl Nemesis {
             kinds,
             gap: *rng.pick(&[3 * SEC, 6 * SEC, 12 * SEC]),
             running: false,
+            paused: false,
             lasts: rng.range(20, 60) * SEC,
             grace_secs: *rng.pick(&[3, 4, 6]),
             // On a disk of a few MiB long logs would leave no space for anything else.
-            log_entries: (*rng.pick(&[10, 40, 500, 500])).min(if is_tight(seed) { 40 } else { 500 }),
+            log_entries: (*rng.pick(&[10, 40, 500, 500])).min(if is_tight_run(seed, opts) {
+                40
+            } else {
+                500
+            }),
             out_after_secs: *rng.pick(&[8, 600, 600]),
             chunk: *rng.pick(&[8 << 10, 1 << 20]),
             ambush: None,

@@ -90,6 +90,11 @@ impl Oracle {
         })
     }
 
+    /// Drops an object's history. None of its open requests may be answered here afterwards.
+    pub fn forget(&mut self, name: &str) {
+        self.objects.remove(name);
+    }
+
     /// Unanswered writes of an object.
     pub fn writes_open(&self, name: &str) -> usize {
         self.objects

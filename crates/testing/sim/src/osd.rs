@@ -1,8 +1,10 @@
 //! An OSD in the simulation: the real core on the real store on a device that forgets, with the shell's part
 //! played here.
 
+use crate::cruel::Presence;
 use crate::net::Sid;
 use crate::twins::Twins;
+use crate::world::Ev;
 use levels::StorageLevel;
 use objstore::{
     CollId, CommitToken, CompressionPolicy, ExtentRead, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage,
@@ -35,6 +37,9 @@ pub struct OsdNode {
     pub crash_in_steps: Option<u32>,
     /// Disk times are multiplied by this.
     pub slow: u64,
+    pub presence: Presence,
+    /// The events that wait while the process hangs.
+    pub deferred: Vec<Ev>,
 }
 
 /// A lane of disk work.

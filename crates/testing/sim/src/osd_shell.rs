@@ -1,6 +1,7 @@
 //! The OSD's shell in the simulation: starts and ends processes, carries out effects, runs the disk.
 
 use crate::clock::{MS, SEC, US};
+use crate::cruel::Presence;
 use crate::mon::mon_address;
 use crate::net::{Chan, End, Listener, Node, Sid, address};
 use crate::osd::{LaneWork, OsdNode, OsdRun, TapStore};
@@ -49,6 +50,8 @@ impl OsdNode {
             power_off: false,
             crash_in_steps: None,
             slow: 1,
+            presence: Presence::Present,
+            deferred: Vec::new(),
         }
     }
 }
@@ -79,9 +82,9 @@ fn event_kind(event: &OsdEvent) -> &'static str {
 }
 
 impl World {
-    /// Starts an OSD's process; nothing when it runs.
+    /// Starts an OSD's process; nothing when it runs, or must stay away.
     pub fn start_osd(&mut self, i: usize) {
-        if self.osds[i].run.is_some() {
+        if self.osds[i].run.is_some() || self.osds[i].presence != Presence::Present {
             return;
         }
 
@@ -141,6 +144,9 @@ impl World {
         cfg.pg = self.nemesis.pg_config();
         cfg.pacing = self.pacing();
         cfg.scrub = crate::scrubs::config(self.seed);
+        if self.opts.cruel {
+            self.cruelty.bounds.apply(&mut cfg);
+        }
         cfg.pg.planted = match self.opts.inject {
             Some(Inject::SplitForgetsRequests) => Some(pg::Planted::SplitForgetsRequests),
             Some(Inject::SplitForgetsMissing) => Some(pg::Planted::SplitForgetsMissing),
@@ -158,8 +164,8 @@ impl World {
             Some(Inject::OvertakeFetch) => Some(pg::Planted::OvertakeFetch),
             Some(Inject::FastReadPassesQueue) => Some(pg::Planted::FastReadPassesQueue),
             Some(Inject::LogsIgnoreSpace) => Some(pg::Planted::LogsIgnoreSpace),
-            Some(Inject::Shards(bug)) => Some(bug),
-            Some(Inject::AckBeforeSync | Inject::Store(_)) | None => None,
+            Some(Inject::Shards(bug) | Inject::Safeguard(bug)) => Some(bug),
+            Some(Inject::AckBeforeSync | Inject::Mon(_) | Inject::Store(_)) | None => None,
         };
 
         let mut rng = Rng::stream(self.rng.next_u64(), 7);
@@ -206,6 +212,8 @@ impl World {
     pub fn crash_osd(&mut self, i: usize, power: bool) {
         let inc = self.osds[i].inc;
         let crash_seed = self.rng.next_u64();
+        self.note_crash(i);
+
         let node = &mut self.osds[i];
         if node.run.take().is_none() {
             return;

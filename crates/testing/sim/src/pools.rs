@@ -5,6 +5,11 @@ use crate::world::World;
 use ec::Profile;
 
 impl World {
+    pub(crate) fn place_in_crush(&mut self, osd: usize) {
+        let place = format!(r#""id":{osd},"weight":1.0,"args":["host=h{osd}","root=default"]"#);
+        self.command(format!(r#"{{"prefix":"osd crush create-or-move",{place}}}"#));
+    }
+
     pub(crate) fn create_pool(&mut self, name: &str, pg_num: u32) {
         let create =
             format!(r#""prefix":"osd pool create","pool":"{name}","pg_num":{pg_num},"pgp_num":{pg_num}"#);

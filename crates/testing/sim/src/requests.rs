@@ -73,11 +73,14 @@ impl World {
         }
 
         self.after(wait, Ev::ClientNext(c));
+        if self.work.paused {
+            return;
+        }
         if self.work.rng.chance(300) && self.delete_for_space(c) {
             return;
         }
 
-        if self.clients[c].depth() >= self.work.depth {
+        if self.is_at_depth(c) {
             return self.read_behind_cut(c);
         }
         if self.work.snaps_on && self.work.rng.chance(15) && self.clients[c].pool_ops.is_empty() {
@@ -116,6 +119,17 @@ impl World {
         self.maybe_plain_read(c, pool, &name, None);
         self.submit_write(c, pool, name.clone());
         self.maybe_plain_read(c, pool, &name, None);
+    }
+
+    /// In a cruel run some PG is often down. The requests that wait for it must not starve the other PGs.
+    fn is_at_depth(&self, c: usize) -> bool {
+        let client = &self.clients[c];
+        if !self.opts.cruel {
+            return client.depth() >= self.work.depth;
+        }
+
+        let recent = client.ops.values().filter(|op| op.since + 2 * SEC > self.now);
+        recent.count() >= self.work.depth || client.ops.len() >= 60
     }
 
     /// A client whose requests hang because it is cut off from some goes on to read where it still reaches
@@ -230,7 +244,7 @@ impl World {
         self.client_submit(c, op, Ask { snap, ..request });
     }
 
-    fn snap_next(&mut self, c: usize) {
+    pub(crate) fn snap_next(&mut self, c: usize) {
         // Snapshot ids belong to a pool; the same ids are used in all of ours, so only with one pool.
         let [pool] = self.work.pools[..] else { return };
         if self.work.snaps.len() > 3 {

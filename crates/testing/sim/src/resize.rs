@@ -20,7 +20,7 @@ const EPOCHS_KEPT: usize = 500;
 /// The operator's plans for `pg_num`.
 pub struct Resizer {
     rng: Rng,
-    enabled: bool,
+    pub(crate) enabled: bool,
     /// The run ends with [`World::long_absence`].
     absence: bool,
     /// The maps of that absence are trimmed before it ends.
@@ -45,7 +45,7 @@ impl Resizer {
 
         let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
         // A disk of a few MiB has no space for the many maps of a resize.
-        let enabled = ((drawn || needed) && !crate::tight::is_tight(seed)) || opts.resize;
+        let enabled = ((drawn || needed) && !crate::tight::is_tight_run(seed, opts)) || opts.resize;
         let gap = (enabled && rng.chance(20)) || opts.long_absence;
         let absence = gap || (enabled && Rng::stream(seed, 51).chance(200));
         Resizer { enabled, absence, gap, rng, pg_nums: BTreeMap::new() }
@@ -65,7 +65,10 @@ impl World {
         if !self.work.running {
             return;
         }
-        if self.nemesis.running && self.resizer.rng.chance(250) {
+        if self.work.paused {
+            return self.plan_resize();
+        }
+        if self.nemesis.running && !self.nemesis.paused && self.resizer.rng.chance(250) {
             // A client hears no answers, so it will send writes again that were done before the change.
             let client = Node::Client(self.resizer.rng.below(self.clients.len() as u64) as usize);
             self.block_for_a_while((0..self.osds.len()).map(|i| (Node::Osd(i), client)).collect());
@@ -99,7 +102,8 @@ impl World {
     /// In a settled cluster: an OSD is away while pools are resized, and in some runs until the monitor has
     /// trimmed these maps. Then it returns. False when this run has no such phase.
     pub(crate) fn long_absence(&mut self) -> bool {
-        if !self.resizer.absence || self.osds.len() <= self.redundancy.size || self.work.large {
+        let has_spare_osd = self.osds.len() > self.redundancy.size;
+        if !self.resizer.absence || !has_spare_osd || self.work.large || self.opts.cruel {
             return false;
         }
 
@@ -177,7 +181,7 @@ impl World {
         }
 
         let rng = &mut self.resizer.rng;
-        if !stepped || !self.nemesis.running || !rng.chance(200) {
+        if !stepped || !self.nemesis.running || self.nemesis.paused || !rng.chance(200) {
             return;
         }
 

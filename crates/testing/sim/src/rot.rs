@@ -51,6 +51,14 @@ impl Rot {
         !self.copies.is_empty() || !self.pages.is_empty()
     }
 
+    pub(crate) fn has_struck_osd(&self, osd: usize) -> bool {
+        self.copies.values().any(|osds| osds.contains(&(osd as i32)))
+    }
+
+    pub(crate) fn note_copy(&mut self, name: &str, osd: usize) {
+        self.copies.entry(name.to_owned()).or_default().insert(osd as i32);
+    }
+
     /// True for a log line about a copy that has rotted.
     pub fn explains(&self, line: &str) -> bool {
         let names = |name: &str, osd| {
@@ -92,7 +100,8 @@ impl World {
             return;
         }
 
-        let is_calm = self.nemesis.kinds.iter().all(|kind| matches!(kind, Kind::Rot | Kind::SlowDisk));
+        let is_mild = |kind: &Kind| matches!(kind, Kind::Rot | Kind::SlowDisk);
+        let is_calm = !self.opts.cruel && self.nemesis.kinds.iter().all(is_mild);
         for _ in 0..self.rot.rng.range(1, 4) {
             let n = self.rot.rng.below(COLD_OBJECTS);
             let (pool, name) = if is_calm && n > 0 { self.work.object() } else { self.cold_object(n) };
@@ -129,18 +138,24 @@ impl World {
         let name_bytes = Bytes::copy_from_slice(name.as_bytes());
         let oid = HObject { name: name_bytes, pool, hash: raw.seed, snap: SnapId::HEAD, ..HObject::MIN };
         let members: Vec<pg::Member> = pg::members(pgid, &placed.acting).collect();
+
+        // The map may not know yet that a member's disk is gone.
+        if members.iter().any(|member| !self.osds[member.osd.0 as usize].presence.has_disk()) {
+            return None;
+        }
+
         for _ in 0..self.rot.rng.range(1, 2) {
             let pg::Member { osd, shard } = *self.rot.rng.pick(&members);
             let rotten = self.rot.copies.get(name);
             let is_spared =
                 |other: &pg::Member| other.osd != osd && rotten.is_none_or(|r| !r.contains(&other.osd.0));
-            let is_affordable = match self.redundancy.profile {
-                // A rotten shard may have left the acting set, and come back.
-                Some(_) => {
-                    rotten.into_iter().flatten().filter(|other| **other != osd.0).count()
-                        < self.redundancy.spare()
-                }
-                None => members.iter().any(is_spared),
+
+            // A rotten copy may have left the acting set, and come back.
+            let is_affordable = if self.redundancy.profile.is_some() || self.opts.cruel {
+                let others = rotten.into_iter().flatten().filter(|other| **other != osd.0);
+                others.count() < self.redundancy.spare()
+            } else {
+                members.iter().any(is_spared)
             };
             let in_data = is_affordable && self.rot.rng.chance(750);
             self.flip(osd.0 as usize, (CollId::Pg(SpgId { shard, ..pgid }), oid.clone()), name, in_data);
@@ -171,7 +186,7 @@ impl World {
         self.trace.line(self.now, || format!("FAULT {what}: {name} on osd.{osd}, at {unit}"));
 
         if in_data {
-            self.rot.copies.entry(name.to_owned()).or_default().insert(osd as i32);
+            self.rot.note_copy(name, osd);
         } else {
             let bytes = self.unit_bytes(osd, unit);
             // A second flip of the same bit has healed it.

@@ -3,6 +3,7 @@
 
 use crate::client::Client;
 use crate::clock::{MS, SEC};
+use crate::cruel::Presence;
 use crate::world::{Ev, Options, Stats, World};
 use messages::OsdFlags;
 use objstore::{CollId, ObjectStore, StoreError};
@@ -66,8 +67,11 @@ impl World {
         }
 
         self.plan_resize();
-        let end = self.now + self.nemesis.lasts;
-        self.run_until(end, |_| false);
+        if self.opts.cruel {
+            self.be_cruel();
+        } else {
+            self.run_until(self.now + self.nemesis.lasts, |_| false);
+        }
         if self.violation.is_some() {
             return;
         }
@@ -92,8 +96,13 @@ impl World {
             return self.unsettled();
         }
 
+        if self.opts.cruel {
+            self.check_rest();
+            self.check_space();
+        }
+
         self.check_collections();
-        if self.rot.has_struck() {
+        if self.rot.has_struck() && !self.has_forfeits() {
             self.repair_all();
             self.check_pages_healed();
         }
@@ -121,14 +130,14 @@ impl World {
         }
 
         for i in 0..n {
-            self.command(format!(
-                r#"{{"prefix":"osd crush create-or-move","id":{i},"weight":1.0,"args":["host=h{i}","root=default"]}}"#
-            ));
+            self.place_in_crush(i);
         }
 
-        let pools = self.rng.range(1, 3);
+        // With few PGs, all of them are well more often, and the monitor trims.
+        let pools = if self.opts.cruel { *self.rng.pick(&[1, 1, 1, 2]) } else { self.rng.range(1, 3) };
+        let pg_nums = if self.opts.cruel { [1, 1, 2, 4] } else { [1, 2, 4, 8] };
         for p in 0..pools {
-            let pg_num = *self.rng.pick(&[1, 2, 4, 8]);
+            let pg_num = *self.rng.pick(&pg_nums);
             self.create_pool(&format!("p{p}"), pg_num);
         }
 
@@ -162,12 +171,13 @@ impl World {
             return false;
         }
 
-        for o in &self.osds {
+        let present = self.osds.iter().filter(|o| o.presence == Presence::Present);
+        for o in present.clone() {
             let Some(r) = &o.run else { return false };
             if r.core.map().epoch != newest || !r.store.store.is_idle() {
                 return false;
             }
-            if r.core.map().num_up() != self.osds.len() {
+            if r.core.map().num_up() != present.clone().count() {
                 return false;
             }
         }
@@ -224,7 +234,7 @@ impl World {
         self.fail(format!("not settled {} s after everything was healed\n{why}", HEALING / SEC));
     }
 
-    fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let mut out = String::new();
         match self.mon.core.as_ref() {
             None => out += "mon is down\n",
@@ -246,7 +256,7 @@ impl World {
 
         for (i, o) in self.osds.iter().enumerate() {
             match &o.run {
-                None => out += &format!("osd.{i} is down\n"),
+                None => out += &format!("osd.{i} is down: {:?}\n", o.presence),
                 Some(r) => {
                     let fs = r.store.statfs();
                     out += &format!(
@@ -347,6 +357,8 @@ impl World {
                 self.submit_read(c, pool, format!("o{o}"), *snap, (0, 0), any);
             }
         }
+
+        self.read_extra_objects();
 
         let deadline = self.now + 60 * SEC;
         if !self.run_until(deadline, |w| w.clients.iter().all(|c| c.ops.is_empty())) {

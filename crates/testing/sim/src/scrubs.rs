@@ -34,7 +34,7 @@ impl World {
         self.stats.repairs += u64::from(line.ends_with(" : repaired"));
         let is_finding =
             line.contains(" soid ") || line.contains("stat mismatch") || line.contains("lacks its shard");
-        if is_finding && !self.rot.explains(line) {
+        if is_finding && !self.rot.explains(line) && !self.has_forfeits() {
             self.fail(format!("osd.{osd} reports damage that nobody has done: {line}"));
         }
     }

@@ -2,7 +2,8 @@
 
 use crate::clock::MS;
 use crate::model::Act;
-use crate::tight::is_tight;
+use crate::tight::is_tight_run;
+use crate::world::Options;
 use bytes::Bytes;
 use rng::Rng;
 use types::PoolId;
@@ -28,6 +29,8 @@ pub struct Workload {
     pub pools: Vec<PoolId>,
     /// Clients make requests.
     pub running: bool,
+    /// They make none for a while.
+    pub(crate) paused: bool,
     /// Some objects are so large that small disks fill up.
     pub large: bool,
     /// The pools are compressed. Some writes are longer then, and some have noise.
@@ -46,21 +49,25 @@ pub struct Workload {
 
 impl Workload {
     /// Drawn from the seed.
-    pub fn new(seed: u64, is_erasure: bool) -> Workload {
+    pub fn new(seed: u64, opts: &Options, is_erasure: bool) -> Workload {
         let mut rng = Rng::stream(seed, 3);
-        let large = is_tight(seed);
+        let large = is_tight_run(seed, opts);
+
+        // A cruel run is long, and its faults matter more than its requests.
+        let slowdown = if opts.cruel { 5 } else { 1 };
         Workload {
             next_id: 0,
             objects: rng.range(8, 40) + if large { 24 } else { 0 },
             large,
-            compresses: compresses(seed),
+            compresses: compresses(seed) && (!opts.cruel || seed.is_multiple_of(4)),
             is_erasure,
             depth: rng.range(1, 6) as usize,
-            think: *rng.pick(&[60 * MS, 150 * MS, 400 * MS]),
+            think: *rng.pick(&[60 * MS, 150 * MS, 400 * MS]) * slowdown,
             pools: Vec::new(),
             running: false,
+            paused: false,
             // Snapshots keep what is deleted.
-            snaps_on: rng.chance(600) && !is_tight(seed),
+            snaps_on: rng.chance(600) && !large,
             snaps: Vec::new(),
             snap_seq: 0,
             coming: None,

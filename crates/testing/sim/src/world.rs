@@ -5,6 +5,7 @@
 
 use crate::client::Client;
 use crate::clock::{MS, SEC, US};
+use crate::cruel::Cruelty;
 use crate::mon::MonNode;
 use crate::nemesis::{Nemesis, Upgrade};
 use crate::net::{Net, Node, Sid};
@@ -43,6 +44,8 @@ pub struct Options {
     pub erasure: bool,
     /// On small disks, a client deletes thousands of absent objects after the faults.
     pub thin_image: bool,
+    /// Faults last, an operator acts meanwhile, and bounds are small ([`crate::cruel`]).
+    pub cruel: bool,
     /// No faults at all.
     pub healthy: bool,
     /// Only this kind of fault.
@@ -88,13 +91,17 @@ pub enum Inject {
     LogsIgnoreSpace,
     /// A bug of erasure coded pools. The run has such pools.
     Shards(pg::Planted),
+    /// A safeguard of the OSDs is left out. Only cruel runs find that.
+    Safeguard(pg::Planted),
+    /// The same in the monitor.
+    Mon(mon_core::Planted),
     /// A bug of the store.
     Store(store_core::Planted),
 }
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 25] = [
+    pub const ALL: [(&'static str, Inject); 35] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -117,6 +124,16 @@ impl Inject {
         ("undo-forgets-data", Inject::Shards(pg::Planted::UndoForgetsData)),
         ("longest-shard-log-wins", Inject::Shards(pg::Planted::LongestShardLogWins)),
         ("delta-forgets-old-data", Inject::Shards(pg::Planted::DeltaForgetsOldData)),
+        ("peered-counts-as-started", Inject::Safeguard(pg::Planted::PeeredCountsAsStarted)),
+        ("lost-osd-vouches", Inject::Safeguard(pg::Planted::LostOsdVouches)),
+        ("new-disk-vouches", Inject::Safeguard(pg::Planted::NewDiskVouches)),
+        ("gap-counts-as-idle", Inject::Safeguard(pg::Planted::GapCountsAsIdle)),
+        ("skips-kept-maps", Inject::Safeguard(pg::Planted::SkipsKeptMaps)),
+        ("purges-while-unfound", Inject::Safeguard(pg::Planted::PurgesWhileUnfound)),
+        ("waits-for-dead-stand-in", Inject::Safeguard(pg::Planted::WaitsForDeadStandIn)),
+        ("drops-held-messages", Inject::Safeguard(pg::Planted::DropsHeldMessages)),
+        ("shortest-shard-log-wins", Inject::Safeguard(pg::Planted::ShortestShardLogWins)),
+        ("trim-without-primary", Inject::Mon(mon_core::Planted::TrimWithoutPrimary)),
         ("overwrite-shared-unit", Inject::Store(store_core::Planted::OverwriteSharedUnit)),
         ("stale-space-map", Inject::Store(store_core::Planted::StaleSpaceMap)),
         ("lose-references", Inject::Store(store_core::Planted::LoseReferences)),
@@ -238,6 +255,8 @@ pub struct World {
     pub nemesis: Nemesis,
     /// Bits that have flipped.
     pub rot: crate::rot::Rot,
+    /// The faults that last.
+    pub cruelty: Cruelty,
     /// Counters.
     pub stats: Stats,
     pub fsid: Fsid,
@@ -249,7 +268,7 @@ impl World {
     /// A cluster that has not started, drawn from the seed.
     pub fn new(seed: u64, opts: Options) -> World {
         let mut rng = Rng::stream(seed, 1);
-        let nemesis = Nemesis::new(seed, opts.healthy, opts.only);
+        let nemesis = Nemesis::new(seed, &opts);
         let mut net = Net::default();
         net.delay = *rng.pick(&[(30 * US, 100 * US), (50 * US, 500 * US), (200 * US, 3 * MS)]);
         net.spike_permille = *rng.pick(&[0, 1, 5, 20]);
@@ -260,11 +279,18 @@ impl World {
         let redundancy =
             Redundancy::new(seed, opts.erasure || matches!(opts.inject, Some(Inject::Shards(_))));
         let is_erasure = redundancy.profile.is_some();
-        let osds = redundancy.size + rng.range(0, if is_erasure { 2 } else { 4 }) as usize;
+        let spare_osds = u64::from(opts.cruel) + rng.below(if is_erasure { 2 } else { 4 });
+        let osds = redundancy.size + spare_osds as usize;
 
         let is_ordinary = !opts.healthy && opts.only.is_none() && opts.inject.is_none() && !is_erasure;
         let upgrade = Upgrade::new(seed, is_ordinary, opts.upgrade);
         let level = if upgrade.enabled { StorageLevel::V1 } else { StorageLevel::NEWEST };
+
+        let cruelty = Cruelty::new(seed, osds, level);
+        let mut mon_options = nemesis.mon_options();
+        if opts.cruel {
+            mon_options.extend(cruelty.bounds.mon_options());
+        }
 
         let trace = Trace::new(opts.trace, opts.keep);
         World {
@@ -274,23 +300,28 @@ impl World {
             trace,
             net,
             osds: (0..osds)
-                .map(|i| OsdNode::new(i, fsid, crate::tight::disk_bytes(seed, i), &mut rng))
+                .map(|i| OsdNode::new(i, fsid, crate::tight::disk_bytes(seed, &opts, i), &mut rng))
                 .collect(),
-            mon: MonNode::new(seed, fsid, level, nemesis.mon_options()),
+            mon: MonNode::new(seed, fsid, level, mon_options),
             clients: Vec::new(),
             oracle: Oracle::default(),
-            work: Workload::new(seed, is_erasure),
+            work: Workload::new(seed, &opts, is_erasure),
             redundancy,
             upgrade,
             resizer: crate::resize::Resizer::new(seed, &opts),
             nemesis,
             rot: crate::rot::Rot::new(seed),
+            cruelty,
             stats: Stats::default(),
             fsid,
             violation: None,
             rng,
             opts,
         }
+    }
+
+    pub(crate) fn disk_bytes(&self, osd: usize) -> u64 {
+        crate::tight::disk_bytes(self.seed, &self.opts, osd)
     }
 
     /// The clock as processes see it.
@@ -337,7 +368,9 @@ impl World {
                 return until(self);
             };
             self.now = at;
-            self.happen(ev);
+            if let Some(ev) = self.defer_if_hung(ev) {
+                self.happen(ev);
+            }
         }
     }
 

@@ -1,0 +1,229 @@
+//! OSDs that stay away, hang, or never return.
+
+use crate::clock::{MS, SEC};
+use crate::net::Node;
+use crate::world::{Ev, World};
+use osd_core::OsdEvent;
+
+/// The lasting state of an OSD. A present one may still be down for some seconds, by a passing fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    Present,
+    /// Nobody starts it. Its disk is sound.
+    Away,
+    /// Its process stands still.
+    Hung,
+    /// Its disk is gone for good.
+    Dead,
+    /// It is dead, and the map has forgotten it.
+    Purged,
+}
+
+impl Presence {
+    pub fn has_disk(self) -> bool {
+        !matches!(self, Presence::Dead | Presence::Purged)
+    }
+}
+
+impl World {
+    /// False unless the OSD was present.
+    fn begin_absence(&mut self, osd: usize, presence: Presence) -> bool {
+        if self.osds[osd].presence != Presence::Present {
+            return false;
+        }
+
+        self.osds[osd].presence = presence;
+        self.cruelty.absent.push(osd);
+        true
+    }
+
+    pub(super) fn crash_for_long(&mut self, osd: usize) -> bool {
+        if !self.begin_absence(osd, Presence::Away) {
+            return false;
+        }
+
+        let loses_power = self.cruelty.rng.chance(400);
+        self.crash_osd(osd, loses_power);
+        self.maybe_mark_out(osd);
+        true
+    }
+
+    pub(super) fn stop_for_long(&mut self, osd: usize) -> bool {
+        if self.osds[osd].presence != Presence::Present {
+            return false;
+        }
+
+        self.maybe_mark_out(osd);
+        let pause = self.cruelty.rng.below(10 * MS);
+        self.wait(pause);
+
+        self.begin_absence(osd, Presence::Away);
+        self.osd_event(osd, OsdEvent::Shutdown);
+        true
+    }
+
+    fn maybe_mark_out(&mut self, osd: usize) {
+        if self.cruelty.rng.chance(self.cruelty.out_permille) {
+            self.order_for_osd("osd out", osd);
+        }
+    }
+
+    /// All hosts lose power. Some boot at once, in any order, and the others stay off.
+    pub(super) fn blackout(&mut self) -> bool {
+        for osd in 0..self.osds.len() {
+            self.begin_absence(osd, Presence::Away);
+            self.crash_osd(osd, true);
+        }
+        self.crash_mon();
+
+        let wait = self.cruelty.rng.below(2 * SEC);
+        self.after(wait, Ev::MonStart);
+        for _ in 0..self.cruelty.rng.range(1, self.osds.len() as u64) {
+            let pause = self.cruelty.rng.below(2 * SEC);
+            self.wait(pause);
+            self.return_some_osd();
+        }
+
+        for osd in self.cruelty.absent.clone() {
+            self.maybe_mark_out(osd);
+        }
+        true
+    }
+
+    pub(super) fn hang_for_long(&mut self, osd: usize) -> bool {
+        let hangs = self.hang(osd);
+        if hangs {
+            self.maybe_mark_out(osd);
+        }
+        hangs
+    }
+
+    fn hang(&mut self, osd: usize) -> bool {
+        if self.osds[osd].run.is_none() || !self.begin_absence(osd, Presence::Hung) {
+            return false;
+        }
+
+        // The monitor may give up its session meanwhile, and with it the maps that were on their way.
+        let session = self.osds[osd].run.as_ref().and_then(|run| run.mon);
+        if let Some(session) = session.filter(|_| self.cruelty.rng.chance(600)) {
+            self.after(SEC, Ev::Break(session));
+        }
+        true
+    }
+
+    /// An OSD hangs during some further steps, and mostly wakes before it is marked down.
+    pub(super) fn falter(&mut self, osd: usize) -> bool {
+        if !self.hang(osd) {
+            return false;
+        }
+
+        for _ in 0..self.cruelty.rng.range(1, 5) {
+            let other = self.draw_osd();
+            self.take_any_step(other);
+            let pause = self.cruelty.rng.below(300 * MS);
+            self.wait(pause);
+        }
+
+        if self.osds[osd].presence == Presence::Hung {
+            self.end_absence(osd);
+        }
+        true
+    }
+
+    /// Keeps an event of a hung process until that wakes. Gives any other event back.
+    pub(crate) fn defer_if_hung(&mut self, ev: Ev) -> Option<Ev> {
+        let ends = |sid| self.net.sessions.get(sid).map_or([Node::Mon; 2], |s| s.ends.map(|end| end.node));
+        let nodes = match &ev {
+            Ev::Handshake(sid) => ends(sid),
+            Ev::Arrive(sid, dir) => [ends(sid)[1 - dir]; 2],
+            Ev::EndOf(sid, end) => [ends(sid)[*end]; 2],
+            Ev::OsdTick(osd, _)
+            | Ev::OsdIo(osd, ..)
+            | Ev::OsdRead(osd, ..)
+            | Ev::OsdCompressed(osd, ..)
+            | Ev::OsdMonLink(osd, _)
+            | Ev::OsdMgrLink(osd, _)
+            | Ev::OsdRebound(osd, ..) => [Node::Osd(*osd); 2],
+            _ => return Some(ev),
+        };
+
+        for node in nodes {
+            if let Node::Osd(osd) = node
+                && self.osds[osd].presence == Presence::Hung
+            {
+                self.osds[osd].deferred.push(ev);
+                return None;
+            }
+        }
+        Some(ev)
+    }
+
+    /// A process that wakes finds its sockets and timers ready in any order.
+    fn release_deferred(&mut self, osd: usize) {
+        for ev in std::mem::take(&mut self.osds[osd].deferred) {
+            let wait = self.cruelty.rng.below(5 * MS);
+            self.after(wait, ev);
+        }
+    }
+
+    /// To be called before an OSD's process ends.
+    pub(crate) fn note_crash(&mut self, osd: usize) {
+        self.remember_copies(osd);
+        if self.osds[osd].presence == Presence::Hung {
+            self.osds[osd].presence = Presence::Away;
+            self.release_deferred(osd);
+        }
+    }
+
+    /// Often the OSD that has been absent longest, since it knows least.
+    pub(super) fn return_some_osd(&mut self) -> bool {
+        let Some(longest) = self.cruelty.absent.first().copied() else { return false };
+        let any = *self.cruelty.rng.pick(&self.cruelty.absent);
+        let osd = if self.cruelty.rng.chance(400) { longest } else { any };
+        self.end_absence(osd);
+
+        if self.cruelty.rng.chance(500) {
+            self.order_for_osd("osd in", osd);
+        }
+        true
+    }
+
+    fn end_absence(&mut self, osd: usize) {
+        self.trace.line(self.now, || format!("osd.{osd} returns"));
+        self.cruelty.absent.retain(|other| *other != osd);
+        self.osds[osd].presence = Presence::Present;
+        self.release_deferred(osd);
+        self.start_osd(osd);
+    }
+
+    pub(super) fn disk_dies(&mut self, osd: usize) -> bool {
+        if !self.osds[osd].presence.has_disk() || !self.may_lose(osd) {
+            return false;
+        }
+
+        self.destroy_disk(osd);
+        true
+    }
+
+    pub(super) fn destroy_disk(&mut self, osd: usize) {
+        self.trace.line(self.now, || format!("the disk of osd.{osd} is gone"));
+        let loses_power = self.cruelty.rng.chance(300);
+        self.crash_osd(osd, loses_power);
+        self.osds[osd].presence = Presence::Dead;
+        self.cruelty.absent.retain(|other| *other != osd);
+    }
+
+    /// An OSD without a disk: any that has none, or else `candidate` if its disk can die now.
+    pub(super) fn dead_osd(&mut self, candidate: usize) -> Option<usize> {
+        let dead: Vec<usize> = (0..self.osds.len()).filter(|i| !self.osds[*i].presence.has_disk()).collect();
+        if dead.is_empty() {
+            return self.disk_dies(candidate).then_some(candidate);
+        }
+        Some(*self.cruelty.rng.pick(&dead))
+    }
+
+    /// True for an OSD whose process can answer.
+    pub(super) fn runs(&self, osd: usize) -> bool {
+        self.osds[osd].presence == Presence::Present && self.osds[osd].run.is_some()
+    }
+}
