@@ -74,7 +74,9 @@ impl OsdCore {
         op: &ClientOp,
         store: &mut dyn ObjectStore,
     ) -> bool {
-        if pgid.shard != ShardId::NO_SHARD && self.map.pg_exists(pgid.pg) {
+        // The client's map may have a PG that ours has not yet.
+        let may_exist = self.map.pg_exists(pgid.pg) || op.epoch > self.map.epoch;
+        if pgid.shard != ShardId::NO_SHARD && may_exist {
             self.backoffs.named_shards.entry(op.session).or_default().insert(pgid);
         }
         let Some(backoff) = self.backoffs.sent.get(&(op.session, pgid.pg)) else { return false };

@@ -116,6 +116,11 @@ impl World {
             config.in_place_units_per_sec = 2;
         }
 
+        // A clone copies the units that are still in memory. That would blur the check of recovered space.
+        if self.opts.cruel && self.cruelty.has_image() {
+            config.big_write_bytes = 8 << 10;
+        }
+
         let store = match Store::open(Box::new(node.dev.clone()), config) {
             Ok(s) => s,
             Err(e) => return self.fail(format!("osd.{i}: the store does not open after a crash: {e}")),

@@ -1,7 +1,7 @@
 //! The pace of background jobs: small limits for each seed, and the check that OSDs keep them.
 
 use crate::world::World;
-use pg::Pacing;
+use pg::{Pacing, PgState};
 use rng::Rng;
 use std::time::Duration;
 
@@ -52,7 +52,9 @@ impl World {
             }
             let removals = core.pgs().filter(|pg| pg.is_being_removed());
             out.extend(removals.map(|pg| format!("osd.{i} still removes pg {}", pg.pgid())));
-            let undoable = core.pgs().filter(|pg| pg.undo_records() > 0);
+
+            // A stray keeps its records, and stays while its PG is inconsistent.
+            let undoable = core.pgs().filter(|pg| pg.undo_records() > 0 && pg.state() != PgState::Stray);
             out.extend(undoable.map(|pg| format!("osd.{i} still has undo records in pg {}", pg.pgid())));
         }
 

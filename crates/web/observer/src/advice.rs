@@ -17,6 +17,10 @@ pub fn advice(code: &str) -> &'static str {
         "MON_DISK_BIG" => {
             "Monitors keep old maps while PGs are not clean. Mend those, and the store shrinks."
         }
+        "MON_CHANGE_TOO_LARGE" => {
+            "One of the monitors' regular jobs has stopped. `ceph health detail` names it, and the manual's \
+             page on troubleshooting has the remedy."
+        }
         "MON_SLOW" => "Check the monitor's disk and network. Give it a disk that no OSD keeps busy.",
         "MGR_DOWN" => "Start a manager. Data is served without one, but statistics stand still.",
         "AUTH_BAD_CAPS" => "Give the named user valid caps by `ceph auth caps USER CAPS`.",
@@ -24,6 +28,10 @@ pub fn advice(code: &str) -> &'static str {
             "Read the OSD's log, and start it again. If its disk has failed: `loligo deploy osd replace ID \
              HOST:DISK`. An OSD that stays down is marked out, and its data is copied to others if they can \
              take it."
+        }
+        "PG_LOG_HOLE" => {
+            "The OSD has mended this by itself. Check the named PG with `ceph pg deep-scrub PG`, keep the \
+             OSD's log for a report, and restart the OSD to end the warning."
         }
         "OSD_FULL" | "POOL_FULL" => {
             "Writes wait. Delete data, or add OSDs. If a pool has reached its quota: `ceph osd pool \

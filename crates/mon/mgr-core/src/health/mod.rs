@@ -87,6 +87,7 @@ fn meaning(code: &str) -> &'static str {
         "BLUESTORE_NO_PER_PG_OMAP" => " reporting legacy (not per-pg) BlueStore omap",
         "BLUESTORE_NO_PER_POOL_OMAP" => " reporting legacy (not per-pool) BlueStore omap usage stats",
         "BLUESTORE_SPURIOUS_READ_ERRORS" => " have spurious read errors",
+        "PG_LOG_HOLE" => " have missed changes of a PG, and booted again to fetch them",
         _ => "",
     }
 }

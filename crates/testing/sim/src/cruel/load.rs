@@ -17,7 +17,7 @@ pub(super) const IMAGE_BLOCKS: u64 = 32;
 
 impl World {
     pub(super) fn write_extra_objects(&mut self) {
-        if self.cruelty.draws(Step::Snapshot) {
+        if self.cruelty.has_image() {
             let data = self.noise(IMAGE_BLOCKS * 4096);
             self.write_extra(0, self.work.pools[0], IMAGE, Act::WriteFull(data));
         }

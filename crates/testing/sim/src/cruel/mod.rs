@@ -155,6 +155,10 @@ impl Cruelty {
         }
     }
 
+    pub(crate) fn has_image(&self) -> bool {
+        self.draws(Step::Snapshot)
+    }
+
     fn draws(&self, step: Step) -> bool {
         self.steps.iter().any(|(drawn, _)| *drawn == step)
     }
@@ -239,7 +243,7 @@ impl World {
             Step::MinSize => self.change_min_size(),
             Step::Rule => self.change_rule(),
             Step::Flag => self.toggle_flag(),
-            Step::Repeer => self.repeer(),
+            Step::Repeer => self.repeer(osd),
             Step::StopIfOk => self.order_for_osd("osd ok-to-stop", osd) && self.stop_for_long(osd),
             Step::DestroyIfSafe => self.destroy_if_safe(osd),
         }

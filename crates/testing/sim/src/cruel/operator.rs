@@ -197,8 +197,12 @@ impl World {
         }
     }
 
-    pub(super) fn repeer(&mut self) -> bool {
+    /// Has a PG peer again, or lets any OSD lead it.
+    pub(super) fn repeer(&mut self, osd: usize) -> bool {
         let pg = self.draw_pg();
+        if self.cruelty.rng.chance(500) {
+            return self.order(format!(r#"{{"prefix":"osd primary-temp","pgid":"{pg}","id":"osd.{osd}"}}"#));
+        }
         self.order(format!(r#"{{"prefix":"pg repeer","pgid":"{pg}"}}"#))
     }
 
