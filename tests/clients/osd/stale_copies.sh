@@ -126,11 +126,7 @@ is_up_since() { ceph osd dump -f json | jq -e ".osds[] | select(.osd == $1) | .u
 frozen_osd_wakes_up() {
   local id frozen_at
   begin 6
-
-  # This pool makes all OSDs its peers, so it pings some that still run when it wakes.
-  new_pool everywhere 1 --size 6
   signal STOP "osd.$stale"
-  ceph osd pool rm everywhere everywhere --yes-i-really-really-mean-it
 
   # The monitor's restart ends the OSD's session, as a long cut of the network does.
   stop TERM mon.a
@@ -151,10 +147,10 @@ frozen_osd_wakes_up() {
   done
   ceph osd out "${copies[@]}"
 
-  # The monitor stands still for three seconds, so that a peer answers first.
+  # The monitor stands still for longer than the interval of pings, so that a peer answers first.
   signal STOP mon.a
   signal CONT "osd.$stale"
-  sleep 3
+  sleep 10
   signal CONT mon.a
 
   soon "osd.$stale does not boot" is_up_since "$stale" "$frozen_at"
