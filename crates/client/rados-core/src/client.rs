@@ -603,7 +603,9 @@ fn choose_target(
     let mut copies = osds.acting.iter().copied().filter(|o| *o != OsdId::NONE);
     if flags.has(OsdFlags::BALANCE_READS) {
         let copies: Vec<OsdId> = copies.collect();
-        return Some(*rng.pick(&copies));
+
+        // A `primary_temp` can name a primary for a PG that has no OSDs.
+        return Some(if copies.is_empty() { primary } else { *rng.pick(&copies) });
     }
 
     let wants_near = flags.has(OsdFlags::LOCALIZE_READS);

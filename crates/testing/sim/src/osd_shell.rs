@@ -82,6 +82,10 @@ fn event_kind(event: &OsdEvent) -> &'static str {
 }
 
 impl World {
+    pub(crate) fn has_hard_disk(&self, osd: usize) -> bool {
+        (osd as u64 + self.seed).is_multiple_of(3)
+    }
+
     /// Starts an OSD's process; nothing when it runs, or must stay away.
     pub fn start_osd(&mut self, i: usize) {
         if self.osds[i].run.is_some() || self.osds[i].presence != Presence::Present {
@@ -90,6 +94,7 @@ impl World {
 
         let now = self.utime();
         let mono = self.mono(i);
+        let has_hard_disk = self.has_hard_disk(i);
         let node = &mut self.osds[i];
         node.power_off = false;
         node.inc += 1;
@@ -103,8 +108,8 @@ impl World {
         let planted = if let Some(Inject::Store(bug)) = self.opts.inject { Some(bug) } else { None };
         let mut config = StoreConfig { planted, ..store_config() };
 
-        // Every third has a hard disk, and from its second start on flash for its index.
-        if (i as u64 + self.seed).is_multiple_of(3) {
+        // From its second start on, it has flash for its index.
+        if has_hard_disk {
             config = StoreConfig { in_place_units_max: 16, ..config.on_hard_disk() };
             if inc > 1 {
                 node.dev.grow_db(DATA_BYTES_MIN);

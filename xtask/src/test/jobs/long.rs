@@ -67,6 +67,8 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).of_crates("fuzz").built(),
         sim("sim", "--seeds 500", 400),
         sim("sim-erasure", "--erasure --seeds 500", 600),
+        sim("sim-cruel", "--cruel --seeds 500", 500),
+        sim("sim-cruel-erasure", "--cruel --erasure --seeds 300", 600),
         sim("sim-undo", "--inject undo-forgets-data", 60),
         sim("sim-shard-log", "--inject longest-shard-log-wins", 60),
         sim("sim-delta", "--inject delta-forgets-old-data", 20),

@@ -33,6 +33,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         build("build-tests", "cargo test --workspace --locked --tests --no-run", 150).after(&["build"]),
         Job::new("demo", "cloud", "xtask demo", 70, 0.7).running("cloud host").built().with_guests(),
         seeds("sim", "osd", "testing/sim", "xtask sim --seeds 4 --threads 1", 10).built(),
+        seeds("sim-cruel", "osd", "testing/sim", "xtask sim --cruel --seeds 4 --threads 1", 15).built(),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 8", 6).built(),
         seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3 --seeds 15", 6).built(),
         torture("torture", "osd", "xtask torture --short", 55, 1.0).built(),

@@ -128,6 +128,16 @@ fn requests_to_an_erasure_coded_pool_follow_the_primarys_shard() {
 }
 
 #[test]
+fn a_balanced_read_goes_to_a_temporary_primary_of_a_pg_without_osds() {
+    let mut without_osds = map(1, &[]);
+    Arc::make_mut(&mut without_osds.primary_temp).insert(PgId::new(POOL.0, 0), OsdId(2));
+
+    let mut t = Test::new(&without_osds);
+    t.submit(1, OsdFlags::READ | OsdFlags::BALANCE_READS);
+    assert_eq!(t.last(), OsdId(2));
+}
+
+#[test]
 fn requests_follow_the_primary_and_keep_their_number() {
     let mut t = Test::new(&map(1, &[0, 1]));
     t.submit(1, OsdFlags::WRITE);

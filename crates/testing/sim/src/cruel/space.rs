@@ -19,7 +19,10 @@ impl World {
 
         let locator = ObjectLocator::pool(self.work.pools[0]);
         let Some(pg) = self.osdmap().object_to_pg(&locator, IMAGE.as_bytes()) else { return };
-        let members = self.acting_members(self.osdmap(), pg);
+
+        // A hard disk moves scattered units through memory, where a client's next clone copies them.
+        let mut members = self.acting_members(self.osdmap(), pg);
+        members.retain(|member| !self.has_hard_disk(member.osd.0 as usize));
         let units: Vec<usize> = members.into_iter().map(|member| self.units_of_image(pg, member)).collect();
 
         // A copy that was never recovered has the image once, and a unit for each later write.
