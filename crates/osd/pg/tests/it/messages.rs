@@ -44,6 +44,7 @@ fn all() -> Vec<PgMsg> {
         PgMsg::Notify(Notify {
             info: info.clone(),
             past_intervals: vec![Default::default()],
+            undo_limit: EVersion::ZERO,
             rests: RemainingLeases(vec![RemainingLease {
                 osd: OsdId(3),
                 epoch: Epoch(7),

@@ -4,6 +4,7 @@ use crate::clock::{MS, SEC};
 use crate::net::Node;
 use crate::world::{Ev, World};
 use osd_core::OsdEvent;
+use types::PgId;
 
 /// The lasting state of an OSD. A present one may still be down for some seconds, by a passing fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +89,24 @@ impl World {
             self.maybe_mark_out(osd);
         }
         true
+    }
+
+    /// The OSDs that act for a PG fail together, or one after the other.
+    pub(super) fn rack_fails(&mut self) -> bool {
+        let pg = self.draw_pg();
+        let longest_pause = *self.cruelty.rng.pick(&[MS, SEC]);
+        let members = self.acting_members(self.osdmap(), pg);
+        for member in &members {
+            self.begin_absence(member.osd.0 as usize, Presence::Away);
+            self.crash_osd(member.osd.0 as usize, false);
+            let pause = self.cruelty.rng.below(longest_pause);
+            self.wait(pause);
+        }
+
+        for member in &members {
+            self.maybe_mark_out(member.osd.0 as usize);
+        }
+        !members.is_empty()
     }
 
     pub(super) fn hang_for_long(&mut self, osd: usize) -> bool {
@@ -175,11 +194,8 @@ impl World {
         }
     }
 
-    /// Often the OSD that has been absent longest, since it knows least.
     pub(super) fn return_some_osd(&mut self) -> bool {
-        let Some(longest) = self.cruelty.absent.first().copied() else { return false };
-        let any = *self.cruelty.rng.pick(&self.cruelty.absent);
-        let osd = if self.cruelty.rng.chance(400) { longest } else { any };
+        let Some(osd) = self.draw_returning_osd() else { return false };
         self.end_absence(osd);
 
         if self.cruelty.rng.chance(500) {
@@ -188,7 +204,28 @@ impl World {
         true
     }
 
-    fn end_absence(&mut self, osd: usize) {
+    fn draw_returning_osd(&mut self) -> Option<usize> {
+        let is_unguarded = |pg: PgId| {
+            let current = self.current_copies(pg).map(|current| current.members).unwrap_or_default();
+            !current.is_empty() && !current.iter().any(|member| self.runs(member.osd.0 as usize))
+        };
+        let is_worst_time = self.pgs().into_iter().any(is_unguarded);
+
+        let cruelty = &mut self.cruelty;
+        let (longest, others) = cruelty.absent.split_first()?;
+        let permille = match (cruelty.has_sleeper, is_worst_time) {
+            (true, true) => 800,
+            (true, false) => 100,
+            (false, _) if others.is_empty() => 1000,
+            (false, _) => 400,
+        };
+        if cruelty.rng.chance(permille) {
+            return Some(*longest);
+        }
+        (!others.is_empty()).then(|| *cruelty.rng.pick(others))
+    }
+
+    pub(super) fn end_absence(&mut self, osd: usize) {
         self.trace.line(self.now, || format!("osd.{osd} returns"));
         self.cruelty.absent.retain(|other| *other != osd);
         self.osds[osd].presence = Presence::Present;

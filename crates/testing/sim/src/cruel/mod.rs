@@ -38,6 +38,7 @@ enum Step {
     Falter,
     Return,
     Blackout,
+    RackFails,
     DiskDies,
     DiskForgets,
     AllCopiesRot,
@@ -62,13 +63,14 @@ enum Step {
 }
 
 /// Each step with its name in the summary, and with its weight in the runs that have it.
-const STEPS: [(Step, &str, u64); 27] = [
+const STEPS: [(Step, &str, u64); 28] = [
     (Step::Crash, "osd crashed for long", 8),
     (Step::Stop, "osd stopped for long", 6),
     (Step::Hang, "osd hung", 5),
     (Step::Falter, "osd hung briefly", 3),
     (Step::Return, "osd returned", 14),
     (Step::Blackout, "blackout", 4),
+    (Step::RackFails, "all acting osds failed", 6),
     (Step::DiskDies, "disk died", 4),
     (Step::DiskForgets, "disk forgot writes", 2),
     (Step::AllCopiesRot, "all acting copies rotted", 4),
@@ -110,6 +112,8 @@ pub struct Cruelty {
     out_permille: u64,
     /// With so many OSDs absent, mostly one returns before the next leaves. So PGs become clean between faults.
     absent_max: usize,
+    /// The OSD that has been absent longest mostly returns when no current copy runs, which is the worst time.
+    has_sleeper: bool,
     forfeits: Vec<Forfeit>,
     /// Every map so far, whatever the monitor has trimmed.
     maps: Vec<OsdMap>,
@@ -130,10 +134,12 @@ impl Cruelty {
         let mut rng = Rng::stream(seed, 80);
 
         // A run with few kinds of steps repeats them often enough to reach deep states.
-        let share = *rng.pick(&[350, 500, 800]);
+        let share = *rng.pick(&[350, 500, 700]);
         let mut steps = Vec::new();
         for (step, name, weight) in STEPS {
-            if step == Step::Return || rng.chance(share) {
+            // Stale copies and old maps are the stuff of most histories, so those steps are in most runs.
+            let is_common = matches!(step, Step::Crash | Step::Hang | Step::RackFails | Step::ManyEpochs);
+            if step == Step::Return || rng.chance(if is_common { 750 } else { share }) {
                 steps.extend((0..weight).map(|_| (step, name)));
             }
         }
@@ -144,6 +150,7 @@ impl Cruelty {
             has_disasters: rng.chance(120),
             out_permille: *rng.pick(&[0, 500, 900]),
             absent_max: *rng.pick(&[1, 2, 3, osds]),
+            has_sleeper: rng.chance(600),
             forfeits: Vec::new(),
             maps: Vec::new(),
             stored_copies: vec![Vec::new(); osds],
@@ -225,6 +232,7 @@ impl World {
             Step::Falter => self.falter(osd),
             Step::Return => self.return_some_osd(),
             Step::Blackout => self.blackout(),
+            Step::RackFails => self.rack_fails(),
             Step::DiskDies => self.disk_dies(osd),
             Step::DiskForgets => self.disk_forgets(osd),
             Step::AllCopiesRot => self.rot_all_acting_copies(),
@@ -249,9 +257,13 @@ impl World {
         }
     }
 
-    /// Mostly an OSD that acts for some PG.
+    /// Mostly an OSD that acts for some PG, or one that has just left.
     fn draw_osd(&mut self) -> usize {
         let any = self.cruelty.rng.below(self.osds.len() as u64) as usize;
+        if let Some(absent) = self.cruelty.absent.last().filter(|_| self.cruelty.rng.chance(250)) {
+            return *absent;
+        }
+
         let pg = self.draw_pg();
         let acting = self.acting_members(self.osdmap(), pg);
         if acting.is_empty() || self.cruelty.rng.chance(300) {

@@ -26,7 +26,9 @@ impl World {
         self.heal_passing_faults();
         self.unset_flags();
 
-        while self.return_some_osd() {
+        while !self.cruelty.absent.is_empty() {
+            let osd = *self.cruelty.rng.pick(&self.cruelty.absent);
+            self.end_absence(osd);
             let pause = self.cruelty.rng.below(SEC);
             self.wait(pause);
         }
