@@ -22,7 +22,6 @@ use types::{EntityType, HObject, PgId, ShardId, SpgId};
 
 /// Blocked requests may hold a quarter of the throttle's bytes, and of its 10,000 messages.
 const THROTTLE_SHARE: u64 = 4;
-const BLOCKED_OPS_MAX: usize = 2500;
 /// They may hold more for so long, so that usual peering causes no backoff.
 const PATIENCE_SECS: u32 = 3;
 
@@ -108,7 +107,8 @@ impl OsdCore {
         let mut ops: usize = blocked.iter().map(|(_, requests)| requests.ops).sum();
         let mut bytes: u64 = blocked.iter().map(|(_, requests)| requests.bytes).sum();
         let bytes_max = self.cfg.client_bytes_max / THROTTLE_SHARE;
-        let is_over_limit = |ops: usize, bytes: u64| ops > BLOCKED_OPS_MAX || bytes > bytes_max;
+        let ops_max = self.cfg.waiting_ops_max / THROTTLE_SHARE as usize;
+        let is_over_limit = |ops: usize, bytes: u64| ops > ops_max || bytes > bytes_max;
 
         if !is_over_limit(ops, bytes) {
             self.backoffs.secs_over_limit = 0;
@@ -138,13 +138,20 @@ impl OsdCore {
 
     fn blocked_requests(&self) -> Vec<((SessionId, SpgId), Blocked)> {
         let mut blocked: BTreeMap<(SessionId, SpgId), Blocked> = BTreeMap::new();
-        for (pgid, slot) in &self.pgs {
-            for op in slot.pg.blocked_ops().filter(|op| self.takes_backoffs(op.session)) {
-                let requests = blocked.entry((op.session, *pgid)).or_default();
+        let mut count = |pgid: SpgId, op: &ClientOp| {
+            if self.takes_backoffs(op.session) {
+                let requests = blocked.entry((op.session, pgid)).or_default();
                 requests.ops += 1;
                 requests.bytes += op.ops.iter().map(|sub_op| sub_op.data.len() as u64).sum::<u64>();
                 requests.heads.insert(op.oid.head());
             }
+        };
+
+        for (pgid, slot) in &self.pgs {
+            slot.pg.blocked_ops().for_each(|op| count(*pgid, op));
+        }
+        for waiting in self.waiting.iter().filter(|waiting| !waiting.awaits_map()) {
+            count(waiting.pgid, &waiting.op);
         }
 
         blocked.into_iter().collect()
@@ -194,8 +201,10 @@ impl OsdCore {
 
     fn end_backoffs(&mut self) {
         for ((session, pg), backoff) in std::mem::take(&mut self.backoffs.sent) {
-            let slot = self.pgs.get(&self.shard_for(pg));
-            let is_blocked = slot.is_some_and(|slot| backoff.heads.iter().any(|head| slot.pg.blocks(head)));
+            let is_blocked = match self.pgs.get(&self.shard_for(pg)) {
+                Some(slot) => backoff.heads.iter().any(|head| slot.pg.blocks(head)),
+                None => self.map.pg_exists(pg) && self.map.acting_primary(pg) == Some(self.cfg.whoami),
+            };
 
             if is_blocked || !backoff.is_acknowledged {
                 self.backoffs.sent.insert((session, pg), backoff);

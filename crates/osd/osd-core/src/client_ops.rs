@@ -257,13 +257,18 @@ impl OsdCore {
     ) {
         // The newest sending of an op is the one to answer.
         self.waiting.retain(|w| w.op.session != op.session || w.op.tid != op.tid);
-        if self.waiting.len() >= self.cfg.waiting_ops_max {
+
+        // Ops that wait for their PG get backoffs instead. Their clients would send them again on each new
+        // session, and no request for another PG would be answered.
+        let for_map = || self.waiting.iter().filter(|w| w.awaits_map());
+        if epoch > Epoch(0)
+            && for_map().count() >= self.cfg.waiting_ops_max
+            && let Some(oldest) = for_map().next().map(|w| w.op.session)
+        {
             self.log(LogLevel::Warn, "too many ops wait for a map: the oldest one's session ends".to_owned());
-            if let Some(w) = self.waiting.pop_front() {
-                self.close_session(w.op.session, store);
-                if w.op.session == op.session {
-                    return;
-                }
+            self.close_session(oldest, store);
+            if oldest == op.session {
+                return;
             }
         }
 

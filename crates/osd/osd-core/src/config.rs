@@ -70,7 +70,7 @@ pub struct OsdConfig {
     pub map_message_max: usize,
     /// So many maps stay beyond those that are needed, so that slow peers and clients get incrementals.
     pub map_margin: u32,
-    /// Ops that wait for a map or a PG, per OSD.
+    /// Ops that wait for a map, per OSD. A quarter as many may wait for PGs before backoffs begin.
     pub waiting_ops_max: usize,
     /// `osd_client_message_size_cap`: the bytes of requests that the shell's throttle admits.
     pub client_bytes_max: u64,

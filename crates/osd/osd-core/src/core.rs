@@ -64,6 +64,13 @@ pub(crate) struct WaitingOp {
     pub since: Utime,
 }
 
+impl WaitingOp {
+    /// False if it waits for its PG. That lasts as long as all the PG's copies are down.
+    pub fn awaits_map(&self) -> bool {
+        self.epoch > Epoch(0)
+    }
+}
+
 /// The way that a client's op has taken.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OpPath {

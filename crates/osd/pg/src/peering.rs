@@ -559,6 +559,10 @@ impl Pg {
             return;
         }
 
+        if planted!(self.cfg, KeepOldIncarnation) && !unreachable.is_empty() {
+            return self.get_log(ctx);
+        }
+
         // A replica whose history does not meet ours needs backfill. Its info does not show that, so it must
         // store it, by an activation. Otherwise each second interval would take it back into the acting set.
         for peer in unreachable {

@@ -120,10 +120,10 @@ fn a_whole_stray_that_comes_late_lets_the_pg_serve() {
 fn no_pg_waits_for_the_log_of_a_stray_that_has_died() {
     let mut hits = 0;
     for seed in 0..4 * SEEDS {
-        // osd.3 is backfilled below `min_size`, so it has the log and was in no interval that served.
+        // osd.0 is recovered below `min_size`, so it has the log and was in no interval that served.
         let mut sim = clean_cluster(seed, Opts { osds: 6, min_size: 3, ..Opts::default() });
         sim.write_many(5);
-        for placement in [[0, 3].as_slice(), &[4, 5]] {
+        for placement in [[1, 2, 3].as_slice(), &[1, 0], &[4, 5]] {
             sim.come_to_rest();
             sim.place_on(placement);
         }
@@ -132,7 +132,7 @@ fn no_pg_waits_for_the_log_of_a_stray_that_has_died() {
             |sim: &Sim| sim.nodes[4].pg.as_ref().is_some_and(|pg| pg.state() == PgState::GetLog);
         sim.run_until("asked for a log", asks_for_log);
         let source = sim.primary().status().blocked_by[0];
-        hits += usize::from(source == OsdId(3));
+        hits += usize::from(source == OsdId(0));
         sim.kill(source.0 as usize);
         sim.come_to_rest();
         assert_eq!(sim.primary().state(), PgState::Active, "seed {seed}");

@@ -87,7 +87,10 @@ fn a_write_is_refused_if_no_message_could_carry_it_or_its_object() {
 #[test]
 #[should_panic(expected = "the message Activate is too large for osd.2")]
 fn a_log_that_no_message_can_carry_is_reported() {
-    let bounds = |config: &mut PgConfig| config.front_bytes_max = 4000;
+    let bounds = |config: &mut PgConfig| {
+        config.front_bytes_max = 4000;
+        config.data_bytes_max = 4000;
+    };
     let mut sim = Sim::empty(Opts { bounds, ..Opts::default() });
     (0..100).for_each(|_| sim.change("x", 0, write(0, vec![1])));
 
