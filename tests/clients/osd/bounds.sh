@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# More changes than a PG holds back, and more omap than a message carries, are neither dropped nor stuck.
+# Thousands of changes or waiting requests, and more omap than a message carries, are neither dropped nor stuck.
 # CASES names some of the histories.
 # limit-seconds: 400
 # loligo-only
@@ -44,4 +44,24 @@ large_omap_values_move() {
   workload check-large-values data 64
 }
 
-run_cases replica_lags_by_thousands_of_deletions large_omap_values_move
+# More requests wait for one PG than its OSD's throttle admits.
+flood_of_an_inactive_pg() {
+  local primary replica flood
+  cluster_up --osds 3
+  new_pool other 8
+  new_pool data 1
+  ceph osd pool set data min_size 3
+  read -r primary _ replica < <(acting data)
+  kill_osds "$replica"
+  wait_for_pgs undersized
+
+  workload ordered-appends data 12000 &
+  flood=$!
+  soon "no client is backed off" grep -q 'is backed off' "$D/log/osd.$primary.log"
+  workload small-writes other 100
+
+  ceph osd pool set data min_size 2
+  wait "$flood"
+}
+
+run_cases replica_lags_by_thousands_of_deletions large_omap_values_move flood_of_an_inactive_pg

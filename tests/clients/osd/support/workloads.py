@@ -63,6 +63,16 @@ def deletions_past_a_frozen_replica(pool, count, replica_pid):
     finish(requests)
 
 
+def ordered_appends(pool, count):
+    """Sends all at once. Each must run once, and in its turn."""
+    records = [b"%08d" % number for number in range(count)]
+    finish([pool.aio_append("object", record) for record in records])
+
+    expected = b"".join(records)
+    is_in_order = pool.read("object", len(expected) + 1) == expected
+    assert is_in_order, "appends are lost, repeated or out of order"
+
+
 def large_value(number):
     return bytes([number]) * 1_100_000
 
@@ -112,6 +122,7 @@ WORKLOADS = [
     epochs,
     removed_snapshots,
     deletions_past_a_frozen_replica,
+    ordered_appends,
     write_large_values,
     check_large_values,
     compressible_images,
