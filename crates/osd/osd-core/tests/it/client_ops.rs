@@ -18,7 +18,7 @@ use types::osdmap::{OsdMap, state};
 use types::pool::{PgPool, PoolSnapInfo, flag};
 use types::{
     AddrType, AddrVec, EntityAddr, EntityName, EntityType, Epoch, ObjectLocator, OsdId, PgId, PoolId,
-    SnapContext, SnapId, Utime,
+    SnapContext, SnapId, SpgId, Utime,
 };
 
 /// The pool of the sources of copies. osd.1 leads it.
@@ -408,6 +408,32 @@ fn requests_for_an_inactive_pg_give_the_throttle_back() {
 
     osd.acknowledge(&block);
     osd.assert_unblocked(block);
+}
+
+#[test]
+fn requests_for_a_pg_without_a_running_copy_give_the_throttle_back() {
+    let mut osd = Osd::new();
+    let absent = SpgId::replicated(PgId::new(SOURCE_POOL.0, 0));
+    let mut map = OsdMap::clone(osd.core.map());
+    map.epoch = map.epoch.next();
+    Arc::make_mut(&mut map.pg_temp).insert(absent.pg, vec![OsdId(0)]);
+    osd.take_map(&map);
+
+    let mut waiting = MOsdOp { pgid: absent, ..write(osd.epoch(), "waits") };
+    waiting.locator.pool = SOURCE_POOL;
+    for tid in 10..10 + THROTTLE_MESSAGES / 3 {
+        assert_eq!(osd.run(tid, &waiting), None);
+    }
+
+    osd.pass_seconds(5);
+    assert_eq!(osd.held.len(), 0);
+    let block = osd.backoffs.remove(0);
+    assert_eq!((block.op, block.pgid), (backoff_op::BLOCK, absent));
+
+    // The backoff lasts as long as the PG is absent.
+    osd.acknowledge(&block);
+    osd.pass_seconds(2);
+    assert_eq!(osd.backoffs, []);
 }
 
 #[test]

@@ -179,7 +179,11 @@ impl World {
             self.change_min_size();
         }
 
-        let mut osd = 0;
+        let mut osd = self.draw_osd();
+        if self.cruelty.has_sleeper && self.cruelty.rng.chance(500) {
+            self.hang_for_long(osd);
+        }
+
         let mut is_at_once = false;
         for _ in 0..self.cruelty.rng.range(20, 50) {
             // Steps that come at once mostly hit the same OSD.
@@ -192,6 +196,10 @@ impl World {
             let longest = if is_at_once { 30 * MS } else { 4 * SEC };
             let pause = self.cruelty.rng.below(longest);
             self.wait(pause);
+
+            if self.cruelty.draws(Step::DeclareLost) && self.unblock_some_pg() {
+                self.count("osd lost for a pg that is down");
+            }
 
             let permille = if self.seems_stuck() { 600 } else { 80 };
             if !is_at_once && self.cruelty.rng.chance(permille) {

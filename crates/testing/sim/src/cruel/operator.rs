@@ -5,6 +5,7 @@ use crate::clock::{MS, SEC};
 use crate::nemesis::Kind;
 use crate::osd::OsdNode;
 use crate::world::World;
+use pg::PgState;
 use types::osdmap::flag;
 use types::{OsdId, PoolId};
 
@@ -74,6 +75,20 @@ impl World {
             }
             None => self.dead_osd(candidate).is_some_and(|osd| self.order_final("osd lost", osd)),
         }
+    }
+
+    /// Gives up one of the OSDs for which a PG waits that is `down`, if another has its data.
+    pub(super) fn unblock_some_pg(&mut self) -> bool {
+        let primaries = self.pgs().into_iter().filter_map(|pg| self.primary_of(pg));
+        let down = primaries.filter(|(_, primary)| primary.state() == PgState::Down);
+        let awaited: Vec<OsdId> = down.flat_map(|(_, primary)| primary.status().blocked_by).collect();
+        if awaited.is_empty() {
+            return false;
+        }
+
+        let osd = self.cruelty.rng.pick(&awaited).0 as usize;
+        let is_stopped = self.osds[osd].presence != Presence::Present && self.osds[osd].run.is_none();
+        is_stopped && self.is_monitor_idle() && self.may_lose(osd) && self.order_final("osd lost", osd)
     }
 
     /// True if no command waits, so that the next one takes effect at once.

@@ -45,13 +45,6 @@ fn erasure_coded_pools_serve_through_faults() {
 }
 
 #[test]
-fn requests_for_a_pg_without_a_running_copy_hold_up_no_other() {
-    let o = guard(84, Options { cruel: true, ..Options::default() });
-    assert_eq!(o.violation, None);
-    assert!(o.stats.faults.contains_key("all acting osds failed"), "{:?}", o.stats);
-}
-
-#[test]
 fn compressed_pools_serve_and_leave_long_writes_to_workers() {
     let seed =
         (1..100).find(|seed| sim::workload::compresses(*seed) && !sim::tight::is_tight(*seed)).unwrap();
