@@ -43,11 +43,19 @@ pub(super) fn prune(old: &OsdMap, next: &mut OsdMap) {
             && next.pg_to_up_acting_osds(*pg).is_some_and(|p| !p.acting.contains(o))
     };
 
+    // Two PGs merge only under one primary. Otherwise the merge would be announced and called off for ever.
+    let is_merging = |pg: &PgId| {
+        let seeds = next.pool(pg.pool).and_then(|p| p.pending_merge());
+        seeds.is_some_and(|(source, target)| pg.seed == source || pg.seed == target)
+    };
+
     let is_redundant = |pg: &PgId, o: &OsdId| without.acting_primary(*pg) == Some(*o);
     let dead: Vec<PgId> = next
         .primary_temp
         .iter()
-        .filter(|(pg, o)| gone(next, pg) || !up(next, **o) || is_redundant(pg, o) || has_no_shard(pg, o))
+        .filter(|(pg, o)| {
+            gone(next, pg) || !up(next, **o) || is_redundant(pg, o) || has_no_shard(pg, o) || is_merging(pg)
+        })
         .map(|(pg, _)| *pg)
         .collect();
 

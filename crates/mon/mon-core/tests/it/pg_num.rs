@@ -129,6 +129,21 @@ fn a_snapshot_that_only_the_target_had_purged_stays_in_the_queue() {
 }
 
 #[test]
+fn a_temporary_primary_of_a_merging_pg_is_removed() {
+    let mut m = Model::new(0, 5);
+    let pool = m.create("p", 8, 800);
+    m.run(json!({"prefix": "osd set-require-min-compat-client", "version": "luminous", "yes_i_really_mean_it": true}));
+
+    let replica = m.stat(PgId { pool, seed: 3 }).up[1];
+    m.run(json!({"prefix": "osd primary-temp", "pgid": format!("{pool}.3"), "id": format!("osd.{replica}")}));
+    assert_eq!(m.world.core.osdmap().primary_temp.len(), 1);
+
+    m.set("p", "pg_num", 7);
+    m.settle("p");
+    assert!(m.world.core.osdmap().primary_temp.is_empty());
+}
+
+#[test]
 fn upmaps_of_merging_pgs_are_removed() {
     let mut m = Model::new(0, 5);
     let pool = m.create("p", 8, 800);
