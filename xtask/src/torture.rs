@@ -27,6 +27,9 @@ const OSDS: usize = 3;
 const POOL: &str = "torture";
 /// Resident memory that an idle daemon of ours may have.
 const RSS_MAX_BYTES: u64 = 64 << 20;
+/// The part of it that is not code, for an unoptimized build. How much of that build's code is resident varies
+/// by over 10 MiB with the state of the page cache.
+const ANONYMOUS_MAX_BYTES: u64 = 40 << 20;
 /// In how long `loligo up` is to reach HEALTH_OK (reported, not enforced: machines differ).
 const UP_TARGET: Duration = Duration::from_secs(3);
 /// How long all PGs may take to become clean after the last daemon came back.
@@ -54,11 +57,14 @@ fn idle(c: &Cluster) -> anyhow::Result<()> {
         UP_TARGET.as_secs()
     );
 
-    let bound = RSS_MAX_BYTES + (Profile::Dev.unless_chosen()?.unoptimized_code_mib() << 20);
+    let is_optimized = Profile::Dev.unless_chosen()? != Profile::Dev;
+    let (field, bound) =
+        if is_optimized { ("VmRSS", RSS_MAX_BYTES) } else { ("RssAnon", ANONYMOUS_MAX_BYTES) };
+
     let mut over = Vec::new();
     for daemon in c.daemons() {
-        let bytes = procfs::rss_bytes(c.pid(&daemon)?)?;
-        println!("idle: {daemon:<6} {:6.1} MiB", bytes as f64 / f64::from(1 << 20));
+        let bytes = procfs::bytes(&format!("{}/status", c.pid(&daemon)?), field)?;
+        println!("idle: {daemon:<6} {field} {:6.1} MiB", bytes as f64 / f64::from(1 << 20));
         if bytes >= bound {
             over.push(daemon);
         }
