@@ -45,7 +45,8 @@ impl Pg {
                 }
             }
 
-            if accounted_for < self.backend.copies_to_read() {
+            let heard = accounted_for.max(self.copies_activated_since(interval));
+            if heard < self.backend.copies_to_read() {
                 prior.blocked_by.extend(may_return);
             }
         }
@@ -53,6 +54,20 @@ impl Pg {
         prior.probe.remove(&self.whoami);
         prior.probe.retain(|peer| self.map.is_up(peer.osd));
         prior
+    }
+
+    /// The positions that have a complete copy which was activated in `interval` or later, on whatever OSD.
+    /// An import brings such a copy to an OSD that was never a member.
+    fn copies_activated_since(&self, interval: &PastInterval) -> usize {
+        let own = (&self.whoami, &self.info);
+        let copies = self.primary.peer_info.iter().chain([own]);
+        let positions: BTreeSet<_> = copies
+            .filter(|(copy, _)| self.map.is_up(copy.osd))
+            .filter(|(_, info)| info.last_epoch_started >= interval.first && !info.is_incomplete())
+            .map(|(copy, _)| copy.shard)
+            .collect();
+
+        positions.len()
     }
 
     /// True if an operator has given up the OSD's data, and the OSD has not been up since.
