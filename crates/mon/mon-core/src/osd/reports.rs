@@ -101,6 +101,10 @@ impl Pending<'_> {
             if dead {
                 self.mark_dead(target);
             }
+
+            // A claim may have come after the pending map had its target down. If it stayed, each tick would
+            // make a map.
+            self.failures.forget(target);
         }
     }
 

@@ -1,8 +1,9 @@
 //! When an OSD that is down is also known to be dead: new primaries need not wait for its read leases then.
 
-use messages::{MOsdFailure, MOsdMarkMeDead, MOsdMarkMeDown, failure_flags};
+use messages::{MOsdFailure, MOsdFull, MOsdMarkMeDead, MOsdMarkMeDown, failure_flags};
 use mon_core::testing::World;
-use mon_core::{Role, SessionId};
+use mon_core::{MonEffect, MonEvent, Role, SessionId};
+use types::osdmap::state;
 use types::{Epoch, OsdId};
 
 const ONE: OsdId = OsdId(1);
@@ -94,6 +95,30 @@ fn a_report_from_before_an_osds_boot_is_ignored() {
 
     w.send(s[0], &late);
     assert_eq!(down_and_dead(&w), (false, false));
+}
+
+#[test]
+fn two_reports_that_wait_for_the_same_map_are_both_used_up() {
+    let (mut w, s) = cluster();
+    let nearfull = MOsdFull { state: state::NEARFULL, ..Default::default() };
+    let message = messages::Message::new(&nearfull, denc::Features(w.peer_features));
+    let effects = w.core.handle(w.now(), MonEvent::Message(s[0], message));
+    let in_flight = effects.into_iter().find_map(|effect| match effect {
+        MonEffect::Propose(proposal) => Some(proposal),
+        _ => None,
+    });
+
+    let m = failure(&w, failure_flags::IMMEDIATE);
+    w.send(s[0], &m);
+    w.send(s[2], &m);
+    w.event(MonEvent::Committed(in_flight.expect("a proposal")));
+    assert_eq!(down_and_dead(&w), (true, true));
+
+    let epoch = w.core.osdmap().epoch;
+    for _ in 0..10 {
+        w.advance(1);
+    }
+    assert_eq!(w.core.osdmap().epoch, epoch);
 }
 
 #[test]
