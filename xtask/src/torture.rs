@@ -27,8 +27,8 @@ const OSDS: usize = 3;
 const POOL: &str = "torture";
 /// Resident memory that an idle daemon of ours may have.
 const RSS_MAX_BYTES: u64 = 64 << 20;
-/// The part of it that is not code, for an unoptimized build. How much of that build's code is resident varies
-/// by over 10 MiB with the state of the page cache.
+/// The part of it that is not code, for an unoptimized build. How much of that build's code is resident
+/// varies by over 10 MiB with the state of the page cache.
 const ANONYMOUS_MAX_BYTES: u64 = 40 << 20;
 /// In how long `loligo up` is to reach HEALTH_OK (reported, not enforced: machines differ).
 const UP_TARGET: Duration = Duration::from_secs(3);

@@ -9,6 +9,7 @@
 //!   the dropped ones.
 //! - Where it is not certain that the client will resend, its session ends: then it resends everything.
 
+use crate::backoff_state::Backoff;
 use crate::core::OsdCore;
 use crate::event::{LogLevel, OsdEffect, SessionId};
 use denc::Features;
@@ -24,38 +25,6 @@ use types::{EntityType, HObject, PgId, ShardId, SpgId};
 const THROTTLE_SHARE: u64 = 4;
 /// They may hold more for so long, so that usual peering causes no backoff.
 const PATIENCE_SECS: u32 = 3;
-
-struct Backoff {
-    id: u64,
-    /// The PG as the client names it.
-    pgid: SpgId,
-    /// The objects of the blocked requests. The backoff lasts while the PG blocks one of them.
-    heads: BTreeSet<HObject>,
-    is_acknowledged: bool,
-}
-
-#[derive(Default)]
-pub(crate) struct Backoffs {
-    sent: BTreeMap<(SessionId, PgId), Backoff>,
-    /// The shards that each session has addressed. Linux goes on naming a shard that no longer leads.
-    named_shards: BTreeMap<SessionId, BTreeSet<SpgId>>,
-    last_id: u64,
-    secs_over_limit: u32,
-}
-
-impl Backoffs {
-    pub fn session_closed(&mut self, session: SessionId) {
-        self.sent.retain(|(of, _), _| *of != session);
-        self.named_shards.remove(&session);
-    }
-
-    /// The id under which all of a session's requests have named the PG, if there is only one.
-    fn clients_pgid(&self, session: SessionId, pg: PgId) -> Option<SpgId> {
-        let mut named = self.named_shards.get(&session).into_iter().flatten().filter(|pgid| pgid.pg == pg);
-        let first = named.next().copied().unwrap_or(SpgId::replicated(pg));
-        named.next().is_none().then_some(first)
-    }
-}
 
 /// The blocked requests of one session in one PG.
 #[derive(Default)]

@@ -131,7 +131,7 @@ pub struct OsdCore {
     pub(crate) next_token: u64,
     pub(crate) waiting: VecDeque<WaitingOp>,
     pub(crate) cold_reads: BTreeMap<ReadId, ColdRead>,
-    /// Peers' messages for PGs that we do not have, until a newer map came. Nobody would repeat a dropped one.
+    /// Peers' messages for PGs that we do not have, until a newer map came. Nobody repeats a dropped one.
     pub(crate) held: VecDeque<(OsdId, pg::PgMessage)>,
     /// Acknowledgements that this event made due: those for one OSD leave as one message.
     pub(crate) acks: BTreeMap<OsdId, Vec<pg::PgAck>>,
@@ -160,7 +160,7 @@ pub struct OsdCore {
     pub(crate) markings: BTreeMap<SpgId, (SessionId, u64)>,
     pub(crate) tracker: OpTracker,
     pub(crate) copies: crate::copies::Copies,
-    pub(crate) backoffs: crate::backoffs::Backoffs,
+    pub(crate) backoffs: crate::backoff_state::Backoffs,
     pub(crate) random: Box<dyn FnMut() -> u64>,
     pub(crate) mon: MonState,
     pub(crate) mgr: MgrState,
@@ -317,7 +317,7 @@ impl OsdCore {
             markings: BTreeMap::new(),
             tracker: OpTracker::default(),
             copies: crate::copies::Copies::default(),
-            backoffs: crate::backoffs::Backoffs::default(),
+            backoffs: crate::backoff_state::Backoffs::default(),
             random,
             mon: MonState::default(),
             mgr: MgrState::default(),

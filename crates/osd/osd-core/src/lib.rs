@@ -5,6 +5,7 @@
 //! shell (program `osd`, or `sim`) owns sockets, tickets, devices and the clock. The decisions are those of
 //! Ceph's `OSD.cc`.
 
+mod backoff_state;
 mod backoffs;
 mod bench;
 mod boot;

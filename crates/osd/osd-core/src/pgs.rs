@@ -199,7 +199,8 @@ impl OsdCore {
         }
 
         let pgid = SpgId { shard: first.shard, ..from };
-        let msg = PgMessage { pgid, from: from.shard, epoch, body }.within(self.level, &self.cfg.pg);
+        let msg =
+            PgMessage { pgid, from: from.shard, epoch, body }.within(self.level, self.cfg.pg.front_bytes_max);
         for Member { osd, .. } in peers {
             // Messages of a PG keep their order.
             if let Some(acks) = self.acks.remove(osd) {

@@ -73,6 +73,7 @@ mod report;
 mod request_index;
 mod reservations;
 mod resize;
+mod sendable;
 mod space;
 mod stalled;
 pub mod status;

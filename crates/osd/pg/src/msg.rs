@@ -5,7 +5,6 @@
 //! that map. A receiver that has begun a newer interval drops it. Large payloads travel in the data part of
 //! the message, and are shared, not copied.
 
-use crate::api::PgConfig;
 use crate::info::{PastInterval, PgCounters, PgHistory, PgInfo, record};
 use crate::jobs::scrub::messages as scrub;
 use crate::lease::RemainingLeases;
@@ -611,9 +610,9 @@ impl PgMsg {
 impl PgMessage {
     /// As [`PgMessage::at_level`]. From level 5 on, a front that is too large for the messenger moves into
     /// the data part, whose limit is higher.
-    pub fn within(&self, level: StorageLevel, limits: &PgConfig) -> Message {
+    pub fn within(&self, level: StorageLevel, front_bytes_max: usize) -> Message {
         let msg = self.at_level(level);
-        if msg.front.len() <= limits.front_bytes_max || level < StorageLevel::V5 {
+        if msg.front.len() <= front_bytes_max || level < StorageLevel::V5 {
             return msg;
         }
 

@@ -3,10 +3,11 @@
 
 use crate::client::Op;
 use crate::clock::{MS, SEC};
+use crate::event::Ev;
 use crate::model::ReadResult;
 use crate::mon::mon_address;
 use crate::net::{Chan, End, Node, Sid};
-use crate::world::{Ev, World};
+use crate::world::World;
 use bytes::Bytes;
 use denc::{Decoder, Features};
 use messages::{MPoolOp, MPoolOpReply, Message, OpCode, PaxosHeader};

@@ -2,9 +2,10 @@
 
 use crate::clock::{MS, SEC};
 use crate::cruel::Presence;
+use crate::event::Ev;
 use crate::nemesis::{Heal, Kind};
 use crate::net::Node;
-use crate::world::{Ev, World};
+use crate::world::World;
 use osd_core::OsdEvent;
 
 impl World {

@@ -1,7 +1,8 @@
 //! Panics of the cores as violations: what a seed that panics reports.
 
+use crate::options::Options;
 use crate::run::{Outcome, run};
-use crate::world::{Options, Stats};
+use crate::world::Stats;
 use std::cell::RefCell;
 
 thread_local! {

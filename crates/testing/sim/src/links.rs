@@ -1,8 +1,9 @@
 //! The lifecycle of sessions in the world: opening, sending, arriving, breaking, marking down.
 
 use crate::clock::{MS, SEC};
+use crate::event::Ev;
 use crate::net::{Chan, End, Node, Sid};
-use crate::world::{Ev, World};
+use crate::world::World;
 use messages::Message;
 use types::{EntityAddr, EntityName, OsdId};
 

@@ -2,9 +2,11 @@
 //! and runs the operator's commands.
 
 use crate::clock::{MS, SEC};
+use crate::event::Ev;
 use crate::mon::{mgr_address, mon_address};
 use crate::net::{Chan, End, Listener, Node, Sid, address};
-use crate::world::{Ev, Inject, World};
+use crate::options::Inject;
+use crate::world::World;
 use mon_core::{Batch, MemberReport, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
 use std::collections::BTreeMap;
 use types::{AddrVec, EntityName, OsdId};

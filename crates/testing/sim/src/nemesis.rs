@@ -6,8 +6,8 @@
 
 use crate::clock::SEC;
 use crate::net::Node;
+use crate::options::Options;
 use crate::tight::is_tight_run;
-use crate::world::Options;
 use pg::PgConfig;
 use rng::Rng;
 use std::collections::BTreeMap;

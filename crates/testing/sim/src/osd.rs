@@ -2,9 +2,9 @@
 //! played here.
 
 use crate::cruel::Presence;
+use crate::event::Ev;
 use crate::net::Sid;
 use crate::twins::Twins;
-use crate::world::Ev;
 use levels::StorageLevel;
 use objstore::{
     CollId, CommitToken, CompressionPolicy, ExtentRead, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage,

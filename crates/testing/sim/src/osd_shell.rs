@@ -2,11 +2,13 @@
 
 use crate::clock::{MS, SEC, US};
 use crate::cruel::Presence;
+use crate::event::Ev;
 use crate::mon::mon_address;
 use crate::net::{Chan, End, Listener, Node, Sid, address};
+use crate::options::Inject;
 use crate::osd::{LaneWork, OsdNode, OsdRun, TapStore};
 use crate::twins::{Twins, is_twin};
-use crate::world::{Ev, Inject, World};
+use crate::world::World;
 use messages::Message;
 use objstore::{CommitToken, ObjectStore};
 use osd_core::{

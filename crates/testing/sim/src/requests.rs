@@ -3,9 +3,10 @@
 
 use crate::client::Op;
 use crate::clock::{MS, SEC};
+use crate::event::Ev;
 use crate::model::{Act, WriteReq};
 use crate::net::Node;
-use crate::world::{Ev, World};
+use crate::world::World;
 use bytes::Bytes;
 use denc::{Decoder, Encoder, Features};
 use messages::mon::pool_op;

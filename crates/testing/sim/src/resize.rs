@@ -2,10 +2,12 @@
 //! objects of its PG, and its index of clones must say what the objects say.
 
 use crate::clock::{MS, SEC};
+use crate::event::Ev;
 use crate::net::Node;
+use crate::options::{Inject, Options};
 use crate::osd::OsdRun;
 use crate::redundancy::Redundancy;
-use crate::world::{Ev, Inject, Options, World};
+use crate::world::World;
 use objstore::{CollId, ObjectStore};
 use osd_core::superblock::full_map_oid;
 use osd_ops::snap::SnapMapper;

@@ -4,7 +4,9 @@
 use crate::client::Client;
 use crate::clock::{MS, SEC};
 use crate::cruel::Presence;
-use crate::world::{Ev, Options, Stats, World};
+use crate::event::Ev;
+use crate::options::Options;
+use crate::world::{Stats, World};
 use messages::OsdFlags;
 use objstore::{CollId, ObjectStore, StoreError};
 use pg::status::state;

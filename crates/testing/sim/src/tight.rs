@@ -2,7 +2,7 @@
 //! back, as librados does, and delete objects in spite of that. In the end everything must be answered, so
 //! deletion must always help.
 
-use crate::world::Options;
+use crate::options::Options;
 use rng::Rng;
 
 /// The usual size: more than a run writes.

@@ -2,8 +2,8 @@
 
 use crate::clock::MS;
 use crate::model::Act;
+use crate::options::Options;
 use crate::tight::is_tight_run;
-use crate::world::Options;
 use bytes::Bytes;
 use rng::Rng;
 use types::PoolId;

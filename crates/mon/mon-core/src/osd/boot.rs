@@ -1,9 +1,9 @@
 //! OSDs that come and go: boot, and the end that an OSD reports of itself.
 
+use super::beacons::Beacon;
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Pending;
 use super::tick::may_lose_one;
-use super::trim::Beacon;
 use crate::event::LogLevel;
 use crate::response::Response;
 use crate::session::Session;

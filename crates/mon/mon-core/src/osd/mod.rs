@@ -1,5 +1,6 @@
 //! The OSD service: the OSDMap with its history, and what OSDs say about themselves and about each other.
 
+mod beacons;
 mod blocklist;
 mod boot;
 pub(crate) mod commands;
@@ -15,6 +16,7 @@ mod mixed;
 mod pending;
 mod poolop;
 pub(crate) mod publish;
+mod purge_snaps;
 pub(crate) mod purged;
 pub(crate) mod releases;
 mod remove_snaps;

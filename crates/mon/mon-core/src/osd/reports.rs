@@ -1,9 +1,9 @@
 //! Reports of OSDs that are up: about each other, their PGs and their free space.
 
+use super::beacons::Beacon;
 use super::failure::Report;
 use super::flags::set_state;
 use super::state::Pending;
-use super::trim::Beacon;
 use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;

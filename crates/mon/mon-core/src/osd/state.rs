@@ -5,12 +5,12 @@
 //! from the difference. The map that becomes current is the old one with that increment applied; every member
 //! derives it, and finds the crc that the increment names.
 
+use super::beacons::{Beacon, LastEpochClean};
 use super::creating::Creating;
 use super::failure::Failures;
 use super::history::History;
 use super::pending;
 use super::purged::Purged;
-use super::trim::{Beacon, LastEpochClean};
 use bytes::Bytes;
 use levels::StorageLevel;
 use replica::{Batch, PendingChanges, Stored, Table};

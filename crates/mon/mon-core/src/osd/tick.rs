@@ -1,9 +1,9 @@
 //! What time does to the OSDMap: down becomes out, silent OSDs become down, blocklist entries end.
 
+use super::beacons::Beacon;
 use super::failure::Failures;
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Pending;
-use super::trim::Beacon;
 use crate::state::View;
 use mgr_core::pgmap::PgMap;
 use std::collections::BTreeSet;

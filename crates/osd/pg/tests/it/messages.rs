@@ -174,10 +174,10 @@ fn from_level_5_on_a_large_front_travels_in_the_data_part() {
     for body in all() {
         let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
         if m.body.since() <= StorageLevel::V4 {
-            assert_eq!(m.within(StorageLevel::V4, &limits), m.at_level(StorageLevel::V4));
+            assert_eq!(m.within(StorageLevel::V4, limits.front_bytes_max), m.at_level(StorageLevel::V4));
         }
 
-        let wire = m.within(StorageLevel::V5, &limits);
+        let wire = m.within(StorageLevel::V5, limits.front_bytes_max);
         let whole = m.at_level(StorageLevel::V5);
         assert!(wire.front.ends_with(&[&[255], &(whole.front.len() as u32).to_le_bytes()[..]].concat()));
         assert_eq!(wire.data, [whole.front.clone(), whole.data].concat());

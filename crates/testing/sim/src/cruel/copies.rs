@@ -1,36 +1,11 @@
 //! Which disks have a PG's data. The run knows that of stopped OSDs too, and so knows more than any primary.
 
-use super::Forfeit;
+use super::state::{CopyFacts, Forfeit};
 use crate::world::World;
-use objstore::CommitToken;
 use pg::{Member, Pg, PgState};
 use std::collections::BTreeSet;
 use types::osdmap::OsdMap;
 use types::{Epoch, ObjectLocator, OsdId, PgId, PoolId, SpgId};
-
-/// What counts of one copy.
-#[derive(Clone, Debug)]
-pub(super) struct CopyFacts {
-    pub pgid: SpgId,
-    /// The pool's number of PGs, as the copy knows it.
-    pub pg_num: u32,
-    /// Its last activation.
-    pub activated: Epoch,
-    /// It durably has each object that its log names.
-    pub is_whole: bool,
-}
-
-impl CopyFacts {
-    fn of(pg: &Pg) -> CopyFacts {
-        let is_durable = !pg.has_pending(CommitToken(u64::MAX));
-        CopyFacts {
-            pgid: pg.pgid(),
-            pg_num: pg.pg_num().unwrap_or(0),
-            activated: pg.info().last_epoch_started,
-            is_whole: is_durable && !pg.info().is_incomplete() && pg.missing().is_empty(),
-        }
-    }
-}
 
 /// The copies that have every acknowledged write of a PG.
 pub(super) struct CurrentCopies {

@@ -2,7 +2,8 @@
 
 use super::Presence;
 use crate::clock::{MS, SEC};
-use crate::world::{Ev, World};
+use crate::event::Ev;
+use crate::world::World;
 use bytes::Bytes;
 use messages::OsdFlags;
 use objstore::CollId;

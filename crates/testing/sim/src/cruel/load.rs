@@ -1,7 +1,7 @@
 //! The requests of a cruel run beside the workload: objects that are written once, bursts, an image with
 //! snapshots, and an omap that no single message holds.
 
-use super::Step;
+use super::state::Step;
 use crate::clock::SEC;
 use crate::model::{Act, WriteReq};
 use crate::world::World;

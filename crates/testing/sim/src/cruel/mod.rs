@@ -4,8 +4,8 @@
 //! - *Safety:* the oracle judges every answer. A disk is destroyed or declared lost only while other disks
 //!   have all its data ([`copies`]), or when the cluster advises it. Only a run with a disaster goes further.
 //!   It gives up the objects of the PGs that it hits, and its operator applies the [`remedies`].
-//! - *Liveness:* now and then the passing faults end, while the lasting ones stay. Each PG with enough current
-//!   copies must then serve ([`liveness`]).
+//! - *Liveness:* now and then the passing faults end, while the lasting ones stay. Each PG with enough
+//!   current copies must then serve ([`liveness`]).
 
 mod absences;
 mod bounds;
@@ -14,162 +14,20 @@ mod damage;
 mod liveness;
 mod load;
 mod operator;
+mod presence;
 mod remedies;
 mod space;
+mod state;
 
-pub use absences::Presence;
 pub(crate) use bounds::Bounds;
+pub use presence::Presence;
+pub use state::Cruelty;
 
 use crate::clock::{MS, SEC};
 use crate::world::World;
-use copies::CopyFacts;
-use levels::StorageLevel;
-use rng::Rng;
-use std::collections::BTreeSet;
+use state::Step;
+use types::PgId;
 use types::osdmap::OsdMap;
-use types::{PgId, PoolId};
-
-/// One step of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    Crash,
-    Stop,
-    Hang,
-    Falter,
-    Return,
-    Blackout,
-    RackFails,
-    DiskDies,
-    DiskForgets,
-    AllCopiesRot,
-    ManyEpochs,
-    Burst,
-    Snapshot,
-    GrowOmap,
-    Out,
-    In,
-    MarkDown,
-    DeclareLost,
-    ReplaceDisk,
-    Purge,
-    Reweight,
-    Size,
-    MinSize,
-    Rule,
-    Flag,
-    Repeer,
-    StopIfOk,
-    DestroyIfSafe,
-}
-
-/// Each step with its name in the summary, and with its weight in the runs that have it.
-const STEPS: [(Step, &str, u64); 28] = [
-    (Step::Crash, "osd crashed for long", 8),
-    (Step::Stop, "osd stopped for long", 6),
-    (Step::Hang, "osd hung", 5),
-    (Step::Falter, "osd hung briefly", 3),
-    (Step::Return, "osd returned", 14),
-    (Step::Blackout, "blackout", 4),
-    (Step::RackFails, "all acting osds failed", 6),
-    (Step::DiskDies, "disk died", 4),
-    (Step::DiskForgets, "disk forgot writes", 2),
-    (Step::AllCopiesRot, "all acting copies rotted", 4),
-    (Step::ManyEpochs, "many epochs", 8),
-    (Step::Burst, "burst of requests", 3),
-    (Step::Snapshot, "snapshot of an image", 8),
-    (Step::GrowOmap, "large omap values", 2),
-    (Step::Out, "osd out for long", 8),
-    (Step::In, "osd in", 6),
-    (Step::MarkDown, "osd marked down", 2),
-    (Step::DeclareLost, "osd lost", 4),
-    (Step::ReplaceDisk, "disk replaced", 5),
-    (Step::Purge, "osd purged", 3),
-    (Step::Reweight, "reweight", 3),
-    (Step::Size, "size changed", 2),
-    (Step::MinSize, "min_size changed", 2),
-    (Step::Rule, "rule changed", 2),
-    (Step::Flag, "flag of recovery changed", 3),
-    (Step::Repeer, "pg repeer", 1),
-    (Step::StopIfOk, "stopped by advice", 3),
-    (Step::DestroyIfSafe, "destroyed by advice", 2),
-];
-
-/// The hashes of a PG whose last current copy was destroyed.
-struct Forfeit {
-    pg: PgId,
-    map: OsdMap,
-}
-
-/// The state of a cruel run.
-pub struct Cruelty {
-    rng: Rng,
-    pub(crate) bounds: Bounds,
-    /// The steps that this run draws from, each as often as its weight.
-    steps: Vec<(Step, &'static str)>,
-    /// Disks may die although they have the last current copy.
-    has_disasters: bool,
-    /// So often in 1000 the operator takes an OSD out that fails or is to stop.
-    out_permille: u64,
-    /// With so many OSDs absent, mostly one returns before the next leaves. So PGs become clean between faults.
-    absent_max: usize,
-    /// The OSD that has been absent longest mostly returns when no current copy runs, which is the worst time.
-    has_sleeper: bool,
-    forfeits: Vec<Forfeit>,
-    /// Every map so far, whatever the monitor has trimmed.
-    maps: Vec<OsdMap>,
-    /// The copies that each OSD had when its last process ended.
-    stored_copies: Vec<Vec<CopyFacts>>,
-    /// The OSDs that are away or hang, the longest absent first.
-    absent: Vec<usize>,
-    /// The objects beside those of the workload.
-    extra_objects: BTreeSet<(PoolId, String)>,
-    /// The blocks of the image that were overwritten.
-    image_writes: usize,
-    /// The objects of which no copy has rotted yet.
-    sound_objects: Vec<(PoolId, String)>,
-}
-
-impl Cruelty {
-    pub(crate) fn new(seed: u64, osds: usize, level: StorageLevel) -> Cruelty {
-        let mut rng = Rng::stream(seed, 80);
-
-        // A run with few kinds of steps repeats them often enough to reach deep states.
-        let share = *rng.pick(&[350, 500, 700]);
-        let mut steps = Vec::new();
-        for (step, name, weight) in STEPS {
-            // Stale copies and old maps are the stuff of most histories, so those steps are in most runs.
-            let is_common = matches!(step, Step::Crash | Step::Hang | Step::RackFails | Step::ManyEpochs);
-            if step == Step::Return || rng.chance(if is_common { 750 } else { share }) {
-                steps.extend((0..weight).map(|_| (step, name)));
-            }
-        }
-
-        Cruelty {
-            bounds: Bounds::new(seed, level),
-            steps,
-            has_disasters: rng.chance(120),
-            out_permille: *rng.pick(&[0, 500, 900]),
-            absent_max: *rng.pick(&[1, 2, 3, osds]),
-            has_sleeper: rng.chance(600),
-            forfeits: Vec::new(),
-            maps: Vec::new(),
-            stored_copies: vec![Vec::new(); osds],
-            absent: Vec::new(),
-            extra_objects: BTreeSet::new(),
-            image_writes: 0,
-            sound_objects: Vec::new(),
-            rng,
-        }
-    }
-
-    pub(crate) fn has_image(&self) -> bool {
-        self.draws(Step::Snapshot)
-    }
-
-    fn draws(&self, step: Step) -> bool {
-        self.steps.iter().any(|(drawn, _)| *drawn == step)
-    }
-}
 
 impl World {
     /// The part of a cruel run between its setup and its last check.

@@ -1,4 +1,4 @@
-//! The space that a settled cluster takes: no stray is left, and a recovered copy is about as small as others.
+//! The space that a settled cluster takes: no stray is left, and a recovered copy is as small as the others.
 
 use super::load::{IMAGE, IMAGE_BLOCKS};
 use crate::clock::SEC;

@@ -383,7 +383,7 @@ fn lost(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
 
-    // Until its end is committed, `down_at` is that of an earlier time, and the loss would not cover this one.
+    // Until its end is committed, `down_at` is that of an earlier time, and the loss would miss this one.
     if m.is_up(o) || v.osd.map.is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not down"));
     }

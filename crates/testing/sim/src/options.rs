@@ -1,0 +1,116 @@
+//! What a run is told before it begins.
+
+/// How a run is made.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Print every event.
+    pub trace: bool,
+    /// Keep the last events for a report.
+    pub keep: bool,
+    /// A bug put in on purpose.
+    pub inject: Option<Inject>,
+    /// PGs split and merge in every run.
+    pub resize: bool,
+    /// Every run ends with an OSD that returns across a gap in the maps.
+    pub long_absence: bool,
+    /// Every run begins at format level 1.
+    pub upgrade: bool,
+    /// The pools are erasure coded.
+    pub erasure: bool,
+    /// On small disks, a client deletes thousands of absent objects after the faults.
+    pub thin_image: bool,
+    /// Faults last, an operator acts meanwhile, and bounds are small ([`crate::cruel`]).
+    pub cruel: bool,
+    /// No faults at all.
+    pub healthy: bool,
+    /// Only this kind of fault.
+    pub only: Option<crate::nemesis::Kind>,
+}
+
+/// Bugs to put in on purpose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Inject {
+    /// The shell reports transactions durable before the disk has synced them.
+    AckBeforeSync,
+    /// A split forgets which requests were answered, and what they changed.
+    SplitForgetsRequests,
+    /// A split forgets which objects a copy lacks.
+    SplitForgetsMissing,
+    /// A merge forgets which requests were answered.
+    MergeForgetsRequests,
+    /// A merge takes copies for whole that missed changes.
+    MergeTrustsOldCopy,
+    /// Primaries answer clients without leases.
+    ServeWithoutLease,
+    /// Scrubs judge objects that changed while they were read.
+    ScrubIgnoresWrites,
+    /// Repairs replace only the primary's copy.
+    RepairSkipsMembers,
+    /// New primaries do not wait until the leases of older ones have ended.
+    NoWaitForLeases,
+    /// Replicas show clients changes that some member may not have.
+    ReplicaShowsUncommitted,
+    /// Replicas answer clients without leases.
+    ReplicaWithoutLease,
+    /// New primaries wait for older primaries' leases, but not for those of replicas.
+    NoWaitForReplicas,
+    /// Primaries recover without waiting for their reservations.
+    IgnoreReservations,
+    /// A member keeps its slot for the primary when the interval ends.
+    LeakReservation,
+    /// An operation overtakes one of its object that waits for the disk.
+    OvertakeFetch,
+    /// A read of the fast path overtakes the writes that wait for its object.
+    FastReadPassesQueue,
+    /// Logs grow although their OSD is full.
+    LogsIgnoreSpace,
+    /// A bug of erasure coded pools. The run has such pools.
+    Shards(pg::Planted),
+    /// A safeguard of the OSDs is left out. Only cruel runs find that.
+    Safeguard(pg::Planted),
+    /// The same in the monitor.
+    Mon(mon_core::Planted),
+    /// A bug of the store.
+    Store(store_core::Planted),
+}
+
+impl Inject {
+    /// All of them, by name.
+    pub const ALL: [(&'static str, Inject); 35] = [
+        ("ack-before-sync", Inject::AckBeforeSync),
+        ("split-forgets-requests", Inject::SplitForgetsRequests),
+        ("split-forgets-missing", Inject::SplitForgetsMissing),
+        ("merge-forgets-requests", Inject::MergeForgetsRequests),
+        ("merge-trusts-old-copy", Inject::MergeTrustsOldCopy),
+        ("serve-without-lease", Inject::ServeWithoutLease),
+        ("repair-skips-members", Inject::RepairSkipsMembers),
+        ("scrub-ignores-writes", Inject::ScrubIgnoresWrites),
+        ("no-wait-for-leases", Inject::NoWaitForLeases),
+        ("replica-shows-uncommitted", Inject::ReplicaShowsUncommitted),
+        ("replica-without-lease", Inject::ReplicaWithoutLease),
+        ("no-wait-for-replicas", Inject::NoWaitForReplicas),
+        ("ignore-reservations", Inject::IgnoreReservations),
+        ("leak-reservation", Inject::LeakReservation),
+        ("overtake-fetch", Inject::OvertakeFetch),
+        ("fast-read-passes-queue", Inject::FastReadPassesQueue),
+        ("logs-ignore-space", Inject::LogsIgnoreSpace),
+        ("no-undo", Inject::Shards(pg::Planted::NoUndo)),
+        ("undo-dropped-early", Inject::Shards(pg::Planted::UndoDroppedEarly)),
+        ("undo-forgets-data", Inject::Shards(pg::Planted::UndoForgetsData)),
+        ("longest-shard-log-wins", Inject::Shards(pg::Planted::LongestShardLogWins)),
+        ("delta-forgets-old-data", Inject::Shards(pg::Planted::DeltaForgetsOldData)),
+        ("peered-counts-as-started", Inject::Safeguard(pg::Planted::PeeredCountsAsStarted)),
+        ("lost-osd-vouches", Inject::Safeguard(pg::Planted::LostOsdVouches)),
+        ("new-disk-vouches", Inject::Safeguard(pg::Planted::NewDiskVouches)),
+        ("gap-counts-as-idle", Inject::Safeguard(pg::Planted::GapCountsAsIdle)),
+        ("skips-kept-maps", Inject::Safeguard(pg::Planted::SkipsKeptMaps)),
+        ("purges-while-unfound", Inject::Safeguard(pg::Planted::PurgesWhileUnfound)),
+        ("waits-for-dead-stand-in", Inject::Safeguard(pg::Planted::WaitsForDeadStandIn)),
+        ("drops-held-messages", Inject::Safeguard(pg::Planted::DropsHeldMessages)),
+        ("shortest-shard-log-wins", Inject::Safeguard(pg::Planted::ShortestShardLogWins)),
+        ("trim-without-primary", Inject::Mon(mon_core::Planted::TrimWithoutPrimary)),
+        ("overwrite-shared-unit", Inject::Store(store_core::Planted::OverwriteSharedUnit)),
+        ("stale-space-map", Inject::Store(store_core::Planted::StaleSpaceMap)),
+        ("lose-references", Inject::Store(store_core::Planted::LoseReferences)),
+    ];
+}
