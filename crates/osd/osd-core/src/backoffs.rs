@@ -19,7 +19,7 @@ use objstore::ObjectStore;
 use pg::{ClientOp, PgEvent};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EntityType, HObject, PgId, ShardId, SpgId};
+use types::{EntityType, HObject, ShardId, SpgId};
 
 /// Blocked requests may hold a quarter of the throttle's bytes, and of its 10,000 messages.
 const THROTTLE_SHARE: u64 = 4;

@@ -5,7 +5,7 @@ use crate::world::World;
 use pg::{Member, Pg, PgState};
 use std::collections::BTreeSet;
 use types::osdmap::OsdMap;
-use types::{Epoch, ObjectLocator, OsdId, PgId, PoolId, SpgId};
+use types::{Epoch, ObjectLocator, OsdId, PgId, PoolId};
 
 /// The copies that have every acknowledged write of a PG.
 pub(super) struct CurrentCopies {
