@@ -25,6 +25,7 @@ impl Pg {
             }
 
             let mut accounted_for = 0;
+            let mut lost = 0;
             let mut may_return = BTreeSet::new();
             for peer in members(self.pgid, &interval.acting) {
                 if self.map.is_up(peer.osd) {
@@ -42,10 +43,14 @@ impl Pg {
                     may_return.insert(peer);
                 } else if planted!(self.cfg, LostOsdVouches) {
                     accounted_for += 1;
+                } else {
+                    lost += 1;
                 }
             }
 
-            let heard = accounted_for.max(self.copies_activated_since(interval));
+            // An imported copy takes the place of a member that is declared lost.
+            let with_imports = self.copies_activated_since(interval).min(accounted_for + lost);
+            let heard = accounted_for.max(with_imports);
             if heard < self.backend.copies_to_read() {
                 prior.blocked_by.extend(may_return);
             }
