@@ -190,6 +190,7 @@ pub const SCRIPTS: &[Row] = &[
     ("osd/compression", "osd client", Both, 20, 0.6),
     ("osd/device_claims", "osd", Short, 18, 0.1),
     ("osd/disk_deadline", "osd", Short, 8, 0.2),
+    ("osd/dying_peers", "osd", Long, 90, 0.8),
     ("osd/frozen_disk", "osd", Long, 190, 0.1),
     ("osd/full", "osd", Long, 90, 1.2),
     ("osd/good_copies", "osd mon", Long, 110, 0.2),

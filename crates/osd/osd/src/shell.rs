@@ -269,6 +269,9 @@ impl Shell {
             return;
         }
 
+        // Any event can have any effect, since paced jobs go on at its end. That is too rare for a test.
+        debug_assert!(self.are_tables_free(), "the caller holds a table that an effect may change");
+
         for m in self.nets().all() {
             m.hold();
         }
@@ -297,6 +300,14 @@ impl Shell {
         while let Some((session, tid, command)) = self.tell_commands.next() {
             self.answer_tell(session, tid, &command);
         }
+    }
+
+    fn are_tables_free(&self) -> bool {
+        self.sessions.try_borrow_mut().is_ok()
+            && self.osd_conns.try_borrow_mut().is_ok()
+            && self.mgr.try_borrow_mut().is_ok()
+            && self.holds.try_borrow_mut().is_ok()
+            && self.replies.try_borrow_mut().is_ok()
     }
 
     /// Names the process; what it is configured to is told to the manager from now on.
@@ -577,6 +588,19 @@ impl Shell {
         true
     }
 
+    /// The OSD at the other end of a session, and its addresses there.
+    fn osd_behind(&self, net: Net, conn: &Connection) -> Option<(OsdId, AddrVec)> {
+        let opened = self.osd_conns.borrow();
+        match opened.iter().find(|((_, on), c)| *on == net && c.conn == *conn) {
+            Some(((osd, _), c)) => Some((*osd, c.addrs.clone())),
+            // It was the other side that opened the session.
+            None if conn.peer_type() == EntityType::OSD => {
+                Some((OsdId(conn.peer_name().num as i32), conn.peer_addrs()))
+            }
+            None => None,
+        }
+    }
+
     fn opened(&self, net: Net, conn: &Connection) {
         let session = session_id(net, conn);
         let Some(authed) = conn.peer() else {
@@ -700,24 +724,10 @@ impl Dispatcher for Side {
             return;
         }
 
-        let opened = self.shell.osd_conns.borrow();
-        let opened = opened.iter().find(|((_, net), c)| *net == self.net && c.conn == *conn);
-        let (osd, addrs) = match opened {
-            Some(((osd, _), c)) => (*osd, c.addrs.clone()),
-            // It was the other side that opened the session.
-            None if conn.peer_type() == EntityType::OSD => {
-                (OsdId(conn.peer_name().num as i32), conn.peer_addrs())
-            }
-            None => return,
-        };
-
-        let there = self
-            .shell
-            .core
-            .get()
-            .and_then(|c| c.try_borrow().ok()?.is_at(osd, self.net, &addrs).then_some(()));
-
-        if there.is_some() {
+        let Some((osd, addrs)) = self.shell.osd_behind(self.net, conn) else { return };
+        let core = self.shell.core.get().and_then(|core| core.try_borrow().ok());
+        let is_current = core.is_some_and(|core| core.is_at(osd, self.net, &addrs));
+        if is_current {
             self.shell.gather(OsdEvent::Refused { osd });
         }
     }

@@ -122,11 +122,13 @@ pub fn raise_file_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }
 
-/// Ends the process at any panic. Tokio would catch it, and the daemon would live on with a half-changed
-/// state. If it ends, its peers see that at once.
+/// Logs any panic, and ends the process. Tokio would catch it, and the daemon would live on with a
+/// half-changed state. If it ends, its peers see that at once.
 pub fn abort_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
+        // In the background, stderr leads nowhere.
+        tracing::error!("{info}");
         report(info);
         std::process::abort();
     }));
@@ -292,6 +294,25 @@ impl Signals {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_is_in_the_log_of_the_process_that_it_ends() {
+        if let Ok(log_file) = std::env::var("LOG_OF_PANIC") {
+            let mut config = Config::new(crate::config::Identity::new("osd", "0"));
+            config.set_checked("log_file", &log_file);
+            crate::log::Log::start(&config);
+            abort_on_panic();
+            panic!("the last words");
+        }
+
+        let dir = tempfile::tempdir().unwrap();
+        let log_file = dir.path().join("log");
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        child.arg("a_panic_is_in_the_log").env("LOG_OF_PANIC", &log_file).current_dir(dir.path());
+
+        assert_eq!(child.output().unwrap().status.code(), None, "it is ended by a signal");
+        assert!(std::fs::read_to_string(log_file).unwrap().contains("the last words"));
+    }
 
     #[test]
     fn a_pid_file_is_ours_until_we_go_and_a_dead_ones_is_taken_over() {

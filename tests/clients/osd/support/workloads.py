@@ -47,6 +47,18 @@ def removed_snapshots(pool, count):
         list(threads.map(create_and_remove, range(count)))
 
 
+def clones(pool, count):
+    """So many objects change after the pool's snapshot `old`."""
+
+    def write_all():
+        for first in range(0, count, 500):
+            finish([pool.aio_write_full(f"cloned{n}", b"x") for n in range(first, min(first + 500, count))])
+
+    write_all()
+    pool.create_snap("old")
+    write_all()
+
+
 def deletions_past_a_frozen_replica(pool, count, replica_pid):
     names = [f"deleted{n}" for n in range(count)]
     for first in range(0, count, 500):
@@ -121,6 +133,7 @@ WORKLOADS = [
     small_writes,
     epochs,
     removed_snapshots,
+    clones,
     deletions_past_a_frozen_replica,
     ordered_appends,
     write_large_values,
