@@ -217,6 +217,7 @@ options! {
     "mon_data" Str "/var/lib/ceph/mon/$cluster-$id" start "Folder of the monitor";
     "mon_allow_pool_delete" Bool "false" live "Pools may be deleted";
     "mon_allow_pool_size_one" Bool "false" live "Pools may have one copy";
+    "mon_fake_pool_delete" Bool "false" live "Deleting a pool only renames it to `NAME.ID.DELETED`";
     "mon_max_pg_per_osd" Uint "250" live "Limit of PGs per OSD when pools are made or grow";
     "mon_target_pg_per_osd" Uint "100" live "PGs per OSD that the autoscaler aims at";
     "mgr_max_pg_num_change" Int "128" live "PGs of a pool that are split off, or placed anew, in one step";

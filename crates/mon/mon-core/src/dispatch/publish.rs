@@ -181,7 +181,8 @@ impl MonCore {
     /// Sends a session the OSDMaps from `first` on. For more than are sent at once, it has to subscribe.
     pub(crate) fn send_osdmaps(&mut self, id: SessionId, first: u32) {
         let Some(s) = self.volatile.sessions.get_mut(&id) else { return };
-        let (maps, _) = self.published.maps.maps(&self.view, s, first, osd::publish::MESSAGES_MAX);
+        let messages = osd::publish::messages_max(&self.view);
+        let (maps, _) = self.published.maps.maps(&self.view, s, first, messages);
         self.effects.extend(maps.into_iter().map(|m| MonEffect::Send(id, m)));
     }
 

@@ -1,7 +1,8 @@
 //! `MPoolOp`: pools and snapshots as librados asks for them, self-managed snapshot ids above all.
 
 use super::commands::pool::{
-    default_rule, deletable, prepare_mksnap, prepare_new_pool, prepare_remove_pool, prepare_rmsnap,
+    default_rule, deletable, fake_removal, prepare_mksnap, prepare_new_pool, prepare_remove_pool,
+    prepare_rmsnap,
 };
 use super::commands::tier;
 use super::state::Pending;
@@ -118,7 +119,9 @@ impl Pending<'_> {
                     return Err(Errno::EBUSY);
                 }
                 deletable(v, self, pool).map_err(|_| Errno::EPERM)?;
-                prepare_remove_pool(self, pool);
+                if !fake_removal(v, self, pool) {
+                    prepare_remove_pool(self, pool);
+                }
                 Ok(None)
             }
             pool_op::CREATE_SNAP => {
@@ -160,6 +163,12 @@ impl Pending<'_> {
                 }
                 if p.is_pool_snaps_mode() {
                     return Err(Errno::EINVAL);
+                }
+
+                // The MDS hands out the same ids. librbd removes one at its first use of a pool, which would
+                // trim a snapshot of the file system.
+                if mds.peek().pool_in_use(pool.0) {
+                    return Err(Errno::EOPNOTSUPP);
                 }
 
                 let epoch = v.osd.map.epoch.next();

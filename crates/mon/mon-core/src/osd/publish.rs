@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, OsdId, Utime};
 
-/// Messages with maps that a session is sent at once. They wait in memory until the peer has read them.
-pub(crate) const MESSAGES_MAX: usize = 16;
+/// Maps that a session is sent at once. They wait in memory until the peer has read them.
+const MAPS_AT_ONCE: usize = 640;
 /// Epochs that one answer to `mon_get_purged_snaps` covers. The OSD asks again for the rest.
 const PURGED_EPOCHS_MAX: u32 = 1000;
 /// Encoded messages that are kept for others who need the same.
@@ -32,6 +32,11 @@ pub(crate) struct MapMessageCache(BTreeMap<(u32, u64), (Message, u32)>);
 /// Maps in one message.
 fn maps_max(v: &View) -> usize {
     (v.cfg.settings.num("osd_map_message_max") as usize).max(1)
+}
+
+/// Messages that a session is sent at once. Smaller messages must not make an OSD catch up more slowly.
+pub(crate) fn messages_max(v: &View) -> usize {
+    MAPS_AT_ONCE.div_ceil(maps_max(v))
 }
 
 /// A message takes no further map once it has so many bytes.
@@ -113,7 +118,7 @@ impl MapMessageCache {
             return Vec::new();
         }
 
-        let messages = if sub.is_onetime() { 1 } else { MESSAGES_MAX };
+        let messages = if sub.is_onetime() { 1 } else { messages_max(v) };
         let (maps, next) = match sub.start {
             0 => (full(v, s).into_iter().collect(), newest + 1),
             start => self.maps(v, s, start as u32, messages),

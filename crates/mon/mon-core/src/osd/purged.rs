@@ -65,7 +65,8 @@ impl Purged {
 
     fn commit_range(&mut self, name: &str, value: Option<&bytes::Bytes>) {
         let Some((pool, start)) = name.split_once('/') else { return };
-        let (Ok(pool), Ok(start)) = (pool.parse().map(PoolId), start.parse()) else { return };
+        let Ok(pool) = pool.parse().map(PoolId) else { return };
+        let Ok(start) = start.parse() else { return };
 
         let ranges = self.ranges.entry(pool).or_default();
         match value.and_then(|bytes| Decoder::new(bytes).u64().ok()) {

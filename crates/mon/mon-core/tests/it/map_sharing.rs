@@ -53,7 +53,7 @@ fn an_osd_that_lags_far_gets_its_maps_over_several_ticks() {
         w.command(Role::Mon, r#"{"prefix":"osd set","key":"noout"}"#);
         w.command(Role::Mon, r#"{"prefix":"osd unset","key":"noout"}"#);
     };
-    for _ in 0..40 {
+    for _ in 0..400 {
         make_two_epochs(&mut w);
     }
 
@@ -65,7 +65,7 @@ fn an_osd_that_lags_far_gets_its_maps_over_several_ticks() {
     w.subscribe(id, "osdmap", 2);
     make_two_epochs(&mut w);
     let mut epochs = received(&mut w);
-    assert_eq!(epochs.len(), 32);
+    assert_eq!(epochs.len(), 640);
 
     w.advance(1);
     w.advance(1);

@@ -229,3 +229,18 @@ fn config_set_calls_a_managers_option_ignored_that_stocks_table_lacks() {
         assert!(answer.starts_with(&format!("loligo ignores {name}")), "{name}: {answer}");
     }
 }
+
+#[test]
+fn a_faked_deletion_renames_the_pool() {
+    let mut model = cluster(false);
+    model.configure("mon", "mon_fake_pool_delete", true);
+    let delete =
+        |name: &str, flag: &str| json!({"prefix": "osd pool rm", "pool": name, "pool2": name, flag: true});
+
+    model.run(delete(POOL, "yes_i_really_really_mean_it"));
+    let renamed = format!("{POOL}.1.DELETED");
+    assert_eq!(model.json(Role::Mon, "osd pool ls"), json!([renamed]));
+
+    model.run(delete(&renamed, "yes_i_really_really_mean_it_not_faking"));
+    assert_eq!(model.json(Role::Mon, "osd pool ls"), json!([]));
+}

@@ -1,6 +1,7 @@
 //! An MDS has the snapshots of its file system removed from the data pools.
 
 use messages::MRemoveSnaps;
+use messages::mon::pool_op;
 use mon_core::Role;
 use mon_core::testing::World;
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ fn a_pool_snapshot_with_the_same_id_is_spared() {
 
 /// The removal of a pool snapshot would trim the clones of the file system's snapshot with the same id.
 #[test]
-fn a_file_systems_pool_takes_no_pool_snapshots() {
+fn a_file_systems_pool_takes_no_other_snapshots() {
     let mut w = world();
     assert_eq!(w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"meta","pg_num":8}"#).0, 0);
     assert_eq!(
@@ -72,8 +73,9 @@ fn a_file_systems_pool_takes_no_pool_snapshots() {
     assert_eq!(w.command(Role::Mon, r#"{"prefix":"osd pool mksnap","pool":"p","snap":"s"}"#).0, refusal);
 
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
-    let op = messages::mon::pool_op::CREATE_SNAP;
     let fsid = w.core.fsid();
-    w.send(id, &messages::MPoolOp { fsid, pool: 1, op, name: "s".to_owned(), ..Default::default() });
-    assert_eq!(w.take::<messages::MPoolOpReply>(id)[0].reply_code, refusal);
+    for op in [pool_op::CREATE_SNAP, pool_op::CREATE_UNMANAGED_SNAP] {
+        w.send(id, &messages::MPoolOp { fsid, pool: 1, op, name: "s".to_owned(), ..Default::default() });
+        assert_eq!(w.take::<messages::MPoolOpReply>(id)[0].reply_code, refusal);
+    }
 }

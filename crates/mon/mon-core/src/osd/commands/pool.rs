@@ -233,6 +233,18 @@ pub(crate) fn deletable(v: &View, osd: &osd::Pending<'_>, id: PoolId) -> Result<
     Ok(())
 }
 
+/// With `mon_fake_pool_delete`, renames the pool in place of its removal. False without that option.
+pub(crate) fn fake_removal(v: &View, osd: &mut osd::Pending<'_>, id: PoolId) -> bool {
+    if !v.cfg.settings.flag("mon_fake_pool_delete") {
+        return false;
+    }
+
+    if let Some(name) = Arc::make_mut(&mut osd.next().pool_names).get_mut(&id) {
+        *name = format!("{name}.{}.DELETED", id.0);
+    }
+    true
+}
+
 /// Prepares a pool's removal.
 pub(crate) fn prepare_remove_pool(osd: &mut osd::Pending<'_>, id: PoolId) {
     let m = osd.next();
@@ -251,7 +263,8 @@ fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequ
         return text_outs("", format!("pool '{name}' does not exist"));
     };
 
-    let sure = a.flag("yes_i_really_really_mean_it") || a.flag("yes_i_really_really_mean_it_not_faking");
+    let is_not_faking = a.flag("yes_i_really_really_mean_it_not_faking");
+    let sure = a.flag("yes_i_really_really_mean_it") || is_not_faking;
     if a.str("pool2").as_deref() != Some(&name) || !sure {
         return fail(
             Errno::EPERM,
@@ -270,6 +283,10 @@ fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequ
     }
     if let Err(t) = deletable(v, &d.osd, id) {
         return fail(Errno::EPERM, t);
+    }
+
+    if !is_not_faking && fake_removal(v, &mut d.osd, id) {
+        return done(format!("pool '{name}' is only renamed, since mon_fake_pool_delete is set"));
     }
 
     prepare_remove_pool(&mut d.osd, id);
