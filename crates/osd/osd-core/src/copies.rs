@@ -50,6 +50,14 @@ struct CopyJob {
     target: Option<Target>,
     sent: Utime,
     resend_after: Duration,
+    has_data: bool,
+}
+
+impl CopyJob {
+    /// A job gives its slot up while it holds nothing and its source is silent: that PG may be down for good.
+    fn has_slot(&self) -> bool {
+        self.has_data || self.resend_after == RESEND_AFTER_MIN
+    }
 }
 
 /// The copies of an OSD.
@@ -79,6 +87,7 @@ impl OsdCore {
             target: None,
             sent,
             resend_after: RESEND_AFTER_MIN,
+            has_data: false,
         };
 
         // Started when the event is dealt with: this is called while a PG is at work.
@@ -97,7 +106,7 @@ impl OsdCore {
 
     /// Starts what waits, as far as there is capacity.
     fn run_copies(&mut self, store: &mut dyn ObjectStore) {
-        while self.copies.active.len() < ACTIVE_MAX {
+        while self.copies.active.values().filter(|job| job.has_slot()).count() < ACTIVE_MAX {
             let Some(job) = self.copies.queued.pop_front() else { return };
             self.copy_step(job, store);
         }
@@ -251,8 +260,12 @@ impl OsdCore {
         store: &mut dyn ObjectStore,
     ) {
         let Some(mut job) = self.copies.active.remove(&tid) else { return };
+        let had_slot = job.has_slot();
+        job.has_data = true;
+
         match job.fetch.on_reply(result, out, user_version) {
-            CopyProgress::More => self.copy_step(job, store),
+            CopyProgress::More if had_slot => self.copy_step(job, store),
+            CopyProgress::More => self.copies.queued.push_front(job),
             CopyProgress::Done(result) => self.copy_has(job, *result, store),
         }
     }

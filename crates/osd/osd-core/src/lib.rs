@@ -42,6 +42,7 @@ pub mod superblock;
 mod tracker;
 pub mod unfound;
 pub mod view;
+mod watched;
 
 pub use config::{OsdAddrs, OsdConfig};
 pub use core::{OsdCore, Phase};

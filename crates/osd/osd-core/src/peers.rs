@@ -4,6 +4,7 @@
 use crate::core::{OsdCore, Phase};
 use crate::event::{LogLevel, Net, OsdEffect, SessionId};
 use crate::heartbeat::{HbAction, HbNet};
+use crate::watched::watched_by;
 use messages::{
     MCommand, MConfig, MFormatLevel, MMgrMap, MMonCommandAck, MMonGetVersionReply, MOsdBackoff, MOsdFailure,
     MOsdMap, MOsdMarkMeDown, MOsdOpReply, MOsdPgCreate2, MOsdPing, MPing, Message, PaxosHeader, Payload,
@@ -15,8 +16,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{AddrVec, EntityType, Epoch, OsdId, Utime};
 
-/// `osd_heartbeat_min_peers`.
-const HB_PEERS_MIN: usize = 10;
 /// `osd_heartbeat_min_size`: heartbeats are padded to this.
 const HB_PADDING: u32 = 2000;
 /// An OSD whose lease is lacking is asked for it no more often than this.
@@ -213,7 +212,7 @@ impl OsdCore {
         self.map.info(osd).map_or(Epoch(0), |i| i.down_at)
     }
 
-    /// Peers are the OSDs that share a PG with us, and neighbours by number until there are enough.
+    /// Peers are the OSDs that share a PG with us, and [some others](crate::watched).
     pub(crate) fn update_hb_peers(&mut self) {
         self.lease_work.peers_due = false;
         if self.phase != Phase::Active {
@@ -239,8 +238,7 @@ impl OsdCore {
             p.up.iter().chain(&p.acting).for_each(|osd| add(*osd));
         }
 
-        let after = (me.0 + 1..map.max_osd).chain(0..me.0).map(OsdId).filter(|o| map.is_up(*o));
-        after.take(HB_PEERS_MIN).for_each(add);
+        watched_by(&map, me).into_iter().for_each(add);
         self.hb.set_peers(&wanted);
         self.leases.set_peers(&wanted.into_iter().map(|(osd, (up_from, ..))| (osd, up_from)).collect());
     }

@@ -220,8 +220,15 @@ impl OsdCore {
         }
     }
 
-    fn send_acks(&mut self, osd: OsdId, acks: Vec<PgAck>) {
+    fn send_acks(&mut self, osd: OsdId, mut acks: Vec<PgAck>) {
+        const ACK_BYTES_MAX: usize = 128;
+        let acks_max = self.cfg.pg.front_bytes_max / ACK_BYTES_MAX;
+
+        let rest = acks.split_off(acks.len().min(acks_max));
         self.send_cluster(osd, Message::new(&PgAcks { acks }, Self::features()));
+        if !rest.is_empty() {
+            self.send_acks(osd, rest);
+        }
     }
 
     pub(crate) fn send_cluster(&mut self, osd: OsdId, msg: Message) {

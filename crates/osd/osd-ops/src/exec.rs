@@ -181,7 +181,8 @@ impl<'e, 'a> Exec<'e, 'a> {
 
         let mut data = data.clone();
         let object_seq = self.info.truncate_seq;
-        if object_seq > extent.truncate_seq && offset + extent.length > self.info.size {
+        let is_late = object_seq > extent.truncate_seq;
+        if is_late && offset + extent.length > self.info.size {
             // The write is older than a truncation, so it must not grow the object again.
             data.truncate(self.info.size.saturating_sub(offset) as usize);
         }
@@ -209,8 +210,8 @@ impl<'e, 'a> Exec<'e, 'a> {
             if offset + length > self.info.size {
                 self.set_size(offset + length);
             }
-        } else if offset > self.info.size {
-            // Even an empty write extends the object to its offset.
+        } else if offset > self.info.size && !is_late {
+            // Even an empty write extends the object to its offset. A late one would make room for others.
             self.work.truncate(offset);
             self.set_size(offset);
         }

@@ -6,7 +6,7 @@ use crate::context::load_object_context;
 use crate::info::{OI_ATTR, SS_ATTR, oi_flag};
 pub use crate::snap_mapper::SnapMapper;
 use bytes::Bytes;
-use objstore::{CollId, ObjectStore, Transaction, TxnOp};
+use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use types::{EVersion, Errno, HObject, ReqId, SnapId, Utime};
 
 /// Changes of a trim step.
@@ -24,11 +24,21 @@ pub struct TrimOutcome {
     pub clone_removed: bool,
 }
 
+/// True if the clone is absent, and its head does not list it either.
+pub fn is_only_in_index(store: &dyn ObjectStore, coll: CollId, clone: &HObject) -> Result<bool, Errno> {
+    if !matches!(store.stat(coll, clone), Err(StoreError::NoObject(_))) {
+        return Ok(false);
+    }
+
+    let head = load_object_context(store, coll, &clone.head())?;
+    Ok(!head.snapset.clones.contains(&clone.snap))
+}
+
 /// Takes every snap that `removed` knows off the clone `oid`; removes the clone when nothing is left.
 /// `at_version` is the first log version to use (two are used).
 ///
-/// Errors: `ENOENT` when head or clone is absent or the snap set does not know the clone: the index is wrong,
-/// and the PG takes the entry out with [`SnapMapper::set`]. `EIO` when the metadata cannot be read.
+/// Errors: `ENOENT` when head or clone is absent, or the snap set does not know the clone. `EIO` when the
+/// metadata cannot be read.
 pub fn trim_object(
     store: &dyn ObjectStore,
     coll: CollId,

@@ -198,9 +198,10 @@ impl Pg {
     /// map, it has come up anew since, or the monitors know that the process has ended.
     fn has_stopped(&self, ctx: &PgCtx<'_>, osd: OsdId, last: Epoch) -> bool {
         let up_from = self.map.up_from(osd);
-        ctx.leases.has_left(osd, last)
-            || up_from > last
-            || (!self.map.is_up(osd) && self.map.dead_epoch(osd) >= up_from)
+
+        // Of a purged OSD the map knows nothing. It may only be cut off, together with a client.
+        let is_dead = up_from > Epoch(0) && !self.map.is_up(osd) && self.map.dead_epoch(osd) >= up_from;
+        ctx.leases.has_left(osd, last) || up_from > last || is_dead
     }
 
     /// Something new may be known of those that we wait for.

@@ -611,6 +611,9 @@ impl Pg {
             PgState::Activating | PgState::Active => {
                 self.forget_the_dead(ctx);
                 self.give_up_sources(ctx, &departed);
+                if !departed.is_empty() {
+                    self.request_stand_ins(ctx);
+                }
                 self.resume(ctx);
                 // The pool may be full now, or no longer.
                 self.retry_for_space(ctx);

@@ -20,7 +20,13 @@ impl Pg {
         // The activation at `last_started` took over all that was acknowledged before it.
         let open = self.past.iter().filter(|interval| interval.last >= last_started);
         for interval in open {
-            if !interval.maybe_went_rw || planted!(self.cfg, ForgetPastIntervals) {
+            if planted!(self.cfg, ForgetPastIntervals) {
+                continue;
+            }
+
+            // An interval without writes has recovered objects. Its member may have the last current copy.
+            prior.probe.extend(members(self.pgid, &interval.acting));
+            if !interval.maybe_went_rw {
                 continue;
             }
 
@@ -29,7 +35,6 @@ impl Pg {
             let mut may_return = BTreeSet::new();
             for peer in members(self.pgid, &interval.acting) {
                 if self.map.is_up(peer.osd) {
-                    prior.probe.insert(peer);
                     if self.vouches_for(peer, interval) {
                         accounted_for += 1;
                     }

@@ -10,7 +10,7 @@ use crate::msg::*;
 use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
 use levels::StorageLevel;
-use objstore::Transaction;
+use objstore::{Transaction, TxnOp};
 use types::{EVersion, Epoch, HObject};
 
 /// The whole info is stored with one change in so many, for facts that have no transaction of their own.
@@ -168,6 +168,9 @@ impl Pg {
 
         self.check_shard_change(ctx, from, &mut rep_op);
         let has_changes = !rep_op.txn.is_empty();
+        if has_changes {
+            self.unindex_lost_clones(ctx, &mut rep_op);
+        }
         let (mut txn, undoable) = self.make_undoable(&*ctx.store, rep_op.txn, &rep_op.entries);
 
         let mut meta = MetaDelta::default();
@@ -211,6 +214,17 @@ impl Pg {
         let txn = Transaction { space_reserved: true, ..txn };
         self.queue(ctx, txn, meta, vec![OnCommit::Ack(from, ack)]);
         self.undo.queued(undoable);
+    }
+
+    /// A primary that gives up a clone which it never had cannot know our entries in the index of clones.
+    fn unindex_lost_clones(&self, ctx: &PgCtx<'_>, rep_op: &mut RepOp) {
+        for entry in rep_op.entries.iter().filter(|entry| entry.is_delete() && !entry.oid.is_head()) {
+            let clone = &entry.oid;
+            let removes_entry = |op: &TxnOp| matches!(op, TxnOp::Remove { oid, .. } if oid.pool != clone.pool && oid.snap == clone.snap);
+            if !rep_op.txn.ops.iter().any(removes_entry) {
+                self.engine.recovered(&*ctx.store, self.coll, clone, &[], &mut rep_op.txn);
+            }
+        }
     }
 
     /// Our log cannot follow the primary's. Nothing more is applied or acknowledged in this interval, and the

@@ -4,8 +4,8 @@ use crate::pg_create::{FEATURES, FSID, NOW, OSD_FSID, PGID, map};
 use bytes::Bytes;
 use messages::osd::backoff_op;
 use messages::{
-    MCommand, MCommandReply, MOsdBackoff, MOsdMap, MOsdOp, MOsdOpReply, MOsdPgCreate2, Message, OpCode,
-    OpReply, OsdFlags, OsdOp, Payload,
+    Extent, MCommand, MCommandReply, MOsdBackoff, MOsdMap, MOsdOp, MOsdOpReply, MOsdPgCreate2, Message,
+    OpCode, OpReply, OsdFlags, OsdOp, Payload,
 };
 use objstore::{CollId, CommitToken, ObjectStore, TxnOp};
 use osd_core::{Net, OsdConfig, OsdCore, OsdEffect, OsdEvent, Peer, SessionId, Superblock};
@@ -361,6 +361,34 @@ fn a_copy_ends_although_its_source_is_slow() {
     assert_eq!(osd.replies, [(2, 0, Bytes::new())]);
     assert_eq!(osd.read_at(SnapId::HEAD), Ok("copy".into()));
     assert!((2..=4).contains(&osd.source_reads.len()), "{:?}", osd.source_reads);
+}
+
+#[test]
+fn copies_whose_source_is_silent_hold_up_no_other() {
+    let mut osd = Osd::new();
+    for tid in 2..=20 {
+        osd.run(tid, &MOsdOp { oid: format!("copy{tid}").into(), ..copy_from_source() });
+    }
+    let started = |osd: &Osd| osd.source_reads.iter().collect::<BTreeSet<_>>().len();
+    assert_eq!(started(&osd), 8);
+
+    osd.pass_seconds(10);
+    assert_eq!(started(&osd), 19);
+}
+
+#[test]
+fn writes_from_before_a_truncation_bring_no_bytes_back() {
+    let with_extent = |code, offset, data: &'static str, truncate_seq| {
+        let mut op = OsdOp::new(code).with_data(data.into());
+        op.set_extent(Extent { offset, length: data.len() as u64, truncate_size: 0, truncate_seq });
+        request(NOW, OsdFlags::WRITE, op)
+    };
+
+    let mut osd = Osd::new();
+    assert_eq!(osd.run(2, &with_extent(OpCode::TRUNCATE, 0, "", 2)), Some(0));
+    assert_eq!(osd.run(3, &with_extent(OpCode::WRITE, 8, "late", 1)), Some(0));
+    assert_eq!(osd.run(4, &with_extent(OpCode::WRITE, 0, "late", 1)), Some(0));
+    assert_eq!(osd.read_at(SnapId::HEAD), Ok("".into()));
 }
 
 #[test]

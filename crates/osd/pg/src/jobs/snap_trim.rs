@@ -11,7 +11,7 @@ use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::AfterCommit;
 use crate::space::Cost;
 use crate::status::state;
-use objstore::{Fetch, StoreError, Transaction, attempt};
+use objstore::{Fetch, Transaction, attempt};
 use std::time::Duration;
 use types::{Errno, HObject, SnapId};
 
@@ -206,7 +206,8 @@ impl Pg {
 
         let trimmed = self.with_exec(ctx, |engine, exec| {
             attempt(exec.store, fetch, || {
-                if matches!(exec.store.stat(exec.coll, &clone), Err(StoreError::NoObject(_))) {
+                // A clone that only we have lost fails below. The replicas would keep theirs for good.
+                if osd_ops::snap::is_only_in_index(exec.store, exec.coll, &clone)? {
                     return Ok(None);
                 }
 

@@ -117,6 +117,61 @@ fn a_whole_stray_that_comes_late_lets_the_pg_serve() {
 }
 
 #[test]
+fn another_stray_stands_in_if_the_first_stops() {
+    for seed in 0..SEEDS {
+        let mut sim = cluster_without_backfill(seed);
+        sim.kill(1);
+        sim.kill(2);
+        sim.place_on(&[0, 3, 4]);
+        sim.come_to_rest();
+
+        let granted = sim.pending.temp.clone();
+        sim.restart(1);
+        sim.restart(2);
+        sim.run_until("asked for a stand-in", |sim| sim.pending.temp != granted);
+        let first = if sim.pending.temp.contains(&OsdId(1)) { 1 } else { 2 };
+
+        // The monitors are slow to grant that, so the primary hears the other stray meanwhile.
+        for _ in 0..1000 {
+            sim.pending.temp.clone_from(&granted);
+            sim.turn();
+        }
+        sim.pending.temp = granted;
+
+        sim.kill(first);
+        sim.come_to_rest();
+        sim.check_many(40);
+    }
+}
+
+#[test]
+fn a_copy_that_was_recovered_below_min_size_is_always_heard() {
+    for seed in 0..4 * SEEDS {
+        let mut sim = clean_cluster(seed, Opts { osds: 7, min_size: 3, ..Opts::default() });
+        sim.place_on(&[0, 1, 2]);
+        sim.put("o", "old");
+        sim.kill(0);
+        sim.place_on(&[1, 2, 5]);
+        sim.come_to_rest();
+        sim.put("o", "new");
+
+        sim.kill(2);
+        sim.kill(5);
+        sim.place_on(&[1, 3]);
+        sim.come_to_rest();
+
+        sim.kill(1);
+        for osd in [1, 2, 5] {
+            sim.declare_lost(osd);
+        }
+        sim.restart(0);
+        sim.place_on(&[0, 4, 6]);
+        sim.come_to_rest();
+        assert_eq!(sim.read("o").unwrap(), "new", "seed {seed}");
+    }
+}
+
+#[test]
 fn no_pg_waits_for_the_log_of_a_stray_that_has_died() {
     let mut hits = 0;
     for seed in 0..4 * SEEDS {

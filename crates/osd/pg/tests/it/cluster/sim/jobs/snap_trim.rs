@@ -79,6 +79,17 @@ fn a_snapshot_whose_clone_cannot_be_trimmed_is_not_purged_and_holds_up_no_other(
 }
 
 #[test]
+fn a_snapshot_is_not_purged_while_only_the_replicas_have_its_clone() {
+    let (mut sim, clone) = Sim::with_clone(Opts { corrupt: true, ..Opts::default() });
+    sim.tamper(vec![TxnOp::Remove { coll: COLL, oid: clone }]);
+
+    sim.pending.removed.extend([SnapId(1), SnapId(2)]);
+    sim.until("a purge", |sim| sim.purged(0) > 0);
+    assert_eq!(sim.purged(0), 1);
+    assert_eq!(pg::state::name(sim.bits()), "active+clean+snaptrim_error");
+}
+
+#[test]
 fn recovery_does_not_spread_a_gap_in_the_index_of_clones() {
     let (mut sim, clone) = Sim::with_clone(Opts::default());
     let mapper = SnapMapper::new(COLL);
