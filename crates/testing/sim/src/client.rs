@@ -19,7 +19,7 @@ pub struct Op {
     pub write: bool,
     /// A plain read. Those come on top of the workload, and do not count for its depth.
     pub is_plain: bool,
-    /// Snapshot to read.
+    /// Snapshot to read, or to roll back to.
     pub snap: Option<u64>,
     /// Range of a read's data.
     pub range: (u64, u64),

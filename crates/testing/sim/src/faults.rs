@@ -61,12 +61,7 @@ impl World {
             Kind::CutOsd => self.cut_osd(i),
             Kind::Island => {
                 let c = self.nemesis.rng.below(self.clients.len() as u64) as usize;
-                let ours = [Node::Osd(i), Node::Client(c)];
-                let all =
-                    (0..self.osds.len()).map(Node::Osd).chain((0..self.clients.len()).map(Node::Client));
-                let others: Vec<Node> = all.chain([Node::Mon]).filter(|n| !ours.contains(n)).collect();
-                let pairs = ours.iter().flat_map(|a| others.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
-                self.block_for_a_while(pairs.collect());
+                self.block_for_a_while(self.links_of_island(i, c));
 
                 if self.nemesis.rng.chance(300) {
                     // The operator knows before any heartbeat does: a new primary comes while the old one has
@@ -120,6 +115,14 @@ impl World {
                 self.after(wait, Ev::Heal(Heal::In(i)));
             }
         }
+    }
+
+    /// The links whose cut leaves an OSD and a client alone with each other.
+    pub(crate) fn links_of_island(&self, osd: usize, client: usize) -> Vec<(Node, Node)> {
+        let ours = [Node::Osd(osd), Node::Client(client)];
+        let all = (0..self.osds.len()).map(Node::Osd).chain((0..self.clients.len()).map(Node::Client));
+        let others: Vec<Node> = all.chain([Node::Mon]).filter(|n| !ours.contains(n)).collect();
+        ours.iter().flat_map(|a| others.iter().flat_map(move |b| [(*a, *b), (*b, *a)])).collect()
     }
 
     fn all_lose_power(&mut self) {
@@ -222,8 +225,8 @@ impl World {
         self.trace.line(self.now, || format!("HEAL {h:?}"));
         match h {
             Heal::Unblock(all) => {
-                for b in all {
-                    self.net.blocked.remove(&b);
+                for link in all.iter().filter(|link| !self.net.severed.contains(link)) {
+                    self.net.blocked.remove(link);
                 }
                 self.kick_network();
             }

@@ -1,12 +1,13 @@
 //! What an object is by the protocol's rules: a plain model that answers what each op must do. The oracle
 //! runs every client op against it.
 //!
-//! Deliberately absent: watches, class calls, pool snapshots, rollback.
+//! Deliberately absent: watches, class calls, pool snapshots.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
+use types::PoolId;
 
 /// `ENOENT`, negated.
 pub const ENOENT: i32 = -2;
@@ -19,6 +20,14 @@ pub struct Obj {
     pub data: Vec<u8>,
     pub xattrs: BTreeMap<Bytes, Bytes>,
     pub omap: BTreeMap<Bytes, Bytes>,
+}
+
+/// An object that never changes, so that the result of a copy is known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Template {
+    pub pool: PoolId,
+    pub name: String,
+    pub content: Obj,
 }
 
 /// A change that a client asks for; a request is a list of them, all or nothing.
@@ -43,6 +52,10 @@ pub enum Act {
     OmapClear,
     /// Goes on only if the xattr has this value.
     CmpXattr(Bytes, Bytes),
+    /// Makes the head what it was at a snapshot, which may be absent.
+    Rollback(u64),
+    /// Replaces data, xattrs and omap.
+    CopyFrom(Rc<Template>),
 }
 
 /// A write request.
@@ -101,7 +114,7 @@ impl State {
     pub fn apply(&self, req: &WriteReq) -> (i32, Option<State>) {
         let mut head = self.head.as_ref().map(|o| (**o).clone());
         for act in &req.acts {
-            if let Err(e) = act.run(&mut head) {
+            if let Err(e) = act.run(self, &mut head) {
                 return (e, None);
             }
         }
@@ -161,7 +174,7 @@ pub fn digest(data: &[u8]) -> String {
 }
 
 impl Act {
-    fn run(&self, head: &mut Option<Obj>) -> Result<(), i32> {
+    fn run(&self, before: &State, head: &mut Option<Obj>) -> Result<(), i32> {
         match self {
             Act::WriteFull(d) => head.get_or_insert_default().data = d.to_vec(),
             Act::Write(off, d) => {
@@ -190,6 +203,8 @@ impl Act {
                 keys.iter().for_each(|k| drop(o.omap.remove(k)));
             }
             Act::OmapClear => head.as_mut().ok_or(ENOENT)?.omap.clear(),
+            Act::Rollback(snap) => *head = before.at(Some(*snap)).map(|then| Obj::clone(then)),
+            Act::CopyFrom(template) => *head = Some(template.content.clone()),
             Act::CmpXattr(n, v) => {
                 // An absent object that clones keep as a whiteout has no xattrs, one without clones does not
                 // exist: the oracle takes both answers.

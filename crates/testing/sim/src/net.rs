@@ -109,6 +109,8 @@ pub struct Net {
     pub book: BTreeMap<EntityAddr, Listener>,
     /// Directions in which nothing passes.
     pub blocked: BTreeSet<(Node, Node)>,
+    /// Those of them that the end of a passing cut leaves blocked.
+    pub severed: BTreeSet<(Node, Node)>,
     /// Delays in nanoseconds: least, and spread.
     pub delay: (u64, u64),
     /// Messages in 1000 that take long.

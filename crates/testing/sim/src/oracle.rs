@@ -102,6 +102,15 @@ impl Oracle {
             .map_or(0, |h| h.pending.values().filter(|p| matches!(p, Pending::Write(_))).count())
     }
 
+    /// True if an unanswered write of the object copies from another.
+    pub fn has_open_copy(&self, name: &str) -> bool {
+        let is_copy = |pending: &Pending| match pending {
+            Pending::Write(request) => matches!(request.acts[..], [Act::CopyFrom(_)]),
+            Pending::Read(_) => false,
+        };
+        self.objects.get(name).is_some_and(|history| history.pending.values().any(is_copy))
+    }
+
     /// Largest size that the object can have now.
     pub fn size_max(&self, name: &str) -> usize {
         let size = |s: &State| s.head.as_ref().map_or(0, |o: &Rc<Obj>| o.data.len());
@@ -249,6 +258,7 @@ pub fn act_brief(a: &crate::model::Act) -> String {
         Act::WriteFull(d) => format!("writefull {} ({})", d.len(), digest(d)),
         Act::Write(o, d) => format!("write {o}~{} ({})", d.len(), digest(d)),
         Act::Append(d) => format!("append {} ({})", d.len(), digest(d)),
+        Act::CopyFrom(template) => format!("copy from {}", template.name),
         other => format!("{other:?}"),
     }
 }

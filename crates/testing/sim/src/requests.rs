@@ -14,7 +14,7 @@ use messages::{MPoolOp, MPoolOpReply, OpCode, OsdFlags, OsdOp};
 use rados_core::{Ask, Object};
 use std::rc::Rc;
 use types::pool::flag;
-use types::{OsdId, PoolId, SnapContext, SnapId};
+use types::{ObjectLocator, OsdId, PoolId, SnapContext, SnapId};
 
 /// Open writes on one object; the oracle tries every order of them.
 const WRITES_OPEN_MAX: usize = 3;
@@ -43,6 +43,19 @@ fn encode_acts(acts: &[Act]) -> Vec<OsdOp> {
             Act::OmapSet(pairs) => OsdOp::new(OpCode::OMAP_SET_VALS).with_data(encoded(&|e| e.put(pairs))),
             Act::OmapRm(keys) => OsdOp::new(OpCode::OMAP_RM_KEYS).with_data(encoded(&|e| e.put(keys))),
             Act::OmapClear => OsdOp::new(OpCode::OMAP_CLEAR),
+            Act::Rollback(snap) => {
+                let mut op = OsdOp::new(OpCode::ROLLBACK);
+                op.set_snap(SnapId(*snap));
+                op
+            }
+            Act::CopyFrom(template) => {
+                let mut op = OsdOp::new(OpCode::COPY_FROM);
+                op.set_snap(SnapId::HEAD);
+                op.with_data(encoded(&|e| {
+                    e.blob(template.name.as_bytes());
+                    e.put(&ObjectLocator::pool(template.pool));
+                }))
+            }
         })
         .collect()
 }
@@ -163,6 +176,7 @@ impl World {
             acts.insert(0, Act::CmpXattr(Bytes::from_static(b"v"), v));
         }
 
+        let acts = self.draw_replacement().map_or(acts, |act| vec![act]);
         let req = WriteReq { acts, snap_seq: self.work.snap_seq, snaps: self.work.snaps.clone() };
         self.submit_change(c, pool, name, request_id, req);
     }
@@ -183,20 +197,13 @@ impl World {
         // Deletions free space, however full the cluster is.
         let deletes = matches!(ops[..], [OsdOp { code: OpCode::DELETE, .. }]);
         let force = if deletes { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
+        let snap = if let [Act::Rollback(snap)] = req.acts[..] { Some(snap) } else { None };
         let object = Object::new(pool, name.clone());
         let request = Ask { snapc, ..Ask::new(object, OsdFlags::WRITE | force, ops) };
         self.oracle.begin_write(&name, request_id, Rc::new(req));
 
-        let op = Op {
-            request_id,
-            pool,
-            name,
-            write: true,
-            is_plain: false,
-            snap: None,
-            range: (0, 0),
-            since: self.now,
-        };
+        let op =
+            Op { request_id, pool, name, write: true, is_plain: false, snap, range: (0, 0), since: self.now };
         self.client_submit(c, op, request);
     }
 
@@ -251,8 +258,8 @@ impl World {
         if self.work.snaps.len() > 3 {
             let n = self.work.rng.below(self.work.snaps.len() as u64) as usize;
             let gone = self.work.snaps[n];
-            let read_open = self.clients.iter().flat_map(|c| c.ops.values()).any(|o| o.snap == Some(gone));
-            if !read_open {
+            let is_used = self.clients.iter().flat_map(|c| c.ops.values()).any(|o| o.snap == Some(gone));
+            if !is_used {
                 self.work.snaps.remove(n);
                 self.work.removed.push(gone);
                 self.client_pool_op(c, pool, SNAP_DELETE, gone);

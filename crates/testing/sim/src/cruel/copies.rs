@@ -58,10 +58,11 @@ impl World {
 
     /// The copy that leads by the newest map, if its OSD runs and has that map.
     pub(super) fn primary_of(&self, pg: PgId) -> Option<(usize, &Pg)> {
-        let osd = self.osdmap().acting_primary(pg)?.0 as usize;
-        let run = self.osds[osd].run.as_ref().filter(|_| self.runs(osd))?;
-        let primary = run.core.pgs().find(|copy| copy.pgid().pg == pg && copy.is_primary())?;
-        (primary.epoch() == self.osdmap().epoch).then_some((osd, primary))
+        // To ask CRUSH would cost a third of a run whose pool has more shards than OSDs are in.
+        let leads =
+            |copy: &&Pg| copy.pgid().pg == pg && copy.is_primary() && copy.epoch() == self.osdmap().epoch;
+        let mut running = (0..self.osds.len()).filter(|osd| self.runs(*osd));
+        running.find_map(|osd| Some((osd, self.osds[osd].run.as_ref()?.core.pgs().find(leads)?)))
     }
 
     /// `None` while a split or merge hides them.

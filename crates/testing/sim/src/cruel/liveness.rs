@@ -6,7 +6,7 @@ use crate::world::World;
 use osd_core::Phase;
 use pg::{Member, PgState, state};
 use types::osdmap::{OsdMap, flag};
-use types::{ObjectLocator, OsdId, PgId};
+use types::{ObjectLocator, OsdId, PgId, PoolId};
 
 /// How long the cluster may take to serve what it can.
 const DEADLINE: u64 = 120 * SEC;
@@ -85,13 +85,25 @@ impl World {
         }
 
         for op in self.clients.iter().flat_map(|client| client.ops.values()) {
-            let pg = self.osdmap().object_to_pg(&ObjectLocator::pool(op.pool), op.name.as_bytes())?;
-            let has_all = self.primary_of(pg).is_some_and(|(_, primary)| primary.unfound().next().is_none());
-            if has_all && self.serves(pg) {
-                return Some(format!("pg {pg} serves, and does not answer request {}", op.request_id));
+            let source = self.cruelty.template.as_ref().filter(|_| self.oracle.has_open_copy(&op.name));
+            let has_source = source.is_none_or(|source| self.is_available(source.pool, &source.name));
+            if has_source && self.is_available(op.pool, &op.name) {
+                return Some(format!(
+                    "the PG of {} serves, and does not answer request {}",
+                    op.name, op.request_id
+                ));
             }
         }
         None
+    }
+
+    /// True if the object's PG serves, and has nothing unfound.
+    fn is_available(&self, pool: PoolId, name: &str) -> bool {
+        let Some(pg) = self.osdmap().object_to_pg(&ObjectLocator::pool(pool), name.as_bytes()) else {
+            return false;
+        };
+        let has_all = self.primary_of(pg).is_some_and(|(_, primary)| primary.unfound().next().is_none());
+        has_all && self.serves(pg)
     }
 
     /// True if the OSD is up exactly when it runs, and then has the newest map.

@@ -1,12 +1,13 @@
 //! The requests of a cruel run beside the workload: objects that are written once, bursts, an image with
-//! snapshots, and an omap that no single message holds.
+//! snapshots, rollbacks, copies, and an omap that no single message holds.
 
 use super::state::Step;
 use crate::clock::SEC;
-use crate::model::{Act, WriteReq};
+use crate::model::{Act, State, Template, WriteReq};
 use crate::world::World;
 use bytes::Bytes;
 use messages::OsdFlags;
+use std::rc::Rc;
 use types::PoolId;
 
 /// The objects of which all acting copies may rot.
@@ -20,6 +21,11 @@ impl World {
         if self.cruelty.has_image() {
             let data = self.noise(IMAGE_BLOCKS * 4096);
             self.write_extra(0, self.work.pools[0], IMAGE, Act::WriteFull(data));
+        }
+
+        // A disaster could take the template, and with it the objects of PGs that it has spared.
+        if !self.cruelty.has_disasters && self.work.rng.chance(400) {
+            self.write_template();
         }
 
         if !self.cruelty.draws(Step::AllCopiesRot) || self.redundancy.profile.is_some() {
@@ -40,6 +46,41 @@ impl World {
         if !self.run_until(self.now + 60 * SEC, is_written) {
             self.cruelty.sound_objects.clear();
         }
+    }
+
+    fn write_template(&mut self) {
+        let pool = *self.work.rng.pick(&self.work.pools);
+        let name = "template";
+        let marker = (Bytes::from_static(b"v"), Bytes::from_static(b"template"));
+        let mut acts =
+            vec![Act::WriteFull(self.noise(20_000)), Act::SetXattr(marker.0.clone(), marker.1.clone())];
+        if self.redundancy.profile.is_none() {
+            acts.push(Act::OmapSet(vec![marker]));
+        }
+
+        let request = WriteReq { acts, snap_seq: 0, snaps: Vec::new() };
+        let (_, written) = State::absent().apply(&request);
+        let head = written.and_then(|state| state.head).expect("the request makes the object");
+        let request_id = self.work.next_request_id();
+        self.submit_change(0, pool, name.to_owned(), request_id, request);
+
+        if self.run_until(self.now + 60 * SEC, |w| w.oracle.writes_open(name) == 0) {
+            let content = Rc::unwrap_or_clone(head);
+            self.cruelty.template = Some(Rc::new(Template { pool, name: name.to_owned(), content }));
+        }
+    }
+
+    /// Now and then, a write that takes its bytes from a snapshot or from another object.
+    pub(crate) fn draw_replacement(&mut self) -> Option<Act> {
+        let work = &mut self.work;
+        if !self.opts.cruel || !work.rng.chance(150) {
+            return None;
+        }
+
+        if !work.snaps.is_empty() && work.rng.chance(500) {
+            return Some(Act::Rollback(*work.rng.pick(&work.snaps)));
+        }
+        self.cruelty.template.clone().map(Act::CopyFrom)
     }
 
     /// A client writes or deletes many small objects at once.

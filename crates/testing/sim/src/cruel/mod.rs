@@ -112,6 +112,7 @@ impl World {
             Step::DeclareLost => self.declare_lost(osd),
             Step::ReplaceDisk => self.dead_osd(osd).is_some_and(|osd| self.replace_disk(osd)),
             Step::Purge => self.dead_osd(osd).is_some_and(|osd| self.purge(osd)),
+            Step::GiveUpUnreachable => self.give_up_unreachable(osd),
             Step::Reweight => self.reweight(osd),
             Step::Size => self.change_size(),
             Step::MinSize => self.change_min_size(),

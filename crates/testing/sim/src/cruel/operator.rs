@@ -2,7 +2,7 @@
 
 use super::Presence;
 use crate::clock::{MS, SEC};
-use crate::nemesis::Kind;
+use crate::nemesis::{Heal, Kind};
 use crate::osd::OsdNode;
 use crate::world::World;
 use pg::PgState;
@@ -126,6 +126,30 @@ impl World {
             self.osds[osd].presence = Presence::Purged;
         }
         is_purged
+    }
+
+    /// The operator takes an OSD for dead that is only cut off, together with a client.
+    pub(super) fn give_up_unreachable(&mut self, osd: usize) -> bool {
+        if !self.runs(osd) || !self.is_monitor_idle() || !self.may_lose(osd) {
+            return false;
+        }
+
+        let client = self.cruelty.rng.below(self.clients.len() as u64) as usize;
+        let links = self.links_of_island(osd, client);
+        self.net.blocked.extend(&links);
+        self.net.severed.extend(&links);
+
+        let prefix = *self.cruelty.rng.pick(&["osd purge-actual", "osd destroy-actual", "osd lost"]);
+        let is_given_up = self.order_final(prefix, osd);
+        self.wait(4 * SEC);
+
+        self.destroy_disk(osd);
+        if is_given_up && prefix == "osd purge-actual" {
+            self.osds[osd].presence = Presence::Purged;
+        }
+        self.net.severed.clear();
+        self.on_heal(Heal::Unblock(links));
+        true
     }
 
     /// Drains an OSD, and destroys its disk as soon as the cluster calls that safe.

@@ -1,11 +1,13 @@
 //! What a cruel run has drawn, and what it remembers.
 
 use super::Bounds;
+use crate::model::Template;
 use levels::StorageLevel;
 use objstore::CommitToken;
 use pg::Pg;
 use rng::Rng;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use types::osdmap::OsdMap;
 use types::{Epoch, PgId, PoolId, SpgId};
 
@@ -32,6 +34,7 @@ pub(super) enum Step {
     DeclareLost,
     ReplaceDisk,
     Purge,
+    GiveUpUnreachable,
     Reweight,
     Size,
     MinSize,
@@ -43,7 +46,7 @@ pub(super) enum Step {
 }
 
 /// Each step with its name in the summary, and with its weight in the runs that have it.
-const STEPS: [(Step, &str, u64); 28] = [
+const STEPS: [(Step, &str, u64); 29] = [
     (Step::Crash, "osd crashed for long", 8),
     (Step::Stop, "osd stopped for long", 6),
     (Step::Hang, "osd hung", 5),
@@ -64,6 +67,7 @@ const STEPS: [(Step, &str, u64); 28] = [
     (Step::DeclareLost, "osd lost", 4),
     (Step::ReplaceDisk, "disk replaced", 5),
     (Step::Purge, "osd purged", 3),
+    (Step::GiveUpUnreachable, "osd given up while cut off", 2),
     (Step::Reweight, "reweight", 3),
     (Step::Size, "size changed", 2),
     (Step::MinSize, "min_size changed", 2),
@@ -107,6 +111,8 @@ pub struct Cruelty {
     pub(super) image_writes: usize,
     /// The objects of which no copy has rotted yet.
     pub(super) sound_objects: Vec<(PoolId, String)>,
+    /// What clients copy from.
+    pub(super) template: Option<Rc<Template>>,
 }
 
 /// What counts of one copy.
@@ -162,6 +168,7 @@ impl Cruelty {
             extra_objects: BTreeSet::new(),
             image_writes: 0,
             sound_objects: Vec::new(),
+            template: None,
             rng,
         }
     }
