@@ -12,7 +12,7 @@ use objstore::{CollId, ObjectStore, TxnOp};
 use pg::offline::{Header, is_partial_import};
 use thiserror::Error;
 use types::pool::{stable_mask, stable_mod};
-use types::{Epoch, Fsid, PgId, PoolId};
+use types::{Epoch, Fsid, PgId, PoolId, SpgId};
 
 /// Why an OSD cannot take in an export.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -29,9 +29,9 @@ pub enum ImportError {
     /// The pool is gone.
     #[error("pool {0} does not exist in epoch {1}")]
     NoPool(PoolId, Epoch),
-    /// The OSD has the PG.
-    #[error("pgid {0} already exists on this OSD: export-remove it first")]
-    Exists(PgId),
+    /// The OSD has the PG, or any shard of it.
+    #[error("pgid {0} already exists on this OSD: take another OSD, or export-remove it first")]
+    Exists(SpgId),
     /// The OSD has a PG that shares objects with it.
     #[error("this OSD holds pg {0}, which shares objects with it by a split: export-remove that first")]
     Overlaps(PgId),
@@ -104,7 +104,7 @@ pub fn check_import(store: &dyn ObjectStore, sb: &Superblock, header: &Header) -
     let held = pg::stored_pgs(store).into_iter().filter(|held| held.pg.pool == pg.pool);
     for held in held.filter(|held| !is_partial_import(store, *held)) {
         if held.pg == pg {
-            return Err(ImportError::Exists(pg));
+            return Err(ImportError::Exists(held));
         }
         let epoch =
             pg::stored_epoch(store, held).map_err(|e| LoadError::Pg { pgid: held, why: e.to_string() })?;

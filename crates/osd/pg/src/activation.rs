@@ -33,6 +33,9 @@ impl Pg {
     pub(crate) fn activate(&mut self, ctx: &mut PgCtx<'_>) {
         assert!(!self.info.is_incomplete(), "an incomplete primary");
         self.state = PgState::Activating;
+        if self.decides_log() {
+            self.report_unheard_writes(ctx);
+        }
 
         let (started_epoch, started_interval) = match self.primary.auth {
             Some(auth) if !self.decides_log() => {

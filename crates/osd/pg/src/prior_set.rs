@@ -3,61 +3,41 @@
 //! A write was acknowledged only when all members of its interval had it. So one replica, or k shards, of
 //! each interval that may have taken writes are enough, if they still have the disks of that time.
 
+use crate::api::{PgCtx, PgEffect};
 use crate::info::PastInterval;
 use crate::map::{Member, members};
 use crate::pg::Pg;
 use crate::primary_state::PriorSet;
 use std::collections::BTreeSet;
-use types::OsdId;
+use types::{Epoch, OsdId};
+
+/// What is known of the members of one past interval.
+#[derive(Default)]
+struct Witnesses {
+    /// The copies that can tell whether the interval took writes.
+    heard: usize,
+    /// The members that are down, and not declared lost.
+    may_return: BTreeSet<Member>,
+}
 
 impl Pg {
     pub(crate) fn build_prior(&self) -> PriorSet {
-        let last_started = self.info.history.last_epoch_started;
-
         let mut prior = PriorSet::default();
         prior.probe.extend(self.acting().chain(self.up()));
 
-        // The activation at `last_started` took over all that was acknowledged before it.
-        let open = self.past.iter().filter(|interval| interval.last >= last_started);
-        for interval in open {
-            if planted!(self.cfg, ForgetPastIntervals) {
-                continue;
-            }
-
+        for interval in self.open_intervals() {
             // An interval without writes has recovered objects. Its member may have the last current copy.
             prior.probe.extend(members(self.pgid, &interval.acting));
             if !interval.maybe_went_rw {
                 continue;
             }
 
-            let mut accounted_for = 0;
-            let mut lost = 0;
-            let mut may_return = BTreeSet::new();
-            for peer in members(self.pgid, &interval.acting) {
-                if self.map.is_up(peer.osd) {
-                    if self.vouches_for(peer, interval) {
-                        accounted_for += 1;
-                    }
-                    continue;
-                }
+            let down = members(self.pgid, &interval.acting).filter(|peer| !self.map.is_up(peer.osd));
+            prior.down.extend(down);
 
-                // A lost OSD is not waited for, but it says nothing of the interval either. Otherwise a stale
-                // copy would serve while the only current one reboots.
-                prior.down.insert(peer);
-                if !self.is_lost(peer.osd) {
-                    may_return.insert(peer);
-                } else if planted!(self.cfg, LostOsdVouches) {
-                    accounted_for += 1;
-                } else {
-                    lost += 1;
-                }
-            }
-
-            // An imported copy takes the place of a member that is declared lost.
-            let with_imports = self.copies_activated_since(interval).min(accounted_for + lost);
-            let heard = accounted_for.max(with_imports);
-            if heard < self.backend.copies_to_read() {
-                prior.blocked_by.extend(may_return);
+            let witnesses = self.witnesses_of(interval);
+            if witnesses.heard < self.backend.copies_to_read() {
+                prior.blocked_by.extend(witnesses.may_return);
             }
         }
 
@@ -66,14 +46,66 @@ impl Pg {
         prior
     }
 
-    /// The positions that have a complete copy which was activated in `interval` or later, on whatever OSD.
+    /// Tells the cluster log if the PG begins to serve without the copies of an interval that may have taken
+    /// writes. Nothing else shows that loss, since all copies agree afterwards.
+    pub(crate) fn report_unheard_writes(&self, ctx: &mut PgCtx<'_>) {
+        let is_unheard = |interval: &&PastInterval| {
+            interval.maybe_went_rw && self.witnesses_of(interval).heard < self.backend.copies_to_read()
+        };
+        let unheard: Vec<&PastInterval> = self.open_intervals().filter(is_unheard).collect();
+        let Some((oldest, newest)) = unheard.first().zip(unheard.last()) else { return };
+
+        let text = format!(
+            "pg {} goes on without the lost copies of epochs {} to {}: the writes of that time may be gone",
+            self.pgid.pg, oldest.first, newest.last
+        );
+        ctx.out.push(PgEffect::ClusterLog { error: false, text });
+    }
+
+    /// The intervals since the last activation, which took over all that was acknowledged before it.
+    fn open_intervals(&self) -> impl Iterator<Item = &PastInterval> {
+        let last_started = self.info.history.last_epoch_started;
+        let is_forgetful = planted!(self.cfg, ForgetPastIntervals);
+        self.past.iter().filter(move |interval| interval.last >= last_started && !is_forgetful)
+    }
+
+    fn witnesses_of(&self, interval: &PastInterval) -> Witnesses {
+        let mut witnesses = Witnesses::default();
+        let mut lost = 0;
+        for peer in members(self.pgid, &interval.acting) {
+            if self.map.is_up(peer.osd) {
+                witnesses.heard += usize::from(self.vouches_for(peer, interval));
+                continue;
+            }
+
+            // A lost OSD is not waited for, but it says nothing of the interval either. Otherwise a stale
+            // copy would serve while the only current one reboots.
+            if !self.is_lost(peer.osd) {
+                witnesses.may_return.insert(peer);
+            } else if planted!(self.cfg, LostOsdVouches) {
+                witnesses.heard += 1;
+            } else {
+                lost += 1;
+            }
+        }
+
+        // An imported copy takes the place of a member that is declared lost.
+        let with_imports = self.copies_activated_since(interval.first).min(witnesses.heard + lost);
+
+        // A later activation has taken the writes over, even if another member died before it ended.
+        let successors = self.copies_activated_since(interval.last.next());
+        witnesses.heard = witnesses.heard.max(with_imports).max(successors);
+        witnesses
+    }
+
+    /// The positions that have a complete copy which was activated in `epoch` or later, on whatever OSD.
     /// An import brings such a copy to an OSD that was never a member.
-    fn copies_activated_since(&self, interval: &PastInterval) -> usize {
+    fn copies_activated_since(&self, epoch: Epoch) -> usize {
         let own = (&self.whoami, &self.info);
         let copies = self.primary.peer_info.iter().chain([own]);
         let positions: BTreeSet<_> = copies
             .filter(|(copy, _)| self.map.is_up(copy.osd))
-            .filter(|(_, info)| info.last_epoch_started >= interval.first && !info.is_incomplete())
+            .filter(|(_, info)| info.last_epoch_started >= epoch && !info.is_incomplete())
             .map(|(copy, _)| copy.shard)
             .collect();
 

@@ -113,6 +113,7 @@ pub struct Sim {
     snap_seq: u64,
     issuing: bool,
     trace: bool,
+    cluster_log: Vec<String>,
     jobs: jobs::Jobs,
 }
 
@@ -166,6 +167,7 @@ impl Sim {
             check: Checker::default(),
             next_token: 0,
             snap_seq: 0,
+            cluster_log: Vec::new(),
             issuing: true,
             trace: std::env::var("PG_TRACE").is_ok(),
             jobs: jobs::Jobs::new(o.osds),
@@ -368,6 +370,7 @@ impl Sim {
                     eprintln!("  osd.{n} log {error} {text}");
                 }
                 assert!(!error || self.o.corrupt, "osd.{n}: {text}");
+                self.cluster_log.push(text);
             }
             PgEffect::StatsDirty
             | PgEffect::Created(_)

@@ -49,6 +49,20 @@ fn a_lost_osd_does_not_speak_for_one_that_reboots() {
         sim.restart(2);
         sim.come_to_rest();
         assert_eq!(sim.read("o").unwrap(), "new");
+        assert_eq!(sim.cluster_log, [""; 0]);
+    }
+}
+
+#[test]
+fn writes_that_are_given_up_are_in_the_cluster_log() {
+    for seed in 0..SEEDS {
+        let mut sim = stale_copy_alone(seed);
+        sim.place_on(&[0, 3]);
+        sim.declare_lost(1);
+        sim.declare_lost(2);
+
+        assert_eq!(sim.read("o").unwrap(), "old");
+        assert!(sim.cluster_log.iter().any(|line| line.contains("may be gone")), "{:?}", sim.cluster_log);
     }
 }
 
@@ -81,6 +95,27 @@ fn whole_copies_serve_after_the_last_one_has_died_below_min_size() {
         sim.restart(2);
         sim.come_to_rest();
         sim.check_many(40);
+    }
+}
+
+#[test]
+fn a_copy_that_has_activated_since_speaks_for_an_earlier_interval() {
+    for seed in 0..SEEDS {
+        let mut sim = clean_cluster(seed, Opts { min_size: 1, ..Opts::default() });
+        sim.place_on(&[0, 1]);
+        sim.put("o", "old");
+        sim.kill(2);
+        sim.kill(0);
+        sim.come_to_rest();
+
+        // osd.1 dies before it has acknowledged the activation.
+        sim.restart(0);
+        let is_activating = |pg: &Pg| pg.state() == PgState::Activating;
+        sim.run_until("activating", |sim| sim.nodes[0].pg.as_ref().is_some_and(is_activating));
+        sim.kill(1);
+        sim.come_to_rest();
+        assert_eq!(sim.primary().state(), PgState::Active, "seed {seed}");
+        assert_eq!(sim.read("o").unwrap(), "old");
     }
 }
 
