@@ -2,6 +2,7 @@
 //! objects of its PG, and its index of clones must say what the objects say.
 
 use crate::clock::{MS, SEC};
+use crate::cruel::Presence;
 use crate::event::Ev;
 use crate::net::Node;
 use crate::options::{Inject, Options};
@@ -114,6 +115,9 @@ impl World {
 
         let away = self.resizer.rng.below(self.osds.len() as u64) as usize;
         let missed = full_map_oid(self.newest_epoch().next());
+
+        // The end of an earlier fault must not start it.
+        self.osds[away].presence = Presence::Away;
         self.crash_osd(away, true);
         self.command(format!(r#"{{"prefix":"osd out","ids":["{away}"]}}"#));
         (self.work.running, self.resizer.enabled) = (true, true);
@@ -127,6 +131,7 @@ impl World {
             self.trim_maps();
         }
 
+        self.osds[away].presence = Presence::Present;
         self.start_osd(away);
         self.command(format!(r#"{{"prefix":"osd in","ids":["{away}"]}}"#));
         self.run_until(self.now + 10 * SEC, |_| false);
