@@ -104,7 +104,7 @@ impl World {
         }
 
         self.check_collections();
-        if self.rot.has_struck() && !self.has_forfeits() {
+        if self.rot.has_struck() {
             self.repair_all();
             self.check_pages_healed();
         }
