@@ -239,7 +239,7 @@ fn a_faked_deletion_renames_the_pool() {
 
     model.run(delete(POOL, "yes_i_really_really_mean_it"));
     let renamed = format!("{POOL}.1.DELETED");
-    assert_eq!(model.json(Role::Mon, "osd pool ls"), json!([renamed]));
+    assert_eq!(model.json(Role::Mon, "osd pool ls")[0]["pool_name"], renamed);
 
     model.run(delete(&renamed, "yes_i_really_really_mean_it_not_faking"));
     assert_eq!(model.json(Role::Mon, "osd pool ls"), json!([]));
