@@ -93,7 +93,7 @@ impl World {
     }
 
     fn settle_and_check(&mut self) {
-        let deadline = self.now + HEALING;
+        let deadline = self.now + HEALING + self.time_asleep();
         if !self.run_until(deadline, World::is_settled) {
             return self.unsettled();
         }

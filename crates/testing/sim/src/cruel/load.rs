@@ -100,6 +100,13 @@ impl World {
         true
     }
 
+    /// How long the drawn `osd_recovery_sleep` makes it take to copy a burst's objects to every OSD.
+    pub(crate) fn time_asleep(&self) -> u64 {
+        let objects = if self.opts.cruel { self.cruelty.bounds.burst } else { 0 };
+        let sleep = self.pacing().recovery_sleep.any.as_nanos() as u64;
+        sleep * (objects * self.osds.len()) as u64
+    }
+
     /// Changes one block of the image, and then makes or removes a snapshot.
     pub(super) fn snapshot_image(&mut self) -> bool {
         if !self.may_write(IMAGE) || !self.clients[0].pool_ops.is_empty() {
