@@ -220,7 +220,8 @@ impl Pg {
     fn unindex_lost_clones(&self, ctx: &PgCtx<'_>, rep_op: &mut RepOp) {
         for entry in rep_op.entries.iter().filter(|entry| entry.is_delete() && !entry.oid.is_head()) {
             let clone = &entry.oid;
-            let removes_entry = |op: &TxnOp| matches!(op, TxnOp::Remove { oid, .. } if oid.pool != clone.pool && oid.snap == clone.snap);
+            let is_entry = |oid: &HObject| oid.pool != clone.pool && oid.snap == clone.snap;
+            let removes_entry = |op: &TxnOp| matches!(op, TxnOp::Remove { oid, .. } if is_entry(oid));
             if !rep_op.txn.ops.iter().any(removes_entry) {
                 self.engine.recovered(&*ctx.store, self.coll, clone, &[], &mut rep_op.txn);
             }
