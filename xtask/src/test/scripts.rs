@@ -96,6 +96,7 @@ pub const SCRIPTS: &[Row] = &[
     ("e_luks", "client", Long, 55, 0.9),
     ("erasure/cloud", "cloud host osd", Long, 40, 0.7),
     ("erasure/damage", "osd", Long, 60, 0.5),
+    ("erasure/doubled_shards", "osd", Long, 50, 0.2),
     ("erasure/file_system", "fs osd", Long, 25, 0.4),
     ("erasure/kernel", "osd", Long, 30, 0.8),
     ("erasure/lost_shards", "osd", Long, 20, 0.3),

@@ -211,7 +211,7 @@ impl Pg {
             return;
         }
 
-        if self.any_missing() || self.acting().count() < self.size() {
+        if self.any_missing() || self.acting().count() < self.size() || self.has_doubled_shard() {
             return;
         }
         // Past intervals are needed while a primary of one of them may serve.

@@ -47,6 +47,7 @@ impl Pg {
         }
         self.primary.peer_missing.clear();
         self.primary.queried.clear();
+        self.primary.searched.clear();
 
         self.query_infos(ctx);
         // There may be nobody to wait for.
@@ -317,6 +318,7 @@ impl Pg {
             return;
         }
 
+        self.report_forgotten_writes(ctx, auth_head);
         self.primary.wanted_acting = None;
         self.primary.members =
             wanted.iter().chain(&backfill).copied().filter(|peer| *peer != self.whoami).collect();
@@ -386,7 +388,6 @@ impl Pg {
                     }
                 }
 
-                self.primary.queried.remove(&from);
                 self.proc_peer_log(from, reply);
                 self.retry_unfound(ctx);
             }

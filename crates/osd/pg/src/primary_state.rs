@@ -60,6 +60,8 @@ pub(crate) struct Primary {
     /// The copies that have sent their info, also those that do not exist.
     pub notified: BTreeSet<Member>,
     pub queried: BTreeSet<Member>,
+    /// The strays that were asked for their logs, in search of unfound objects.
+    pub searched: BTreeSet<Member>,
     pub auth: Option<Member>,
     /// Acting members and backfill targets without us.
     pub members: BTreeSet<Member>,

@@ -63,7 +63,7 @@ impl Pg {
             }
 
             let whole = |o: &Member| *o == self.whoami || !self.primary.backfill_targets.contains(o);
-            if self.acting().filter(whole).count() < self.size() {
+            if self.acting().filter(whole).count() < self.size() || self.has_doubled_shard() {
                 s |= state::UNDERSIZED;
                 if self.info.counters.num_objects > 0 {
                     s |= state::DEGRADED;

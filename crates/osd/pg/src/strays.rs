@@ -21,6 +21,7 @@ impl Pg {
 
         self.primary.strays.insert(from);
         self.primary.peer_info.insert(from, info);
+        self.primary.searched.remove(&from);
         self.search_for_unfound(ctx);
         self.request_stand_ins(ctx);
         self.purge_strays(ctx);
@@ -90,6 +91,7 @@ impl Pg {
             primary.strays.remove(peer);
             primary.notified.remove(peer);
             primary.queried.remove(peer);
+            primary.searched.remove(peer);
             primary.peer_info.remove(peer);
             primary.peer_missing.remove(peer);
         }

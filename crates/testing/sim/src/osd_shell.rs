@@ -245,6 +245,7 @@ impl World {
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let mut effects = Vec::new();
         let level = run.store.level();
+        let epoch = run.core.map().epoch;
         let kind = event_kind(&event);
         let before = run.store.store.counters().blocking_reads;
         let fast_reads = run.core.op_counters().fast_reads;
@@ -265,6 +266,7 @@ impl World {
             self.osd_effect(i, e);
         }
 
+        self.check_no_map_skipped(i, epoch);
         self.check_reservations(i);
         self.early_commits(i);
         self.kick_disk(i);

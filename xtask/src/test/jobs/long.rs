@@ -74,7 +74,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         sim("sim-lost-osd", "--cruel --inject lost-osd-vouches", 100),
         sim("sim-new-disk", "--cruel --inject new-disk-vouches", 20),
         sim("sim-map-gap", "--cruel --inject gap-counts-as-idle", 50),
-        sim("sim-skipped-maps", "--cruel --inject skips-kept-maps --seeds 2000", 400),
+        sim("sim-skipped-maps", "--cruel --inject skips-kept-maps", 50),
         sim("sim-last-copy", "--cruel --inject purges-while-unfound", 50),
         sim("sim-stand-in", "--cruel --inject waits-for-dead-stand-in", 20),
         sim("sim-held-messages", "--cruel --inject drops-held-messages", 100),

@@ -1,7 +1,7 @@
 //! What peering does otherwise in an erasure coded pool: members have positions, and copies that are ahead of
 //! the chosen log take their last changes back.
 
-use crate::api::PgCtx;
+use crate::api::{PgCtx, PgEffect};
 use crate::fullness::Fullness;
 use crate::info::{PgCounters, PgInfo};
 use crate::map::{Member, position};
@@ -42,17 +42,36 @@ impl Pg {
     /// The absent shards to wait for, if a heard one would have to give up a stable change to go back to
     /// `head`. They may have that change, which the shard at `head` has forgotten.
     pub(crate) fn shards_to_await(&self, head: EVersion) -> BTreeSet<Member> {
-        let last_started = self.info.history.last_epoch_started;
-        let is_beyond = |copy: &Member| {
-            let is_current = |info: &PgInfo| info.last_epoch_started >= last_started && !info.is_incomplete();
-            self.info_of(*copy).is_some_and(is_current) && self.undo_limit_of(*copy) > head
-        };
-
-        let mut heard = self.primary.peer_info.keys().chain([&self.whoami]);
-        if !heard.any(is_beyond) || planted!(self.cfg, ShortestShardLogWins) {
+        if self.shard_stable_beyond(head).is_none() || planted!(self.cfg, ShortestShardLogWins) {
             return BTreeSet::new();
         }
         self.primary.prior.down.iter().copied().filter(|peer| !self.is_lost(peer.osd)).collect()
+    }
+
+    /// Tells the cluster log if the PG goes back to `head` behind a change that all shards had reported
+    /// durable. More disks have then forgotten it than the code can bear.
+    pub(crate) fn report_forgotten_writes(&self, ctx: &mut PgCtx<'_>, head: EVersion) {
+        let Some(witness) = self.shard_stable_beyond(head) else { return };
+
+        let text = format!(
+            "pg {} goes back to {head}, and loses the acknowledged writes up to {}: osd.{witness} has them, \
+             but too many other disks have forgotten them",
+            self.pgid.pg,
+            self.undo_limit_of(witness)
+        );
+        ctx.out.push(PgEffect::ClusterLog { error: true, text });
+    }
+
+    /// A heard shard of the last activation that knows a change above `head` to be stable.
+    fn shard_stable_beyond(&self, head: EVersion) -> Option<Member> {
+        let last_started = self.info.history.last_epoch_started;
+        let is_current = |copy: &Member| {
+            let info = self.info_of(*copy);
+            info.is_some_and(|info| info.last_epoch_started >= last_started && !info.is_incomplete())
+        };
+
+        let heard = self.primary.peer_info.keys().copied().chain([self.whoami]);
+        heard.filter(is_current).find(|copy| self.undo_limit_of(*copy) > head)
     }
 
     fn undo_limit_of(&self, copy: Member) -> EVersion {
@@ -71,7 +90,9 @@ impl Pg {
             self.primary.peer_info.keys().copied().filter(|_| !only_members).collect();
         strays.sort_by_key(|member| Reverse(self.info_of(*member).map(|info| info.last_update)));
         let exists = |member: &Member| self.info_of(*member).is_some_and(|info| !info.dne());
-        let spares = self.acting().chain(strays).filter(exists);
+        let mut spares: Vec<Member> = self.acting().chain(strays).filter(exists).collect();
+        // An OSD with two shards would take both with it, so it stands in only where nobody else can.
+        spares.sort_by_key(|spare| self.up().any(|member| member.osd == spare.osd));
 
         let mut want: Vec<Member> = self.up().chain(spares).filter(usable).collect();
         want.sort_by_key(|member| position(*member));
@@ -89,6 +110,12 @@ impl Pg {
         }
         let backfill = self.up().filter(|member| !want.contains(member)).collect();
         (want, backfill)
+    }
+
+    /// True if a stand-in is on the OSD of another acting shard. The PG then bears one failure less.
+    pub(crate) fn has_doubled_shard(&self) -> bool {
+        let mut stand_ins = self.acting().filter(|member| !self.up().any(|up| up == *member));
+        stand_ins.any(|stand_in| self.acting().filter(|member| member.osd == stand_in.osd).count() > 1)
     }
 
     /// True when the log is ahead of ours. The copy is then told to rewind, and sends its log again.

@@ -240,14 +240,15 @@ impl Pg {
         known.or_else(|| p.peer_info.iter().find(|(o, i)| usable(o, i)).map(|(o, _)| *o))
     }
 
-    /// Objects without a known copy: strays may have them.
+    /// Objects without a known copy: strays may have them. Each is asked once. A log that does not meet ours
+    /// leaves us no wiser, and its arrival makes us search again.
     pub(crate) fn search_for_unfound(&mut self, ctx: &mut PgCtx<'_>) {
         if self.primary.unfound.is_empty() {
             return;
         }
 
         for peer in self.primary.strays.clone() {
-            if !self.primary.peer_missing.contains_key(&peer) && self.primary.queried.insert(peer) {
+            if !self.primary.peer_missing.contains_key(&peer) && self.primary.searched.insert(peer) {
                 let q = QueryLog { since: EVersion::ZERO, history: self.info.history.clone() };
                 self.send(ctx, peer, PgMsg::QueryLog(q));
             }

@@ -51,11 +51,6 @@ impl World {
         self.acting_members(map, pg).len() >= min_size
     }
 
-    pub(super) fn maps_since(&self, epoch: Epoch) -> &[OsdMap] {
-        let maps = &self.cruelty.maps;
-        &maps[maps.partition_point(|map| map.epoch < epoch)..]
-    }
-
     /// The copy that leads by the newest map, if its OSD runs and has that map.
     pub(super) fn primary_of(&self, pg: PgId) -> Option<(usize, &Pg)> {
         // To ask CRUSH would cost a third of a run whose pool has more shards than OSDs are in.

@@ -13,6 +13,7 @@ mod copies;
 mod damage;
 mod liveness;
 mod load;
+mod maps;
 mod operator;
 mod presence;
 mod remedies;
@@ -27,7 +28,6 @@ use crate::clock::{MS, SEC};
 use crate::world::World;
 use state::Step;
 use types::PgId;
-use types::osdmap::OsdMap;
 
 impl World {
     /// The part of a cruel run between its setup and its last check.
@@ -147,19 +147,6 @@ impl World {
     fn pgs(&self) -> Vec<PgId> {
         let pools = self.osdmap().pools.iter();
         pools.flat_map(|(id, pool)| (0..pool.pg_num).map(|seed| PgId { pool: *id, seed })).collect()
-    }
-
-    /// The newest map, also while the monitor is down.
-    fn osdmap(&self) -> &OsdMap {
-        self.cruelty.maps.last().expect("the monitor has committed a map")
-    }
-
-    /// To be called when the monitor may have a new map.
-    pub(crate) fn note_osdmap(&mut self) {
-        let Some(map) = self.mon.core.as_ref().map(|core| core.osdmap()) else { return };
-        if self.opts.cruel && self.cruelty.maps.last().is_none_or(|last| last.epoch < map.epoch) {
-            self.cruelty.maps.push(map.clone());
-        }
     }
 
     fn wait(&mut self, time: u64) {

@@ -101,6 +101,8 @@ pub struct Cruelty {
     pub(super) forfeits: Vec<Forfeit>,
     /// Every map so far, whatever the monitor has trimmed.
     pub(super) maps: Vec<OsdMap>,
+    /// The monitor has trimmed the maps before this one.
+    pub(super) oldest_kept: Epoch,
     /// The copies that each OSD had when its last process ended.
     pub(super) stored_copies: Vec<Vec<CopyFacts>>,
     /// The OSDs that are away or hang, the longest absent first.
@@ -163,6 +165,7 @@ impl Cruelty {
             has_sleeper: rng.chance(600),
             forfeits: Vec::new(),
             maps: Vec::new(),
+            oldest_kept: Epoch(0),
             stored_copies: vec![Vec::new(); osds],
             absent: Vec::new(),
             extra_objects: BTreeSet::new(),

@@ -1,0 +1,45 @@
+//! The maps of a run, and the rule that an OSD reads each one that the monitor still has.
+
+use crate::world::World;
+use objstore::{CollId, ObjectStore};
+use osd_core::superblock::full_map_oid;
+use types::Epoch;
+use types::osdmap::OsdMap;
+
+impl World {
+    /// The newest map, also while the monitor is down.
+    pub(super) fn osdmap(&self) -> &OsdMap {
+        self.cruelty.maps.last().expect("the monitor has committed a map")
+    }
+
+    pub(super) fn maps_since(&self, epoch: Epoch) -> &[OsdMap] {
+        let maps = &self.cruelty.maps;
+        &maps[maps.partition_point(|map| map.epoch < epoch)..]
+    }
+
+    /// To be called when the monitor may have a new map.
+    pub(crate) fn note_osdmap(&mut self) {
+        let Some(core) = self.mon.core.as_ref().filter(|_| self.opts.cruel) else { return };
+        let map = core.osdmap();
+
+        self.cruelty.oldest_kept = Epoch(core.view().osd.history.first);
+        if self.cruelty.maps.last().is_none_or(|last| last.epoch < map.epoch) {
+            self.cruelty.maps.push(map.clone());
+        }
+    }
+
+    /// To be called after each event of an OSD, with its epoch before it. A map that the monitor has kept may
+    /// name the only copies of a write, so only a new disk may skip one.
+    pub(crate) fn check_no_map_skipped(&mut self, osd: usize, before: Epoch) {
+        let Some(run) = self.osds[osd].run.as_ref() else { return };
+        let after = run.core.map().epoch;
+        let needed = before.next().max(self.cruelty.oldest_kept);
+        if !self.opts.cruel || before == Epoch(0) || needed >= after {
+            return;
+        }
+
+        if run.store.stat(CollId::Meta, &full_map_oid(needed)).is_err() {
+            self.fail(format!("osd.{osd} jumps from e{before} to e{after}, though the monitor has e{needed}"));
+        }
+    }
+}
