@@ -46,6 +46,7 @@ fn refusal(e: &LostError) -> (Errno, String) {
         }
         LostError::NotProbed(_) | LostError::NoRevert => Errno::EINVAL,
         LostError::NeedsLevel => Errno::EPERM,
+        LostError::NoSpace => Errno::ENOSPC,
         LostError::Store(_) => Errno::EIO,
     };
     (errno, e.to_string())

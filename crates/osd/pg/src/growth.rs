@@ -196,6 +196,7 @@ impl Pg {
         if self.is_primary() {
             self.note_no_space(ctx, self.whoami, &p.oid);
             self.primary.recovering.remove(&p.oid);
+            self.primary.lost.on_no_space(&p.oid);
             return;
         }
 

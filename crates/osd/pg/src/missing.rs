@@ -86,11 +86,6 @@ impl Missing {
         self.items.clear();
     }
 
-    /// Oldest version needed, for `last_complete`.
-    pub fn oldest_need(&self) -> Option<EVersion> {
-        self.items.values().map(|i| i.need).min()
-    }
-
     /// Takes in a log entry that the copy does not have applied (`pg_missing_t::add_next_event`).
     pub fn add_next_event(&mut self, e: &LogEntry) {
         if !e.changes_object() {

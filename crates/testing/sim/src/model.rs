@@ -48,6 +48,8 @@ pub enum Act {
     OmapSet(Vec<(Bytes, Bytes)>),
     /// Removes omap keys.
     OmapRm(Vec<Bytes>),
+    /// No client reads it, but the copies are compared.
+    OmapHeader(Bytes),
     /// Removes all omap pairs.
     OmapClear,
     /// Goes on only if the xattr has this value.
@@ -198,6 +200,7 @@ impl Act {
             }
             Act::SetXattr(n, v) => drop(head.get_or_insert_default().xattrs.insert(n.clone(), v.clone())),
             Act::OmapSet(pairs) => head.get_or_insert_default().omap.extend(pairs.iter().cloned()),
+            Act::OmapHeader(_) => _ = head.get_or_insert_default(),
             Act::OmapRm(keys) => {
                 let o = head.as_mut().ok_or(ENOENT)?;
                 keys.iter().for_each(|k| drop(o.omap.remove(k)));

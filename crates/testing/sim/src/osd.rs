@@ -79,6 +79,8 @@ pub struct TapStore {
     pub queued: Vec<CommitToken>,
     /// Remember them.
     pub tap: bool,
+    /// Other data fills the disk, but for so many thousandths.
+    pub free_permille: Option<u64>,
 }
 
 impl ObjectStore for TapStore {
@@ -187,7 +189,12 @@ impl ObjectStore for TapStore {
     }
 
     fn statfs(&self) -> StoreStatfs {
-        self.store.statfs()
+        let own = self.store.statfs();
+        let Some(permille) = self.free_permille else { return own };
+
+        let available = own.available.min(own.total * permille / 1000);
+        let spare = if available == 0 { 0 } else { available + own.reserve };
+        StoreStatfs { available, spare, ..own }
     }
 
     fn reclaim_space(&mut self) {

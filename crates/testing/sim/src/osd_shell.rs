@@ -132,8 +132,8 @@ impl World {
             Ok(s) => s,
             Err(e) => return self.fail(format!("osd.{i}: the store does not open after a crash: {e}")),
         };
-        let mut store =
-            TapStore { store, queued: Vec::new(), tap: self.opts.inject == Some(Inject::AckBeforeSync) };
+        let tap = self.opts.inject == Some(Inject::AckBeforeSync);
+        let mut store = TapStore { store, queued: Vec::new(), tap, free_permille: None };
 
         let mut addrs: BTreeMap<Net, EntityAddr> = BTreeMap::new();
         for net in [Net::Public, Net::Cluster, Net::HbBack, Net::HbFront] {

@@ -41,6 +41,7 @@ fn encode_acts(acts: &[Act]) -> Vec<OsdOp> {
             Act::SetXattr(n, v) => OsdOp::xattr_op(OpCode::SETXATTR, n, v, (0, 0)),
             Act::CmpXattr(n, v) => OsdOp::xattr_op(OpCode::CMPXATTR, n, v, (1, 1)),
             Act::OmapSet(pairs) => OsdOp::new(OpCode::OMAP_SET_VALS).with_data(encoded(&|e| e.put(pairs))),
+            Act::OmapHeader(header) => OsdOp::new(OpCode::OMAP_SET_HEADER).with_data(header.clone()),
             Act::OmapRm(keys) => OsdOp::new(OpCode::OMAP_RM_KEYS).with_data(encoded(&|e| e.put(keys))),
             Act::OmapClear => OsdOp::new(OpCode::OMAP_CLEAR),
             Act::Rollback(snap) => {
@@ -194,9 +195,9 @@ impl World {
         let snapc =
             SnapContext { seq: SnapId(req.snap_seq), snaps: req.snaps.iter().copied().map(SnapId).collect() };
 
-        // Deletions free space, however full the cluster is.
+        // Deletions free space, however full the cluster is. In a cruel run they keep their place in the order.
         let deletes = matches!(ops[..], [OsdOp { code: OpCode::DELETE, .. }]);
-        let force = if deletes { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
+        let force = if deletes && !self.opts.cruel { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
         let snap = if let [Act::Rollback(snap)] = req.acts[..] { Some(snap) } else { None };
         let object = Object::new(pool, name.clone());
         let request = Ask { snapc, ..Ask::new(object, OsdFlags::WRITE | force, ops) };
@@ -340,7 +341,8 @@ impl World {
         let limit =
             if self.work.running { flag::FULL } else { flag::FULL | flag::BACKFILLFULL | flag::NEARFULL };
         let full = self.clients[c].core.map().pool(pool).is_some_and(|p| p.flags & limit != 0);
-        if !full || self.oracle.writes_open(&name) >= WRITES_OPEN_MAX {
+        // The full disk of a cruel run holds other data, which no deletion frees.
+        if !full || self.opts.cruel || self.oracle.writes_open(&name) >= WRITES_OPEN_MAX {
             return false;
         }
 

@@ -90,6 +90,9 @@ impl World {
         if self.violation.is_none() && self.long_absence() {
             self.settle_and_check();
         }
+        if self.violation.is_none() && self.opts.cruel && self.seed.is_multiple_of(4) {
+            self.delete_pool();
+        }
     }
 
     fn settle_and_check(&mut self) {
@@ -101,6 +104,10 @@ impl World {
         if self.opts.cruel {
             self.check_rest();
             self.check_space();
+        }
+
+        for run in self.osds.iter().flat_map(|osd| &osd.run) {
+            run.core.pgs().for_each(pg::Pg::check_invariants);
         }
 
         self.check_collections();

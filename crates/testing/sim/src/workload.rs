@@ -125,7 +125,9 @@ impl Workload {
     pub(crate) fn acts(&mut self, id: u64, size: usize) -> Vec<Act> {
         let mut acts = self.any_acts(id, size);
         if self.is_erasure {
-            acts.retain(|act| !matches!(act, Act::OmapSet(_) | Act::OmapRm(_) | Act::OmapClear));
+            acts.retain(|act| {
+                !matches!(act, Act::OmapSet(_) | Act::OmapRm(_) | Act::OmapHeader(_) | Act::OmapClear)
+            });
         }
         if acts.is_empty() { self.acts(id, size) } else { acts }
     }
@@ -160,6 +162,7 @@ impl Workload {
                 match self.rng.below(4) {
                     0 => vec![Act::OmapRm(vec![k])],
                     1 => vec![Act::OmapClear],
+                    2 => vec![Act::OmapHeader(marker.clone()), Act::OmapSet(vec![(k, marker)])],
                     _ => vec![Act::OmapSet(vec![(k, marker)])],
                 }
             }

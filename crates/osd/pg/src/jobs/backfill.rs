@@ -23,7 +23,7 @@ use crate::missing::{Missing, MissingItem};
 use crate::msg::{BackfillProgress, PgMsg, PushAck, Scan, ScanReply};
 use crate::pg::{Pg, PgState};
 use crate::primary_state::{Family, Target};
-use objstore::{Fetch, attempt};
+use objstore::{Fetch, StoreError, attempt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::{EVersion, HObject};
@@ -221,10 +221,15 @@ impl Pg {
         let started = t.started.clone();
         let done = t.done.clone();
         let store = &*ctx.store;
+
+        // An object whose version we cannot read is not absent. The target may have its last good copy.
+        let differs =
+            |oid: &HObject, theirs: EVersion| match self.engine.object_version(store, self.coll, oid) {
+                Some(ours) => ours != theirs,
+                None => matches!(store.stat(self.coll, oid), Err(StoreError::NoObject(_))),
+            };
         let is_old = |(oid, theirs): &&(HObject, EVersion)| {
-            oid.head() > started
-                && !self.missing.contains_family(&oid.head())
-                && self.engine.object_version(store, self.coll, oid) != Some(*theirs)
+            oid.head() > started && !self.missing.contains_family(&oid.head()) && differs(oid, *theirs)
         };
 
         let find_old = || reply.objects.iter().filter(is_old).map(|(oid, _)| oid.clone()).collect::<Vec<_>>();

@@ -268,6 +268,7 @@ impl Pg {
                 b.remove(&peer);
             });
             self.primary.recovering.retain(|_, r| !matches!(r.how, How::Pull { from } if from == peer));
+            self.primary.lost.on_departure(peer);
             self.give_up_reads(ctx, peer);
         }
 

@@ -37,6 +37,9 @@ pub enum LostError {
     /// Fewer than `min_size` copies act.
     #[error("pg has fewer than min_size shards or replicas: add OSDs or lower min_size, and repeat")]
     BelowMinSize,
+    /// The primary's disk is too full for the version to revert to.
+    #[error("the primary has no space for an object's older version: free some, and repeat")]
+    NoSpace,
     /// The PG peered again.
     #[error("the pg began to peer while its objects were marked lost: look at list_unfound, and repeat")]
     Interrupted,
@@ -92,5 +95,21 @@ pub(crate) struct Marking {
 impl Lost {
     pub fn is_marking(&self) -> bool {
         self.marking.is_some()
+    }
+
+    /// We have no space for a pulled object. If that is the version to revert to, its family stays unfound.
+    /// To go on without it would delete the object.
+    pub fn on_no_space(&mut self, oid: &HObject) {
+        let Some(marking) = &mut self.marking else { return };
+        if marking.pulled.iter().any(|(pulled, _)| pulled == oid) && marking.heads.remove(&oid.head()) {
+            marking.error = Some(LostError::NoSpace);
+        }
+    }
+
+    /// A copy has gone before it answered. It is asked again if it returns.
+    pub fn on_departure(&mut self, copy: Member) {
+        if let Some(marking) = &mut self.marking {
+            marking.pulled.retain(|(_, source)| *source != copy);
+        }
     }
 }

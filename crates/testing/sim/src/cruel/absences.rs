@@ -186,6 +186,55 @@ impl World {
         true
     }
 
+    /// For a while, the disk is too full for backfill, too full for any write, or without its reserve.
+    pub(super) fn return_to_full_disk(&mut self) -> bool {
+        let Some(osd) = self.cruelty.absent.last().copied() else { return false };
+        let free_permille = *self.cruelty.rng.pick(&[80, 30, 0]);
+
+        self.end_absence(osd);
+        self.set_free_space(osd, Some(free_permille));
+        self.order_for_osd("osd in", osd);
+
+        let time = self.cruelty.rng.range(3 * SEC, 15 * SEC);
+        self.wait(time);
+        self.set_free_space(osd, None);
+        true
+    }
+
+    fn set_free_space(&mut self, osd: usize, permille: Option<u64>) {
+        if let Some(run) = &mut self.osds[osd].run {
+            run.store.free_permille = permille;
+        }
+    }
+
+    /// A copy learns of writes from the log, and the disks that have them die before it is recovered.
+    pub(super) fn lose_last_writes(&mut self) {
+        let pg = self.draw_pg();
+        let mut members = self.acting_members(self.osdmap(), pg);
+        let Some(stale) = members.pop().map(|member| member.osd.0 as usize) else { return };
+        if !self.begin_absence(stale, Presence::Away) {
+            return;
+        }
+
+        self.crash_osd(stale, false);
+        if self.clients[0].pool_ops.is_empty() {
+            self.snap_next(0);
+        }
+        self.wait(6 * SEC);
+
+        // An object that a client waits for is recovered in spite of the flag.
+        self.work.paused = true;
+        self.order(r#"{"prefix":"osd set","key":"norecover"}"#.to_owned());
+        self.end_absence(stale);
+        self.wait(5 * SEC);
+
+        for member in members.into_iter().skip(self.copies_to_read() - 1) {
+            self.disk_dies(member.osd.0 as usize);
+        }
+        self.unset_flags();
+        self.work.paused = false;
+    }
+
     fn draw_returning_osd(&mut self) -> Option<usize> {
         let is_unguarded = |pg: PgId| {
             let current = self.current_copies(pg).map(|current| current.members).unwrap_or_default();

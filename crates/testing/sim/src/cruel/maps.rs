@@ -39,7 +39,9 @@ impl World {
         }
 
         if run.store.stat(CollId::Meta, &full_map_oid(needed)).is_err() {
-            self.fail(format!("osd.{osd} jumps from e{before} to e{after}, though the monitor has e{needed}"));
+            self.fail(format!(
+                "osd.{osd} jumps from e{before} to e{after}, though the monitor has e{needed}"
+            ));
         }
     }
 }

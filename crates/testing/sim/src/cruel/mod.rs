@@ -68,12 +68,33 @@ impl World {
             }
         }
 
+        if self.cruelty.has_disasters && !self.resizer.enabled {
+            self.lose_last_writes();
+        }
+
         self.check_liveness();
         self.restore_cluster();
 
         // This step needs a cluster that is well, and seldom finds one before.
         if self.cruelty.draws(Step::DiskForgets) && self.disk_forgets(osd) {
             self.count("disk forgot writes");
+        }
+    }
+
+    /// The last step of a run: a pool is deleted, and no OSD may keep a copy of its PGs.
+    pub(crate) fn delete_pool(&mut self) {
+        let pool = self.work.pools[0];
+        self.command(
+            r#"{"prefix":"osd pool rm","pool":"p0","pool2":"p0","yes_i_really_really_mean_it":true}"#
+                .to_owned(),
+        );
+
+        let is_gone = |w: &mut World| {
+            let running = w.osds.iter().flat_map(|osd| &osd.run);
+            running.flat_map(|run| pg::stored_pgs(&run.store)).all(|pgid| pgid.pg.pool != pool)
+        };
+        if !self.run_until(self.now + 600 * SEC, is_gone) {
+            self.fail("an OSD keeps a copy of a deleted pool".to_owned());
         }
     }
 
@@ -97,6 +118,7 @@ impl World {
             Step::Hang => self.hang_for_long(osd),
             Step::Falter => self.falter(osd),
             Step::Return => self.return_some_osd(),
+            Step::ReturnFull => self.return_to_full_disk(),
             Step::Blackout => self.blackout(),
             Step::RackFails => self.rack_fails(),
             Step::DiskDies => self.disk_dies(osd),

@@ -19,6 +19,7 @@ pub(super) enum Step {
     Hang,
     Falter,
     Return,
+    ReturnFull,
     Blackout,
     RackFails,
     DiskDies,
@@ -46,12 +47,13 @@ pub(super) enum Step {
 }
 
 /// Each step with its name in the summary, and with its weight in the runs that have it.
-const STEPS: [(Step, &str, u64); 29] = [
+const STEPS: [(Step, &str, u64); 30] = [
     (Step::Crash, "osd crashed for long", 8),
     (Step::Stop, "osd stopped for long", 6),
     (Step::Hang, "osd hung", 5),
     (Step::Falter, "osd hung briefly", 3),
     (Step::Return, "osd returned", 14),
+    (Step::ReturnFull, "osd returned to a full disk", 3),
     (Step::Blackout, "blackout", 4),
     (Step::RackFails, "all acting osds failed", 6),
     (Step::DiskDies, "disk died", 4),

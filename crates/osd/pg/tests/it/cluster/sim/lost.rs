@@ -112,6 +112,27 @@ fn lost_writes_are_reverted_or_deleted_with_their_clones() {
 }
 
 #[test]
+fn a_primary_without_space_for_the_older_version_gives_nothing_up() {
+    for seed in 0..SEEDS {
+        let mut sim = Sim::pair(seed, 500, None);
+        sim.put("changed", "old");
+        sim.lose_writes(|sim| sim.put("changed", "lost"));
+        sim.place_on(&[2, 1, 0]);
+        sim.declare_lost(0);
+        sim.come_to_rest();
+
+        sim.nodes[2].store.space = Some(objstore::StoreStatfs { total: 1 << 40, ..Default::default() });
+        assert_eq!(sim.mark(LostMode::Revert), Err(LostError::NoSpace));
+        assert_eq!(sim.unfound_names(), ["changed"]);
+
+        sim.nodes[2].store.space = None;
+        sim.now += 60_000;
+        assert_eq!(sim.mark(LostMode::Revert), Ok(1));
+        assert_eq!(sim.read("changed"), Ok("old".to_owned()));
+    }
+}
+
+#[test]
 fn an_osd_that_returns_brings_the_unfound_objects_back() {
     for seed in 0..SEEDS {
         let mut sim = Sim::pair(seed, 500, None);

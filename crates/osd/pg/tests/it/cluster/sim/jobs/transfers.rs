@@ -3,7 +3,7 @@
 use super::requests::{set_omap, set_xattr, write};
 use super::{COLL, OBJECTS, Opts, Sim};
 use messages::{AllocHint, OpCode, OsdOp};
-use objstore::{ObjectStore, StoreStatfs};
+use objstore::{CommitToken, ObjectStore, StoreStatfs, TxnOp};
 use osd_ops::ObjectInfo;
 use pg::{ErasurePool, PgConfig, PgMsg};
 use types::{Errno, SnapId};
@@ -248,4 +248,26 @@ fn a_copy_that_was_away_recovers_beyond_backfillfull() {
     sim.degrade();
     sim.finish();
     assert_eq!(sim.jobs.starts(2).len(), OBJECTS);
+}
+
+#[test]
+fn a_full_target_loses_its_old_objects_but_none_whose_version_the_primary_cannot_read() {
+    let mut sim = Sim::filled(BACKFILL);
+    sim.nodes[2].store.space = backfillfull();
+    sim.pending.flags.insert("nobackfill");
+    sim.degrade();
+    sim.idle();
+    assert_eq!(sim.objects_at(2), OBJECTS);
+
+    let name = bytes::Bytes::from_static(osd_ops::info::OI_ATTR);
+    let oid = Sim::object("x3");
+    let damage = vec![TxnOp::SetAttr { coll: COLL, oid, name, value: "garbage".into() }];
+    sim.nodes[0].store.queue(damage.into(), CommitToken(0)).unwrap();
+    sim.commit_silently(0);
+    sim.pending.flags.remove("nobackfill");
+    sim.publish_map();
+
+    sim.until("a sweep", |sim| sim.objects_at(2) <= 1);
+    sim.idle();
+    assert_eq!(sim.objects_at(2), 1);
 }
