@@ -329,8 +329,8 @@ impl Pg {
         self.missing.family(head).any(|(oid, _)| ctx.level() < StorageLevel::V2 || !passes(oid))
     }
 
-    /// Once a PG has served after `force-create-pg`, copies from before are of no use, whatever their logs
-    /// say. They are backfilled.
+    /// Once a PG has served after `force-create-pg` or `mark-complete`, copies from before are of no use,
+    /// whatever their logs say. They are backfilled.
     pub(crate) fn disown_old_copies(&mut self, ctx: &mut PgCtx<'_>) {
         let created = self.info.history.epoch_created;
         let has_served =

@@ -67,6 +67,12 @@ impl StoredPg {
 
     /// The change that declares this copy whole, and newer than all that served before `epoch`.
     pub fn mark_complete(mut self, epoch: Epoch, level: StorageLevel) -> Transaction {
+        // The log does not say which objects this copy lacks. Other copies would keep them, and later changes
+        // would give other bytes there. So the PG begins anew, which makes backfill compare every object.
+        if self.info.is_incomplete() {
+            self.info.history.epoch_created = epoch;
+        }
+
         self.info.counters.invalid |= level >= StorageLevel::V2;
         self.info.last_backfill = HObject::MAX;
         self.info.last_epoch_started = epoch;

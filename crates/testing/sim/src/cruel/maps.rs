@@ -38,7 +38,9 @@ impl World {
             return;
         }
 
-        if run.store.stat(CollId::Meta, &full_map_oid(needed)).is_err() {
+        // A full OSD drops maps as soon as it has read them, but the oldest first.
+        let has_map = |epoch: Epoch| run.store.stat(CollId::Meta, &full_map_oid(epoch)).is_ok();
+        if has_map(before) && !has_map(needed) {
             self.fail(format!(
                 "osd.{osd} jumps from e{before} to e{after}, though the monitor has e{needed}"
             ));

@@ -312,6 +312,42 @@ fn a_partial_copy_serves_when_it_is_marked_complete() {
 }
 
 #[test]
+fn a_further_partial_copy_becomes_like_the_one_that_is_marked_complete() {
+    let mut sim = Sim::pair(1, 8, None);
+    sim.write_many(30);
+    let progress = |sim: &Sim, n: usize| {
+        let stored = StoredPg::load(&sim.nodes[n].store, PGID).ok();
+        stored
+            .filter(|_| sim.nodes[n].store.queue.is_empty())
+            .map_or(HObject::MIN, |pg| pg.info.last_backfill)
+    };
+
+    sim.kill(1);
+    sim.run_until("osd.2 is partly filled", |sim| !progress(sim, 2).is_min());
+    sim.kill(2);
+    let saved = contents(&sim.nodes[2].store);
+    sim.run_until("osd.3 is further", |sim| saved.keys().all(|oid| progress(sim, 3) > *oid));
+
+    sim.kill(0);
+    sim.come_to_rest();
+    sim.declare_lost(0);
+    sim.declare_lost(1);
+    sim.come_to_rest();
+    assert!(contents(&sim.nodes[3].store).len() > saved.len());
+
+    let epoch = sim.nodes[3].epoch;
+    let store = &mut sim.nodes[2].store;
+    let txn = StoredPg::load(store, PGID).unwrap().mark_complete(epoch, store.level());
+    store.queue(txn, objstore::CommitToken(0)).unwrap();
+    store.commit_one();
+
+    sim.restart(2);
+    sim.come_to_rest();
+    assert!(sim.is_clean(), "{}", sim.dump());
+    assert!(contents(&sim.nodes[3].store) == saved, "the copies differ");
+}
+
+#[test]
 fn peering_asks_again_an_osd_whose_end_and_start_come_in_one_batch_of_maps() {
     let mut sim = Sim::pair(0, 500, None);
     sim.put("o", "text");
